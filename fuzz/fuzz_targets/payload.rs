@@ -5,10 +5,12 @@ use arbitrary::Arbitrary;
 use crc::{CRC_64_REDIS, Crc};
 use libfuzzer_sys::fuzz_target;
 use store::digest::Digest;
+use store::hash::ExpiringHash;
 use store::keyspace::{DbSlot, Keyspace};
-use store::rdb::{Limits, Settings, payload};
+use store::rdb::{Limits, Settings, Vendor, payload};
+use store::table::Hasher;
 use store::thresholds::Thresholds;
-use store::value::View;
+use store::value::{Large, View};
 
 /// A value that is not bent yet.
 #[derive(Arbitrary, Debug)]
@@ -24,6 +26,11 @@ enum Value {
     Packed {
         code: u8,
         texts: Vec<Vec<u8>>,
+    },
+    /// A hash with field expiries, in Valkey's format or Redis's.
+    Expiring {
+        is_valkey: bool,
+        fields: Vec<(Vec<u8>, Vec<u8>, Option<u32>)>,
     },
     /// Nodes of a list.
     Nodes(Vec<Vec<Vec<u8>>>),
@@ -54,11 +61,23 @@ fn listpack(texts: &[Vec<u8>]) -> Vec<u8> {
     listpack
 }
 
+fn expiring_hash(is_valkey: bool, fields: &[(Vec<u8>, Vec<u8>, Option<u32>)]) -> Vec<u8> {
+    let (mut hash, hasher) = (ExpiringHash::new(), Hasher::new([1; 16]));
+    for (field, value, expires) in fields {
+        let expires = expires.map(|at| u64::from(at) + 1);
+        hash.put((hasher, &Thresholds::default()), field, value[..].into(), expires);
+    }
+    let vendor = if is_valkey { Vendor::Valkey } else { Vendor::Redis };
+    let large = Large::ExpiringHash(hash);
+    payload::encode_with_pauses(View::Large(&large), vendor, None, &mut || {}).to_vec()
+}
+
 fn payload_of(value: &Value) -> Vec<u8> {
     let mut bytes = vec![];
     match value {
         Value::Int(n) => return payload::encode(View::Int(*n), None).to_vec(),
         Value::String(text) => return payload::encode(View::Bytes(text), None).to_vec(),
+        Value::Expiring { is_valkey, fields } => return expiring_hash(*is_valkey, fields),
         Value::Elements { code, texts } => {
             let each = if matches!(code % 6, 3..) { 2 } else { 1 };
             bytes.push(code % 6);

@@ -6,7 +6,8 @@ use libfuzzer_sys::fuzz_target;
 use store::digest::Digest;
 use store::keyspace::Keyspace;
 use store::rdb::{
-    Batch, Encoded, Encoder, Limits, LoadOptions, Loader, Options, Reader, Settings, Usage, payload,
+    Batch, Encoded, Encoder, Format, Limits, LoadOptions, Loader, Options, Reader, Settings, Usage,
+    payload,
 };
 use store::thresholds::Thresholds;
 
@@ -42,7 +43,8 @@ fn load(bytes: &[u8], step: usize, settings: &Settings, keyspace: &mut Keyspace)
 
 fn save(keyspace: &mut Keyspace) -> Vec<u8> {
     let options = Options { compress: true, checksum: true, usage: Usage::Nothing };
-    let (mut encoder, mut out) = (Encoder::new(options), Encoded::default());
+    let format = Format { extensions: keyspace.extensions(), ..Format::default() };
+    let (mut encoder, mut out) = (Encoder::new(options, format), Encoded::default());
     encoder.begin(&[], &keyspace.functions, &mut out);
     keyspace.start_snapshot();
     keyspace.walk_snapshot(u32::MAX).expect("all of it");

@@ -6,7 +6,7 @@ use libfuzzer_sys::fuzz_target;
 use store::keyspace::Keyspace;
 use store::rdb::{Limits, Loaded, Settings, payload};
 use store::stream::{Group, Id, NodeLimits, Pending, Stream};
-use store::thresholds::Thresholds;
+use store::thresholds::{RdbSettings, Thresholds};
 use store::value::{Large, View};
 
 #[derive(Arbitrary, Debug)]
@@ -16,6 +16,8 @@ enum Step {
     Trim(u8),
     Deliver { group: u8, consumer: u8, rank: u8 },
     Acknowledge { group: u8, rank: u8 },
+    Release { group: u8, rank: u8 },
+    Remember { producer: u8, iid: u8, rank: u8 },
 }
 
 #[derive(Arbitrary, Debug)]
@@ -25,8 +27,10 @@ struct Input {
     changes: Vec<(u16, u8, Vec<u8>)>,
 }
 
-fn apply(step: &Step, Stream { log, groups }: &mut Stream, limits: NodeLimits) {
-    let nth = |rank: &u8| log.from(Id::MIN).nth(usize::from(*rank)).map_or(Id::MAX, |it| it.id);
+fn apply(step: &Step, stream: &mut Stream, limits: NodeLimits) {
+    let ids: Vec<Id> = stream.log.from(Id::MIN).take(256).map(|entry| entry.id).collect();
+    let nth = |rank: &u8| ids.get(usize::from(*rank)).copied().unwrap_or(Id::MAX);
+    let (log, default) = (&mut stream.log, Thresholds::default().stream_idmp);
     match step {
         Step::Add { later, seq, first, more } => {
             let id = Id { ms: log.last_id.ms.saturating_add(u64::from(*later)), seq: *seq };
@@ -38,14 +42,24 @@ fn apply(step: &Step, Stream { log, groups }: &mut Stream, limits: NodeLimits) {
         Step::Delete(rank) => drop(log.delete(nth(rank))),
         Step::Trim(count) => log.trim(usize::from(*count)),
         Step::Deliver { group: name, consumer, rank } => {
-            let mut group: Group = groups.remove(&[*name][..]).unwrap_or_default();
-            let (consumer, _) = group.touch_consumer(&[*consumer], 1);
-            group.advance(nth(rank), log);
-            group.assign(nth(rank), Pending { consumer, delivered: 1, count: 1 }, None);
-            groups.insert([*name].into(), group);
+            if stream.groups().get(&[*name][..]).is_none() {
+                stream.insert_group([*name].into(), Group::default());
+            }
+            stream.edit_group(&[*name], |group, log| {
+                let (consumer, _) = group.touch_consumer(&[*consumer], 1);
+                group.advance(nth(rank), log);
+                group.assign(nth(rank), Pending::new(consumer, 1, 1), None);
+            });
         }
         Step::Acknowledge { group, rank } => {
-            groups.edit(&[*group][..], |_, group| group.acknowledge(nth(rank)));
+            stream.edit_group(&[*group], |group, _| group.acknowledge(nth(rank)));
+        }
+        Step::Release { group, rank } => {
+            stream.idempotency_mut(default);
+            stream.edit_group(&[*group], |group, _| group.release(nth(rank), 1));
+        }
+        Step::Remember { producer, iid, rank } => {
+            stream.idempotency_mut(default).insert([&[*producer], &[*iid]], nth(rank));
         }
     }
 }
@@ -65,7 +79,8 @@ fn entries(stream: &Stream) -> Vec<(Id, Vec<Vec<u8>>)> {
 }
 
 fuzz_target!(|input: Input| {
-    let thresholds = Thresholds { stream_entries: 3, skip_checksums: true, ..Default::default() };
+    let rdb = RdbSettings { skip_checksums: true, ..Default::default() };
+    let thresholds = Thresholds { stream_entries: 3, rdb, ..Default::default() };
     let settings = Settings::new(&Keyspace::new(1, false, [1; 16]), &thresholds);
     let settings = Settings { limits: Limits { string: 1 << 20 }, ..settings };
     let read = |bytes: &[u8]| match payload::decode(bytes, &settings) {

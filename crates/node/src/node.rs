@@ -400,6 +400,7 @@ impl Node {
         self.check_aof_size(now, out);
         self.expire(EXPIRE_UNITS, now, out);
         self.expire_local_keys(now);
+        self.blocking.mark_timed();
         self.shrink_tables();
         self.replica_links.check(&self.config, &self.sessions, now.mono, out);
         self.check_backlog(now, out);

@@ -42,7 +42,10 @@ pub(crate) struct PrimaryLink {
     refused: Option<Loss>,
     /// How the data that was loaded at startup is related to the link's primary.
     stored: Option<Relation>,
+    /// Delays full resyncs after a divergence or an unreadable snapshot.
     divergence: Backoff,
+    /// `master_sync_error`: why the last snapshot could not be loaded.
+    unreadable: Option<String>,
 }
 
 /// The replication role.
@@ -81,7 +84,7 @@ impl PrimaryLink {
 
     /// Becomes a replica of `target`. `random` keeps the link's tokens apart from earlier ones.
     pub(crate) fn begin(&mut self, target: Target, random: u64, now: Instant) {
-        (self.refused, self.stored) = (None, None);
+        (self.refused, self.stored, self.unreadable) = (None, None, None);
         self.divergence = Backoff::default();
         self.link = Some(Link::new(target, now, random >> 16 | LINK_TOKENS));
     }
@@ -228,6 +231,20 @@ impl PrimaryLink {
             link.drop_for(pause, now, out);
         }
         pause
+    }
+
+    /// Delays the next attempt, because the snapshot could not be loaded.
+    pub(crate) fn back_off_unreadable(&mut self, why: String, now: Instant, out: &mut Out) {
+        self.unreadable = Some(why);
+        let pause = self.divergence.next(now);
+        if let Some(link) = self.link.as_mut().filter(|_| pause > Span(0)) {
+            link.drop_for(pause, now, out);
+        }
+    }
+
+    /// Returns why the last snapshot could not be loaded.
+    pub(crate) fn unreadable(&self) -> Option<&str> {
+        self.unreadable.as_deref()
     }
 
     /// Handles the end of the connection. A snapshot that is already being loaded is kept.

@@ -13,6 +13,7 @@ pub(crate) use format::SnapshotFormat;
 use machine::{AnyMessage, ConnId, FileError, FileId, FileOutput, Instant, Out, Span, Ticket};
 use shared_buffers::SharedBuffers;
 use store::keyspace::Keyspace;
+use store::rdb::Format;
 
 /// The running snapshot, if any, and the memory that it retains.
 #[derive(Default)]
@@ -21,6 +22,8 @@ pub(crate) struct Snapshot {
     pressure: Pressure,
     /// Buffers of a finished snapshot that are still queued for replicas.
     leaving: SharedBuffers,
+    /// The RDB format of the last snapshot to a file.
+    file_format: Format,
 }
 
 /// RDB AUX fields.
@@ -66,6 +69,7 @@ impl Snapshot {
         now: Instant,
         out: &mut Out,
     ) {
+        self.file_format = form.format;
         let mut export = Export::to_file(keyspace, form, paths, now, out);
         export.changes = changes;
         self.export = Some(export);
@@ -118,6 +122,11 @@ impl Snapshot {
     /// Returns the offset announced to the replicas that wait for the file.
     pub(crate) fn replica_offset(&self) -> Option<u64> {
         self.export.as_ref().and_then(|export| export.replica_offset)
+    }
+
+    /// The RDB format of the file that is being written.
+    pub(crate) fn file_format(&self) -> Format {
+        self.file_format
     }
 
     /// Records that no replica waits for the file any more. Returns whether one did.

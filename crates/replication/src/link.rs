@@ -669,6 +669,9 @@ fn send_handshake(
     words.extend(options.recovering.then_some(["capa", "returned"]).into_iter().flatten());
     encode(&words, &mut request);
     awaited.push(PendingReply::Replconf);
+    // Redis replies with an error, which is ignored.
+    encode(&["REPLCONF", "version", wire::VALKEY_VERSION], &mut request);
+    awaited.push(PendingReply::Replconf);
     out.queue(conn, &request);
     awaited
 }

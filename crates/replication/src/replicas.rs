@@ -52,6 +52,13 @@ pub struct Replica {
     queued: usize,
 }
 
+impl Replica {
+    /// Whether it is a Valkey server. Tools announce no port.
+    pub fn is_valkey(&self) -> bool {
+        self.handshake.has_version && self.handshake.port != 0 && !self.holdfast
+    }
+}
+
 /// What a replica reports with REPLCONF before PSYNC.
 #[derive(Clone, Debug, Default)]
 pub struct Handshake {
@@ -63,6 +70,8 @@ pub struct Handshake {
     pub data_offset: Option<(ReplicationId, u64)>,
     /// It is a restarted primary that copies lost writes from this node.
     pub recovering: bool,
+    /// It reported its version, as Valkey, Holdfast and their tools do.
+    pub has_version: bool,
     /// What a Holdfast replica reports about its data; older versions report only `place`.
     pub claim: Option<Claim>,
 }
@@ -204,7 +213,7 @@ impl Replicas {
                     return Err(format!("ERR Unsupported rdb-filter-only option: {word}"));
                 }
             }
-            b"version" => {}
+            b"version" => replica.handshake.has_version = true,
             word => {
                 let word = String::from_utf8_lossy(word);
                 return Err(format!("ERR Unrecognized REPLCONF option: {word}"));

@@ -127,11 +127,12 @@ fn the_replica_resolves_connects_handshakes_and_sends_psync() {
         "> REPLCONF listening-port 7000",
         "> REPLCONF ip-address 10.0.0.9",
         &format!("{place} capa returned"),
+        "> REPLCONF version 9.1.0",
     ];
     assert_eq!(b.told(), introduction);
     assert_eq!(b.hear(b"+OK\r\n-ERR what?\r\n+OK\n"), (21, true));
     assert!(b.told().is_empty() && !b.link.awaits_psync_reply());
-    assert_eq!(b.hear(b"+OK\r\n"), (5, true));
+    assert_eq!(b.hear(b"+OK\r\n-ERR\r\n"), (11, true));
     let question = [
         format!("Trying a partial resynchronization (request {ID}:42)."),
         format!("> PSYNC {ID} 42 FAILOVER"),
@@ -191,7 +192,7 @@ fn an_invalid_handshake_reply_closes_the_link() {
         (&[b"+PONG\r\n", b"-WRONGPASS no\r\n"], "Unable to AUTH to MASTER: -WRONGPASS no"),
         (&[&[b'+'; 1025]], "MASTER sent an overlong handshake line"),
         (
-            &[b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n", b"-NOMASTERLINK no\r\n"],
+            &[b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n", b"-NOMASTERLINK no\r\n"],
             "Master is currently unable to PSYNC: -NOMASTERLINK no",
         ),
     ];

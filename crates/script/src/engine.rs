@@ -16,8 +16,6 @@ use wire::reply::{Protocol, Reply};
 
 /// The global names of the API table: Redis's and Valkey's.
 pub(crate) const API_NAMES: [&str; 2] = ["redis", "server"];
-/// The version of Valkey whose scripting API is implemented.
-const VALKEY_VERSION: &str = "9.1.0";
 
 /// Memory limit of the VM in bytes, shared by all its scripts.
 pub(crate) const MAX_MEMORY: usize = 1 << 30;
@@ -200,7 +198,7 @@ fn constants(lua: &Lua, version: &str, shared: &Shared) -> Result<Table> {
     redis.set("call", call)?;
     redis.set("pcall", pcall)?;
     redis.set("SERVER_NAME", "holdfast")?;
-    for (name, version) in [("REDIS_VERSION", version), ("VALKEY_VERSION", VALKEY_VERSION)] {
+    for (name, version) in [("REDIS_VERSION", version), ("VALKEY_VERSION", wire::VALKEY_VERSION)] {
         let parts = version.split('.').map(|part| part.parse().unwrap_or(0));
         redis.set(name, version)?;
         redis.set(format!("{name}_NUM"), parts.fold(0, |all: u32, part: u32| all << 8 | part))?;

@@ -123,6 +123,8 @@ pub struct Counters {
     pub misses: u64,
     /// `expired_keys`.
     pub expired: u64,
+    /// `expired_fields`.
+    pub expired_fields: u64,
     /// LFU settings and RNG.
     pub frequency: LfuPolicy,
     /// An LRU or LFU policy is active, so OBJECT REFCOUNT does not report small integers as shared.
@@ -136,7 +138,7 @@ pub struct Counters {
 impl Counters {
     /// Resets the statistics.
     pub fn reset(&mut self) {
-        (self.hits, self.misses, self.expired) = (0, 0, 0);
+        (self.hits, self.misses, self.expired, self.expired_fields) = (0, 0, 0, 0);
     }
 
     /// Counts a look-up.
@@ -161,6 +163,7 @@ pub fn member_of<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<&'a [u8]> {
         | Hstrlen | Sadd | Sismember | Smismember | Srem | Zmscore | Zrank | Zrem | Zrevrank
         | Zscore => 2,
         Zadd | Zincrby => 3,
+        CommandId::Hexpire | CommandId::Hpexpire | CommandId::Hpexpireat => args.len() - 1,
         _ => return None,
     };
     args.get(at).copied()
@@ -178,7 +181,7 @@ pub fn handler(id: CommandId) -> Option<Handler> {
 const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
     let mut table = [None; wire::command::COUNT];
     let mut family = 0;
-    let families: [&[(CommandId, Handler)]; 23] = [
+    let families: [&[(CommandId, Handler)]; 24] = [
         string::HANDLERS,
         substring::HANDLERS,
         incr::HANDLERS,
@@ -196,6 +199,7 @@ const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
         lcs::HANDLERS,
         dump_restore::HANDLERS,
         hash::HANDLERS,
+        hash::FIELD_EXPIRY,
         set::HANDLERS,
         set::ALGEBRA,
         zset::HANDLERS,
@@ -312,6 +316,18 @@ impl Data<'_> {
         }
         self.counters.frequency.touch(self.access, entry);
         Some(edit)
+    }
+
+    /// Hash fields that expired before this time are treated as missing.
+    #[inline]
+    fn field_cutoff(&self) -> u64 {
+        if self.is_replicated() { 0 } else { self.now }
+    }
+
+    /// Whether the command comes from the replication stream or the AOF.
+    #[inline]
+    fn is_replicated(&self) -> bool {
+        self.expired == Expired::Ignore
     }
 
     /// Deletes a key and returns whether it existed. As in Redis, expiry is not checked.

@@ -2,7 +2,7 @@
 //!
 //! A key's digest chains SHA-1 over its name, type and value. Having a TTL counts; its value does
 //! not. Key digests are combined with XOR, so order is irrelevant. The algorithm matches Redis's,
-//! so the digests are comparable.
+//! so the digests are comparable. As in Valkey, the expiry of a hash field does not count.
 
 use crate::intset::Intset;
 use crate::keyspace::Keyspace;
@@ -77,6 +77,9 @@ impl Digest {
                 zset.range(0..zset.len(), false, |member, score| self.join_scored(member, score));
             }
             Large::Hash(map) => map.each(|item| self.join_pair(item.key, item.value)),
+            Large::ExpiringHash(hash) => hash.each(|field, value| {
+                field.with(|field| value.element.with(|value| self.join_pair(field, value)));
+            }),
             Large::Stream(stream) => stream.log.from(Id::MIN).for_each(|entry| {
                 self.chain(format!("{}.{}", entry.id.ms, entry.id.seq).as_bytes());
                 entry.pairs().flatten().for_each(|word| word.with(|text| self.chain(text)));

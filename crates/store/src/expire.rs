@@ -1,11 +1,14 @@
-//! Active expiry: finds and deletes expired keys that no client accesses.
+//! Active expiry: finds and deletes expired keys and hash fields that no client accesses.
 
 use crate::keyspace::{DbSlot, Keyspace};
 use crate::table::Table;
+use crate::value::{Large, View};
 use wire::slot::SLOTS;
 
 /// Keys looked at in one unit of work.
 const SAMPLE: u64 = 20;
+/// Hash fields or idempotent IDs removed in one unit of work.
+const PARTS: usize = 20;
 /// Tables without anything to expire that count as one unit of work.
 const SKIPS: u32 = 64;
 
@@ -18,6 +21,20 @@ pub struct ExpireCycle {
     pub sampled: u64,
     /// Whether the work budget ran out while over 10% of the last sample had expired.
     pub more: bool,
+}
+
+/// What active expiry has removed from a key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Reclaimed {
+    /// The key itself.
+    Key,
+    /// These fields of a hash.
+    Fields {
+        /// Their names.
+        fields: Vec<Vec<u8>>,
+        /// They were the last ones, so the key is gone.
+        was_emptied: bool,
+    },
 }
 
 /// Keys looked at for `avg_ttl`.
@@ -41,16 +58,17 @@ impl Keyspace {
         sum.checked_div(count).unwrap_or(0) as u64
     }
 
-    /// Samples keys with a TTL, table by table, and deletes expired ones. Calls `gone` for each,
-    /// for statistics and propagation. Stays on a table while over 10% of a sample had expired.
-    /// Stops after `units` samples or one pass over all tables; the next call resumes there.
+    /// Samples keys with a TTL, table by table, and deletes expired keys and fields. Calls `gone`
+    /// for each, for statistics and propagation. Stays on a table while over 10% of a sample had
+    /// expired. Stops after `units` samples or one pass over all tables; the next call resumes
+    /// there.
     ///
     /// Primary only: a replica waits for the primary's DEL.
     pub fn expire_cycle(
         &mut self,
         now: u64,
         mut units: u32,
-        mut gone: impl FnMut(DbSlot, &[u8]),
+        mut gone: impl FnMut(DbSlot, &[u8], Reclaimed),
     ) -> ExpireCycle {
         let slots = if self.is_slotted() { SLOTS as u32 } else { 1 };
         let (mut tables, mut skips) = (u64::from(self.databases()) * u64::from(slots), 0);
@@ -78,14 +96,15 @@ impl Keyspace {
                 if sampled_due(table, number, now, &mut key) {
                     let hash = self.hash(&key);
                     self.edit(db_slot, hash, &key).remove();
-                    gone(db_slot, &key);
+                    gone(db_slot, &key, Reclaimed::Key);
                     due += 1;
                 }
             }
             cycle.expired += due;
             cycle.sampled += sample;
-            cycle.more = due * 10 > sample;
-            if sample > 0 {
+            let parts = self.expire_parts(db_slot, now, &mut gone);
+            cycle.more = due * 10 > sample || parts >= PARTS;
+            if sample > 0 || parts > 0 {
                 units -= 1;
             } else {
                 skips += 1;
@@ -97,6 +116,43 @@ impl Keyspace {
             }
         }
         cycle
+    }
+
+    /// Removes up to [`PARTS`] expired parts of a table's values, and returns their number.
+    fn expire_parts(
+        &mut self,
+        db_slot: DbSlot,
+        now: u64,
+        gone: &mut impl FnMut(DbSlot, &[u8], Reclaimed),
+    ) -> usize {
+        let (hasher, mut removed) = (self.hasher(), 0);
+        while removed < PARTS
+            && let Some(entry) = self.table(db_slot).and_then(|table| table.first_due(now))
+        {
+            let (key, most) = (entry.key().to_vec(), PARTS - removed);
+            let fields = match entry.view() {
+                View::Large(Large::ExpiringHash(hash)) => hash.expired(now, most),
+                _ => Vec::new(),
+            };
+            let mut edit = self.edit(db_slot, hasher.hash(&key), &key);
+            if fields.is_empty() {
+                // Replicas expire idempotent IDs by themselves.
+                removed += edit
+                    .change_large_unwatched(|large| match large {
+                        Large::Stream(stream) => stream.expire_idempotent_ids(now, most),
+                        _ => 0,
+                    })
+                    .unwrap_or(0)
+                    .max(1);
+                continue;
+            }
+            for field in &fields {
+                crate::hash::remove(&mut edit, hasher, field);
+            }
+            removed += fields.len();
+            gone(db_slot, &key, Reclaimed::Fields { fields, was_emptied: edit.entry().is_none() });
+        }
+        removed
     }
 }
 

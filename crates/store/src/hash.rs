@@ -1,6 +1,12 @@
-//! Hashes: fields and their values, packed or in a map.
+//! Hashes: fields and their values, packed or in a map, with or without field expiries.
 
-use crate::map::Map;
+mod expiring;
+mod packed_expiring;
+
+pub use expiring::{ExpiringHash, ExpiringMap};
+pub use packed_expiring::PackedExpiring;
+
+use crate::map::{Item, Map};
 use crate::pack::{Element, EntryOffset, Pack, PackMut, size_of_entry};
 use crate::table::{Edit, Hasher};
 use crate::thresholds::Thresholds;
@@ -14,7 +20,12 @@ pub enum HashRef<'a> {
     Packed(Pack<'a>),
     /// A map.
     Map(&'a Map),
+    /// A hash with field expiries. Fields that expired before the given time are hidden.
+    Expiring(&'a ExpiringHash, u64),
 }
+
+/// A field and its value.
+pub type Pair<'a> = (Element<'a>, Value<'a>);
 
 /// A borrowed field value.
 #[derive(Clone, Copy, Debug)]
@@ -23,6 +34,28 @@ pub struct Value<'a> {
     pub element: Element<'a>,
     /// The value's own allocation, if it has one.
     pub shared: Option<&'a Arc<[u8]>>,
+    /// The field's expiry in Unix milliseconds.
+    pub expires: Option<u64>,
+}
+
+impl Value<'_> {
+    /// Whether the field expired before `now`.
+    #[inline]
+    pub fn is_expired(&self, now: u64) -> bool {
+        self.expires.is_some_and(|at| at < now)
+    }
+}
+
+impl<'a> From<Element<'a>> for Value<'a> {
+    fn from(element: Element<'a>) -> Self {
+        Value { element, shared: None, expires: None }
+    }
+}
+
+impl<'a> From<Item<'a>> for Value<'a> {
+    fn from(item: Item<'a>) -> Self {
+        Value { element: Element::Bytes(item.value), shared: item.shared, expires: None }
+    }
 }
 
 /// A field value to store.
@@ -41,23 +74,40 @@ impl<'a> From<&'a [u8]> for NewValue<'a> {
 }
 
 impl<'a> HashRef<'a> {
-    /// Returns the value as a hash, or `None` for another type.
+    /// Returns the value as a hash, or `None` for another type. Fields that expired before `cutoff`
+    /// are hidden.
     #[inline]
-    pub fn of(view: View<'a>) -> Option<Self> {
+    pub fn of(view: View<'a>, cutoff: u64) -> Option<Self> {
         match view {
             View::Packed(Packing::Hash, bytes) => Some(HashRef::Packed(Pack::new(bytes))),
             View::Large(Large::Hash(map)) => Some(HashRef::Map(map)),
+            View::Large(Large::ExpiringHash(hash)) => Some(HashRef::Expiring(hash, cutoff)),
             _ => None,
         }
     }
 
-    /// How many fields it has.
+    /// The number of fields, including hidden ones, as HLEN reports it.
     #[inline]
     pub fn len(self) -> usize {
         match self {
             HashRef::Packed(pack) => pack.len() / 2,
             HashRef::Map(map) => map.len(),
+            HashRef::Expiring(hash, _) => hash.len(),
         }
+    }
+
+    /// The number of fields that are not hidden.
+    #[inline]
+    pub fn live_len(self) -> usize {
+        match self {
+            HashRef::Expiring(hash, cutoff) => hash.len() - hash.count_expired(cutoff),
+            _ => self.len(),
+        }
+    }
+
+    /// Whether it has a compact encoding.
+    pub fn is_packed(self) -> bool {
+        matches!(self, HashRef::Packed(_) | HashRef::Expiring(ExpiringHash::Packed(_), _))
     }
 
     /// Bytes of memory it accounts for.
@@ -65,6 +115,7 @@ impl<'a> HashRef<'a> {
         match self {
             HashRef::Packed(pack) => pack.bytes().len(),
             HashRef::Map(map) => map.footprint(),
+            HashRef::Expiring(hash, _) => hash.footprint(),
         }
     }
 
@@ -79,12 +130,10 @@ impl<'a> HashRef<'a> {
         match self {
             HashRef::Packed(pack) => {
                 let at = pack.next(pack.find(field, 1)?)?;
-                Some(Value { element: pack.get(at), shared: None })
+                Some(pack.get(at).into())
             }
-            HashRef::Map(map) => {
-                let item = map.get(hasher.hash(field), field)?;
-                Some(Value { element: Element::Bytes(item.value), shared: item.shared })
-            }
+            HashRef::Map(map) => map.get(hasher.hash(field), field).map(Value::from),
+            HashRef::Expiring(hash, cutoff) => hash.get(field).filter(|it| !it.is_expired(cutoff)),
         }
     }
 
@@ -94,13 +143,56 @@ impl<'a> HashRef<'a> {
             HashRef::Packed(pack) => {
                 let mut elements = pack.iter();
                 while let (Some(field), Some(element)) = (elements.next(), elements.next()) {
-                    each(field, Value { element, shared: None });
+                    each(field, element.into());
                 }
             }
-            HashRef::Map(map) => map.each(|item| {
-                let value = Value { element: Element::Bytes(item.value), shared: item.shared };
-                each(Element::Bytes(item.key), value);
+            HashRef::Map(map) => map.each(|item| each(Element::Bytes(item.key), item.into())),
+            HashRef::Expiring(hash, cutoff) => hash.each(|field, value| {
+                if !value.is_expired(cutoff) {
+                    each(field, value);
+                }
             }),
+        }
+    }
+
+    /// Visits the fields at a position, as [`Map::scan`] does. A packed hash has one position.
+    /// Returns the next position and the number of fields passed, including hidden ones.
+    pub fn scan(self, position: u64, mut each: impl FnMut(Element<'a>, Value<'a>)) -> (u64, usize) {
+        let cutoff = if let HashRef::Expiring(_, cutoff) = self { cutoff } else { 0 };
+        let mut passed = 0;
+        let mut visit = |field, value: Value<'a>| {
+            passed += 1;
+            if !value.is_expired(cutoff) {
+                each(field, value);
+            }
+        };
+        let next = match self {
+            HashRef::Packed(_) => {
+                self.each(visit);
+                0
+            }
+            HashRef::Map(map) => {
+                map.scan(position, |item| visit(Element::Bytes(item.key), item.into()))
+            }
+            HashRef::Expiring(hash, _) => hash.scan(position, visit),
+        };
+        (next, passed)
+    }
+
+    /// Draws a field uniformly; `None` if that one is hidden.
+    pub fn random(self, random: &mut dyn FnMut() -> u64) -> Option<Pair<'a>> {
+        match self {
+            HashRef::Packed(pack) => {
+                let index = (u128::from(random()) * (pack.len() as u128 / 2)) >> 64;
+                let at = pack.nth(index as i64 * 2)?;
+                Some((pack.get(at), pack.get(pack.next(at)?).into()))
+            }
+            HashRef::Map(map) => {
+                map.random(random).map(|item| (Element::Bytes(item.key), item.into()))
+            }
+            HashRef::Expiring(hash, cutoff) => {
+                hash.random(random).filter(|(_, value)| !value.is_expired(cutoff))
+            }
         }
     }
 }
@@ -110,8 +202,17 @@ pub fn is_hash_or_none(edit: &Edit<'_, '_>) -> bool {
     edit.entry().is_none_or(|entry| entry.view().kind() == Kind::Hash)
 }
 
-/// Sets a field and returns whether it is new. Creates a missing key; leaves a key of another type
-/// unchanged.
+/// The expiry of a field, whether or not it has passed.
+#[inline]
+pub fn expiry_of(edit: &Edit<'_, '_>, field: &[u8]) -> Option<u64> {
+    match edit.entry()?.view() {
+        View::Large(Large::ExpiringHash(hash)) => hash.get(field)?.expires,
+        _ => None,
+    }
+}
+
+/// Sets a field without an expiry and returns whether it is new. Creates a missing key; leaves a
+/// key of another type unchanged.
 pub fn set(
     edit: &mut Edit<'_, '_>,
     (hasher, thresholds): (Hasher, &Thresholds),
@@ -144,8 +245,68 @@ pub fn set(
             }
             set_in_pack(edit, found, field, value.bytes)
         }
+        Some(View::Large(Large::ExpiringHash(_))) => {
+            change_expiring(edit, hasher, |hash| hash.put((hasher, thresholds), field, value, None))
+        }
         Some(_) => set_in_map(edit, hasher, field, value),
     }
+}
+
+/// Like [`set`], with an expiry.
+#[inline]
+pub fn set_with_expiry(
+    edit: &mut Edit<'_, '_>,
+    limits: (Hasher, &Thresholds),
+    field: &[u8],
+    value: NewValue<'_>,
+    expires: Option<u64>,
+) -> bool {
+    match expires {
+        None => set(edit, limits, field, value),
+        Some(_) => change_expiring(edit, limits.0, |hash| hash.put(limits, field, value, expires)),
+    }
+}
+
+/// Sets or removes the expiry of a field that exists.
+pub fn set_expiry(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8], expires: Option<u64>) {
+    change_expiring(edit, hasher, |hash| hash.set_expiry(field, expires));
+}
+
+/// Changes a hash or a missing key in the encoding with expiries. Without any expiry left, the hash
+/// returns to a plain encoding, so that it can be saved as RDB version 10 again.
+fn change_expiring<T: Default>(
+    edit: &mut Edit<'_, '_>,
+    hasher: Hasher,
+    change: impl FnOnce(&mut ExpiringHash) -> T,
+) -> T {
+    let converted = match edit.entry().map(|entry| entry.view()) {
+        None => Some(ExpiringHash::new()),
+        Some(View::Packed(Packing::Hash, bytes)) => {
+            Some(ExpiringHash::from_pack(Pack::new(bytes), hasher))
+        }
+        Some(_) => None,
+    };
+    if let Some(hash) = converted {
+        edit.put_keeping_expiry(NewEntryValue::Large(Large::ExpiringHash(hash)));
+    }
+    let changed = edit.change_large(|large| {
+        if let Large::Hash(map) = large {
+            *large = Large::ExpiringHash(ExpiringHash::from_map(std::mem::take(map), hasher));
+        }
+        let Large::ExpiringHash(hash) = large else { return None };
+        let (result, mut pairs) = (change(hash), None);
+        match (hash.next_expiry(), hash) {
+            (Some(_), _) => {}
+            (None, ExpiringHash::Packed(packed)) => pairs = Some(packed.to_pairs()),
+            (None, ExpiringHash::Map(map)) => *large = Large::Hash(std::mem::take(&mut map.fields)),
+        }
+        Some((result, pairs))
+    });
+    let Some((result, pairs)) = changed.flatten() else { return T::default() };
+    if let Some(pairs) = pairs {
+        edit.put_keeping_expiry(NewEntryValue::Packed(Packing::Hash, &pairs));
+    }
+    result
 }
 
 fn set_in_pack(
@@ -171,7 +332,8 @@ fn set_in_map(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8], value: NewV
     new.unwrap_or(false)
 }
 
-/// Removes a field and returns whether it existed. Deletes the key with its last field.
+/// Removes a field, expired or not, and returns whether it existed. Deletes the key with its last
+/// field.
 pub fn remove(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8]) -> bool {
     let left = match edit.entry().map(|entry| entry.view()) {
         Some(View::Packed(Packing::Hash, bytes)) => {
@@ -196,6 +358,16 @@ pub fn remove(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8]) -> bool {
                 _ => 1,
             });
             left.unwrap_or(1)
+        }
+        Some(View::Large(Large::ExpiringHash(hash))) => {
+            if hash.get(field).is_none() {
+                return false;
+            }
+            let left = hash.len() - 1;
+            if left > 0 {
+                change_expiring(edit, hasher, |hash| hash.remove(field));
+            }
+            left
         }
         _ => return false,
     };

@@ -1,13 +1,14 @@
 //! The keyspace: databases, their hash tables, and the incremental snapshot traversal.
 
 use crate::evict::EvictionPool;
-pub use crate::expire::ExpireCycle;
+pub use crate::expire::{ExpireCycle, Reclaimed};
 use crate::fenwick::Fenwick;
 use crate::functions::Functions;
 use crate::lazy_free::LazyFreeQueue;
 use crate::random::Random;
 use crate::snapshot::Snapshot;
 use crate::table::{Edit, EntryRef, Hash, Hasher, Table, prefetch};
+use crate::value::Extensions;
 use crate::watch::Watched;
 use wire::slot::SLOTS;
 
@@ -379,6 +380,17 @@ impl Keyspace {
     /// Number of keys with an expiry in a database.
     pub fn volatile_len(&self, db: u32) -> usize {
         self.tables(db).map(|(_, table)| table.volatile_len()).sum()
+    }
+
+    /// Number of hashes with field expiries in a database.
+    pub fn expiring_hashes(&self, db: u32) -> usize {
+        self.tables(db).map(|(_, table)| table.expiring_hashes()).sum()
+    }
+
+    /// The extensions that a snapshot started now has to store.
+    pub fn extensions(&self) -> Extensions {
+        let tables = (0..self.databases()).flat_map(|db| self.tables(db));
+        tables.fold(Extensions::default(), |all, (_, table)| all.and(table.extensions()))
     }
 
     /// Swaps two databases. `now` decides which watched keys have expired.

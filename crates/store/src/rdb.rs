@@ -3,7 +3,7 @@
 //! [`Encoder`] encodes snapshot batches, [`Reader`] decodes input split at any byte, and [`Loader`]
 //! inserts the result into a keyspace. [`payload`] is the single-value format of DUMP and RESTORE.
 //! Values are decoded directly into their in-memory encoding according to [`Settings`]. Output is
-//! version [`VERSION`], which Redis 7.0 and later read.
+//! version [`VERSION`], which Redis 7.0 and later read, unless the data needs more: see [`Format`].
 //!
 //! This module does no I/O and reads no clock.
 
@@ -21,6 +21,7 @@ pub mod payload;
 mod reader;
 mod stream_node;
 mod text;
+mod vendor;
 mod write;
 mod ziplist;
 
@@ -35,3 +36,4 @@ pub use load::{LoadError, LoadOptions, Loader};
 pub use reader::{
     Checksum, Item, KeyItem, Limits, Loaded, ReadLocation, ReadPhase, Reader, Settings, is_snapshot,
 };
+pub use vendor::{Format, Vendor};

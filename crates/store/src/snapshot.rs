@@ -40,14 +40,14 @@ pub struct Records {
     bytes: Vec<u8>,
     bigs: Vec<BigString>,
     larges: Vec<Large>,
-    /// Bytes of the strings in `bigs`. Collections stay where they are, and are shared.
+    /// Bytes of the strings in `bigs`. Collections and huge strings are counted separately.
     shared: usize,
 }
 
 /// What emptying a batch released.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Emptied {
-    /// Large collections.
+    /// Large collections and huge strings.
     larges: usize,
     /// Bytes freed because the batch held the last reference.
     freed: usize,
@@ -178,8 +178,10 @@ impl Snapshot {
         if self.open.bytes.capacity() == 0 {
             self.open = self.spare.pop().unwrap_or_else(Records::with_room);
         }
-        if let View::Large(_) = entry.view() {
-            self.cow.open();
+        match entry.view() {
+            View::Large(_) => self.cow.open(),
+            View::Big(big) if big.is_huge() => self.cow.open(),
+            _ => {}
         }
         self.held += self.open.push(db, entry);
         if self.open.footprint() >= BATCH_BYTES {
@@ -239,7 +241,7 @@ impl Records {
             }
             View::Big(big) => {
                 self.bigs.push(big.clone());
-                self.shared += big.footprint();
+                self.shared += if big.is_huge() { 0 } else { big.footprint() };
                 (form::BIG, &[])
             }
             View::Packed(packing, bytes) => (form::PACKED + packing as u8, bytes),
@@ -273,10 +275,13 @@ impl Records {
     /// this on the encoding thread. Calls `pause` periodically.
     pub fn empty(&mut self, pause: &mut dyn FnMut()) -> Emptied {
         self.bytes.clear();
-        self.bigs.clear();
         self.shared = 0;
-        let larges = self.larges.len();
-        Emptied { larges, freed: self.larges.drain(..).map(|large| large.free(pause)).sum() }
+        let huge = self.bigs.drain(..).filter(BigString::is_huge).map(|big| big.unshared_len());
+        let freed = huge.chain(self.larges.drain(..).map(|large| large.free(pause)));
+        freed.fold(Emptied::default(), |all, freed| Emptied {
+            larges: all.larges + 1,
+            freed: all.freed + freed,
+        })
     }
 
     /// Iterates over the records in capture order.

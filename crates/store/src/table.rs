@@ -13,6 +13,7 @@
 
 mod edit;
 mod entry;
+mod extended;
 mod hash;
 mod intrinsics;
 mod segment;
@@ -26,6 +27,7 @@ use crate::lazy_free::LazyFreeQueue;
 use crate::snapshot::Snapshot;
 use crate::value::View;
 use entry::Entry;
+use extended::ExtendedValues;
 use segment::{Bucket, LANES, MAX_BITS, MAX_PROBE, Segment, home, tag};
 use std::marker::PhantomData;
 use std::num::NonZeroUsize;
@@ -59,6 +61,7 @@ pub struct Table {
     heads: Vec<CaptureState>,
     /// Entries with an expiry; each stores its index in this list.
     volatile: Vec<Entry>,
+    extended: Option<Box<ExtendedValues>>,
     /// How many segments there are.
     segments: usize,
     hasher: Hasher,
@@ -167,6 +170,7 @@ impl Table {
             heads: vec![CaptureState::default()],
             len: 0,
             volatile: Vec::new(),
+            extended: None,
             footprint: 0,
             segments: 1,
             hasher,
@@ -205,9 +209,9 @@ impl Table {
             + self.volatile_overhead()
     }
 
-    /// Returns the part of the overhead used by the expiry index.
+    /// Returns the part of the overhead used by the expiry indexes.
     pub fn volatile_overhead(&self) -> usize {
-        self.volatile.capacity() * size_of::<Entry>()
+        self.volatile.capacity() * size_of::<Entry>() + self.extended_overhead()
     }
 
     #[inline]

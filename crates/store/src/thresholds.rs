@@ -1,6 +1,9 @@
 //! Size limits of the compact encodings, with Redis's names and defaults. Only lists convert back
 //! to the compact encoding after shrinking.
 
+use crate::rdb::Vendor;
+use crate::stream::IdempotencyLimits;
+
 /// Encoding limits. Entry limits count elements, fields or members; value limits are in bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Thresholds {
@@ -26,10 +29,21 @@ pub struct Thresholds {
     pub stream_bytes: u64,
     /// `stream-node-max-entries`.
     pub stream_entries: u64,
+    /// `stream-idmp-duration` and `stream-idmp-maxsize`.
+    pub stream_idmp: IdempotencyLimits,
     /// `hll-sparse-max-bytes`.
     pub hll_sparse_bytes: u64,
     /// `proto-max-bulk-len`: the length to which a command may grow a string.
     pub string_bytes: u64,
+    /// How values are serialized.
+    pub rdb: RdbSettings,
+}
+
+/// Settings of RDB files and payloads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct RdbSettings {
+    /// `rdb-format`.
+    pub vendor: Vendor,
     /// DEBUG SET-SKIP-CHECKSUM-VALIDATION: accept payloads with a wrong checksum.
     pub skip_checksums: bool,
 }
@@ -48,9 +62,10 @@ impl Default for Thresholds {
             zset_value: 64,
             stream_bytes: 4096,
             stream_entries: 100,
+            stream_idmp: IdempotencyLimits { duration: 100, max_size: 100 },
             hll_sparse_bytes: 3000,
             string_bytes: 512 << 20,
-            skip_checksums: false,
+            rdb: RdbSettings::default(),
         }
     }
 }

@@ -4,9 +4,12 @@
 //! Larger values are heap-allocated and shared with snapshots: [`Big`] for strings, [`Large`] for
 //! collections.
 
+mod extension;
 mod large;
 mod pages;
 
+pub(crate) use extension::Tracking;
+pub use extension::{Extension, Extensions};
 pub use large::{Large, Packing};
 pub use pages::{PAGE, Page, Pages};
 
@@ -104,6 +107,41 @@ impl BigString {
         }
     }
 
+    /// Whether a snapshot treats it like a large collection: it is written in parts, and counts as
+    /// retained memory only as far as writes copy or remove it.
+    #[inline]
+    pub(crate) fn is_huge(&self) -> bool {
+        self.len() >= 8 << 20
+    }
+
+    /// The part that a snapshot writes next, from a multiple of [`PAGE`], and where the one after
+    /// it begins.
+    pub(crate) fn part_at(&self, at: u64) -> (Page, Option<u64>) {
+        let start = at as usize;
+        let page = match self {
+            BigString::Shared(bytes) => {
+                Page { bytes: Arc::clone(bytes), start, len: (bytes.len() - start).min(16 * PAGE) }
+            }
+            BigString::Paged(pages) => pages.pages()[start / PAGE].clone(),
+        };
+        let end = start + page.len;
+        (page, (end < self.len()).then_some(end as u64))
+    }
+
+    /// The bytes that dropping it frees.
+    pub(crate) fn unshared_len(&self) -> usize {
+        let own = |bytes: &Arc<[u8]>| if Arc::strong_count(bytes) == 1 { bytes.len() } else { 0 };
+        match self {
+            BigString::Shared(bytes) => own(bytes),
+            BigString::Paged(pages) => pages.pages().iter().map(|page| own(&page.bytes)).sum(),
+        }
+    }
+
+    /// Bytes that were copied since the last call because they were shared.
+    pub(crate) fn take_copied(&mut self) -> usize {
+        if let BigString::Paged(pages) = self { std::mem::take(&mut pages.copied) } else { 0 }
+    }
+
     /// Returns the string's contiguous byte ranges.
     pub fn runs(&self) -> Vec<Page> {
         match self {
@@ -139,6 +177,12 @@ impl View<'_> {
             View::Packed(packing, _) => packing.kind(),
             View::Large(large) => large.kind(),
         }
+    }
+
+    /// What the table records about the value, if it has an extension.
+    #[inline]
+    pub(crate) fn tracking(self) -> Option<Tracking> {
+        if let View::Large(large) = self { large.tracking() } else { None }
     }
 
     /// Length of the string in bytes. A collection counts as the empty string here.

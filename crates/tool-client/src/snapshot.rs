@@ -15,18 +15,26 @@ const LONGEST_LINE: usize = 1024;
 
 /// Asks for a snapshot, and waits until it begins.
 pub fn request(server: &mut (impl Read + Write)) -> io::Result<Size> {
+    announce_version(server)?;
     server.write_all(b"SYNC\r\n")?;
     size(server)
 }
 
 /// Requests a snapshot with PSYNC, and also returns its replication offset.
 pub fn request_with_offset(server: &mut (impl Read + Write)) -> io::Result<(Size, u64)> {
+    announce_version(server)?;
     server.write_all(b"PSYNC ? -1\r\n")?;
     let text = line(server)?;
     let rest = text.strip_prefix("+FULLRESYNC ");
     let position = rest.and_then(|rest| rest.split(' ').nth(1)?.parse().ok());
     let position = position.ok_or_else(|| invalid_data(&text))?;
     Ok((size(server)?, position))
+}
+
+/// Lets Valkey send its newest RDB format. Redis replies with an error, which does not matter.
+fn announce_version(server: &mut (impl Read + Write)) -> io::Result<()> {
+    server.write_all(format!("REPLCONF version {}\r\n", wire::VALKEY_VERSION).as_bytes())?;
+    line(server).map(drop)
 }
 
 fn line(server: &mut impl Read) -> io::Result<String> {

@@ -26,5 +26,9 @@ pub use error::ProtocolError;
 /// The Redis version that Holdfast is compatible with and reports to clients.
 pub const REDIS_VERSION: &str = "7.2.4";
 
+/// The Valkey version whose commands and files Holdfast supports. Valkey sends a replica that does
+/// not report it an older RDB format, and fails if that cannot hold the data.
+pub const VALKEY_VERSION: &str = "9.1.0";
+
 /// The version of Holdfast.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -43,6 +43,11 @@ pub(super) fn type_name(code: u8) -> &'static str {
         19 => "stream-v2",
         20 => "set-listpack",
         21 => "stream-v3",
+        22 | 24 => "hash-hashtable-md",
+        23 | 25 => "hash-listpack-md",
+        26 => "stream-v4",
+        27 => "stream-v5",
+        28 => "array",
         _ => "unknown",
     }
 }
@@ -72,9 +77,11 @@ pub(super) fn reason(kind: &ErrorKind, stopped: &ReadLocation<'_>) -> String {
             inside(&collection(*fault, stopped.code.unwrap_or_default()))
         }
         ErrorKind::UnsupportedType { type_name, .. } => {
-            format!("A {type_name} cannot be checked: Holdfast does not support its encoding")
+            format!("Cannot check a value of type {type_name}: Holdfast does not support it")
         }
-        ErrorKind::BadLength | ErrorKind::TrailingBytes => inside(&kind.to_string()),
+        ErrorKind::BadLength | ErrorKind::TrailingBytes | ErrorKind::UnsupportedKeyMetadata => {
+            inside(&kind.to_string())
+        }
     }
 }
 
@@ -90,7 +97,8 @@ fn collection(fault: CollectionError, code: u8) -> String {
         (CollectionError::Duplicate, 4) => "Duplicate hash fields detected",
         (CollectionError::Score, 3 | 5) => "Zset with NAN score detected",
         (CollectionError::Empty, _) => "There is no element",
-        (CollectionError::Expiring, _) => "A field expires, which Holdfast does not support",
+        (CollectionError::Expiry, _) => "Hash field has an invalid expire time",
+        (CollectionError::Idempotency, _) => "Stream IDMP entries loading failed.",
         (CollectionError::Summary, _) => "Stream length inconsistent with rax entries",
         (CollectionError::Pending, _) => "Consumer entry not found in group global PEL",
         (CollectionError::Node, _) => "Quicklist integrity check failed.",
@@ -108,7 +116,7 @@ fn packed(code: u8) -> &'static str {
         12 => "Zset ziplist",
         13 => "Hash ziplist",
         14 => "Ziplist",
-        15 | 19 | 21 => "Stream listpack",
+        15 | 19 | 21 | 26 | 27 => "Stream listpack",
         16 => "Hash listpack",
         17 => "Zset listpack",
         18 => "Listpack",

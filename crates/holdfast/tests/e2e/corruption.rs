@@ -211,7 +211,7 @@ fn repairing_an_earlier_aof_file_drops_the_later_ones() {
 fn an_unknown_command_in_the_aof_is_reported_with_its_location() {
     for (lines, name) in [
         (&["SET a 1", "FROB b", "SET c 1"][..], "FROB"),
-        (&["SET a 1", "PFADD b element", "SET c 1"], "PFADD"),
+        (&["SET a 1", "ARSET b 0 element", "SET c 1"], "ARSET"),
         (&["SET a 1", "MULTI", "SET b 1", "FROB b", "EXEC", "SET c 1"], "FROB"),
     ] {
         let dir = log_of(&[requests(lines.iter().copied())]);

@@ -134,3 +134,23 @@ fn a_client_that_never_reads_does_no_harm() {
     drop(deaf);
     until("the deaf client is gone", || (other.info("connected_clients") == "1").then_some(()));
 }
+
+#[test]
+fn a_huge_string_is_saved_in_parts_and_is_not_counted_as_retained() {
+    for preamble in ["yes", "no"] {
+        let mut server = Server::with(&["--appendonly", "yes", "--aof-use-rdb-preamble", preamble]);
+        let mut client = server.client();
+        client.call(&["SET", "whole", &"0123456789".repeat(1_000_000)]);
+        (1..=64).for_each(|n| drop(client.line(&format!("SETBIT paged {} 1", n * 8_000_001))));
+        let digests =
+            |client: &mut Client| ["DIGEST whole", "DIGEST paged"].map(|it| client.line(it));
+        let before = digests(&mut client);
+        assert_eq!(client.line("SAVE"), "+OK");
+        let retained: u64 = client.info("rdb_last_cow_size").parse().expect("a number");
+        assert!(retained < 16 << 20, "{retained} bytes");
+        assert!(client.line("BGREWRITEAOF").starts_with('+'));
+        until("it is rewritten", || (client.info("aof_rewrite_in_progress") == "0").then_some(()));
+        server.restart();
+        assert_eq!(digests(&mut server.client()), before);
+    }
+}

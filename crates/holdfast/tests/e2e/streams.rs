@@ -41,3 +41,20 @@ fn movable_keys_are_found_in_cluster_mode() {
         assert_eq!(node.line(line), single.line(line), "{line}");
     }
 }
+
+#[test]
+fn a_blocked_claim_is_served_when_an_entry_becomes_idle_or_is_released() {
+    let server = Server::start();
+    let (mut client, mut claimer) = (server.client(), server.client());
+    client.line("XADD s 1 a b");
+    client.line("XGROUP CREATE s g 0");
+    client.line("XREADGROUP GROUP g first STREAMS s >");
+    let claimed = claimer.line("XREADGROUP GROUP g second BLOCK 0 CLAIM 300 STREAMS s >");
+    let idle = claimed.strip_prefix("[[s [[1-0 [a b] :").and_then(|it| it.strip_suffix(" :1]]]]"));
+    assert!(idle.and_then(|idle| idle.parse().ok()) >= Some(300), "{claimed}");
+    claimer.send(&requests(["XREADGROUP GROUP g third BLOCK 0 CLAIM 90000000 STREAMS s >"]));
+    until("it blocks", || (client.info("blocked_clients") == "1").then_some(()));
+    assert_eq!(client.line("XNACK s g SILENT IDS 1 1-0"), ":1");
+    assert!(show(&claimer.read()).starts_with("[[s [[1-0 [a b] :"));
+    assert_eq!(client.line("XPENDING s g"), "[:1 1-0 1-0 [[third 1]]]");
+}

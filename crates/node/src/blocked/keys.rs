@@ -33,6 +33,8 @@ pub(crate) struct BlockedClients {
     deadlines: BTreeSet<(Instant, ConnId)>,
     /// For each key, the number of clients that its deletion unblocks.
     on_removal: BTreeMap<DbKey, usize>,
+    /// The clients whose condition can be met without a write.
+    timed: BTreeSet<ConnId>,
     /// Keys with waiters that have been written to.
     ready: VecDeque<DbKey>,
     /// The same keys, for lookup.
@@ -56,7 +58,7 @@ pub(crate) struct BlockedClient {
 
 impl BlockedClient {
     fn answered_by_removal(&self) -> impl Iterator<Item = &DbKey> {
-        let answered = |wants: &[WakeCondition]| wants.iter().any(|want| want.is_met(None));
+        let answered = |wants: &[WakeCondition]| wants.iter().any(|want| want.is_met(None, 0));
         self.keys.iter().filter(move |(_, wants)| answered(wants)).map(|(key, _)| key)
     }
 }
@@ -74,11 +76,15 @@ impl BlockedClients {
         if let Some(at) = waiter.deadline {
             self.deadlines.insert((at, conn));
         }
+        if waiter.keys.values().flatten().any(WakeCondition::depends_on_time) {
+            self.timed.insert(conn);
+        }
         self.waiters.insert(conn, waiter);
     }
 
     fn remove(&mut self, conn: ConnId) -> Option<BlockedClient> {
         let waiter = self.waiters.remove(&conn)?;
+        self.timed.remove(&conn);
         for key in waiter.keys.keys() {
             if let Some(queue) = self.queues.get_mut(key) {
                 // It is usually the first, even when thousands are served at once.
@@ -166,6 +172,13 @@ impl BlockedClients {
             .for_each(|name| self.mark(name));
     }
 
+    /// Marks the keys as ready whose pending entries may have become idle for XREADGROUP CLAIM.
+    pub(crate) fn mark_timed(&mut self) {
+        let waiters = self.timed.iter().filter_map(|conn| self.waiters.get(conn));
+        let names: BTreeSet<&DbKey> = waiters.flat_map(|waiter| waiter.keys.keys()).collect();
+        names.into_iter().cloned().collect::<Vec<_>>().into_iter().for_each(|name| self.mark(name));
+    }
+
     fn mark(&mut self, name: DbKey) {
         if self.marked.insert(name.clone()) {
             self.ready.push_back(name);
@@ -197,8 +210,9 @@ impl BlockedClients {
         conn: ConnId,
         name: &DbKey,
         value: Option<View<'_>>,
+        now: u64,
     ) -> Option<DelayedRequest> {
-        self.waiters.get(&conn)?.keys.get(name)?.iter().find(|want| want.is_met(value))?;
+        self.waiters.get(&conn)?.keys.get(name)?.iter().find(|want| want.is_met(value, now))?;
         self.key_is_gone = value.is_none();
         self.take(conn)
     }

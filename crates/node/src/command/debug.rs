@@ -219,7 +219,7 @@ impl Node {
                 let longest = Span::secs(LONGEST_SLEEP as u64);
                 self.switches.slow_writes = Span::micros(micros).min(longest);
             }
-            _ => self.config.memory.thresholds.skip_checksums = !is_zero(flag),
+            _ => self.config.memory.thresholds.rdb.skip_checksums = !is_zero(flag),
         }
         reply.ok();
     }

@@ -220,6 +220,9 @@ impl Node {
         field("sync_partial_ok", &partial);
         field("sync_partial_err", &refused);
         field("expired_keys", &self.data.counters.expired);
+        // Valkey's name and Redis's.
+        field("expired_fields", &self.data.counters.expired_fields);
+        field("expired_subkeys", &self.data.counters.expired_fields);
         let expiry = &statistics.expiry;
         field("expired_stale_perc", &format!("{:.2}", expiry.stale * 100.0));
         field("expired_time_cap_reached_count", &expiry.stops);
@@ -312,7 +315,15 @@ impl Node {
             if keys > 0 {
                 let volatile = self.data.keyspace.volatile_len(db);
                 let ttl = self.data.keyspace.average_ttl(db, now.wall.millis());
-                field(&format!("db{db}"), &format!("keys={keys},expires={volatile},avg_ttl={ttl}"));
+                // Parsers written for Redis 7.2 expect three values.
+                let hashes = match self.data.keyspace.expiring_hashes(db) {
+                    0 => String::new(),
+                    count => format!(",subexpiry={count},keys_with_volatile_items={count}"),
+                };
+                field(
+                    &format!("db{db}"),
+                    &format!("keys={keys},expires={volatile},avg_ttl={ttl}{hashes}"),
+                );
             }
         }
     }

@@ -21,7 +21,7 @@ impl Node {
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) {
-        let (words, keys) = match MigrateOptions::read(args) {
+        let (mut words, keys) = match MigrateOptions::read(args) {
             Ok(read) => read,
             Err(error) => return Reply::new(cx.buffer, session.protocol).error(error),
         };
@@ -38,6 +38,7 @@ impl Node {
         if keys.is_empty() {
             return Reply::new(cx.buffer, session.protocol).simple("NOKEY");
         }
+        words.vendor = self.config.memory.thresholds.rdb.vendor;
         session.waiting.begin(Awaited::MigrateTarget);
         let (asked, keys) = ((session.conn, words), (session.db, keys));
         self.migrations.begin(asked, keys, &self.data.keyspace, cx.now, cx.out);

@@ -319,6 +319,9 @@ impl Node {
                 line("master_refused_hint", &REFUSAL_HINT);
             }
         }
+        if let Some(why) = self.primary_link.unreadable() {
+            line("master_sync_error", &why);
+        }
         if self.stream.has_diverged() {
             line("master_diverged", &1);
         }

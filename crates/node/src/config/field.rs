@@ -2,6 +2,7 @@
 
 use front::Allowed;
 use store::evict::EvictionOrder;
+use store::rdb::Vendor;
 use wire::number;
 
 /// A typed value with a normalised byte form.
@@ -140,6 +141,19 @@ impl Text for Policy {
         };
         *self =
             Policy { order, volatile: text.starts_with("volatile"), lrm: text.ends_with("lrm") };
+    }
+}
+
+impl Text for Vendor {
+    fn show(&self) -> String {
+        String::from(match self {
+            Vendor::Redis => "redis",
+            Vendor::Valkey => "valkey",
+        })
+    }
+
+    fn take(&mut self, text: &str) {
+        *self = if text == "valkey" { Vendor::Valkey } else { Vendor::Redis };
     }
 }
 

@@ -10,6 +10,7 @@ use crate::replication_stream::Change;
 use machine::{Now, Out, Span};
 use store::effects::EffectsSummary;
 use store::events::{Event, EventClasses};
+use store::keyspace::Reclaimed;
 
 impl Node {
     /// Propagates the recorded effects. `args` is the request, and `raw` its bytes if it arrived in
@@ -81,13 +82,12 @@ impl Node {
         }
         let mut gone = Vec::new();
         let ticks = out.ticks();
-        let cycle = self.data.keyspace.expire_cycle(now.wall.millis(), units, |db_slot, key| {
-            gone.push((db_slot.db(), key.to_vec()));
-        });
-        for (db, key) in gone {
-            self.data.counters.expired += 1;
-            self.data.effects.notify(Event::EXPIRED, db, &key);
-            self.data.effects.command(1, &[b"DEL", &key]);
+        let cycle =
+            self.data.keyspace.expire_cycle(now.wall.millis(), units, |db_slot, key, what| {
+                gone.push((db_slot.db(), key.to_vec(), what));
+            });
+        for (db, key, what) in gone {
+            self.record_expiry(db, &key, what);
             self.commit(db, &[], &[]);
         }
         let spent = out.ticks().wrapping_sub(ticks);
@@ -100,6 +100,23 @@ impl Node {
         );
         if cycle.more {
             out.more_work(25);
+        }
+    }
+
+    /// Records the effects of removing an expired key, or expired fields of a hash.
+    fn record_expiry(&mut self, db: u32, key: &[u8], what: Reclaimed) {
+        let (effects, counters) = (&mut self.data.effects, &mut self.data.counters);
+        let Reclaimed::Fields { fields, was_emptied } = what else {
+            counters.expired += 1;
+            effects.notify(Event::EXPIRED, db, key);
+            return effects.command(1, &[b"DEL", key]);
+        };
+        counters.expired_fields += fields.len() as u64;
+        let words = [b"HDEL", key].into_iter().chain(fields.iter().map(Vec::as_slice));
+        effects.command(fields.len() as u64, &words.collect::<Vec<_>>());
+        effects.notify(Event::HEXPIRED, db, key);
+        if was_emptied {
+            effects.notify(Event::DEL, db, key);
         }
     }
 

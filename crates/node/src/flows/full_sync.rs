@@ -11,7 +11,7 @@ use crate::snapshot::SnapshotFormat;
 use machine::{ConnId, FileError, FileOutput, Level, Now, Out, Ticket};
 use replication::{FullResync, ReplicationIds, Target};
 use restart::{LateReplicaAction, Loss};
-use store::rdb::{LoadOptions, Settings};
+use store::rdb::{Format, LoadOptions, Settings};
 
 /// The replica's side.
 impl Node {
@@ -142,13 +142,7 @@ impl Node {
         {
             Ok(Some(whole)) => whole,
             Ok(None) => return self.primary_link.pace_snapshot(&self.config.rdb, now.mono, out),
-            Err(why) => {
-                out.log(
-                    Level::Warning,
-                    format_args!("Failed trying to load the MASTER snapshot: {why}"),
-                );
-                return self.drop_link(now, out);
-            }
+            Err(why) => return self.reject_unreadable(why, now, out),
         };
         let wipes = keys == 0 && !self.data.keyspace.is_empty();
         if wipes && self.is_suspect(offer) && self.protects(Loss::Empty) {
@@ -157,6 +151,22 @@ impl Node {
         if self.primary_link.diskless_load_state().is_some() {
             self.switch_data(now, out);
         }
+    }
+
+    /// Drops the link after a snapshot that cannot be loaded. The next one is likely to be the
+    /// same, and costs the primary as much, so retries back off and are not logged as warnings.
+    fn reject_unreadable(&mut self, why: String, now: Now, out: &mut Out) {
+        let level = self.primary_link.unreadable().map_or(Level::Warning, |_| Level::Verbose);
+        out.log(
+            level,
+            format_args!(
+                "Failed trying to load the MASTER snapshot: {why}. Keeping the current data and \
+                 retrying with increasing delays. 'holdfast preflight' on the primary lists what \
+                 Holdfast cannot load."
+            ),
+        );
+        self.drop_link(now, out);
+        self.primary_link.back_off_unreadable(why, now.mono, out);
     }
 
     /// Handles the completion of a file operation of the incoming snapshot.
@@ -241,17 +251,19 @@ impl Node {
             return;
         }
         self.send_keyless(now, out);
+        let vendor = self.config.memory.thresholds.rdb.vendor;
         if self.snapshot.is_running() {
             // Other replicas already wait for this file, so the backlog from its offset is
             // retained.
             if let Some(position) = self.snapshot.replica_offset() {
-                let waiting = self.replica_links.waiting();
+                let waiting = self.replica_links.waiting_for(self.snapshot.file_format(), vendor);
                 self.send_fullresync(&waiting, position, true, out);
             }
             return;
         }
-        let Some(FullSync { replicas, diskless: straight }) =
-            self.replica_links.due_full_sync(&self.config.repl, now.mono)
+        let own = || Format { extensions: self.data.keyspace.extensions(), vendor };
+        let Some(FullSync { replicas, diskless: straight, format }) =
+            self.replica_links.due_full_sync(&self.config.repl, own, now.mono)
         else {
             return;
         };
@@ -271,7 +283,8 @@ impl Node {
         }
         let (mark, aux) = (self.new_eof_mark(), self.sync_fields(now));
         let keyspace = &mut self.data.keyspace;
-        let form = SnapshotFormat::rdb(self.config.rdb_options(now), &aux, &keyspace.functions);
+        let form =
+            SnapshotFormat::rdb((self.config.rdb_options(now), format), &aux, &keyspace.functions);
         self.snapshot.begin_replicas(keyspace, form, (replicas, mark), now.mono, out);
     }
 
@@ -286,7 +299,8 @@ impl Node {
         let (mark, aux) = (self.new_eof_mark(), self.sync_fields(now));
         let functions = &self.data.keyspace.functions;
         let snapshot =
-            SnapshotFormat::rdb(self.config.rdb_options(now), &aux, functions).without_keys();
+            SnapshotFormat::rdb((self.config.rdb_options(now), Format::default()), &aux, functions)
+                .without_keys();
         for conn in &waiting {
             out.queue(*conn, &[&b"$EOF:"[..], &mark, b"\r\n"].concat());
             out.queue(*conn, &snapshot);

@@ -10,7 +10,7 @@ use wire::command::{self, Command};
 
 /// The key events that invalidate client-side caches.
 pub(super) const INVALIDATING_EVENTS: EventClasses =
-    EventClasses::CHANGES.and(EventClasses::DATABASE);
+    EventClasses::CHANGES.and(EventClasses::SILENT).and(EventClasses::DATABASE);
 
 /// The percentage of time that incremental cleanup may use.
 const SHARE: u8 = 25;
@@ -68,7 +68,7 @@ impl Node {
     pub(super) fn queue_invalidations(&mut self, event: Event, key: &[u8]) {
         if event.class == EventClasses::DATABASE {
             self.tracking.all_changed(self.current_client);
-        } else if event.class.overlap(EventClasses::CHANGES) {
+        } else if event.class.overlap(INVALIDATING_EVENTS) {
             self.tracking.changed(key, self.current_client);
         }
     }

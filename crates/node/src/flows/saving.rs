@@ -6,6 +6,8 @@ use crate::persistence::aof::offset_annotation;
 use crate::recovery::DataFile;
 use crate::snapshot::{Outcome, PressureLimits, Saved, SnapshotFormat};
 use machine::{AnyMessage, FileError, FileOutput, Level, Now, Out, Span, Ticket};
+use store::rdb::Format;
+use store::value::Extensions;
 
 impl Node {
     /// Begins to save the data into `dbfilename`.
@@ -50,7 +52,7 @@ impl Node {
     pub(super) fn rdb_format(&self, base: bool, now: Now) -> SnapshotFormat {
         self.form_with(
             SavedReplInfo::fields(&self.stream, self.primary_link.is_replica()),
-            base,
+            (base, self.data.keyspace.extensions()),
             now,
         )
     }
@@ -62,13 +64,13 @@ impl Node {
         if let Some((_, id)) = origin.iter_mut().find(|(name, _)| *name == "repl-id") {
             *id = self.stream.identity().id.flushed().to_string();
         }
-        self.form_with(origin, false, now).without_keys()
+        self.form_with(origin, (false, Extensions::default()), now).without_keys()
     }
 
     fn form_with(
         &self,
         origin: Vec<(&'static str, String)>,
-        base: bool,
+        (base, extensions): (bool, Extensions),
         now: Now,
     ) -> SnapshotFormat {
         let mut aux = vec![
@@ -79,7 +81,12 @@ impl Node {
         ];
         aux.extend(origin);
         aux.push(("aof-base", u8::from(base).to_string()));
-        SnapshotFormat::rdb(self.config.rdb_options(now), &aux, &self.data.keyspace.functions)
+        let format = Format { extensions, vendor: self.config.memory.thresholds.rdb.vendor };
+        SnapshotFormat::rdb(
+            (self.config.rdb_options(now), format),
+            &aux,
+            &self.data.keyspace.functions,
+        )
     }
 
     /// Returns the format of a new AOF base.

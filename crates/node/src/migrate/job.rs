@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use store::keyspace::Keyspace;
 use store::rdb::lzf::Compressor;
-use store::rdb::{Encoded, Piece, payload};
+use store::rdb::{Encoded, Piece, Vendor, payload};
 use store::value::View;
 use wire::request::encode;
 
@@ -83,8 +83,8 @@ struct EncodedValue {
     slotted: bool,
 }
 
-fn encode_value(value: View<'_>, pause: &mut dyn FnMut()) -> Encoded {
-    payload::encode_with_pauses(value, Some(&mut Compressor::new()), pause)
+fn encode_value(value: View<'_>, vendor: Vendor, pause: &mut dyn FnMut()) -> Encoded {
+    payload::encode_with_pauses(value, vendor, Some(&mut Compressor::new()), pause)
 }
 
 /// How an attempt ended.
@@ -173,6 +173,7 @@ impl MigrateJob {
 
     /// Sends keys until the output queue is full.
     pub(super) fn send(&mut self, keyspace: &Keyspace, wall: u64, out: &mut Out) {
+        let vendor = self.options.vendor;
         let State::Connected(conn) = self.state else { return };
         while self.sent < self.keys.len() && self.encoding.is_none() {
             if out.queued(conn) > MAX_QUEUED {
@@ -192,11 +193,11 @@ impl MigrateJob {
             {
                 let large = large.clone();
                 self.encoding = Some(out.offload(move |pause| {
-                    let payload = encode_value(View::Large(&large), pause);
+                    let payload = encode_value(View::Large(&large), vendor, pause);
                     Box::new(EncodedValue { payload, expires, slotted })
                 }));
             } else {
-                let payload = encode_value(entry.view(), &mut || {});
+                let payload = encode_value(entry.view(), vendor, &mut || {});
                 self.put(EncodedValue { payload, expires, slotted }, wall, out);
             }
         }

@@ -2,6 +2,7 @@
 
 use client::{Credentials, Target};
 use machine::Span;
+use store::rdb::Vendor;
 use wire::number;
 
 /// The timeout in milliseconds if the command's is not positive.
@@ -19,6 +20,8 @@ pub(crate) struct MigrateOptions {
     pub(super) replace: bool,
     /// The credentials from AUTH or AUTH2.
     pub(super) credentials: Option<Credentials>,
+    /// `rdb-format`.
+    pub(crate) vendor: Vendor,
 }
 
 impl MigrateOptions {
@@ -61,7 +64,18 @@ impl MigrateOptions {
         let timeout = Span::millis((timeout as u64).min(u64::MAX / 4_000_000));
         let host = String::from_utf8_lossy(args[1]).into_owned();
         let to = Target { host, port: port(args[2]) };
-        Ok((MigrateOptions { to, db, timeout, copy, replace, credentials }, keys))
+        Ok((
+            MigrateOptions {
+                to,
+                db,
+                timeout,
+                copy,
+                replace,
+                credentials,
+                vendor: Vendor::default(),
+            },
+            keys,
+        ))
     }
 }
 

@@ -22,6 +22,8 @@ pub(crate) struct RejectedCommand {
 pub(crate) enum Remedy {
     /// Restore a backup: no tool repairs an RDB file.
     RestoreBackup,
+    /// Remove what Holdfast does not support, on the server that wrote the file.
+    RemoveUnsupported,
     /// Truncate the invalid end of the AOF.
     TruncateTail,
     /// Truncate it after removing the later files from the manifest.
@@ -59,6 +61,7 @@ impl LoadFailure {
     pub(crate) fn advice_for_dump(&self, config: &Config) -> String {
         match self.remedy {
             Remedy::Database(db) => database(db, config),
+            Remedy::RemoveUnsupported => UNSUPPORTED.into(),
             _ => String::from(
                 "Move the file away to start without data, or restore it from a backup.",
             ),
@@ -87,6 +90,7 @@ impl LoadFailure {
                  {fix}"
             ),
             Remedy::Database(db) => database(db, config),
+            Remedy::RemoveUnsupported => UNSUPPORTED.into(),
             Remedy::DropCommand(_) if !config.replicaof.is_empty() => {
                 format!("Move {dir} away: a replica gets its data by a full resync.")
             }
@@ -96,6 +100,17 @@ impl LoadFailure {
                  up the directory, then run: truncate -s {at} {path}"
             ),
         }
+    }
+}
+
+const UNSUPPORTED: &str = "Start the server that wrote the file, remove what 'holdfast preflight' \
+    reports about it, and save again.";
+
+impl From<store::rdb::Error> for LoadFailure {
+    fn from(error: store::rdb::Error) -> Self {
+        let is_unsupported = error.kind.is_unsupported();
+        let remedy = if is_unsupported { Remedy::RemoveUnsupported } else { Remedy::RestoreBackup };
+        LoadFailure { why: error.to_string(), remedy }
     }
 }
 

@@ -313,8 +313,8 @@ impl Loading {
         if let Err(error) = self.loader.load_all(&items, keyspace) {
             return self.failed(error.into());
         }
-        if let Some(why) = flaw {
-            return self.failed(LoadFailure::of_snapshot(why));
+        if let Some(error) = flaw {
+            return self.failed(error.into());
         }
         if let Some(rest) = rest {
             return self.switch_to_commands(rest, last);

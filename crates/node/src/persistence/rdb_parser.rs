@@ -32,7 +32,7 @@ pub(super) struct Parsed {
     /// The AOF commands that follow the end of the RDB preamble.
     pub(super) rest: Option<Vec<u8>>,
     pub(super) last: bool,
-    pub(super) error: Option<String>,
+    pub(super) error: Option<store::rdb::Error>,
     pub(super) miscounted_streams: u64,
 }
 
@@ -90,10 +90,10 @@ impl RdbParser {
 fn parse(reader: &mut Reader, chunk: Chunk, leads: bool) -> Parsed {
     let Chunk { bytes, last } = chunk;
     let (mut items, mut left) = (Batch::with_room(bytes.len()), &bytes[..]);
-    let mut flaw = reader.read(&mut left, &mut items).err().map(|error| error.to_string());
+    let mut flaw = reader.read(&mut left, &mut items).err();
     let ends = leads && !left.is_empty();
     if flaw.is_none() && (last || ends) {
-        flaw = reader.finish().err().map(|error| error.to_string());
+        flaw = reader.finish().err();
     }
     let rest = (ends && flaw.is_none()).then(|| left.to_vec());
     Parsed { items, rest, last, error: flaw, miscounted_streams: reader.take_miscounted_streams() }

@@ -6,12 +6,14 @@ use crate::config::Repl;
 use crate::persistence::FileIds;
 use machine::{ConnId, FileError, FileOutput, Instant, Level, Out, Span, Ticket};
 use replication::{Replica, ReplicaState, ReplicationId};
+use store::rdb::{Format, Vendor};
 
 /// A full resync that is ready to start.
 pub(crate) struct FullSync {
     pub(crate) replicas: Vec<ConnId>,
     /// The transfer is diskless.
     pub(crate) diskless: bool,
+    pub(crate) format: Format,
 }
 
 /// The values sent in `+FULLRESYNC`.
@@ -41,14 +43,46 @@ impl ReplicaLinks {
         waiting
     }
 
-    /// Returns the full resync to start for the waiting replicas, if one is due.
-    pub(crate) fn due_full_sync(&self, repl: &Repl, now: Instant) -> Option<FullSync> {
-        let replicas = self.replicas.waiting();
+    /// Whose format a replica needs if RDB version 10 cannot hold the data. A tool that saves the
+    /// snapshot gets the configured one.
+    fn vendor(&self, conn: ConnId, configured: Vendor) -> Vendor {
+        match self.replica(conn) {
+            Some(replica) if replica.snapshot_only || replica.pre_psync => configured,
+            Some(replica) if replica.is_valkey() => Vendor::Valkey,
+            _ => Vendor::Redis,
+        }
+    }
+
+    /// The waiting replicas that can be sent a snapshot in this format.
+    pub(crate) fn waiting_for(&self, format: Format, configured: Vendor) -> Vec<ConnId> {
+        let mut waiting = self.replicas.waiting();
+        waiting.retain(|conn| format.suits(self.vendor(*conn, configured)));
+        waiting
+    }
+
+    /// Returns the full resync to start for waiting replicas, if one is due. `own` returns the
+    /// format of this node's files. Replicas that need another format than the first wait their
+    /// turn.
+    pub(crate) fn due_full_sync(
+        &self,
+        repl: &Repl,
+        own: impl FnOnce() -> Format,
+        now: Instant,
+    ) -> Option<FullSync> {
+        let waiting = self.replicas.waiting();
+        let has_eof = |conn: &ConnId| self.replica(*conn).is_some_and(|replica| replica.eof);
         // A replica without `capa eof` needs the length in advance, and only a file has one.
-        let straight = repl.diskless_sync
-            && replicas.iter().all(|conn| self.replica(*conn).is_some_and(|replica| replica.eof));
-        let due = !straight || self.is_sync_delay_over(&replicas, repl, now);
-        (due && !replicas.is_empty()).then_some(FullSync { replicas, diskless: straight })
+        let diskless = repl.diskless_sync && waiting.iter().all(has_eof);
+        if diskless && !self.is_sync_delay_over(&waiting, repl, now) {
+            return None;
+        }
+        let asked = |conn: &&ConnId| self.replica(**conn).map(|replica| replica.sync_requested_at);
+        let (first, own) = (waiting.iter().min_by_key(asked)?, own());
+        let format = Format { vendor: self.vendor(*first, own.vendor), ..own };
+        let replicas = self.waiting_for(format, own.vendor);
+        // The file of a disk-based sync is also this node's dump, which keeps its own format.
+        let diskless = diskless || !format.suits(own.vendor) && replicas.iter().all(has_eof);
+        Some(FullSync { replicas, diskless, format })
     }
 
     /// Whether the wait for more replicas (`repl-diskless-sync-delay`) is over.

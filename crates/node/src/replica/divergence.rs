@@ -1,4 +1,5 @@
-//! How long a replica that could not apply a command waits before its full resync.
+//! How long a replica that could not apply a command, or load a snapshot, waits before its full
+//! resync.
 //!
 //! The cause is often a command that the primary keeps sending, and each resync costs the primary a
 //! snapshot, so repeated divergences back off.

@@ -270,7 +270,7 @@ impl PrimaryLink {
 
     /// Starts streaming after the snapshot has been loaded.
     pub(crate) fn loaded(&mut self, position: u64, now: Instant, out: &mut Out) {
-        self.refused = None;
+        (self.refused, self.unreadable) = (None, None);
         if let Some(link) = &mut self.link {
             link.loaded(position, now, out);
         }

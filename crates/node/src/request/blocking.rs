@@ -91,7 +91,8 @@ impl Node {
         let mut data = self.data.at(db_slot, when, &self.config.memory.thresholds);
         let value = data.peek(hash, key).map(|entry| entry.view());
         let held = match value.is_some() || self.blocking.on_removal().contains_key(name) {
-            true => waiting.find_map(|conn| self.blocking.take_if_met(conn, name, value)),
+            true => waiting
+                .find_map(|conn| self.blocking.take_if_met(conn, name, value, now.wall.millis())),
             false => None,
         };
         if self.data.effects.changes() != 0 {

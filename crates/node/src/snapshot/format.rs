@@ -3,7 +3,7 @@
 use super::Aux;
 use store::aof;
 use store::functions::Functions;
-use store::rdb::{self, Encoded, Options, Sizes};
+use store::rdb::{self, Encoded, Format, Options, Sizes};
 use store::snapshot::Records;
 
 /// Encodes the portions of a snapshot.
@@ -16,22 +16,32 @@ pub(super) enum Encoder {
 pub(crate) struct SnapshotFormat {
     pub(super) encoder: Encoder,
     pub(super) header: Encoded,
+    /// The RDB format, if it is one.
+    pub(super) format: Format,
 }
 
 impl SnapshotFormat {
     /// RDB format with these AUX fields.
-    pub(crate) fn rdb(options: Options, aux: &Aux, functions: &Functions) -> Self {
+    pub(crate) fn rdb(
+        (options, format): (Options, Format),
+        aux: &Aux,
+        functions: &Functions,
+    ) -> Self {
         let aux: Vec<_> = aux.iter().map(|(name, value)| (*name, value.as_str())).collect();
-        let (mut encoder, mut header) = (rdb::Encoder::new(options), Encoded::default());
+        let (mut encoder, mut header) = (rdb::Encoder::new(options, format), Encoded::default());
         encoder.begin(&aux, functions, &mut header);
-        SnapshotFormat { encoder: Encoder::Rdb(Box::new(encoder)), header }
+        SnapshotFormat { encoder: Encoder::Rdb(Box::new(encoder)), header, format }
     }
 
     /// Command format, between the annotations `first` and `last`.
     pub(crate) fn commands((first, last): (&str, String), functions: &Functions) -> Self {
         let (mut encoder, mut header) = (aof::Encoder::new(last), Encoded::default());
         encoder.begin(first, functions, &mut header);
-        SnapshotFormat { encoder: Encoder::Commands(Box::new(encoder)), header }
+        SnapshotFormat {
+            encoder: Encoder::Commands(Box::new(encoder)),
+            header,
+            format: Format::default(),
+        }
     }
 }
 

@@ -256,7 +256,7 @@ impl Deployment {
         *seen = offset;
     }
 
-    /// All of a server's databases as text.
+    /// All of a server's databases as text. Keys named `h:*` are hashes with the fields 0 to 4.
     pub(crate) fn content(&mut self, server: usize) -> BTreeMap<String, String> {
         let mut content = BTreeMap::new();
         for db in 0..4 {
@@ -264,7 +264,12 @@ impl Deployment {
             let keys = self.ask(server, "KEYS *");
             content.insert(format!("{db} size"), self.ask(server, "DBSIZE"));
             for key in keys.split_whitespace() {
-                let value = self.ask(server, &format!("GET {key}"));
+                let value = if key.starts_with("h:") {
+                    let values = self.ask(server, &format!("HMGET {key} 0 1 2 3 4"));
+                    values + &self.ask(server, &format!("HPEXPIRETIME {key} FIELDS 5 0 1 2 3 4"))
+                } else {
+                    self.ask(server, &format!("GET {key}"))
+                };
                 let expiry = self.ask(server, &format!("PEXPIRETIME {key}"));
                 content.insert(format!("{db} {key}"), format!("{value} {expiry}"));
             }

@@ -21,6 +21,14 @@ pub(crate) fn writer(mut n: u64) -> impl FnMut() -> Vec<u8> {
             8 => format!("COPY w:{key} c:{key} REPLACE"),
             9 => format!("GETEX e:{key} PX 700"),
             10 if n % 1001 == 10 => String::from("FLUSHDB"),
+            11 => match (key % 10, n % 7) {
+                (key, 0 | 1) => format!("HSETEX h:{key} PX {} FIELDS 1 {} {n}", 1 + n % 900, n % 5),
+                (key, 2) => format!("HINCRBY h:{key} {} 1", n % 5),
+                (key, 3) => format!("HEXPIRE h:{key} 1000 FIELDS 1 {}", n % 5),
+                (key, 4) => format!("HGETEX h:{key} PERSIST FIELDS 1 {}", n % 5),
+                (key, 5) => format!("SETBIT b:{key} {} 1", n % 1000),
+                (key, _) => format!("PFADD p:{key} {n}"),
+            },
             _ => format!("SET w:{key} {n}"),
         })
     }

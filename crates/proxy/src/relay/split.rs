@@ -47,7 +47,9 @@ impl Relay {
             self.forward(&OutgoingRequest { shard: shards[0], writes, request: raw }, cx);
         } else if can_be_split(spec) {
             self.split(spec, args, &shards, cx);
-        } else if matches!(backend, Backend::Pool(_)) && spec.id != CommandId::Msetnx {
+        } else if matches!(backend, Backend::Pool(_))
+            && !matches!(spec.id, CommandId::Msetnx | CommandId::Msetex)
+        {
             // Like nutcracker, route by the first key and rely on the client to use hash tags.
             self.forward(&OutgoingRequest { shard: shards[0], writes, request: raw }, cx);
         } else {

@@ -107,6 +107,8 @@ fn atomic_requests_that_span_servers_are_rejected() {
     assert!(rig.ask(&client, "MSETNX a 1 b 2").starts_with("-CROSSSLOT"));
     let mut rig = Rig::pool("");
     let client = rig.client();
+    let pairs: String = (0..20).map(|n| format!(" key{n}x 1")).collect();
+    assert!(rig.ask(&client, &format!("MSETEX 20{pairs}")).starts_with("-CROSSSLOT"));
     assert!(rig.ask(&client, "MULTI; FLUSHALL; EXEC").contains("-EXECABORT"));
 }
 

@@ -2,6 +2,7 @@
 //! only format that Redis before version 4 reads.
 
 use crate::functions::Functions;
+use crate::hash::ExpiringHash;
 use crate::intset::Intset;
 use crate::list::{List, ListChunk};
 use crate::map::Map;
@@ -96,6 +97,7 @@ impl CommandBuilder {
                 );
             }
             View::Bytes(text) => encode::<[u8]>(&[b"SET", key, text], out.tail()),
+            View::Big(big) if big.is_huge() => return put_huge(key, big, from, out),
             View::Big(big) => put_big(&[b"SET", key], big, out),
             View::Packed(packing, bytes) => self.packed(key, packing, bytes, out),
             View::Large(large) => {
@@ -150,6 +152,7 @@ impl CommandBuilder {
                 }
                 None => adding.element(&[field, value], to, out),
             }),
+            Large::ExpiringHash(hash) => self.expiring_fields(hash, at, to, out),
             Large::Zset(zset) => self.members(zset, at, to, out),
             Large::Stream(stream) => {
                 let end = out.len() + PIECE;
@@ -185,6 +188,34 @@ impl CommandBuilder {
         mut each: impl FnMut(&mut Self, &[u8], &[u8], Option<&Arc<[u8]>>),
     ) -> Option<u64> {
         let next = map.scan(position, |item| each(self, item.key, item.value, item.shared));
+        (next != 0).then_some(next)
+    }
+
+    /// Fields of a hash, each with an expiry followed by HPEXPIREAT, which both vendors read.
+    fn expiring_fields(
+        &mut self,
+        hash: &ExpiringHash,
+        position: u64,
+        to: To<'_>,
+        out: &mut Encoded,
+    ) -> Option<u64> {
+        let mut expiries = Vec::new();
+        let next = hash.scan(position, |field, value| {
+            field.with(|field| {
+                match value.shared {
+                    Some(shared) => {
+                        put_big(&[to.0, to.1, field], &BigString::Shared(Arc::clone(shared)), out);
+                    }
+                    None => value.element.with(|value| self.element(&[field, value], to, out)),
+                }
+                if let Some(at) = value.expires.map(|at| at.to_string()) {
+                    let words = [b"HPEXPIREAT", to.1, at.as_bytes(), b"FIELDS", b"1", field];
+                    encode::<[u8]>(&words, &mut expiries);
+                }
+            });
+        });
+        self.end(to, out);
+        out.tail().append(&mut expiries);
         (next != 0).then_some(next)
     }
 
@@ -225,9 +256,27 @@ type To<'a> = (&'static [u8], &'a [u8]);
 
 /// Writes a command whose long last argument is shared instead of copied.
 fn put_big(words: &[&[u8]], big: &BigString, out: &mut Encoded) {
+    put_head(words, big, out);
+    big.runs().into_iter().for_each(|run| out.share(run));
+    out.tail().extend_from_slice(b"\r\n");
+}
+
+/// Writes one part of the SET of a huge string, and returns where the next begins.
+fn put_huge(key: &[u8], big: &BigString, from: Option<u64>, out: &mut Encoded) -> Option<u64> {
+    if from.is_none() {
+        put_head(&[b"SET", key], big, out);
+    }
+    let (part, next) = big.part_at(from.unwrap_or(0));
+    out.share(part);
+    if next.is_none() {
+        out.tail().extend_from_slice(b"\r\n");
+    }
+    next
+}
+
+/// Writes a command up to the bytes of its long last argument.
+fn put_head(words: &[&[u8]], big: &BigString, out: &mut Encoded) {
     put_count(words.len() + 1, out.tail());
     words.iter().for_each(|word| put_word(word, out.tail()));
     out.tail().extend_from_slice(format!("${}\r\n", big.len()).as_bytes());
-    big.runs().into_iter().for_each(|run| out.share(run));
-    out.tail().extend_from_slice(b"\r\n");
 }

@@ -1,6 +1,6 @@
 //! The commands that recreate a stream in an AOF base file.
 
-use crate::stream::{Id, Log, Part};
+use crate::stream::{Id, Log, Part, Pending};
 use wire::request::{encode, put_count, put_word};
 
 /// Appends the commands for one part of a stream.
@@ -27,8 +27,39 @@ pub(super) fn put(key: &[u8], log: &Log, part: Part<'_>, out: &mut Vec<u8>) {
             let (last, read) = (group.last_id.text(), digits(group.read_or_unknown()));
             emit(&[b"XGROUP", b"CREATE", key, name, &last, b"ENTRIESREAD", &read]);
         }
+        Part::Pending(_, _, Pending { consumer: None, .. }) => {}
         Part::Pending(group, id, pending) => pending.as_claim([key, group], id, Id::MIN, emit),
         Part::Consumer([group, name], _) => emit(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
-        Part::Consumers(_) | Part::Owned(_) => {}
+        Part::Released(group, id, pending) => {
+            let (id, count) = (&id.text(), &digits(pending.count as i64));
+            emit(&[
+                b"XNACK",
+                key,
+                group,
+                b"FAIL",
+                b"IDS",
+                b"1",
+                id,
+                b"RETRYCOUNT",
+                count,
+                b"FORCE",
+            ]);
+        }
+        Part::Idempotency(idempotency) if idempotency.is_custom => {
+            let limits = idempotency.limits();
+            let (duration, size) =
+                (&digits(limits.duration as i64), &digits(limits.max_size as i64));
+            emit(&[b"XCFGSET", key, b"IDMP-DURATION", duration, b"IDMP-MAXSIZE", size]);
+        }
+        Part::IdempotentId([producer, iid], id) if log.get(id).is_some() => {
+            emit(&[b"XIDMPRECORD", key, producer, iid, &id.text()]);
+        }
+        Part::Consumers(_)
+        | Part::Owned(_)
+        | Part::ReleasedEntries(_)
+        | Part::Idempotency(_)
+        | Part::Producer(..)
+        | Part::IdempotentId(..)
+        | Part::Counters(_) => {}
     }
 }

@@ -25,6 +25,8 @@ pub enum WakeCondition {
     After(Id),
     /// An entry not yet delivered to this group, or deletion of the group.
     NewTo(Arc<[u8]>),
+    /// The same, or an entry that has been pending in the group for this many milliseconds.
+    Claimable(Arc<[u8]>, u64),
 }
 
 impl Block {
@@ -45,15 +47,27 @@ impl Block {
 }
 
 impl WakeCondition {
-    /// Whether the key's current value satisfies the condition.
-    pub fn is_met(&self, value: Option<View<'_>>) -> bool {
+    /// Whether it can be met without a change to the key.
+    pub fn depends_on_time(&self) -> bool {
+        matches!(self, WakeCondition::Claimable(..))
+    }
+
+    /// Whether the key's value satisfies the condition at `now`, in Unix milliseconds.
+    pub fn is_met(&self, value: Option<View<'_>>, now: u64) -> bool {
         let stream = value.and_then(Stream::of);
         match self {
             WakeCondition::Elements(kind) => value.is_some_and(|value| value.kind() == *kind),
             WakeCondition::After(id) => stream.is_some_and(|stream| stream.log.has_after(*id)),
-            WakeCondition::NewTo(name) => stream.is_none_or(|Stream { log, groups }| {
-                groups.get(name).is_none_or(|group| log.has_after(group.last_id))
-            }),
+            WakeCondition::NewTo(name) | WakeCondition::Claimable(name, _) => {
+                let group = stream.and_then(|it| Some((it.groups().get(name)?, &it.log)));
+                group.is_none_or(|(group, log)| match self {
+                    _ if log.has_after(group.last_id) => true,
+                    WakeCondition::Claimable(_, idle) => {
+                        group.claimable(log, (*idle, now)).is_none_or(|mut it| it.next().is_some())
+                    }
+                    _ => false,
+                })
+            }
         }
     }
 }

@@ -3,10 +3,11 @@
 use super::args::{is, text};
 use super::{Args, Context, Data, Expired, Handler, Request};
 use crate::events::Event;
-use crate::rdb::Settings;
 use crate::rdb::lzf::Compressor;
 use crate::rdb::payload::{self, PayloadError};
+use crate::rdb::{Error, ErrorKind, Settings};
 use crate::value::NewEntryValue;
+use std::borrow::Cow;
 use wire::command::CommandId;
 use wire::number;
 
@@ -14,10 +15,16 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] =
     &[(CommandId::Dump, dump), (CommandId::Restore, restore), (CommandId::RestoreAsking, restore)];
 
 fn dump(cx: &mut Context<'_>, request: &Request<'_>) {
+    let vendor = cx.data.thresholds.rdb.vendor;
     match cx.data.read_no_touch(request.hash, request.arg(1)) {
         None => cx.reply.null(),
         Some(entry) => {
-            let payload = payload::encode(entry.view(), Some(&mut Compressor::new()));
+            let payload = payload::encode_with_pauses(
+                entry.view(),
+                vendor,
+                Some(&mut Compressor::new()),
+                &mut || {},
+            );
             cx.reply.bulk_header(payload.len());
             payload.pieces().for_each(|piece| cx.reply.raw(piece));
             cx.reply.bulk_trailer();
@@ -28,7 +35,7 @@ fn dump(cx: &mut Context<'_>, request: &Request<'_>) {
 fn restore(cx: &mut Context<'_>, request: &Request<'_>) {
     match try_restore(&mut cx.data, request) {
         Ok(()) => cx.reply.ok(),
-        Err(error) => cx.reply.error(error),
+        Err(error) => cx.reply.error(&error),
     }
 }
 
@@ -71,18 +78,24 @@ impl Options {
 
 const BAD_FORMAT: &str = "ERR Bad data format";
 
-fn try_restore(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+fn try_restore(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), Cow<'static, str>> {
     let options = Options::read(&request.args[4..])?;
     let (key, hash) = (request.arg(1), request.hash);
     if !options.replace && data.edit(hash, key).entry().is_some() {
-        return Err("BUSYKEY Target key name already exists.");
+        return Err("BUSYKEY Target key name already exists.".into());
     }
     let ttl = number::parse_i64(request.arg(2)).ok_or(text::NOT_INTEGER)?;
     let ttl = u64::try_from(ttl).map_err(|_| "ERR Invalid TTL value, must be >= 0")?;
     let settings = Settings::new(data.keyspace, data.thresholds);
     let value = payload::decode(request.arg(3), &settings).map_err(|error| match error {
-        PayloadError::VersionOrChecksum => "ERR DUMP payload version or checksum are wrong",
-        PayloadError::Format(_) => BAD_FORMAT,
+        PayloadError::VersionOrChecksum => "ERR DUMP payload version or checksum are wrong".into(),
+        PayloadError::Format(Error {
+            kind: ErrorKind::UnsupportedType { type_name, .. }, ..
+        }) => {
+            let kind = ErrorKind::UnsupportedType { type_name, key: key.to_vec() };
+            Cow::from(format!("{BAD_FORMAT}: {kind}"))
+        }
+        PayloadError::Format(_) => BAD_FORMAT.into(),
     })?;
     let expires = match (ttl, options.absolute) {
         (0, _) => None,

@@ -61,7 +61,7 @@ impl Scale {
 
 /// The NX, XX, GT and LT options.
 #[derive(Default)]
-struct Conditions {
+pub(super) struct Conditions {
     none: bool,
     some: bool,
     greater: bool,
@@ -69,7 +69,7 @@ struct Conditions {
 }
 
 impl Conditions {
-    fn parse(words: &[&[u8]]) -> Result<Self, Vec<u8>> {
+    pub(super) fn parse(words: &[&[u8]]) -> Result<Self, Vec<u8>> {
         let mut conditions = Conditions::default();
         for word in words {
             let flag = match word {
@@ -98,7 +98,7 @@ impl Conditions {
     }
 
     /// Whether the conditions allow the new expiry. No TTL counts as infinite.
-    fn allow(&self, current: Option<u64>, at: i64) -> bool {
+    pub(super) fn allow(&self, current: Option<u64>, at: i64) -> bool {
         let current = current.map(|at| at as i64);
         !(self.none && current.is_some()
             || self.some && current.is_none()

@@ -1,18 +1,22 @@
 //! Commands on hashes.
 
-use super::args::{is, text};
+mod field_expiry;
+mod field_options;
+mod random;
+
+pub(super) use field_expiry::HANDLERS as FIELD_EXPIRY;
+
+use super::args::text;
 use super::long_double::LongDouble;
-use super::sampling::{self, SampleStrategy};
-use super::scan_members::{Step, scan_collection};
-use super::{Context, Handler, Request, reply_shared};
+use super::scan_members::scan_collection;
+use super::{Context, Data, Handler, Request, reply_shared};
 use crate::events::Event;
 use crate::hash::{self, HashRef, NewValue, Value};
 use crate::pack::Element;
 use crate::table::EntryRef;
-use std::collections::BTreeSet;
 use wire::command::CommandId;
 use wire::number;
-use wire::reply::{Protocol, Reply};
+use wire::reply::Reply;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Hdel, hdel),
@@ -25,7 +29,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Hlen, hlen),
     (CommandId::Hmget, hmget),
     (CommandId::Hmset, hmset),
-    (CommandId::Hrandfield, hrandfield),
+    (CommandId::Hrandfield, random::hrandfield),
     (CommandId::Hscan, hscan),
     (CommandId::Hset, hset),
     (CommandId::Hsetnx, hsetnx),
@@ -33,11 +37,13 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Hvals, hvals),
 ];
 
-/// Returns the entry's hash, `None` for a missing key, or WRONGTYPE.
-fn as_hash(entry: Option<EntryRef<'_>>) -> Result<Option<HashRef<'_>>, &'static str> {
+/// Returns the entry's hash, `None` for a missing key, or WRONGTYPE. Fields that expired before
+/// `cutoff` are hidden.
+#[inline]
+fn as_hash(entry: Option<EntryRef<'_>>, cutoff: u64) -> Result<Option<HashRef<'_>>, &'static str> {
     match entry {
         None => Ok(None),
-        Some(entry) => HashRef::of(entry.view()).map(Some).ok_or(text::WRONG_TYPE),
+        Some(entry) => HashRef::of(entry.view(), cutoff).map(Some).ok_or(text::WRONG_TYPE),
     }
 }
 
@@ -48,7 +54,8 @@ fn with_hash(
     request: &Request<'_>,
     answer: impl FnOnce(Option<HashRef<'_>>, &mut Reply<'_>),
 ) {
-    match as_hash(cx.data.read(request.hash, request.arg(1))) {
+    let cutoff = cx.data.field_cutoff();
+    match as_hash(cx.data.read(request.hash, request.arg(1)), cutoff) {
         Ok(hash) => answer(hash, &mut cx.reply),
         Err(error) => cx.reply.error(error),
     }
@@ -56,7 +63,8 @@ fn with_hash(
 
 fn reply_value(cx: &mut Context<'_>, key: &Request<'_>, field: &[u8]) {
     let hasher = cx.data.keyspace.hasher();
-    match as_hash(cx.data.read(key.hash, key.arg(1))) {
+    let cutoff = cx.data.field_cutoff();
+    match as_hash(cx.data.read(key.hash, key.arg(1)), cutoff) {
         Err(error) => cx.reply.error(error),
         Ok(hash) => match hash.and_then(|hash| hash.get(hasher, field)) {
             None => cx.reply.null(),
@@ -107,7 +115,7 @@ fn hlen(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn hgetall(cx: &mut Context<'_>, request: &Request<'_>) {
     with_hash(cx, request, |hash, reply| {
-        reply.map(hash.map_or(0, HashRef::len));
+        reply.map(hash.map_or(0, HashRef::live_len));
         if let Some(hash) = hash {
             hash.each(|field, value| {
                 field.reply(reply);
@@ -119,7 +127,7 @@ fn hgetall(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn hkeys(cx: &mut Context<'_>, request: &Request<'_>) {
     with_hash(cx, request, |hash, reply| {
-        reply.array(hash.map_or(0, HashRef::len));
+        reply.array(hash.map_or(0, HashRef::live_len));
         if let Some(hash) = hash {
             hash.each(|field, _| field.reply(reply));
         }
@@ -128,7 +136,7 @@ fn hkeys(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn hvals(cx: &mut Context<'_>, request: &Request<'_>) {
     with_hash(cx, request, |hash, reply| {
-        reply.array(hash.map_or(0, HashRef::len));
+        reply.array(hash.map_or(0, HashRef::live_len));
         if let Some(hash) = hash {
             hash.each(|_, value| value.element.reply(reply));
         }
@@ -156,20 +164,23 @@ fn set_pairs(cx: &mut Context<'_>, request: &Request<'_>, name: &str) -> Option<
         return None;
     }
     let (hasher, thresholds) = (cx.data.keyspace.hasher(), cx.data.thresholds);
+    let cutoff = cx.data.field_cutoff();
     let mut edit = cx.data.edit(request.hash, request.arg(1));
     if !hash::is_hash_or_none(&edit) {
         cx.reply.error(text::WRONG_TYPE);
         return None;
     }
-    let mut new = 0;
+    let (mut new, mut expired) = (0, 0);
     for (index, pair) in pairs.chunks_exact(2).enumerate() {
         let value = new_value(request, 3 + index * 2);
+        expired += usize::from(hash::expiry_of(&edit, pair[0]).is_some_and(|at| at < cutoff));
         new += i64::from(hash::set(&mut edit, (hasher, thresholds), pair[0], value));
     }
     let added = edit.has_added();
     cx.data.effects.verbatim(pairs.len() as u64 / 2);
+    cx.data.note_expired_fields(request.arg(1), expired);
     cx.data.notify_write(Event::HSET, request.arg(1), added);
-    Some(new)
+    Some(new + expired as i64)
 }
 
 /// Converts an argument to a value, sharing its allocation if it has one.
@@ -179,66 +190,108 @@ fn new_value<'a>(request: &Request<'a>, index: usize) -> NewValue<'a> {
 }
 
 fn hsetnx(cx: &mut Context<'_>, request: &Request<'_>) {
-    let (hasher, thresholds) = (cx.data.keyspace.hasher(), cx.data.thresholds);
-    let mut edit = cx.data.edit(request.hash, request.arg(1));
-    let field = request.arg(2);
-    match as_hash(edit.entry()) {
+    let (limits, cutoff) =
+        ((cx.data.keyspace.hasher(), cx.data.thresholds), cx.data.field_cutoff());
+    let (key, field) = (request.arg(1), request.arg(2));
+    let mut edit = cx.data.edit(request.hash, key);
+    match as_hash(edit.entry(), cutoff) {
         Err(error) => cx.reply.error(error),
-        Ok(Some(hash)) if hash.get(hasher, field).is_some() => cx.reply.integer(0),
+        Ok(Some(hash)) if hash.get(limits.0, field).is_some() => cx.reply.integer(0),
         Ok(_) => {
-            hash::set(&mut edit, (hasher, thresholds), field, new_value(request, 3));
+            let was_expired = !hash::set(&mut edit, limits, field, new_value(request, 3));
             let new = edit.has_added();
-            cx.data.effects.verbatim(1);
-            cx.data.notify_write(Event::HSET, request.arg(1), new);
+            if was_expired {
+                cx.data.note_expired_fields(key, 1);
+                cx.data.effects.command(1, &[b"HSET", key, field, request.arg(3)]);
+            } else {
+                cx.data.effects.verbatim(1);
+            }
+            cx.data.notify_write(Event::HSET, key, new);
             cx.reply.integer(1);
         }
     }
 }
 
+/// The numbers of fields that a command has removed.
+#[derive(Default)]
+struct Removed {
+    live: usize,
+    expired: usize,
+}
+
+impl Removed {
+    fn any(&self) -> bool {
+        self.live + self.expired > 0
+    }
+
+    fn notify(&self, data: &mut Data<'_>, request: &Request<'_>) {
+        if self.live > 0 {
+            data.note_expired_fields(request.arg(1), self.expired);
+            data.notify_removal(Event::HDEL, request.hash, request.arg(1));
+        } else {
+            data.counters.expired_fields += self.expired as u64;
+            data.notify_removal(Event::HEXPIRED, request.hash, request.arg(1));
+        }
+    }
+}
+
+/// Removes fields, passing the live value of each to `show` first. Expired fields go too, as they
+/// will on a replica.
+fn remove_fields(
+    data: &mut Data<'_>,
+    request: &Request<'_>,
+    fields: &[&[u8]],
+    mut show: impl FnMut(Option<Value<'_>>),
+) -> Result<Removed, &'static str> {
+    let (hasher, cutoff) = (data.keyspace.hasher(), data.field_cutoff());
+    let (mut edit, mut removed) = (data.edit(request.hash, request.arg(1)), Removed::default());
+    for field in fields {
+        let value = as_hash(edit.entry(), cutoff)?.and_then(|hash| hash.get(hasher, field));
+        let count = if value.is_some() { &mut removed.live } else { &mut removed.expired };
+        show(value);
+        *count += usize::from(hash::remove(&mut edit, hasher, field));
+    }
+    Ok(removed)
+}
+
 fn hdel(cx: &mut Context<'_>, request: &Request<'_>) {
-    let hasher = cx.data.keyspace.hasher();
+    let (hasher, cutoff) = (cx.data.keyspace.hasher(), cx.data.field_cutoff());
     let Some(mut edit) = cx.data.edit_existing(request.hash, request.arg(1)) else {
         return cx.reply.integer(0);
     };
     if !hash::is_hash_or_none(&edit) {
         return cx.reply.error(text::WRONG_TYPE);
     }
-    let fields = &request.args[2..];
-    let removed = fields.iter().filter(|field| hash::remove(&mut edit, hasher, field)).count();
-    if removed > 0 {
-        cx.data.effects.verbatim(removed as u64);
-        cx.data.notify_removal(Event::HDEL, request.hash, request.arg(1));
+    let mut removed = Removed::default();
+    for field in &request.args[2..] {
+        let is_expired = hash::expiry_of(&edit, field).is_some_and(|at| at < cutoff);
+        let count = if is_expired { &mut removed.expired } else { &mut removed.live };
+        *count += usize::from(hash::remove(&mut edit, hasher, field));
     }
-    cx.reply.integer(removed as i64);
+    if removed.any() {
+        cx.data.effects.verbatim((removed.live + removed.expired) as u64);
+        removed.notify(&mut cx.data, request);
+    }
+    cx.reply.integer(removed.live as i64);
 }
 
 fn hincrby(cx: &mut Context<'_>, request: &Request<'_>) {
     let Some(by) = number::parse_i64(request.arg(3)) else {
         return cx.reply.error(text::NOT_INTEGER);
     };
-    let (hasher, thresholds) = (cx.data.keyspace.hasher(), cx.data.thresholds);
-    let mut edit = cx.data.edit(request.hash, request.arg(1));
-    let sum = as_hash(edit.entry()).and_then(|hash| {
-        let old = match hash.and_then(|hash| hash.get(hasher, request.arg(2))) {
+    let (mut digits, mut sum) = (itoa::Buffer::new(), 0);
+    let result = increment(&mut cx.data, request, Event::HINCRBY, |old| {
+        let old = match old {
             None => Some(0),
-            Some(value) => match value.element {
-                Element::Int(n) => Some(n),
-                Element::Bytes(bytes) => number::parse_i64(bytes),
-            },
+            Some(Element::Int(n)) => Some(n),
+            Some(Element::Bytes(bytes)) => number::parse_i64(bytes),
         };
         let old = old.ok_or("ERR hash value is not an integer")?;
-        old.checked_add(by).ok_or("ERR increment or decrement would overflow")
+        sum = old.checked_add(by).ok_or("ERR increment or decrement would overflow")?;
+        Ok(digits.format(sum))
     });
-    match sum {
-        Ok(sum) => {
-            let mut digits = itoa::Buffer::new();
-            let value = digits.format(sum).as_bytes().into();
-            hash::set(&mut edit, (hasher, thresholds), request.arg(2), value);
-            let new = edit.has_added();
-            cx.data.effects.verbatim(1);
-            cx.data.notify_write(Event::HINCRBY, request.arg(1), new);
-            cx.reply.integer(sum);
-        }
+    match result {
+        Ok(_) => cx.reply.integer(sum),
         Err(error) => cx.reply.error(error),
     }
 }
@@ -249,171 +302,62 @@ fn hincrbyfloat(cx: &mut Context<'_>, request: &Request<'_>) {
         Some(by) if by.is_infinite() => return cx.reply.error("ERR value is NaN or Infinity"),
         Some(by) => by,
     };
-    let (hasher, thresholds) = (cx.data.keyspace.hasher(), cx.data.thresholds);
-    let (key, field) = (request.arg(1), request.arg(2));
-    let mut edit = cx.data.edit(request.hash, key);
-    let sum = as_hash(edit.entry()).and_then(|hash| {
-        let old = match hash.and_then(|hash| hash.get(hasher, field)) {
-            None => Some(LongDouble::ZERO),
-            Some(value) => value.element.with(LongDouble::parse),
-        };
-        let old = old.ok_or("ERR hash value is not a float")?;
-        old.add(by).ok_or("ERR increment would produce NaN or Infinity")
+    let result = increment(&mut cx.data, request, Event::HINCRBYFLOAT, |old| {
+        let old = old.map_or(Some(LongDouble::ZERO), |old| old.with(LongDouble::parse));
+        let sum = old.ok_or("ERR hash value is not a float")?.add(by);
+        Ok(sum.ok_or("ERR increment would produce NaN or Infinity")?.to_text())
     });
-    match sum {
-        Ok(sum) => {
-            let digits = sum.to_text();
-            hash::set(&mut edit, (hasher, thresholds), field, digits.as_slice().into());
-            let new = edit.has_added();
-            cx.data.effects.command(1, &[b"HSET", key, field, &digits]);
-            cx.data.notify_write(Event::HINCRBYFLOAT, key, new);
-            cx.reply.bulk(&digits);
-        }
+    match result {
+        Ok(digits) => cx.reply.bulk(&digits),
         Err(error) => cx.reply.error(error),
     }
+}
+
+/// Replaces a field's value by what `add` makes of it, and keeps its expiry.
+#[inline]
+fn increment<T: AsRef<[u8]>>(
+    data: &mut Data<'_>,
+    request: &Request<'_>,
+    event: Event,
+    add: impl FnOnce(Option<Element<'_>>) -> Result<T, &'static str>,
+) -> Result<T, &'static str> {
+    let (limits, cutoff) = ((data.keyspace.hasher(), data.thresholds), data.field_cutoff());
+    let (key, field) = (request.arg(1), request.arg(2));
+    let mut edit = data.edit(request.hash, key);
+    let old = as_hash(edit.entry(), cutoff)?.and_then(|hash| hash.get(limits.0, field));
+    let (was_live, expires) = (old.is_some(), old.and_then(|old| old.expires));
+    let sum = add(old.map(|old| old.element))?;
+    let value = sum.as_ref();
+    let is_new = hash::set_with_expiry(&mut edit, limits, field, value.into(), expires);
+    let (added, was_expired) = (edit.has_added(), !was_live && !is_new);
+    data.note_expired_fields(key, was_expired.into());
+    data.notify_write(event, key, added);
+    // Replicas get the result if theirs could differ, by rounding or by what has expired.
+    if let Some(at) = expires {
+        let mut digits = itoa::Buffer::new();
+        let at = digits.format(at).as_bytes();
+        data.effects.command(1, &[b"HSETEX", key, b"PXAT", at, b"FIELDS", b"1", field, value]);
+    } else if was_expired || event == Event::HINCRBYFLOAT {
+        data.effects.command(1, &[b"HSET", key, field, value]);
+    } else {
+        data.effects.verbatim(1);
+    }
+    Ok(sum)
 }
 
 fn hscan(cx: &mut Context<'_>, request: &Request<'_>) {
+    let cutoff = cx.data.field_cutoff();
     scan_collection(cx, request, |view, options, at| {
-        let hash = HashRef::of(view)?;
-        let step = match hash {
-            HashRef::Map(map) => options.leaves(map, at, |item, found| {
-                if options.matches_pattern(item.key) {
-                    found.add(item.key);
+        let hash = HashRef::of(view, cutoff)?;
+        Some(options.from(at, |position, found| {
+            hash.scan(position, |field, value| {
+                if field.with(|field| options.matches_pattern(field)) {
+                    found.add_element(field);
                     if !options.names_only {
-                        found.add(item.value);
+                        found.add_element(value.element);
                     }
                 }
-            }),
-            HashRef::Packed(_) => {
-                let mut step = Step::default();
-                hash.each(|field, value| {
-                    if field.with(|field| options.matches_pattern(field)) {
-                        step.found.add_element(field);
-                        if !options.names_only {
-                            step.found.add_element(value.element);
-                        }
-                    }
-                });
-                step
-            }
-        };
-        Some(step)
+            })
+        }))
     });
-}
-
-fn hrandfield(cx: &mut Context<'_>, request: &Request<'_>) {
-    let values = match request.args {
-        [_, _] => return one_random(cx, request),
-        [_, _, _] => false,
-        [_, _, _, word] if is(word, "withvalues") => true,
-        _ => return cx.reply.error(text::SYNTAX),
-    };
-    let count = match sampling::parse_count(request.arg(2)) {
-        Ok(count) if values && !(-(i64::MAX / 2)..=i64::MAX / 2).contains(&count) => {
-            return cx.reply.error("ERR value is out of range");
-        }
-        Ok(count) => count,
-        Err(error) => return cx.reply.error(error),
-    };
-    let mut random = std::mem::replace(&mut cx.data.keyspace.random, crate::random::Random::new(0));
-    match as_hash(cx.data.read(request.hash, request.arg(1))) {
-        Err(error) => cx.reply.error(error),
-        Ok(None) => cx.reply.array(0),
-        Ok(Some(hash)) if sampling::is_reply_too_large(count, hash.footprint(), hash.len()) => {
-            cx.reply.error("ERR value is out of range");
-        }
-        Ok(Some(hash)) => {
-            let mut reply = Fields { reply: &mut cx.reply, values };
-            if count < 0 {
-                reply.begin(count.unsigned_abs() as usize);
-                for _ in 0..count.unsigned_abs() {
-                    if let Some((field, value)) = pick(hash, &mut || random.number()) {
-                        reply.add(field, value);
-                    }
-                }
-            } else {
-                let picked = pick_different(hash, count as usize, &mut random);
-                reply.begin(picked.len());
-                picked.into_iter().for_each(|(field, value)| reply.add(field, value));
-            }
-        }
-    }
-    cx.data.keyspace.random = random;
-}
-
-fn one_random(cx: &mut Context<'_>, request: &Request<'_>) {
-    let mut random = cx.data.keyspace.random.clone();
-    with_hash(cx, request, |hash, reply| {
-        match hash.and_then(|hash| pick(hash, &mut || random.number())) {
-            None => reply.null(),
-            Some((field, _)) => field.reply(reply),
-        }
-    });
-    cx.data.keyspace.random = random;
-}
-
-/// Writes fields and optional values: flat in RESP2, as pairs in RESP3.
-struct Fields<'r, 'b> {
-    reply: &'r mut Reply<'b>,
-    values: bool,
-}
-
-impl Fields<'_, '_> {
-    fn begin(&mut self, count: usize) {
-        let flat = self.values && self.reply.protocol() == Protocol::Resp2;
-        self.reply.array(if flat { count * 2 } else { count });
-    }
-
-    fn add(&mut self, field: Element<'_>, value: Element<'_>) {
-        if self.values && self.reply.protocol() == Protocol::Resp3 {
-            self.reply.array(2);
-        }
-        field.reply(self.reply);
-        if self.values {
-            value.reply(self.reply);
-        }
-    }
-}
-
-type Pair<'a> = (Element<'a>, Element<'a>);
-
-fn pick<'a>(hash: HashRef<'a>, random: &mut dyn FnMut() -> u64) -> Option<Pair<'a>> {
-    match hash {
-        HashRef::Map(map) => {
-            let item = map.random(random)?;
-            Some((Element::Bytes(item.key), Element::Bytes(item.value)))
-        }
-        HashRef::Packed(pack) => {
-            let index = (u128::from(random()) * (pack.len() as u128 / 2)) >> 64;
-            let at = pack.nth(index as i64 * 2)?;
-            Some((pack.get(at), pack.get(pack.next(at)?)))
-        }
-    }
-}
-
-fn pick_different<'a>(
-    hash: HashRef<'a>,
-    count: usize,
-    random: &mut crate::random::Random,
-) -> Vec<Pair<'a>> {
-    let mut pairs = Vec::new();
-    match (SampleStrategy::of(count, hash.len()), hash) {
-        (SampleStrategy::Draw, HashRef::Map(map)) => {
-            let mut seen = BTreeSet::new();
-            while seen.len() < count {
-                let Some(item) = map.random(|| random.number()) else { break };
-                if seen.insert(item.key) {
-                    pairs.push((Element::Bytes(item.key), Element::Bytes(item.value)));
-                }
-            }
-        }
-        (way, _) => {
-            hash.each(|field, value| pairs.push((field, value.element)));
-            if way != SampleStrategy::All {
-                sampling::keep_random(&mut pairs, count, random);
-            }
-        }
-    }
-    pairs
 }

@@ -36,6 +36,15 @@ impl Data<'_> {
         }
     }
 
+    /// Records that a write has replaced or removed hash fields that had expired.
+    #[inline]
+    pub(super) fn note_expired_fields(&mut self, key: &[u8], count: usize) {
+        if count > 0 {
+            self.counters.expired_fields += count as u64;
+            self.notify(Event::HEXPIRED, key);
+        }
+    }
+
     /// Records the event of a STORE variant, or `del` if an empty result deleted the key.
     pub(super) fn notify_store(&mut self, event: Event, key: &[u8], existed: bool, len: usize) {
         if len > 0 {

@@ -302,10 +302,11 @@ fn look_up<R>(
     };
     let key = [front, element, back].concat();
     let (hash, hasher) = (data.keyspace.hash(&key), data.keyspace.hasher());
+    let cutoff = data.field_cutoff();
     let view = data.read(hash, &key).map(EntryRef::view);
     take(match (view, field) {
         (Some(view), Some(field)) => {
-            HashRef::of(view).and_then(|hash| hash.get(hasher, field)).map(Found::Field)
+            HashRef::of(view, cutoff).and_then(|hash| hash.get(hasher, field)).map(Found::Field)
         }
         (Some(View::Packed(..) | View::Large(_)) | None, _) => None,
         (Some(view), None) => Some(Found::String(view)),

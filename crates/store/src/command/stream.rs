@@ -5,9 +5,13 @@ mod arguments;
 mod claim;
 mod delivery;
 mod group;
+mod idempotent;
 mod info;
 mod pending;
 mod read;
+mod references;
+mod release;
+mod trim;
 
 use super::args::text;
 use super::{Context, Data, Handler, Request};
@@ -23,6 +27,11 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Xadd, |cx, request| answer(add::xadd(cx, request), cx)),
     (CommandId::Xtrim, |cx, request| answer(add::xtrim(cx, request), cx)),
     (CommandId::Xdel, |cx, request| answer(add::xdel(cx, request), cx)),
+    (CommandId::Xdelex, |cx, request| answer(references::xdelex(cx, request), cx)),
+    (CommandId::Xackdel, |cx, request| answer(references::xackdel(cx, request), cx)),
+    (CommandId::Xnack, |cx, request| answer(release::xnack(cx, request), cx)),
+    (CommandId::Xcfgset, |cx, request| answer(idempotent::xcfgset(cx, request), cx)),
+    (CommandId::Xidmprecord, |cx, request| answer(idempotent::xidmprecord(cx, request), cx)),
     (CommandId::Xsetid, |cx, request| answer(add::xsetid(cx, request), cx)),
     (CommandId::Xlen, |cx, request| answer(read::xlen(cx, request), cx)),
     (CommandId::Xrange, |cx, request| answer(read::range(cx, request, false), cx)),
@@ -86,9 +95,13 @@ fn make(data: &mut Data<'_>, key: Key<'_>) {
 }
 
 /// Edits the entries of an existing stream.
-fn change_log<R>(data: &mut Data<'_>, key: Key<'_>, change: impl FnOnce(&mut Log) -> R) -> R {
+fn change_entries<R>(
+    data: &mut Data<'_>,
+    key: Key<'_>,
+    change: impl FnOnce(&mut Stream, &mut Effects) -> R,
+) -> R {
     let mut edit = data.keyspace.edit(data.db_slot, key.0, key.1);
-    edit.change_large(|large| change(&mut stream_in(large).log)).expect(FOUND)
+    edit.change_large(|large| change(stream_in(large), data.effects)).expect(FOUND)
 }
 
 /// Edits an existing stream's metadata or groups. As in Redis, this does not trigger WATCH.
@@ -107,8 +120,8 @@ fn change_group<R>(
     (key, name): (Key<'_>, &[u8]),
     edit: impl FnOnce(&mut Group, &Log, &mut Effects) -> R,
 ) -> R {
-    change(data, key, |Stream { log, groups }, effects| {
-        groups.edit(name, |_, group| edit(group, log, effects)).expect(FOUND)
+    change(data, key, |stream, effects| {
+        stream.edit_group(name, |group, log| edit(group, log, effects)).expect(FOUND)
     })
 }
 
@@ -126,6 +139,11 @@ fn key_at<'a>(request: &Request<'a>, index: usize) -> Key<'a> {
 #[inline]
 fn reply_entry(reply: &mut Reply<'_>, entry: Entry<'_>) {
     reply.array(2);
+    reply_id_and_fields(reply, entry);
+}
+
+#[inline]
+fn reply_id_and_fields(reply: &mut Reply<'_>, entry: Entry<'_>) {
     reply.bulk(&entry.id.text());
     reply.array(2 * entry.width());
     for [field, value] in entry.pairs() {

@@ -152,35 +152,79 @@ struct Found {
 
 fn find(bytes: &[u8], mut within: usize) -> Option<Found> {
     let (mut previous, mut at) = (0, 0);
+    while let Some(group) = bytes[at..].first_chunk().map(Group::decode)
+        && group.len <= within
+    {
+        (previous, at, within) = (at + group.last, at + group.size, within - group.len);
+    }
     loop {
-        while let Some(len) = bytes[at..].first_chunk().and_then(len_of_eight_runs)
-            && len <= within
-        {
-            (previous, at, within) = (at + 7, at + 8, within - len);
+        let run = Run::decode(&bytes[at..])?;
+        if within < run.len {
+            return Some(Found { previous, at, run, within });
         }
-        let end = at + 8;
-        while at < end {
-            let run = Run::decode(&bytes[at..])?;
-            if within < run.len {
-                return Some(Found { previous, at, run, within });
-            }
-            (previous, at, within) = (at, at + run.size, within - run.len);
-        }
+        (previous, at, within) = (at, at + run.size, within - run.len);
     }
 }
 
-/// Sums the lengths of eight opcodes at once, unless one is an XZERO. Those are rare when there are
-/// many runs, and decoding one opcode at a time mispredicts many branches.
-#[inline]
-fn len_of_eight_runs(opcodes: &[u8; 8]) -> Option<usize> {
-    const EACH_BYTE: u64 = 0x0101_0101_0101_0101;
-    const EVEN_BYTES: u64 = 0x00FF_00FF_00FF_00FF;
-    let word = u64::from_le_bytes(*opcodes);
-    let is_val = word >> 7 & EACH_BYTE;
-    if word >> 6 & EACH_BYTE & !is_val != 0 {
-        return None;
+/// The complete opcodes in eight bytes. Decoding one opcode at a time mispredicts many branches.
+struct Group {
+    /// The sum of the run lengths.
+    len: usize,
+    /// The size in bytes: 7 if the eighth byte starts an XZERO.
+    size: usize,
+    /// The offset of the last opcode.
+    last: usize,
+}
+
+impl Group {
+    /// Each mask has 1 in the bytes to which it applies.
+    #[inline]
+    fn decode(bytes: &[u8; 8]) -> Group {
+        const EACH_BYTE: u64 = 0x0101_0101_0101_0101;
+        let word = u64::from_le_bytes(*bytes);
+        let high_bit = word >> 7 & EACH_BYTE;
+        // The second byte of an XZERO can look like a first one. In a row of such bytes, every
+        // other one is a first byte.
+        let like_xzero = word >> 6 & EACH_BYTE & !high_bit;
+        let mut first = like_xzero & !(like_xzero << 8);
+        for _ in 0..3 {
+            first |= first << 16 & like_xzero;
+        }
+        let second = first << 8;
+        let incomplete = first >> 56;
+        let first = first & u64::MAX >> 8;
+        let single = EACH_BYTE & !second & !like_xzero;
+        let low = word & (single * 63 - (single & high_bit) * 60 + second * 255);
+        let len =
+            sum_bytes(low) + (sum_bytes(word & (first * 63)) << 8) + sum_bytes(single | first);
+        let size = 8 - incomplete as usize;
+        let last = size - 1 - (second >> (8 * (size - 1)) & 1) as usize;
+        Group { len, size, last }
     }
-    let lens = word & (EACH_BYTE * 63 - is_val * 60);
-    let pairs = (lens & EVEN_BYTES) + (lens >> 8 & EVEN_BYTES);
-    Some((pairs.wrapping_mul(0x0001_0001_0001_0001) >> 48) as usize + 8)
+}
+
+#[inline]
+fn sum_bytes(word: u64) -> usize {
+    const EVEN_BYTES: u64 = 0x00FF_00FF_00FF_00FF;
+    let pairs = (word & EVEN_BYTES) + (word >> 8 & EVEN_BYTES);
+    (pairs.wrapping_mul(0x0001_0001_0001_0001) >> 48) as usize
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_equals_its_opcodes_decoded_one_by_one() {
+        const BYTES: [u8; 4] = [0x3f, 0x41, 0x7f, 0xfe];
+        for choice in 0..1_usize << 16 {
+            let bytes: [u8; 8] = std::array::from_fn(|index| BYTES[choice >> (2 * index) & 3]);
+            let (mut len, mut size, mut last) = (0, 0, 0);
+            while let Some(run) = Run::decode(&bytes[size..]) {
+                (len, last, size) = (len + run.len, size, size + run.size);
+            }
+            let group = Group::decode(&bytes);
+            assert_eq!((group.len, group.size, group.last), (len, size, last), "{bytes:x?}");
+        }
+    }
 }

@@ -37,8 +37,10 @@ pub enum CollectionError {
     Node,
     /// It has no elements.
     Empty,
-    /// A hash field has a TTL, which is not supported.
-    Expiring,
+    /// The expiry of a hash field is not a time.
+    Expiry,
+    /// A stream's idempotent IDs or their limits are invalid.
+    Idempotency,
     /// A stream's length or last ID is not that of its entries.
     Summary,
     /// A group and its consumers do not agree on what is pending.
@@ -75,11 +77,9 @@ impl Builder {
             code::ZSET | code::ZSET_2 | code::ZSET_ZIPLIST | code::ZSET_LISTPACK => {
                 Builder::Zset(ZsetBuilder::new(announced, settings))
             }
-            code::HASH
-            | code::HASH_ZIPMAP
-            | code::HASH_ZIPLIST
-            | code::HASH_LISTPACK
-            | code::HASH_LISTPACK_EXPIRING => Builder::Hash(HashBuilder::new(announced, settings)),
+            code::HASH | code::HASH_ZIPMAP | code::HASH_ZIPLIST | code::HASH_LISTPACK => {
+                Builder::Hash(HashBuilder::new(announced, settings))
+            }
             _ => return None,
         })
     }
@@ -132,9 +132,6 @@ impl Builder {
         if let (Builder::Set(sets), code::SET_INTSET) = (&mut *self, number) {
             return sets.take_integers(bytes, settings);
         }
-        if number == code::HASH_LISTPACK_EXPIRING {
-            return self.take_without_ttls(bytes, settings);
-        }
         let packed = Packed::new(number, bytes).ok_or(CollectionError::Encoding)?;
         match self {
             Builder::List(lists) => lists.take(packed, settings),
@@ -142,25 +139,6 @@ impl Builder {
             Builder::Zset(zsets) => zsets.take(packed, settings),
             Builder::Hash(hashes) => hashes.take(packed, settings),
         }
-    }
-
-    /// Adds (field, value, expiry) triples; no field may have a TTL.
-    fn take_without_ttls(
-        &mut self,
-        bytes: &[u8],
-        settings: &Settings,
-    ) -> Result<(), CollectionError> {
-        let (entries, len) = pack::from_listpack(bytes).ok_or(CollectionError::Encoding)?;
-        if !len.is_multiple_of(3) {
-            return Err(CollectionError::Odd);
-        }
-        let elements: Vec<Element<'_>> = pack::iter_entries(entries).collect();
-        elements.chunks_exact(3).try_for_each(|triple| {
-            if !triple[2].with(|expires| expires == b"0") {
-                return Err(CollectionError::Expiring);
-            }
-            triple[0].with(|field| triple[1].with(|value| self.add_pair(field, value, settings)))
-        })
     }
 
     /// Returns the finished value.

@@ -3,9 +3,10 @@
 use super::crc64::Crc64;
 use super::cursor::Cursor;
 use super::encoded::{Encoded, Mark};
-use super::format::{VERSION, opcode};
+use super::format::opcode;
 use super::lzf::Compressor;
 use super::text::{put_length, put_text};
+use super::vendor::Format;
 use super::write::{ValueWriter, put_value, type_of};
 use crate::access::AccessClock;
 use crate::functions::Functions;
@@ -56,6 +57,7 @@ pub struct Sizes {
 
 /// Encodes a snapshot's batches, in capture order, as one RDB file. It can move between jobs.
 pub struct Encoder {
+    format: Format,
     compressor: Option<Compressor>,
     crc: Option<Crc64>,
     db: Option<u32>,
@@ -67,9 +69,10 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    /// Creates an encoder.
-    pub fn new(options: Options) -> Self {
+    /// Creates an encoder for data that uses no other extensions than those of `format`.
+    pub fn new(options: Options, format: Format) -> Self {
         Encoder {
+            format,
             compressor: options.compress.then(Compressor::new),
             crc: options.checksum.then(Crc64::new),
             db: None,
@@ -84,7 +87,7 @@ impl Encoder {
     /// libraries.
     pub fn begin(&mut self, aux: &[(&str, &str)], functions: &Functions, out: &mut Encoded) {
         let mark = out.mark();
-        out.tail().extend_from_slice(format!("REDIS{VERSION:04}").as_bytes());
+        out.tail().extend_from_slice(self.format.signature().as_bytes());
         for (name, value) in aux {
             out.tail().push(opcode::AUX);
             put_text(name.as_bytes(), None, out.tail());
@@ -109,7 +112,11 @@ impl Encoder {
     ) -> bool {
         let mark = out.mark();
         let scratch = std::mem::take(&mut self.scratch);
-        let mut tools = ValueWriter { compressor: self.compressor.as_mut(), scratch };
+        let mut tools = ValueWriter {
+            compressor: self.compressor.as_mut(),
+            scratch,
+            vendor: self.format.vendor,
+        };
         let done = self.cursor.advance(portion, out, |record, within, out| {
             if within.is_none() {
                 if self.db != Some(record.db) {
@@ -172,6 +179,6 @@ fn put_head(record: &Record<'_>, usage: Usage, tools: &mut ValueWriter<'_>, out:
             out.extend([opcode::FREQ, now.frequency(record.access, decay)]);
         }
     }
-    out.push(type_of(record.value));
+    out.push(type_of(record.value, tools.vendor));
     put_text(record.key, tools.compressor.as_deref_mut(), out);
 }

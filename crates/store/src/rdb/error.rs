@@ -38,7 +38,7 @@ pub enum ErrorKind {
     /// A key has an unsupported type.
     UnsupportedType {
         /// The type's name.
-        type_name: &'static str,
+        type_name: String,
         /// The key; empty in a payload.
         key: Vec<u8>,
     },
@@ -53,10 +53,23 @@ pub enum ErrorKind {
     },
     /// A function library in the form of a pre-release of Redis 7.0.
     UnsupportedFunction,
+    /// A module has attached data to a key.
+    UnsupportedKeyMetadata,
     /// A byte is neither a value type nor an opcode.
     UnknownOpcode(u8),
     /// Bytes follow where the end should be.
     TrailingBytes,
+}
+
+impl ErrorKind {
+    /// Whether the data is valid for another server, as opposed to corrupt.
+    pub fn is_unsupported(&self) -> bool {
+        use ErrorKind::{UnsupportedFunction, UnsupportedKeyMetadata, UnsupportedType, Version};
+        matches!(
+            self,
+            Version(_) | UnsupportedType { .. } | UnsupportedFunction | UnsupportedKeyMetadata
+        )
+    }
 }
 
 impl fmt::Display for ErrorKind {
@@ -86,6 +99,9 @@ impl fmt::Display for ErrorKind {
             ErrorKind::UnsupportedFunction => {
                 write!(f, "unsupported function library format from a Redis 7.0 pre-release")
             }
+            ErrorKind::UnsupportedKeyMetadata => {
+                write!(f, "a key has metadata of a module, and modules are not supported")
+            }
             ErrorKind::UnknownOpcode(code) => {
                 write!(f, "unknown RDB type or opcode {code}")
             }
@@ -107,7 +123,8 @@ impl fmt::Display for CollectionError {
             CollectionError::Pending => {
                 "the pending entries of a group and its consumers do not match"
             }
-            CollectionError::Expiring => "field TTLs are not supported",
+            CollectionError::Expiry => "the expiry of a field is out of range",
+            CollectionError::Idempotency => "invalid idempotent IDs or limits",
         })
     }
 }

@@ -1,10 +1,10 @@
 //! RDB format constants: versions, opcodes and type bytes.
 
-/// The version written, in files and in payloads.
+/// The version written, in files and in payloads, unless the data needs a newer one.
 pub const VERSION: u32 = 10;
 
 /// The newest version read.
-pub const NEWEST_READABLE: u32 = 12;
+pub const NEWEST_READABLE: u32 = 14;
 
 /// Valkey 9's version, whose strings are written as in all others. Numbers in between are those of
 /// other programs.
@@ -15,9 +15,10 @@ pub(super) const CHECKSUM_SINCE: u32 = 5;
 
 /// Opcodes of key metadata and non-key records.
 pub(super) mod opcode {
-    /// Slots that Valkey was importing: a name, how many ranges, and their ends. Redis 8.6 means
-    /// something else by it.
+    /// Slots that Valkey was importing: a name, how many ranges, and their ends.
     pub(in crate::rdb) const SLOT_IMPORT: u8 = 243;
+    /// In Redis's versions: data that a module has attached to the next key.
+    pub(in crate::rdb) const KEY_METADATA: u8 = 243;
     /// Three lengths about a cluster slot; only a hint.
     pub(in crate::rdb) const SLOT_INFO: u8 = 244;
     /// The text of a function library.
@@ -99,9 +100,16 @@ pub(super) mod code {
     /// Only read: version 10 does not have it.
     pub(in crate::rdb) const SET_LISTPACK: u8 = 20;
     pub(in crate::rdb) const STREAM_3: u8 = 21;
-    /// Read only if no field has a TTL; Redis 7.4 keeps this type after the last TTL is gone. Holds
-    /// the minimum expiry in eight bytes, then a listpack of fields, values and expiries.
+    /// In Redis's versions, the pre-release form of [`HASH_EXPIRING`].
+    pub(in crate::rdb) const HASH_EXPIRING_VALKEY: u8 = 22;
+    pub(in crate::rdb) const HASH_LISTPACK_EXPIRING_PRE_RELEASE: u8 = 23;
+    pub(in crate::rdb) const HASH_EXPIRING: u8 = 24;
+    /// Only read.
     pub(in crate::rdb) const HASH_LISTPACK_EXPIRING: u8 = 25;
+    /// With idempotent IDs; only read.
+    pub(in crate::rdb) const STREAM_4: u8 = 26;
+    /// Also with released entries.
+    pub(in crate::rdb) const STREAM_5: u8 = 27;
 }
 
 /// Container types of quicklist nodes.
@@ -137,6 +145,9 @@ pub(super) fn type_name(number: u8) -> Option<&'static str> {
         20 => "set (listpack)",
         21 => "stream (of Redis 7.2)",
         22..=25 => "hash (with expiring fields)",
+        26 => "stream (of Redis 8.6)",
+        27 => "stream (of Redis 8.8)",
+        28 => "array",
         _ => return None,
     })
 }

@@ -6,10 +6,11 @@ use super::crc64::{self, Crc64};
 use super::encoded::Encoded;
 use super::encoder::{PIECE, SUMMED};
 use super::error::{Error, ErrorKind};
-use super::format::{NEWEST_READABLE, VALKEY, VERSION, opcode, type_name};
+use super::format::{NEWEST_READABLE, VALKEY, VERSION, code, opcode, type_name};
 use super::lzf::Compressor;
-use super::reader::{Fields, Limits, Loaded, Settings, Target, ValueDecoder};
+use super::reader::{Fields, Limits, Loaded, Settings, Target, ValueDecoder, module_type};
 use super::text::put_text;
+use super::vendor::{Format, Vendor};
 use super::write::{ValueWriter, put_value, type_of};
 use crate::functions::Functions;
 use crate::value::View;
@@ -28,26 +29,28 @@ pub enum PayloadError {
 }
 
 /// Makes a payload; long values are shared, not copied. With a compressor, strings of more than 20
-/// bytes up to 64 KiB are compressed where that saves something.
+/// bytes up to 64 KiB are compressed where that saves something. The format is Redis's.
 pub fn encode(value: View<'_>, compressor: Option<&mut Compressor>) -> Encoded {
-    encode_with_pauses(value, compressor, &mut || {})
+    encode_with_pauses(value, Vendor::Redis, compressor, &mut || {})
 }
 
-/// Like [`encode`], calling `pause` periodically.
+/// Like [`encode`], in the format of `vendor`, calling `pause` periodically.
 pub fn encode_with_pauses(
     value: View<'_>,
+    vendor: Vendor,
     compressor: Option<&mut Compressor>,
     pause: &mut dyn FnMut(),
 ) -> Encoded {
     let mut out = Encoded::default();
-    out.tail().push(type_of(value));
-    let mut tools = ValueWriter { compressor, scratch: Vec::new() };
+    out.tail().push(type_of(value, vendor));
+    let mut tools = ValueWriter { compressor, scratch: Vec::new(), vendor };
     let mut left = put_value(value, None, PIECE, &mut tools, &mut out);
     while left.is_some() {
         pause();
         left = put_value(value, left, PIECE, &mut tools, &mut out);
     }
-    out.tail().extend_from_slice(&(VERSION as u16).to_le_bytes());
+    let extensions = value.tracking().map(|it| it.extension.into()).unwrap_or_default();
+    out.tail().extend_from_slice(&(Format { extensions, vendor }.version() as u16).to_le_bytes());
     let mut crc = Crc64::new();
     for piece in out.pieces().flat_map(|piece| piece.chunks(SUMMED)) {
         crc.update(piece);
@@ -62,10 +65,10 @@ pub fn encode_with_pauses(
 /// # Errors
 /// When version, checksum or value are wrong, the type is not supported, or there is no element.
 pub fn decode(payload: &[u8], settings: &Settings) -> Result<Loaded, PayloadError> {
-    let body = verified(payload, settings.thresholds.skip_checksums);
-    let body = body.ok_or(PayloadError::VersionOrChecksum)?;
+    let body = verified(payload, settings.thresholds.rdb.skip_checksums);
+    let (body, version) = body.ok_or(PayloadError::VersionOrChecksum)?;
     let mut rest = body;
-    value(&mut rest, settings).map_err(|kind| {
+    value(&mut rest, version, settings).map_err(|kind| {
         PayloadError::Format(Error { kind, offset: (body.len() - rest.len()) as u64 })
     })
 }
@@ -86,7 +89,8 @@ pub fn encode_functions(functions: &Functions) -> Vec<u8> {
 
 /// Decodes a FUNCTION DUMP payload into library sources, or returns the error text.
 pub fn functions(payload: &[u8]) -> Result<Vec<Vec<u8>>, &'static str> {
-    let mut rest = verified(payload, false).ok_or("DUMP payload version or checksum are wrong")?;
+    let (mut rest, _) =
+        verified(payload, false).ok_or("DUMP payload version or checksum are wrong")?;
     let mut texts = Vec::new();
     while let Some((code, tail)) = rest.split_first() {
         if *code != opcode::FUNCTION {
@@ -100,28 +104,29 @@ pub fn functions(payload: &[u8]) -> Result<Vec<Vec<u8>>, &'static str> {
     Ok(texts)
 }
 
-/// Verifies the footer and returns the body. Unlike in a file, the checksum is mandatory unless a
-/// test disables it.
-fn verified(payload: &[u8], skip_checksum: bool) -> Option<&[u8]> {
+/// Verifies the footer and returns the body and the version. Unlike in a file, the checksum is
+/// mandatory unless a test disables it.
+fn verified(payload: &[u8], skip_checksum: bool) -> Option<(&[u8], u32)> {
     let (summed, checksum) = payload.split_last_chunk::<8>()?;
     let (body, version) = summed.split_last_chunk::<2>()?;
     debug_assert_eq!(body.len() + FOOTER, payload.len());
     let version = u32::from(u16::from_le_bytes(*version));
     let known = (1..=NEWEST_READABLE).contains(&version) || version == VALKEY;
     let right = || crc64::checksum(summed) == u64::from_le_bytes(*checksum);
-    (known && (skip_checksum || right())).then_some(body)
+    (known && (skip_checksum || right())).then_some((body, version))
 }
 
-fn value(rest: &mut &[u8], settings: &Settings) -> Result<Loaded, ErrorKind> {
+fn value(rest: &mut &[u8], version: u32, settings: &Settings) -> Result<Loaded, ErrorKind> {
     let (&code, tail) = rest.split_first().ok_or(ErrorKind::Truncated)?;
     *rest = tail;
-    let Some(mut value) = ValueDecoder::new(code) else {
-        return Err(match type_name(code) {
-            Some(type_name) => ErrorKind::UnsupportedType { type_name, key: Vec::new() },
-            None => ErrorKind::UnknownOpcode(code),
-        });
-    };
     let mut fields = Fields::new(settings.limits);
+    let Some(mut value) = ValueDecoder::new(code, version) else {
+        let type_name = match code {
+            code::MODULE => module_type(fields.number(rest)?.ok_or(ErrorKind::Truncated)?),
+            _ => type_name(code).ok_or(ErrorKind::UnknownOpcode(code))?.into(),
+        };
+        return Err(ErrorKind::UnsupportedType { type_name, key: Vec::new() });
+    };
     let value = value.next(&mut fields, settings, rest)?.ok_or(ErrorKind::Truncated)?;
     if !rest.is_empty() {
         return Err(ErrorKind::TrailingBytes);

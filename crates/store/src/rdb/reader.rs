@@ -1,7 +1,9 @@
 //! The incremental RDB decoder.
 
+mod expiring_hash;
 mod fast_path;
 mod fields;
+mod idempotency;
 mod location;
 mod module_data;
 mod stream;
@@ -12,7 +14,7 @@ use super::batch::Batch;
 use super::build::CollectionError;
 use super::crc64::Crc64;
 use super::error::{Error, ErrorKind};
-use super::format::{CHECKSUM_SINCE, NEWEST_READABLE, VALKEY, opcode, type_name};
+use super::format::{CHECKSUM_SINCE, NEWEST_READABLE, VALKEY, code, opcode, type_name};
 use crate::keyspace::Keyspace;
 use crate::table::Hasher;
 use crate::thresholds::Thresholds;
@@ -20,6 +22,7 @@ use crate::value::{BigString, Kind, Large, NewEntryValue, PACKED_MAX, Packing, V
 pub(super) use fields::Fields;
 pub use location::{ReadLocation, ReadPhase};
 use module_data::ModuleSkipper;
+pub(super) use module_data::module_type;
 pub(super) use string_sink::Target;
 pub(super) use value_decoder::ValueDecoder;
 
@@ -242,6 +245,8 @@ enum State {
     Key(ValueDecoder),
     /// The key of a value that cannot be read.
     UnsupportedKey(u8),
+    /// The type of the module value at this key.
+    ModuleType(Vec<u8>),
     Value(Vec<u8>, ValueDecoder),
     Function,
     /// This many lengths to skip.
@@ -424,10 +429,14 @@ impl Reader {
                 }
                 Some([code]) => {
                     self.code = code;
-                    operation(code).map(Step::Next)
+                    operation(code, self.version).map(Step::Next)
                 }
             },
             State::UnsupportedKey(code) => self.foreign(code, input),
+            State::ModuleType(key) => match self.fields.number(input)? {
+                None => Ok(self.need_input(State::ModuleType(key))),
+                Some(id) => Err(self.unsupported(key, module_type(id))),
+            },
             State::AuxName | State::AuxValue(_) | State::Function => self.text(state, input),
             State::ExpiresSeconds | State::ExpiresMillis | State::Freq => {
                 Ok(self.fixed(state, input))
@@ -534,11 +543,15 @@ impl Reader {
         if let Some(passage) = ModuleSkipper::new(code).filter(|_| self.check_mode) {
             return self.pass(Some(key), passage, input);
         }
-        self.failed_key = Some(key.clone());
-        match type_name(code) {
-            Some(type_name) => Err(ErrorKind::UnsupportedType { type_name, key }),
-            None => Err(ErrorKind::UnknownOpcode(code)),
+        if code == code::MODULE {
+            return Ok(Step::Next(State::ModuleType(key)));
         }
+        Err(self.unsupported(key, type_name(code).unwrap_or_default().into()))
+    }
+
+    fn unsupported(&mut self, key: Vec<u8>, type_name: String) -> ErrorKind {
+        self.failed_key = Some(key.clone());
+        ErrorKind::UnsupportedType { type_name, key }
     }
 
     fn value(
@@ -589,8 +602,9 @@ impl Reader {
     }
 }
 
-fn operation(code: u8) -> Result<State, ErrorKind> {
+fn operation(code: u8, version: u32) -> Result<State, ErrorKind> {
     Ok(match code {
+        opcode::KEY_METADATA => return Err(ErrorKind::UnsupportedKeyMetadata),
         opcode::SLOT_INFO => State::Lengths(3),
         opcode::FUNCTION => State::Function,
         opcode::FUNCTION_PRE_RELEASE => return Err(ErrorKind::UnsupportedFunction),
@@ -603,7 +617,7 @@ fn operation(code: u8) -> Result<State, ErrorKind> {
         opcode::EXPIRES_S => State::ExpiresSeconds,
         opcode::SELECT_DB => State::Database,
         opcode::END => State::Checksum,
-        code => match ValueDecoder::new(code) {
+        code => match ValueDecoder::new(code, version) {
             Some(value) => State::Key(value),
             None if type_name(code).is_some() => State::UnsupportedKey(code),
             None => return Err(ErrorKind::UnknownOpcode(code)),

@@ -1,15 +1,17 @@
 //! RDB encoding of values. Large collections are encoded incrementally.
 
+mod stream;
+
 use super::encoded::Encoded;
 use super::format::{code, node};
 use super::lzf::Compressor;
-use super::stream_node;
 use super::text::{put_big, put_int, put_length, put_text};
+use super::vendor::Vendor;
+use crate::hash::ExpiringHash;
 use crate::intset::Intset;
 use crate::list::{List, ListChunk};
 use crate::map::{Item, Map};
 use crate::pack::{Element, Pack, write_listpack};
-use crate::stream::{self, Stream};
 use crate::tree::Chunk;
 use crate::value::{BigString, Kind, Large, Packing, View};
 use crate::zset::Zset;
@@ -24,10 +26,11 @@ pub(super) struct ValueWriter<'c> {
     pub(super) compressor: Option<&'c mut Compressor>,
     /// Buffer for blobs that are written as one string.
     pub(super) scratch: Vec<u8>,
+    pub(super) vendor: Vendor,
 }
 
 /// Returns the RDB type byte of a value.
-pub(super) fn type_of(value: View<'_>) -> u8 {
+pub(super) fn type_of(value: View<'_>, vendor: Vendor) -> u8 {
     match value {
         View::Int(_) | View::Bytes(_) | View::Big(_) => code::STRING,
         View::Packed(Packing::List, _) => code::LIST_QUICKLIST_2,
@@ -35,6 +38,11 @@ pub(super) fn type_of(value: View<'_>) -> u8 {
         View::Packed(Packing::Integers, _) => code::SET_INTSET,
         View::Packed(Packing::Zset, _) => code::ZSET_LISTPACK,
         View::Packed(Packing::Hash, _) => code::HASH_LISTPACK,
+        View::Large(Large::ExpiringHash(_)) => match vendor {
+            Vendor::Redis => code::HASH_EXPIRING,
+            Vendor::Valkey => code::HASH_EXPIRING_VALKEY,
+        },
+        View::Large(Large::Stream(it)) if stream::is_extended(it, vendor) => code::STREAM_5,
         View::Large(large) => match large.kind() {
             Kind::String => code::STRING,
             Kind::List => code::LIST_QUICKLIST_2,
@@ -59,6 +67,14 @@ pub(super) fn put_value(
     match value {
         View::Int(n) => put_int(n, out.tail()),
         View::Bytes(bytes) => tools.text(bytes, out.tail()),
+        View::Big(big) if big.is_huge() => {
+            if from.is_none() {
+                put_length(big.len() as u64, out.tail());
+            }
+            let (part, next) = big.part_at(from.unwrap_or(0));
+            out.share(part);
+            return next;
+        }
         View::Big(big) => put_big(big, tools.compressor.as_deref_mut(), out),
         View::Packed(packing, bytes) => tools.packed(packing, bytes, out.tail()),
         View::Large(large) => return tools.large(large, from, room, out),
@@ -130,6 +146,9 @@ impl ValueWriter<'_> {
     ) -> Option<u64> {
         let end = out.len().saturating_add(room);
         let mut at = from.unwrap_or_else(|| {
+            if let (Large::ExpiringHash(hash), Vendor::Redis) = (large, self.vendor) {
+                out.tail().extend_from_slice(&least_expiry(hash).to_le_bytes());
+            }
             put_length(count(large), out.tail());
             0
         });
@@ -150,6 +169,7 @@ impl ValueWriter<'_> {
             Large::Hash(map) => self.leaf(map, at, out, |tools, item, out| {
                 tools.shared(item.value, item.shared, out);
             }),
+            Large::ExpiringHash(hash) => self.expiring_fields(hash, at, out),
             Large::Zset(zset) => self.members(zset, at, out),
             Large::Stream(stream) => stream.visit_parts(at, |part| {
                 self.part_of_stream(stream, part, out.tail());
@@ -158,40 +178,21 @@ impl ValueWriter<'_> {
         }
     }
 
-    /// The format is described in `reader::stream`.
-    fn part_of_stream(&mut self, stream: &Stream, part: stream::Part<'_>, out: &mut Vec<u8>) {
-        let numbers = |all: &[u64], out: &mut Vec<u8>| all.iter().for_each(|n| put_length(*n, out));
-        match part {
-            stream::Part::Node(node) => {
-                self.text(&node.mark().to_bytes(), out);
-                self.whole(|scratch| stream_node::write(node, scratch), out);
+    /// Encodes the fields at one position. The formats are described in `reader::expiring_hash`.
+    fn expiring_fields(&mut self, hash: &ExpiringHash, at: u64, out: &mut Encoded) -> Option<u64> {
+        let least = least_expiry(hash);
+        let next = hash.scan(at, |field, value| {
+            if self.vendor == Vendor::Redis {
+                let relative = |at: u64| at.min(REDIS_MAX_EXPIRY) - least + 1;
+                put_length(value.expires.map_or(0, relative), out.tail());
             }
-            stream::Part::Summary => {
-                let log = &stream.log;
-                put_length(log.len() as u64, out);
-                for id in [log.last_id, log.first_id(), log.max_deleted] {
-                    numbers(&[id.ms, id.seq], out);
-                }
-                numbers(&[log.added, stream.groups.len() as u64], out);
+            self.element(field, out.tail());
+            value.element.with(|text| self.shared(text, value.shared, out));
+            if self.vendor == Vendor::Valkey {
+                out.tail().extend_from_slice(&value.expires.unwrap_or(u64::MAX).to_le_bytes());
             }
-            stream::Part::Group(name, group) => {
-                self.text(name, out);
-                let (last, read) = (group.last_id, group.read_or_unknown() as u64);
-                numbers(&[last.ms, last.seq, read, group.pending().len() as u64], out);
-            }
-            stream::Part::Pending(_, id, pending) => {
-                out.extend_from_slice(&id.to_bytes());
-                out.extend_from_slice(&pending.delivered.to_le_bytes());
-                put_length(pending.count, out);
-            }
-            stream::Part::Consumers(count) => put_length(count as u64, out),
-            stream::Part::Consumer([_, name], consumer) => {
-                self.text(name, out);
-                out.extend_from_slice(&consumer.seen.to_le_bytes());
-                put_length(consumer.pending.len() as u64, out);
-            }
-            stream::Part::Owned(id) => out.extend_from_slice(&id.to_bytes()),
-        }
+        });
+        (next != 0).then_some(next)
     }
 
     /// Encodes the list chunk that holds index `at`.
@@ -239,11 +240,20 @@ impl ValueWriter<'_> {
     }
 }
 
+/// The latest field expiry that Redis loads, in the year 10889. Valkey accepts later ones.
+const REDIS_MAX_EXPIRY: u64 = (1 << 48) - 1;
+
+/// The time that Redis's format stores expiries relative to.
+fn least_expiry(hash: &ExpiringHash) -> u64 {
+    hash.next_expiry().unwrap_or(0).min(REDIS_MAX_EXPIRY)
+}
+
 /// Returns the element or node count that starts a collection's encoding.
 fn count(large: &Large) -> u64 {
     match large {
         Large::List(list) => list.parts().count() as u64,
         Large::Set(map) | Large::Hash(map) => map.len() as u64,
+        Large::ExpiringHash(hash) => hash.len() as u64,
         Large::Zset(zset) => zset.len() as u64,
         Large::Stream(stream) => stream.log.node_count() as u64,
     }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 /// A group or consumer name.
 pub type Name = Arc<[u8]>;
 
-/// A consumer group. Each pending entry is in both the group's and its consumer's PEL.
+/// A consumer group. Each pending entry is in the group's PEL and, unless it was released, in its
+/// consumer's.
 #[derive(Clone, Default)]
 pub struct Group {
     /// The last delivered ID.
@@ -16,15 +17,43 @@ pub struct Group {
     pub read: Option<u64>,
     pending: OrderedMap<Id, Pending>,
     consumers: OrderedMap<Name, Consumer>,
+    /// Absent until XNACK or XREADGROUP CLAIM needs it.
+    claim_order: Option<Box<ClaimOrder>>,
+}
+
+/// The pending entries in the order in which XREADGROUP CLAIM takes them: released ones first, then
+/// the others by delivery time.
+#[derive(Clone, Default)]
+struct ClaimOrder {
+    entries: OrderedMap<ClaimRank, ()>,
+    /// The number of entries that are released now, and that ever were.
+    released: usize,
+    releases: u64,
+}
+
+/// Whether an entry has an owner, its [`Pending::delivered`], and its ID.
+type ClaimRank = (bool, u64, Id);
+
+impl ClaimOrder {
+    fn replace(&mut self, id: Id, old: Option<&Pending>, new: Option<&Pending>) {
+        if let Some(old) = old {
+            self.entries.remove(&(old.consumer.is_some(), old.delivered, id));
+            self.released -= usize::from(old.consumer.is_none());
+        }
+        if let Some(new) = new {
+            self.entries.insert((new.consumer.is_some(), new.delivered, id), ());
+            self.released += usize::from(new.consumer.is_none());
+        }
+    }
 }
 
 /// An entry that was delivered and not acknowledged.
 #[derive(Clone)]
 pub struct Pending {
-    /// The current owner.
-    pub consumer: Name,
-    /// Last delivery time in Unix milliseconds.
-    pub delivered: u64,
+    /// The current owner; `None` if XNACK has released the entry.
+    pub consumer: Option<Name>,
+    /// The last delivery time in Unix milliseconds, or the serial number of the release.
+    delivered: u64,
     /// Delivery count.
     pub count: u64,
 }
@@ -41,9 +70,32 @@ pub struct Consumer {
 }
 
 impl Pending {
-    /// For how many milliseconds it has been with its consumer.
+    /// The delivery count at which counting stops, and which XNACK FATAL sets.
+    pub const MAX_COUNT: u64 = i64::MAX as u64;
+
+    /// An entry that was delivered to `consumer` at this time.
+    pub fn new(consumer: Name, delivered: u64, count: u64) -> Self {
+        Pending { consumer: Some(consumer), delivered, count }
+    }
+
+    /// The last delivery time in Unix milliseconds; 0 for a released entry.
+    pub fn delivered(&self) -> u64 {
+        if self.consumer.is_some() { self.delivered } else { 0 }
+    }
+
+    /// The owner's name; empty for a released entry.
+    pub fn owner(&self) -> &[u8] {
+        self.consumer.as_deref().unwrap_or_default()
+    }
+
+    /// For how many milliseconds it has been with its consumer; the maximum for a released entry.
     pub fn idle(&self, now: u64) -> u64 {
-        now.saturating_sub(self.delivered)
+        if self.consumer.is_some() { now.saturating_sub(self.delivered) } else { u64::MAX }
+    }
+
+    /// The delivery count after one more delivery.
+    pub fn next_count(&self) -> u64 {
+        self.count.saturating_add(1).min(Pending::MAX_COUNT)
     }
 
     /// Passes `emit` the XCLAIM that recreates this entry and advances the group to `last_id`.
@@ -55,9 +107,9 @@ impl Pending {
         emit: impl FnOnce(&[&[u8]]),
     ) {
         let [mut time, mut count] = [itoa::Buffer::new(); 2];
-        let time = time.format(self.delivered as i64).as_bytes();
+        let time = time.format(self.delivered() as i64).as_bytes();
         let count = count.format(self.count as i64).as_bytes();
-        let (name, id, last) = (&self.consumer, &id.text(), &last_id.text());
+        let (name, id, last) = (self.owner(), &id.text(), &last_id.text());
         emit(&[
             b"XCLAIM",
             key,
@@ -124,27 +176,87 @@ impl Group {
     /// Removes a consumer and its pending entries. Returns their count.
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let consumer = self.consumers.remove(name)?;
-        consumer.pending.iter().for_each(|(id, ())| drop(self.pending.remove(id)));
+        consumer.pending.iter().for_each(|(id, ())| drop(self.acknowledge(*id)));
         Some(consumer.pending.len())
     }
 
     /// Assigns a pending entry to an existing consumer, taking it from any previous owner.
     /// `active`, if set, becomes the consumer's active time.
     pub fn assign(&mut self, id: Id, pending: Pending, active: Option<u64>) {
-        let gained = self.consumers.edit(&*pending.consumer, |_, consumer| {
-            consumer.active = active.or(consumer.active);
-            consumer.pending.insert(id, ()).is_none()
+        let is_kept = pending.consumer.as_deref().and_then(|name| {
+            self.consumers.edit(name, |_, consumer| {
+                consumer.active = active.or(consumer.active);
+                consumer.pending.insert(id, ()).is_some()
+            })
         });
-        if let Some(old) = self.pending.insert(id, pending).filter(|_| gained == Some(true)) {
-            self.consumers.edit(&*old.consumer, |_, consumer| consumer.pending.remove(&id));
+        if let Some(order) = &mut self.claim_order {
+            order.replace(id, self.pending.get(&id), Some(&pending));
         }
+        if let Some(old) = self.pending.insert(id, pending).filter(|_| is_kept != Some(true)) {
+            self.disown(id, &old);
+        }
+    }
+
+    /// Makes an entry pending without an owner, after those that were released before.
+    pub fn release(&mut self, id: Id, count: u64) {
+        let order = self.order_claims();
+        order.releases += 1;
+        let pending = Pending { consumer: None, delivered: order.releases, count };
+        self.assign(id, pending, None);
     }
 
     /// Removes an entry from the PEL and returns it.
     pub fn acknowledge(&mut self, id: Id) -> Option<Pending> {
         let old = self.pending.remove(&id)?;
-        self.consumers.edit(&*old.consumer, |_, consumer| consumer.pending.remove(&id));
+        if let Some(order) = &mut self.claim_order {
+            order.replace(id, Some(&old), None);
+        }
+        self.disown(id, &old);
         Some(old)
+    }
+
+    fn disown(&mut self, id: Id, old: &Pending) {
+        if let Some(name) = old.consumer.as_deref() {
+            self.consumers.edit(name, |_, consumer| consumer.pending.remove(&id));
+        }
+    }
+
+    /// The number of released entries.
+    pub fn released(&self) -> usize {
+        self.claim_order.as_ref().map_or(0, |order| order.released)
+    }
+
+    /// The released entries in the order of their release, without the first `count`.
+    pub(super) fn released_from(&self, count: usize) -> impl Iterator<Item = (Id, &Pending)> {
+        let ranks = self.claim_order.iter().flat_map(move |order| order.entries.skipping(count));
+        let released = ranks.take_while(|((is_owned, ..), ())| !is_owned);
+        released.filter_map(|((.., id), ())| Some((*id, self.pending.get(id)?)))
+    }
+
+    /// Prepares for [`Group::claimable`]. The first call takes time for each pending entry.
+    pub fn prepare_claims(&mut self) {
+        self.order_claims();
+    }
+
+    fn order_claims(&mut self) -> &mut ClaimOrder {
+        self.claim_order.get_or_insert_with(|| {
+            let mut order = Box::<ClaimOrder>::default();
+            self.pending.iter().for_each(|(id, pending)| order.replace(*id, None, Some(pending)));
+            order
+        })
+    }
+
+    /// The pending entries that still exist and have been idle for `least_idle` milliseconds, the
+    /// longest first. `None` before [`Group::prepare_claims`].
+    pub fn claimable<'g>(
+        &'g self,
+        log: &'g Log,
+        (least_idle, now): (u64, u64),
+    ) -> Option<impl Iterator<Item = (Id, &'g Pending)>> {
+        let ranks = self.claim_order.as_ref()?.entries.iter();
+        let all = ranks.filter_map(|((.., id), ())| Some((*id, self.pending.get(id)?)));
+        let idle = all.take_while(move |(_, it)| now.saturating_sub(it.delivered()) >= least_idle);
+        Some(idle.filter(|(id, _)| log.get(*id).is_some()))
     }
 
     /// Records delivery of the next entry.
@@ -165,6 +277,7 @@ impl Group {
 impl HeapSize for () {}
 impl HeapSize for Id {}
 impl HeapSize for Pending {}
+impl HeapSize for ClaimRank {}
 
 impl HeapSize for Name {
     fn footprint(&self) -> usize {
@@ -192,14 +305,17 @@ impl HeapSize for Consumer {
 
 impl HeapSize for Group {
     fn footprint(&self) -> usize {
-        self.pending.footprint() + self.consumers.footprint()
+        let order = self.claim_order.as_ref().map_or(0, |order| order.entries.footprint());
+        self.pending.footprint() + self.consumers.footprint() + order
     }
 
     fn take_copied(&mut self) -> usize {
-        self.pending.take_copied() + self.consumers.take_copied()
+        let order = self.claim_order.as_mut().map_or(0, |order| order.entries.take_copied());
+        self.pending.take_copied() + self.consumers.take_copied() + order
     }
 
     fn free(self, pause: &mut dyn FnMut()) -> usize {
-        self.pending.free(pause) + self.consumers.free(pause)
+        let order = self.claim_order.map_or(0, |order| order.entries.free(pause));
+        self.pending.free(pause) + self.consumers.free(pause) + order
     }
 }

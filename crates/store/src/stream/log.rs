@@ -159,6 +159,41 @@ impl Log {
     }
 }
 
+/// Trimming that depends on each entry.
+impl Log {
+    /// The entries to trim if only those may go for which `may_go` holds, up to ID `last`. Like
+    /// Redis, it takes whole nodes into account for `most`, and ends with the first node of which a
+    /// part is to be kept.
+    pub fn excess_where(
+        &self,
+        (keep, most): (TrimStrategy, usize),
+        last: Id,
+        may_go: impl Fn(Id) -> bool,
+    ) -> Vec<Id> {
+        let mut ids = Vec::new();
+        for node in self.nodes.chunks().take_while(|node| node.mark() <= last) {
+            let is_whole = match keep {
+                TrimStrategy::MaxLen(count) => self.len() - ids.len() - node.len() >= count,
+                TrimStrategy::MinId(id) => node.newest < id,
+            };
+            if ids.len() + node.len() > most {
+                break;
+            }
+            for entry in node.entries() {
+                match keep {
+                    TrimStrategy::MaxLen(count) if self.len() - ids.len() <= count => return ids,
+                    TrimStrategy::MinId(id) if entry.id >= id => return ids,
+                    _ => ids.extend(may_go(entry.id).then_some(entry.id)),
+                }
+            }
+            if !is_whole {
+                break;
+            }
+        }
+        ids
+    }
+}
+
 /// Changing.
 impl Log {
     /// Adds an entry after [`Log::last_id`]; `words` are fields and values in turn.
@@ -189,11 +224,19 @@ impl Log {
 
     /// Removes an entry; whether it was there.
     pub fn delete(&mut self, id: Id) -> bool {
+        let existed = self.trim_one(id);
+        if existed {
+            self.max_deleted = self.max_deleted.max(id);
+        }
+        existed
+    }
+
+    /// Like [`Log::delete`], but as trimming does, without changing [`Log::max_deleted`].
+    pub fn trim_one(&mut self, id: Id) -> bool {
         let Some((ahead, node)) = self.nodes.descend(|base| *base <= id) else { return false };
         let Some(at) = node.entries().position(|entry| entry.id == id) else { return false };
         self.node_count -= usize::from(node.len() == 1);
         self.nodes.remove(ahead + at..ahead + at + 1);
-        self.max_deleted = self.max_deleted.max(id);
         true
     }
 

@@ -25,6 +25,8 @@ pub trait HeapSize: Clone {
     }
 }
 
+impl HeapSize for (u64, u64) {}
+
 /// A copy-on-write ordered map with memory accounting.
 #[derive(Clone)]
 pub struct OrderedMap<K: Clone, V: Clone> {
@@ -61,6 +63,17 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
     {
         let pairs = self.tree.find(|mark| mark.borrow() <= key)?;
         Some(&pairs.0[pairs.search(key).ok()?].1)
+    }
+
+    /// The least key.
+    pub fn first(&self) -> Option<&K> {
+        self.tree.first()?.0.first().map(|(key, _)| key)
+    }
+
+    /// The number of keys that are less than `key`.
+    pub fn rank(&self, key: &K) -> usize {
+        let Some((ahead, pairs)) = self.tree.descend(|mark| mark <= key) else { return 0 };
+        ahead + pairs.0.partition_point(|(other, _)| other < key)
     }
 
     /// The greatest key.
@@ -132,15 +145,15 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
         Some(value)
     }
 
-    pub(super) fn footprint(&self) -> usize {
+    pub(crate) fn footprint(&self) -> usize {
         self.tree.footprint() + self.held
     }
 
-    pub(super) fn take_copied(&mut self) -> usize {
+    pub(crate) fn take_copied(&mut self) -> usize {
         self.tree.take_copied() + std::mem::take(&mut self.copied)
     }
 
-    pub(super) fn free(self, pause: &mut dyn FnMut()) -> usize {
+    pub(crate) fn free(self, pause: &mut dyn FnMut()) -> usize {
         // These clones outlive the tree, so they hold the last reference to unshared memory.
         let holders: Vec<_> =
             if self.held > 0 { self.iter().cloned().collect() } else { Vec::new() };

@@ -1,6 +1,6 @@
 //! Resumable traversal of a stream in RDB order, for incremental encoding.
 
-use super::{Consumer, Group, Id, Node, Pending, Stream};
+use super::{Consumer, Group, Id, Idempotency, Node, Pending, Stream};
 use crate::tree::Chunk;
 
 /// One serializable part of a stream. Names are the group's, then the consumer's.
@@ -11,11 +11,22 @@ pub(crate) enum Part<'s> {
     Summary,
     Group(&'s [u8], &'s Group),
     Pending(&'s [u8], Id, &'s Pending),
-    /// Ends a group's pending entries; this many consumers follow.
-    Consumers(usize),
+    /// Ends a group's pending entries; its consumers follow.
+    Consumers(&'s Group),
     Consumer([&'s [u8]; 2], &'s Consumer),
     /// An entry is pending for the consumer before.
     Owned(Id),
+    /// Ends a group's consumers; its released entries follow.
+    ReleasedEntries(&'s Group),
+    Released(&'s [u8], Id, &'s Pending),
+    /// Ends the groups of a stream that has [`Stream::tracking`]; its producers follow.
+    Idempotency(&'s Idempotency),
+    /// This many of a producer's idempotent IDs follow.
+    Producer(&'s [u8], usize),
+    /// A producer, its idempotent ID, and the entry that was added under it.
+    IdempotentId([&'s [u8]; 2], Id),
+    /// Ends the producers.
+    Counters(&'s Idempotency),
 }
 
 /// Traversal state. A node takes one position per entry; any other part takes one.
@@ -51,12 +62,25 @@ impl<F: FnMut(Part<'_>) -> bool> PartVisitor<F> {
             self.part(Part::Node(node))?;
         }
         self.part(Part::Summary)?;
-        stream.groups.iter().try_for_each(|(name, group)| self.group(name, group))
+        stream.groups.iter().try_for_each(|(name, group)| self.group(name, group))?;
+        let idempotency = stream.tracking().and(stream.idempotency());
+        idempotency.map_or(Some(()), |idempotency| self.idempotency(idempotency))
+    }
+
+    fn idempotency(&mut self, idempotency: &Idempotency) -> Option<()> {
+        self.part(Part::Idempotency(idempotency))?;
+        for (name, producer) in idempotency.producers().iter() {
+            self.part(Part::Producer(name, producer.len()))?;
+            for (id, iid) in producer.skipping(self.skip(producer.len())) {
+                self.part(Part::IdempotentId([name, iid], *id))?;
+            }
+        }
+        self.part(Part::Counters(idempotency))
     }
 
     fn group(&mut self, name: &[u8], group: &Group) -> Option<()> {
         let (pending, consumers) = (group.pending(), group.consumers());
-        let end = self.at + 2 + 2 * pending.len() + consumers.len();
+        let end = self.at + 3 + 2 * pending.len() + consumers.len();
         if end <= self.from {
             (self.at, self.debt) = (end, self.debt + 1);
             return Some(());
@@ -65,7 +89,7 @@ impl<F: FnMut(Part<'_>) -> bool> PartVisitor<F> {
         for (id, pending) in pending.skipping(self.skip(pending.len())) {
             self.part(Part::Pending(name, *id, pending))?;
         }
-        self.part(Part::Consumers(consumers.len()))?;
+        self.part(Part::Consumers(group))?;
         for (own, consumer) in consumers.iter() {
             self.part(Part::Consumer([name, own], consumer))?;
             let skipped = self.skip(consumer.pending.len());
@@ -74,7 +98,9 @@ impl<F: FnMut(Part<'_>) -> bool> PartVisitor<F> {
                 rest.try_for_each(|(id, ())| self.part(Part::Owned(*id)))?;
             }
         }
-        Some(())
+        self.part(Part::ReleasedEntries(group))?;
+        let mut released = group.released_from(self.skip(group.released()));
+        released.try_for_each(|(id, pending)| self.part(Part::Released(name, id, pending)))
     }
 
     /// Skips those of the next `count` positions that were already visited; returns their count.
@@ -111,6 +137,6 @@ mod tests {
         };
         let tours =
             std::iter::successors(Some(0), |at| stream.visit_parts(*at, &mut least)).count();
-        assert!(parts == 20_003 && tours < 200, "{parts} parts in {tours} tours");
+        assert!(parts == 20_004 && tours < 200, "{parts} parts in {tours} tours");
     }
 }

@@ -5,7 +5,7 @@ use super::segment::{MAX_PROBE, Segment, home};
 use super::{EntryPosition, EntryRef, HUGE_VALUE_BYTES, Hash, Table};
 use crate::pack::Buffer;
 use crate::snapshot::Snapshot;
-use crate::value::{BigString, Large, NewEntryValue};
+use crate::value::{BigString, Large, NewEntryValue, Tracking, View};
 use std::ops::Range;
 
 /// A handle for modifying one key. Dropping it unused has no effect.
@@ -82,6 +82,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         let old = position.entry();
         let before = old.footprint();
         let was_volatile = old.has_ttl().then(|| old.index());
+        let tracked = self.forget(old);
         let new = if was_volatile.is_some() == expires.is_some() {
             let new = old.replace(value, self.snapshot.dropped());
             if expires.is_some() { new.set_expires(expires) } else { new }
@@ -91,7 +92,20 @@ impl<'t, 'k> Edit<'t, 'k> {
             old.free_later(self.snapshot.dropped());
             new
         };
+        self.table.track(self.hash, tracked, new.view().tracking());
         self.settle(position, new, before, was_volatile);
+    }
+
+    /// Accounts for a value that is about to be dropped, and returns what the table tracks of it.
+    #[inline]
+    fn forget(&mut self, entry: Entry) -> Option<Tracking> {
+        match entry.view() {
+            View::Big(big) if big.is_huge() => {
+                self.snapshot.note_orphaned(big.len());
+                None
+            }
+            view => view.tracking(),
+        }
     }
 
     /// Stores a possibly reallocated entry in its bucket and updates the accounting.
@@ -137,6 +151,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         self.added = true;
         self.table.len += 1;
         self.table.footprint += entry.footprint();
+        self.table.track(self.hash, None, entry.view().tracking());
         if entry.has_ttl() {
             self.table.add_volatile(entry);
         }
@@ -192,6 +207,8 @@ impl<'t, 'k> Edit<'t, 'k> {
         unsafe { (*position.bucket()).clear(position.lane()) };
         self.table.len -= 1;
         self.table.footprint -= entry.footprint();
+        let tracked = self.forget(entry);
+        self.table.track(self.hash, tracked, None);
         if entry.has_ttl() {
             self.table.drop_volatile(entry.index());
         }
@@ -285,8 +302,9 @@ impl<'t, 'k> Edit<'t, 'k> {
         self.capture_bucket(position);
         // SAFETY: readers borrow the table, which this edit has borrowed for changing.
         let large = unsafe { position.entry().large_mut() }?;
-        let before = large.footprint();
+        let (before, tracked) = (large.footprint(), large.tracking());
         let result = change(large);
+        self.table.track(self.hash, tracked, large.tracking());
         let after = large.footprint();
         self.table.footprint = self.table.footprint - before + after;
         self.table.has_huge_values |= after > HUGE_VALUE_BYTES;
@@ -302,7 +320,12 @@ impl<'t, 'k> Edit<'t, 'k> {
         let entry = position.entry();
         let before = entry.footprint();
         // SAFETY: readers borrow the table, which this edit has borrowed for changing.
-        let result = change(unsafe { entry.big_mut() }?);
+        let big = unsafe { entry.big_mut() }?;
+        let result = change(big);
+        let copied = big.take_copied();
+        if big.is_huge() {
+            self.snapshot.note_copied(copied);
+        }
         self.table.footprint = self.table.footprint - before + entry.footprint();
         Some(result)
     }

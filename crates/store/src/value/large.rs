@@ -1,6 +1,7 @@
 //! Collection encodings: packed inline, or large on the heap.
 
-use super::Kind;
+use super::{Extension, Kind, Tracking};
+use crate::hash::ExpiringHash;
 use crate::list::List;
 use crate::map::Map;
 use crate::stream::Stream;
@@ -56,6 +57,8 @@ pub enum Large {
     Zset(Box<Zset>),
     /// A hash.
     Hash(Map),
+    /// A hash with field expiries, however small.
+    ExpiringHash(ExpiringHash),
     /// A stream, however short.
     Stream(Box<Stream>),
 }
@@ -73,7 +76,7 @@ impl Large {
             Large::List(_) => Kind::List,
             Large::Set(_) => Kind::Set,
             Large::Zset(_) => Kind::Zset,
-            Large::Hash(_) => Kind::Hash,
+            Large::Hash(_) | Large::ExpiringHash(_) => Kind::Hash,
             Large::Stream(_) => Kind::Stream,
         }
     }
@@ -83,8 +86,21 @@ impl Large {
         match self {
             Large::List(list) => list.footprint(),
             Large::Set(map) | Large::Hash(map) => map.footprint(),
+            Large::ExpiringHash(hash) => hash.footprint(),
             Large::Zset(zset) => zset.footprint(),
             Large::Stream(stream) => stream.footprint(),
+        }
+    }
+
+    /// What the table records about the collection, if it has an extension.
+    #[inline]
+    pub(crate) fn tracking(&self) -> Option<Tracking> {
+        match self {
+            Large::ExpiringHash(hash) => {
+                Some(Tracking { extension: Extension::FieldExpiry, due: hash.next_expiry() })
+            }
+            Large::Stream(stream) => stream.tracking(),
+            _ => None,
         }
     }
 
@@ -94,6 +110,7 @@ impl Large {
         match self {
             Large::List(list) => list.free(pause),
             Large::Set(map) | Large::Hash(map) => map.free(pause),
+            Large::ExpiringHash(hash) => hash.free(pause),
             Large::Zset(zset) => zset.free(pause),
             Large::Stream(stream) => stream.free(pause),
         }
@@ -103,6 +120,7 @@ impl Large {
     pub(crate) fn prefetch(&self, hasher: Hasher, member: &[u8]) {
         match self {
             Large::Set(map) | Large::Hash(map) => map.prefetch(hasher.hash(member)),
+            Large::ExpiringHash(hash) => hash.prefetch(member),
             Large::Zset(zset) => zset.prefetch(member),
             Large::List(_) | Large::Stream(_) => {}
         }
@@ -113,6 +131,7 @@ impl Large {
         match self {
             Large::List(list) => list.take_copied(),
             Large::Set(map) | Large::Hash(map) => map.take_copied(),
+            Large::ExpiringHash(hash) => hash.take_copied(),
             Large::Zset(zset) => zset.take_copied(),
             Large::Stream(stream) => stream.take_copied(),
         }

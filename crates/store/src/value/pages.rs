@@ -17,6 +17,8 @@ const COUNTS: usize = 2 * size_of::<usize>();
 pub struct Pages {
     pages: Vec<Page>,
     len: usize,
+    /// Bytes that writes have copied because they were shared.
+    pub(super) copied: usize,
 }
 
 /// A range of a shared allocation.
@@ -48,7 +50,7 @@ impl Pages {
                 len: PAGE.min(bytes.len() - start),
             })
             .collect();
-        Pages { pages, len: bytes.len() }
+        Pages { pages, len: bytes.len(), copied: 0 }
     }
 
     /// Length in bytes.
@@ -72,7 +74,9 @@ impl Pages {
         while !bytes.is_empty() {
             let (index, within) = (at / PAGE, at % PAGE);
             let n = bytes.len().min(PAGE - within);
-            let page = self.pages[index].own();
+            let page = &mut self.pages[index];
+            self.copied += if page.is_shared() { page.len } else { 0 };
+            let page = page.own();
             page[within..within + n].copy_from_slice(&bytes[..n]);
             bytes = &bytes[n..];
             at += n;
@@ -116,10 +120,14 @@ impl Pages {
 }
 
 impl Page {
+    fn is_shared(&self) -> bool {
+        // Reading the count is cheaper than `get_mut`, which takes a lock.
+        self.start != 0 || Arc::strong_count(&self.bytes) > 1
+    }
+
     /// Returns the bytes for writing, copying them first if shared.
     fn own(&mut self) -> &mut [u8] {
-        // Reading the count is cheaper than `get_mut`, which takes a lock.
-        if self.start != 0 || Arc::strong_count(&self.bytes) > 1 {
+        if self.is_shared() {
             self.bytes = Arc::from(self.as_slice());
             self.start = 0;
         }

@@ -50,10 +50,11 @@ fn a_write_during_a_snapshot_copies_one_page() {
     store.keyspace.start_snapshot();
     store.keyspace.walk_snapshot(u32::MAX).expect("it is complete");
     let held = store.keyspace.held_for_snapshot();
+    assert!(held < 100, "the string is shared, not retained");
     store.line("setbit k 8 1");
     store.line("setbit k 9 1");
     store.line("bitfield k incrby u16 2000000000 1");
-    assert_eq!(store.keyspace.held_for_snapshot(), held);
+    assert_eq!(store.keyspace.held_for_snapshot(), held + 2 * PAGE);
 
     let batch = store.keyspace.snapshot().next_batch().expect("a batch");
     let live = store.keyspace.get(DbSlot::default(), store.keyspace.hash(b"k"), b"k");
@@ -65,6 +66,8 @@ fn a_write_during_a_snapshot_copies_one_page() {
     let copies = pages.filter(|(old, new)| old.bytes.as_ptr() != new.bytes.as_ptr());
     assert_eq!(copies.map(|(old, _)| old.len).sum::<usize>(), 2 * PAGE);
     assert_eq!((old.pages()[0].as_slice()[1], new.pages()[0].as_slice()[1]), (0, 0xC0));
+    store.line("del k");
+    assert!(store.keyspace.held_for_snapshot() > 512 << 20);
 }
 
 #[test]

@@ -17,7 +17,7 @@ fn filled(slotted: bool, due: usize, alive: usize) -> Store {
 
 fn cycle(store: &mut Store, units: u32) -> (Vec<String>, store::keyspace::ExpireCycle) {
     let mut gone = Vec::new();
-    let cycle = store.keyspace.expire_cycle(store.now, units, |_, key| {
+    let cycle = store.keyspace.expire_cycle(store.now, units, |_, key, _| {
         gone.push(String::from_utf8_lossy(key).into_owned());
     });
     assert_eq!(gone.len() as u64, cycle.expired);

@@ -6,6 +6,7 @@ mod commands;
 mod events;
 mod evict;
 mod expire;
+mod field_expiry;
 mod geo;
 mod hash;
 mod hyperloglog;

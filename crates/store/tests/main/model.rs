@@ -232,7 +232,7 @@ proptest! {
         }
         model.get("");
         store.say("get a");
-        store.keyspace.expire_cycle(store.now, u32::MAX, |_, _| {});
+        store.keyspace.expire_cycle(store.now, u32::MAX, |_, _, _| {});
         prop_assert!(contents(&store.keyspace, 0) == model.map);
     }
 

@@ -106,7 +106,7 @@ fn long_values_are_shared_and_short_ones_compressed() {
     keyspace.walk_snapshot(u32::MAX).unwrap();
     let portion = keyspace.snapshot().next_batch().unwrap();
     let mut out = Encoded::default();
-    let mut encoder = Encoder::new(ALL);
+    let mut encoder = Encoder::new(ALL, Default::default());
     while !encoder.records(&portion, &[], &mut out, &mut || {}) {}
     let (mut own, mut shared) = (0, 0);
     for piece in out {

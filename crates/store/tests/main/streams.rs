@@ -7,7 +7,7 @@ use crate::support::harness::{Store, words};
 use crate::support::streams::lines::Lines;
 use crate::support::streams::{FULL, dump, used, value, without};
 use store::command::Expired;
-use store::rdb::Encoded;
+use store::rdb::{Encoded, Vendor};
 use store::stream::{Id, NodeLimits, Stream};
 use store::thresholds::Thresholds;
 use testkit::client::show;
@@ -45,7 +45,13 @@ fn a_replica_with_another_clock_and_node_size_has_the_same_stream() {
         let mut lines = Lines::new(seed);
         for step in 0..1000 {
             primary.now += 1;
-            let line = if step == 990 { "xadd s * a b".into() } else { lines.any() };
+            let line = if step == 990 {
+                "xadd s * a b".into()
+            } else if seed % 2 == 0 {
+                lines.any()
+            } else {
+                lines.newest()
+            };
             let outcome = primary.line(&line);
             assert_eq!(outcome.changes == 0, outcome.effects.is_empty(), "{line}");
             for effect in outcome.effects {
@@ -64,7 +70,7 @@ fn a_copy_stays_what_it_was_and_memory_is_accounted_for() {
         let (mut store, mut lines) = (used(seed, 1000), Lines::new(seed + 100));
         let before = state(&mut store);
         store.line("copy s copy");
-        (0..1000).for_each(|_| drop(store.line(&lines.any())));
+        (0..1000).for_each(|_| drop(store.line(&lines.newest())));
         store.line("rename copy s");
         store.keyspace.take_dropped().free(&mut || {});
         assert_eq!(state(&mut store), before, "{seed}");
@@ -120,6 +126,74 @@ fn a_long_stream_is_written_in_pieces_in_both_forms() {
     let whole = state(&mut store);
     assert!(state(&mut restored) == whole && state(&mut replayed) == whole);
     assert_eq!(replayed.say("xinfo stream empty full"), store.say("xinfo stream empty full"));
+}
+
+/// A store with released entries, idempotent IDs and limits of its own, in many pieces.
+fn extended(seed: u64) -> Store {
+    let (mut store, mut lines) = (used(seed, 0), Lines::new(seed));
+    (0..1500).for_each(|_| drop(store.line(&lines.newest())));
+    store.line("xcfgset s idmp-maxsize 700");
+    store.line("xgroup create s last $");
+    for n in 0..2000 {
+        let id = say(&mut store, &format!("xadd s idmp p{} i{n} * a b", n % 2));
+        store.line(&format!("xnack s last fail ids 1 {id} force"));
+    }
+    store
+}
+
+#[test]
+fn payloads_and_aof_commands_keep_released_entries_and_idempotent_ids() {
+    let claim = "xreadgroup group g c claim 1000000000000 streams s >";
+    for seed in 0..6 {
+        let (mut store, mut restored, mut replayed) = (extended(seed), used(0, 0), used(0, 0));
+        restored.run(&[b"restore", b"s", b"0", &dump(&mut store)]);
+        let (mut encoder, mut out) = (store::aof::Encoder::new(String::new()), Encoded::default());
+        store.keyspace.start_snapshot();
+        store.keyspace.walk_snapshot(u32::MAX).expect("it is complete");
+        while let Some(portion) = store.keyspace.snapshot().next_batch() {
+            while !encoder.records(&portion, &mut out) {}
+        }
+        words(&out.to_vec())[1..].iter().for_each(|line| drop(replayed.line(line)));
+        assert!(state(&mut restored) == state(&mut store), "{seed}");
+        let lines = [claim, "xadd s idmp p1 i1999 * a b", "xpending s last - + 9999"];
+        for (line, expected) in lines.map(|line| (line, store.say(line))) {
+            assert!(restored.say(line) == expected && replayed.say(line) == expected, "{line}");
+        }
+    }
+}
+
+#[test]
+fn for_valkey_released_entries_get_a_consumer() {
+    let (mut store, mut copy) = (extended(0), Store::new(false));
+    store.line("xgroup createconsumer s last released");
+    store.thresholds.rdb.vendor = Vendor::Valkey;
+    let payload = dump(&mut store);
+    assert_eq!((payload[0], payload[payload.len() - 10]), (19, 10), "the type and the version");
+    copy.run(&[b"restore", b"s", b"0", &payload]);
+    assert!(say(&mut copy, "xpending s last").ends_with("[[released_ 2000]]]"));
+}
+
+#[test]
+fn an_idempotent_id_is_remembered_up_to_its_limits() {
+    let mut store = Store::new(false);
+    store.thresholds.stream_idmp.max_size = 2;
+    let mut add = |line: &str| say(&mut store, &format!("xadd s {line}"));
+    let (first, auto) = (add("idmp p 1 * a b"), add("idmpauto p * a 1 b 2"));
+    assert_eq!([add("idmp p 1 * c d"), add("idmpauto p * b 2 a 1")], [&*first, &*auto]);
+    assert_ne!(add("idmp other 1 * a b"), first);
+    let third = add("idmp p 3 * a b");
+    assert_ne!(add("idmp p 1 * a b"), first, "it was the oldest of three");
+    store.now += 99_999;
+    assert_eq!(say(&mut store, "xadd s idmp p 3 * a b"), third);
+    assert!(store.keyspace.extensions().stream_state);
+    store.now += 1;
+    store.keyspace.expire_cycle(store.now, u32::MAX, |_, _, _| {});
+    assert!(!store.keyspace.extensions().stream_state);
+    assert_ne!(say(&mut store, "xadd s idmp p 3 * a b"), third);
+    // Redis propagates a duplicate as it came.
+    store.expired = Expired::Ignore;
+    store.line("xadd s idmp p forgotten * a b");
+    assert_eq!(say(&mut store, "xlen s"), ":6");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 mod conformance;
 mod differential;
+mod field_expiry;
 mod rdb;
 mod streams;
 #[path = "../support/mod.rs"]

@@ -34,6 +34,12 @@ impl Peer {
         self.commands.send(&request(args));
     }
 
+    /// Sends a command whose arguments are separated by spaces, and returns the reply.
+    pub(crate) fn line(&mut self, line: &str) -> Vec<u8> {
+        self.send(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        self.reply()
+    }
+
     pub(crate) fn reply(&mut self) -> Vec<u8> {
         self.commands.read_raw()
     }

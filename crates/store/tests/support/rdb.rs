@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::keyspace::{DbSlot, Keyspace};
 use store::rdb::{
-    Encoded, Encoder, Error, Item, LoadOptions, Loader, Options, Reader, Settings, Sizes, Usage,
+    Encoded, Encoder, Error, Format, Item, LoadOptions, Loader, Options, Reader, Settings, Sizes,
+    Usage, Vendor,
 };
 use store::thresholds::Thresholds;
 use store::value::{BigString, NewEntryValue, Pages};
@@ -65,6 +66,20 @@ pub(crate) fn save_with(
     keyspace: &mut Keyspace,
     options: Options,
     units: u32,
+    change: impl FnMut(&mut Keyspace),
+) -> Vec<u8> {
+    encode(keyspace, (options, Vendor::Redis), units, change)
+}
+
+/// Saves a keyspace in a vendor's format, if it needs one.
+pub(crate) fn save_as(keyspace: &mut Keyspace, vendor: Vendor) -> Vec<u8> {
+    encode(keyspace, (ALL, vendor), u32::MAX, |_| ())
+}
+
+fn encode(
+    keyspace: &mut Keyspace,
+    (options, vendor): (Options, Vendor),
+    units: u32,
     mut change: impl FnMut(&mut Keyspace),
 ) -> Vec<u8> {
     let sizes: Vec<Sizes> = (0..keyspace.databases())
@@ -74,7 +89,7 @@ pub(crate) fn save_with(
             volatile: keyspace.volatile_len(db) as u64,
         })
         .collect();
-    let mut encoder = Encoder::new(options);
+    let mut encoder = Encoder::new(options, Format { extensions: keyspace.extensions(), vendor });
     let (mut file, mut out) = (vec![], Encoded::default());
     // Alternates between an empty output buffer and appending to existing output.
     let drain = |out: &mut Encoded, file: &mut Vec<u8>| {

@@ -57,10 +57,12 @@ struct Case {
     before: &'static [(&'static str, u64)],
     /// The maximum CPU time, as a fraction of Valkey's.
     target: f64,
+    /// Redis 7.0 has the command.
+    in_redis: bool,
 }
 
 const fn case(name: &'static str, words: &'static str, draw: u64, requests: u64) -> Case {
-    Case { name, words, draw, requests, before: &[], target: CPU_TARGET }
+    Case { name, words, draw, requests, before: &[], target: CPU_TARGET, in_redis: true }
 }
 
 impl Case {
@@ -71,6 +73,11 @@ impl Case {
 
     const fn target(mut self, target: f64) -> Self {
         self.target = target;
+        self
+    }
+
+    const fn not_in_redis(mut self) -> Self {
+        self.in_redis = false;
         self
     }
 }
@@ -160,7 +167,8 @@ const CASES: [Case; 32] = [
     .target(STRICT_TARGET),
     case("hexpire", "HEXPIRE e 3600 FIELDS 1 element:#", 100_000, 300_000)
         .after(&[("HSET e element:@ xxx", 100_000)])
-        .target(STRICT_TARGET),
+        .target(STRICT_TARGET)
+        .not_in_redis(),
 ];
 
 /// The script has no spaces, because spaces separate arguments.
@@ -369,7 +377,9 @@ pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
         eprintln!("round {} of {}", round + 1, options.shape.rounds);
         for (index, case) in cases.iter().enumerate() {
             for ((server, links), samples) in servers.iter().zip(&mut links).zip(&mut samples) {
-                samples[index].push(sample(case, server, links)?);
+                if case.in_redis || server.name != "redis" {
+                    samples[index].push(sample(case, server, links)?);
+                }
             }
         }
     }
@@ -378,6 +388,9 @@ pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let peer = servers.iter().position(|server| server.name == "valkey");
     for (index, case) in cases.iter().enumerate() {
         for (at, server) in servers.iter().enumerate() {
+            if samples[at][index].is_empty() {
+                continue;
+            }
             let median = median(&samples[at][index]);
             let ratio = peer.map(|peer| median / self::median(&samples[peer][index]));
             if server.name == "holdfast" && ratio.is_some_and(|ratio| ratio > case.target) {

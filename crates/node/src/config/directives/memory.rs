@@ -3,6 +3,7 @@
 use super::super::directive::{Access, Directive, INT, MEMORY, ignored, supported};
 use super::super::field::Policy;
 use super::super::kind::Kind;
+use store::stream::IdempotencyLimits;
 
 /// Memory and encodings.
 pub(super) const ROWS: &[Directive] = &[
@@ -95,6 +96,20 @@ pub(super) const ROWS: &[Directive] = &[
         "64",
         Access::Mutable,
         slot!(memory.thresholds.set_value),
+    ),
+    supported(
+        "stream-idmp-duration",
+        Kind::Int(1, IdempotencyLimits::MAX.duration as i64),
+        "100",
+        Access::Mutable,
+        slot!(memory.thresholds.stream_idmp.duration),
+    ),
+    supported(
+        "stream-idmp-maxsize",
+        Kind::Int(1, IdempotencyLimits::MAX.max_size as i64),
+        "100",
+        Access::Mutable,
+        slot!(memory.thresholds.stream_idmp.max_size),
     ),
     supported(
         "stream-node-max-bytes",

@@ -77,6 +77,13 @@ pub(super) const ROWS: &[Directive] = &[
     ),
     supported("rdb-del-sync-files", Kind::Bool, "no", Access::Mutable, slot!(repl.delete_files)),
     supported(
+        "rdb-format",
+        Kind::Enum(&["redis", "valkey"]),
+        "redis",
+        Access::Mutable,
+        slot!(memory.thresholds.rdb.vendor),
+    ),
+    supported(
         "rdb-key-save-delay",
         Kind::Int(i32::MIN as i64, INT),
         "0",

@@ -1,10 +1,12 @@
 //! XADD, XTRIM, XDEL and XSETID: what changes a stream's entries.
 
-use super::{Outcome, arguments, change, change_log, find, key_at, make};
+use super::trim::TrimOptions;
+use super::{Key, Outcome, arguments, change, change_entries, find, idempotent, key_at, make};
 use crate::command::args::{is, text};
-use crate::command::{Context, Data, Expired, Request};
+use crate::command::{Context, Data, Request};
+use crate::effects::Effects;
 use crate::events::Event;
-use crate::stream::{Id, Log, NodeLimits, TrimStrategy};
+use crate::stream::{Id, NodeLimits, Stream};
 
 /// The most bytes of an entry's fields and values.
 const LARGEST: usize = 1 << 30;
@@ -47,102 +49,60 @@ impl IdSpec {
 
 /// The options of XADD or XTRIM.
 #[derive(Default)]
-struct Options {
-    keep: Option<TrimStrategy>,
-    /// Index of the `~` argument: trim only whole nodes, at most `limit` entries.
-    roughly: Option<usize>,
-    limit: Option<usize>,
+struct Options<'a> {
+    trim: TrimOptions,
     only_existing: bool,
+    /// The producer, and its idempotent ID unless that is derived from the content.
+    producer: Option<(&'a [u8], Option<&'a [u8]>)>,
     wanted: IdSpec,
     /// Which argument follows the options.
     end: usize,
 }
 
-impl Options {
-    fn read(args: &[&[u8]], adds: bool, data: &Data<'_>) -> Result<Self, &'static str> {
+impl<'a> Options<'a> {
+    fn read(args: &[&'a [u8]], adds: bool, data: &Data<'_>) -> Result<Self, &'static str> {
         let mut options = Options { end: 2, ..Options::default() };
         while let [word, rest @ ..] = &args[options.end..] {
-            if (is(word, "maxlen") || is(word, "minid")) && !rest.is_empty() {
-                options.read_keep(is(word, "maxlen"), rest)?;
-            } else if is(word, "limit") && !rest.is_empty() {
-                let limit = usize::try_from(arguments::integer(rest[0])?);
-                options.limit = Some(limit.map_err(|_| "ERR The LIMIT argument must be >= 0.")?);
-                options.end += 2;
-            } else if !adds {
-                return Err(text::SYNTAX);
-            } else if is(word, "nomkstream") {
-                (options.only_existing, options.end) = (true, options.end + 1);
-            } else {
-                options.wanted = IdSpec::read(word)?;
+            if adds && *word == b"*" {
                 break;
             }
+            options.end += match (options.trim.read(args, options.end)?, rest) {
+                (taken @ 1.., _) => taken,
+                _ if !adds => return Err(text::SYNTAX),
+                _ if is(word, "nomkstream") => {
+                    options.only_existing = true;
+                    1
+                }
+                (_, [name, ..]) if is(word, "idmpauto") => options.read_producer(name, None)?,
+                (_, [name, iid, ..]) if is(word, "idmp") => {
+                    options.read_producer(name, Some(iid))?
+                }
+                _ => {
+                    options.wanted = IdSpec::read(word)?;
+                    if options.producer.is_some() && !data.is_replicated() {
+                        return Err(ONLY_AUTOMATIC);
+                    }
+                    break;
+                }
+            };
         }
-        options.settle_limit(adds, data)?;
+        options.trim.finish(adds, data)?;
         Ok(options)
     }
 
-    fn read_keep(&mut self, by_length: bool, rest: &[&[u8]]) -> Result<(), &'static str> {
-        if self.keep.is_some() {
-            return Err(
-                "ERR syntax error, MAXLEN and MINID options at the same time are not compatible",
-            );
+    /// Reads IDMP or IDMPAUTO, and returns the number of its arguments.
+    fn read_producer(
+        &mut self,
+        name: &'a [u8],
+        iid: Option<&'a [u8]>,
+    ) -> Result<usize, &'static str> {
+        match (self.producer.replace((name, iid)), name, iid) {
+            (Some(_), ..) => Err("ERR syntax error, IDMP/IDMPAUTO specified multiple times"),
+            (_, b"", None) => Err("ERR syntax error, IDMPAUTO requires a non-empty producer ID"),
+            (_, b"", _) => Err("ERR syntax error, IDMP requires a non-empty producer ID"),
+            (_, _, Some(b"")) => Err("ERR syntax error, IDMP requires a non-empty idempotent ID"),
+            _ => Ok(2 + usize::from(iid.is_some())),
         }
-        let signs = usize::from(matches!(rest, [b"~" | b"=", _, ..]));
-        self.roughly = (signs == 1 && rest[0] == b"~").then_some(self.end + 1);
-        self.end += 2 + signs;
-        self.keep = Some(if by_length {
-            let count = usize::try_from(arguments::integer(rest[signs])?);
-            TrimStrategy::MaxLen(count.map_err(|_| "ERR The MAXLEN argument must be >= 0.")?)
-        } else {
-            TrimStrategy::MinId(arguments::id(rest[signs])?)
-        });
-        Ok(())
-    }
-
-    fn settle_limit(&mut self, adds: bool, data: &Data<'_>) -> Result<(), &'static str> {
-        if self.keep.is_none() && self.limit.is_some_and(|limit| limit > 0) {
-            return Err(
-                "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
-            );
-        }
-        if self.keep.is_none() && !adds {
-            return Err("ERR syntax error, XTRIM must be called with a trimming strategy");
-        }
-        self.limit = match (self.limit, data.thresholds.stream_entries) {
-            // The primary propagates an exact threshold but leaves LIMIT in the command.
-            _ if data.expired == Expired::Ignore => None,
-            (Some(_), _) if self.roughly.is_none() => {
-                return Err("ERR syntax error, LIMIT cannot be used without the special ~ option");
-            }
-            (Some(limit), _) => Some(arguments::or_all(limit)),
-            (None, 0) => Some(10_000),
-            (None, entries) => Some(100 * entries.min(10_000) as usize),
-        };
-        Ok(())
-    }
-
-    /// Returns the number of entries to trim.
-    fn excess(&self, log: &Log) -> usize {
-        match (self.keep, self.roughly) {
-            (None, _) => 0,
-            (Some(keep), None) => log.excess(keep),
-            (Some(keep), Some(_)) => log.excess_in_nodes(keep, self.limit.unwrap_or(usize::MAX)),
-        }
-    }
-
-    /// Trims and returns the number removed and, for `~`, the equivalent exact threshold.
-    fn trim(&self, log: &mut Log) -> (usize, Option<TrimStrategy>) {
-        let excess = self.excess(log);
-        if excess > 0 {
-            log.trim(excess);
-        }
-        let kept = self.roughly.and(self.keep).map(|keep| match keep {
-            TrimStrategy::MaxLen(_) => TrimStrategy::MaxLen(log.len()),
-            TrimStrategy::MinId(_) => {
-                TrimStrategy::MinId(log.first().map_or(Id::MAX, |entry| entry.id))
-            }
-        });
-        (excess, kept)
     }
 
     /// Propagates the request with an explicit ID and exact threshold, independent of time and node
@@ -150,27 +110,27 @@ impl Options {
     fn propagate(
         &self,
         args: &[&[u8]],
-        done: (Option<&[u8]>, Option<TrimStrategy>),
+        (id, trimmed): (Option<&[u8]>, &Stream),
         changes: u64,
-        data: &mut Data<'_>,
+        effects: &mut Effects,
     ) {
-        if !data.effects.is_recording() || matches!(done, (None, None)) {
-            return data.effects.verbatim(changes);
-        }
-        let kept = done.1.map(|kept| match kept {
-            TrimStrategy::MaxLen(count) => count.to_string().into_bytes(),
-            TrimStrategy::MinId(id) => id.text().to_vec(),
-        });
+        let exact = effects.is_recording().then(|| self.trim.exact_threshold(trimmed));
+        let Some(exact) = exact.filter(|exact| exact.is_some() || id.is_some()) else {
+            return effects.verbatim(changes);
+        };
         let mut args = args.to_vec();
-        if let Some(id) = done.0 {
+        if let Some(id) = id {
             args[self.end] = id;
         }
-        if let Some((at, kept)) = self.roughly.zip(kept.as_ref()) {
-            (args[at], args[at + 1]) = (b"=", kept);
+        if let Some((at, threshold)) = &exact {
+            (args[*at], args[at + 1]) = (b"=", threshold);
         }
-        data.effects.command(changes, &args);
+        effects.command(changes, &args);
     }
 }
+
+const ONLY_AUTOMATIC: &str =
+    "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs";
 
 pub(super) fn xadd(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, key) = (&mut cx.data, key_at(request, 1));
@@ -187,6 +147,16 @@ pub(super) fn xadd(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         cx.reply.null();
         return Ok(());
     }
+    let derived =
+        matches!(options.producer, Some((_, None))).then(|| idempotent::content_id(words));
+    let derived = derived.as_ref().map(|id| &id[..]);
+    let names = options.producer.and_then(|(producer, iid)| Some([producer, iid.or(derived)?]));
+    if let Some(names) = names.filter(|_| options.wanted == IdSpec::Any && last.is_some())
+        && let Some(id) = duplicate(data, key, names)
+    {
+        cx.reply.bulk(&id.text());
+        return Ok(());
+    }
     let id = options.wanted.after(last.unwrap_or_default(), data.now)?;
     if words.iter().map(|word| word.len()).sum::<usize>() > LARGEST {
         return Err("ERR Elements are too large to be stored".into());
@@ -194,30 +164,58 @@ pub(super) fn xadd(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     if last.is_none() {
         make(data, key);
     }
-    let limits = NodeLimits::of(data.thresholds);
-    let (trimmed, kept) = change_log(data, key, |log| {
-        log.push(id, words, limits);
-        options.trim(log)
+    let (limits, default) = (NodeLimits::of(data.thresholds), data.thresholds.stream_idmp);
+    let (text, now) = (id.text(), data.now);
+    let trimmed = change_entries(data, key, |stream, effects| {
+        stream.log.push(id, words, limits);
+        if let Some(names) = names {
+            stream.idempotency_mut(default).insert(names, id);
+            // A replica has no active expiry, so each ID makes room for itself.
+            stream.expire_idempotent_ids(now, 2);
+        }
+        if options.trim.has_references() {
+            let idmp = names.map(|[producer, iid]| [b"IDMP", producer, iid]);
+            let idmp = idmp.as_ref().map_or(&[][..], |words| words);
+            effects.command(1, &[&[b"XADD", key.1], idmp, &[&text], words].concat());
+            return options.trim.trim(stream, key.1, effects);
+        }
+        let trimmed = options.trim.trim(stream, key.1, effects);
+        let made = (options.wanted != IdSpec::Exactly(id)).then_some(&text[..]);
+        options.propagate(request.args, (made, stream), 1, effects);
+        trimmed
     });
     data.notify(Event::XADD, key.1);
     if trimmed > 0 {
         data.notify(Event::XTRIM, key.1);
     }
-    let text = id.text();
-    let made = (options.wanted != IdSpec::Exactly(id)).then_some(&text[..]);
-    options.propagate(request.args, (made, kept), 1, data);
     cx.reply.bulk(&text);
     Ok(())
+}
+
+/// Counts a duplicate and returns the first entry's ID, if the producer has added it before.
+fn duplicate(data: &mut Data<'_>, key: Key<'_>, names: [&[u8]; 2]) -> Option<Id> {
+    let (now, default, is_replicated) =
+        (data.now, data.thresholds.stream_idmp, data.is_replicated());
+    let stream = find(data, key).ok()??;
+    let known = stream.idempotency().and_then(|idempotency| idempotency.get(names, now));
+    // Redis propagates only a duplicate with `*`, which this node may have forgotten already.
+    let id = known.or(is_replicated.then_some(stream.log.last_id))?;
+    change(data, key, |stream, _| stream.idempotency_mut(default).duplicates += 1);
+    Some(id)
 }
 
 pub(super) fn xtrim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, key) = (&mut cx.data, key_at(request, 1));
     let options = Options::read(request.args, false, data)?;
-    let excess = find(data, key)?.map_or(0, |stream| options.excess(&stream.log));
+    let excess = find(data, key)?.map_or(0, |stream| options.trim.excess(stream).len());
     if excess > 0 {
-        let (_, kept) = change_log(data, key, |log| options.trim(log));
+        change_entries(data, key, |stream, effects| {
+            options.trim.trim(stream, key.1, effects);
+            if !options.trim.has_references() {
+                options.propagate(request.args, (None, stream), excess as u64, effects);
+            }
+        });
         data.notify(Event::XTRIM, key.1);
-        options.propagate(request.args, (None, kept), excess as u64, data);
     }
     cx.reply.integer(excess as i64);
     Ok(())
@@ -229,7 +227,9 @@ pub(super) fn xdel(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     if let Some(stream) = find(data, key)? {
         let ids = arguments::ids(&request.args[2..])?;
         if ids.iter().any(|id| stream.log.get(*id).is_some()) {
-            deleted = change_log(data, key, |log| ids.iter().filter(|id| log.delete(**id)).count());
+            deleted = change_entries(data, key, |stream, _| {
+                ids.iter().filter(|id| stream.log.delete(**id)).count()
+            });
             data.notify(Event::XDEL, key.1);
             data.effects.verbatim(deleted as u64);
         }
@@ -259,7 +259,7 @@ pub(super) fn xsetid(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         }
     }
     // Primaries before Redis 7.2 allow more.
-    let strict = data.expired != Expired::Ignore;
+    let strict = !data.is_replicated();
     let log = &find(data, key)?.ok_or(arguments::NO_KEY)?.log;
     if id < log.max_deleted && strict {
         return smaller("ID", "current max_deleted_entry_id");

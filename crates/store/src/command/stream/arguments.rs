@@ -56,6 +56,10 @@ pub(super) fn integer(word: &[u8]) -> Result<i64, &'static str> {
     parse_i64(word).ok_or(text::NOT_INTEGER)
 }
 
+pub(super) fn positive(word: &[u8]) -> Option<usize> {
+    usize::try_from(parse_i64(word)?).ok().filter(|count| *count > 0)
+}
+
 /// Parses a count; negative values become 0.
 pub(super) fn count(word: &[u8]) -> Result<usize, &'static str> {
     Ok(integer(word)?.max(0) as usize)

@@ -5,7 +5,7 @@ use super::delivery::{self, Delivery};
 use super::{Outcome, key_at, pending, reply_each, reply_entry};
 use crate::command::args::{is, text};
 use crate::command::{Context, Request};
-use crate::stream::Id;
+use crate::stream::{Id, Pending};
 use wire::number::parse_i64;
 use wire::reply::Reply;
 
@@ -73,7 +73,9 @@ impl ClaimOptions {
             None if self.force => 1,
             _ => return Claim::Left,
         };
-        let count = self.count.unwrap_or(before.wrapping_add(u64::from(!self.just_id)));
+        let count = self
+            .count
+            .unwrap_or(before.saturating_add(u64::from(!self.just_id)).min(Pending::MAX_COUNT));
         delivery.assign(id, self.delivered.unwrap_or(delivery.now), count);
         match self.just_id {
             true => reply.bulk(&id.text()),

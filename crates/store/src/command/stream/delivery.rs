@@ -53,23 +53,27 @@ pub(super) fn visit(
 impl Delivery<'_> {
     /// Assigns an entry to the consumer with this delivery time and count.
     pub(super) fn assign(&mut self, id: Id, delivered: u64, count: u64) {
-        let pending = Pending { consumer: Name::clone(&self.consumer), delivered, count };
+        let pending = Pending::new(Name::clone(&self.consumer), delivered, count);
         self.propagate_claim(id, &pending);
         self.consumer_propagated = true;
         self.group.assign(id, pending, Some(self.now));
     }
 
     /// Records redelivery of an entry that the consumer owns.
-    pub(super) fn repeat(&mut self, id: Id, old: Pending) {
-        let pending = Pending { delivered: self.now, count: old.count.wrapping_add(1), ..old };
+    pub(super) fn repeat(&mut self, id: Id, old: &Pending) {
+        let pending = Pending::new(Name::clone(&self.consumer), self.now, old.next_count());
         self.propagate_claim(id, &pending);
         self.group.assign(id, pending, None);
     }
 
     /// Removes a deleted entry from the PEL. The propagated XCLAIM does the same on replicas.
     pub(super) fn forget(&mut self, id: Id) {
-        if let Some(pending) = self.group.acknowledge(id) {
-            self.propagate_claim(id, &pending);
+        match self.group.acknowledge(id) {
+            Some(Pending { consumer: None, .. }) => {
+                self.effects.command(1, &[b"XACK", self.names[0], self.names[1], &id.text()]);
+            }
+            Some(pending) => self.propagate_claim(id, &pending),
+            None => {}
         }
     }
 

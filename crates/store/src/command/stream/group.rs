@@ -54,7 +54,7 @@ fn named<'d>(
 ) -> Result<(&'d Group, &'d Log), ErrorReply> {
     let (key, name) = (key_at(request, 2), request.arg(3));
     let stream = find(data, key)?.ok_or(NO_STREAM)?;
-    Ok((stream.groups.get(name).ok_or_else(|| ErrorReply::no_group(key.1, name))?, &stream.log))
+    Ok((stream.groups().get(name).ok_or_else(|| ErrorReply::no_group(key.1, name))?, &stream.log))
 }
 
 /// Edits the request's group and propagates the request unchanged.
@@ -82,12 +82,12 @@ pub(super) fn create(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         b"$" => stream.map(|stream| stream.log.last_id).unwrap_or_default(),
         word => arguments::id(word)?,
     };
-    match stream.map(|stream| stream.groups.get(name)) {
+    match stream.map(|stream| stream.groups().get(name)) {
         Some(Some(_)) => return Err("BUSYGROUP Consumer Group name already exists".into()),
         Some(None) => {}
         None => make(data, key),
     }
-    change(data, key, |stream, _| stream.groups.insert(name.into(), Group::new(last_id, read)));
+    change(data, key, |stream, _| stream.insert_group(name.into(), Group::new(last_id, read)));
     propagate_and_notify(data, request, Event::XGROUP_CREATE);
     cx.reply.ok();
     Ok(())
@@ -106,9 +106,9 @@ pub(super) fn set_id(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
 
 pub(super) fn destroy(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, key, name) = (&mut cx.data, key_at(request, 2), request.arg(3));
-    let there = find(data, key)?.ok_or(NO_STREAM)?.groups.get(name).is_some();
+    let there = find(data, key)?.ok_or(NO_STREAM)?.groups().get(name).is_some();
     if there {
-        change(data, key, |stream, _| stream.groups.remove(name));
+        change(data, key, |stream, _| stream.remove_group(name));
         propagate_and_notify(data, request, Event::XGROUP_DESTROY);
     }
     cx.reply.integer(there.into());

@@ -10,7 +10,7 @@ use wire::reply::Reply;
 pub(super) fn xack(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, key, name) = (&mut cx.data, key_at(request, 1), request.arg(2));
     let mut acknowledged = 0;
-    if read(data, key)?.is_some_and(|stream| stream.groups.get(name).is_some()) {
+    if read(data, key)?.is_some_and(|stream| stream.groups().get(name).is_some()) {
         let ids = arguments::ids(&request.args[3..])?;
         acknowledged = change_group(data, (key, name), |group, _, _| {
             ids.iter().filter_map(|id| group.acknowledge(*id)).count()
@@ -29,7 +29,7 @@ pub(super) fn group<'d>(
     request: &Request<'_>,
 ) -> Result<&'d Group, ErrorReply> {
     let (key, name) = (key_at(request, 1), request.arg(2));
-    let group = read(data, key)?.and_then(|stream| stream.groups.get(name));
+    let group = read(data, key)?.and_then(|stream| stream.groups().get(name));
     group.ok_or_else(|| ErrorReply::no_key_or_group(key.1, name, b""))
 }
 
@@ -53,8 +53,8 @@ pub(super) fn xpending(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     reply_each(&mut cx.reply, wanted.take(count), |reply, (id, pending)| {
         reply.array(4);
         reply.bulk(&id.text());
-        reply.bulk(&pending.consumer);
-        reply.integer(pending.idle(now) as i64);
+        reply.bulk(pending.owner());
+        reply.integer(if pending.consumer.is_some() { pending.idle(now) as i64 } else { -1 });
         reply.integer(pending.count as i64);
     });
     Ok(())

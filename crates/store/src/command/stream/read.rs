@@ -2,10 +2,10 @@
 
 use super::arguments::{self, ErrorReply};
 use super::delivery::{self, Delivery};
-use super::{Key, Outcome, key_at, read, reply_each, reply_entry};
+use super::{Key, Outcome, key_at, read, reply_each, reply_entry, reply_id_and_fields};
 use crate::command::args::{is, text};
 use crate::command::{Block, Context, Data, Request, WakeCondition, timeout};
-use crate::stream::{Id, Log};
+use crate::stream::{Entry, Id, Log};
 use smallvec::SmallVec;
 use std::ops::Range;
 use wire::reply::{Protocol, Reply};
@@ -49,6 +49,8 @@ struct XreadOptions<'a> {
     /// The group and the consumer.
     member: Option<[&'a [u8]; 2]>,
     acknowledges: bool,
+    /// CLAIM: first take the entries that have been pending for this many milliseconds.
+    claim: Option<u64>,
     /// Which arguments are keys; as many IDs follow.
     keys: Range<usize>,
 }
@@ -67,6 +69,7 @@ impl<'a> XreadOptions<'a> {
             block: None,
             member: None,
             acknowledges: true,
+            claim: None,
             keys: 0..0,
         };
         let mut rest = &args[1..];
@@ -86,6 +89,11 @@ impl<'a> XreadOptions<'a> {
                     options.member = Some([group, consumer]);
                     rest
                 }
+                [name, word, rest @ ..] if is(name, "claim") => {
+                    only_grouped(b"CLAIM")?;
+                    options.claim = Some(least_idle(word)?);
+                    rest
+                }
                 [name, rest @ ..] if is(name, "noack") => {
                     only_grouped(b"NOACK")?;
                     options.acknowledges = false;
@@ -95,12 +103,7 @@ impl<'a> XreadOptions<'a> {
             };
         }
         if rest.len().is_multiple_of(2) {
-            let (name, sign) = if grouped { ("xreadgroup", '>') } else { ("xread", '$') };
-            let text = format!(
-                "ERR Unbalanced '{name}' list of streams: for each stream key an ID or '{sign}' \
-                 must be specified."
-            );
-            return Err(ErrorReply(text.into_bytes().into()));
+            return Err(unbalanced(grouped));
         }
         if grouped && options.member.is_none() {
             return Err("ERR Missing GROUP option for XREADGROUP".into());
@@ -113,7 +116,7 @@ impl<'a> XreadOptions<'a> {
     fn after(&self, data: &mut Data<'_>, key: Key<'_>, word: &[u8]) -> Result<Id, ErrorReply> {
         let stream = read(data, key)?;
         if let Some([name, _]) = self.member
-            && stream.is_none_or(|stream| stream.groups.get(name).is_none())
+            && stream.is_none_or(|stream| stream.groups().get(name).is_none())
         {
             return Err(ErrorReply::no_key_or_group(
                 key.1,
@@ -124,7 +127,10 @@ impl<'a> XreadOptions<'a> {
         match (word, self.member) {
             (b">", Some(_)) => Ok(NEW),
             (b">", None) => Err(ONLY_GROUPED.into()),
-            (b"$", Some(_)) => Err(NOT_GROUPED.into()),
+            (b"$" | b"+", Some(_)) => Err(not_grouped(word)),
+            (b"+", None) => {
+                Ok(stream.and_then(|stream| stream.log.last()?.id.previous()).unwrap_or(Id::MIN))
+            }
             (b"$", None) => Ok(stream.map_or(Id::MIN, |stream| stream.log.last_id)),
             _ => Ok(arguments::id(word)?),
         }
@@ -133,9 +139,27 @@ impl<'a> XreadOptions<'a> {
 
 const ONLY_GROUPED: &str = "ERR The > ID can be specified only when calling XREADGROUP using the \
     GROUP <group> <consumer> option.";
-const NOT_GROUPED: &str = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to \
-    read the history of this consumer by specifying a proper ID, or use the > ID to get new \
-    messages. The $ ID would just return an empty result set.";
+
+fn not_grouped(id: &[u8]) -> ErrorReply {
+    let why = b" ID is meaningless in the context of XREADGROUP: you want to read the history of \
+        this consumer by specifying a proper ID, or use the > ID to get new messages. The ";
+    ErrorReply::of(&[b"ERR The ", id, why, id, b" ID would just return an empty result set."])
+}
+
+fn unbalanced(grouped: bool) -> ErrorReply {
+    let (name, sign) = if grouped { ("xreadgroup", '>') } else { ("xread", '$') };
+    let text = format!(
+        "ERR Unbalanced '{name}' list of streams: for each stream key an ID or '{sign}' must be \
+         specified."
+    );
+    ErrorReply(text.into_bytes().into())
+}
+
+fn least_idle(word: &[u8]) -> Result<u64, &'static str> {
+    let idle = arguments::integer(word);
+    let idle = idle.map_err(|_| "ERR min-idle-time is not an integer or out of range")?;
+    u64::try_from(idle).map_err(|_| "ERR min-idle-time must be a positive integer")
+}
 
 pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) -> Outcome {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
@@ -161,9 +185,13 @@ pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) 
                 if let Some(from) = after.next() {
                     begin(reply, key);
                     deliver_again(delivery, (member[1], from), options.count, reply);
+                } else if let Some(least_idle) = options.claim {
+                    claim_and_deliver(delivery, (least_idle, &options), reply, |it| begin(it, key));
                 } else if let Some(from) = next(delivery.log, delivery.group.last_id) {
                     begin(reply, key);
-                    deliver(delivery, from, &options, reply);
+                    let start = reply.position();
+                    let count = deliver(delivery, (from, options.count), &options, reply);
+                    reply.insert(start, |reply| reply.array(count));
                 }
             });
         } else if let Some(stream) = read(data, key)?
@@ -179,7 +207,10 @@ pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) 
         (_, Protocol::Resp3) => reply.insert(start, |reply| reply.map(answered)),
     }
     if let Some(millis) = options.block.filter(|_| answered == 0) {
-        let new = options.member.map(|[group, _]| WakeCondition::NewTo(group.into()));
+        let new = options.member.map(|[group, _]| match options.claim {
+            Some(least_idle) => WakeCondition::Claimable(group.into(), least_idle),
+            None => WakeCondition::NewTo(group.into()),
+        });
         let wants =
             streams.iter().map(|(_, after)| new.clone().unwrap_or(WakeCondition::After(*after)));
         *cx.block = Some(Block { keys: options.keys, wants: wants.collect(), millis });
@@ -192,21 +223,60 @@ fn next(log: &Log, after: Id) -> Option<Id> {
     after.next().filter(|_| log.has_after(after))
 }
 
-/// Delivers entries that are new to the group.
+/// Delivers up to `most` entries that are new to the group, and returns their number.
 fn deliver(
     delivery: &mut Delivery<'_>,
-    from: Id,
+    (from, most): (Id, usize),
     options: &XreadOptions<'_>,
     reply: &mut Reply<'_>,
-) {
-    let log = delivery.log;
-    reply_each(reply, log.from(from).take(options.count), |reply, entry| {
+) -> usize {
+    let (log, mut count) = (delivery.log, 0);
+    for entry in log.from(from).take(most) {
         delivery.group.advance(entry.id, log);
         if options.acknowledges {
             delivery.assign(entry.id, delivery.now, 1);
         }
-        reply_entry(reply, entry);
-    });
+        match options.claim {
+            Some(_) => reply_claimed(reply, entry, [0, 0]),
+            None => reply_entry(reply, entry),
+        }
+        count += 1;
+    }
+    count
+}
+
+/// Delivers entries that have been idle for long enough, then new ones. Calls `begin` first, unless
+/// there are none.
+fn claim_and_deliver(
+    delivery: &mut Delivery<'_>,
+    (least_idle, options): (u64, &XreadOptions<'_>),
+    reply: &mut Reply<'_>,
+    begin: impl FnOnce(&mut Reply<'_>),
+) {
+    let (log, now) = (delivery.log, delivery.now);
+    delivery.group.prepare_claims();
+    let idle = delivery.group.claimable(log, (least_idle, now)).into_iter().flatten();
+    let idle: Vec<_> = idle.take(options.count).map(|(id, it)| (id, it.clone())).collect();
+    let from = next(log, delivery.group.last_id);
+    if idle.is_empty() && from.is_none() {
+        return;
+    }
+    begin(reply);
+    let start = reply.position();
+    for (entry, old) in idle.iter().filter_map(|(id, old)| Some((log.get(*id)?, old))) {
+        reply_claimed(reply, entry, [now.saturating_sub(old.delivered()), old.count]);
+        delivery.assign(entry.id, now, old.next_count());
+    }
+    let most = options.count - idle.len();
+    let new = from.map_or(0, |from| deliver(delivery, (from, most), options, reply));
+    reply.insert(start, |reply| reply.array(idle.len() + new));
+}
+
+/// Writes an entry with its idle time and its previous delivery count.
+fn reply_claimed(reply: &mut Reply<'_>, entry: Entry<'_>, numbers: [u64; 2]) {
+    reply.array(4);
+    reply_id_and_fields(reply, entry);
+    numbers.into_iter().for_each(|number| reply.integer(number as i64));
 }
 
 /// Redelivers a consumer's pending entries; only the ID for deleted ones.
@@ -222,7 +292,7 @@ fn deliver_again(
     for (id, pending) in own {
         if let Some(entry) = delivery.log.get(id) {
             reply_entry(reply, entry);
-            delivery.repeat(id, pending);
+            delivery.repeat(id, &pending);
         } else {
             reply.array(2);
             reply.bulk(&id.text());

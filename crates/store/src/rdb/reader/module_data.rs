@@ -81,6 +81,14 @@ fn written(number: u64) -> Result<&'static [Part], ErrorKind> {
     })
 }
 
+/// The name of the module type with this ID, for errors.
+pub(in crate::rdb) fn module_type(id: u64) -> String {
+    match module_name(id).as_str() {
+        "vectorset" => String::from("vector set"),
+        name => format!("module value ({name})"),
+    }
+}
+
 /// Nine characters of six bits each; the ten lowest bits are a version.
 fn module_name(number: u64) -> String {
     const CHARACTERS: &[u8; 64] =

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! stream:   n, (base ID, listpack) * n, length, last ID, [first ID, greatest deleted ID, added],
-//!           n, group * n
-//! group:    name, last ID, [read], n, (ID, time, count) * n, n, consumer * n
+//!           n, group * n, [idempotent IDs]
+//! group:    name, last ID, [read], n, (ID, time, count) * n, n, consumer * n, [n, released ID * n]
 //! consumer: name, time seen, [time active], n, ID * n
 //! ```
 
@@ -11,7 +11,8 @@ use super::super::build::CollectionError;
 use super::super::error::ErrorKind;
 use super::super::format::code;
 use super::super::stream_node;
-use super::{Fields, Loaded, Target};
+use super::idempotency::{self, IdempotencyDecoder};
+use super::{Fields, Loaded, Settings, Target};
 use crate::stream::{Group, Id, Name, Pending, Stream};
 use std::collections::BTreeMap;
 
@@ -30,6 +31,7 @@ pub(super) struct StreamDecoder {
     consumer: Name,
     /// Group PEL entries not yet matched to a consumer, with delivery time and count.
     unowned: BTreeMap<Id, (u64, u64)>,
+    idempotency: Option<IdempotencyDecoder>,
 }
 
 /// A few fields that are looked at together.
@@ -43,6 +45,9 @@ enum Record {
     Consumers,
     Consumer,
     Owned,
+    ReleasedEntries,
+    Released,
+    Idempotency(idempotency::Record),
 }
 
 #[derive(Clone, Copy)]
@@ -58,16 +63,22 @@ impl Record {
     fn fields(self, code: u8) -> &'static [Field] {
         use Field::{Number, RawId, Text, Time};
         match (self, code) {
-            (Record::Nodes | Record::Consumers, _) => &[Number],
+            (Record::Nodes | Record::Consumers | Record::ReleasedEntries, _) => &[Number],
             (Record::Node, _) => &[Text, Text],
             (Record::Summary, code::STREAM) => &[Number; 4],
             (Record::Summary, _) => &[Number; 9],
             (Record::Group, code::STREAM) => &[Text, Number, Number, Number],
             (Record::Group, _) => &[Text, Number, Number, Number, Number],
             (Record::Pending, _) => &[RawId, Time, Number],
-            (Record::Consumer, code::STREAM_3) => &[Text, Time, Time, Number],
+            (Record::Consumer, code::STREAM_3..) => &[Text, Time, Time, Number],
             (Record::Consumer, _) => &[Text, Time, Number],
-            (Record::Owned, _) => &[RawId],
+            (Record::Owned | Record::Released, _) => &[RawId],
+            (Record::Idempotency(record), _) => match record {
+                idempotency::Record::Limits => &[Number; 3],
+                idempotency::Record::Producer => &[Text, Number],
+                idempotency::Record::Entry => &[Text, Number, Number],
+                idempotency::Record::Counters => &[Number; 2],
+            },
         }
     }
 }
@@ -85,6 +96,7 @@ impl StreamDecoder {
             group: Default::default(),
             consumer: Name::default(),
             unowned: BTreeMap::new(),
+            idempotency: None,
         }
     }
 
@@ -98,6 +110,7 @@ impl StreamDecoder {
     pub(super) fn next(
         &mut self,
         fields: &mut Fields,
+        settings: &Settings,
         input: &mut &[u8],
     ) -> Result<Option<Stream>, ErrorKind> {
         loop {
@@ -122,7 +135,10 @@ impl StreamDecoder {
             let is_summary = matches!(self.record, Record::Summary);
             let is_miscounted = is_summary && self.numbers[0] != self.stream.log.len() as u64;
             fields.miscounted_streams += u64::from(is_miscounted);
-            let next = self.take().and_then(|()| self.following());
+            let next = match self.record {
+                Record::Idempotency(record) => self.take_idempotency(record, settings),
+                _ => self.take().and_then(|()| self.following()),
+            };
             match next.map_err(|fault| fault.of_type(self.code))? {
                 Some(record) => (self.record, self.taken) = (record, 0),
                 None => return Ok(Some(std::mem::take(&mut self.stream))),
@@ -164,12 +180,12 @@ impl StreamDecoder {
                 return Err(CollectionError::Duplicate);
             }
             Record::Pending => drop(self.unowned.insert(id(0), (numbers[2], numbers[3]))),
-            Record::Consumers => self.left[1] = announced,
+            Record::Consumers | Record::ReleasedEntries => self.left[1] = announced,
             Record::Consumer if group.consumers().get(&self.texts[0][..]).is_some() => {
                 return Err(CollectionError::Duplicate);
             }
             Record::Consumer => {
-                let active = known(usize::from(self.code == code::STREAM_3));
+                let active = known(usize::from(self.code >= code::STREAM_3));
                 self.consumer = group.add_consumer(&self.texts[0], numbers[0], active);
                 self.left[2] = announced;
             }
@@ -177,10 +193,30 @@ impl StreamDecoder {
                 let (delivered, count) =
                     self.unowned.remove(&id(0)).ok_or(CollectionError::Pending)?;
                 let consumer = Name::clone(&self.consumer);
-                group.assign(id(0), Pending { consumer, delivered, count }, None);
+                group.assign(id(0), Pending::new(consumer, delivered, count), None);
             }
+            Record::Released => {
+                let (_, count) = self.unowned.remove(&id(0)).ok_or(CollectionError::Pending)?;
+                group.release(id(0), count);
+            }
+            Record::Idempotency(_) => {}
         }
         Ok(())
+    }
+
+    fn take_idempotency(
+        &mut self,
+        record: idempotency::Record,
+        settings: &Settings,
+    ) -> Result<Option<Record>, CollectionError> {
+        let default = settings.thresholds.stream_idmp;
+        let decoder = self.idempotency.get_or_insert_with(|| IdempotencyDecoder::new(default));
+        let next = decoder.take(record, &self.numbers, &self.texts)?;
+        let finished = self.idempotency.take_if(|_| next.is_none());
+        if let Some(decoded) = finished.and_then(|it| it.finish(self.stream.has_released())) {
+            *self.stream.idempotency_mut(default) = decoded;
+        }
+        Ok(next.map(Record::Idempotency))
     }
 
     /// Returns the record type that follows the current one.
@@ -189,27 +225,29 @@ impl StreamDecoder {
             self.left[level] = self.left[level].checked_sub(1)?;
             Some(record)
         };
-        Ok(match self.record {
+        let within = match self.record {
             Record::Nodes | Record::Node => another(0, Record::Node).or(Some(Record::Summary)),
-            Record::Summary => another(0, Record::Group),
             Record::Group | Record::Pending => {
                 another(1, Record::Pending).or(Some(Record::Consumers))
             }
-            Record::Consumers | Record::Consumer | Record::Owned => {
-                let within = another(2, Record::Owned).or_else(|| another(1, Record::Consumer));
-                if within.is_some() {
-                    return Ok(within);
-                }
-                if !self.unowned.is_empty() {
-                    return Err(CollectionError::Pending);
-                }
-                let (name, group) = std::mem::take(&mut self.group);
-                if self.stream.groups.insert(name, group).is_some() {
-                    return Err(CollectionError::Duplicate);
-                }
-                another(0, Record::Group)
-            }
-        })
+            Record::Consumers | Record::Consumer | Record::Owned => another(2, Record::Owned)
+                .or_else(|| another(1, Record::Consumer))
+                .or((self.code == code::STREAM_5).then_some(Record::ReleasedEntries)),
+            Record::ReleasedEntries | Record::Released => another(1, Record::Released),
+            Record::Summary | Record::Idempotency(_) => None,
+        };
+        if within.is_some() {
+            return Ok(within);
+        }
+        if !self.unowned.is_empty() {
+            return Err(CollectionError::Pending);
+        }
+        let (name, group) = std::mem::take(&mut self.group);
+        if !matches!(self.record, Record::Summary) && !self.stream.insert_group(name, group) {
+            return Err(CollectionError::Duplicate);
+        }
+        let end = Record::Idempotency(idempotency::Record::Limits);
+        Ok(another(0, Record::Group).or((self.code >= code::STREAM_4).then_some(end)))
     }
 }
 

@@ -3,6 +3,7 @@
 use super::super::build::{Builder, CollectionError};
 use super::super::error::ErrorKind;
 use super::super::format::{code, node};
+use super::expiring_hash::ExpiringHashDecoder;
 use super::fields::{Fields, append};
 use super::stream::StreamDecoder;
 use super::{Loaded, Settings, Target};
@@ -23,8 +24,6 @@ pub(in crate::rdb) struct ValueDecoder {
 /// What comes next.
 #[derive(Debug)]
 enum Step {
-    /// The minimum field expiry of a hash; ignored in favour of the per-field expiries.
-    Soonest,
     /// A string, which is the value or a packed form of it.
     Whole,
     Count,
@@ -44,6 +43,8 @@ enum Step {
     },
     /// All of a stream, which has steps of its own.
     Stream(Box<StreamDecoder>),
+    /// Likewise, a hash with field expiries.
+    ExpiringHash(Box<ExpiringHashDecoder>),
 }
 
 /// Lengths that stand for scores without digits.
@@ -54,8 +55,8 @@ mod score {
 }
 
 impl ValueDecoder {
-    /// Creates a decoder for an RDB type, if it is supported.
-    pub(in crate::rdb) fn new(number: u8) -> Option<Self> {
+    /// Creates a decoder for a type of this RDB version, if it is supported.
+    pub(in crate::rdb) fn new(number: u8, version: u32) -> Option<Self> {
         let step = match number {
             code::STRING
             | code::HASH_ZIPMAP
@@ -66,7 +67,6 @@ impl ValueDecoder {
             | code::HASH_LISTPACK
             | code::ZSET_LISTPACK
             | code::SET_LISTPACK => Step::Whole,
-            code::HASH_LISTPACK_EXPIRING => Step::Soonest,
             code::LIST
             | code::SET
             | code::ZSET
@@ -74,10 +74,10 @@ impl ValueDecoder {
             | code::ZSET_2
             | code::LIST_QUICKLIST
             | code::LIST_QUICKLIST_2 => Step::Count,
-            code::STREAM | code::STREAM_2 | code::STREAM_3 => {
+            code::STREAM | code::STREAM_2 | code::STREAM_3 | code::STREAM_4 | code::STREAM_5 => {
                 Step::Stream(Box::new(StreamDecoder::new(number)))
             }
-            _ => return None,
+            _ => Step::ExpiringHash(Box::new(ExpiringHashDecoder::new(number, version)?)),
         };
         Some(ValueDecoder { code: number, left: 0, builder: None, step })
     }
@@ -86,6 +86,7 @@ impl ValueDecoder {
     pub(super) fn held(&self) -> usize {
         match &self.step {
             Step::Stream(stream) => stream.held(),
+            Step::ExpiringHash(hash) => hash.held(),
             _ => self.builder.as_ref().map_or(0, |builder| builder.held()),
         }
     }
@@ -108,11 +109,11 @@ impl ValueDecoder {
         loop {
             let step = match &mut self.step {
                 Step::Stream(stream) => {
-                    let whole = stream.next(fields, input)?;
+                    let whole = stream.next(fields, settings, input)?;
                     return Ok(whole.map(|whole| Loaded::Large(Large::Stream(Box::new(whole)))));
                 }
                 Step::First if self.left == 0 => return self.finish(settings).map(Some),
-                Step::Soonest => fields.array::<8>(input).map(|_| Step::Whole),
+                Step::ExpiringHash(hash) => return hash.next(fields, settings, input),
                 Step::Whole => self.whole(fields, settings, input)?,
                 Step::Count => self.count(fields, settings, input)?,
                 Step::First => self.first(fields, settings, input)?,

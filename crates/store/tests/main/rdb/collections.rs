@@ -109,7 +109,7 @@ fn a_large_hash_is_encoded_in_pieces_while_it_changes() {
     keyspace.start_snapshot();
     keyspace.walk_snapshot(u32::MAX).expect("all of it");
     let portion = keyspace.snapshot().next_batch().expect("a portion");
-    let mut encoder = Encoder::new(ALL);
+    let mut encoder = Encoder::new(ALL, Default::default());
     let mut file = vec![];
     let mut pieces = 0;
     let mut out = Encoded::default();
@@ -137,7 +137,12 @@ fn a_large_hash_is_encoded_in_pieces_while_it_changes() {
     // The same as when it is encoded in one step.
     let large = Large::Hash(before);
     let (mut pauses, compressor) = (0, Some(&mut Default::default()));
-    let whole = payload::encode_with_pauses(View::Large(&large), compressor, &mut || pauses += 1);
+    let whole = payload::encode_with_pauses(
+        View::Large(&large),
+        Default::default(),
+        compressor,
+        &mut || pauses += 1,
+    );
     assert!(pauses > 5, "{pauses} pauses");
     let whole = whole.to_vec();
     let body = &whole[1..whole.len() - 10];

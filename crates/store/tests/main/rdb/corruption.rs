@@ -140,7 +140,7 @@ fn versions() {
         let absent = matches!(items[1], Item::End { checksum: Checksum::Absent });
         assert_eq!(absent, version < 5, "version {version}");
     }
-    assert_eq!(fault(b"REDIS0013\xFF"), ErrorKind::Version(13));
+    assert_eq!(fault(b"REDIS0015\xFF"), ErrorKind::Version(15));
     assert_eq!(fault(b"REDIS0000\xFF"), ErrorKind::Version(0));
     for (header, version) in
         [(b"VALKEY081", 81), (b"VALKEY079", 79), (b"VALKEY011", 11), (b"REDIS0080", 80)]
@@ -163,8 +163,9 @@ fn a_valkey_rdb_loads_strings_and_reports_unsupported_data() {
     let Item::Key(key) = &items[2] else { panic!("no key: {:?}", items[2]) };
     assert_eq!((key.db, key.key.as_slice()), (1, &b"k"[..]));
     assert_eq!(key.value.clone().into_bytes(), b"vw");
-    let fault = fault(&file(&[22, 1, b'h', 0]));
-    let type_name = "hash (with expiring fields)";
+    // The type is Redis's.
+    let fault = fault(&file(&[24, 1, b'h', 0]));
+    let type_name = "hash (with expiring fields)".into();
     assert_eq!(fault, ErrorKind::UnsupportedType { type_name, key: b"h".to_vec() });
 }
 
@@ -210,12 +211,12 @@ fn every_opcode_before_a_key_is_read() {
 fn errors_name_their_cause() {
     let cases: [(&[u8], ErrorKind); 9] = [
         (
-            &[7, 1, b's'],
-            ErrorKind::UnsupportedType { type_name: "module value", key: b"s".to_vec() },
+            &[28, 1, b's'],
+            ErrorKind::UnsupportedType { type_name: "array".into(), key: b"s".to_vec() },
         ),
         (&[8], ErrorKind::UnknownOpcode(8)),
-        (&[26], ErrorKind::UnknownOpcode(26)),
-        (&[243], ErrorKind::UnknownOpcode(243)),
+        (&[40], ErrorKind::UnknownOpcode(40)),
+        (&[243], ErrorKind::UnsupportedKeyMetadata),
         (&[246, 0], ErrorKind::UnsupportedFunction),
         (&[254, 0xC0, 1], ErrorKind::BadLength),
         (&[0, 0x82, 1], ErrorKind::BadLength),
@@ -232,7 +233,10 @@ fn errors_name_their_cause() {
     let want = ErrorKind::Checksum { expected: got, got: got ^ 1 << 63 };
     assert_eq!(fault(&wrong), want);
     let foreign = outcome(&file(10, &[7, 1, b'\n', 0])).unwrap_err().to_string();
-    assert_eq!(foreign, "key \"\\n\" has an unsupported type: module value (at byte 12)");
+    assert_eq!(
+        foreign,
+        "key \"\\n\" has an unsupported type: module value (AAAAAAAAA) (at byte 13)"
+    );
     let hash = [4, 1, b'h', 2, 1, b'f', 1, b'v', 1, b'f', 1, b'w'];
     let hash = outcome(&file(10, &hash)).unwrap_err().to_string();
     let want = "cannot load hash at key \"h\": duplicate element (at byte 21)";
@@ -292,10 +296,10 @@ fn payloads_round_trip_and_corruption_is_detected() {
         bytes.extend(crc64::checksum(&bytes).to_le_bytes());
         payload::decode(&bytes, &settings())
     };
-    for known in [1, 10, 11, 80] {
+    for known in [1, 10, 11, 14, 80] {
         assert!(seal(&[0, 1, b'x'], known).is_ok());
     }
-    for unknown in [0, 13, 79, 81] {
+    for unknown in [0, 15, 79, 81] {
         let error = seal(&[0, 1, b'x'], unknown).unwrap_err();
         assert_eq!(error, PayloadError::VersionOrChecksum);
     }

@@ -26,6 +26,7 @@ pub(super) fn bodies() -> Vec<(String, Vec<u8>)> {
         format!("sadd large {texts}"),
         "hset hash f 1 g text h 70000".to_owned(),
         format!("hset fields {texts}"),
+        "hsetex expiring pxat 4000000000000 fields 3 f 1 g text 7 70000".to_owned(),
         "zadd zset 1 a 2.5 b inf c -inf 17".to_owned(),
         format!("zadd scores {}", many(&|n| format!("{n} m{n} 0 x{n}"))),
     ];
@@ -118,6 +119,6 @@ fn a_wrong_checksum_passes_only_if_verification_is_off() {
     *payload.last_mut().expect("a checksum") ^= 1;
     let refused = payload::decode(&payload, &settings).map(|_| ());
     assert_eq!(refused, Err(PayloadError::VersionOrChecksum));
-    settings.thresholds.skip_checksums = true;
+    settings.thresholds.rdb.skip_checksums = true;
     assert!(payload::decode(&payload, &settings).is_ok());
 }

@@ -15,7 +15,7 @@ fn hash(texts: &[&str]) -> Vec<u8> {
 }
 
 #[test]
-fn version_12_is_read_except_for_hash_field_expiry() {
+fn a_hash_whose_last_expiry_is_gone_loads_as_a_plain_one() {
     let string = [0, 1, b's', 1, b'v'];
     let lasting = hash(&["f", "1", "0", "g", "text", "0"]);
     let (loaded, _) =
@@ -24,20 +24,25 @@ fn version_12_is_read_except_for_hash_field_expiry() {
     let entry = loaded.find(0, b"h").expect("it was read");
     let plain = payload::encode(entry.view(), None).to_vec();
     assert_eq!(plain[0], 16, "a hash like any other");
-    let expiring = hash(&["f", "1", "0", "g", "text", "1800000000000"]);
+}
+
+#[test]
+fn what_cannot_be_loaded_is_named() {
+    let vector_set = b"\x07\x01v\x81\xbd\xe7\x2d\xa2\xbb\x1e\xb4\x00";
+    let cannot = |why: &str| format!("cannot load hash (with expiring fields) at key \"h\": {why}");
     for (body, said) in [
-        (
-            expiring,
-            "cannot load hash (with expiring fields) at key \"h\": field TTLs are not supported",
-        ),
-        (vec![24, 1, b'h'], "key \"h\" has an unsupported type: hash (with expiring fields)"),
-        (vec![7, 1, b'x'], "key \"x\" has an unsupported type: module value"),
+        (hash(&["f", "1", "-5"]), cannot("the expiry of a field is out of range")),
+        (hash(&["f", "1", "soon"]), cannot("the expiry of a field is out of range")),
+        (hash(&["f", "1", "5", "f", "2", "0"]), cannot("duplicate element")),
+        (hash(&["f", "1", "5", "g"]), cannot("incomplete last pair")),
+        (vec![28, 1, b'a'], "key \"a\" has an unsupported type: array".into()),
+        (vector_set.to_vec(), "key \"v\" has an unsupported type: vector set".into()),
+        (vec![7, 1, b'x', 0], "key \"x\" has an unsupported type: module value (AAAAAAAAA)".into()),
     ] {
-        let error =
-            items(&file(12, &[&string[..], &body].concat()), &[3]).expect_err("no type of ours");
+        let error = items(&file(14, &body), &[3]).expect_err("it is refused");
         assert_eq!(error.kind.to_string(), said);
     }
-    assert_eq!(items(&file(13, &string), &[9]).expect_err("too new").kind, ErrorKind::Version(13));
+    assert_eq!(items(&file(15, &[]), &[9]).expect_err("too new").kind, ErrorKind::Version(15));
 }
 
 /// Valkey 9 writes it while it imports slots.
@@ -54,8 +59,8 @@ fn a_slot_import_record_is_skipped() {
         assert_eq!(loaded.len(0), 1);
     }
     // For Redis 8.6 the byte means something else.
-    let error = items(&file(12, &ranges), &[1]).expect_err("not Valkey's");
-    assert_eq!(error.kind, ErrorKind::UnknownOpcode(243));
+    let error = items(&file(13, &ranges), &[1]).expect_err("not Valkey's");
+    assert_eq!(error.kind, ErrorKind::UnsupportedKeyMetadata);
 }
 
 #[test]

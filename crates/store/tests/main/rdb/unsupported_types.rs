@@ -45,7 +45,7 @@ fn a_check_reads_to_the_end_with_any_read_size() {
     }
     let (found, _) = read(Reader::new(settings()), &file, 1);
     assert!(
-        found.ends_with("UnsupportedType { type_name: \"module value\", key: [109] }"),
+        found.ends_with("UnsupportedType { type_name: \"module value (AAAAAAAAA)\", key: [109] }"),
         "{found}"
     );
 }

@@ -90,4 +90,28 @@ impl Lines {
             _ => plain,
         }
     }
+
+    /// The same, or a command of Redis 8.8.
+    pub(crate) fn newest(&mut self) -> String {
+        let (any, ids) = (self.any(), format!("ids 2 {} {}", self.id(), self.id()));
+        let (group, count) = (self.pick(&["g", "g", "h"]), self.chance.below(60));
+        let references = self.pick(&["keepref", "delref", "acked"]);
+        let mode = self.pick(&["silent", "fail", "FATAL"]);
+        let option = self.pick(&["", "", "", " force", " retrycount 3", " retrycount -1", " zz"]);
+        // Without time, only released entries have been idle for this long.
+        let idle = if self.timed { self.pick(&["0", "40"]) } else { "1000000000000" };
+        match self.chance.below(if self.timed { 44 } else { 40 }) {
+            _ if self.ms == 1 => any,
+            0..2 => format!("xdelex s {references} {ids}"),
+            2..5 => format!("xackdel s {group} {ids} {references}"),
+            5..10 => format!("xnack s {group} {mode} {ids}{option}"),
+            10..12 => format!("xreadgroup group {group} c1 count 3 claim {idle} streams s >"),
+            12 if count < 20 => format!("xtrim s maxlen {} {references}", count + 20),
+            12 => format!("xtrim s {references} maxlen ~ {count} limit 15"),
+            13 => format!("xadd s {references} maxlen {} {}", count + 30, self.entry()),
+            14 => String::from("xread streams s +"),
+            40..44 => format!("xidmprecord s p{} i{count} {}", count % 3, self.id()),
+            _ => any,
+        }
+    }
 }

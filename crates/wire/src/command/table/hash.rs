@@ -19,13 +19,16 @@ pub(super) const ROWS: [Command; 28] = [
         .implemented(),
     command(Id::Hexpire, "hexpire", -6, WRITE | FAST, IN_HASH)
         .about("7.4.0", "O(N)", "Sets the time to live of fields in seconds.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
+        .implemented(),
     command(Id::Hexpireat, "hexpireat", -6, WRITE | FAST, IN_HASH)
         .about("7.4.0", "O(N)", "Sets the expiry time of fields in Unix seconds.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
+        .implemented(),
     command(Id::Hexpiretime, "hexpiretime", -5, READONLY | FAST, IN_HASH)
         .about("7.4.0", "O(N)", "Reads the expiry time of fields in Unix seconds.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .implemented(),
     command(Id::Hget, "hget", 3, READONLY | FAST, IN_HASH)
         .about("2.0.0", "O(1)", "Reads a field.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
@@ -41,10 +44,12 @@ pub(super) const ROWS: [Command; 28] = [
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
             uses: RW | ACCESS | DELETE,
-        }]),
+        }])
+        .implemented(),
     command(Id::Hgetex, "hgetex", -5, WRITE | FAST, IN_HASH)
         .about("8.0.0", "O(N)", "Reads fields and changes their expiry.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | ACCESS }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | ACCESS }])
+        .implemented(),
     command(Id::Hincrby, "hincrby", 4, WRITE | DENYOOM | FAST, IN_HASH)
         .about("2.0.0", "O(1)", "Adds an amount to an integer field.")
         .keys(&[KeySpec {
@@ -81,19 +86,24 @@ pub(super) const ROWS: [Command; 28] = [
         .implemented(),
     command(Id::Hpersist, "hpersist", -5, WRITE | FAST, IN_HASH)
         .about("7.4.0", "O(N)", "Removes the expiry of fields.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
+        .implemented(),
     command(Id::Hpexpire, "hpexpire", -6, WRITE | FAST, IN_HASH)
         .about("7.4.0", "O(N)", "Sets the time to live of fields in milliseconds.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
+        .implemented(),
     command(Id::Hpexpireat, "hpexpireat", -6, WRITE | FAST, IN_HASH)
         .about("7.4.0", "O(N)", "Sets the expiry time of fields in Unix milliseconds.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
+        .implemented(),
     command(Id::Hpexpiretime, "hpexpiretime", -5, READONLY | FAST, IN_HASH)
         .about("7.4.0", "O(N)", "Reads the expiry time of fields in Unix milliseconds.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .implemented(),
     command(Id::Hpttl, "hpttl", -5, READONLY | FAST, IN_HASH)
         .about("7.4.0", "O(N)", "Reads the time to live of fields in milliseconds.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .implemented(),
     command(Id::Hrandfield, "hrandfield", -2, READONLY, IN_HASH)
         .about("6.2.0", "O(N)", "Picks fields at random.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
@@ -110,7 +120,8 @@ pub(super) const ROWS: [Command; 28] = [
         .implemented(),
     command(Id::Hsetex, "hsetex", -6, WRITE | DENYOOM | FAST, IN_HASH)
         .about("8.0.0", "O(N)", "Writes fields with an expiry.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | INSERT }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | INSERT }])
+        .implemented(),
     command(Id::Hsetnx, "hsetnx", 4, WRITE | DENYOOM | FAST, IN_HASH)
         .about("2.0.0", "O(1)", "Writes a field if it does not exist.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | INSERT }])
@@ -121,7 +132,8 @@ pub(super) const ROWS: [Command; 28] = [
         .implemented(),
     command(Id::Httl, "httl", -5, READONLY | FAST, IN_HASH)
         .about("7.4.0", "O(N)", "Reads the time to live of fields in seconds.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .implemented(),
     command(Id::Hvals, "hvals", 2, READONLY, IN_HASH)
         .about("2.0.0", "O(N)", "Reads the values of all fields.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])

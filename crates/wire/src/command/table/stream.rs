@@ -19,7 +19,8 @@ pub(super) const ROWS: [Command; 30] = [
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
             uses: RW | UPDATE | DELETE,
-        }]),
+        }])
+        .implemented(),
     command(Id::Xadd, "xadd", -5, WRITE | DENYOOM | FAST, IN_STREAM)
         .about("5.0.0", "O(1)", "Appends a message to a stream.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
@@ -32,7 +33,8 @@ pub(super) const ROWS: [Command; 30] = [
         .implemented(),
     command(Id::Xcfgset, "xcfgset", -2, WRITE | FAST, IN_STREAM)
         .about("8.6.0", "O(1)", "Configures how long a stream remembers idempotent IDs.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
+        .implemented(),
     command(Id::Xclaim, "xclaim", -6, WRITE | FAST, IN_STREAM)
         .about("5.0.0", "O(log N)", "Takes over messages of another consumer.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
@@ -44,7 +46,8 @@ pub(super) const ROWS: [Command; 30] = [
         .implemented(),
     command(Id::Xdelex, "xdelex", -5, WRITE | FAST, IN_STREAM)
         .about("8.2.0", "O(N)", "Removes entries, with control over group references.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | DELETE }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | DELETE }])
+        .implemented(),
     command(Id::Xgroup, "xgroup", -2, NONE, NONE)
         .about("5.0.0", "", "Commands about consumer groups.")
         .subcommands(&[
@@ -87,7 +90,8 @@ pub(super) const ROWS: [Command; 30] = [
         .implemented(),
     command(Id::Xidmprecord, "xidmprecord", 5, WRITE | DENYOOM | FAST, IN_STREAM)
         .about("8.6.2", "O(1)", "Records an idempotent ID of an existing entry.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
+        .implemented(),
     command(Id::Xinfo, "xinfo", -2, NONE, NONE)
         .about("5.0.0", "", "Commands about streams and their groups.")
         .subcommands(&[Id::XinfoConsumers, Id::XinfoGroups, Id::XinfoHelp, Id::XinfoStream])
@@ -118,7 +122,8 @@ pub(super) const ROWS: [Command; 30] = [
         .implemented(),
     command(Id::Xnack, "xnack", -7, WRITE | FAST, IN_STREAM)
         .about("8.8.0", "O(N)", "Releases pending entries for redelivery.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
+        .implemented(),
     command(Id::Xpending, "xpending", -3, READONLY, IN_STREAM)
         .about("5.0.0", "O(N)", "Shows what was delivered and not yet marked as handled.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
