@@ -93,6 +93,8 @@ enum Tool {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
+    /// Report what would block a migration from a running Redis or Valkey server or cluster
+    Preflight(preflight::Options),
     /// Install the binary, symlinks with Redis's and Valkey's names, and sample configuration files
     Install(install::Options),
     /// Create, check and reshard clusters: holdfast cluster help
@@ -148,6 +150,7 @@ fn main() -> ExitCode {
         Tool::Up(options) => up::run(&options).map(|()| true).map_err(Box::from),
         Tool::Install(options) => install::run(&options).map(|()| true).map_err(Box::from),
         Tool::Check(options) => check::run(&options),
+        Tool::Preflight(options) => preflight::run(&options),
         Tool::Proxy(options) => proxy::run(&options).map_err(Box::from),
         Tool::Example(options) => example::run(&options).map(|()| true),
         Tool::Local { args } => return local::main("holdfast local", &args),

@@ -33,6 +33,7 @@ mod mixed_cluster;
 mod monitoring_fields;
 mod newer_config;
 mod os_environment;
+mod preflight;
 mod process;
 mod proxy;
 mod proxy_files;

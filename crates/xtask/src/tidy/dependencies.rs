@@ -44,6 +44,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("cluster-manager", &["wire", "tool-client", "admin", "store", "proxy"]),
     ("consistency", &["wire", "tool-client"]),
     ("file-check", &["wire", "store"]),
+    ("preflight", &["wire", "tool-client", "node"]),
     ("launcher", &["wire", "tool-client", "admin", "cli", "cluster-manager"]),
     ("testkit", &["wire"]),
     ("systest", &["wire", "testkit"]),

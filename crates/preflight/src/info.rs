@@ -1,0 +1,67 @@
+//! The parts of an INFO reply that the checks use.
+
+use tool_client::reply::info_field;
+
+/// The reply to `INFO all`.
+pub(crate) struct Info(pub(crate) String);
+
+/// A line of the keyspace section.
+pub(crate) struct Database {
+    pub(crate) index: u32,
+    pub(crate) keys: u64,
+    pub(crate) hashes_with_field_ttls: u64,
+}
+
+impl Info {
+    pub(crate) fn field(&self, name: &str) -> Option<&str> {
+        info_field(&self.0, name)
+    }
+
+    /// The product and its version. Valkey and Holdfast also report a `redis_version`.
+    pub(crate) fn product(&self) -> (&'static str, &str) {
+        let fields = [("Holdfast", "holdfast_version"), ("Valkey", "valkey_version")];
+        let fork = fields.iter().find_map(|(product, name)| Some((*product, self.field(name)?)));
+        fork.unwrap_or(("Redis", self.field("redis_version").unwrap_or("unknown")))
+    }
+
+    /// `standalone`, `cluster` or `sentinel`.
+    pub(crate) fn mode(&self) -> &str {
+        self.field("redis_mode").or(self.field("server_mode")).unwrap_or("standalone")
+    }
+
+    pub(crate) fn is_replica(&self) -> bool {
+        self.field("role") == Some("slave")
+    }
+
+    pub(crate) fn has_section(&self, title: &str) -> bool {
+        self.0.lines().any(|line| line.strip_prefix("# ") == Some(title))
+    }
+
+    /// The fields whose names have this prefix: the rest of each name, and the value.
+    pub(crate) fn with_prefix(&self, prefix: &str) -> impl Iterator<Item = (&str, &str)> {
+        self.0.lines().filter_map(move |line| line.strip_prefix(prefix)?.split_once(':'))
+    }
+
+    /// The databases that have keys.
+    pub(crate) fn databases(&self) -> impl Iterator<Item = Database> {
+        self.with_prefix("db").filter_map(|(index, value)| {
+            Some(Database {
+                index: index.parse().ok()?,
+                keys: number(value, "keys"),
+                // Redis's name, and Valkey's.
+                hashes_with_field_ttls: number(value, "subexpiry")
+                    + number(value, "keys_with_volatile_items"),
+            })
+        })
+    }
+}
+
+/// One attribute of a value such as `name=lua,ver=1`.
+pub(crate) fn attribute<'v>(value: &'v str, name: &str) -> Option<&'v str> {
+    value.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+}
+
+/// A numeric [`attribute`]; 0 if it is absent.
+pub(crate) fn number(value: &str, name: &str) -> u64 {
+    attribute(value, name).and_then(|text| text.parse().ok()).unwrap_or(0)
+}
