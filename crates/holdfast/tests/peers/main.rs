@@ -29,6 +29,7 @@ mod introspection;
 mod lua_programs;
 mod manual_failover;
 mod memory;
+mod migration;
 mod mixed_cluster;
 mod monitoring_fields;
 mod newer_config;
