@@ -308,7 +308,11 @@ impl Cluster {
         let cause = match (refused, self.grants.unconfirmed) {
             (0, true) => String::from("too few have acknowledged this node's claim to its slots"),
             (0, false) => String::from("too few are reachable"),
-            _ => format!("{refused} refused renewal"),
+            (_, true) => format!(
+                "{refused} refused renewal and too few have acknowledged this node's claim to its \
+                 slots"
+            ),
+            (_, false) => format!("{refused} refused renewal"),
         };
         format!("quorum is {quorum}, and of {others} other primaries {cause}")
     }

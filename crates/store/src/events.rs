@@ -217,7 +217,7 @@ mod tests {
             let class = EventClasses::of(letter).expect("a class");
             assert_eq!(class.letter(), letter);
             assert!(EventClasses::ALL.overlap(class) && !EventClasses::NONE.overlap(class));
-            assert_eq!(EventClasses::CHANGES.overlap(class), !b"mn".contains(&letter));
+            assert_eq!(EventClasses::CHANGES.overlap(class), !b"mnoc".contains(&letter));
         }
         assert_eq!(EventClasses::of(b'K'), None);
     }

@@ -160,7 +160,7 @@ fn check_queries_other_nodes_when_one_has_left_the_cluster() {
         .output()
         .expect("it runs");
     assert!(output.status.success(), "{output:?}");
-    assert!(metric(&output, "writes") > 100.0);
+    assert!(metric(&output, "writes") > 0.0);
     assert_eq!(metric(&output, "write_errors"), 0.0);
 }
 

@@ -46,6 +46,7 @@ fn the_replication_stream_of_a_newer_primary_is_applied() {
         "SPUBLISH channel a",
         "FUNCTION FLUSH",
         "SCRIPT FLUSH",
+        "SET c 4",
         "MULTI",
         "SET c 5 IFEQ 4",
         "PUBLISH channel a",

@@ -151,7 +151,7 @@ fn versions() {
         assert_eq!(fault(bad), ErrorKind::BadMagic);
     }
     let text = outcome(b"VALKEY081").unwrap_err().to_string();
-    let wanted = "unsupported RDB version 81; supported: 1 to 12 and Valkey's 80 (at byte 9)";
+    let wanted = "unsupported RDB version 81; supported: 1 to 14 and Valkey's 80 (at byte 9)";
     assert_eq!(text, wanted);
 }
 
