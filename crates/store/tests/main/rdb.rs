@@ -3,6 +3,7 @@
 mod batches;
 mod collections;
 mod corruption;
+mod fixtures;
 mod mutated_payloads;
 mod newer;
 mod old;
