@@ -134,8 +134,8 @@ const FAST: &[&str] = &[
     "sentinel/12-master-reboot",
     "sentinel/13-info-command",
 ];
-/// Files that run for minutes, use random seeds or assert durations. Valkey's cover WAITAOF and
-/// consumer groups, which have changed since Redis 7.0.
+/// Files that run for minutes, use random seeds or assert durations. Valkey's cover hash field
+/// expiry, WAITAOF and consumer groups, which are new or have changed since Redis 7.0.
 const SLOW: &[&str] = &[
     "unit/maxmemory",
     "unit/memefficiency",
@@ -149,6 +149,7 @@ const SLOW: &[&str] = &[
     "integration/redis-cli",
     "integration/redis-benchmark",
     "unit/cluster",
+    "valkey/unit/hashexpire",
     "valkey/unit/wait",
     "valkey/unit/type/stream-cgroups",
     "cluster/03-failover-loop",

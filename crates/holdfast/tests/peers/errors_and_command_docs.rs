@@ -73,23 +73,24 @@ fn arguments(client: &mut Client, name: &str) -> Option<Value> {
     fields.into_iter().nth(at + 1)
 }
 
-/// Server commands that have Valkey's options in addition to those of Redis.
-const EXTENDED_BY_VALKEY: &[&str] =
-    &["bgsave", "client|kill", "client|list", "cluster|replicate", "cluster|setslot", "shutdown"];
+/// Commands that have options of Valkey or Redis 8 in addition to those of Redis 7.0.
+const EXTENDED: &str = "bgsave bitop client|kill client|list cluster|replicate cluster|setslot \
+    geosearch geosearchstore hscan set shutdown xadd xreadgroup xtrim zinter zinterstore zscan \
+    zunion zunionstore";
 
 #[test]
 fn extended_commands_have_the_options_of_redis_and_valkey() {
     let tokens = |program| {
         let server = Server::of(program, TestDir::new(), &["--save", ""]);
-        let of = |name: &&str| {
+        let of = |name: &str| {
             let docs = server.client().call(&["COMMAND", "DOCS", name]).replace(['[', ']'], "");
             let words: Vec<&str> = docs.split(' ').collect();
             let tokens = words.windows(2).filter(|pair| pair[0] == "token");
             tokens.map(|pair| format!("{name} {}", pair[1])).collect::<Vec<_>>()
         };
-        EXTENDED_BY_VALKEY.iter().flat_map(of).collect::<BTreeSet<_>>()
+        EXTENDED.split(' ').flat_map(of).collect::<BTreeSet<_>>()
     };
-    assert_eq!(tokens(Program::Holdfast), &tokens(Program::Redis) | &tokens(Program::Valkey));
+    assert_eq!(tokens(Program::Holdfast), &tokens(Program::Redis88) | &tokens(Program::Valkey));
 }
 
 #[test]
@@ -101,7 +102,7 @@ fn arguments_of_commands_are_those_of_redis() {
     let mut some = 0;
     for row in command::all().iter().filter(|row| row.implemented) {
         let name = row.full_name().to_string();
-        if EXTENDED_BY_VALKEY.contains(&&*name) {
+        if EXTENDED.split(' ').any(|extended| extended == name) {
             continue;
         }
         let wanted = arguments(&mut theirs, &name);

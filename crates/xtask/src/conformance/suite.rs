@@ -109,9 +109,7 @@ impl Suite {
         if !copied.success() {
             bail!("the suite cannot be copied to {}", folder.display());
         }
-        if make == SuiteSource::Redis {
-            adapt(&folder)?;
-        }
+        adapt(make, &folder)?;
         // The cached suite may contain temporary files of an earlier run.
         let _ = fs::remove_dir_all(folder.join("tests/tmp"));
         for name in ["server", "cli", "benchmark", "check-rdb", "check-aof", "sentinel"] {
@@ -208,12 +206,18 @@ fn wrap(program: &Path, name: &Path) -> Result<()> {
 }
 
 /// Patches the parts of the suite that would prevent tests from running.
-fn adapt(folder: &Path) -> Result<()> {
+fn adapt(source: SuiteSource, folder: &Path) -> Result<()> {
     let change = |file: &str, change: &dyn Fn(String) -> String| -> Result<()> {
         let path = folder.join("tests").join(file);
         let text = fs::read_to_string(&path).with_context(|| format!("{}", path.display()))?;
         fs::write(&path, change(text)).with_context(|| format!("{}", path.display()))
     };
+    if source == SuiteSource::Valkey {
+        // A Holdfast cluster has one database.
+        return change("support/cluster_util.tcl", &|text| {
+            text.replace("cluster-databases 16", "")
+        });
+    }
     change("support/test.tcl", &|text| text + ENCODING)?;
     // This line starts the Lua debugger outside any test, which would abort the file.
     change("unit/scripting.tcl", &|text| text.replacen("    r script debug sync\n", "", 1))?;
