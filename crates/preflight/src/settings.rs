@@ -7,6 +7,9 @@ use tool_client::{Connection, Result};
 use wire::value::Value;
 use wire::words;
 
+/// An ignored directive whose default in Redis differs from that in Valkey and Holdfast.
+const REDIS_DEFAULT: (&str, &[u8]) = ("hide-user-data-from-log", b"no");
+
 /// Returns the value of `requirepass`, for the check of the default user.
 pub(crate) fn check(
     connection: &mut Connection,
@@ -39,7 +42,7 @@ pub(crate) fn check(
 fn assess(directive: &'static Directive, value: &[u8]) -> Option<Finding> {
     let mut config = Config::default();
     let default = config.value(directive);
-    if value == default {
+    if value == default || (directive.name, value) == REDIS_DEFAULT {
         return None;
     }
     let words = match directive.kind {
@@ -57,7 +60,11 @@ fn assess(directive: &'static Directive, value: &[u8]) -> Option<Finding> {
             String::from("has no effect"),
             "Holdfast accepts and ignores the directive. Check that nothing depends on it.",
         ),
-        (Ok(()), _) => return None,
+        (Ok(()), _) => (
+            Severity::Warning,
+            format!("works differently: {}", config.warnings(&Config::default()).first()?),
+            "Check that nothing depends on the difference.",
+        ),
     };
     let is_secret = directive.name.ends_with("pass") || directive.name.ends_with("auth");
     let shown = if is_secret { String::from("the value") } else { crate::output::quoted(value) };
@@ -92,6 +99,15 @@ mod tests {
             let finding = assess(config::find(name).unwrap(), value.as_bytes()).unwrap();
             assert_eq!(finding.severity, Severity::Blocker, "{name}");
         }
+    }
+
+    #[test]
+    fn a_value_that_works_differently_is_a_warning() {
+        let severity =
+            |name, value| assess(config::find(name).unwrap(), value).map(|it| it.severity);
+        assert_eq!(severity("maxmemory-policy", b"allkeys-lrm"), Some(Severity::Warning));
+        assert_eq!(severity("maxmemory-policy", b"allkeys-lru"), None);
+        assert_eq!(severity("notify-keyspace-events", b"KEAST"), Some(Severity::Warning));
     }
 
     #[test]

@@ -51,7 +51,7 @@ fn a_server_daemonizes_and_cleans_up() {
         assert!(!pid_file.exists() && !socket.exists() && dir.file("dump.rdb").exists());
     }
     let log = fs::read_to_string(dir.file("log")).expect("a log");
-    assert!(log.contains("The directive 'hz' is accepted, but has no effect yet"), "{log}");
+    assert!(log.contains("The directive 'hz' is accepted, but has no effect"), "{log}");
 }
 
 #[test]

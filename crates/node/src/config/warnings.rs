@@ -4,11 +4,11 @@ use super::{Config, Support, rows};
 
 impl Config {
     /// The warnings for the directives whose values differ from those in `before`.
-    pub(crate) fn warnings(&self, before: &Config) -> Vec<String> {
+    pub fn warnings(&self, before: &Config) -> Vec<String> {
         let changed = rows().filter(|directive| self.value(directive) != before.value(directive));
         let warnings = changed.filter_map(|directive| match (directive.name, directive.support) {
             (name, Support::Ignored) if self.inactive.contains_key(name) => {
-                Some(format!("The directive '{name}' is accepted, but has no effect yet"))
+                Some(format!("The directive '{name}' is accepted, but has no effect"))
             }
             ("maxmemory-policy", _) if self.memory.policy.lrm => Some(format!(
                 "maxmemory-policy {} evicts the least recently used keys: unlike in Redis, reads \

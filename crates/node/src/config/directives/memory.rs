@@ -1,9 +1,11 @@
 //! Memory and encodings.
 
-use super::super::directive::{Access, Directive, INT, MEMORY, ignored, supported};
+use super::super::directive::{Access, Directive, INT, MEMORY, ignored, not_applicable, supported};
 use super::super::field::Policy;
 use super::super::kind::Kind;
 use store::stream::IdempotencyLimits;
+
+const LAZY: &str = "large values are always freed in the background";
 
 /// Memory and encodings.
 pub(super) const ROWS: &[Directive] = &[
@@ -45,10 +47,10 @@ pub(super) const ROWS: &[Directive] = &[
         Access::Mutable,
         slot!(memory.lazy_eviction),
     ),
-    ignored("lazyfree-lazy-expire", Kind::Bool, "no", Access::Mutable),
-    ignored("lazyfree-lazy-server-del", Kind::Bool, "no", Access::Mutable),
-    ignored("lazyfree-lazy-user-del", Kind::Bool, "no", Access::Mutable),
-    ignored("lazyfree-lazy-user-flush", Kind::Bool, "no", Access::Mutable),
+    not_applicable("lazyfree-lazy-expire", Kind::Bool, "no", Access::Mutable, LAZY),
+    not_applicable("lazyfree-lazy-server-del", Kind::Bool, "no", Access::Mutable, LAZY),
+    not_applicable("lazyfree-lazy-user-del", Kind::Bool, "no", Access::Mutable, LAZY),
+    not_applicable("lazyfree-lazy-user-flush", Kind::Bool, "no", Access::Mutable, LAZY),
     supported("lfu-decay-time", Kind::Int(0, INT), "1", Access::Mutable, slot!(memory.lfu_decay)),
     supported("lfu-log-factor", Kind::Int(0, INT), "10", Access::Mutable, slot!(memory.lfu_factor)),
     ignored("list-compress-depth", Kind::Int(0, INT), "0", Access::Mutable),
