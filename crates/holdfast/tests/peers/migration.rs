@@ -176,6 +176,50 @@ fn replicas_of_both_vendors_get_their_own_format_and_follow_field_expiries() {
 }
 
 #[test]
+fn a_restored_key_reaches_replicas_of_both_vendors_whatever_its_payload_version() {
+    let ours = start(Program::Holdfast, &["--appendonly", "yes", "--appendfsync", "always"]);
+    let replicas = [Program::Valkey, Program::Redis88, Program::Holdfast].map(|it| start(it, &[]));
+    replicas.iter().for_each(|replica| follow(replica, ours.port));
+    replicas.iter().for_each(linked);
+    let valkey = start(Program::Valkey, &[]);
+    write(&valkey, "");
+    copy_by_payloads(&valkey, &ours);
+    let redis = start(Program::Redis88, &[]);
+    let (mut client, port) = (redis.client(), ours.port.to_string());
+    for line in ["SET r:s 1 EX 9000", "HSET r:h a 1", "HSETEX r:h EX 9000 FIELDS 2 b 1 c text"] {
+        client.line(line);
+    }
+    let migrate = ["MIGRATE", "127.0.0.1", &port, "", "0", "60000", "KEYS", "r:s", "r:h"];
+    assert_eq!(client.call(&migrate), "+OK");
+    for replica in &replicas {
+        wait_for_offset(&ours, replica);
+        assert_same(&ours, replica);
+    }
+    assert_same(&ours, &start_on_files_of(&ours, Program::Holdfast, &["--appendonly", "yes"]));
+}
+
+#[test]
+fn migrate_uses_the_format_that_the_target_reads() {
+    for (format, peer) in [("redis", Program::Valkey), ("valkey", Program::Redis88)] {
+        let (ours, theirs) =
+            (start(Program::Holdfast, &["--rdb-format", format]), start(peer, &[]));
+        let (mut client, port) = (ours.client(), theirs.port.to_string());
+        client.line("HSETEX h PXAT 4000000000123 FIELDS 1 a 1");
+        client.line("SET s 1");
+        let reply =
+            client.call(&["MIGRATE", "127.0.0.1", &port, "", "0", "60000", "KEYS", "h", "s"]);
+        assert_eq!([reply, client.line("DBSIZE")], ["+OK", ":0"]);
+        assert_eq!(theirs.client().line("HPEXPIRETIME h FIELDS 1 a"), "[:4000000000123]");
+    }
+    let (ours, old) = (start(Program::Holdfast, &[]), start(Program::Redis72, &[]));
+    let mut client = ours.client();
+    client.line("HSETEX h EX 9000 FIELDS 1 a 1");
+    let reply = client.line(&format!("MIGRATE 127.0.0.1 {} h 0 60000", old.port));
+    assert!(reply.ends_with("DUMP payload version or checksum are wrong"), "{reply}");
+    assert_eq!(client.line("HGET h a"), "1");
+}
+
+#[test]
 fn a_redis_8_replica_follows_the_whole_workload() {
     let (ours, theirs) = (start(Program::Holdfast, &[]), start(Program::Redis88, &[]));
     write(&ours, "before");

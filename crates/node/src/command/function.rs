@@ -112,8 +112,12 @@ impl Node {
             Ok(None) => reply.ok(),
             Err(why) => return reply.error(&format!("ERR {why}")),
         }
-        // Propagate the command unchanged.
-        self.data.effects.verbatim(1);
+        if id != CommandId::FunctionRestore {
+            return self.data.effects.verbatim(1);
+        }
+        let (payload, mut args) = (payload::functions_in_version_10(args[2]), args.to_vec());
+        args[2] = &payload;
+        self.data.effects.command(1, &args);
     }
 
     /// FUNCTION STATS.

@@ -149,6 +149,7 @@ impl Migrations {
             return self.close_connection(at, Failure::Closed, keyspace, now, out);
         }
         out.consumed(done);
+        job.send(keyspace, now.wall.millis(), out);
         self.end_if_answered(at, now.mono);
     }
 

@@ -14,6 +14,7 @@ use wire::request::encode;
 
 const WRITING: &str = "-IOERR error or timeout writing to target instance";
 const READING: &str = "-IOERR error or timeout reading to target instance";
+const UNKNOWN_VERSION: &[u8] = b"-ERR DUMP payload version";
 
 /// No further key is encoded while more than this many bytes are queued for the target.
 pub(super) const MAX_QUEUED: usize = 1 << 20;
@@ -28,7 +29,8 @@ pub(super) struct MigrateJob {
     pub(super) options: MigrateOptions,
     /// The database the keys are in.
     db: u32,
-    keys: Vec<Arc<[u8]>>,
+    /// The keys to send, each with the format of its payload.
+    keys: Vec<(Arc<[u8]>, Vendor)>,
     /// The same keys, for lookup.
     pub(super) key_set: BTreeSet<Arc<[u8]>>,
     pub(super) state: State,
@@ -104,10 +106,10 @@ impl MigrateJob {
         let keys: Vec<Arc<[u8]>> = keys.into_iter().map(Arc::from).collect();
         MigrateJob {
             client: Some(requester),
-            options: words,
             db,
             key_set: keys.iter().cloned().collect(),
-            keys,
+            keys: keys.into_iter().map(|key| (key, words.vendor)).collect(),
+            options: words,
             state: State::Finished(String::new()),
             sent: 0,
             encoding: None,
@@ -173,13 +175,12 @@ impl MigrateJob {
 
     /// Sends keys until the output queue is full.
     pub(super) fn send(&mut self, keyspace: &Keyspace, wall: u64, out: &mut Out) {
-        let vendor = self.options.vendor;
         let State::Connected(conn) = self.state else { return };
         while self.sent < self.keys.len() && self.encoding.is_none() {
             if out.queued(conn) > MAX_QUEUED {
                 return out.notify_when_drained(conn);
             }
-            let key = &self.keys[self.sent];
+            let (ref key, vendor) = self.keys[self.sent];
             self.sent += 1;
             let Some(entry) = keyspace.find(self.db, key) else { continue };
             let expires = entry.expires();
@@ -220,7 +221,7 @@ impl MigrateJob {
     fn put(&mut self, ready: EncodedValue, wall: u64, out: &mut Out) {
         let State::Connected(conn) = self.state else { return };
         let EncodedValue { payload, expires, slotted } = ready;
-        let key = &self.keys[self.sent - 1];
+        let (key, _) = &self.keys[self.sent - 1];
         let ttl = expires.map_or(0, |at| at.saturating_sub(wall).max(1)).to_string();
         let name = if slotted { "RESTORE-ASKING" } else { "RESTORE" };
         let count = if self.options.replace { 5 } else { 4 };
@@ -250,6 +251,14 @@ impl MigrateJob {
     pub(super) fn on_reply(&mut self, line: &[u8]) -> bool {
         let Some(awaited) = self.awaited.pop_front() else { return false };
         self.got_reply = true;
+        if let Awaited::Key(at) = awaited
+            && line.starts_with(UNKNOWN_VERSION)
+            && self.keys[at].1 == self.options.vendor
+        {
+            // The target may read the other vendor's format.
+            self.keys.push((Arc::clone(&self.keys[at].0), self.options.vendor.other()));
+            return true;
+        }
         let refused = line.first() == Some(&b'-');
         if refused && self.first_error.is_none() {
             let text = String::from_utf8_lossy(&line[1..]).into_owned();
@@ -258,7 +267,7 @@ impl MigrateJob {
         match awaited {
             Awaited::Setup => self.setup_failed |= refused,
             Awaited::Key(at) if !refused && !self.setup_failed => {
-                self.arrived.push(Arc::clone(&self.keys[at]));
+                self.arrived.push(Arc::clone(&self.keys[at].0));
             }
             Awaited::Key(_) => {}
         }

@@ -2,11 +2,12 @@
 
 use super::args::{is, text};
 use super::{Args, Context, Data, Expired, Handler, Request};
+use crate::effects::Effects;
 use crate::events::Event;
 use crate::rdb::lzf::Compressor;
 use crate::rdb::payload::{self, PayloadError};
 use crate::rdb::{Error, ErrorKind, Settings};
-use crate::value::NewEntryValue;
+use crate::value::{Large, NewEntryValue, View};
 use std::borrow::Cow;
 use wire::command::CommandId;
 use wire::number;
@@ -111,12 +112,12 @@ fn try_restore(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), Cow<'st
         return Ok(());
     }
     // Decoding rejects empty collections.
-    let value = value.as_new().ok_or(BAD_FORMAT)?;
-    put(data, request, value, expires, &options);
+    let (new, view) = value.as_new().zip(value.view()).ok_or(BAD_FORMAT)?;
+    put(data, request, new, expires, &options);
+    propagate(data.effects, request, view, expires.filter(|_| !options.absolute));
     Ok(())
 }
 
-/// Stores the value and propagates the command with an absolute TTL.
 fn put(
     data: &mut Data<'_>,
     request: &Request<'_>,
@@ -132,12 +133,38 @@ fn put(
     }
     // An existing key is replaced, so the key always counts as new.
     data.notify_write(Event::RESTORE, request.arg(1), true);
-    if options.absolute || expires.is_none() {
-        return data.effects.verbatim(1);
+}
+
+/// Propagates RESTORE, with the absolute time `expires` instead of a relative TTL.
+///
+/// A replica that rejects the payload's version silently lacks the key, and each vendor rejects the
+/// other's newer versions. So the payload is converted to the oldest version that holds the value.
+fn propagate(effects: &mut Effects, request: &Request<'_>, value: View<'_>, expires: Option<u64>) {
+    let convert = effects.is_recording() && payload::is_newer(request.arg(3));
+    if expires.is_none() && !convert {
+        return effects.verbatim(1);
     }
-    let mut digits = itoa::Buffer::new();
-    let mut args = request.args.to_vec();
-    args[2] = digits.format(expires.unwrap_or(0)).as_bytes();
-    args.push(b"ABSTTL");
-    data.effects.command(1, &args);
+    let hash = match value {
+        View::Large(Large::ExpiringHash(hash)) if convert => Some(hash),
+        _ => None,
+    };
+    let converted = convert.then(|| match hash {
+        Some(hash) => payload::encode_without_expiries(hash).to_vec(),
+        None => payload::encode(value, None).to_vec(),
+    });
+    let (mut args, mut digits) = (request.args.to_vec(), itoa::Buffer::new());
+    if let Some(converted) = &converted {
+        args[3] = converted;
+    }
+    if let Some(at) = expires {
+        args[2] = digits.format(at).as_bytes();
+        args.push(b"ABSTTL");
+    }
+    effects.command(1, &args);
+    let Some(hash) = hash else { return };
+    hash.each(|field, value| {
+        let Some(at) = value.expires else { return };
+        let (key, at) = (request.arg(1), digits.format(at).as_bytes());
+        field.with(|field| effects.command(0, &[b"HPEXPIREAT", key, at, b"FIELDS", b"1", field]));
+    });
 }

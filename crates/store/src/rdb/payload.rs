@@ -9,10 +9,11 @@ use super::error::{Error, ErrorKind};
 use super::format::{NEWEST_READABLE, VALKEY, VERSION, code, opcode, type_name};
 use super::lzf::Compressor;
 use super::reader::{Fields, Limits, Loaded, Settings, Target, ValueDecoder, module_type};
-use super::text::put_text;
+use super::text::{put_length, put_text};
 use super::vendor::{Format, Vendor};
 use super::write::{ValueWriter, put_value, type_of};
 use crate::functions::Functions;
+use crate::hash::ExpiringHash;
 use crate::value::View;
 use std::fmt;
 
@@ -50,7 +51,30 @@ pub fn encode_with_pauses(
         left = put_value(value, left, PIECE, &mut tools, &mut out);
     }
     let extensions = value.tracking().map(|it| it.extension.into()).unwrap_or_default();
-    out.tail().extend_from_slice(&(Format { extensions, vendor }.version() as u16).to_le_bytes());
+    seal(out, Format { extensions, vendor }.version(), pause)
+}
+
+/// Makes a version 10 payload of a hash, without the expiries of its fields.
+pub(crate) fn encode_without_expiries(hash: &ExpiringHash) -> Encoded {
+    let mut out = Encoded::default();
+    out.tail().push(code::HASH);
+    put_length(hash.len() as u64, out.tail());
+    hash.each(|field, value| {
+        for element in [field, value.element] {
+            element.with(|text| put_text(text, None, out.tail()));
+        }
+    });
+    seal(out, VERSION, &mut || {})
+}
+
+/// Whether a valid payload is in a version that some of Redis 7.0, Valkey and Holdfast reject.
+pub(crate) fn is_newer(payload: &[u8]) -> bool {
+    verified(payload, true).is_some_and(|(_, version)| version > VERSION)
+}
+
+/// Appends the footer.
+fn seal(mut out: Encoded, version: u32, pause: &mut dyn FnMut()) -> Encoded {
+    out.tail().extend_from_slice(&(version as u16).to_le_bytes());
     let mut crc = Crc64::new();
     for piece in out.pieces().flat_map(|piece| piece.chunks(SUMMED)) {
         crc.update(piece);
@@ -85,6 +109,14 @@ pub fn encode_functions(functions: &Functions) -> Vec<u8> {
     let checksum = crc64::checksum(&out);
     out.extend_from_slice(&checksum.to_le_bytes());
     out
+}
+
+/// Labels a FUNCTION DUMP payload as version 10, which both vendors accept. Its records are the
+/// same in all versions.
+pub fn functions_in_version_10(payload: &[u8]) -> Vec<u8> {
+    let mut out = Encoded::default();
+    out.tail().extend_from_slice(&payload[..payload.len().saturating_sub(FOOTER)]);
+    seal(out, VERSION, &mut || {}).to_vec()
 }
 
 /// Decodes a FUNCTION DUMP payload into library sources, or returns the error text.

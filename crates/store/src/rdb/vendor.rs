@@ -17,6 +17,16 @@ pub enum Vendor {
     Valkey,
 }
 
+impl Vendor {
+    /// The other one.
+    pub fn other(self) -> Vendor {
+        match self {
+            Vendor::Redis => Vendor::Valkey,
+            Vendor::Valkey => Vendor::Redis,
+        }
+    }
+}
+
 /// The format of a file or payload.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Format {
