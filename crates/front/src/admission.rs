@@ -4,6 +4,7 @@
 //! [`Admission::limits`], named by [`Renames::find`], validated by [`resolve`] and authorized by
 //! [`Admission::check`]. A request that names no command is shown to [`reject_http`].
 
+use crate::acl::Acl;
 use crate::connection::{unknown_command, unknown_subcommand, wrong_arity};
 use crate::gate;
 use crate::renames::Renames;
@@ -59,8 +60,8 @@ impl Allowed {
 /// The settings that decide which clients and requests a port accepts.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Admission {
-    /// `requirepass`; empty: none.
-    pub password: Vec<u8>,
+    /// The users, `requirepass` and the ACL directives.
+    pub acl: Acl,
     /// `protected-mode`.
     pub protected_mode: bool,
     /// `enable-debug-command`.
@@ -81,7 +82,7 @@ impl Default for Admission {
     fn default() -> Self {
         let Limits { max_bulk, max_query, .. } = Limits::default();
         Admission {
-            password: Vec::new(),
+            acl: Acl::default(),
             protected_mode: true,
             debug_command: Allowed::No,
             protected_configs: Allowed::No,
@@ -104,16 +105,22 @@ impl Admission {
         now: Instant,
         out: &mut Out,
     ) -> bool {
+        let user = self.acl.default_user();
         if sessions.len() >= capacity.min(self.max_clients as usize) {
             out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
-        } else if self.protected_mode && self.password.is_empty() && !is_local(peer) {
+        } else if self.protected_mode && user.is_nopass() && !is_local(peer) {
             out.queue(conn, DENIED.as_bytes());
         } else {
-            sessions.open(conn, peer.clone(), now, self.password.is_empty());
+            sessions.open(conn, peer.clone(), now, user);
             return true;
         }
         out.close_after_flush(conn);
         false
+    }
+
+    /// A copy for a proxy, whose clients' permissions are checked by the servers.
+    pub fn for_proxy(&self) -> Self {
+        Admission { acl: self.acl.credentials_only(), ..self.clone() }
     }
 
     /// How large a session's next request may be. Before AUTH it must be small.

@@ -112,11 +112,13 @@ pub fn describe(session: &Session, stats: &ClientStats, now: Instant, line: &mut
     number(line, " tot-mem=", stats.footprint(session) as u64);
     let writes = buffer + shared > 0 && stats.request.0 == 0;
     text(line, if writes { " events=rw cmd=" } else { " events=r cmd=" });
-    match session.last {
+    match session.activity.last {
         Some(id) => write_name(id, line),
         None => text(line, "NULL"),
     }
-    text(line, " user=default redir=");
+    text(line, " user=");
+    line.extend_from_slice(session.user.name());
+    text(line, " redir=");
     number::write_i64(redirect(session), line);
     text(line, if session.protocol == Protocol::Resp3 { " resp=3" } else { " resp=2" });
     text(line, " lib-name=");

@@ -1,5 +1,6 @@
 //! The filters of CLIENT LIST and CLIENT KILL: those of Redis and of Valkey.
 
+use crate::acl::{Acl, DEFAULT_USER};
 use crate::client::{ClientStats, ClientType, SYNTAX, write_flags};
 use crate::session::{Session, Side};
 use machine::{Instant, Peer};
@@ -29,8 +30,7 @@ enum Condition {
     Addr(String),
     LocalAddr(String),
     Ip(String),
-    /// Every client is the default user.
-    DefaultUser,
+    User(Vec<u8>),
     /// MAXAGE and IDLE: at least this many seconds.
     Age(u64),
     Idle(u64),
@@ -54,22 +54,22 @@ impl ClientFilter {
     ///
     /// # Errors
     /// The error reply for invalid arguments.
-    pub fn parse_list(words: &[&[u8]], databases: u32) -> Result<Self, String> {
-        ClientFilter::parse(words, databases, true)
+    pub fn parse_list(words: &[&[u8]], databases: u32, acl: &Acl) -> Result<Self, String> {
+        ClientFilter::parse(words, databases, acl, true)
     }
 
     /// Parses the arguments of CLIENT KILL: one address, or options.
     ///
     /// # Errors
     /// The error reply for invalid arguments.
-    pub fn parse_kill(words: &[&[u8]], databases: u32) -> Result<Self, String> {
+    pub fn parse_kill(words: &[&[u8]], databases: u32, acl: &Acl) -> Result<Self, String> {
         match words {
-            [address] => ClientFilter::parse(&[b"addr", address], databases, true),
-            _ => ClientFilter::parse(words, databases, false),
+            [address] => ClientFilter::parse(&[b"addr", address], databases, acl, true),
+            _ => ClientFilter::parse(words, databases, acl, false),
         }
     }
 
-    fn parse(mut words: &[&[u8]], databases: u32, lists: bool) -> Result<Self, String> {
+    fn parse(mut words: &[&[u8]], databases: u32, acl: &Acl, lists: bool) -> Result<Self, String> {
         let mut filter = ClientFilter { includes_caller: lists, ..ClientFilter::default() };
         let mut ids: [Vec<u64>; 2] = Default::default();
         while let [option, value, rest @ ..] = words {
@@ -85,7 +85,7 @@ impl ClientFilter {
             match (&*option, value.to_ascii_lowercase().as_slice()) {
                 (b"skipme", b"yes") => filter.includes_caller = false,
                 (b"skipme", b"no") => filter.includes_caller = true,
-                _ => filter.require(Condition::parse(name, wanted, value, databases)?, wanted),
+                _ => filter.require(Condition::parse(name, wanted, value, databases, acl)?, wanted),
             }
             words = rest;
         }
@@ -118,7 +118,8 @@ impl ClientFilter {
             _ => None,
         };
         let is_met = |(condition, wanted): &(Condition, bool)| {
-            holds(condition).unwrap_or(matches!(condition, Condition::DefaultUser)) == *wanted
+            let is_default = matches!(condition, Condition::User(name) if name == DEFAULT_USER);
+            holds(condition).unwrap_or(is_default) == *wanted
         };
         self.conditions.iter().any(|(condition, _)| holds(condition).is_some())
             && self.conditions.iter().all(is_met)
@@ -137,7 +138,13 @@ fn parse_ids(words: &[&[u8]], any: bool) -> Result<Vec<u64>, &'static str> {
 
 impl Condition {
     /// Parses an option, whose name is in lower case and without `not-`.
-    fn parse(name: &[u8], wanted: bool, value: &[u8], databases: u32) -> Result<Self, String> {
+    fn parse(
+        name: &[u8],
+        wanted: bool,
+        value: &[u8],
+        databases: u32,
+        acl: &Acl,
+    ) -> Result<Self, String> {
         let text = String::from_utf8_lossy(value).into_owned();
         let seconds = |name: &str| match parse_i64(value) {
             Some(seconds @ 1..) => Ok(seconds as u64),
@@ -160,7 +167,7 @@ impl Condition {
             b"addr" => Condition::Addr(text),
             b"laddr" => Condition::LocalAddr(text),
             b"ip" => Condition::Ip(text),
-            b"user" if value == b"default" => Condition::DefaultUser,
+            b"user" if acl.user(value).is_some() => Condition::User(value.into()),
             b"user" => return Err(format!("ERR No such user '{text}'")),
             b"maxage" if wanted => Condition::Age(seconds("maxage")?),
             b"idle" if wanted => Condition::Idle(seconds("idle")?),
@@ -188,7 +195,7 @@ impl Condition {
             Condition::Ip(ip) => {
                 matches!(&session.peer, Peer::Tcp { remote, .. } if ip.parse() == Ok(remote.ip()))
             }
-            Condition::DefaultUser => true,
+            Condition::User(name) => session.user.name() == name,
             Condition::Age(least) => seconds(session.activity.since) >= *least,
             Condition::Idle(least) => seconds(session.activity.active) >= *least,
             Condition::Flags(flags) => {
@@ -220,7 +227,9 @@ mod tests {
     fn the_link_to_the_primary_is_selected_only_by_what_it_has() {
         let selects = |line: &str| {
             let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            ClientFilter::parse_kill(&words, 16).expect(line).matches_primary_link("h:1")
+            ClientFilter::parse_kill(&words, 16, &Acl::default())
+                .expect(line)
+                .matches_primary_link("h:1")
         };
         for line in ["h:1", "TYPE primary", "FLAGS M", "NOT-TYPE normal", "ADDR h:1 USER default"] {
             assert!(selects(line), "{line}");

@@ -1,9 +1,11 @@
 //! Connection commands: AUTH, HELLO, PING, ECHO, SELECT, RESET, QUIT and the cluster read modes.
 
+use crate::acl::DEFAULT_USER;
 use crate::admission::Admission;
 use crate::client::{BAD_NAME, client, is_printable};
 use crate::introspect;
 use crate::session::Session;
+use std::sync::Arc;
 use wire::command::CommandId;
 use wire::number;
 use wire::reply::{Protocol, Reply};
@@ -11,7 +13,7 @@ use wire::reply::{Protocol, Reply};
 /// The server state that connection commands need.
 #[derive(Clone, Copy)]
 pub struct ServerContext<'a> {
-    /// The password and the names of commands.
+    /// The users and the names of commands.
     pub admission: &'a Admission,
     /// How many databases there are.
     pub databases: u32,
@@ -54,6 +56,11 @@ pub enum Handled {
     Yes,
     /// The caller must run it.
     No,
+    /// AUTH or HELLO has been answered with WRONGPASS, which the caller logs.
+    WrongPassword {
+        /// The argument that names the user, if any.
+        user: Option<usize>,
+    },
 }
 
 /// Runs a connection command, a CLIENT subcommand on the own session, or COMMAND.
@@ -69,8 +76,8 @@ pub fn connection_command(
         CommandId::Ping => ping(args, session, reply),
         CommandId::Echo => reply.bulk(args[1]),
         CommandId::Select => select(args[1], session, login, reply),
-        CommandId::Auth => auth(args, session, login, reply),
-        CommandId::Hello => hello(args, session, login, reply),
+        CommandId::Auth => return auth(args, session, login, reply),
+        CommandId::Hello => return hello(args, session, login, reply),
         CommandId::Quit => {
             reply.ok();
             session.closing = true;
@@ -79,7 +86,7 @@ pub fn connection_command(
             reply.error("ERR can only reset normal client connections");
         }
         CommandId::Reset => {
-            session.reset(login.admission.password.is_empty());
+            session.reset(login.admission.acl.default_user());
             reply.set_protocol(Protocol::Resp2);
             reply.simple("RESET");
         }
@@ -156,87 +163,83 @@ fn select(word: &[u8], session: &mut Session, login: ServerContext<'_>, reply: &
 
 const WRONGPASS: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 
-/// Whether a name and password are those of the default user.
-fn verify(name: &[u8], password: &[u8], login: ServerContext<'_>) -> bool {
-    // Without `requirepass` the default user accepts any password.
-    name == b"default"
-        && (login.admission.password.is_empty()
-            || equal_in_constant_time(password, &login.admission.password))
-}
+const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the \
+    default user. Are you sure your configuration is correct?";
 
-/// Compares without revealing through timing where the first difference is.
-fn equal_in_constant_time(given: &[u8], want: &[u8]) -> bool {
-    let difference = (0..given.len().max(want.len())).fold(0u8, |all, i| {
-        all | given.get(i).copied().unwrap_or(0) ^ want.get(i).copied().unwrap_or(0)
-    });
-    difference == 0 && given.len() == want.len()
-}
+const HELLO_NOAUTH: &str = "NOAUTH HELLO must be called with the client already authenticated, \
+    otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client \
+    and select the RESP protocol version at the same time";
 
-fn auth(args: &[&[u8]], session: &mut Session, login: ServerContext<'_>, reply: &mut Reply<'_>) {
+fn auth(
+    args: &[&[u8]],
+    session: &mut Session,
+    login: ServerContext<'_>,
+    reply: &mut Reply<'_>,
+) -> Handled {
+    let acl = &login.admission.acl;
     let (name, password) = match args {
-        [_, password] => {
-            if login.admission.password.is_empty() {
-                return reply.error(
-                    "ERR AUTH <password> called without any password configured for the default \
-                     user. Are you sure your configuration is correct?",
-                );
-            }
-            (&b"default"[..], *password)
-        }
+        [_, _] if acl.default_user().is_nopass() => return refuse(NO_PASSWORD, reply),
+        [_, password] => (DEFAULT_USER, *password),
         [_, name, password] => (*name, *password),
-        _ => return reply.error("ERR syntax error"),
+        _ => return refuse("ERR syntax error", reply),
     };
-    if verify(name, password, login) {
-        session.set_closed(crate::gate::AUTH, false);
-        reply.ok();
-    } else {
+    let Some(user) = acl.authenticate(name, password) else {
         reply.error(WRONGPASS);
-    }
+        return Handled::WrongPassword { user: (args.len() == 3).then_some(1) };
+    };
+    session.set_user(Arc::clone(user));
+    session.set_closed(crate::gate::AUTH, false);
+    reply.ok();
+    Handled::Yes
 }
 
-fn hello(args: &[&[u8]], session: &mut Session, login: ServerContext<'_>, reply: &mut Reply<'_>) {
-    let mut protocol = session.protocol;
-    if let Some(version) = args.get(1) {
-        protocol = match number::parse_i64(version) {
-            Some(2) => Protocol::Resp2,
-            Some(3) => Protocol::Resp3,
-            Some(_) => return reply.error("NOPROTO unsupported protocol version"),
-            None => {
-                return reply.error("ERR Protocol version is not an integer or out of range");
-            }
-        };
-    }
+fn refuse(error: &str, reply: &mut Reply<'_>) -> Handled {
+    reply.error(error);
+    Handled::Yes
+}
+
+fn hello(
+    args: &[&[u8]],
+    session: &mut Session,
+    login: ServerContext<'_>,
+    reply: &mut Reply<'_>,
+) -> Handled {
+    let protocol = match args.get(1).map(|version| number::parse_i64(version)) {
+        None => session.protocol,
+        Some(Some(2)) => Protocol::Resp2,
+        Some(Some(3)) => Protocol::Resp3,
+        Some(Some(_)) => return refuse("NOPROTO unsupported protocol version", reply),
+        Some(None) => {
+            return refuse("ERR Protocol version is not an integer or out of range", reply);
+        }
+    };
     let mut rest = args.get(2..).unwrap_or_default();
-    let mut name = None;
-    let mut authenticated = session.is_authenticated();
+    let (mut name, mut user) = (None, None);
     while let Some((word, tail)) = rest.split_first() {
         match (word.to_ascii_lowercase().as_slice(), tail) {
-            (b"auth", [user, password, tail @ ..]) => {
-                if !verify(user, password, login) {
-                    return reply.error(WRONGPASS);
+            (b"auth", [given, password, behind @ ..]) => {
+                user = login.admission.acl.authenticate(given, password);
+                if user.is_none() {
+                    reply.error(WRONGPASS);
+                    return Handled::WrongPassword { user: Some(args.len() - tail.len()) };
                 }
-                authenticated = true;
-                rest = tail;
+                rest = behind;
             }
-            (b"setname", [word, tail @ ..]) => {
-                if !is_printable(word) {
-                    return reply.error(BAD_NAME);
-                }
+            (b"setname", [word, ..]) if !is_printable(word) => return refuse(BAD_NAME, reply),
+            (b"setname", [word, behind @ ..]) => {
                 name = Some(String::from_utf8_lossy(word).into_owned());
-                rest = tail;
+                rest = behind;
             }
             _ => {
                 let option = String::from_utf8_lossy(word);
-                return reply.error(&format!("ERR Syntax error in HELLO option '{option}'"));
+                return refuse(&format!("ERR Syntax error in HELLO option '{option}'"), reply);
             }
         }
     }
-    if !authenticated {
-        return reply.error(
-            "NOAUTH HELLO must be called with the client already authenticated, otherwise the \
-             HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and \
-             select the RESP protocol version at the same time",
-        );
+    match user {
+        Some(user) => session.set_user(Arc::clone(user)),
+        None if session.is_authenticated() => {}
+        None => return refuse(HELLO_NOAUTH, reply),
     }
     session.set_closed(crate::gate::AUTH, false);
     session.protocol = protocol;
@@ -245,6 +248,7 @@ fn hello(args: &[&[u8]], session: &mut Session, login: ServerContext<'_>, reply:
     }
     reply.set_protocol(protocol);
     hello_reply(session, login, reply);
+    Handled::Yes
 }
 
 fn hello_reply(session: &Session, login: ServerContext<'_>, reply: &mut Reply<'_>) {

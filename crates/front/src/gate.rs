@@ -35,6 +35,11 @@ pub const SETTLED: u32 = 1 << 12;
 pub const PROTECTED: u32 = 1 << 11;
 /// A health check (PING): rejected after a failed save, as writes are.
 pub const HEALTHY: u32 = 1 << 13;
+/// Closed for a user with ACL restrictions. No command demands it: such a user's requests are
+/// checked one by one, and then take the fast path.
+pub const RESTRICTED: u32 = 1 << 14;
+/// May read keys that its arguments do not name (SORT): a restricted user takes the slow path.
+pub const PATTERNS: u32 = 1 << 15;
 /// Demanded by every command: closed when a session needs the slow path in any case.
 pub const ALL: u32 = 1 << 31;
 
@@ -74,6 +79,7 @@ pub fn demands(spec: &Command) -> u32 {
         (has(flag::WRITE) || has(flag::READONLY) || has(flag::MAY_REPLICATE), KEYSPACE),
         (has(flag::PROTECTED), PROTECTED),
         (matches!(spec.id, Ping), HEALTHY),
+        (matches!(spec.id, CommandId::Sort | CommandId::SortRo), PATTERNS),
         (true, ALL),
     ];
     use CommandId::{Discard, Exec, Multi, Ping, Quit, Reset, Watch};

@@ -1,9 +1,10 @@
-//! Client sessions, admission checks, pub/sub, tracking, and the connection commands.
+//! Client sessions, admission checks, ACL, pub/sub, tracking, and the connection commands.
 //!
 //! A session belongs to one client connection and holds its decoder, protocol, database, name and
 //! permissions. This crate knows nothing of data, replication or sockets.
 #![forbid(unsafe_code)]
 
+pub mod acl;
 pub mod admission;
 mod client;
 mod client_filter;

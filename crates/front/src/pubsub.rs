@@ -49,6 +49,11 @@ impl Subscribed {
         self.names.each_ref().map(BTreeSet::len)
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Topic, &[u8])> {
+        let topics = [Topic::Channel, Topic::Pattern, Topic::Shard].into_iter();
+        topics.flat_map(|topic| self.names[topic as usize].iter().map(move |it| (topic, &**it)))
+    }
+
     /// Returns the count in a confirmation, where channels and patterns count together.
     fn count(&self, topic: Topic) -> i64 {
         let [channels, patterns, shards] = self.counts();

@@ -1,5 +1,6 @@
 //! The state of a client connection, and the table of all sessions.
 
+use crate::acl::User;
 use crate::gate;
 use crate::pubsub::Subscribed;
 use crate::tracking::{TrackingMode, TrackingState};
@@ -9,6 +10,7 @@ use machine::{ConnId, Instant, Peer};
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use wire::number;
 use wire::reply::Protocol;
 use wire::request::Decoder;
@@ -33,8 +35,8 @@ pub struct Session {
     pub activity: Activity,
     /// Its name and client library.
     pub label: Label,
-    /// The last command it ran.
-    pub last: Option<wire::command::CommandId>,
+    /// Its ACL user. [`Session::set_user`] changes it.
+    pub(crate) user: Arc<User>,
     /// The offsets of its last write.
     pub written: LastWrite,
     /// Its per-connection flags.
@@ -58,7 +60,7 @@ pub enum Awaited {
     Pause,
     /// A save has ended: SAVE and SHUTDOWN.
     Save,
-    /// The configuration file is written: CONFIG REWRITE.
+    /// The configuration file or the ACL file is written or read: CONFIG REWRITE, ACL SAVE, LOAD.
     Rewrite,
     /// CONFIG SET of `bind` or `port`: the new sockets are open.
     Listeners,
@@ -213,6 +215,8 @@ pub struct Activity {
     pub input_bytes: u64,
     /// The number of commands that it has run.
     pub commands: u64,
+    /// The last command that it has sent.
+    pub last: Option<wire::command::CommandId>,
 }
 
 /// A client's sources of push messages.
@@ -273,25 +277,44 @@ pub enum Replies {
 }
 
 impl Session {
-    fn new(id: u64, conn: ConnId, peer: Peer, now: Instant, authenticated: bool) -> Self {
-        Session {
+    fn new(id: u64, conn: ConnId, peer: Peer, now: Instant, user: &Arc<User>) -> Self {
+        let mut session = Session {
             decoder: Decoder::new(),
             protocol: Protocol::Resp2,
             db: 0,
-            closed_gates: if authenticated { 0 } else { gate::AUTH },
+            closed_gates: 0,
             id,
             conn,
             peer,
-            activity: Activity { since: now, active: now, input_bytes: 0, commands: 0 },
+            activity: Activity { since: now, active: now, input_bytes: 0, commands: 0, last: None },
             label: Label::default(),
-            last: None,
+            user: Arc::clone(user),
             written: LastWrite::default(),
             modes: Modes::default(),
             push: PushState::default(),
             transaction: Transaction::default(),
             waiting: Waiting::default(),
             closing: false,
-        }
+        };
+        session.reset(user);
+        session
+    }
+
+    /// Its ACL user.
+    #[inline]
+    pub fn user(&self) -> &User {
+        &self.user
+    }
+
+    /// Whether its requests have to be [checked](User::check).
+    #[inline]
+    pub fn is_restricted(&self) -> bool {
+        self.closed_gates & gate::RESTRICTED != 0
+    }
+
+    pub(crate) fn set_user(&mut self, user: Arc<User>) {
+        self.set_closed(gate::RESTRICTED | gate::PATTERNS, !user.is_unrestricted());
+        self.user = user;
     }
 
     /// Whether a required password was given.
@@ -329,13 +352,14 @@ impl Session {
     }
 
     /// Back to the state of a new connection, as RESET does. The caller has ended its transaction.
-    pub fn reset(&mut self, authenticated: bool) {
+    pub fn reset(&mut self, default_user: &Arc<User>) {
         self.protocol = Protocol::Resp2;
         self.db = 0;
         self.label.name.clear();
         // A capability belongs to the client library, which RESET does not change.
         self.modes = Modes { redirect: self.modes.redirect, ..Modes::default() };
-        self.closed_gates = if authenticated { 0 } else { gate::AUTH };
+        self.closed_gates = if default_user.requires_auth() { gate::AUTH } else { 0 };
+        self.set_user(Arc::clone(default_user));
     }
 
     /// Recomputes the session's gates from its modes and transaction.
@@ -365,9 +389,9 @@ pub struct Sessions {
 
 impl Sessions {
     /// Opens a session for a new connection.
-    pub fn open(&mut self, conn: ConnId, peer: Peer, now: Instant, authenticated: bool) {
+    pub fn open(&mut self, conn: ConnId, peer: Peer, now: Instant, user: &Arc<User>) {
         self.last_id += 1;
-        let session = Session::new(self.last_id, conn, peer, now, authenticated);
+        let session = Session::new(self.last_id, conn, peer, now, user);
         let index = conn.0 as usize;
         self.by_id.insert(session.id, conn);
         if index >= self.by_conn.len() {
@@ -409,6 +433,10 @@ impl Sessions {
     /// All sessions in the order they were opened, without one that is taken out.
     pub fn iter(&self) -> impl Iterator<Item = &Session> {
         self.by_id.values().filter_map(|conn| self.by_conn.get(conn.0 as usize)?.as_deref())
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Session> {
+        self.by_conn.iter_mut().flatten().map(|session| &mut **session)
     }
 
     /// The session of this id, if it is not taken out.

@@ -1,5 +1,6 @@
 //! `holdfast server`: parses redis-server's arguments, sets up the process and runs the node.
 
+mod acl_file;
 mod build_flags;
 mod cluster_bus;
 mod data_files;
@@ -87,7 +88,7 @@ fn begin(args: &[Vec<u8>]) -> Result<i32, Box<dyn std::error::Error>> {
         }
         process::detach(args, &config)?;
         return Ok(0);
-    } else if !settings.from_stdin && is_called_as_redis() {
+    } else if !settings.from_stdin && (is_called_as_redis() || config::has_secret_argument(args)) {
         process::retitle(args, &config);
     }
     let result = match config.process.system.sentinel {
@@ -215,6 +216,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     for notice in build_flags::notices() {
         log()?(Level::Notice, &notice);
     }
+    acl_file::load(&mut config).inspect_err(warn)?;
     let mut data = DataFiles::hold(&mut config, &mut log()?).inspect_err(warn)?;
     let _pid_file = PidFile::write(&config).inspect_err(warn);
     let files = adjust_open_files_limit(&mut config, &mut log()?)?;

@@ -1,5 +1,6 @@
 //! Server commands: administration, replication, cluster, pub/sub and functions.
 
+mod acl;
 mod client;
 mod cluster;
 mod cluster_scan;
@@ -59,6 +60,7 @@ impl Node {
             CommandId::ConfigGet => config::get(&self.settings(), &args[2..], reply),
             CommandId::ConfigResetstat => {
                 self.statistics.reset();
+                self.acl.log.reset_counters();
                 self.data.counters.reset();
                 self.memory.reset();
                 self.slot_stats.reset();
@@ -138,6 +140,7 @@ impl Node {
             | CommandId::Unwatch => self.transact(id, session, args, cx),
             id if self.subscription_command(id, args, session, cx) => {}
             id => match command::get(id).parent {
+                Some(CommandId::Acl) => self.acl_command(id, session, args, cx),
                 Some(CommandId::Cluster) => self.cluster_command(id, args, session, cx),
                 Some(CommandId::Client) => self.client_command(id, session, args, cx),
                 Some(CommandId::Script) => self.script_command(id, session, args, cx),

@@ -16,8 +16,10 @@ mod parser;
 mod reference;
 mod rewrite;
 mod rewrite_job;
+mod secrets;
 mod source;
 mod title;
+mod users;
 mod validators;
 mod warnings;
 
@@ -32,6 +34,7 @@ pub use parser::{SentinelLine, lines_of_arguments, read, read_sentinel};
 pub use reference::reference_page;
 pub use rewrite::{Extent, rewrite};
 pub(crate) use rewrite_job::ConfigRewriter;
+pub use secrets::has_secret_argument;
 pub use source::Source;
 pub use title::title;
 

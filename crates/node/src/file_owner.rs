@@ -9,6 +9,8 @@ pub(crate) enum FileOwner {
     Unawaited,
     /// CONFIG REWRITE.
     ConfigRewrite,
+    /// ACL LOAD and ACL SAVE.
+    AclFile,
     /// `oom-score-adj`.
     OomScore,
     /// CONFIG SET, which tries a directory before using it.
@@ -43,6 +45,7 @@ impl FileOwner {
         const BY_TAG: [FileOwner; OutgoingSync as usize + 1] = [
             Unawaited,
             ConfigRewrite,
+            AclFile,
             OomScore,
             DirectoryTrial,
             Loading,

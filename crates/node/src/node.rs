@@ -22,6 +22,7 @@ use crate::shutdown::Shutdown;
 use crate::snapshot::Snapshot;
 use crate::stages::Stages;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
+use front::acl::AclState;
 use front::{Sessions, Subscriptions, Tracking, gate};
 use machine::{
     Action, Address, ConnId, Event, FileError, FileOutput, Instant, Level, Machine, Now, Out,
@@ -78,6 +79,7 @@ pub struct Node {
 
     // Clients.
     pub(crate) listeners: Listeners,
+    pub(crate) acl: AclState,
     pub(crate) pause: Pause,
     pub(crate) waits: Waits,
     pub(crate) blocking: BlockedClients,
@@ -149,6 +151,7 @@ impl Node {
             command_logs: CommandLogs::default(),
             slot_stats: SlotStats::default(),
             listeners: Listeners::default(),
+            acl: AclState::new(&setup.secret, |op, out| FileOwner::AclFile.submit(op, out)),
             pause: Pause::default(),
             waits: Waits::default(),
             blocking: BlockedClients::default(),
@@ -250,6 +253,7 @@ impl Node {
         if self.advance_script(now, out) {
             return self.busy_turn_end(units, now, out);
         }
+        self.advance_acl_file(out);
         self.run_postponed(now, out);
         self.advance_load(now, out);
         if self.rescue.is_pending() {
@@ -430,6 +434,7 @@ impl Node {
         match FileOwner::of(ticket) {
             FileOwner::Unawaited => {}
             FileOwner::ConfigRewrite => self.rewrite_step(ticket, result, out),
+            FileOwner::AclFile => self.acl.files.file_done(ticket, result, out),
             FileOwner::OomScore => self.oom_step(ticket, result, out),
             FileOwner::DirectoryTrial => self.trial_step(ticket, result, out),
             FileOwner::Loading => self.load_step(ticket, result, now, out),

@@ -382,7 +382,7 @@ pub(crate) fn link_options(
         // A primary often has no `masterauth`. Its replica has just logged in with this password,
         // and most likely requires the same.
         password: some(&config.masterauth)
-            .or_else(|| some(&config.admission.password).filter(|_| returned)),
+            .or_else(|| some(&config.admission.acl.requirepass().into()).filter(|_| returned)),
         timeout: Span::secs(config.repl_timeout),
         failover: asks,
         recovering: returned,

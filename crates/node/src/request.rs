@@ -5,6 +5,7 @@
 
 mod accept;
 mod admit;
+mod authorize;
 mod blocking;
 mod cost;
 mod decode;

@@ -5,10 +5,7 @@ use crate::report::{Check, Finding, Report, Severity};
 use wire::command::{Group, flag, lookup, lookup_sub};
 
 /// Administrative commands that Holdfast's table does not describe.
-const ADMINISTRATIVE: [&str; 4] = ["acl", "hotkeys", "module", "trimslots"];
-
-/// What preflight itself sends, with the name under which Redis 6.2 counts it.
-const OWN: [&str; 2] = ["acl|list", "acl"];
+const ADMINISTRATIVE: [&str; 3] = ["hotkeys", "module", "trimslots"];
 
 pub(crate) fn check(info: &Info, node: &str, report: &mut Report) {
     for (name, statistics) in info.with_prefix("cmdstat_") {
@@ -27,7 +24,7 @@ fn assess(name: &str) -> Option<Finding> {
         Some(second) => parent.and_then(|parent| lookup_sub(parent, second.as_bytes())),
         None => parent,
     };
-    if command.is_some_and(|command| command.implemented) || OWN.contains(&name) {
+    if command.is_some_and(|command| command.implemented) {
         return None;
     }
     let administrative = ADMINISTRATIVE.contains(&first)

@@ -79,9 +79,8 @@ impl<'i> Inspection<'i> {
         let (connector, address) = (self.connector, self.address);
         let connect = || connector.connect(address);
         let config = connect().and_then(|mut it| settings::check(&mut it, &self.name, self.report));
-        let password = self.or_report(Check::Settings, "CONFIG GET", config);
-        let users = connect()
-            .and_then(|mut it| users::check(&mut it, password.as_deref(), &self.name, self.report));
+        self.or_report(Check::Settings, "CONFIG GET", config);
+        let users = connect().and_then(|mut it| users::check(&mut it, &self.name, self.report));
         self.or_report(Check::Users, "ACL LIST", users);
         let in_cluster = info.mode() == "cluster";
         if !in_cluster {

@@ -10,24 +10,15 @@ use wire::words;
 /// An ignored directive whose default in Redis differs from that in Valkey and Holdfast.
 const REDIS_DEFAULT: (&str, &[u8]) = ("hide-user-data-from-log", b"no");
 
-/// Returns the value of `requirepass`, for the check of the default user.
-pub(crate) fn check(
-    connection: &mut Connection,
-    node: &str,
-    report: &mut Report,
-) -> Result<Vec<u8>> {
+pub(crate) fn check(connection: &mut Connection, node: &str, report: &mut Report) -> Result<()> {
     let reply = connection.query(&["CONFIG", "GET", "*"])?;
     let pairs = match &reply {
         Value::Array(words) if !words.is_empty() => words.chunks_exact(2),
         _ => return Err(connection.unexpected(&reply)),
     };
-    let mut password = Vec::new();
     for pair in pairs {
         let name = text(&pair[0]).unwrap_or_default().to_ascii_lowercase();
         let value = pair[1].as_bytes().unwrap_or_default();
-        if name == "requirepass" {
-            password = value.to_vec();
-        }
         let finding = match config::find(&name) {
             Some(directive) => assess(directive, value),
             None => assess_unknown(&name, value),
@@ -36,7 +27,7 @@ pub(crate) fn check(
             report.add(node, finding);
         }
     }
-    Ok(password)
+    Ok(())
 }
 
 fn assess(directive: &'static Directive, value: &[u8]) -> Option<Finding> {

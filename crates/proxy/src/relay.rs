@@ -35,6 +35,7 @@ use crate::pools::Pool;
 use backend::Backend;
 use client::{SlotMap, Target};
 use defer::Deferred;
+use front::acl::Acl;
 use front::{Admission, Allowed, Renames, Session, Sessions};
 use frontends::Listener;
 use links::{LinkId, Links};
@@ -89,7 +90,7 @@ impl Frontend {
             BackendConfig::Cluster(_) => Vec::new(),
         };
         let admission = Admission {
-            password,
+            acl: Acl::with_password(&password),
             protected_mode: false,
             // The servers may take every client of a proxy on their host for a local one.
             debug_command: Allowed::Local,
@@ -258,7 +259,7 @@ impl Relay {
         out: &mut Out,
     ) {
         if let Some(admission) = message.downcast_ref::<Admission>() {
-            self.setup.frontends[0].admission = admission.clone();
+            self.setup.frontends[0].admission = admission.for_proxy();
         } else if let Some(SlotMap(map)) = message.downcast_ref() {
             if let Backend::Cluster(cluster) = &mut self.backends[0] {
                 cluster.own_map = Some(map.clone());

@@ -537,6 +537,12 @@ impl Link {
                 if line.first() == Some(&b'-') && required {
                     return self.refused("Unable to AUTH to MASTER", line, now, out);
                 }
+                if line.starts_with(b"-NOPERM") && awaited.len() == 1 {
+                    let why = String::from_utf8_lossy(&line[1..]);
+                    let text =
+                        format_args!("Master denied REPLCONF: {why}. Grant 'masteruser' +replconf");
+                    out.log(Level::Warning, text);
+                }
                 // An old primary may not know a REPLCONF; it still can replicate.
                 awaited.remove(0);
                 if awaited.is_empty() {

@@ -1,6 +1,7 @@
 //! A Sentinel's client connections and command dispatch.
 
 use crate::sentinel::Sentinel;
+use front::acl::Violation;
 use front::{
     Awaited, ClientFilter, ClientStats, ClientType, Handled, Mode, Replies, ServerContext, Session,
     Topic, admission, describe, exists,
@@ -124,7 +125,10 @@ impl Sentinel {
             Err(_) if admission::reject_http(args[0], session, cx.out) => return,
             Err(text) => return Reply::new(cx.buffer, session.protocol).error(&text),
         };
-        session.last = Some(spec.id);
+        session.activity.last = Some(spec.id);
+        if !self.authorize(spec, args, session, cx) {
+            return;
+        }
         if self.subscriptions.has_pending() {
             self.send_to(Some((session.id, cx.buffer)), cx.out);
         }
@@ -142,7 +146,8 @@ impl Sentinel {
                 session.modes.replies = Replies::All;
             }
         }
-        if self.state.changes() > changes {
+        // A client that has deleted its own user is closed before the save ends.
+        if self.state.changes() > changes && !session.closing {
             let reply = cx.buffer.split_off(start);
             // A vote or hello takes effect even if it cannot be saved.
             let strict = !matches!(
@@ -202,6 +207,11 @@ impl Sentinel {
                 let text = self.info(&args[1..], cx.now);
                 reply.verbatim(*b"txt", text.as_bytes());
             }
+            id if id != CommandId::AclHelp
+                && wire::command::get(id).parent == Some(CommandId::Acl) =>
+            {
+                self.acl_command(id, args, session, cx)
+            }
             CommandId::Role => {
                 reply.array(2);
                 reply.bulk(b"sentinel");
@@ -218,23 +228,37 @@ impl Sentinel {
             CommandId::ClientList | CommandId::ClientInfo | CommandId::ClientKill => {
                 self.clients(id, args, session, cx);
             }
-            _ => {
-                let login = ServerContext {
-                    admission: &self.server_config.admission,
-                    databases: 1,
-                    mode: Mode::Sentinel,
-                    role: "",
-                    version: self.server_config.version,
-                    zone: "",
-                };
-                let previous_protocol = session.protocol;
-                if front::connection_command(id, args, session, login, &mut reply) == Handled::No {
-                    self.sentinel(id, args, session, cx);
-                }
-                if session.protocol != previous_protocol {
-                    self.subscriptions.update_protocol(session);
-                }
+            _ => self.connection_command(id, args, session, cx),
+        }
+    }
+
+    /// Runs a connection command, or else a subcommand of SENTINEL.
+    fn connection_command(
+        &mut self,
+        id: CommandId,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let login = ServerContext {
+            admission: &self.server_config.admission,
+            databases: 1,
+            mode: Mode::Sentinel,
+            role: "",
+            version: self.server_config.version,
+            zone: "",
+        };
+        let previous_protocol = session.protocol;
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        match front::connection_command(id, args, session, login, &mut reply) {
+            Handled::Yes => {}
+            Handled::No => self.sentinel(id, args, session, cx),
+            Handled::WrongPassword { user } => {
+                self.log_violation(Violation::of_login(args, user, session), session, cx);
             }
+        }
+        if session.protocol != previous_protocol {
+            self.subscriptions.update_protocol(session);
         }
     }
 
@@ -248,9 +272,10 @@ impl Sentinel {
     ) {
         let now = cx.now.mono;
         let mut reply = Reply::new(cx.buffer, session.protocol);
+        let acl = &self.server_config.admission.acl;
         let filter = match id {
-            CommandId::ClientKill => ClientFilter::parse_kill(&args[2..], 1),
-            CommandId::ClientList => ClientFilter::parse_list(&args[2..], 1),
+            CommandId::ClientKill => ClientFilter::parse_kill(&args[2..], 1, acl),
+            CommandId::ClientList => ClientFilter::parse_list(&args[2..], 1, acl),
             _ => Ok(ClientFilter::of_id(session.id)),
         };
         let filter = match filter {
@@ -318,7 +343,7 @@ fn kind(session: &Session) -> ClientType {
     if session.push.subscribed.is_some() { ClientType::Pubsub } else { ClientType::Normal }
 }
 
-fn figures(session: &Session, out: &Out) -> ClientStats {
+pub(crate) fn figures(session: &Session, out: &Out) -> ClientStats {
     ClientStats {
         kind: kind(session),
         blocked: false,

@@ -6,6 +6,7 @@
 
 use crate::group::{Credentials, Group};
 use crate::sentinel::Sentinel;
+use front::acl::Acl;
 use front::{Awaited, Sessions};
 use machine::{
     ConnId, FileError, FileErrorKind, FileId, FileOp, FileOutput, Instant, Level, OpenMode, Out,
@@ -230,7 +231,7 @@ impl Sentinel {
         out: &mut Out,
     ) {
         let lines = self.lines();
-        let compose = |old: &[u8]| rewrite(old, lines);
+        let compose = |old: &[u8]| rewrite(old, lines, &self.server_config.admission.acl);
         let Some(result) = self.state.step(ticket, result, compose, out) else { return };
         match &result {
             Ok(()) => {
@@ -348,7 +349,7 @@ fn key(line: &[u8]) -> Option<(String, String)> {
 
 /// Merges the directives into the old text. Each replaces a line of its kind if there is one, so
 /// that the user's comments and order are preserved.
-fn rewrite(old: &[u8], mut lines: Vec<Line>) -> Vec<u8> {
+fn rewrite(old: &[u8], mut lines: Vec<Line>, acl: &Acl) -> Vec<u8> {
     let mut text: Vec<Vec<u8>> = Vec::new();
     let mut signed = false;
     let old = wire::text_file::normalize(old);
@@ -365,10 +366,12 @@ fn rewrite(old: &[u8], mut lines: Vec<Line>) -> Vec<u8> {
         }
     }
     lines.retain(|line| line.needed);
-    if !signed && !lines.is_empty() {
+    let users = acl.rewrite(&mut text);
+    if !signed && lines.len() + users.len() > 0 {
         text.push(SIGNATURE.into());
     }
     text.extend(lines.into_iter().map(|line| line.text));
+    text.extend(users);
     text.push(Vec::new());
     text.join(&b'\n')
 }

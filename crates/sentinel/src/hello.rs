@@ -64,7 +64,7 @@ impl Sentinel {
             "{ip},{port},{id},{epoch},{name},{host},{},{}",
             primary.port, group.config_epoch
         );
-        self.known_as.insert(known);
+        self.connections.known_as.insert(known);
         text
     }
 
@@ -82,7 +82,9 @@ impl Sentinel {
 
     /// Warns if another Sentinel uses this one's ID: the two would count as one voter.
     fn warn_duplicate_id(&mut self, (ip, port): (&str, u16), out: &mut Out) {
-        if self.known_as.len() < MAX_OWN_ADDRESSES && self.known_as.insert((ip.into(), port)) {
+        if self.connections.known_as.len() < MAX_OWN_ADDRESSES
+            && self.connections.known_as.insert((ip.into(), port))
+        {
             let text = format_args!(
                 "The Sentinel at {ip}:{port} has the same ID as this one, so both count as one \
                  voter: its sentinel.conf was copied from a Sentinel in use. Stop it, remove the \

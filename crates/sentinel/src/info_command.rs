@@ -56,6 +56,7 @@ impl Sentinel {
                     let [channels, patterns, _] = self.subscriptions.counts();
                     field("pubsub_channels", &channels);
                     field("pubsub_patterns", &patterns);
+                    self.acl.log.counters().for_each(|(name, count)| field(name, &count));
                 }
                 _ => self.sentinel_section(now.mono, &mut field),
             }

@@ -10,11 +10,12 @@
 //! | Monitored state | `group`, `server`, `identity`, `names` (DNS) |
 //! | Monitoring | `link`, `watch` (SDOWN, ODOWN), `learn` (replies), `hello` |
 //! | Failover | `vote`, `failover`, `handover`, `pause`, `old_primary`, `backoff` |
-//! | Clients | `serve`, `commands`, `routes` (proxy ports) |
+//! | Clients | `serve`, `commands`, `acl`, `routes` (proxy ports) |
 //!
 //! The crate does no I/O and reads no clock: see `machine`.
 #![forbid(unsafe_code)]
 
+mod acl;
 mod address;
 mod backoff;
 mod checks;

@@ -8,7 +8,7 @@ use crate::periods::Periods;
 use client::ConnectAttempt;
 use core::net::IpAddr;
 use machine::{ConnId, Instant, Out, Span, Token};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use wire::request::encode;
 
 /// The maximum number of unanswered requests to one server.
@@ -83,6 +83,10 @@ pub(crate) struct Connections {
     attempts: BTreeMap<Token, (Owner, bool)>,
     count: u64,
     pub(crate) names: DnsCache,
+    /// The addresses seen in hellos with this Sentinel's ID, including its own.
+    pub(crate) known_as: BTreeSet<(String, u16)>,
+    /// The recent warnings about missing permissions, and when each was logged.
+    pub(crate) denials: BTreeMap<String, Instant>,
 }
 
 impl Connections {

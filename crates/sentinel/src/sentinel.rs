@@ -1,5 +1,6 @@
 //! The Sentinel state machine: its state and event dispatch.
 
+use crate::acl::submit;
 use crate::address::Address;
 use crate::checks::Checks;
 use crate::config_rewrite::StateFile;
@@ -12,12 +13,13 @@ use crate::scripts::Scripts;
 use crate::settings::Settings;
 use crate::timer::{TiltChange, Timer};
 use core::net::IpAddr;
+use front::acl::AclState;
 use front::{Sessions, Subscriptions};
 use machine::{
     Action, ConnId, Event, Instant, Level, ListenOn, Machine, NetError, Now, Out, Peer as Ends,
     Signal, Token,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use wire::request::encode;
 use wire::sentinel::HELLO_CHANNEL;
 use wire::value::{self, Value};
@@ -71,8 +73,7 @@ pub struct Sentinel {
     pub(crate) periods: Periods,
     pub(crate) groups: BTreeMap<String, Group>,
     pub(crate) peers: BTreeMap<String, Peer>,
-    /// The addresses seen in hellos with this Sentinel's ID, including its own.
-    pub(crate) known_as: BTreeSet<(String, u16)>,
+    pub(crate) acl: AclState,
     pub(crate) connections: Connections,
     pub(crate) state: StateFile,
     pub(crate) scripts: Scripts,
@@ -97,7 +98,7 @@ impl Sentinel {
             periods: Periods::default(),
             groups: BTreeMap::new(),
             peers: BTreeMap::new(),
-            known_as: BTreeSet::new(),
+            acl: AclState::new(&setup.seed.to_le_bytes(), submit),
             connections: Connections::default(),
             scripts: Scripts::default(),
             checks: Checks::default(),
@@ -219,7 +220,8 @@ impl Sentinel {
         let login = match settings {
             Some(settings) => settings.login.clone(),
             None if self.settings.login.password.is_empty() => {
-                let (user, password) = (Vec::new(), self.server_config.admission.password.clone());
+                let (user, password) =
+                    (Vec::new(), self.server_config.admission.acl.requirepass().into());
                 crate::group::Credentials { user, password }
             }
             None => self.settings.login.clone(),
@@ -322,6 +324,7 @@ impl Sentinel {
     }
 
     fn reply(&mut self, owner: &Owner, channel: bool, reply: &Value, now: Instant, out: &mut Out) {
+        self.log_missing_permission(owner, reply, now, out);
         match owner {
             // A rejected SUBSCRIBE (wrong password or no permission) counts as a link failure.
             Owner::Server(_, _) if channel && is_refusal(reply) => {
@@ -357,6 +360,7 @@ impl Sentinel {
             self.subscriptions.forget(&mut session);
             self.state.forget(conn);
             self.checks.forget(conn);
+            self.acl.files.forget(conn);
         }
     }
 }
@@ -388,7 +392,10 @@ impl Machine for Sentinel {
             },
             Event::HalfClosed { conn } => self.half_closed(conn, out),
             Event::Closed { conn, .. } => self.closed(conn, mono),
-            Event::FileDone { ticket, result } => self.file_done(ticket, result, mono, out),
+            Event::FileDone { ticket, result } => {
+                self.acl.files.file_done(ticket, &result, out);
+                self.file_done(ticket, result, mono, out);
+            }
             Event::Program { ticket, course } => {
                 self.handle_script_event(ticket, course, mono, out)
             }
@@ -403,6 +410,7 @@ impl Machine for Sentinel {
         if self.timer.next() <= mono {
             self.tick(mono, out);
         }
+        self.advance_acl_file(out);
         self.send_routes(out);
         self.state.begin(mono, out);
         self.send_messages(out);

@@ -131,6 +131,8 @@ pub struct Counters {
     pub unshared: bool,
     /// Whether a script issued the command.
     pub in_script: bool,
+    /// The user may not read every key, so SORT rejects BY and GET patterns.
+    pub denies_patterns: bool,
     /// PFDEBUG SIMD OFF: HyperLogLog commands use the portable loops.
     pub hll_portable: bool,
 }

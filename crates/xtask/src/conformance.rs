@@ -42,10 +42,12 @@ pub(crate) struct Options {
 /// The files that `cargo xtask test` runs.
 ///
 /// Those of `runtest-cluster` start twenty nodes each, those of `runtest-sentinel` five servers and
-/// five Sentinels. Neither list has the files that Redis has disabled (cluster/20 and 21), that
-/// need ACL (sentinel/09), or that have no tests (sentinel/04).
+/// five Sentinels. Neither list has the files that Redis has disabled (cluster/20 and 21) or
+/// that have no tests (sentinel/04).
 const FAST: &[&str] = &[
     "unit/auth",
+    "unit/acl",
+    "unit/acl-v2",
     "unit/quit",
     "unit/type/incr",
     "unit/keyspace",
@@ -129,6 +131,7 @@ const FAST: &[&str] = &[
     "sentinel/06-ckquorum",
     "sentinel/07-down-conditions",
     "sentinel/08-hostname-conf",
+    "sentinel/09-acl-support",
     "sentinel/10-replica-priority",
     "sentinel/11-port-0",
     "sentinel/12-master-reboot",

@@ -58,7 +58,7 @@ pub(crate) fn start(
     let front = Frontend {
         listen: bound.iter().map(on).collect(),
         backlog: config.process.tcp_backlog,
-        admission: config.admission.clone(),
+        admission: config.admission.for_proxy(),
         filters_commands: false,
         servers: BackendConfig::Cluster(Seeds { nodes: vec![node], credentials: None }),
     };

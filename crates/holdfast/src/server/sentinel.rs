@@ -1,6 +1,6 @@
 //! `holdfast sentinel`: runs a Sentinel. Argument parsing and process setup are the server's.
 
-use super::{Logs, adjust_open_files_limit, enter_dir, supervisor};
+use super::{Logs, acl_file, adjust_open_files_limit, enter_dir, random_bytes, supervisor};
 use crate::addresses::bind_addresses;
 use crate::process::{PRIVATE_VARIABLES, PidFile};
 use crate::proxy::forwarding;
@@ -27,6 +27,7 @@ pub(crate) fn run(
         log(Level::Warning, &why);
         return Err(why.into());
     }
+    acl_file::load(&mut config).inspect_err(|why| log(Level::Warning, why))?;
     let _pid_file = PidFile::write(&config).inspect_err(|why| log(Level::Warning, why));
     adjust_open_files_limit(&mut config, &mut log)?;
     let clients_with_proxy = forwarding::client_limit(config.admission.max_clients)?;
@@ -55,7 +56,8 @@ pub(crate) fn run(
     };
     forwarding::start(forwarder, post.clone(), logs.sink(logs.min_level())?)?;
     let machine =
-        Sentinel::new(Setup { settings, server: server_config, seed: u64::from_le_bytes(seed) });
+        Sentinel::new(Setup { settings, server: server_config, seed: u64::from_le_bytes(seed) })
+            .with_secret(random_bytes()?);
     let options = Options {
         log,
         ready: supervisor::ready_notifier(&config.process.system.supervised),

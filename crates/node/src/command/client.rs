@@ -63,7 +63,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
-        let databases = self.data.keyspace.databases();
+        let (databases, acl) = (self.data.keyspace.databases(), &self.config.admission.acl);
         match id {
             CommandId::ClientInfo => {
                 let stats = self.own_client_stats(session, args, reply.position(), cx);
@@ -72,7 +72,7 @@ impl Node {
                 Reply::new(cx.buffer, session.protocol).verbatim(*b"txt", &text);
             }
             CommandId::ClientList => self.client_list(session, args, cx),
-            CommandId::ClientKill => match ClientFilter::parse_kill(&args[2..], databases) {
+            CommandId::ClientKill => match ClientFilter::parse_kill(&args[2..], databases, acl) {
                 Ok(filter) => {
                     let killed = self.kill(&filter, session, cx);
                     let mut reply = Reply::new(cx.buffer, session.protocol);
@@ -233,7 +233,8 @@ impl Node {
 
     /// CLIENT LIST.
     fn client_list(&mut self, session: &mut Session, args: &[&[u8]], cx: &mut RequestContext<'_>) {
-        let filter = match ClientFilter::parse_list(&args[2..], self.data.keyspace.databases()) {
+        let (databases, acl) = (self.data.keyspace.databases(), &self.config.admission.acl);
+        let filter = match ClientFilter::parse_list(&args[2..], databases, acl) {
             Ok(filter) => filter,
             Err(error) => return Reply::new(cx.buffer, session.protocol).error(&error),
         };

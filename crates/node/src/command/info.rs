@@ -249,6 +249,7 @@ impl Node {
         field("migrate_cached_sockets", &self.migrations.connections());
         field("total_error_replies", &statistics.error_replies);
         field("unexpected_error_replies", &statistics.unexpected);
+        self.acl.log.counters().for_each(|(name, count)| field(name, &count));
         // Every payload is validated before use.
         let payloads = [CommandId::Restore, CommandId::RestoreAsking];
         let payloads: u64 = payloads.into_iter().map(|id| statistics.calls(id)).sum();

@@ -1,7 +1,8 @@
 //! The parser of configuration files and command-line flags.
 
+use super::secrets::redacted_line;
+use super::users::{UserLine, declare_users};
 use super::{Config, ConfigError, Directive, UNKNOWN, find, hint};
-use sha2::{Digest, Sha256};
 use wire::words;
 
 /// The maximum nesting of `include`.
@@ -28,13 +29,12 @@ struct Reader {
     refused: Vec<(&'static str, String)>,
     /// The `sentinel` lines; `None` outside Sentinel mode.
     sentinel: Option<Vec<SentinelLine>>,
-    /// The password hash of a `user default` line, and the error if `requirepass` differs.
-    user: Option<(Vec<u8>, String)>,
+    /// The `user` lines. They apply last, after `requirepass` and `acl-pubsub-default`.
+    users: Vec<UserLine>,
+    /// The number of files read so far.
+    files: usize,
     depth: usize,
 }
-
-const OTHER_PASSWORD: &str = "the default user's password differs from 'requirepass', and ACL is \
-    not implemented: remove this line";
 
 /// A `sentinel` line, which the Sentinel crate parses.
 pub struct SentinelLine {
@@ -111,6 +111,8 @@ pub fn lines_of_arguments<A: AsRef<[u8]>>(args: &[A]) -> Vec<u8> {
 
 impl Reader {
     fn text(&mut self, text: &[u8], open: Open<'_>) -> Result<(), String> {
+        self.files += 1;
+        let file = self.files;
         for (index, line) in text.split(|byte| *byte == b'\n').enumerate() {
             let line = Line { number: index + 1, text: line.trim_ascii() };
             if line.text.is_empty() || line.text.starts_with(b"#") {
@@ -134,9 +136,9 @@ impl Reader {
                     self.sentinel.get_or_insert_default().push(foreign);
                 }
                 (name, [_]) if OBSOLETE.contains(&name) => {}
-                ("user", rules) if default_user_hash(rules).is_some() => {
-                    let hash = default_user_hash(rules).unwrap_or_default().to_vec();
-                    self.user = Some((hash, line.refused(OTHER_PASSWORD, None)));
+                ("user", [user, rules @ ..]) => {
+                    let error_prefix = line.refused("", None);
+                    self.users.push(UserLine::new(user, rules, file, error_prefix));
                 }
                 _ => match (find(&name), unsupported(&name)) {
                     (Some(directive), _) => self
@@ -195,11 +197,7 @@ impl Reader {
         if let Some((_, refused)) = self.refused.into_iter().next() {
             return Err(refused);
         }
-        if let Some((hash, refused)) = self.user
-            && !is_hash_of(&hash, &self.config.admission.password)
-        {
-            return Err(refused);
-        }
+        declare_users(&self.users, &mut self.config.admission.acl)?;
         if let Some(points) = self.save {
             self.config.save = String::from_utf8_lossy(&points.join(&b' ')).into_owned();
         }
@@ -224,37 +222,9 @@ fn resolve_path(dir: &[u8], path: &[u8]) -> Vec<u8> {
     }
 }
 
-/// The password hash of a `user default` line with full permissions, as CONFIG REWRITE of Redis
-/// writes it; empty for `nopass`, and `None` for any other line.
-fn default_user_hash<'w>(words: &[&'w [u8]]) -> Option<&'w [u8]> {
-    // Payloads are validated whatever the rule says.
-    const USUAL: [&[u8]; 7] =
-        [b"on", b"sanitize-payload", b"skip-sanitize-payload", b"~*", b"&*", b"alldbs", b"+@all"];
-    let (name, rules) = words.split_first()?;
-    let all = [&b"on"[..], b"~*", b"+@all"].iter().all(|rule| rules.contains(rule));
-    let mut others = rules.iter().filter(|rule| !USUAL.contains(rule));
-    let password = match *others.next()? {
-        b"nopass" => &b""[..],
-        rule => rule.strip_prefix(b"#")?,
-    };
-    (*name == b"default" && all && others.next().is_none()).then_some(password)
-}
-
-/// Whether this hash is of that password.
-fn is_hash_of(hash: &[u8], password: &[u8]) -> bool {
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    match password {
-        b"" => hash.is_empty(),
-        password => hash.eq_ignore_ascii_case(hex(&Sha256::digest(password)).as_bytes()),
-    }
-}
-
 /// The error for a Redis directive that is not in the table.
 fn unsupported(name: &str) -> Option<&'static str> {
     match name {
-        "user" => {
-            Some("ACL is not implemented: remove this line, and set a password with 'requirepass'")
-        }
         "sentinel" => Some(
             "sentinel directive while not in sentinel mode: start this file with redis-sentinel, \
              or with 'holdfast sentinel'",
@@ -276,8 +246,9 @@ struct Line<'t> {
 impl Line<'_> {
     /// Formats Redis's fatal error for this line.
     fn refused(&self, why: &str, hint: Option<String>) -> String {
+        let (number, text) = (self.number, redacted_line(self.text, hint.as_deref()));
+        let hint = hint.map(|hint| redacted_line(hint.as_bytes(), None));
         let hint = hint.map_or_else(String::new, |hint| format!("\ndid you mean '{hint}'?"));
-        let (number, text) = (self.number, String::from_utf8_lossy(self.text));
         format!(
             "{}Reading the configuration file, at line {number}\n>>> '{text}'\n{why}{hint}",
             head()
@@ -346,18 +317,32 @@ mod tests {
     }
 
     #[test]
-    fn the_default_user_may_be_named() {
-        assert!(settings(b"user default on nopass sanitize-payload ~* &* +@all").is_ok());
-        assert!(settings(b"user default on nopass ~* &* +@all").is_ok());
-        // As redis-server 7.0 writes it for the password "pw".
-        let hash = "30c952fab122c3f9759f02a6d95c3758b246b4fee239957b2d4fee46e26170c4";
-        let line = format!("user default on sanitize-payload #{hash} ~* &* +@all\nrequirepass ");
-        assert!(settings(format!("{line}pw").as_bytes()).is_ok());
-        let why = settings(format!("{line}other").as_bytes()).unwrap_err();
-        assert!(why.contains("password differs from 'requirepass'"), "{why}");
-        for line in ["user default on nopass ~a* &* +@all", "user a on nopass ~* &* +@all", "user"]
-        {
-            assert!(settings(line.as_bytes()).is_err(), "{line}");
+    fn user_lines_apply_after_the_other_directives() {
+        let text = b"user default on >a\nuser u on\nrequirepass b\nacl-pubsub-default allchannels";
+        let acl = settings(text).unwrap().admission.acl;
+        assert!(acl.authenticate(b"default", b"a").is_some() && acl.overrides_requirepass());
+        assert!(acl.dump().ends_with(b"user u on sanitize-payload &* -@all\n"));
+    }
+
+    #[test]
+    fn errors_show_no_password() {
+        for (text, why) in [
+            ("user a on >my secret", "Error in user declaration: Syntax error"),
+            ("user a >secret +gett", "Error in user declaration '+gett': Unknown command"),
+            ("user a\nuser a >secret", "Duplicate user found"),
+            ("user a >secret db=1", "Database rules"),
+            ("user a >secret\naclfile users.acl", "either an ACL file or"),
+            ("usr a >secret", "Bad directive"),
+            ("requirepass my secret", "wrong number of arguments"),
+            ("requirepass secret # Comment", "wrong number of arguments"),
+            ("requirepass=secret", "Bad directive"),
+            ("requirepas secret", "did you mean 'requirepass'"),
+            ("masteraut secret", "did you mean 'masterauth'"),
+            ("masterauth \"secret", "Unbalanced quotes"),
+            ("sentinel auth-pass m secret", "not in sentinel mode"),
+        ] {
+            let error = settings(text.as_bytes()).unwrap_err();
+            assert!(error.contains(why) && !error.contains("secret"), "{error}");
         }
     }
 
@@ -382,7 +367,7 @@ mod tests {
     fn bytes_stay_what_they_are() {
         let config = settings(b"requirepass K\xe4se\nmasterauth \"\\xff\"\ndir /caf\xe9").unwrap();
         assert_eq!(
-            (&config.admission.password[..], &config.masterauth[..]),
+            (config.admission.acl.requirepass(), &config.masterauth[..]),
             (&b"K\xe4se"[..], &b"\xff"[..])
         );
         assert_eq!(config.process.dir, b"/caf\xe9");
@@ -406,7 +391,6 @@ mod tests {
     #[test]
     fn errors_for_unimplemented_directives_say_what_to_do() {
         for (line, what) in [
-            ("user a on", "'requirepass'"),
             ("loadmodule /x.so", "remove this line"),
             ("sentinel monitor a 127.0.0.1 1 2", "redis-sentinel"),
             ("search.threads 1", "modules"),

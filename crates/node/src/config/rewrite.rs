@@ -26,8 +26,6 @@ pub fn rewrite(config: &Config, text: &[u8], extent: Extent) -> Vec<u8> {
     for line in text.split(|byte| *byte == b'\n').filter(|_| !text.is_empty()) {
         signed |= line == SIGNATURE.as_bytes();
         match directive(line) {
-            // The default user's password is that of `requirepass`, which may have changed.
-            None if is_about_users(line) => {}
             None => kept.push(line.into()),
             // All lines of a repeated directive were written at its first occurrence.
             Some(row) if written.contains(&row.name) => {}
@@ -47,6 +45,11 @@ pub fn rewrite(config: &Config, text: &[u8], extent: Extent) -> Vec<u8> {
         }
         kept.extend(lines(config, row));
     }
+    let users = config.admission.acl.rewrite(&mut kept);
+    if !signed && !users.is_empty() {
+        kept.push(SIGNATURE.into());
+    }
+    kept.extend(users);
     kept.push(Vec::new());
     kept.join(&b'\n')
 }
@@ -59,10 +62,6 @@ fn directive(line: &[u8]) -> Option<&'static Directive> {
     }
     let words = wire::words::split(line).ok()?;
     find(std::str::from_utf8(words.first()?).ok()?)
-}
-
-fn is_about_users(line: &[u8]) -> bool {
-    line.trim_ascii().get(..5).is_some_and(|word| word.eq_ignore_ascii_case(b"user "))
 }
 
 /// The lines that set a directive to its current value.

@@ -19,6 +19,7 @@ impl Node {
         let Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
+            acl,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
@@ -48,6 +49,7 @@ impl Node {
         files.forget(conn);
         shutdown.forget(conn);
         rewriting.forget(conn);
+        acl.files.forget(conn);
         listeners.forget(conn);
         oom.forget(conn);
         snapshot.forget_slowed(conn);
@@ -71,6 +73,7 @@ impl Node {
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
             rewriting: _, oom: _, file_ids: _, rescue: _, has_redirect_clients: _, slot_stats: _,
+            acl: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [

@@ -4,6 +4,7 @@ use super::admit::{self, AOF_WRITE_ERROR, CommandRejection};
 use crate::clustering::RouteContext;
 use crate::command::is_subscription;
 use crate::node::Node;
+use front::acl::Violation;
 use front::{Awaited, Handled, Replies, ServerContext, Session, admission, gate};
 use machine::{Level, Now, Out};
 use store::access::AccessClock;
@@ -75,7 +76,7 @@ impl Node {
             Err(_) if admission::reject_http(call.request.args[0], session, cx.out) => return,
             Err(refused) => return self.refuse(session, call, &refused, cx),
         };
-        session.last = Some(spec.id);
+        session.activity.last = Some(spec.id);
         // `resolve` has already checked memory.
         let closed = (session.closed_gates | self.active_gates) & !gate::MEMORY;
         if closed & self.specs[spec.id as usize].demands != 0 {
@@ -162,7 +163,7 @@ impl Node {
     #[inline]
     fn resolve(
         &mut self,
-        session: &Session,
+        session: &mut Session,
         call: &Call<'_>,
         cx: &mut RequestContext<'_>,
     ) -> Result<&'static Command, CommandRejection> {
@@ -170,8 +171,14 @@ impl Node {
         let spec = admission::resolve(call.spec, args, |spec| spec.implemented)
             .map_err(CommandRejection::Error)?;
         let mut demands = self.specs[spec.id as usize].demands;
-        let mut shut =
-            self.stages.admit && (session.closed_gates | self.active_gates) & demands != 0;
+        let closed = session.closed_gates | self.active_gates;
+        let mut shut = self.stages.admit && closed & (demands | gate::RESTRICTED) != 0;
+        if shut && session.is_restricted() {
+            if let Err(denial) = session.user().check(spec, args) {
+                return Err(self.deny(denial, (spec, args), session, (cx.now, cx.out)));
+            }
+            shut = closed & demands != 0;
+        }
         if shut {
             demands |= admit::demands_of_queue(spec.id, session);
             if session.transaction.queue.is_some() {
@@ -336,6 +343,9 @@ impl Node {
             // A queued request arrived in earlier input.
             self.command_logs.expect_requests(u64::MAX);
         }
+        self.data.counters.denies_patterns =
+            session.closed_gates & self.specs[spec.id as usize].demands & gate::PATTERNS != 0
+                && !session.user().may_read_any_key(spec, call.request.args);
         if self.is_importing() && self.specs[spec.id as usize].handler.is_some() {
             let outer = std::mem::replace(&mut self.data.expired, import_rule(spec, session));
             self.run(spec, session, call, cx);
@@ -343,6 +353,7 @@ impl Node {
         } else {
             self.run(spec, session, call, cx);
         }
+        self.data.counters.denies_patterns = false;
         for (key, access) in access {
             if let Some(entry) = self.data.keyspace.find(session.db, &key) {
                 entry.set_access(access);
@@ -521,6 +532,8 @@ impl Node {
         if handled == Handled::No {
             self.run_server_command(id, session, args, cx);
             self.update_gates();
+        } else if let Handled::WrongPassword { user } = handled {
+            self.log_violation(Violation::of_login(args, user, session), session, cx.now, cx.out);
         } else if id == CommandId::ClientCapa {
             self.has_redirect_clients |= session.modes.redirect;
             self.update_gates();

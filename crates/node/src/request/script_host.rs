@@ -5,6 +5,7 @@ use super::{Call, RequestContext};
 use crate::clustering::{RouteError, common_slot};
 use crate::node::Node;
 use crate::scripting::ScriptRun;
+use front::acl::Context;
 use front::{Session, gate};
 use machine::{Level, Now, Out};
 use script::{Host, Propagation};
@@ -47,6 +48,13 @@ impl<'c> ScriptHost<'c> {
         let demands = self.node.specs[spec.id as usize].demands;
         if self.node.active_gates & demands & gate::FRESH != 0 {
             return Err("ERR Can not execute the command on a stale replica".into());
+        }
+        let when = (self.now, &*self.out);
+        if let Err(denial) =
+            self.node.authorize_nested((spec, args), self.session, Context::Lua, when)
+        {
+            let why = denial.message(self.session.user(), spec);
+            return Err(format!("ERR ACL failure in script: {why}"));
         }
         let writes = spec.flags.has(flag::WRITE);
         if self.run.rules.read_only && (writes || spec.flags.has(flag::MAY_REPLICATE)) {
@@ -135,7 +143,11 @@ impl Host for ScriptHost<'_> {
     }
 
     fn may_run(&mut self, args: &[&[u8]]) -> Option<bool> {
-        self.node.look_up(self.session.db, args).map(|_| true)
+        let spec = self.node.look_up(self.session.db, args)?.0.spec?;
+        // Missing arguments are taken as empty, so that the command alone can be asked about.
+        let mut args = args.to_vec();
+        args.resize(args.len().max(spec.arity.unsigned_abs().into()), b"");
+        Some(self.session.user().check(spec, &args).is_ok())
     }
 
     fn log(&mut self, level: Level, text: &[u8]) {

@@ -10,6 +10,7 @@ use crate::command::is_subscription;
 use crate::data::is_live;
 use crate::node::Node;
 use crate::scripting::PendingTransaction;
+use front::acl::Context;
 use front::{Awaited, Queue, Session, WatchedKey};
 use machine::{Level, Now};
 use store::command::Request;
@@ -98,7 +99,11 @@ impl Node {
             return reply.null_array();
         }
         let count = queue.requests.len();
-        if count > 0 && (0..count).all(|index| is_change(queue.requests.get(index).0.id)) {
+        let changes_cluster = |index| {
+            let (spec, args, _) = queue.requests.get(index);
+            is_change(spec.id) && session.user().check(spec, &args).is_ok()
+        };
+        if count > 0 && (0..count).all(changes_cluster) {
             return self.ask_cluster_all(&queue, session, cx.out);
         }
         reply.array(count);
@@ -123,6 +128,14 @@ impl Node {
             let (spec, args, bodies) = queue.requests.get(index);
             if rest.orphaned && (is_subscription(spec.id) || spec.id == CommandId::ClientTracking) {
                 // The client is gone, and another one may have its connection ID.
+                continue;
+            }
+            // The user may have changed since the request was queued.
+            let (request, when) = ((spec, &args[..]), (cx.now, &*cx.out));
+            if let Err(denial) = self.authorize_nested(request, session, Context::Multi, when) {
+                let start = cx.buffer.len();
+                Reply::new(cx.buffer, session.protocol).error(&denial.message_at_exec());
+                self.statistics.rejected(Some(spec.id), &cx.buffer[start..]);
                 continue;
             }
             let Lookahead { hash, db_slot: place, .. } =

@@ -8,6 +8,7 @@ use super::merge::is_error;
 use super::reply_queue::RequestId;
 use super::{ClientContext, Relay};
 use client::Credentials;
+use front::acl::DEFAULT_USER;
 use front::{Handled, Mode, gate};
 use machine::{Instant, Now, Out, Span};
 use wire::command::CommandId;
@@ -42,7 +43,12 @@ impl Relay {
             && matches!(id, CommandId::Auth | CommandId::Hello)
             && let Some((credentials, hello)) = credentials(id, args)
         {
-            if self.admission(cx.client.front).password.is_empty() {
+            if !self.leave_user(&credentials, cx) {
+                return Some(true);
+            }
+            // The proxy knows no user but the default one of its own node.
+            let default_user = self.admission(cx.client.front).acl.default_user();
+            if default_user.is_nopass() || user_of(Some(&credentials)) != DEFAULT_USER {
                 return Some(self.try_login(credentials, hello, args, cx));
             }
             self.log_in_locally(id, args, credentials, cx);
@@ -104,6 +110,23 @@ impl Relay {
         };
         let mut reply = Reply::new(encoded, session.protocol);
         front::connection_command(id, args, session, login, &mut reply)
+    }
+
+    /// Before a client changes its user, gives up the connections that have the permissions of the
+    /// old one. Returns false, after an error reply, if that would lose subscriptions.
+    fn leave_user(&mut self, next: &Credentials, cx: &mut ClientContext<'_>) -> bool {
+        if user_of(self.logins.get(cx.client.login).credentials.as_ref()) == user_of(Some(next)) {
+            return true;
+        }
+        if !cx.client.pubsub_links.is_empty() {
+            cx.reply_error(
+                "ERR A subscriber cannot change its user through a proxy: send RESET first",
+            );
+            return false;
+        }
+        // If keys were watched, EXEC then fails as if they had changed.
+        self.close_dedicated(cx);
+        true
     }
 
     /// AUTH, or HELLO with credentials, at the port of a node that has a password.
@@ -224,6 +247,10 @@ impl Relay {
             }
         }
     }
+}
+
+fn user_of(credentials: Option<&Credentials>) -> &[u8] {
+    credentials.and_then(|credentials| credentials.user.as_deref()).unwrap_or(DEFAULT_USER)
 }
 
 /// Extracts the credentials from AUTH or HELLO. For HELLO, also returns the remaining arguments.

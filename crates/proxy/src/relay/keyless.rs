@@ -155,6 +155,9 @@ pub(super) fn unsupported_error(spec: &Command) -> Option<String> {
         }
         CommandId::Cluster | CommandId::Trimslots => "the proxy hides the cluster topology",
         CommandId::Module if spec.id == CommandId::ModuleList => return None,
+        CommandId::Acl if changes_users(spec.id) => {
+            "replicas would keep their users. Send it to each server directly"
+        }
         CommandId::Client => "connections to servers are shared",
         CommandId::Script if spec.id == CommandId::ScriptDebug => {
             "connections to servers are shared"
@@ -177,6 +180,11 @@ pub(super) fn unsupported_error(spec: &Command) -> Option<String> {
     };
     let name = display_name(spec);
     Some(format!("ERR {name} is not possible through a proxy: {why}"))
+}
+
+fn changes_users(id: CommandId) -> bool {
+    use CommandId::{AclDeluser, AclLoad, AclSave, AclSetuser};
+    matches!(id, AclSetuser | AclDeluser | AclLoad | AclSave)
 }
 
 /// Returns a command's name for error messages, such as `CLIENT KILL`.

@@ -93,7 +93,8 @@ impl Relay {
     #[cold]
     pub(super) fn awaits_probe(&mut self, bytes: &[u8], cx: &mut ClientContext<'_>) -> bool {
         let (front, now) = (cx.client.front, cx.now.mono);
-        let is_decided = cx.client.probed || !self.admission(front).password.is_empty();
+        let is_decided =
+            cx.client.probed || self.admission(front).acl.default_user().requires_auth();
         let Some(cluster) = self.cluster_mut(front).filter(|_| !is_decided) else { return false };
         if now < cluster.probes.password_known_until && begins_with_credentials(bytes) {
             return false;

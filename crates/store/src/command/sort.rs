@@ -18,6 +18,8 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] =
     &[(CommandId::Sort, sort), (CommandId::SortRo, sort_ro)];
 
 const NOT_A_SCORE: &str = "ERR One or more scores can't be converted into double";
+const BY_DENIED: &str = "ERR BY option of SORT denied due to insufficient ACL permissions.";
+const GET_DENIED: &str = "ERR GET option of SORT denied due to insufficient ACL permissions.";
 
 fn sort(cx: &mut Context<'_>, request: &Request<'_>) {
     run(cx, request, true);
@@ -28,8 +30,8 @@ fn sort_ro(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn run(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) {
-    let slotted = cx.data.keyspace.is_slotted();
-    let options = match SortOptions::parse(&request.args[2..], may_store, slotted) {
+    let (slotted, denied) = (cx.data.keyspace.is_slotted(), cx.data.counters.denies_patterns);
+    let options = match SortOptions::parse(&request.args[2..], may_store, slotted, denied) {
         Ok(options) => options,
         Err(error) => return cx.reply.error(error),
     };
@@ -67,8 +69,13 @@ enum By<'a> {
 
 impl<'a> SortOptions<'a> {
     /// Parses the options. Cluster mode rejects BY and GET patterns, whose keys may be in other
-    /// slots.
-    fn parse(args: &'a [&'a [u8]], may_store: bool, slotted: bool) -> Result<Self, &'static str> {
+    /// slots, and so does ACL (`denied`) unless the user may read every key.
+    fn parse(
+        args: &'a [&'a [u8]],
+        may_store: bool,
+        slotted: bool,
+        denied: bool,
+    ) -> Result<Self, &'static str> {
         let mut options = SortOptions {
             descending: false,
             alpha: false,
@@ -97,6 +104,8 @@ impl<'a> SortOptions<'a> {
                     let real = pattern.contains(&b'*');
                     if real && slotted {
                         args.fail("ERR BY option of SORT denied in cluster mode.");
+                    } else if real && denied {
+                        args.fail(BY_DENIED);
                     }
                     options.by = if real { By::Pattern(pattern) } else { By::Nothing };
                 }
@@ -104,6 +113,8 @@ impl<'a> SortOptions<'a> {
                     options.get.push(args.required());
                     if slotted {
                         args.fail("ERR GET option of SORT denied in cluster mode.");
+                    } else if denied {
+                        args.fail(GET_DENIED);
                     }
                 }
                 _ => args.fail(text::SYNTAX),

@@ -100,6 +100,7 @@ pub fn key_positions<A: AsRef<[u8]>>(command: &Command, args: &[A]) -> KeyPositi
         CommandId::Set => found.push(KeyPosition { index: 1, uses: set_uses(args) }),
         CommandId::Bitfield => found.push(KeyPosition { index: 1, uses: bitfield_uses(args) }),
         CommandId::Sort => sort(args, &mut found),
+        CommandId::Xreadgroup => xreadgroup(command, args, &mut found),
         CommandId::SortRo => found.push(KeyPosition { index: 1, uses: uses::RO | uses::ACCESS }),
         CommandId::Georadius | CommandId::Georadiusbymember => georadius(command, args, &mut found),
         _ => {
@@ -222,10 +223,22 @@ fn sort<A: AsRef<[u8]>>(args: &[A], found: &mut KeyPositions) {
             at += 1;
         } else if is(arg, "store") && at + 1 < args.len() {
             found.truncate(1);
-            found.push(KeyPosition { index: at + 1, uses: uses::OW | uses::UPDATE });
+            at += 1;
+            found.push(KeyPosition { index: at, uses: uses::OW | uses::UPDATE });
         }
         at += 1;
     }
+}
+
+/// The spec would mistake a group or consumer named "streams" for the keyword.
+fn xreadgroup<A: AsRef<[u8]>>(command: &Command, args: &[A], found: &mut KeyPositions) {
+    let mut at = 1;
+    while at < args.len() && !is(&args[at], "streams") {
+        at += if is(&args[at], "group") { 3 } else { 1 };
+    }
+    let count = args.len().saturating_sub(at + 1) / 2;
+    let uses = command.keys[0].uses;
+    found.extend((at + 1..=at + count).map(|index| KeyPosition { index, uses }));
 }
 
 /// With KEYS, the single-key argument must be empty.

@@ -1,19 +1,41 @@
 //! Passwords, access control and TLS.
 
-use super::super::directive::{Access, Directive, INT, ignored, rejected, supported};
+use super::super::directive::{Access, Directive, FieldAccess, INT, ignored, rejected, supported};
 use super::super::kind::Kind;
 
 /// Passwords, access control and TLS.
 pub(super) const ROWS: &[Directive] = &[
-    ignored(
+    supported(
         "acl-pubsub-default",
         Kind::Enum(&["allchannels", "resetchannels"]),
         "resetchannels",
         Access::Mutable,
+        FieldAccess {
+            get: |config| match config.admission.acl.grants_channels {
+                true => b"allchannels".into(),
+                false => b"resetchannels".into(),
+            },
+            set: |config, value| config.admission.acl.grants_channels = value == b"allchannels",
+        },
     ),
-    rejected("aclfile", Kind::Bytes, "", Access::Fixed, "ACL is not implemented"),
-    ignored("acllog-max-len", Kind::Int(0, i64::MAX), "128", Access::Mutable),
-    supported("requirepass", Kind::Bytes, "", Access::Mutable, slot!(admission.password)),
+    supported("aclfile", Kind::Text, "", Access::Fixed, slot!(admission.acl.file)),
+    supported(
+        "acllog-max-len",
+        Kind::Int(0, i64::MAX),
+        "128",
+        Access::Mutable,
+        slot!(admission.acl.log_max_len),
+    ),
+    supported(
+        "requirepass",
+        Kind::Bytes,
+        "",
+        Access::Mutable,
+        FieldAccess {
+            get: |config| config.admission.acl.requirepass().into(),
+            set: |config, value| config.admission.acl.set_requirepass(value),
+        },
+    ),
     ignored("tls-auth-clients", Kind::Enum(&["no", "yes", "optional"]), "yes", Access::Mutable),
     ignored("tls-ca-cert-dir", Kind::Bytes, "", Access::Mutable),
     ignored("tls-ca-cert-file", Kind::Bytes, "", Access::Mutable),

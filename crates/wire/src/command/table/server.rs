@@ -28,49 +28,63 @@ pub(super) const ROWS: [Command; 81] = [
             Id::AclSetuser,
             Id::AclUsers,
             Id::AclWhoami,
-        ]),
+        ])
+        .implemented(),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
-        .within(Id::Acl),
+        .within(Id::Acl)
+        .implemented(),
     command(Id::AclDeluser, "deluser", -3, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Removes users and closes their connections.")
         .within(Id::Acl)
-        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
+        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
+        .implemented(),
     command(Id::AclDryrun, "dryrun", -4, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("7.0.0", "O(1)", "Reports whether a user could run a command, without running it.")
-        .within(Id::Acl),
+        .within(Id::Acl)
+        .implemented(),
     command(Id::AclGenpass, "genpass", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Makes a random password.")
-        .within(Id::Acl),
+        .within(Id::Acl)
+        .implemented(),
     command(Id::AclGetuser, "getuser", 3, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Shows the rules of one user.")
-        .within(Id::Acl),
+        .within(Id::Acl)
+        .implemented(),
     command(Id::AclHelp, "help", 2, LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Describes the subcommands.")
-        .within(Id::Acl),
+        .within(Id::Acl)
+        .implemented(),
     command(Id::AclList, "list", 2, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Lists all users as rules that recreate them.")
-        .within(Id::Acl),
+        .within(Id::Acl)
+        .implemented(),
     command(Id::AclLoad, "load", 2, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Reads the users again from the ACL file.")
-        .within(Id::Acl),
+        .within(Id::Acl)
+        .implemented(),
     command(Id::AclLog, "log", -2, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Shows recent refusals, or forgets them.")
-        .within(Id::Acl),
+        .within(Id::Acl)
+        .implemented(),
     command(Id::AclSave, "save", 2, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Writes the users to the ACL file.")
         .within(Id::Acl)
-        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
+        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
+        .implemented(),
     command(Id::AclSetuser, "setuser", -3, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Creates a user or changes its rules.")
         .within(Id::Acl)
-        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
+        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
+        .implemented(),
     command(Id::AclUsers, "users", 2, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Lists the names of all users.")
-        .within(Id::Acl),
+        .within(Id::Acl)
+        .implemented(),
     command(Id::AclWhoami, "whoami", 2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Reports which user this connection acts as.")
-        .within(Id::Acl),
+        .within(Id::Acl)
+        .implemented(),
     command(Id::Bgrewriteaof, "bgrewriteaof", 1, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE)
         .about("1.0.0", "O(1)", "Rewrites the append-only file in the background.")
         .implemented(),

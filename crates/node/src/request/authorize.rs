@@ -1,0 +1,63 @@
+//! Checks the requests of users with ACL restrictions, and logs denials.
+
+use super::admit::CommandRejection;
+use crate::clients::{client_stats, kind};
+use crate::node::Node;
+use front::acl::{Context, Denial, Violation};
+use front::{Session, gate};
+use machine::{Now, Out};
+use wire::command::Command;
+
+impl Node {
+    /// Returns the error for a request that the client's user may not send.
+    #[cold]
+    pub(super) fn deny(
+        &mut self,
+        denial: Denial,
+        (spec, args): (&Command, &[&[u8]]),
+        session: &mut Session,
+        (now, out): (Now, &Out),
+    ) -> CommandRejection {
+        // These errors take precedence.
+        let earlier = gate::PROTECTED | gate::AUTH | gate::SINGLE;
+        let demands = self.specs[spec.id as usize].demands & earlier;
+        if let Err(rejection) = self.check_gates(spec, session, demands) {
+            return rejection;
+        }
+        session.activity.last = Some(spec.id);
+        let violation = Violation::of_request(denial, (spec, args), session, Context::of(session));
+        self.log_violation(violation, session, now, out);
+        CommandRejection::Error(format!("NOPERM {}", denial.message(session.user(), spec)))
+    }
+
+    /// Checks a command that EXEC or a script is about to run.
+    #[inline]
+    pub(super) fn authorize_nested(
+        &mut self,
+        (spec, args): (&Command, &[&[u8]]),
+        session: &Session,
+        context: Context,
+        (now, out): (Now, &Out),
+    ) -> Result<(), Denial> {
+        if !session.is_restricted() {
+            return Ok(());
+        }
+        session.user().check(spec, args).inspect_err(|denial| {
+            let violation = Violation::of_request(*denial, (spec, args), session, context);
+            self.log_violation(violation, session, now, out);
+        })
+    }
+
+    /// Adds an entry to ACL LOG.
+    #[cold]
+    pub(super) fn log_violation(
+        &mut self,
+        violation: Violation,
+        session: &Session,
+        now: Now,
+        out: &Out,
+    ) {
+        let stats = client_stats(session, kind(session, &self.replica_links), out);
+        self.acl.log.record(violation, (session, &stats), &self.config.admission.acl, now);
+    }
+}
