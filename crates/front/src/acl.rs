@@ -8,6 +8,7 @@
 
 mod check;
 mod command;
+mod databases;
 mod file;
 mod file_queue;
 mod log;
@@ -18,6 +19,7 @@ mod user;
 
 pub use check::{Denial, Reason};
 pub use command::{AclState, FollowUp};
+pub use databases::Databases;
 pub use file_queue::{FileQueue, FileRequest};
 pub use log::{Context, Log, Violation};
 pub use user::{InvalidRule, RuleError, User};
@@ -104,11 +106,14 @@ impl Acl {
         }
     }
 
-    /// Whether `requirepass` is set, but is not what authenticates the default user.
-    pub fn overrides_requirepass(&self) -> bool {
+    /// The warning if `requirepass` is set, but is not what authenticates the default user.
+    pub fn requirepass_warning(&self) -> Option<&'static str> {
         let user = self.default_user();
-        !self.requirepass.is_empty()
-            && (user.is_nopass() || !user.accepts(&user::hash(&self.requirepass)))
+        let is_used = !user.is_nopass() && user.accepts(&user::hash(&self.requirepass));
+        (!self.requirepass.is_empty() && !is_used).then_some(
+            "requirepass does not authenticate clients: the definition of the 'default' user \
+             overrides it. Check ACL GETUSER default",
+        )
     }
 
     /// ACL SETUSER: creates or changes a user.

@@ -214,15 +214,11 @@ fn hello(
         }
     };
     let mut rest = args.get(2..).unwrap_or_default();
-    let (mut name, mut user) = (None, None);
+    let (mut name, mut user_at) = (None, None);
     while let Some((word, tail)) = rest.split_first() {
         match (word.to_ascii_lowercase().as_slice(), tail) {
-            (b"auth", [given, password, behind @ ..]) => {
-                user = login.admission.acl.authenticate(given, password);
-                if user.is_none() {
-                    reply.error(WRONGPASS);
-                    return Handled::WrongPassword { user: Some(args.len() - tail.len()) };
-                }
+            (b"auth", [_, _, behind @ ..]) => {
+                user_at = Some(args.len() - tail.len());
                 rest = behind;
             }
             (b"setname", [word, ..]) if !is_printable(word) => return refuse(BAD_NAME, reply),
@@ -236,8 +232,12 @@ fn hello(
             }
         }
     }
-    match user {
-        Some(user) => session.set_user(Arc::clone(user)),
+    match user_at.map(|at| login.admission.acl.authenticate(args[at], args[at + 1])) {
+        Some(Some(user)) => session.set_user(Arc::clone(user)),
+        Some(None) => {
+            reply.error(WRONGPASS);
+            return Handled::WrongPassword { user: user_at };
+        }
         None if session.is_authenticated() => {}
         None => return refuse(HELLO_NOAUTH, reply),
     }

@@ -93,6 +93,8 @@ pub struct Queue {
     pub demands: u32,
     /// A request was rejected, so EXEC will fail.
     pub aborted: bool,
+    /// The database of the last queued SELECT.
+    pub db: Option<u32>,
 }
 
 /// A key that a session watches.

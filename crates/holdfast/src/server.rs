@@ -98,6 +98,14 @@ fn begin(args: &[Vec<u8>]) -> Result<i32, Box<dyn std::error::Error>> {
     result.map_err(|error| format!("holdfast: {error}").into())
 }
 
+/// The stages of command processing to run. A benchmark disables one to measure its cost.
+fn stages() -> Result<Stages, String> {
+    match std::env::var("HOLDFAST_BENCH_WITHOUT") {
+        Ok(name) => Stages::without(&name).ok_or_else(|| format!("no such stage: {name}")),
+        Err(_) => Ok(Stages::ALL),
+    }
+}
+
 /// Whether the binary was invoked by a Redis name, which scripts then look for in `ps`.
 fn is_called_as_redis() -> bool {
     let program = std::env::args_os().next().unwrap_or_default();
@@ -225,10 +233,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let _ = shell::preallocate_fd_table(files + proxy_files.unwrap_or(0));
     let (secret, seed) = (random_bytes()?, u64::from_le_bytes(random_bytes()?));
     let run_id = random_bytes::<20>()?.iter().map(|byte| format!("{byte:02x}")).collect();
-    let stages = match std::env::var("HOLDFAST_BENCH_WITHOUT") {
-        Ok(name) => Stages::without(&name).ok_or_else(|| format!("no such stage: {name}"))?,
-        Err(_) => Stages::ALL,
-    };
+    let stages = stages()?;
     let post = Mailboxes::new();
     let control = config.cluster.enabled.then(|| cluster_bus::setup(&config, seed));
     // Otherwise page faults limit how fast the dataset can grow.

@@ -25,7 +25,7 @@ use crate::config::Extent;
 use crate::node::Node;
 use crate::request::RequestContext;
 use front::Session;
-use machine::Action;
+use machine::{Action, Out};
 use store::events::Event;
 use wire::command::{self, CommandId};
 use wire::reply::Reply;
@@ -59,14 +59,7 @@ impl Node {
             }
             CommandId::ConfigGet => config::get(&self.settings(), &args[2..], reply),
             CommandId::ConfigResetstat => {
-                self.statistics.reset();
-                self.acl.log.reset_counters();
-                self.data.counters.reset();
-                self.memory.reset();
-                self.slot_stats.reset();
-                self.replica_links.reset_counts();
-                self.metrics.max_turn_us = 0;
-                cx.out.act(Action::ResetMaxTurn);
+                self.reset_statistics(cx.out);
                 reply.ok();
             }
             CommandId::ModuleList => reply.array(0),
@@ -159,6 +152,18 @@ impl Node {
             },
         }
         true
+    }
+
+    /// CONFIG RESETSTAT.
+    fn reset_statistics(&mut self, out: &mut Out) {
+        self.statistics.reset();
+        self.acl.log.reset_counters();
+        self.data.counters.reset();
+        self.memory.reset();
+        self.slot_stats.reset();
+        self.replica_links.reset_counts();
+        self.metrics.max_turn_us = 0;
+        out.act(Action::ResetMaxTurn);
     }
 
     /// Empties the databases. Returns false, after an error reply, if the arguments are invalid.

@@ -3,7 +3,7 @@
 use crate::clients::{RequestContext, figures};
 use crate::link::Owner;
 use crate::sentinel::Sentinel;
-use front::acl::{AclState, Context, FollowUp, Violation};
+use front::acl::{AclState, Context, Databases, FollowUp, Violation};
 use front::{Awaited, Mode, Session};
 use machine::{FileId, FileOp, Instant, Level, Out, Span, Ticket};
 use wire::command::{Command, CommandId};
@@ -37,7 +37,9 @@ impl Sentinel {
         session: &Session,
         cx: &mut RequestContext<'_>,
     ) -> bool {
-        let Err(denial) = session.user().check(spec, args) else { return true };
+        let Err(denial) = session.user().check(spec, args, Databases::of(session, 1)) else {
+            return true;
+        };
         let violation = Violation::of_request(denial, (spec, args), session, Context::TopLevel);
         self.log_violation(violation, session, cx);
         let error = format!("NOPERM {}", denial.message(session.user(), spec));
@@ -65,7 +67,7 @@ impl Sentinel {
     ) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
         let server = (&mut self.server_config.admission, Mode::Sentinel);
-        match self.acl.run((id, args), session, server, cx.now, &mut reply) {
+        match self.acl.run((id, args), (session, 1), server, cx.now, &mut reply) {
             FollowUp::None => {}
             FollowUp::UsersChanged => {
                 self.apply_users(Some(session), cx.out);

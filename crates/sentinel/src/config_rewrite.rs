@@ -391,7 +391,7 @@ mod tests {
         let old =
             b"port 1\r\n# b is new\nsentinel monitor b 10.0.0.2 1 2\nSentinel Monitor a x 1 2\n\
             sentinel known-slave a 10.0.0.3 1\nsentinel down-after-milliseconds a 5\n";
-        let new = String::from_utf8(rewrite(old, lines.0)).expect("text");
+        let new = String::from_utf8(rewrite(old, lines.0, &Acl::default())).expect("text");
         assert_eq!(
             new,
             "port 1\r\n# b is new\nsentinel monitor b 10.0.0.8 1 2\n\

@@ -137,7 +137,7 @@ const FAST: &[&str] = &[
     "sentinel/12-master-reboot",
     "sentinel/13-info-command",
 ];
-/// Files that run for minutes, use random seeds or assert durations. Valkey's cover hash field
+/// Files that run for minutes, use random seeds or assert durations. Valkey's cover ACL, hash field
 /// expiry, WAITAOF and consumer groups, which are new or have changed since Redis 7.0.
 const SLOW: &[&str] = &[
     "unit/maxmemory",
@@ -152,6 +152,8 @@ const SLOW: &[&str] = &[
     "integration/redis-cli",
     "integration/redis-benchmark",
     "unit/cluster",
+    "valkey/unit/acl",
+    "valkey/unit/acl-v2",
     "valkey/unit/hashexpire",
     "valkey/unit/wait",
     "valkey/unit/type/stream-cgroups",

@@ -1,5 +1,6 @@
 //! Checks a request against a user's permissions.
 
+use super::databases::Databases;
 use super::selector::{READ, Selector, WRITE};
 use super::user::User;
 use wire::command::keys::uses;
@@ -10,6 +11,8 @@ use wire::command::{self, Command, CommandId, flag};
 pub enum Reason {
     /// The credentials are wrong.
     Auth,
+    /// A database is not allowed.
+    Database,
     /// The command is not allowed.
     Command,
     /// A key is not allowed.
@@ -23,11 +26,9 @@ pub enum Reason {
 pub struct Denial {
     /// What was denied.
     pub reason: Reason,
-    /// The argument that is the key or channel.
+    /// The argument that is the key, channel or database; 0 if there is none.
     pub index: usize,
 }
-
-const COMMAND_DENIED: Denial = Denial { reason: Reason::Command, index: 0 };
 
 impl User {
     /// Checks that one selector allows the whole request, whose arity must be valid.
@@ -35,10 +36,15 @@ impl User {
     /// # Errors
     /// The denial of the selector that came closest to allowing it.
     #[inline]
-    pub fn check(&self, spec: &Command, args: &[&[u8]]) -> Result<(), Denial> {
-        let mut closest = COMMAND_DENIED;
+    pub fn check(
+        &self,
+        spec: &Command,
+        args: &[&[u8]],
+        databases: Databases,
+    ) -> Result<(), Denial> {
+        let mut closest = Denial { reason: Reason::Database, index: 0 };
         for selector in &self.selectors {
-            match check(selector, spec, args) {
+            match check(selector, spec, args, databases) {
                 Ok(()) => return Ok(()),
                 Err(denial) => closest = closest.max(denial),
             }
@@ -47,8 +53,10 @@ impl User {
     }
 
     /// Whether a request may also read keys that it does not name, as SORT with BY or GET does.
-    pub fn may_read_any_key(&self, spec: &Command, args: &[&[u8]]) -> bool {
-        self.selectors.iter().any(|it| it.reads_every_key() && check(it, spec, args).is_ok())
+    pub fn may_read_any_key(&self, spec: &Command, args: &[&[u8]], databases: Databases) -> bool {
+        self.selectors
+            .iter()
+            .any(|it| it.reads_every_key() && check(it, spec, args, databases).is_ok())
     }
 
     pub(crate) fn may_read(&self, key: &[u8]) -> bool {
@@ -61,9 +69,19 @@ impl User {
 }
 
 #[inline]
-fn check(selector: &Selector, spec: &Command, args: &[&[u8]]) -> Result<(), Denial> {
+fn check(
+    selector: &Selector,
+    spec: &Command,
+    args: &[&[u8]],
+    databases: Databases,
+) -> Result<(), Denial> {
+    if let Some(allowed) = &selector.databases
+        && let Some(index) = allowed.denied(spec, args, databases)
+    {
+        return Err(Denial { reason: Reason::Database, index });
+    }
     if !selector.allows_command(spec.id, args) && !spec.flags.has(flag::NO_AUTH) {
-        return Err(COMMAND_DENIED);
+        return Err(Denial { reason: Reason::Command, index: 0 });
     }
     let (reason, denied) = match spec.id {
         CommandId::Publish | CommandId::Spublish => {
@@ -110,6 +128,7 @@ impl Denial {
         match self.reason {
             Reason::Key => "No permissions to access a key".into(),
             Reason::Channel => "No permissions to access a channel".into(),
+            Reason::Database => "No permissions to access database".into(),
             _ => String::from_utf8_lossy(&self.explanation(user, spec, &[])).into_owned(),
         }
     }
@@ -119,6 +138,7 @@ impl Denial {
         let why = match self.reason {
             Reason::Key => "touch the specified keys",
             Reason::Channel => "access one of the channels used as arguments",
+            Reason::Database => "access the database",
             _ => "execute the command or subcommand",
         };
         format!(
@@ -134,6 +154,10 @@ impl Denial {
         let (verb, object, noun): (&[u8], _, &[u8]) = match self.reason {
             Reason::Key => (b"access", args[self.index], b"key"),
             Reason::Channel => (b"access", args[self.index], b"channel"),
+            Reason::Database => {
+                let text = b" has no permissions to access database ";
+                return [b"User ", user.name(), text, args[self.index]].concat();
+            }
             _ => (b"run", name.as_bytes(), b"command"),
         };
         [b"User ", user.name(), b" has no permissions to ", verb, b" the '", object, b"' ", noun]

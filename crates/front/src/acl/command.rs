@@ -4,7 +4,7 @@ use super::file_queue::{FileQueue, FileRequest};
 use super::log::Log;
 use super::selector::Selector;
 use super::user::{Hash, InvalidRule, RuleError, User, hash, hex};
-use super::{Acl, DEFAULT_USER};
+use super::{Acl, DEFAULT_USER, Databases};
 use crate::admission::Admission;
 use crate::connection::{Mode, wrong_arity};
 use crate::introspect::exists;
@@ -52,11 +52,11 @@ impl AclState {
         AclState { log: Log::default(), files: FileQueue::new(submit), key, counter: 0 }
     }
 
-    /// Runs a subcommand of ACL other than HELP.
+    /// Runs a subcommand of ACL other than HELP, on a server with this many `databases`.
     pub fn run(
         &mut self,
         (id, args): (CommandId, &[&[u8]]),
-        session: &Session,
+        (session, databases): (&Session, u32),
         (admission, mode): (&mut Admission, Mode),
         now: Now,
         reply: &mut Reply<'_>,
@@ -104,7 +104,7 @@ impl AclState {
                 None => reply.error(NOT_INTEGER),
             },
             (CommandId::AclDryrun, [name, request @ ..]) => {
-                dry_run(name, request, (admission, mode), reply);
+                dry_run(name, request, (admission, mode), Databases::of(session, databases), reply);
             }
             _ => reply.error(&format!(
                 "ERR unknown subcommand or wrong number of arguments for '{}'. Try ACL HELP.",
@@ -163,23 +163,25 @@ fn delete_users(acl: &mut Acl, names: &[&[u8]], reply: &mut Reply<'_>) -> Follow
 /// ACL GETUSER.
 fn write_user(user: &User, reply: &mut Reply<'_>) {
     let flags = user.flags();
-    reply.map(6);
+    // Redis has no such field, so it appears only if one of Valkey's database rules is in use.
+    let with_databases = user.selectors.iter().any(|selector| selector.databases.is_some());
+    reply.map(6 + usize::from(with_databases));
     reply.bulk(b"flags");
     reply.set(flags.len());
     flags.iter().for_each(|flag| reply.bulk(flag.as_bytes()));
     reply.bulk(b"passwords");
     reply.array(user.passwords.len());
     user.passwords.iter().for_each(|hash| reply.bulk(hex(hash).as_bytes()));
-    write_selector(&user.selectors[0], reply);
+    write_selector(&user.selectors[0], with_databases, reply);
     reply.bulk(b"selectors");
     reply.array(user.selectors.len() - 1);
     for selector in &user.selectors[1..] {
-        reply.map(3);
-        write_selector(selector, reply);
+        reply.map(3 + usize::from(with_databases));
+        write_selector(selector, with_databases, reply);
     }
 }
 
-fn write_selector(selector: &Selector, reply: &mut Reply<'_>) {
+fn write_selector(selector: &Selector, with_databases: bool, reply: &mut Reply<'_>) {
     for (name, rules) in [
         ("commands", selector.command_rules()),
         ("keys", &selector.key_rules()),
@@ -187,6 +189,11 @@ fn write_selector(selector: &Selector, reply: &mut Reply<'_>) {
     ] {
         reply.bulk(name.as_bytes());
         reply.bulk(&rules.join(&b' '));
+    }
+    if with_databases {
+        let rule = selector.databases.as_ref().map(|allowed| allowed.rule().unwrap_or_default());
+        reply.bulk(b"databases");
+        reply.bulk(rule.as_deref().unwrap_or(b"alldbs"));
     }
 }
 
@@ -206,6 +213,7 @@ fn dry_run(
     name: &[u8],
     args: &[&[u8]],
     (admission, mode): (&Admission, Mode),
+    databases: Databases,
     reply: &mut Reply<'_>,
 ) {
     let Some(user) = admission.acl.user(name) else {
@@ -221,7 +229,7 @@ fn dry_run(
     if !spec.accepts(args.len()) {
         return reply.error(&wrong_arity(spec));
     }
-    match user.check(spec, args) {
+    match user.check(spec, args, databases) {
         Ok(()) => reply.ok(),
         Err(denial) => reply.bulk(&denial.explanation(user, spec, args)),
     }

@@ -51,8 +51,8 @@ impl Violation {
         session: &Session,
         context: Context,
     ) -> Self {
-        let object = match denial.reason {
-            Reason::Command => spec.full_name().to_string().into_bytes(),
+        let object = match denial.index {
+            0 => spec.full_name().to_string().into_bytes(),
             _ => truncated(args[denial.index]),
         };
         Violation { reason: denial.reason, context, object, user: truncated(session.user.name()) }
@@ -90,7 +90,7 @@ pub struct Log {
     entries: VecDeque<Entry>,
     next_id: u64,
     /// By [`Reason`].
-    counters: [u64; 4],
+    counters: [u64; 5],
 }
 
 impl Log {
@@ -128,6 +128,7 @@ impl Log {
     pub fn counters(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let names = [
             "acl_access_denied_auth",
+            "acl_access_denied_db",
             "acl_access_denied_cmd",
             "acl_access_denied_key",
             "acl_access_denied_channel",
@@ -137,7 +138,7 @@ impl Log {
 
     /// CONFIG RESETSTAT.
     pub fn reset_counters(&mut self) {
-        self.counters = [0; 4];
+        self.counters = [0; 5];
     }
 
     pub(super) fn clear(&mut self) {
@@ -149,7 +150,7 @@ impl Log {
         reply.array(count.min(self.entries.len()));
         for entry in self.entries.iter().take(count) {
             let Violation { reason, context, object, user } = &entry.violation;
-            let reason = ["auth", "command", "key", "channel"][*reason as usize];
+            let reason = ["auth", "database", "command", "key", "channel"][*reason as usize];
             let context = ["toplevel", "multi", "lua"][*context as usize];
             reply.map(10);
             reply.bulk(b"count");

@@ -1,5 +1,6 @@
-//! A selector: the commands, keys and channels that may be used together in one request.
+//! A selector: the commands, keys, channels and databases that may be used together in one request.
 
+use super::databases::AllowedDatabases;
 use super::names::{self, Target};
 use super::user::{RuleError, has_spaces};
 use wire::command::{self, Command, CommandId};
@@ -22,6 +23,8 @@ pub(super) struct Selector {
     keys: Option<Vec<(Pattern, u8)>>,
     /// `None`: `allchannels`.
     channels: Option<Vec<Pattern>>,
+    /// `None`: `alldbs`.
+    pub(super) databases: Option<AllowedDatabases>,
 }
 
 /// A glob pattern.
@@ -57,6 +60,7 @@ impl Selector {
             command_rules: vec![b"-@all".into()],
             keys: Some(Vec::new()),
             channels: (!all_channels).then(Vec::new),
+            databases: None,
         }
     }
 
@@ -67,7 +71,10 @@ impl Selector {
     }
 
     pub(super) fn is_unrestricted(&self) -> bool {
-        self.keys.is_none() && self.channels.is_none() && self.commands == [u64::MAX; _]
+        self.keys.is_none()
+            && self.channels.is_none()
+            && self.databases.is_none()
+            && self.commands == [u64::MAX; _]
     }
 
     #[inline]
@@ -114,8 +121,9 @@ impl Selector {
             b"resetchannels" => self.channels = Some(Vec::new()),
             b"allcommands" | b"+@all" => self.reset_commands(true),
             b"nocommands" | b"-@all" => self.reset_commands(false),
-            b"alldbs" => {}
-            b"resetdbs" | [b'd', b'b', b'=', ..] => return Err(RuleError::Databases),
+            b"alldbs" => self.databases = None,
+            b"resetdbs" => self.databases = Some(AllowedDatabases::default()),
+            [b'd', b'b', b'=', list @ ..] => self.databases = Some(AllowedDatabases::parse(list)?),
             [b'~' | b'%', ..] => self.add_keys(rule)?,
             [b'&', ..] => {
                 let channels = self.channels.as_mut().ok_or(RuleError::AfterAllChannels)?;
@@ -193,7 +201,9 @@ impl Selector {
     pub(super) fn rules(&self) -> impl Iterator<Item = Vec<u8>> {
         let reset = self.channels.is_some().then(|| b"resetchannels".to_vec());
         let patterns = self.key_rules().into_iter().chain(reset).chain(self.channel_rules());
-        patterns.chain(self.command_rules.iter().cloned())
+        // Redis rejects `alldbs`, which is the default.
+        let databases = self.databases.iter().map(|it| it.rule().unwrap_or(b"resetdbs".into()));
+        patterns.chain(databases).chain(self.command_rules.iter().cloned())
     }
 
     pub(super) fn command_rules(&self) -> &[Vec<u8>] {

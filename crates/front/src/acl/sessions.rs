@@ -1,8 +1,8 @@
 //! Applies changes of users to the clients that are connected.
 
-use super::Acl;
 use super::selector::Selector;
 use super::user::User;
+use super::{Acl, Databases};
 use crate::pubsub::Topic;
 use crate::session::{Session, Sessions};
 use machine::ConnId;
@@ -38,7 +38,8 @@ impl Acl {
             return true;
         }
         session.set_user(Arc::clone(user));
-        let may_monitor = || user.check(command::get(CommandId::Monitor), &[b"monitor"]).is_ok();
+        let (monitor, databases) = (command::get(CommandId::Monitor), Databases::of(session, 1));
+        let may_monitor = || user.check(monitor, &[b"monitor"], databases).is_ok();
         let mut names = session.push.subscribed.iter().flat_map(|subscribed| subscribed.iter());
         names.all(|(topic, name)| user.may_subscribe(name, topic == Topic::Pattern))
             && (!session.modes.monitor || may_monitor())

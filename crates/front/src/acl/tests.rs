@@ -16,7 +16,8 @@ fn with_user(rules: &str) -> Acl {
 fn denial(acl: &Acl, request: &str) -> Option<(Reason, usize)> {
     let args = words(request);
     let spec = resolve(wire::command::lookup(args[0]), &args, |_| true).expect(request);
-    let checked = acl.user(b"u").expect("it is set").check(spec, &args);
+    let checked =
+        acl.user(b"u").expect("it is set").check(spec, &args, Databases { selected: 0, count: 3 });
     checked.err().map(|denial| (denial.reason, denial.index))
 }
 
@@ -28,6 +29,26 @@ fn one_selector_must_allow_the_whole_request() {
     assert_eq!(denial(&acl, "mget a1 b1"), Some((Reason::Key, 2)));
     assert_eq!(denial(&acl, "set b1 x"), Some((Reason::Key, 1)));
     assert_eq!(denial(&acl, "get a1"), Some((Reason::Command, 0)));
+}
+
+#[test]
+fn database_rules_cover_the_selected_database_and_those_in_arguments() {
+    let (other, two) = (with_user("+@all ~* db=1"), with_user("+@all ~* db=0,1,7"));
+    for (acl, request, index) in [
+        (&other, "get a", Some(0)),
+        (&other, "dbsize", Some(0)),
+        (&other, "move a 1", Some(0)),
+        (&other, "select 1", None),
+        (&other, "ping", None),
+        (&two, "copy a 2 db 1", None),
+        (&two, "copy a b db 1 replace db 2", Some(7)),
+        (&two, "move a 2", Some(2)),
+        (&two, "swapdb 0 2", Some(2)),
+        (&two, "flushall", Some(0)),
+        (&with_user("+@all db=0,1,2"), "flushall", None),
+    ] {
+        assert_eq!(denial(acl, request), index.map(|index| (Reason::Database, index)), "{request}");
+    }
 }
 
 #[test]
@@ -51,8 +72,8 @@ fn names_that_holdfast_lacks_are_kept_and_misspelt_ones_are_rejected() {
         ("-flushal", RuleError::UnknownName),
         ("-@dangerus", RuleError::UnknownName),
         ("-get|a.b", RuleError::UnknownName),
-        ("db=0,1", RuleError::Databases),
-        ("(resetdbs)", RuleError::Databases),
+        ("db=0,", RuleError::Syntax),
+        ("(db=-1)", RuleError::DatabaseOutOfRange),
         ("+select|0\n+@all", RuleError::Syntax),
     ] {
         let result = Acl::default().set_user(b"u", &[rule.as_bytes()]);
@@ -62,8 +83,8 @@ fn names_that_holdfast_lacks_are_kept_and_misspelt_ones_are_rejected() {
 
 #[test]
 fn both_file_formats_restore_awkward_users() {
-    let mut acl = with_user("on >a >b %RW~* ~it's ~\\* &\"é\" +select|1");
-    acl.set_user(b"u", &[br#"(~a) "~b\"" '&c"' +get)"#]).unwrap();
+    let mut acl = with_user("on >a >b %RW~* ~it's ~\\* &\"é\" +select|1 db=2,1");
+    acl.set_user(b"u", &[br#"(~a) "~b\"" '&c"' +get resetdbs)"#]).unwrap();
     let mut loaded = Acl::default();
     loaded.load(&acl.dump()).unwrap();
     assert_eq!(loaded, acl);
@@ -93,9 +114,9 @@ fn requirepass_protects_a_default_user_that_the_file_omits() {
     let mut acl = Acl::with_password(b"pw");
     acl.load(b"\xEF\xBB\xBF# Users\r\nuser a on >x\r\n").unwrap();
     assert!(acl.authenticate(b"a", b"x").is_some() && acl.authenticate(b"a", b"pw").is_none());
-    assert!(acl.default_user().requires_auth() && !acl.overrides_requirepass());
+    assert!(acl.default_user().requires_auth() && acl.requirepass_warning().is_none());
     acl.load(b"user default on nopass").unwrap();
-    assert!(!acl.default_user().requires_auth() && acl.overrides_requirepass());
+    assert!(!acl.default_user().requires_auth() && acl.requirepass_warning().is_some());
 }
 
 #[test]

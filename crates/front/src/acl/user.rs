@@ -41,8 +41,8 @@ pub enum RuleError {
     SubcommandArgument,
     /// A selector is not closed.
     UnmatchedParenthesis,
-    /// It is one of Valkey's database restrictions.
-    Databases,
+    /// A database number is negative or too large.
+    DatabaseOutOfRange,
     /// The user's name is invalid.
     UserName,
 }
@@ -70,9 +70,7 @@ impl fmt::Display for RuleError {
             }
             RuleError::SubcommandArgument => "Allowing first-arg of a subcommand is not supported",
             RuleError::UnmatchedParenthesis => "Unmatched parenthesis in selector definition",
-            RuleError::Databases => {
-                "Database rules ('db=', 'resetdbs') are not supported. Use key patterns instead"
-            }
+            RuleError::DatabaseOutOfRange => "The provided database ID is out of range",
             RuleError::UserName => "Usernames can't contain spaces or null characters",
         })
     }

@@ -28,6 +28,9 @@ pub(crate) fn run(
         return Err(why.into());
     }
     acl_file::load(&mut config).inspect_err(|why| log(Level::Warning, why))?;
+    if let Some(warning) = config.admission.acl.requirepass_warning() {
+        log(Level::Warning, warning);
+    }
     let _pid_file = PidFile::write(&config).inspect_err(|why| log(Level::Warning, why));
     adjust_open_files_limit(&mut config, &mut log)?;
     let clients_with_proxy = forwarding::client_limit(config.admission.max_clients)?;

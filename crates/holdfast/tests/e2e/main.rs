@@ -1,5 +1,8 @@
 //! End-to-end tests with real processes, sockets and files, and no program but Holdfast.
 
+mod acl;
+mod acl_deployments;
+mod acl_proxy;
 mod admin;
 mod admission;
 mod aof;

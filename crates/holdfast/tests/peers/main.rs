@@ -3,6 +3,7 @@
 //! Where Redis's behaviour is defined, the same bytes go to a `redis-server` as well, and the
 //! replies must be equal. `cargo xtask test` runs these; `cargo test` does not.
 
+mod acl;
 mod admin;
 mod aof;
 mod aof_replay;

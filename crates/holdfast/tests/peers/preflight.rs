@@ -137,30 +137,27 @@ fn missing_commands_and_types_are_blockers() {
 }
 
 #[test]
-fn users_and_rejected_settings_are_blockers() {
+fn users_are_no_blockers_and_ignored_settings_are_warnings() {
     let arguments = ["--aclfile", "/dev/null", "--hz", "50"];
     let server = start(Program::Redis72, &arguments);
     let mut client = server.client();
-    execute(&mut client, &["ACL SETUSER app on >secret", "ACL SETUSER default -flushall"]);
-    execute(&mut client, &["CONFIG SET tls-key-file-pass secret", "CONFIG SET maxmemory 1gb"]);
-    let report = report(&server, &[], "blocked");
-    assert_eq!(subjects(&report, "blockers"), ["settings aclfile", "users app", "users default"]);
-    assert_eq!(
-        subjects(&report, "warnings"),
-        ["commands ACL SETUSER", "settings hz", "settings tls-key-file-pass"]
+    execute(
+        &mut client,
+        &["ACL SETUSER app on >secret (~a +get)", "ACL SETUSER default -flushall"],
     );
+    execute(&mut client, &["CONFIG SET tls-key-file-pass secret", "CONFIG SET maxmemory 1gb"]);
+    let report = report(&server, &[], "ready");
+    assert_eq!(subjects(&report, "warnings"), ["settings hz", "settings tls-key-file-pass"]);
     assert!(!report.to_string().contains("secret"), "{report:#}");
 }
 
 #[test]
-fn a_password_that_only_acl_sets_is_a_warning() {
+fn a_user_that_holdfast_would_reject_is_a_blocker() {
     let server = start(Program::Redis72, &[]);
-    let mut client = server.client();
-    execute(&mut client, &["ACL SETUSER default >secret"]);
-    let warnings = || subjects(&report(&server, &["-a", "secret"], "ready"), "warnings");
-    assert_eq!(warnings(), ["commands ACL SETUSER", "users default"]);
-    execute(&mut client, &["CONFIG SET requirepass secret"]);
-    assert_eq!(warnings(), ["commands ACL SETUSER"]);
+    // Redis lists this pattern without quotes, in a line that it cannot load itself.
+    assert_eq!(server.client().call(&["ACL", "SETUSER", "app", ">secret", "(~a) +get)"]), "+OK");
+    let report = report(&server, &[], "blocked");
+    assert_eq!(subjects(&report, "blockers"), ["users app"]);
 }
 
 #[test]

@@ -22,7 +22,8 @@ impl Node {
         let server = (&mut self.config.admission, mode);
         // A transaction must complete in one event-loop iteration, so it cannot wait for a file.
         let in_transaction = session.transaction.running.is_some();
-        match self.acl.run((id, args), session, server, cx.now, &mut reply) {
+        let client = (&*session, self.data.keyspace.databases());
+        match self.acl.run((id, args), client, server, cx.now, &mut reply) {
             FollowUp::None => {}
             FollowUp::UsersChanged => self.apply_users(Some(session), cx.out),
             FollowUp::File(FileRequest::Load) if in_transaction => {

@@ -320,7 +320,9 @@ mod tests {
     fn user_lines_apply_after_the_other_directives() {
         let text = b"user default on >a\nuser u on\nrequirepass b\nacl-pubsub-default allchannels";
         let acl = settings(text).unwrap().admission.acl;
-        assert!(acl.authenticate(b"default", b"a").is_some() && acl.overrides_requirepass());
+        assert!(
+            acl.authenticate(b"default", b"a").is_some() && acl.requirepass_warning().is_some()
+        );
         assert!(acl.dump().ends_with(b"user u on sanitize-payload &* -@all\n"));
     }
 
@@ -330,7 +332,7 @@ mod tests {
             ("user a on >my secret", "Error in user declaration: Syntax error"),
             ("user a >secret +gett", "Error in user declaration '+gett': Unknown command"),
             ("user a\nuser a >secret", "Duplicate user found"),
-            ("user a >secret db=1", "Database rules"),
+            ("user a >secret db=-1", "out of range"),
             ("user a >secret\naclfile users.acl", "either an ACL file or"),
             ("usr a >secret", "Bad directive"),
             ("requirepass my secret", "wrong number of arguments"),

@@ -4,7 +4,8 @@ use super::lines_of_arguments;
 
 /// Whether command-line flags contain a password.
 pub fn has_secret_argument<A: AsRef<[u8]>>(args: &[A]) -> bool {
-    let text = lines_of_arguments(args);
+    let first_flag = args.iter().position(|arg| arg.as_ref().starts_with(b"--"));
+    let text = lines_of_arguments(&args[first_flag.unwrap_or(args.len())..]);
     String::from_utf8_lossy(&text).lines().any(|line| public_words(line).is_some())
 }
 
@@ -28,7 +29,9 @@ fn public_words(line: &str) -> Option<usize> {
     match words[..] {
         [name, ..] if is_secret(name) => Some(1),
         ["user", ..] => Some(2),
-        [_, option, ..] if option.contains("-pas") => Some(2),
+        [_, option, ..] if option.starts_with("auth-pa") || option.starts_with("sentinel-pa") => {
+            Some(2)
+        }
         _ => words.iter().any(is_password_rule).then_some(1),
     }
 }

@@ -10,10 +10,7 @@ impl Config {
             (name, Support::Ignored) if self.inactive.contains_key(name) => {
                 Some(format!("The directive '{name}' is accepted, but has no effect"))
             }
-            ("requirepass", _) if self.admission.acl.overrides_requirepass() => Some(String::from(
-                "requirepass does not authenticate clients: the definition of the 'default' user \
-                 overrides it. Check ACL GETUSER default",
-            )),
+            ("requirepass", _) => self.admission.acl.requirepass_warning().map(String::from),
             ("maxmemory-policy", _) if self.memory.policy.lrm => Some(format!(
                 "maxmemory-policy {} evicts the least recently used keys: unlike in Redis, reads \
                  count as well as writes",

@@ -3,12 +3,28 @@
 use super::admit::CommandRejection;
 use crate::clients::{client_stats, kind};
 use crate::node::Node;
-use front::acl::{Context, Denial, Violation};
+use front::acl::{Context, Databases, Denial, Violation};
 use front::{Session, gate};
 use machine::{Now, Out};
 use wire::command::Command;
 
 impl Node {
+    /// Checks a request against the permissions of the session's user.
+    #[inline]
+    pub(super) fn check_user(
+        &self,
+        spec: &Command,
+        args: &[&[u8]],
+        session: &Session,
+    ) -> Result<(), Denial> {
+        session.user().check(spec, args, self.databases_of(session))
+    }
+
+    #[inline]
+    pub(super) fn databases_of(&self, session: &Session) -> Databases {
+        Databases::of(session, self.data.keyspace.databases())
+    }
+
     /// Returns the error for a request that the client's user may not send.
     #[cold]
     pub(super) fn deny(
@@ -42,7 +58,7 @@ impl Node {
         if !session.is_restricted() {
             return Ok(());
         }
-        session.user().check(spec, args).inspect_err(|denial| {
+        self.check_user(spec, args, session).inspect_err(|denial| {
             let violation = Violation::of_request(*denial, (spec, args), session, context);
             self.log_violation(violation, session, now, out);
         })

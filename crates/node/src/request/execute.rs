@@ -174,7 +174,7 @@ impl Node {
         let closed = session.closed_gates | self.active_gates;
         let mut shut = self.stages.admit && closed & (demands | gate::RESTRICTED) != 0;
         if shut && session.is_restricted() {
-            if let Err(denial) = session.user().check(spec, args) {
+            if let Err(denial) = self.check_user(spec, args, session) {
                 return Err(self.deny(denial, (spec, args), session, (cx.now, cx.out)));
             }
             shut = closed & demands != 0;
@@ -345,7 +345,11 @@ impl Node {
         }
         self.data.counters.denies_patterns =
             session.closed_gates & self.specs[spec.id as usize].demands & gate::PATTERNS != 0
-                && !session.user().may_read_any_key(spec, call.request.args);
+                && !session.user().may_read_any_key(
+                    spec,
+                    call.request.args,
+                    self.databases_of(session),
+                );
         if self.is_importing() && self.specs[spec.id as usize].handler.is_some() {
             let outer = std::mem::replace(&mut self.data.expired, import_rule(spec, session));
             self.run(spec, session, call, cx);

@@ -147,7 +147,7 @@ impl Host for ScriptHost<'_> {
         // Missing arguments are taken as empty, so that the command alone can be asked about.
         let mut args = args.to_vec();
         args.resize(args.len().max(spec.arity.unsigned_abs().into()), b"");
-        Some(self.session.user().check(spec, &args).is_ok())
+        Some(self.node.check_user(spec, &args, self.session).is_ok())
     }
 
     fn log(&mut self, level: Level, text: &[u8]) {

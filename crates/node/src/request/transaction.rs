@@ -63,6 +63,7 @@ impl Node {
         call: &Call<'_>,
         cx: &mut RequestContext<'_>,
     ) {
+        let databases = self.databases_of(session);
         let Some(queue) = &mut session.transaction.queue else { return };
         Reply::new(cx.buffer, session.protocol).simple("QUEUED");
         if self.stages.clock {
@@ -73,6 +74,9 @@ impl Node {
             return;
         }
         queue.demands |= self.demands_in_queue(spec, call.request.args);
+        if spec.id == CommandId::Select {
+            queue.db = databases.parse(call.request.args[1]).or(queue.db);
+        }
         queue.requests.push(spec, call.request.args, call.request.bodies);
         if queue.requests.bytes() > self.config.admission.max_query {
             session.closing = true;
@@ -101,7 +105,7 @@ impl Node {
         let count = queue.requests.len();
         let changes_cluster = |index| {
             let (spec, args, _) = queue.requests.get(index);
-            is_change(spec.id) && session.user().check(spec, &args).is_ok()
+            is_change(spec.id) && self.check_user(spec, &args, session).is_ok()
         };
         if count > 0 && (0..count).all(changes_cluster) {
             return self.ask_cluster_all(&queue, session, cx.out);

@@ -1,6 +1,7 @@
 //! Complete servers on virtual time: clients, replication, persistence and faults.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
+mod acl;
 mod aof;
 mod backpressure;
 mod blocking;

@@ -266,8 +266,21 @@ fn credentials(id: CommandId, args: &[&[u8]]) -> Option<(Credentials, Option<Vec
             _ => None,
         };
     }
-    let at = args.iter().skip(2).position(|word| word.eq_ignore_ascii_case(b"auth"))? + 2;
-    let (user, password) = (args.get(at + 1)?, args.get(at + 2)?);
-    let rest = args[..at].iter().chain(&args[at + 3..]).map(|word| word.to_vec()).collect();
-    Some((of(Some(user), password), Some(rest)))
+    // As on a server, the last AUTH counts, and the argument of SETNAME is not an option.
+    let (mut kept, mut rest) = (args.get(..2)?.to_vec(), &args[2..]);
+    let mut found = None;
+    while !rest.is_empty() {
+        rest = match rest {
+            [word, user, password, rest @ ..] if word.eq_ignore_ascii_case(b"auth") => {
+                found = Some(of(Some(user), password));
+                rest
+            }
+            _ => {
+                let (option, rest) = rest.split_at(rest.len().min(2));
+                kept.extend(option);
+                rest
+            }
+        };
+    }
+    Some((found?, Some(kept.into_iter().map(<[u8]>::to_vec).collect())))
 }

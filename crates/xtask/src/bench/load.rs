@@ -12,6 +12,7 @@ use hdrhistogram::Histogram;
 use rustix::buffer::spare_capacity;
 use rustix::event::{Timespec, epoll};
 use rustix::fd::OwnedFd;
+use testkit::client::requests;
 
 use super::batch::{Batch, Keys, expected_reply};
 use super::options::Case;
@@ -62,6 +63,20 @@ impl Load {
             links.push(Link { stream, batch, written: 0, awaited: 0, sent_at: None });
         }
         Ok(Self { epoll, links, buffer: vec![0; 256 << 10] })
+    }
+
+    /// Creates a typical application user, and authenticates every connection as it.
+    pub(crate) fn log_in_restricted(&mut self) -> Result<()> {
+        let create = "ACL SETUSER bench reset on >pw ~other:* ~key:* +@read +@write -@dangerous";
+        for link in &mut self.links {
+            link.stream.write_all(&requests([create, "AUTH bench pw"]))?;
+            let mut replies = [0; 10];
+            link.stream.read_exact(&mut replies).context("authenticating")?;
+            if replies != *b"+OK\r\n+OK\r\n" {
+                bail!("wrong reply to ACL SETUSER or AUTH: {}", replies.escape_ascii());
+            }
+        }
+        Ok(())
     }
 
     /// Encodes the case's pipelines, sends one over every connection, and checks the replies byte

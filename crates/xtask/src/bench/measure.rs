@@ -52,6 +52,9 @@ pub(crate) fn rounds(
     let mut figures = Vec::new();
     for server in &*servers {
         let mut load = Load::connect(server.port, shape.connections)?;
+        if shape.acl {
+            load.log_in_restricted().with_context(|| server.name.clone())?;
+        }
         preload(&mut load, shape.keys, &value).with_context(|| server.name.clone())?;
         loads.push(load);
         let samples = cases.iter().map(|_| Vec::new()).collect();

@@ -81,6 +81,9 @@ pub(crate) struct Shape {
     /// Approximate duration of one case; every server gets the same number of requests
     #[arg(long, default_value_t = 1.0)]
     pub(crate) seconds: f64,
+    /// Connect to every server as an ACL user that is restricted to some commands and keys
+    #[arg(long, conflicts_with_all = ["proxies", "messages", "latency", "collections", "memory"])]
+    pub(crate) acl: bool,
 }
 
 /// The command of a case.

@@ -7,7 +7,7 @@ use crate::command::category::{
     IN_CONNECTION, IN_DANGEROUS, IN_KEYSPACE, IN_LIST, IN_SET, IN_SORTEDSET,
 };
 use crate::command::flag::{
-    BLOCKING, DENYOOM, FAST, LOADING, NONE, READONLY, STALE, TOUCHES_ARBITRARY_KEYS, WRITE,
+    DENYOOM, FAST, LOADING, NONE, READONLY, STALE, TOUCHES_ARBITRARY_KEYS, WRITE,
 };
 use crate::command::keys::uses::{ACCESS, DELETE, INCOMPLETE, INSERT, OW, RM, RO, RW, UPDATE};
 use crate::command::keys::{Begin, Find, KeySpec};
@@ -210,7 +210,7 @@ pub(super) const ROWS: [Command; 34] = [
         .about("3.0.0", "O(1)", "Waits until replicas have received this connection's writes.")
         .implemented()
         .tips(&["request_policy:all_shards", "response_policy:agg_min"]),
-    command(Id::Waitaof, "waitaof", 4, BLOCKING, IN_CONNECTION)
+    command(Id::Waitaof, "waitaof", 4, NONE, IN_CONNECTION)
         .about("7.2.0", "O(1)", "Waits until this connection's writes are on disk.")
         .implemented()
         .tips(&["request_policy:all_shards", "response_policy:agg_min"]),

@@ -48,7 +48,11 @@ pub(super) const ROWS: [Command; 28] = [
         .implemented(),
     command(Id::Hgetex, "hgetex", -5, WRITE | FAST, IN_HASH)
         .about("8.0.0", "O(N)", "Reads fields and changes their expiry.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | ACCESS }])
+        .keys(&[KeySpec {
+            begin: Begin::Index(1),
+            find: Find::Range(0, 1, 0),
+            uses: RW | ACCESS | UPDATE,
+        }])
         .implemented(),
     command(Id::Hincrby, "hincrby", 4, WRITE | DENYOOM | FAST, IN_HASH)
         .about("2.0.0", "O(1)", "Adds an amount to an integer field.")

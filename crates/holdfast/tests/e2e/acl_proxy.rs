@@ -1,0 +1,110 @@
+//! A client of a proxy port has the permissions that its user has on the servers.
+
+use crate::acl::{KEY_DENIED, log_in, ok};
+use crate::support::proxy::{proxy, start_pool};
+use testkit::client::Client;
+use testkit::{Program, Server, ServerOptions, ports, until, wait_for_port};
+
+/// A cluster of one node with these arguments, and an unrestricted client.
+fn cluster_node(arguments: &[&str]) -> (Server, Client) {
+    let node = Server::with(&[&["--cluster-enabled", "yes"], arguments].concat());
+    let mut admin = node.client();
+    ok(&mut admin, "CLUSTER ADDSLOTSRANGE 0 16383");
+    (node, admin)
+}
+
+/// Creates, restricts and deletes users while their clients are connected to `port`.
+fn assert_enforced(port: u16, admin: &mut Client) {
+    let mut default = Client::connect(port);
+    ok(&mut default, "MSET a1 x b1 y");
+    ok(admin, "ACL SETUSER a on >pw ~a* &news +@all");
+    ok(admin, "ACL SETUSER b on >pw ~b* +@all");
+    ok(admin, "ACL SETUSER default off");
+    // Authenticated connections to the server exist by now, for a proxy that would share them.
+    let (mut a, mut b) = (log_in(port, "a"), log_in(port, "b"));
+    assert_eq!([a.line("GET a1"), a.line("GET b1")], ["x", KEY_DENIED]);
+    assert_eq!([b.line("GET b1"), b.line("MGET b1 a1")], ["y", KEY_DENIED]);
+    assert_eq!(a.line("BLPOP b2 0"), KEY_DENIED);
+    let mut unknown = Client::connect(port);
+    for line in ["AUTH a wrong", "HELLO 3 AUTH a pw AUTH b wrong", "AUTH default x"] {
+        assert!(unknown.line(line).starts_with("-WRONGPASS"), "{line}");
+        assert!(unknown.line("GET a1").starts_with("-NOAUTH"));
+    }
+    assert!(unknown.line("HELLO 3 SETNAME auth AUTH b pw").contains("proto: :3"));
+    assert_eq!(unknown.line("ACL WHOAMI"), "b");
+    // A connection on which one user has watched keys must not serve the next.
+    ok(&mut unknown, "WATCH b1");
+    ok(&mut unknown, "AUTH a pw");
+    assert_eq!(unknown.line("BLPOP b1 0"), KEY_DENIED);
+    assert_eq!(unknown.line("RESET"), "+RESET");
+    assert!(unknown.line("GET a1").starts_with("-NOAUTH"));
+
+    let mut subscriber = log_in(port, "a");
+    assert!(subscriber.line("SUBSCRIBE other").starts_with("-NOPERM"));
+    assert_eq!(subscriber.line("SUBSCRIBE news"), "[subscribe news :1]");
+    ok(admin, "ACL SETUSER a resetkeys resetchannels");
+    assert_eq!([a.line("GET a1"), subscriber.rest()], [KEY_DENIED, ""]);
+    assert_eq!(admin.line("ACL DELUSER b"), ":1");
+    b.send(b"GET b1\r\n");
+    let reply = b.rest_or_reply();
+    assert!(reply.is_empty() || reply.contains("WRONGPASS"), "{reply}");
+}
+
+#[test]
+fn at_a_cluster_proxy_port() {
+    let port = ports::reserve();
+    let (_node, mut admin) = cluster_node(&["--cluster-proxy-port", &port.to_string()]);
+    assert_enforced(port, &mut admin);
+    ok(&mut admin, "ACL SETUSER default on resetpass >pw resetkeys");
+    let mut default = until("the proxy knows the password", || {
+        let mut client = Client::connect(port);
+        (client.line("AUTH pw") == "+OK").then_some(client)
+    });
+    assert_eq!(default.line("GET a1"), KEY_DENIED);
+    assert!(default.line("ACL DELUSER a").contains("Send it to each server directly"));
+}
+
+#[test]
+fn at_a_standalone_cluster_proxy_with_a_user_of_its_own() {
+    let (node, mut admin) = cluster_node(&[]);
+    ok(&mut admin, "ACL SETUSER proxy on >pw +cluster|slots");
+    let seed = format!("127.0.0.1:{}", node.port);
+    let proxy = proxy(&["--cluster", &seed, "--user", "proxy", "--pass", "pw"]);
+    assert_enforced(proxy.port, &mut admin);
+}
+
+#[test]
+fn at_the_proxy_port_of_a_sentinel() {
+    let (server, port) = (Server::start(), ports::reserve());
+    let mut admin = server.client();
+    ok(&mut admin, "ACL SETUSER sentinel on >pw allchannels +@all");
+    let config = format!(
+        "sentinel monitor db 127.0.0.1 {} 1\nsentinel proxy-port db {port}\n\
+         sentinel auth-user db sentinel\nsentinel auth-pass db pw",
+        server.port
+    );
+    let _sentinel = ServerOptions::new(Program::Holdfast).sentinel(&config).start();
+    wait_for_port(port);
+    assert_enforced(port, &mut admin);
+}
+
+#[test]
+fn a_pool_has_the_permissions_of_the_default_user() {
+    let server = Server::with(&["--requirepass", "pw"]);
+    let mut admin = log_in(server.port, "default");
+    ok(&mut admin, "ACL SETUSER other on >pw +ping");
+    let pool = start_pool(|port| {
+        format!(
+            "pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n  redis_auth: pw\n  servers:\n   \
+             - 127.0.0.1:{}:1\n",
+            server.port
+        )
+    });
+    let mut client = pool.client();
+    assert!(client.line("AUTH other pw").starts_with("-WRONGPASS"));
+    assert!(client.line("GET a").starts_with("-NOAUTH"));
+    ok(&mut client, "AUTH pw");
+    ok(&mut client, "SET a 1");
+    ok(&mut admin, "ACL SETUSER default resetkeys");
+    assert_eq!(client.line("GET a"), KEY_DENIED);
+}
