@@ -140,13 +140,10 @@ fn dry_runs_of_generated_users_match_redis_8_8() {
 
 #[test]
 fn dry_runs_with_database_rules_match_valkey() {
-    // Valkey 9.1.0 misses databases of the first three, unlike 9.1.2. The others are in
-    // `@blocking` there, but not in Redis 7.2.
-    compare_dry_runs(
-        Program::Valkey,
-        60,
-        &["cluster|flushslot", "copy", "move", "wait", "waitaof"],
-    );
+    // Valkey 9.1.0 checks less for the first four than 9.1.2. The others are in `@blocking` there,
+    // but not in Redis 7.2.
+    let skipped = ["cluster|flushslot", "copy", "move", "hgetex", "wait", "waitaof"];
+    compare_dry_runs(Program::Valkey, 60, &skipped);
 }
 
 /// The categories of a command and the permissions that its keys need, if the server has it.

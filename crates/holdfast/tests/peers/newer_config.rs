@@ -78,16 +78,21 @@ fn valkeys_name_for_the_reboot_period_is_read_and_kept() {
 }
 
 #[test]
-fn a_default_user_that_valkey_has_restricted_is_refused() {
-    for rule in ["db=0,1", "resetchannels", "-flushall", "resetkeys ~a*", ">other"] {
+fn a_default_user_that_valkey_has_restricted_stays_restricted() {
+    for (rule, request, error) in [
+        ("db=0,1", "SELECT 2", "-NOPERM"),
+        ("resetchannels", "PUBLISH a b", "-NOPERM"),
+        ("-flushall", "FLUSHALL", "-NOPERM"),
+        ("resetkeys ~a*", "GET b", "-NOPERM"),
+        (">other", "PING", "-NOAUTH"),
+    ] {
         let mut server = ServerOptions::new(Program::Valkey).config("").start();
         let mut client = server.client();
         assert_eq!(client.line(&format!("ACL SETUSER default {rule}")), "+OK");
         assert_eq!(client.line("CONFIG REWRITE"), "+OK");
         server.options.program = Program::Holdfast;
-        server.respawn().expect("a process");
-        assert_eq!(server.process.wait().code(), Some(1), "{rule}");
-        assert!(server.process.log().contains("ACL is not implemented"), "{rule}");
+        server.restart();
+        assert!(server.client().line(request).starts_with(error), "{rule}");
     }
 }
 
