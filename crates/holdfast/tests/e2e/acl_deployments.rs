@@ -94,7 +94,7 @@ fn sentinels(primary: &Server) -> [Server; 2] {
          +sentinel|is-master-down-by-addr\n\
          sentinel sentinel-user peer\nsentinel sentinel-pass pw\n\
          sentinel monitor db 127.0.0.1 {} 2\nsentinel failover-timeout db 5000\n\
-         sentinel down-after-milliseconds db 1000\n\
+         sentinel down-after-milliseconds db 600000\n\
          sentinel auth-user db sentinel\nsentinel auth-pass db pw",
         primary.port
     );
