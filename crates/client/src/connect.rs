@@ -1,6 +1,6 @@
 //! Connects to a server, resolving its host name first if needed.
 
-use alloc::string::String;
+use alloc::{string::String, vec::Vec};
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 use machine::{Action, NetError, Out, Token};
 
@@ -24,16 +24,30 @@ pub struct ConnectAttempt {
     port: u16,
     source: Option<IpAddr>,
     resolving: bool,
+    /// With TLS, the host as it was configured.
+    tls_host: Option<String>,
 }
 
 impl ConnectAttempt {
     /// Starts an attempt. `token` must be unused; `source` is an optional local address to bind.
     pub fn begin(target: &Target, source: Option<IpAddr>, token: Token, out: &mut Out) -> Self {
-        let mut reach = ConnectAttempt { token, port: target.port, source, resolving: false };
+        Self::begin_with(target, source, false, token, out)
+    }
+
+    /// As [`ConnectAttempt::begin`], with TLS if `tls` is set. A Unix socket never uses TLS.
+    pub fn begin_with(
+        target: &Target,
+        source: Option<IpAddr>,
+        tls: bool,
+        token: Token,
+        out: &mut Out,
+    ) -> Self {
+        let (port, tls_host) = (target.port, tls.then(|| target.host.clone()));
+        let mut reach = ConnectAttempt { token, port, source, resolving: false, tls_host };
         if target.host.starts_with('/') {
             out.act(Action::ConnectLocal { token, path: target.host.clone() });
         } else if let Some(ip) = address(&target.host) {
-            reach.connect(ip, out);
+            reach.connect(&[ip], out);
         } else {
             reach.resolving = true;
             out.act(Action::Resolve { token, host: target.host.clone() });
@@ -46,12 +60,27 @@ impl ConnectAttempt {
     /// # Errors
     /// `addresses` is empty.
     pub fn to_addresses(
-        (addresses, port): (&[IpAddr], u16),
+        addresses: (&[IpAddr], u16),
         source: Option<IpAddr>,
         token: Token,
         out: &mut Out,
     ) -> Result<Self, NetError> {
-        let mut reach = ConnectAttempt { token, port, source, resolving: true };
+        Self::to_addresses_with(addresses, source, None, token, out)
+    }
+
+    /// As [`ConnectAttempt::to_addresses`], with TLS if `tls_host` names the host.
+    ///
+    /// # Errors
+    /// `addresses` is empty.
+    pub fn to_addresses_with(
+        (addresses, port): (&[IpAddr], u16),
+        source: Option<IpAddr>,
+        tls_host: Option<&str>,
+        token: Token,
+        out: &mut Out,
+    ) -> Result<Self, NetError> {
+        let tls_host = tls_host.map(String::from);
+        let mut reach = ConnectAttempt { token, port, source, resolving: true, tls_host };
         reach.resolved(addresses, out).map(|()| reach)
     }
 
@@ -68,22 +97,25 @@ impl ConnectAttempt {
     /// Handles the DNS result by connecting to the first address that accepts. Fails if there is
     /// none.
     pub fn resolved(&mut self, addresses: &[IpAddr], out: &mut Out) -> Result<(), NetError> {
-        match addresses {
-            [] => return Err(NetError::NotFound),
-            [ip] => self.connect(*ip, out),
-            _ => {
-                self.resolving = false;
-                let to = addresses.iter().map(|ip| SocketAddr::new(*ip, self.port)).collect();
-                out.act(Action::ConnectAny { token: self.token, to, from: self.source });
-            }
+        if addresses.is_empty() {
+            return Err(NetError::NotFound);
         }
+        self.connect(addresses, out);
         Ok(())
     }
 
-    fn connect(&mut self, ip: IpAddr, out: &mut Out) {
+    fn connect(&mut self, addresses: &[IpAddr], out: &mut Out) {
         self.resolving = false;
-        let to = SocketAddr::new(ip, self.port);
-        out.act(Action::Connect { token: self.token, to, from: self.source });
+        let (token, from) = (self.token, self.source);
+        let to: Vec<_> = addresses.iter().map(|ip| SocketAddr::new(*ip, self.port)).collect();
+        out.act(match (&self.tls_host, &to[..]) {
+            (Some(host), _) => {
+                let server_name = address(host).is_none().then(|| host.clone());
+                Action::ConnectTls { token, to, from, server_name }
+            }
+            (None, &[to]) => Action::Connect { token, to, from },
+            (None, _) => Action::ConnectAny { token, to, from },
+        });
     }
 }
 
@@ -100,7 +132,6 @@ fn address(host: &str) -> Option<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloc::vec::Vec;
     use core::net::Ipv4Addr;
     use machine::Stopwatch;
 
@@ -151,6 +182,21 @@ mod tests {
         assert!(!reach.is_resolving());
         let all = addresses.map(|ip| SocketAddr::new(ip, 6379));
         assert!(matches!(asked(&mut out), Action::ConnectAny { to, .. } if to == all));
+    }
+
+    #[test]
+    fn only_a_host_name_is_sent_as_sni() {
+        let mut out = Out::new(Stopwatch::Virtual(0));
+        for (host, sni) in [("db.example", Some("db.example")), ("127.0.0.1", None)] {
+            let target = Target { host: host.into(), port: 6379 };
+            let mut attempt = ConnectAttempt::begin_with(&target, None, true, TOKEN, &mut out);
+            if attempt.is_resolving() {
+                asked(&mut out);
+                assert_eq!(attempt.resolved(&[HERE], &mut out), Ok(()));
+            }
+            let Action::ConnectTls { server_name, .. } = asked(&mut out) else { panic!("no TLS") };
+            assert_eq!(server_name.as_deref(), sni);
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The actions that a state machine requests from its driver, other than writing bytes.
 
-use crate::{ConnId, Event, Span};
+use crate::{ConnId, Event, Span, TlsSettings};
 use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
 use core::any::Any;
 use core::fmt;
@@ -98,6 +98,8 @@ pub enum Crash {
 pub enum ListenOn {
     /// A TCP address; port 0 lets the system choose.
     Tcp(SocketAddr),
+    /// A TCP address whose clients use TLS. A server certificate must have been loaded.
+    Tls(SocketAddr),
     /// A Unix socket at this path, with these permission bits (0: as the umask leaves them).
     Unix {
         /// File system path.
@@ -268,6 +270,25 @@ pub enum Action {
         to: Vec<SocketAddr>,
         /// Source address, used if it can be bound.
         from: Option<IpAddr>,
+    },
+    /// As [`Action::ConnectAny`], followed by a TLS handshake. A peer that closes the connection
+    /// during the handshake is reported as a reset.
+    ConnectTls {
+        /// Identifies the attempt.
+        token: Token,
+        /// The addresses, in order of preference.
+        to: Vec<SocketAddr>,
+        /// Source address, used if it can be bound.
+        from: Option<IpAddr>,
+        /// The host name to send as SNI. The certificate need not contain it.
+        server_name: Option<String>,
+    },
+    /// Loads the TLS configuration of the process; see [`Out::load_tls`](crate::Out::load_tls).
+    LoadTls {
+        /// Identifies the job.
+        ticket: Ticket,
+        /// What to load.
+        settings: Box<TlsSettings>,
     },
     /// Connects to a Unix socket of this host; answered as [`Action::Connect`] is.
     ConnectLocal {

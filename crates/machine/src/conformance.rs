@@ -7,6 +7,9 @@ mod input;
 mod network;
 mod output;
 mod probe;
+mod tls;
+
+pub use tls::OverTls;
 
 use crate::Machine;
 use alloc::{boxed::Box, format, string::String, vec::Vec};

@@ -45,6 +45,8 @@ pub enum NetError {
     Denied,
     /// The host name did not resolve.
     NotFound,
+    /// The TLS handshake or a record failed. The driver logs the cause.
+    Tls,
     /// Any other error, with its `errno`.
     Other(i32),
 }
@@ -324,6 +326,7 @@ impl fmt::Display for NetError {
             NetError::AddressNotAvailable => "Cannot assign requested address",
             NetError::Denied => "Permission denied",
             NetError::NotFound => "Name or service not known",
+            NetError::Tls => "TLS error",
             NetError::Other(code) => return write!(f, "Network error {code}"),
         })
     }

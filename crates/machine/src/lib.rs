@@ -31,6 +31,8 @@
 //!    waiting does not time out.
 //! 8. An iteration accepts at most [`TURN_CONNS`] connections per listener and reports at most as
 //!    many closes; the rest wait for later iterations.
+//! 9. A TLS connection is reported after its handshake and then behaves like any other. Byte
+//!    counts refer to plaintext.
 //!
 //! # State machine obligations
 //!
@@ -49,6 +51,7 @@ mod out;
 mod output;
 mod rng;
 mod time;
+mod tls;
 
 pub use action::{
     Action, Address, AnyMessage, Crash, FileId, FileOp, Job, Level, ListenOn, OpenMode, Ticket,
@@ -62,6 +65,9 @@ pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};
 pub use output::{OpenBarriers, Output, OutputBarrier};
 pub use rng::Rng;
 pub use time::{Instant, Now, Span, UnixMicros};
+pub use tls::{
+    CertificateInfo, ClientAuth, ClientCertificate, TlsIdentity, TlsInfo, TlsLoaded, TlsSettings,
+};
 
 /// Maximum input delivered per connection and iteration, in bytes.
 pub const TURN_INPUT: usize = 64 * 1024;

@@ -1,10 +1,10 @@
 //! The output and actions that a state machine passes to its driver.
 
 use crate::{
-    Action, Address, AnyMessage, ConnId, FileOp, Job, Level, OpenBarriers, Output, OutputBarrier,
-    Span, Ticket,
+    Action, Address, AnyMessage, ClientCertificate, ConnId, FileOp, Job, Level, OpenBarriers,
+    Output, OutputBarrier, Span, Ticket, TlsSettings,
 };
-use alloc::{string::String, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
 use core::fmt::Write;
 use core::ops::Range;
 
@@ -49,7 +49,7 @@ pub struct Out {
     settings: Settings,
 }
 
-/// Driver settings that the state machine controls.
+/// Rarely used values that the state machine and the driver exchange.
 struct Settings {
     /// Minimum log level; `None` disables logging.
     least: Option<Level>,
@@ -57,6 +57,8 @@ struct Settings {
     host: Option<HostSettings>,
     /// Connections outlive the end of their input.
     half_open: bool,
+    /// That of the connection that is being accepted.
+    client_certificate: Option<Box<ClientCertificate>>,
 }
 
 /// Settings of the process that a machine may change while it runs. Drivers that have no such
@@ -326,6 +328,21 @@ impl Out {
         ticket
     }
 
+    /// Reads the files of `settings` on another thread and, if they are valid, uses them for all
+    /// later handshakes of the process. [`Event::JobDone`](crate::Event::JobDone) carries a
+    /// [`TlsLoaded`](crate::TlsLoaded). Loads complete in request order.
+    pub fn load_tls(&mut self, settings: TlsSettings) -> Ticket {
+        let ticket = self.ticket();
+        self.act(Action::LoadTls { ticket, settings: Box::new(settings) });
+        ticket
+    }
+
+    /// The verified certificate of the current [`Event::Accepted`](crate::Event::Accepted), if the
+    /// client presented one.
+    pub fn take_client_certificate(&mut self) -> Option<ClientCertificate> {
+        self.settings.client_certificate.take().map(|certificate| *certificate)
+    }
+
     /// Sends a message to another machine.
     pub fn send_message(&mut self, to: Address, letter: AnyMessage) {
         self.act(Action::Message { to, letter });
@@ -385,8 +402,18 @@ impl Out {
             opened: OpenBarriers::default(),
             stopwatch,
             memory: None,
-            settings: Settings { least: Some(Level::Debug), host: None, half_open: false },
+            settings: Settings {
+                least: Some(Level::Debug),
+                host: None,
+                half_open: false,
+                client_certificate: None,
+            },
         }
+    }
+
+    /// Sets what [`Out::take_client_certificate`] returns. The driver clears it after the call.
+    pub fn set_client_certificate(&mut self, certificate: Option<ClientCertificate>) {
+        self.settings.client_certificate = certificate.map(Box::new);
     }
 
     /// Sets where [`Out::memory`] comes from.

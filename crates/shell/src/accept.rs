@@ -2,9 +2,10 @@
 
 use crate::conn::Conn;
 use crate::driver::{DeferredEvent, Driver, LISTENERS};
+use crate::handshakes::Side;
 use crate::net;
 use crate::stream::{AnyStream, Socket, Stream};
-use machine::{Event, Instant, Level, ListenOn, Machine, Peer, Span, TURN_CONNS, Token};
+use machine::{Event, Instant, Level, ListenOn, Machine, NetError, Peer, Span, TURN_CONNS, Token};
 use mio::Interest;
 use mio::unix::SourceFd;
 use rustix::fd::{AsRawFd, OwnedFd};
@@ -36,13 +37,18 @@ impl Drop for Listener {
 impl<M: Machine> Driver<M> {
     pub(crate) fn listen(&mut self, token: Token, on: ListenOn, backlog: u32) {
         let more = match &on {
-            ListenOn::Tcp(address) => self.further(*address),
+            ListenOn::Tls(_) if !self.sockets.tls.context.can_accept() => {
+                (self.callbacks.log)(Level::Warning, "No tls-cert-file configured!");
+                return self.later.push_back(DeferredEvent::ListenFailed(token, NetError::Tls));
+            }
+            ListenOn::Tcp(address) => self.further(*address, ListenOn::Tcp),
+            ListenOn::Tls(address) => self.further(*address, ListenOn::Tls),
             ListenOn::Unix { .. } => Vec::new(),
         };
         let mut made = self.listen_on(token, on, backlog);
-        for (address, must) in more {
+        for (on, must) in more {
             if made.is_ok()
-                && let Err(errno) = self.listen_on(token, ListenOn::Tcp(address), backlog)
+                && let Err(errno) = self.listen_on(token, on, backlog)
                 && (must || errno == Errno::ADDRINUSE)
             {
                 self.unlisten(token);
@@ -56,9 +62,9 @@ impl<M: Machine> Driver<M> {
     }
 
     /// The additional addresses to bind, and whether each is required.
-    fn further(&self, first: SocketAddr) -> Vec<(SocketAddr, bool)> {
+    fn further(&self, first: SocketAddr, on: fn(SocketAddr) -> ListenOn) -> Vec<(ListenOn, bool)> {
         let more = self.sockets.also_at.iter().filter(|(ip, _)| *ip != first.ip());
-        more.map(|(ip, must)| (SocketAddr::new(*ip, first.port()), *must)).collect()
+        more.map(|(ip, must)| (on(SocketAddr::new(*ip, first.port())), *must)).collect()
     }
 
     fn listen_on(
@@ -89,6 +95,11 @@ impl<M: Machine> Driver<M> {
                 *slot = None;
             }
         }
+    }
+
+    pub(crate) fn is_listening_with_tls(&self, token: Token) -> bool {
+        let mut listeners = self.listeners.iter().flatten();
+        listeners.any(|listener| listener.token == token && matches!(listener.on, ListenOn::Tls(_)))
     }
 
     /// Accepts pending connections on listener `index`.
@@ -123,13 +134,16 @@ impl<M: Machine> Driver<M> {
         let token = listener.token;
         let peer = match &listener.on {
             ListenOn::Unix { path, .. } => Peer::Unix { path: path.clone() },
-            ListenOn::Tcp(_) => {
+            ListenOn::Tcp(_) | ListenOn::Tls(_) => {
                 net::tune(&fd, self.sockets.keepalive);
                 // The connection is already gone; do not report it.
                 let Ok(peer) = net::peer(&fd) else { return };
                 peer
             }
         };
+        if let ListenOn::Tls(_) = listener.on {
+            return self.begin_handshake(Socket(fd), Side::Server(token), peer);
+        }
         let conn = Conn::new(AnyStream::Socket(Socket(fd)), None);
         if let Some(conn) = self.adopt(conn) {
             self.call(Event::Accepted { conn, listener: token, peer: &peer });

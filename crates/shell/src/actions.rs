@@ -4,6 +4,7 @@ use crate::clock::span;
 use crate::conn::Reads;
 use crate::crash;
 use crate::driver::Driver;
+use crate::handshakes::Side;
 use crate::net;
 use crate::stream::Stream;
 use machine::{Action, CloseReason, ConnId, Level, Machine};
@@ -42,21 +43,19 @@ impl<M: Machine> Driver<M> {
             Action::ConnectLocal { token, path } => {
                 self.begin_to_connect(token, net::connecting_local(&path));
             }
-            Action::ConnectAny { token, to, from } => self.begin_race(token, to, from),
+            Action::ConnectAny { token, to, from } => self.begin_race(token, to, from, None),
+            Action::ConnectTls { token, to, from, server_name } => {
+                self.begin_race(token, to, from, Some(Side::Client(token, server_name)));
+            }
+            Action::LoadTls { ticket, settings } => self.load_tls(ticket, settings),
             Action::Resolve { token, host } => self.offload.resolve(token, host),
             Action::HalfClose { conn } => {
                 if let Some(conn) = self.conns.get(conn) {
-                    net::half_close(conn.stream.fd());
+                    conn.stream.half_close();
                 }
             }
             Action::Close { conn, flush } => self.close(conn, flush),
-            Action::PauseReads { conn } => {
-                if let Some(conn) = self.conns.get(conn)
-                    && conn.reads == Reads::On
-                {
-                    conn.reads = Reads::Paused;
-                }
-            }
+            Action::PauseReads { conn } => self.pause_reads(conn),
             Action::ResumeReads { conn } => {
                 if let Some(c) = self.conns.get(conn) {
                     c.reads = Reads::On;
@@ -90,6 +89,12 @@ impl<M: Machine> Driver<M> {
             Action::Stall { span } => std::thread::sleep(Duration::from_nanos(span.0)),
             Action::Crash { how } => crash::trigger(how),
             Action::Exit { status } => self.exit = Some(status),
+        }
+    }
+
+    fn pause_reads(&mut self, id: ConnId) {
+        if let Some(conn) = self.conns.get(id).filter(|conn| conn.reads == Reads::On) {
+            conn.reads = Reads::Paused;
         }
     }
 

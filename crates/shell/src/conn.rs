@@ -119,6 +119,11 @@ impl Conns {
         id
     }
 
+    /// How many IDs are in use.
+    pub(crate) fn count(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+
     /// Puts a connection under [`Conns::next`].
     pub(crate) fn insert(&mut self, conn: Conn) -> ConnId {
         let id = self.next();

@@ -2,10 +2,12 @@
 
 use crate::conn::Conn;
 use crate::driver::{DeferredEvent, Driver};
+use crate::handshakes::Side;
 use crate::net;
 use crate::stream::{AnyStream, Socket, Stream};
-use machine::{ConnId, Event, Instant, Machine, NetError, Span, Token};
-use rustix::fd::OwnedFd;
+use machine::{ConnId, Event, Instant, Machine, NetError, Peer, Span, Token};
+use mio::unix::SourceFd;
+use rustix::fd::{AsRawFd, OwnedFd};
 use rustix::io::Errno;
 use rustix::net::sockopt;
 use std::net::{IpAddr, SocketAddr};
@@ -25,6 +27,8 @@ pub(crate) struct Race {
     pub(crate) next: Option<Instant>,
     /// The error of the first address, which is the one reported.
     error: NetError,
+    /// The TLS handshake that follows, if any.
+    handshake: Option<Side>,
 }
 
 impl<M: Machine> Driver<M> {
@@ -47,9 +51,18 @@ impl<M: Machine> Driver<M> {
     }
 
     /// Begins to connect to the first of these addresses that accepts.
-    pub(crate) fn begin_race(&mut self, token: Token, to: Vec<SocketAddr>, from: Option<IpAddr>) {
+    pub(crate) fn begin_race(
+        &mut self,
+        token: Token,
+        to: Vec<SocketAddr>,
+        from: Option<IpAddr>,
+        handshake: Option<Side>,
+    ) {
         let (open, error) = (Vec::new(), NetError::NotFound);
-        self.advance_race(token, Race { addresses: to, from, started: 0, open, next: None, error });
+        self.advance_race(
+            token,
+            Race { addresses: to, from, started: 0, open, next: None, error, handshake },
+        );
     }
 
     /// Starts the next address, or reports failure if none is left and none is connecting.
@@ -101,12 +114,28 @@ impl<M: Machine> Driver<M> {
         // No error and no peer: still under way.
         let Ok(peer) = peer else { return false };
         conn.connecting = None;
-        let open = self.sockets.races.remove(&token).map(|race| race.open).unwrap_or_default();
+        let race = self.sockets.races.remove(&token);
+        let (open, handshake) = race.map(|race| (race.open, race.handshake)).unwrap_or_default();
         for (loser, _) in open.into_iter().filter(|(other, _)| *other != id) {
             self.discard(loser);
         }
+        if let Some(side) = handshake {
+            self.move_to_handshake(id, side, peer);
+            return false;
+        }
         self.call(Event::Connected { conn: id, token, peer: &peer });
         true
+    }
+
+    /// Takes a connected socket out of the event loop. It gets a new ID after the handshake.
+    fn move_to_handshake(&mut self, id: ConnId, side: Side, peer: Peer) {
+        let Some(Conn { stream: AnyStream::Socket(socket), .. }) = self.conns.remove(id) else {
+            return;
+        };
+        self.conns.retire(id);
+        // If this fails, so does the later registration, which reports the failure.
+        let _ = self.poll.registry().deregister(&mut SourceFd(&socket.0.as_raw_fd()));
+        self.begin_handshake(socket, side, peer);
     }
 
     fn connect_failed(&mut self, id: ConnId, token: Token, why: NetError) {

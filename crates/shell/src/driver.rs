@@ -10,6 +10,7 @@ use crate::offload::Offload;
 use crate::options::{Allocator, LogSink, Options};
 use crate::read_batch::ReadBatch;
 use crate::signals::Signals;
+use crate::tls_conns::TlsConns;
 use crate::work_budget::WorkBudget;
 use crate::{Mailboxes, crash, memory_keeper, process_metrics, sys, title};
 use machine::{
@@ -43,11 +44,12 @@ pub(crate) enum DeferredEvent {
     ConnectFailed(Token, NetError),
 }
 
-/// Socket settings from [`Options`], and the connection attempts with several addresses.
+/// Socket settings from [`Options`], and the connections that are not established yet.
 pub(crate) struct Sockets {
     pub(crate) keepalive: Option<Duration>,
     pub(crate) also_at: Vec<(IpAddr, bool)>,
     pub(crate) races: BTreeMap<Token, Race>,
+    pub(crate) tls: TlsConns,
 }
 
 /// The driver's callbacks into the rest of the program.
@@ -136,7 +138,7 @@ impl<M: Machine> Driver<M> {
             gates_moved: false,
             opened: machine::OpenBarriers::default(),
             files: Files::new(options.dir, notifier.clone())?,
-            offload: Offload::new(notifier, options.children)?,
+            offload: Offload::new(notifier.clone(), options.children)?,
             notes,
             mailboxes: options.mailboxes,
             address: options.address,
@@ -154,6 +156,7 @@ impl<M: Machine> Driver<M> {
                 keepalive: options.keepalive,
                 also_at: options.extra_bind,
                 races: BTreeMap::new(),
+                tls: TlsConns::new(options.tls, notifier),
             },
             linger: options.linger,
             exit: None,
@@ -209,6 +212,7 @@ impl<M: Machine> Driver<M> {
         let at_once = !self.ready.is_empty()
             || !self.later.is_empty()
             || !self.unwritten.is_empty()
+            || !self.sockets.tls.finished.is_empty()
             || self.conns.has_deferred_closes()
             || self.background.is_wanted();
         if at_once {
@@ -318,6 +322,7 @@ impl<M: Machine> Driver<M> {
                     self.call(Event::Program { ticket, course })
                 }
                 Notification::Message(from, letter) => self.call(Event::Message { from, letter }),
+                Notification::Handshake(outcome) => self.sockets.tls.finished.push_back(*outcome),
             }
         }
     }
@@ -339,6 +344,10 @@ impl<M: Machine> Driver<M> {
                 busy = true;
                 self.accept(index);
             }
+        }
+        if !self.sockets.tls.finished.is_empty() {
+            busy = true;
+            self.deliver_handshakes();
         }
         if !self.sockets.races.is_empty() {
             self.advance_races();
@@ -449,6 +458,7 @@ impl<M: Machine> Driver<M> {
     /// Applies the state machine's process settings, as far as the OS allows.
     pub(crate) fn apply_host_settings(&mut self, settings: HostSettings) {
         self.sockets.keepalive = settings.keepalive.map(|idle| Duration::from_nanos(idle.0));
+        self.sockets.tls.max_connections = settings.connections as usize;
         let _ = crash::report(settings.crash_log);
         if let Some(text) = settings.title {
             title::show(&text);

@@ -7,7 +7,8 @@
 //! One event-loop iteration: poll, read both clocks, deliver what is ready (messages from other
 //! threads, connections in batches, then the deadline), deliver `TurnEnd`, write. If reading takes
 //! more than half a millisecond, an extra `TurnEnd` splits it. Other threads do file I/O, DNS
-//! lookups and offloaded jobs and report through one channel; they never touch a state machine.
+//! lookups, TLS handshakes and offloaded jobs and report through one channel; they never touch a
+//! state machine.
 #![allow(unsafe_code)]
 
 mod accept;
@@ -22,6 +23,7 @@ mod connect;
 pub mod crash;
 mod driver;
 mod files;
+mod handshakes;
 mod log;
 mod mailbox;
 mod memory_keeper;
@@ -39,6 +41,7 @@ mod signals;
 mod stream;
 mod sys;
 mod title;
+mod tls_conns;
 mod tsc;
 mod work_budget;
 mod writing;
@@ -52,3 +55,4 @@ pub use options::{Allocator, LogSink, Options};
 pub use sys::{
     SPARE_FILES, max_open_files, preallocate_fd_table, raise_open_files, shutdown_sockets,
 };
+pub use tls::Context as TlsContext;

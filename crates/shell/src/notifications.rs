@@ -1,5 +1,6 @@
 //! The channel by which other threads report to a driver.
 
+use crate::handshakes::Outcome;
 use machine::{Address, AnyMessage, ChildStatus, FileError, FileOutput, Ticket, Token};
 use mio::Waker;
 use std::collections::VecDeque;
@@ -16,6 +17,7 @@ pub(crate) enum Notification {
     Resolved(Token, Vec<IpAddr>),
     Program(Ticket, ChildStatus),
     Message(Address, AnyMessage),
+    Handshake(Box<Outcome>),
 }
 
 /// The end that other threads hold.

@@ -47,6 +47,8 @@ pub struct Options {
     pub linger: Duration,
     /// How child processes are treated.
     pub children: ChildOptions,
+    /// The TLS configuration. All drivers of a process get a clone of the same one.
+    pub tls: tls::Context,
 }
 
 impl Default for Options {
@@ -64,6 +66,7 @@ impl Default for Options {
             extra_bind: Vec::new(),
             linger: Duration::from_secs(10),
             children: ChildOptions::default(),
+            tls: tls::Context::default(),
         }
     }
 }

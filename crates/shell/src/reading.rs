@@ -4,7 +4,8 @@ use crate::buffer::{Body, fill};
 use crate::conn::{JOIN, Reads};
 use crate::driver::{DeferredEvent, Driver};
 use crate::net;
-use machine::{CloseReason, ConnId, Event, Machine, TURN_INPUT};
+use crate::stream::AnyStream;
+use machine::{CloseReason, ConnId, Event, Machine, NetError, TURN_INPUT};
 use std::io;
 use std::mem;
 use std::sync::Arc;
@@ -178,6 +179,14 @@ impl<M: Machine> Driver<M> {
             (Err(e), None) if e.kind() == io::ErrorKind::WouldBlock => {
                 conn.ending = false;
                 return;
+            }
+            (Err(e), _) if tls::is_tls_error(&e) => {
+                // In TLS 1.3, a client learns only now that its certificate was rejected.
+                if let AnyStream::Tls(tls) = &conn.stream {
+                    let (is_incoming, peer) = (tls.is_incoming, tls.peer.clone());
+                    self.log_tls_failure(is_incoming, &peer, &e);
+                }
+                CloseReason::Error(NetError::Tls)
             }
             (_, Some(broken)) => CloseReason::Error(broken),
             (Ok(_), None) if self.out.keeps_half_open() && conn.closing.is_none() => {

@@ -1,7 +1,9 @@
 //! An abstraction over the transports of a connection.
 
+use crate::net;
+use machine::Peer;
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
-use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags};
+use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags, Shutdown};
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
 
@@ -42,10 +44,93 @@ impl Stream for Socket {
     }
 }
 
+impl Socket {
+    /// Whether nothing has arrived: no data, no EOF and no error.
+    pub(crate) fn is_silent(&self) -> bool {
+        let peeked = rustix::net::recv(&self.0, &mut [0; 1], RecvFlags::PEEK);
+        peeked == Err(rustix::io::Errno::AGAIN)
+    }
+}
+
+impl io::Read for Socket {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        Ok(rustix::net::recv(&self.0, into, RecvFlags::empty())?.0)
+    }
+}
+
+impl io::Write for Socket {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Stream::write(self, bytes)
+    }
+
+    fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+        match pieces {
+            [piece] => Stream::write(self, piece),
+            _ => self.write_pieces(pieces),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A socket whose TLS handshake is complete. It keeps the two properties of a socket that the
+/// driver relies on: a short read leaves nothing to read, and written bytes are in the kernel.
+pub(crate) struct TlsSocket {
+    pub(crate) socket: Socket,
+    pub(crate) session: tls::Session,
+    /// For log lines: the socket forgets its peer after a reset.
+    pub(crate) peer: Peer,
+    pub(crate) is_incoming: bool,
+}
+
+impl TlsSocket {
+    #[inline(never)]
+    fn read(&mut self, into: &mut [MaybeUninit<u8>]) -> io::Result<usize> {
+        let mut filled = 0;
+        self.session.read(&mut self.socket, into.len(), true, |bytes| {
+            into[filled..][..bytes.len()].write_copy_of_slice(bytes);
+            filled += bytes.len();
+        })?;
+        if filled > 0 && self.session.has_ended() {
+            // An alert followed the data. This makes the poller report a hang-up, as a FIN would.
+            let _ = rustix::net::shutdown(&self.socket.0, Shutdown::Read);
+        }
+        Ok(filled)
+    }
+
+    #[inline(never)]
+    fn write(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.session.write(&mut self.socket, pieces)
+    }
+}
+
+impl Drop for TlsSocket {
+    fn drop(&mut self) {
+        // With unread input the close is a reset, and the peer must not take it for a clean end.
+        if rustix::io::ioctl_fionread(&self.socket.0) == Ok(0) {
+            self.session.close(&mut self.socket);
+        }
+    }
+}
+
 /// Any transport. An enum avoids dynamic dispatch on the hot path.
 pub(crate) enum AnyStream {
     /// A plain socket.
     Socket(Socket),
+    /// A socket with TLS.
+    Tls(Box<TlsSocket>),
+}
+
+impl AnyStream {
+    /// Closes the sending side.
+    pub(crate) fn half_close(&mut self) {
+        if let AnyStream::Tls(tls) = self {
+            tls.session.close(&mut tls.socket);
+        }
+        net::half_close(self.fd());
+    }
 }
 
 impl Stream for AnyStream {
@@ -53,6 +138,7 @@ impl Stream for AnyStream {
     fn read(&mut self, into: &mut [MaybeUninit<u8>]) -> io::Result<usize> {
         match self {
             AnyStream::Socket(socket) => socket.read(into),
+            AnyStream::Tls(tls) => tls.read(into),
         }
     }
 
@@ -60,18 +146,21 @@ impl Stream for AnyStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             AnyStream::Socket(socket) => socket.write(bytes),
+            AnyStream::Tls(tls) => tls.write(&[IoSlice::new(bytes)]),
         }
     }
 
     fn write_pieces(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         match self {
             AnyStream::Socket(socket) => socket.write_pieces(pieces),
+            AnyStream::Tls(tls) => tls.write(pieces),
         }
     }
 
     fn fd(&self) -> BorrowedFd<'_> {
         match self {
             AnyStream::Socket(socket) => socket.fd(),
+            AnyStream::Tls(tls) => tls.socket.fd(),
         }
     }
 }

@@ -5,7 +5,8 @@ use crate::network::{End, Holder, Packet, Stream};
 use crate::process::{Incoming, Process};
 use crate::world::HostId;
 use machine::{
-    Action, Address, AnyMessage, ChildStatus, CloseReason, ConnId, ListenOn, NetError, Token,
+    Action, Address, AnyMessage, ChildStatus, CloseReason, ConnId, ListenOn, NetError, TlsInfo,
+    TlsLoaded, Token,
 };
 use std::collections::btree_map::Entry;
 use std::net::{IpAddr, SocketAddr};
@@ -32,16 +33,18 @@ impl Process {
             Action::Listen { token, on, .. } => self.listen(token, on, core),
             Action::Unlisten { token } => {
                 let id = self.id;
-                core.network.listeners.retain(|_, (p, _, t)| (*p, *t) != (id, token));
+                core.network.listeners.retain(|_, (p, _, t, _)| (*p, *t) != (id, token));
             }
-            Action::Connect { token, to, from } => self.connect(token, to, from, core),
-            // A simulated host name has exactly one address.
-            Action::ConnectAny { token, to, from } => match to.first() {
-                Some(to) => self.connect(token, *to, from, core),
-                None => {
-                    self.deliver_after(0, Incoming::ConnectFailed(token, NetError::NotFound), core)
-                }
-            },
+            Action::Connect { token, to, from } => self.connect(token, &[to], from, false, core),
+            Action::ConnectAny { token, to, from } => self.connect(token, &to, from, false, core),
+            Action::ConnectTls { token, to, from, .. } => {
+                self.connect(token, &to, from, true, core)
+            }
+            // Certificates are not simulated.
+            Action::LoadTls { ticket, .. } => {
+                let loaded = Box::new(TlsLoaded::Ok(TlsInfo::default()));
+                self.deliver_after(1_000_000, Incoming::JobDone(ticket, loaded), core);
+            }
             // Unix sockets are not simulated.
             Action::ConnectLocal { token, .. } => {
                 self.deliver_after(0, Incoming::ConnectFailed(token, NetError::NotFound), core);
@@ -110,8 +113,9 @@ impl Process {
 
     fn listen(&mut self, token: Token, on: ListenOn, core: &mut Core) {
         let ip = core.hosts[self.host.0].ip;
-        let address = match on {
-            ListenOn::Tcp(address) => address,
+        let (address, tls) = match on {
+            ListenOn::Tcp(address) => (address, false),
+            ListenOn::Tls(address) => (address, true),
             // Unix sockets are not simulated.
             ListenOn::Unix { .. } => {
                 let failed = Incoming::ListenFailed(token, NetError::Other(0));
@@ -129,7 +133,7 @@ impl Process {
         let answer = if !ours {
             Incoming::ListenFailed(token, NetError::AddressNotAvailable)
         } else if let Entry::Vacant(free) = core.network.listeners.entry(place) {
-            free.insert((self.id, self.incarnation, token));
+            free.insert((self.id, self.incarnation, token, tls));
             Incoming::Listening(token, place)
         } else {
             Incoming::ListenFailed(token, NetError::AddressInUse)
@@ -137,7 +141,18 @@ impl Process {
         self.deliver_after(0, answer, core);
     }
 
-    fn connect(&mut self, token: Token, to: SocketAddr, from: Option<IpAddr>, core: &mut Core) {
+    fn connect(
+        &mut self,
+        token: Token,
+        to: &[SocketAddr],
+        from: Option<IpAddr>,
+        tls: bool,
+        core: &mut Core,
+    ) {
+        // A simulated host name has exactly one address.
+        let Some(to) = to.first() else {
+            return self.deliver_after(0, Incoming::ConnectFailed(token, NetError::NotFound), core);
+        };
         let own = core.hosts[self.host.0].ip;
         let ip = if to.ip().is_loopback() { own } else { to.ip() };
         let Some(target) = core.hosts.iter().position(|h| h.ip == ip) else {
@@ -155,6 +170,7 @@ impl Process {
                 End::new(HostId(target), Holder::Nobody, SocketAddr::new(ip, to.port())),
             ],
             token,
+            tls,
         });
         let id = self.add_conn(stream, 0);
         if let Some(state) = core.network.streams.get_mut(&stream) {

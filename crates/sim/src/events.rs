@@ -164,9 +164,14 @@ fn accept_connect(stream: StreamId, core: &mut Core, processes: &mut [Process]) 
     let inside = state.ends[0].host == state.ends[1].host;
     let door = if inside { InboundPolicy::Open } else { core.hosts[state.ends[1].host.0].inbound };
     let listener = core.network.listeners.get(&local).copied();
-    let Some((process, life, token)) = listener.filter(|_| door != InboundPolicy::Shut) else {
+    let listener = listener.filter(|_| door != InboundPolicy::Shut);
+    let Some((process, life, token, _)) = listener.filter(|(.., tls)| *tls == state.tls) else {
         state.ends[1].holder = Holder::Closed;
-        if door == InboundPolicy::Answered {
+        // The TCP connection is accepted, and closed before any handshake completes.
+        let is_accepted = listener.is_some() || door == InboundPolicy::Answered;
+        if is_accepted && state.tls {
+            core.transmit(stream, 1, Packet::Reset);
+        } else if is_accepted {
             core.transmit(stream, 1, Packet::SynAck);
             core.transmit(stream, 1, Packet::Fin);
         } else {

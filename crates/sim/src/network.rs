@@ -89,6 +89,8 @@ pub(crate) struct Stream {
     pub(crate) ends: [End; 2],
     /// The connecting machine's name for it.
     pub(crate) token: Token,
+    /// Whether the connecting machine uses TLS. Nothing is encrypted.
+    pub(crate) tls: bool,
 }
 
 impl End {
@@ -160,7 +162,7 @@ pub(crate) struct Network {
     pub(crate) cuts: BTreeSet<(HostId, HostId)>,
     /// Packets that wait for a cut to heal.
     pub(crate) stalled: Vec<InFlight>,
-    pub(crate) listeners: BTreeMap<SocketAddr, (u32, u32, Token)>,
+    pub(crate) listeners: BTreeMap<SocketAddr, (u32, u32, Token, bool)>,
     pub(crate) next_port: u16,
 }
 

@@ -308,7 +308,7 @@ impl Process {
         self.incarnation += 1;
         self.inbox.clear();
         let id = self.id;
-        core.network.listeners.retain(|_, (process, _, _)| *process != id);
+        core.network.listeners.retain(|_, (process, ..)| *process != id);
         core.hosts[self.host.0].disk.release(id, &mut self.opens);
         for conn in std::mem::take(&mut self.conns).into_iter().flatten() {
             core.close_end(conn.stream, conn.side);

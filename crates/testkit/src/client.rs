@@ -2,7 +2,7 @@
 
 use crate::TIMEOUT;
 use crate::connection::{Connection, field};
-use std::io::{ErrorKind, Read, Write};
+use std::io::ErrorKind;
 use std::net::{Shutdown, TcpStream};
 use std::ops::{Deref, DerefMut};
 use std::time::{Duration, Instant};
@@ -38,7 +38,7 @@ impl Client {
 
     /// Sends raw bytes.
     pub fn send(&mut self, bytes: &[u8]) {
-        self.stream.write_all(bytes).expect("the server reads");
+        self.write_bytes(bytes).expect("the server reads");
     }
 
     /// Sends one request and reads its reply.
@@ -102,7 +102,7 @@ impl Client {
     /// Everything that the server sends until it closes the connection, escaped.
     pub fn rest(&mut self) -> String {
         let mut bytes = self.0.take_unread();
-        if let Err(error) = self.stream.read_to_end(&mut bytes) {
+        if let Err(error) = self.read_until_closed(&mut bytes) {
             assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{error}");
         }
         escape(&bytes)

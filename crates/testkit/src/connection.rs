@@ -2,8 +2,9 @@
 //!
 //! [`Client`](crate::client::Client) wraps it for tests in which any failure is a bug.
 
+use crate::certificates::TlsPort;
 use crate::client::{request, show};
-use crate::{TIMEOUT, retry_interrupted};
+use crate::{Certificates, TIMEOUT, retry_interrupted};
 use anyhow::{Context, Result, ensure};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -23,8 +24,9 @@ impl From<u16> for Address {
 
 /// One connection. A line is a command whose arguments are separated by single spaces.
 pub struct Connection {
-    /// The socket, for tests that use it directly.
+    /// The socket, for tests that use it directly. That bypasses TLS.
     pub stream: TcpStream,
+    tls: Option<tls::Stream>,
     input: Vec<u8>,
     /// How much of the input has been returned.
     at: usize,
@@ -41,17 +43,52 @@ impl Connection {
         Ok(Self::from_stream(TcpStream::connect_timeout(&at.into().0, timeout)?, timeout)?)
     }
 
+    /// Connects with TLS to a port that [`ServerOptions::tls`](crate::ServerOptions::tls) did not
+    /// set up.
+    pub fn open_tls(at: impl Into<Address>, certificates: &Certificates) -> Result<Self> {
+        Ok(Self::new(TcpStream::connect(at.into().0)?, Some(certificates.client()), TIMEOUT)?)
+    }
+
     pub(crate) fn from_stream(stream: TcpStream, timeout: Duration) -> io::Result<Self> {
+        let client = stream.peer_addr().ok().and_then(|peer| TlsPort::client(peer.port()));
+        Self::new(stream, client, timeout)
+    }
+
+    fn new(stream: TcpStream, client: Option<tls::Client>, timeout: Duration) -> io::Result<Self> {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
-        Ok(Self { stream, input: Vec::new(), at: 0 })
+        let tls = client.map(|client| tls::Stream::new(stream.try_clone()?, client.connect(None)?));
+        Ok(Self { tls: tls.transpose()?, stream, input: Vec::new(), at: 0 })
+    }
+
+    /// Sends raw bytes, encrypted if the connection uses TLS.
+    pub fn write_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match &mut self.tls {
+            Some(tls) => tls.write_all(bytes),
+            None => self.stream.write_all(bytes),
+        }
+    }
+
+    pub(crate) fn read_until_closed(&mut self, bytes: &mut Vec<u8>) -> io::Result<usize> {
+        match &mut self.tls {
+            Some(tls) => tls.read_to_end(bytes),
+            None => self.stream.read_to_end(bytes),
+        }
+    }
+
+    /// Reads raw bytes, decrypted if the connection uses TLS.
+    fn read_bytes(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match &mut self.tls {
+            Some(tls) => tls.read(buffer),
+            None => self.stream.read(buffer),
+        }
     }
 
     /// Sends lines without reading their replies.
     pub fn send<L: AsRef<str>>(&mut self, lines: &[L]) -> Result<()> {
         let encode = |line: &L| request(&line.as_ref().split(' ').collect::<Vec<_>>());
-        Ok(self.stream.write_all(&lines.iter().flat_map(encode).collect::<Vec<u8>>())?)
+        Ok(self.write_bytes(&lines.iter().flat_map(encode).collect::<Vec<u8>>())?)
     }
 
     /// Sends lines and reads their replies.
@@ -115,7 +152,7 @@ impl Connection {
             }
             self.input.drain(..std::mem::take(&mut self.at));
             let mut buffer = [0; 64 << 10];
-            let count = match retry_interrupted(|| self.stream.read(&mut buffer)) {
+            let count = match retry_interrupted(|| self.read_bytes(&mut buffer)) {
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => 0,
                 count => count?,
             };

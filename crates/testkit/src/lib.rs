@@ -3,6 +3,7 @@
 //! [`ServerOptions`] starts a [`Server`]: a [`Process`] with a port and a [`TestDir`]. Every wait
 //! has a timeout. Functions that panic are for `#[test]`s; their `try_` variants return errors.
 
+mod certificates;
 pub mod client;
 pub mod connection;
 pub mod cores;
@@ -23,6 +24,7 @@ mod server_options;
 pub mod tree;
 mod wait;
 
+pub use certificates::Certificates;
 pub use dir::TestDir;
 pub use process::{Daemon, Process, run_with_input};
 pub use program::{Program, holdfast, set_holdfast};

@@ -1,12 +1,14 @@
 //! How a server or a Sentinel is started.
 
+use crate::certificates::TlsPort;
 use crate::process::Process;
 use crate::wait::or_panic;
-use crate::{Program, Server, TestDir, ports};
+use crate::{Certificates, Program, Server, TestDir, ports};
 use anyhow::Result;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::process::Command;
+use std::sync::Arc;
 
 /// The name of the configuration file in a [`TestDir`].
 pub(crate) const CONFIG_FILE: &str = "redis.conf";
@@ -22,13 +24,25 @@ pub struct ServerOptions {
     wrapper: Vec<String>,
     /// Replaces the command line that the other fields describe.
     custom: Option<Command>,
+    certificates: Option<Arc<Certificates>>,
+    tls_port: Option<TlsPort>,
 }
 
 impl ServerOptions {
     /// A server on a reserved loopback port.
     pub fn new(program: Program) -> Self {
         let (ip, arguments, wrapper) = (Ipv4Addr::LOCALHOST, Vec::new(), Vec::new());
-        Self { program, ip, port: None, arguments, config: None, wrapper, custom: None }
+        Self {
+            program,
+            ip,
+            port: None,
+            arguments,
+            config: None,
+            wrapper,
+            custom: None,
+            certificates: None,
+            tls_port: None,
+        }
     }
 
     /// Any command line that listens on `port`, such as that of a proxy.
@@ -50,6 +64,17 @@ impl ServerOptions {
     pub fn args(mut self, arguments: &[&str]) -> Self {
         self.arguments.extend(arguments.iter().map(ToString::to_string));
         self
+    }
+
+    /// Uses only TLS, also for replication and the cluster bus, with [`Certificates::shared`]. All
+    /// connections of this crate to its port then use TLS.
+    pub fn tls(self) -> Self {
+        self.tls_with(Certificates::shared())
+    }
+
+    /// As [`ServerOptions::tls`], with these certificates.
+    pub fn tls_with(self, certificates: Arc<Certificates>) -> Self {
+        Self { certificates: Some(certificates), ..self }
     }
 
     /// Starts full syncs at once. By default, the first replica waits five seconds for others.
@@ -109,15 +134,30 @@ impl ServerOptions {
         let port = self.port.unwrap_or_else(ports::reserve);
         if let Some(directives) = &self.config {
             let (ip, data) = (self.ip, dir.data());
-            let text = format!("port {port}\nbind {ip}\ndir {}\n{directives}\n", data.display());
+            let ports = self.port_args(port);
+            let lines = ports.chunks(2).map(|pair| format!("{} {}\n", &pair[0][2..], pair[1]));
+            let ports: String = lines.collect();
+            let text = format!("{ports}bind {ip}\ndir {}\n{directives}\n", data.display());
             fs::write(dir.path(CONFIG_FILE), text)?;
         }
         let process = self.spawn_process(&dir, port)?;
         Ok(Server { process, name: self.program.name().into(), port, dir, options: self })
     }
 
+    /// The options that select the port and its transport, each followed by its value.
+    fn port_args(&self, port: u16) -> Vec<String> {
+        let Some(certificates) = &self.certificates else {
+            return vec!["--port".into(), port.to_string()];
+        };
+        let ports = format!("--port 0 --tls-port {port} --tls-replication yes --tls-cluster yes");
+        ports.split(' ').map(String::from).chain(certificates.server_args()).collect()
+    }
+
     /// Starts only the process, for servers that share a directory.
     pub fn spawn_process(&mut self, dir: &TestDir, port: u16) -> Result<Process> {
+        // Dropping the previous registration later would remove the new one.
+        self.tls_port = None;
+        self.tls_port = self.certificates.as_ref().map(|own| TlsPort::register(port, own));
         if let Some(command) = &mut self.custom {
             return Process::spawn_logged(command, &dir.log_path());
         }
@@ -127,7 +167,7 @@ impl ServerOptions {
         if self.config.is_some() {
             command.arg(dir.path(CONFIG_FILE));
         } else {
-            command.args(["--port", &port.to_string(), "--bind", &self.ip.to_string()]);
+            command.args(self.port_args(port)).args(["--bind", &self.ip.to_string()]);
             command.arg("--dir").arg(dir.data());
         }
         Process::spawn_logged(command.args(&self.arguments), &dir.log_path())

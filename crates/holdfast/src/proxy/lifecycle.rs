@@ -18,7 +18,7 @@ impl StandaloneProxy {
         let mut awaited: Vec<ListenOn> =
             listen.filter(|(_, must)| *must).map(|(on, _)| on.clone()).collect();
         let name = |on: &ListenOn| match on {
-            ListenOn::Tcp(address) => address.to_string(),
+            ListenOn::Tcp(address) | ListenOn::Tls(address) => address.to_string(),
             ListenOn::Unix { path, .. } => path.clone(),
         };
         let places = awaited.iter().map(name).collect::<Vec<_>>().join(", ");
@@ -29,7 +29,7 @@ impl StandaloneProxy {
     #[cold]
     fn listening(&mut self, address: Option<std::net::SocketAddr>, out: &mut Out) {
         let same = |on: &ListenOn| match on {
-            ListenOn::Tcp(awaited) => address == Some(*awaited),
+            ListenOn::Tcp(awaited) | ListenOn::Tls(awaited) => address == Some(*awaited),
             ListenOn::Unix { .. } => address.is_none(),
         };
         let Some(at) = self.awaited.iter().position(same) else { return };

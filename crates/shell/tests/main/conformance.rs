@@ -1,8 +1,8 @@
 //! The conformance suite of crate `machine`, on real sockets and files.
 
-use machine::conformance::{CASES, Outcome, Rig, run};
+use machine::conformance::{CASES, Outcome, OverTls, Rig, run};
 use machine::{Address, Machine};
-use shell::{Driver, Mailboxes, Options};
+use shell::{Driver, Mailboxes, Options, TlsContext};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 /// Each machine on a driver and a thread of its own.
-struct Threads;
+struct Threads(TlsContext);
 
 impl Rig for Threads {
     fn ip(&self, _: usize) -> IpAddr {
@@ -20,15 +20,20 @@ impl Rig for Threads {
     fn run(&mut self, machines: Vec<Box<dyn Machine + Send>>) -> Vec<Outcome> {
         let post = Mailboxes::new();
         let threads = machines.into_iter().zip(0..).map(|(machine, index)| {
-            let post = post.clone();
-            thread::spawn(move || run_one(machine, Address(index), post))
+            let (post, tls) = (post.clone(), self.0.clone());
+            thread::spawn(move || run_one(machine, Address(index), post, tls))
         });
         let threads: Vec<_> = threads.collect();
         threads.into_iter().map(|thread| thread.join().expect("no driver panics")).collect()
     }
 }
 
-fn run_one(machine: Box<dyn Machine + Send>, address: Address, post: Mailboxes) -> Outcome {
+fn run_one(
+    machine: Box<dyn Machine + Send>,
+    address: Address,
+    post: Mailboxes,
+    tls: TlsContext,
+) -> Outcome {
     let folder = Folder::new();
     let log = Arc::new(Mutex::new(Vec::new()));
     let sink = log.clone();
@@ -36,6 +41,7 @@ fn run_one(machine: Box<dyn Machine + Send>, address: Address, post: Mailboxes) 
         log: Box::new(move |_, text| sink.lock().expect("no writer panics").push(text.to_owned())),
         mailboxes: post,
         address,
+        tls,
         dir: folder.0.clone(),
         ..Options::default()
     };
@@ -67,7 +73,18 @@ impl Drop for Folder {
 
 #[test]
 fn the_driver_passes_the_conformance_suite() {
+    let _alone = crate::run_alone();
     for case in CASES {
-        run(case, &mut Threads);
+        run(case, &mut Threads(TlsContext::default()));
+    }
+}
+
+#[test]
+fn the_driver_passes_the_conformance_suite_over_tls() {
+    let _alone = crate::run_alone();
+    let (dir, context) = (tempfile::tempdir().expect("a directory"), TlsContext::default());
+    context.load(&crate::tls_links::settings(dir.path(), "node")).expect("valid certificates");
+    for case in CASES {
+        run(case, &mut OverTls(Threads(context.clone())));
     }
 }

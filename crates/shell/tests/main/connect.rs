@@ -42,6 +42,7 @@ fn connect(to: &[SocketAddr]) -> Vec<Result<SocketAddr, NetError>> {
 
 #[test]
 fn addresses_that_refuse_or_stay_silent_are_skipped() {
+    let _alone = crate::run_alone();
     let listen = || TcpListener::bind("127.0.0.1:0").expect("a port");
     let (working, full) = (listen(), listen());
     let [open, silent] = [&working, &full].map(|one| one.local_addr().expect("an address"));

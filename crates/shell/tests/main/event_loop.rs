@@ -56,6 +56,7 @@ impl Machine for Slow {
 
 #[test]
 fn a_long_iteration_defers_other_connections_to_the_next_one() {
+    let _alone = crate::run_alone();
     let mut driver = Driver::new(Slow::default(), Options::default()).expect("a driver");
     assert_eq!(driver.run().expect("a run"), 1);
 }

@@ -46,6 +46,7 @@ impl Machine for Patient {
 
 #[test]
 fn process_metrics_arrive_every_second_and_signals_are_delivered() {
+    let _alone = crate::run_alone();
     let allocator = Allocator { report: || [7, 8, 9], allocated: || 7, purge: || {} };
     let options = Options { signals: true, memory: Some(allocator), ..Options::default() };
     let mut driver = Driver::new(Patient::default(), options).expect("a driver");
@@ -54,6 +55,7 @@ fn process_metrics_arrive_every_second_and_signals_are_delivered() {
 
 #[test]
 fn the_limit_of_open_files_is_raised_within_reason() {
+    let _alone = crate::run_alone();
     let before = shell::raise_open_files(64).expect("a limit");
     assert!(before >= 64);
     assert!(shell::raise_open_files(before).expect("a limit") >= before);

@@ -1,7 +1,7 @@
 //! The suite of crate `machine`, on virtual time.
 
 use crate::World;
-use machine::conformance::{CASES, Outcome, Rig, TIME_LIMIT, run};
+use machine::conformance::{CASES, Outcome, OverTls, Rig, TIME_LIMIT, run};
 use machine::{Machine, Span};
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -43,4 +43,9 @@ fn the_simulator_passes_the_conformance_suite() {
             run(case, &mut Hosts { seed });
         }
     }
+}
+
+#[test]
+fn the_simulator_passes_the_conformance_suite_over_tls() {
+    CASES.iter().for_each(|case| run(case, &mut OverTls(Hosts { seed: 0 })));
 }

@@ -1,0 +1,163 @@
+//! The driver's side of TLS: starts handshakes, reports their outcomes, and loads certificates.
+
+use crate::conn::Conn;
+use crate::driver::Driver;
+use crate::handshakes::{self, Handshakes, Outcome, Request, Side, is_hangup};
+use crate::notifications::Notifier;
+use crate::stream::{AnyStream, Socket, TlsSocket};
+use crate::{net, sys};
+use machine::{
+    Event, Instant, Job, Level, Machine, NetError, Peer, Span, TURN_CONNS, Ticket, TlsSettings,
+};
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind};
+use tls::Context;
+
+/// The limit on connections and handshakes, until the state machine sets one.
+const DEFAULT_MAX_CONNECTIONS: usize = 4096;
+/// Handshakes allowed beyond that limit, so that a client can be told that the server is full.
+const MIN_PENDING: usize = 16;
+/// The minimum time between two log lines about failures in one direction.
+const LOG_INTERVAL: Span = Span::secs(1);
+
+/// The TLS state of a driver.
+pub(crate) struct TlsConns {
+    pub(crate) context: Context,
+    notifier: Notifier,
+    /// Outgoing handshakes have their own thread, so that many clients do not delay a replica link.
+    incoming: Direction,
+    outgoing: Direction,
+    /// Outcomes that the state machine has not received yet.
+    pub(crate) finished: VecDeque<Outcome>,
+    pub(crate) max_connections: usize,
+}
+
+#[derive(Default)]
+struct Direction {
+    /// Started on first use.
+    thread: Option<Handshakes>,
+    next_log: Instant,
+    unlogged: u64,
+}
+
+impl TlsConns {
+    pub(crate) fn new(context: Context, notifier: Notifier) -> Self {
+        TlsConns {
+            context,
+            notifier,
+            incoming: Direction::default(),
+            outgoing: Direction::default(),
+            finished: VecDeque::new(),
+            max_connections: DEFAULT_MAX_CONNECTIONS,
+        }
+    }
+}
+
+impl<M: Machine> Driver<M> {
+    pub(crate) fn load_tls(&mut self, ticket: Ticket, settings: Box<TlsSettings>) {
+        let context = self.sockets.tls.context.clone();
+        self.offload.run(ticket, Job::new(move |_| Box::new(context.load(&settings))).awaited());
+    }
+
+    /// Passes a connected socket to the thread that performs its handshake.
+    #[cold]
+    pub(crate) fn begin_handshake(&mut self, socket: Socket, side: Side, peer: Peer) {
+        let tls = &mut self.sockets.tls;
+        let (direction, max_pending) = match side {
+            Side::Client(..) => (&mut tls.outgoing, usize::MAX),
+            Side::Server(_) => {
+                // Handshakes must not take the file descriptors that persistence needs.
+                let files = sys::max_open_files().saturating_sub(sys::SPARE_FILES);
+                let limit = tls.max_connections.min(usize::try_from(files).unwrap_or(usize::MAX));
+                (&mut tls.incoming, limit.saturating_sub(self.conns.count()).max(MIN_PENDING))
+            }
+        };
+        let start =
+            || Handshakes::start(tls.context.clone(), tls.notifier.clone(), handshakes::TIMEOUT);
+        match direction.thread.take().map_or_else(start, Ok) {
+            Ok(thread) => {
+                direction.thread.insert(thread).submit(Request { socket, side, peer, max_pending });
+            }
+            Err(error) => tls.finished.push_back(Outcome { side, peer, result: Err(error) }),
+        }
+    }
+
+    /// Reports as many finished handshakes as one iteration allows.
+    #[cold]
+    pub(crate) fn deliver_handshakes(&mut self) {
+        for _ in 0..TURN_CONNS {
+            let Some(Outcome { side, peer, result }) = self.sockets.tls.finished.pop_front() else {
+                return;
+            };
+            match (result, side) {
+                (Ok(socket), side) => self.adopt_tls(socket, &side, &peer),
+                (Err(error), Side::Server(_)) => self.log_tls_failure(true, &peer, &error),
+                (Err(error), Side::Client(token, _)) => {
+                    self.log_tls_failure(false, &peer, &error);
+                    self.call(Event::ConnectFailed { token, why: net_error(&error) });
+                }
+            }
+        }
+    }
+
+    fn adopt_tls(&mut self, socket: Box<TlsSocket>, side: &Side, peer: &Peer) {
+        if matches!(side, Side::Server(listener) if !self.is_listening_with_tls(*listener)) {
+            return;
+        }
+        let certificate = socket.is_incoming.then(|| socket.session.peer_certificate()).flatten();
+        match (self.adopt(Conn::new(AnyStream::Tls(socket), None)), side) {
+            (Some(conn), _) => {
+                // The session may hold input that arrived with the end of the handshake.
+                self.read_again(conn);
+                self.out.set_client_certificate(certificate);
+                self.call(match *side {
+                    Side::Server(listener) => Event::Accepted { conn, listener, peer },
+                    Side::Client(token, _) => Event::Connected { conn, token, peer },
+                });
+                self.out.set_client_certificate(None);
+            }
+            (None, &Side::Client(token, _)) => {
+                self.call(Event::ConnectFailed { token, why: NetError::Other(0) });
+            }
+            (None, Side::Server(_)) => {}
+        }
+    }
+
+    /// Logs a failed handshake or record, at most once per [`LOG_INTERVAL`].
+    #[cold]
+    pub(crate) fn log_tls_failure(&mut self, is_incoming: bool, peer: &Peer, error: &io::Error) {
+        let tls = &mut self.sockets.tls;
+        let direction = if is_incoming { &mut tls.incoming } else { &mut tls.outgoing };
+        if self.now.mono < direction.next_log {
+            direction.unlogged += 1;
+            return;
+        }
+        direction.next_log = self.now.mono + LOG_INTERVAL;
+        let Peer::Tcp { remote, local } = peer else { return };
+        let advice = if is_incoming { "" } else { "; check that it is a TLS port" };
+        let cause = match error.kind() {
+            ErrorKind::TimedOut => format!("the TLS handshake timed out{advice}"),
+            _ if is_hangup(error) => format!("the peer closed it during the TLS handshake{advice}"),
+            _ => error.to_string(),
+        };
+        let mut line = match is_incoming {
+            true => format!(
+                "Error accepting a client connection: {cause} (addr={remote} laddr={local})"
+            ),
+            false => format!("TLS connection to {remote} failed: {cause}"),
+        };
+        if let count @ 1.. = std::mem::take(&mut direction.unlogged) {
+            line += &format!(" ({count} earlier failures were not logged)");
+        }
+        (self.callbacks.log)(Level::Warning, &line);
+    }
+}
+
+fn net_error(error: &io::Error) -> NetError {
+    match error.kind() {
+        ErrorKind::TimedOut => NetError::TimedOut,
+        _ if is_hangup(error) => NetError::Reset,
+        _ if tls::is_tls_error(error) => NetError::Tls,
+        _ => net::net_error(net::errno(error)),
+    }
+}

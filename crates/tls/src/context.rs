@@ -1,0 +1,102 @@
+//! The TLS configuration of a server process, which can be replaced while it runs.
+
+use crate::certificate::Certificate;
+use crate::ciphers::Algorithms;
+use crate::error::{failure, from_rustls};
+use crate::files::{Identity, read_trusted};
+use crate::tickets::ExpiringTickets;
+use crate::verifier::Verifier;
+use crate::{Client, Session};
+use machine::{ClientAuth, TlsInfo, TlsLoaded, TlsSettings};
+use rustls::pki_types::CertificateDer;
+use rustls::server::NoServerSessionStorage;
+use rustls::sign::SingleCertAndKey;
+use rustls::{ServerConfig, ServerConnection};
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The current configuration; initially none. Clones share it.
+#[derive(Clone, Default)]
+pub struct Context(Arc<Mutex<Configs>>);
+
+#[derive(Default)]
+struct Configs {
+    server: Option<Arc<ServerConfig>>,
+    client: Option<Client>,
+}
+
+impl Context {
+    /// Reads the files and uses them for later handshakes. An error changes nothing.
+    pub fn load(&self, settings: &TlsSettings) -> TlsLoaded {
+        let TlsSettings { protocols, ciphers, ciphersuites, .. } = settings;
+        let algorithms = Algorithms::parse(protocols, ciphers, ciphersuites)?;
+        let trusted = read_trusted(&settings.ca_cert_file, &settings.ca_cert_dir)?;
+        let server = Identity::load(&settings.server, &trusted)?;
+        let client = Identity::load(&settings.client, &trusted)?;
+        let verifies_clients = server.is_some() && settings.auth_clients != ClientAuth::No;
+        if trusted.is_empty() && (verifies_clients || settings.connects) {
+            return Err("Either tls-ca-cert-file or tls-ca-cert-dir must be specified when \
+                        tls-cluster, tls-replication or tls-auth-clients are enabled!"
+                .into());
+        }
+        let accepting =
+            server.as_ref().map(|own| server_config(settings, &algorithms, own, &trusted));
+        let accepting = accepting.transpose().map_err(|error| error.to_string())?;
+        let cas = trusted.iter().filter_map(|der| Certificate::parse(der));
+        let ca = cas.min_by_key(|ca| ca.not_after_s).map(|ca| ca.info());
+        let identity = client.as_ref().or(server.as_ref());
+        let connecting = Client::new(&algorithms, Verifier::new(trusted, true), identity)?;
+        *self.configs() = Configs { server: accepting.map(Arc::new), client: Some(connecting) };
+        Ok(TlsInfo { server: server.map(|own| own.info), client: client.map(|own| own.info), ca })
+    }
+
+    /// Whether a server certificate is loaded.
+    pub fn can_accept(&self) -> bool {
+        self.configs().server.is_some()
+    }
+
+    /// Starts the server side of a handshake.
+    pub fn accept(&self) -> io::Result<Session> {
+        let config = self.configs().server.clone();
+        let config = config.ok_or_else(|| failure("no tls-cert-file is configured"))?;
+        Ok(Session::new(ServerConnection::new(config).map_err(from_rustls)?.into()))
+    }
+
+    /// Starts the client side of a handshake; see [`Client::connect`].
+    pub fn connect(&self, server_name: Option<&str>) -> io::Result<Session> {
+        let client = self.configs().client.clone();
+        client.ok_or_else(|| failure("TLS is not configured"))?.connect(server_name)
+    }
+
+    fn configs(&self) -> MutexGuard<'_, Configs> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn server_config(
+    settings: &TlsSettings,
+    algorithms: &Algorithms,
+    identity: &Identity,
+    trusted: &[CertificateDer<'static>],
+) -> Result<ServerConfig, rustls::Error> {
+    let builder = ServerConfig::builder_with_provider(algorithms.provider.clone())
+        .with_protocol_versions(&algorithms.versions)?;
+    let builder = match settings.auth_clients {
+        ClientAuth::No => builder.with_no_client_auth(),
+        auth => {
+            let verifier = Verifier::new(trusted.to_vec(), auth == ClientAuth::Yes);
+            builder.with_client_cert_verifier(Arc::new(verifier))
+        }
+    };
+    let mut config =
+        builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity.key.clone())));
+    config.ignore_client_order = settings.prefer_server_ciphers;
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    if settings.session_caching && settings.session_timeout_s > 0 {
+        // Each load has a new ticket key, so that a removed CA's clients cannot resume.
+        config.ticketer = Arc::new(ExpiringTickets::new(settings.session_timeout_s)?);
+        (config.send_tls13_tickets, config.max_tls13_tickets) = (1, 1);
+    }
+    Ok(config)
+}

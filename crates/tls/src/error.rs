@@ -1,0 +1,58 @@
+//! TLS failures as I/O errors, with a cause and a next step.
+
+use rustls::{AlertDescription as Alert, Error, InvalidMessage};
+use std::{fmt, io};
+
+#[derive(Debug)]
+struct Failure(String);
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Failure {}
+
+/// Whether TLS failed, as opposed to the socket.
+pub fn is_tls_error(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|inner| inner.is::<Failure>())
+}
+
+pub(crate) fn failure(text: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, Failure(text.into()))
+}
+
+pub(crate) fn from_rustls(error: Error) -> io::Error {
+    if let Some(reason) = crate::verifier::take_rejection() {
+        return failure(format!("certificate verify failed: {reason}"));
+    }
+    failure(match error {
+        Error::InvalidMessage(
+            InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
+        ) => "the peer does not use TLS; check the port and its TLS settings",
+        Error::NoCertificatesPresented => {
+            "the client sent no certificate; give it one, or set tls-auth-clients to optional"
+        }
+        Error::AlertReceived(Alert::CertificateRequired) => {
+            "the server requires a client certificate"
+        }
+        Error::AlertReceived(Alert::UnknownCA | Alert::DecryptError) => {
+            "the peer does not trust the CA of the certificate presented to it"
+        }
+        Error::AlertReceived(Alert::CertificateExpired) => {
+            "the peer rejected the certificate presented to it as expired or not yet valid"
+        }
+        Error::AlertReceived(Alert::UnsupportedCertificate) => {
+            "the peer rejected the certificate presented to it; check its extendedKeyUsage"
+        }
+        Error::AlertReceived(Alert::HandshakeFailure) => {
+            "the peer aborted the handshake; it requires a client certificate or other ciphers"
+        }
+        Error::AlertReceived(Alert::ProtocolVersion) => "the peer requires another TLS version",
+        Error::PeerIncompatible(why) => {
+            return failure(format!("no protocol version or cipher in common ({why:?})"));
+        }
+        other => return failure(other.to_string()),
+    })
+}

@@ -1,0 +1,31 @@
+//! TLS on rustls, configured with Redis's directives and verified as Redis verifies it.
+//!
+//! [`Context`] holds the configuration of a server process, and [`ClientOptions`] that of a tool.
+//! Both create a [`Session`], which encrypts one connection over a socket that the caller owns.
+//! [`Stream`] is a blocking connection, and [`Authority`] issues certificates.
+//!
+//! A peer's certificate chain is verified against the configured CAs. As in Redis, its host name is
+//! not: nodes address each other by IP, and share certificates.
+#![forbid(unsafe_code)]
+
+mod authority;
+mod certificate;
+mod chain;
+mod ciphers;
+mod client;
+mod context;
+mod der;
+mod error;
+mod files;
+mod session;
+mod stream;
+mod tickets;
+mod verifier;
+
+pub use authority::{Authority, Issued};
+pub use client::{Client, ClientOptions};
+pub use context::Context;
+pub use error::is_tls_error;
+pub use machine::TlsIdentity;
+pub use session::Session;
+pub use stream::Stream;
