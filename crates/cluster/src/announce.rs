@@ -245,7 +245,7 @@ impl Cluster {
         let kept = me.flags() & (flag::MYSELF | flag::NO_FAILOVER | flag::MIGRATE_TO);
         Header {
             port: me.address().port,
-            plain_port: 0,
+            plain_port: me.address().other_port,
             bus_port: me.address().bus_port,
             current_epoch: self.announced_epoch(),
             config_epoch,

@@ -226,16 +226,18 @@ impl Cluster {
         }
     }
 
-    /// Applies changed directives. The bind address, ports and config file stay as they are.
+    /// Applies changed directives. The bind address, bus port and config file stay as they are.
     fn apply_config(&mut self, config: Config, out: &mut Out) {
         let old = core::mem::take(&mut self.config);
         self.config = Config {
             bind: old.bind,
-            port: old.port,
             bus_port: old.bus_port,
             config_file: old.config_file,
             ..config
         };
+        if self.config.transport.tls != old.transport.tls {
+            self.switch_transport(out);
+        }
         if self.config.node_timeout != old.node_timeout {
             self.warn_of_timeout(out);
         }

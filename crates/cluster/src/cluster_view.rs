@@ -107,6 +107,7 @@ impl Cluster {
         let loading = self.data.loading && member.is_replica();
         let mine = Progress { offset: self.data.offset, loading };
         let primary = member.primary().and_then(|id| self.members.by_id(id));
+        let (tcp_port, tls_port) = member.address().ports(self.config.transport.tls);
         NodeView {
             id: member.id(),
             at: Endpoint {
@@ -114,6 +115,8 @@ impl Cluster {
                 hostname: member.label().hostname.clone(),
                 zone: member.label().zone.clone(),
                 port: member.address().port,
+                tcp_port,
+                tls_port,
                 bus_port: member.address().bus_port,
             },
             myself: member.is(flag::MYSELF),

@@ -10,9 +10,9 @@ use machine::{Address, Span};
 pub struct Config {
     /// Address that the bus listens on.
     pub bind: IpAddr,
-    /// `bind-source-addr`: the source address of outbound links. `None` lets the OS choose.
-    pub source: Option<IpAddr>,
-    /// Client port.
+    /// How links are opened, and the TLS port.
+    pub transport: Transport,
+    /// The plaintext client port.
     pub port: u16,
     /// Bus port.
     pub bus_port: u16,
@@ -44,6 +44,21 @@ pub struct Config {
     pub link_limit: u64,
 }
 
+/// The source address of links, and the directives that concern TLS.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Transport {
+    /// `bind-source-addr`: the source address of outbound links. `None` lets the OS choose.
+    pub source: Option<IpAddr>,
+    /// `tls-cluster`: the bus uses TLS.
+    pub tls: bool,
+    /// `tls-replication`: a replica connects to its primary's TLS port.
+    pub tls_replication: bool,
+    /// `tls-port`; zero if there is none.
+    pub tls_port: u16,
+    /// `cluster-announce-tls-port`; zero means `tls_port`.
+    pub announce_tls_port: u16,
+}
+
 /// `cluster-announce-*`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Announce {
@@ -65,7 +80,7 @@ impl Default for Config {
     fn default() -> Self {
         Config {
             bind: Ipv4Addr::UNSPECIFIED.into(),
-            source: None,
+            transport: Transport::default(),
             port: 6379,
             bus_port: 16379,
             announce: Announce::default(),
@@ -93,12 +108,15 @@ impl Config {
     /// The address announced to peers. Its IP may be empty.
     pub(crate) fn announced_address(&self) -> NodeAddress {
         let or = |announced: u16, own: u16| if announced == 0 { own } else { announced };
-        NodeAddress {
+        let mut address = NodeAddress {
             ip: self.announce.ip.clone().unwrap_or_default(),
             port: or(self.announce.port, self.port),
             bus_port: or(self.announce.bus_port, self.bus_port),
-            plain_port: 0,
-        }
+            ..NodeAddress::default()
+        };
+        let Transport { tls, tls_port, announce_tls_port, .. } = self.transport;
+        address.set_ports(tls, (address.port, or(announce_tls_port, tls_port)));
+        address
     }
 
     /// `node_timeout` as a span.

@@ -192,7 +192,7 @@ impl Cluster {
 
     fn load(&mut self, now: Now, text: &[u8], out: &mut Out) {
         let blank = self.members.me().clone();
-        let loaded = match parse(text, &blank, now.mono) {
+        let loaded = match parse(text, &blank, self.config.transport.tls, now.mono) {
             Ok(loaded) => loaded,
             Err(line) => {
                 out.log(
@@ -255,7 +255,8 @@ impl Cluster {
         self.config_store.moves = self.slots.open.version();
         self.config_store.version += 1;
         let data: Vec<u8> =
-            render(&self.members, &self.slots, self.config_store.epochs).into_bytes();
+            render(&self.members, &self.slots, self.config_store.epochs, self.config.transport.tls)
+                .into_bytes();
         let path = self.config.config_file.clone();
         let ticket = out.file(FileOp::Replace { path, data });
         self.config_store.step =

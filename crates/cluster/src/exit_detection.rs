@@ -165,6 +165,7 @@ impl Cluster {
                 gone.client_port_refused = true;
                 self.conclude(now, key, out);
             }
+            (Probe::Replacement, _) => {}
             _ => gone.refusals = [None; 3],
         }
     }

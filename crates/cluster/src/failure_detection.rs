@@ -30,6 +30,7 @@ impl Cluster {
         }
         if self.clock.iteration.is_multiple_of(10) {
             self.close_unidentified_links(now, out);
+            self.replace_outdated_links(now, out);
             self.ping_at_random(now, out);
             self.config_store.retry_delayed = false;
         }
@@ -46,7 +47,7 @@ impl Cluster {
         if all {
             self.migrate_replica(now, out);
         }
-        let target = self.members.my_primary().map(|(_, m)| (m.id(), m.address().clone()));
+        let target = self.replication_target();
         if target.is_some() && target != self.cluster_view.followed {
             // Its address was not known before.
             self.send_replication_target(out);

@@ -117,6 +117,13 @@ impl Cluster {
         if *member.address() == address || address.ip.is_empty() {
             return;
         }
+        if member.address().ip == address.ip
+            && member.address().bus_port == address.bus_port
+            && member.address().port == address.port
+        {
+            // Adding or removing the other client port must not interrupt the link.
+            return member.set_address(address);
+        }
         let (id, NodeAddress { ip, port, .. }) = (member.id(), &address);
         out.log(Level::Warning, format_args!("Address updated for node {id}, now {ip}:{port}"));
         member.set_address(address);
@@ -142,7 +149,7 @@ fn entry(member: &Member) -> Gossip {
         port: address.port,
         bus_port: address.bus_port,
         flags: member.flags(),
-        plain_port: address.plain_port,
+        plain_port: address.other_port,
         holdfast_flags: if member.exit_evidence.is_held() { gossip_flag::GONE } else { 0 },
     }
 }
@@ -152,6 +159,6 @@ fn gossiped_address(about: &Gossip) -> NodeAddress {
         ip: about.ip.clone(),
         port: about.port,
         bus_port: about.bus_port,
-        plain_port: about.plain_port,
+        other_port: about.plain_port,
     }
 }

@@ -13,7 +13,7 @@ const MAX_INBOUND_HANDSHAKES: usize = 128;
 impl Cluster {
     /// Starts a handshake with an address, unless one is in progress.
     pub(crate) fn start_handshake(&mut self, now: Now, ip: IpAddr, port: u16, bus_port: u16) {
-        let address = NodeAddress { ip: alloc::format!("{ip}"), port, bus_port, plain_port: 0 };
+        let address = NodeAddress { ip: alloc::format!("{ip}"), port, bus_port, other_port: 0 };
         self.add_handshake_node(now, address, flag::MEET);
     }
 

@@ -73,7 +73,7 @@ pub(crate) struct LeaseGrants {
     refused: BTreeSet<MemberKey>,
     /// Per connection, the send times of unanswered PINGs.
     pending_pings: BTreeMap<ConnId, VecDeque<Instant>>,
-    /// Links whose voter has announced its exit.
+    /// Links whose voter has announced its exit, or which have been replaced.
     leaving: BTreeSet<ConnId>,
     last: Lease,
     /// An input of the lease other than time has changed.
@@ -120,6 +120,11 @@ impl LeaseGrants {
     /// The voter on this link is about to exit. It cannot mistake the closed link for a crash,
     /// and its next process waits for node-timeout, so its grant holds until it expires.
     pub(crate) fn keep_after_exit(&mut self, conn: ConnId) {
+        self.leaving.insert(conn);
+    }
+
+    /// The link has been replaced. Its grant is now voided by the end of the new link instead.
+    pub(crate) fn keep_after_close(&mut self, conn: ConnId) {
         self.leaving.insert(conn);
     }
 

@@ -43,12 +43,13 @@ mod slots;
 mod stepdown;
 mod takeover;
 pub mod topology;
+mod transport;
 mod version;
 mod voting;
 
 pub use bus_stats::BusStats;
 pub use cluster::Cluster;
-pub use config::{Announce, Config, Setup};
+pub use config::{Announce, Config, Setup, Transport};
 pub use config_store::FILES;
 pub use link::TOKENS;
 pub use topology::{NodeId, NodeView, Topology};

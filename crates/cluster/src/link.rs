@@ -6,6 +6,7 @@ use crate::cluster::Cluster;
 use crate::health::Busy;
 use crate::members::{LinkState, Member, MemberKey};
 use crate::message::PacketFilter;
+use crate::transport::swap_client_ports;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
@@ -20,7 +21,7 @@ use wire::bus::{
 
 /// The first token of the control plane, which is that of the bus listener.
 pub const TOKENS: u64 = 1 << 40;
-const LISTENER: Token = Token(TOKENS);
+pub(crate) const LISTENER: Token = Token(TOKENS);
 const BACKLOG: u32 = 511;
 /// The maximum packet size in bytes; only Pub/Sub messages get this large.
 const MAX_PACKET: usize = 64 << 20;
@@ -44,6 +45,8 @@ pub(crate) struct Link {
     established: Instant,
     /// An invalid packet has been logged; later ones are not.
     logged_invalid: bool,
+    /// Whether it uses TLS. This differs from `tls-cluster` for a while after that has changed.
+    pub(crate) tls: bool,
 }
 
 /// Which port of a member is probed to check whether its process has exited.
@@ -51,6 +54,8 @@ pub(crate) struct Link {
 pub(crate) enum Probe {
     Bus,
     Clients,
+    /// The bus port, to replace a link that was opened before `tls-cluster` changed.
+    Replacement,
 }
 
 /// A connection attempt in progress.
@@ -92,6 +97,11 @@ impl Links {
         self.attempts.values().any(|call| *call == ConnectAttempt { to: key, port: Probe::Bus })
     }
 
+    /// Abandons all attempts to connect, or those of one kind to one member.
+    pub(crate) fn abandon_attempts(&mut self, only: Option<(MemberKey, Probe)>) {
+        self.attempts.retain(|_, call| only.is_some_and(|only| only != (call.to, call.port)));
+    }
+
     /// Records the peer ID of an inbound link. Returns whether it has changed.
     fn set_peer_id(&mut self, conn: ConnId, id: NodeId) -> bool {
         let link = self.open.get_mut(&conn).filter(|link| link.to.is_none());
@@ -121,7 +131,8 @@ impl Cluster {
 
 impl Cluster {
     pub(crate) fn listen(&self, out: &mut Out) {
-        let on = ListenOn::Tcp(SocketAddr::new(self.config.bind, self.config.bus_port));
+        let at = SocketAddr::new(self.config.bind, self.config.bus_port);
+        let on = if self.config.transport.tls { ListenOn::Tls(at) } else { ListenOn::Tcp(at) };
         out.act(Action::Listen { token: LISTENER, on, backlog: BACKLOG });
     }
 
@@ -152,7 +163,7 @@ impl Cluster {
         if unknown_peers >= MAX_UNKNOWN_PEERS {
             return out.close(conn);
         }
-        self.links.open.insert(conn, link(now, None, peer));
+        self.links.open.insert(conn, link(now, None, peer, self.config.transport.tls));
     }
 
     /// Records the peer of an inbound link. On a PING, closes that peer's older inbound links: they
@@ -163,7 +174,9 @@ impl Cluster {
         if !self.links.set_peer_id(conn, id) || !ping {
             return;
         }
+        // The peer closes an outdated link itself, once its replacement works.
         let of_it = self.links.iter().filter(|(_, link)| link.from == Some(id));
+        let of_it = of_it.filter(|(other, _)| self.is_outdated(*other) == self.is_outdated(conn));
         let mut of_it: Vec<(Instant, ConnId)> =
             of_it.map(|(conn, link)| (link.established, conn)).collect();
         of_it.sort();
@@ -203,20 +216,24 @@ impl Cluster {
         out: &mut Out,
     ) {
         let call = self.links.attempts.remove(&token);
-        let Some(ConnectAttempt { to: key, port: Probe::Bus }) = call else {
+        let Some(ConnectAttempt { to: key, port: port @ (Probe::Bus | Probe::Replacement) }) = call
+        else {
             // An abandoned attempt, or a successful probe of the client port.
             if Self::owns_token(token) {
                 out.close(conn);
             }
             return call.map_or((), |call| self.probe_answered(call.to));
         };
+        if port == Probe::Replacement && !self.accept_replacement(now, key, out) {
+            return out.close(conn);
+        }
         self.probe_answered(key);
         let Some(member) = self.members.get_mut(key) else { return out.close(conn) };
         member.link = LinkState::Up(conn, now.mono);
         let meet = member.is(flag::MEET);
         member.set(flag::MEET, false);
         let pending = (member.times.ping_sent, member.times.ping_wall);
-        self.links.open.insert(conn, link(now, Some(key), peer));
+        self.links.open.insert(conn, link(now, Some(key), peer, self.config.transport.tls));
         self.send_heartbeat(
             now,
             conn,
@@ -301,7 +318,7 @@ impl Cluster {
 
     /// Starts connecting to a member's bus port.
     pub(crate) fn connect(&mut self, now: Now, key: MemberKey, out: &mut Out) {
-        self.links.attempts.retain(|_, call| *call != ConnectAttempt { to: key, port: Probe::Bus });
+        self.links.abandon_attempts(Some((key, Probe::Bus)));
         if !self.probe(key, Probe::Bus, out) {
             return;
         }
@@ -319,9 +336,18 @@ impl Cluster {
     pub(crate) fn probe(&mut self, key: MemberKey, port: Probe, out: &mut Out) -> bool {
         let Some(address) = self.members.get(key).map(Member::address) else { return false };
         let Ok(ip) = address.ip.parse::<IpAddr>() else { return false };
-        let number = if port == Probe::Bus { address.bus_port } else { address.port };
-        let (token, from) = (self.links.token(key, port), self.config.source);
-        out.act(Action::Connect { token, to: SocketAddr::new(ip, number), from });
+        let number = match port {
+            Probe::Clients if address.port == 0 => address.other_port,
+            Probe::Clients => address.port,
+            Probe::Bus | Probe::Replacement => address.bus_port,
+        };
+        let (token, to) = (self.links.token(key, port), SocketAddr::new(ip, number));
+        let from = self.config.transport.source;
+        // A probe of the client port only asks whether the connection is refused.
+        out.act(match self.config.transport.tls && port != Probe::Clients {
+            true => Action::ConnectTls { token, to: alloc::vec![to], from, server_name: None },
+            false => Action::Connect { token, to, from },
+        });
         true
     }
 
@@ -329,6 +355,11 @@ impl Cluster {
     pub(crate) fn disconnect_member(&mut self, key: MemberKey, out: &mut Out) {
         self.unlink(key, out);
         self.links.attempts.retain(|_, call| call.to != key);
+        // An outdated link may still be open in addition to its replacement.
+        for (conn, _) in self.links.open.extract_if(.., |_, link| link.to == Some(key)) {
+            self.grants.unlinked(conn, key);
+            out.close(conn);
+        }
     }
 
     pub(crate) fn received(&mut self, now: Now, conn: ConnId, bytes: &[u8], out: &mut Out) {
@@ -351,7 +382,12 @@ impl Cluster {
                         Ok(_) if self.links.filter.packet_type == Some(kind) => {
                             self.drop_packet(now, conn, kind, out);
                         }
-                        Ok(packet) => self.handle_packet(now, conn, packet, out),
+                        Ok(mut packet) => {
+                            if self.is_outdated(conn) {
+                                swap_client_ports(&mut packet);
+                            }
+                            self.handle_packet(now, conn, packet, out);
+                        }
                         Err(error) => self.log_invalid_packet(conn, error, out),
                     }
                 }
@@ -395,7 +431,13 @@ impl Cluster {
     /// Queues a packet.
     pub(crate) fn send(&mut self, conn: ConnId, packet: &Packet, out: &mut Out) {
         let mut bytes = Vec::new();
-        encode(packet, &mut bytes);
+        if self.is_outdated(conn) {
+            let mut packet = packet.clone();
+            swap_client_ports(&mut packet);
+            encode(&packet, &mut bytes);
+        } else {
+            encode(packet, &mut bytes);
+        }
         self.send_encoded(conn, &bytes, out);
     }
 
@@ -479,7 +521,7 @@ impl Cluster {
     }
 }
 
-fn link(now: Now, to: Option<MemberKey>, peer: &Peer) -> Link {
+fn link(now: Now, to: Option<MemberKey>, peer: &Peer, tls: bool) -> Link {
     let (remote, local) = match peer {
         Peer::Tcp { remote, local } => (Some(remote.ip()), Some(local.ip())),
         Peer::Unix { .. } => (None, None),
@@ -492,5 +534,6 @@ fn link(now: Now, to: Option<MemberKey>, peer: &Peer) -> Link {
         since: now.wall,
         established: now.mono,
         logged_invalid: false,
+        tls,
     }
 }

@@ -26,20 +26,26 @@ const FLAGS: [(u16, &str); 8] = [
 
 /// Renders a file that Redis 7.0, 7.2 and Valkey can read. Redis 7.0 would take 7.2's auxiliary
 /// fields as part of the hostname, so they are written as `vars`, where all skip unknown names.
-pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs) -> String {
+pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs, tls_bus: bool) -> String {
     let mut text = String::new();
     for (key, member) in members.iter().filter(|(_, member)| !member.is(flag::HANDSHAKE)) {
         line(&mut text, key, member, members, slots);
     }
-    let named = |fact: &dyn Fn(&NodeLabels) -> Option<String>| {
-        let of = |(_, member): (MemberKey, &Member)| Some((member.id(), fact(member.label())?));
+    let named = |fact: &dyn Fn(&Member) -> Option<String>| {
+        let of = |(_, member): (MemberKey, &Member)| Some((member.id(), fact(member)?));
         let all: Vec<String> =
             members.iter().filter_map(of).map(|(id, fact)| format!("{id}={fact}")).collect();
         all.join(",")
     };
-    let shards = named(&|label| label.shard.map(|shard| format!("{shard}")));
-    let names = named(&|label| Some(label.human_name.clone()).filter(|name| !name.is_empty()));
-    for (variable, value) in [("shards", shards), ("names", names)] {
+    let shards = named(&|member| member.label().shard.map(|shard| format!("{shard}")));
+    let names =
+        named(&|member| Some(member.label().human_name.clone()).filter(|name| !name.is_empty()));
+    // Both ports, because `tls-cluster` may have changed when the file is read.
+    let ports = named(&|member| {
+        let (tcp, tls) = member.address().ports(tls_bus);
+        (tls != 0).then(|| format!("{tcp}/{tls}"))
+    });
+    for (variable, value) in [("shards", shards), ("names", names), ("ports", ports)] {
         if !value.is_empty() {
             // Writing to a String cannot fail.
             let _ = writeln!(text, "vars {variable} {value}");
@@ -54,19 +60,22 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs) -> String
 }
 
 /// Parses what follows the address: the hostname, and the `name=value` fields that Redis 7.2 and
-/// early Holdfast versions write.
-fn read_auxiliary(words: &str) -> Option<NodeLabels> {
+/// early Holdfast versions write. Also returns `tcp-port` and `tls-port`.
+fn read_auxiliary(words: &str) -> Option<(NodeLabels, [Option<u16>; 2])> {
+    let mut ports = [None; 2];
     let mut words = words.split(',');
     let mut label = NodeLabels { hostname: words.next()?.into(), ..NodeLabels::default() };
     for word in words {
         match word.split_once('=')? {
             ("shard-id", id) => label.shard = Some(NodeId::parse(id.as_bytes())?),
             ("nodename", name) => label.human_name = name.into(),
+            ("tcp-port", port) => ports[0] = Some(port.parse().ok()?),
+            ("tls-port", port) => ports[1] = Some(port.parse().ok()?),
             // Ignore fields of newer versions.
             _ => {}
         }
     }
-    Some(label)
+    Some((label, ports))
 }
 
 fn line(text: &mut String, key: MemberKey, member: &Member, members: &Members, slots: &Slots) {
@@ -106,7 +115,12 @@ pub(crate) struct Loaded {
 }
 
 /// Parses the file. The error is the number of the invalid line, counting from one.
-pub(crate) fn parse(text: &[u8], me: &Member, now: Instant) -> Result<Loaded, usize> {
+pub(crate) fn parse(
+    text: &[u8],
+    me: &Member,
+    tls_bus: bool,
+    now: Instant,
+) -> Result<Loaded, usize> {
     let mut loaded = Loaded {
         members: Members::new(me.clone()),
         slots: Slots::new(),
@@ -122,7 +136,7 @@ pub(crate) fn parse(text: &[u8], me: &Member, now: Instant) -> Result<Loaded, us
             None => {}
             Some(&"vars") => variables.push((count, words)),
             Some(_) => {
-                let mine = node(&words, &mut loaded, now).ok_or(count)?;
+                let mine = node(&words, &mut loaded, tls_bus, now).ok_or(count)?;
                 if mine && core::mem::replace(&mut found, true) {
                     return Err(count);
                 }
@@ -134,33 +148,39 @@ pub(crate) fn parse(text: &[u8], me: &Member, now: Instant) -> Result<Loaded, us
     }
     // Variables may refer to nodes on later lines.
     for (line, words) in variables {
-        vars(&words[1..], &mut loaded).ok_or(line)?;
+        vars(&words[1..], &mut loaded, tls_bus).ok_or(line)?;
     }
     let newest = loaded.members.max_epoch();
     loaded.epochs.current = loaded.epochs.current.max(newest);
     Ok(loaded)
 }
 
-fn vars(words: &[&str], loaded: &mut Loaded) -> Option<()> {
+fn vars(words: &[&str], loaded: &mut Loaded, tls_bus: bool) -> Option<()> {
     for pair in words.chunks(2) {
         let [name, value] = pair else { return None };
         match *name {
             "currentEpoch" => loaded.epochs.current = value.parse().ok()?,
             "lastVoteEpoch" => loaded.epochs.last_vote = value.parse().ok()?,
             "acknowledgedEpoch" => loaded.epochs.acknowledged = Some(value.parse().ok()?),
-            "shards" | "names" => {
+            "shards" | "names" | "ports" => {
                 for fact in value.split(',') {
                     let (id, fact) = fact.split_once('=')?;
                     let key = loaded.members.key(NodeId::parse(id.as_bytes())?);
                     let Some(member) = key.and_then(|key| loaded.members.get_mut(key)) else {
                         continue;
                     };
-                    let mut label = member.label().clone();
+                    let (mut label, mut address) =
+                        (member.label().clone(), member.address().clone());
                     match *name {
                         "shards" => label.shard = Some(NodeId::parse(fact.as_bytes())?),
+                        "ports" => {
+                            let (tcp, tls) = fact.split_once('/')?;
+                            address.set_ports(tls_bus, (tcp.parse().ok()?, tls.parse().ok()?));
+                        }
                         _ => label.human_name = fact.into(),
                     }
                     member.set_label(label);
+                    member.set_address(address);
                 }
             }
             // Ignore variables of newer versions.
@@ -171,7 +191,7 @@ fn vars(words: &[&str], loaded: &mut Loaded) -> Option<()> {
 }
 
 /// Parses the line of one node. Returns whether it is this node.
-fn node(words: &[&str], loaded: &mut Loaded, now: Instant) -> Option<bool> {
+fn node(words: &[&str], loaded: &mut Loaded, tls_bus: bool, now: Instant) -> Option<bool> {
     let [id, place, flags, primary, _ping, _pong, epoch, _link, ranges @ ..] = words else {
         return None;
     };
@@ -186,7 +206,8 @@ fn node(words: &[&str], loaded: &mut Loaded, now: Instant) -> Option<bool> {
     }
     let member = loaded.members.get_mut(key)?;
     let (address, rest) = place.split_once(',').unwrap_or((place, ""));
-    member.set_label(read_auxiliary(rest)?);
+    let (label, named_ports) = read_auxiliary(rest)?;
+    member.set_label(label);
     let (ip, ports) = address.rsplit_once(':')?;
     let (port, bus_port) = ports.split_once('@').unwrap_or((ports, ""));
     let port: u16 = port.parse().ok()?;
@@ -194,7 +215,14 @@ fn node(words: &[&str], loaded: &mut Loaded, now: Instant) -> Option<bool> {
         "" => port.wrapping_add(10_000),
         bus_port => bus_port.parse().ok()?,
     };
-    member.set_address(NodeAddress { ip: ip.into(), port, bus_port, ..member.address().clone() });
+    let mut address = NodeAddress { ip: ip.into(), port, bus_port, other_port: 0 };
+    if let [tcp, tls] = named_ports
+        && tcp.or(tls).is_some()
+    {
+        // The port in the address is the one that has no field.
+        address.set_ports(tls_bus, (tcp.unwrap_or(port), tls.unwrap_or(port)));
+    }
+    member.set_address(address);
     for name in flags.split(',').filter(|name| *name != "noflags") {
         member.set(FLAGS.iter().find(|(_, known)| *known == name)?.0, true);
     }
@@ -276,26 +304,27 @@ vars currentEpoch 9 lastVoteEpoch 8
 
     #[test]
     fn a_file_is_read_and_written() {
-        let loaded = parse(FILE.as_bytes(), &stranger(), Instant(5)).expect("it is whole");
+        let loaded = parse(FILE.as_bytes(), &stranger(), false, Instant(5)).expect("it is whole");
         assert_eq!(loaded.members.len(), 2);
         assert_eq!(loaded.members.me().slots(), 5462);
         assert_eq!((loaded.epochs.current, loaded.epochs.last_vote), (9, 8));
-        let text = render(&loaded.members, &loaded.slots, loaded.epochs);
+        let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
         assert_eq!(text, FILE.replace("1700000000000", "0"));
-        let loaded = parse(NAMED.as_bytes(), &stranger(), Instant(5)).expect("it is whole");
-        assert_eq!(render(&loaded.members, &loaded.slots, loaded.epochs), text);
+        let loaded = parse(NAMED.as_bytes(), &stranger(), false, Instant(5)).expect("it is whole");
+        assert_eq!(render(&loaded.members, &loaded.slots, loaded.epochs, false), text);
     }
 
     /// As f45fa1d3 writes it. Files of 83e50db and 7ca026d4 lack the variable, and both skip it.
     #[test]
     fn an_acknowledged_claim_outlives_the_process() {
-        let read =
-            |text: &str| parse(text.as_bytes(), &stranger(), Instant(5)).expect("it is valid");
+        let read = |text: &str| {
+            parse(text.as_bytes(), &stranger(), false, Instant(5)).expect("it is valid")
+        };
         assert_eq!(read(FILE).epochs.acknowledged, None);
         let file = FILE.replace("vars currentEpoch", "vars acknowledgedEpoch 3\nvars currentEpoch");
         let loaded = read(&file);
         assert_eq!(loaded.epochs.acknowledged, Some(3));
-        let text = render(&loaded.members, &loaded.slots, loaded.epochs);
+        let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
         assert_eq!(text, file.replace("1700000000000", "0"));
     }
 
@@ -305,9 +334,9 @@ vars currentEpoch 9 lastVoteEpoch 8
         let open = " [5->-2222222222222222222222222222222222222222] \
                     [9000-<-2222222222222222222222222222222222222222]";
         let file = FILE.replace(" 16000\n", &format!(" 16000{open}\n"));
-        let read = |text: &str| parse(text.as_bytes(), &stranger(), Instant(5));
+        let read = |text: &str| parse(text.as_bytes(), &stranger(), false, Instant(5));
         let loaded = read(&file).expect("it is whole");
-        let text = render(&loaded.members, &loaded.slots, loaded.epochs);
+        let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
         assert_eq!(text, file.replace("1700000000000", "0"));
         let theirs = FILE.replace("3 disconnected", &format!("3 disconnected{open}"));
         let loaded = read(&theirs).expect("it is whole");
@@ -319,8 +348,26 @@ vars currentEpoch 9 lastVoteEpoch 8
     }
 
     #[test]
+    fn both_client_ports_are_read_from_redis_and_survive_a_change_of_tls_cluster() {
+        let file =
+            NAMED.replace("=eins,", "=eins,tls-port=7100,").replace(",,", ",,tcp-port=6000,");
+        let read = |text: &str, tls| parse(text.as_bytes(), &stranger(), tls, Instant(0)).unwrap();
+        let ports = |loaded: &Loaded, tls| -> Vec<_> {
+            loaded.members.iter().map(|(_, member)| member.address().ports(tls)).collect()
+        };
+        for (before, after) in [(false, true), (true, false), (true, true)] {
+            let loaded = read(&file, before);
+            assert_eq!(ports(&loaded, before), [(7000, 7100), (6000, 7000)]);
+            let text = render(&loaded.members, &loaded.slots, loaded.epochs, before);
+            assert_eq!(ports(&read(&text, after), after), ports(&loaded, before));
+        }
+        // Redis 7.0 writes only the port that has the transport of the bus.
+        assert_eq!(ports(&read(FILE, true), true), [(0, 7000); 2]);
+    }
+
+    #[test]
     fn corruption_is_reported_with_its_line() {
-        let bad = |text: &str| parse(text.as_bytes(), &stranger(), Instant(0)).err();
+        let bad = |text: &str| parse(text.as_bytes(), &stranger(), false, Instant(0)).err();
         assert_eq!(bad(&FILE.replace("slave", "snail")), Some(2));
         assert_eq!(bad(&FILE.replace("0-5460", "0-16384")), Some(1));
         assert_eq!(bad(&FILE.replace("lastVoteEpoch 8", "lastVoteEpoch")), Some(5));

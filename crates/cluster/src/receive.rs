@@ -261,7 +261,7 @@ impl Cluster {
             ip,
             port: header.port,
             bus_port: header.bus_port,
-            plain_port: header.plain_port,
+            other_port: header.plain_port,
         }
     }
 

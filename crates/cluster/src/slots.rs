@@ -383,16 +383,13 @@ impl Cluster {
 
     /// Tells the data plane which primary to replicate from.
     pub(crate) fn send_replication_target(&mut self, out: &mut Out) {
-        let Some((_, primary)) = self.members.my_primary() else { return };
-        if primary.address().ip.is_empty() {
+        let Some((id, address)) = self.replication_target() else { return };
+        if address.ip.is_empty() {
             return;
         }
-        let message = crate::message::ToNode::ReplicateFrom {
-            id: primary.id(),
-            ip: primary.address().ip.clone(),
-            port: primary.address().port,
-        };
-        self.cluster_view.followed = Some((primary.id(), primary.address().clone()));
+        let (ip, port) = (address.ip.clone(), address.port);
+        let message = crate::message::ToNode::ReplicateFrom { id, ip, port };
+        self.cluster_view.followed = Some((id, address));
         self.data.linked = false;
         self.send_to_data_plane(message, out);
     }

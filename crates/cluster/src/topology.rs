@@ -80,10 +80,21 @@ pub struct Endpoint {
     pub hostname: String,
     /// Availability zone; may be empty.
     pub zone: String,
-    /// Client port.
+    /// The default client port: `tls_port` with `tls-cluster`, else `tcp_port`.
     pub port: u16,
+    /// The plaintext client port, or zero.
+    pub tcp_port: u16,
+    /// The TLS client port, or zero.
+    pub tls_port: u16,
     /// Bus port.
     pub bus_port: u16,
+}
+
+impl Endpoint {
+    /// The port to report to a client that does or does not use TLS.
+    pub fn client_port(&self, tls: bool) -> u16 {
+        if tls { self.tls_port } else { self.tcp_port }
+    }
 }
 
 /// A node's replication progress.

@@ -16,9 +16,23 @@ use wire::bus::flag;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct NodeAddress {
     pub(crate) ip: String,
+    /// The client port that has the transport of the bus: TLS with `tls-cluster`, else plaintext.
     pub(crate) port: u16,
     pub(crate) bus_port: u16,
-    pub(crate) plain_port: u16,
+    /// The client port of the other transport, or zero.
+    pub(crate) other_port: u16,
+}
+
+impl NodeAddress {
+    /// The plaintext port and the TLS port.
+    pub(crate) fn ports(&self, tls_bus: bool) -> (u16, u16) {
+        if tls_bus { (self.other_port, self.port) } else { (self.port, self.other_port) }
+    }
+
+    /// The inverse of [`NodeAddress::ports`].
+    pub(crate) fn set_ports(&mut self, tls_bus: bool, (tcp, tls): (u16, u16)) {
+        (self.port, self.other_port) = if tls_bus { (tls, tcp) } else { (tcp, tls) };
+    }
 }
 
 /// What a node announces in its packet extensions.

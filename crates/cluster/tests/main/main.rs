@@ -10,3 +10,4 @@ mod random_faults;
 mod rig;
 mod single_faults;
 mod stub;
+mod tls_bus;

@@ -136,7 +136,10 @@ pub fn control(config: &Config) -> cluster::Config {
         cluster.announce.clone();
     cluster::Config {
         bind: bind.unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
-        source: config.repl.source.parse().ok(),
+        transport: cluster::Transport {
+            source: config.repl.source.parse().ok(),
+            ..Default::default()
+        },
         port: config.port,
         // Startup fails without a valid bus port, and CONFIG SET `port` does not move the bus.
         bus_port: bus_port(config).unwrap_or(u16::MAX),
