@@ -2,12 +2,12 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
 use cluster::message::{DataPlaneState, ToCluster, ToNode};
-use cluster::{Cluster, Config, Setup, Topology};
-use machine::{Address, Event, Instant, Machine, Now, Out, Span};
+use cluster::{Cluster, Config, Setup, Topology, Transport};
+use machine::{Address, Event, Instant, Machine, Now, Out, Span, TlsSettings};
 use shell::{Driver, Mailboxes, Options};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant as Clock};
-use testkit::{Program, Server, TIMEOUT, TestDir, ports};
+use testkit::{Certificates, Program, Server, ServerOptions, TIMEOUT, TestDir, ports};
 
 /// What the test and the machine share.
 #[derive(Default)]
@@ -79,12 +79,6 @@ impl Machine for Both {
 struct Redis(Server);
 
 impl Redis {
-    fn start() -> Self {
-        let directives =
-            ["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--save", ""];
-        Redis(Server::of(Program::Redis, TestDir::new(), &directives))
-    }
-
     fn ask(&self, line: &str) -> String {
         self.0.client().line(line)
     }
@@ -104,10 +98,44 @@ fn eventually(what: &str, redis: &Redis, shared: &Mutex<Shared>, fits: impl Fn()
 
 #[test]
 fn a_redis_node_and_a_holdfast_node_agree_on_the_topology() {
-    let (redis, dir, ours) = (Redis::start(), TestDir::new(), ports::reserve());
+    let redis = Redis(ServerOptions::new(Program::Redis).cluster_node(2000).start());
+    join(&redis, ports::reserve(), Transport::default(), |_| true);
+}
+
+#[test]
+fn the_bus_works_over_tls_and_carries_both_client_ports() {
+    for program in [Program::Redis, Program::Redis72, Program::Redis88, Program::Valkey] {
+        let [theirs, ours, tls_port] = [(); 3].map(|()| ports::reserve());
+        let options = ServerOptions::new(program).tls().cluster_node(2000);
+        let redis = Redis(options.args(&["--port", &theirs.to_string()]).start());
+        join(&redis, ours, Transport { tls: true, tls_port, ..Transport::default() }, |topology| {
+            let peer = topology.nodes.iter().find(|node| !node.myself).expect("a peer");
+            // Redis reports plaintext ports to a plaintext client.
+            let slots = testkit::client::Client::connect(theirs).line("CLUSTER SLOTS");
+            (peer.at.tcp_port, peer.at.tls_port) == (theirs, redis.0.port)
+                && slots.contains(&ours.to_string())
+        });
+    }
+}
+
+fn load_certificates(context: &shell::TlsContext) {
+    let files = Certificates::shared();
+    let mut settings = TlsSettings { ca_cert_file: files.ca(), ..TlsSettings::default() };
+    (settings.server.cert_file, settings.server.key_file) = (files.cert(), files.key());
+    context.load(&settings).expect("valid certificates");
+}
+
+/// Forms a cluster of `redis` and a control plane whose plaintext client port is `ours`.
+fn join(redis: &Redis, ours: u16, transport: Transport, expected: impl Fn(&Topology) -> bool) {
+    let dir = TestDir::new();
     let shared = Arc::new(Mutex::new(Shared::default()));
-    let config =
-        Config { port: ours, bus_port: ours + 10_000, node_timeout: 2000, ..Config::default() };
+    let config = Config {
+        port: ours,
+        bus_port: ours + 10_000,
+        node_timeout: 2000,
+        transport,
+        ..Config::default()
+    };
     let cluster = Cluster::new(Setup { config, seed: u64::from(ours), node: SELF });
     let both = Both { cluster, shared: shared.clone(), poll: Instant(0) };
     let (post, place) = (Mailboxes::new(), dir.data());
@@ -120,21 +148,25 @@ fn a_redis_node_and_a_holdfast_node_agree_on_the_topology() {
             dir: place,
             ..Options::default()
         };
+        load_certificates(&options.tls);
         Driver::new(both, options).and_then(|mut driver| driver.run()).ok()
     });
-    eventually("Holdfast started", &redis, &shared, || {
+    eventually("Holdfast started", redis, &shared, || {
         shared.lock().expect("no panic").topology.is_some()
     });
     assert_eq!(redis.ask("CLUSTER ADDSLOTSRANGE 0 8191"), "+OK");
     let words = vec!["ADDSLOTSRANGE", "8192", "16383"];
     shared.lock().expect("no panic").commands.push(words);
     assert_eq!(redis.ask(&format!("CLUSTER MEET 127.0.0.1 {ours}")), "+OK");
-    eventually("both report the cluster as up", &redis, &shared, || {
+    eventually("both report the cluster as up", redis, &shared, || {
         let up = redis.ask("CLUSTER INFO").contains("cluster_state:ok");
         let shared = shared.lock().expect("no panic");
         up && shared.topology.as_ref().is_some_and(|t| t.ok && t.nodes.len() == 2)
     });
-    agree(&redis, &shared);
+    agree(redis, &shared);
+    eventually("the ports are known", redis, &shared, || {
+        shared.lock().expect("no panic").topology.as_deref().is_some_and(&expected)
+    });
     shared.lock().expect("no panic").stop = true;
     assert_eq!(thread.join().expect("no panic"), Some(0));
 }
