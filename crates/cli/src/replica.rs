@@ -6,9 +6,12 @@ use super::screen::Screen;
 use super::session::Session;
 use std::io::{self, Write};
 use std::path::Path;
-use tool_client::reason;
+use std::time::Duration;
 use tool_client::snapshot::{self, Size};
+use tool_client::{Connection, reason};
 use wire::value::Value;
+
+const ACK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Prints the replication stream until the server closes it or the user interrupts.
 pub(super) fn print_stream(session: &mut Session, at_prompt: bool) -> io::Result<()> {
@@ -34,8 +37,7 @@ pub(super) fn print_stream(session: &mut Session, at_prompt: bool) -> io::Result
         Size::Known(_) => warn!("SYNC done. Logging commands from master."),
         Size::Marked(_) => {
             warn!("SYNC done after {length} bytes. Logging commands from master.");
-            // The primary starts the replication stream only after this ACK.
-            connection.send(&[b"REPLCONF", b"ACK", b"0"])?;
+            start_stream(connection)?;
         }
     }
     let format = Format::new(Style::Csv);
@@ -44,6 +46,19 @@ pub(super) fn print_stream(session: &mut Session, at_prompt: bool) -> io::Result
         let value = session.connection()?.receive_any()?;
         format.reply(&value, &mut out)?;
         out.flush()?;
+    }
+}
+
+/// Acknowledges a diskless snapshot until the replication stream starts. Redis ignores an ACK that
+/// arrives before it has noticed the end of the transfer.
+fn start_stream(connection: &mut Connection) -> io::Result<()> {
+    connection.set_timeout(ACK_INTERVAL)?;
+    loop {
+        connection.send(&[b"REPLCONF", b"ACK", b"0"])?;
+        match connection.peek_long_string() {
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => {}
+            result => return result.and_then(|_| connection.clear_timeout()),
+        }
     }
 }
 
