@@ -6,9 +6,9 @@ use super::reply::{self, Reply, next};
 use super::targets::into_nonblocking;
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
-use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
+use tool_client::Stream;
 
 /// Opens them and waits until one of them fails.
 pub(crate) fn run(options: &Options) -> Result<(), Error> {
@@ -20,7 +20,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Error> {
         let socket =
             into_nonblocking(options.target.connector.open(options.target.endpoint.clone())?)?;
         poll.registry().register(
-            &mut SourceFd(&socket.as_raw_fd()),
+            &mut SourceFd(&socket.as_fd().as_raw_fd()),
             Token(index),
             Interest::READABLE,
         )?;
@@ -42,7 +42,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Error> {
 }
 
 /// Reads from an idle connection. Any data is the server's reason for closing it.
-fn listen(socket: &mut File) -> Result<(), Error> {
+fn listen(socket: &mut Stream) -> Result<(), Error> {
     let mut buffer = [0; 4096];
     loop {
         match socket.read(&mut buffer) {

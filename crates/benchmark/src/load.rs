@@ -8,11 +8,11 @@ use super::workload::Template;
 use hdrhistogram::Histogram;
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
-use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
+use tool_client::Stream;
 
 /// A server that does not reply within this time has failed.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -64,7 +64,7 @@ impl Outcome {
 }
 
 struct Link {
-    stream: File,
+    stream: Stream,
     /// Which of the nodes it leads to.
     node: usize,
     out: Vec<u8>,
@@ -165,7 +165,7 @@ impl<'a> Generator<'a> {
         )?)?;
         let interest = Interest::READABLE | Interest::WRITABLE;
         let registry = self.poll.registry();
-        registry.register(&mut SourceFd(&stream.as_raw_fd()), Token(index), interest)?;
+        registry.register(&mut SourceFd(&stream.as_fd().as_raw_fd()), Token(index), interest)?;
         let (out, input) = (Vec::new(), Vec::new());
         Ok(Link { stream, node, out, written: 0, awaited: 0, input, sent_at: Instant::now() })
     }

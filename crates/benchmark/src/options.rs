@@ -21,6 +21,10 @@ Usage: holdfast bench [OPTIONS] [command [argument ...]]
   --pass <password>  the same as -a
   --askpass          prompt for the password
   --user <name>      user to authenticate as; needs a password
+  --tls              connect with TLS, as does a rediss:// URI
+  --cacert <file>, --cacertdir <directory>, --cert <file>, --key <file>, --sni <host>, --insecure,
+  --tls-ciphers <list>, --tls-ciphersuites <list>
+                     TLS options, as for holdfast cli
   --dbnum <n>        database
   -3                 use RESP3
   --enable-tracking  send CLIENT TRACKING on after connecting
@@ -44,8 +48,6 @@ Usage: holdfast bench [OPTIONS] [command [argument ...]]
   --cluster          load all primaries of a cluster, following redirects and failovers; {tag} in
                      a key becomes a hash tag that the target node serves
   --help, --version
-
-TLS is not implemented: its options are rejected.
 
 To benchmark a custom command instead of the built-in tests:
   holdfast bench -r 1000 -n 10000 SET key:__rand_int__ x
@@ -135,17 +137,6 @@ const VALUED: [&[u8]; 13] = [
     b"--precision",
     b"--threads",
 ];
-const TLS: [&[u8]; 9] = [
-    b"--tls",
-    b"--sni",
-    b"--cacert",
-    b"--cacertdir",
-    b"--insecure",
-    b"--cert",
-    b"--key",
-    b"--tls-ciphers",
-    b"--tls-ciphersuites",
-];
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_BYTES: i64 = 1 << 30;
 const MAX_THREADS: i64 = 500;
@@ -185,8 +176,6 @@ pub(crate) fn parse(args: &[Vec<u8>]) -> Result<Options, Stop> {
         } else if VALUED.contains(&arg.as_slice()) {
             let value = args.next().ok_or_else(|| Stop::Invalid(arg.clone()))?;
             words.with_value(arg, value)?;
-        } else if TLS.contains(&arg.as_slice()) {
-            return Err(Stop::Wrong(format!("{name} is not supported: TLS is not implemented")));
         } else if arg.starts_with(b"-") {
             return Err(Stop::Invalid(arg.clone()));
         } else {
@@ -410,8 +399,7 @@ mod tests {
             assert_eq!(read(line).unwrap_err(), Stop::Invalid(word.into()), "{line}");
         }
         for (line, why) in [
-            ("--tls", "--tls is not supported: TLS is not implemented"),
-            ("--cacert", "--cacert is not supported: TLS is not implemented"),
+            ("--tls --cert a", "The certificate a has no private key file"),
             ("-u host", "Invalid URI scheme"),
             ("-n 1e5", "-n requires a number, not '1e5'"),
             ("-p 65536", "Could not connect to Redis at 127.0.0.1:65536: no such port"),

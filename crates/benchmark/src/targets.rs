@@ -3,8 +3,7 @@
 use super::error::Error;
 use super::options::Target;
 use super::workload::TAG;
-use std::fs::File;
-use tool_client::{Connection, Endpoint, Error as ClientError, cluster_nodes};
+use tool_client::{Connection, Endpoint, Error as ClientError, Stream, cluster_nodes};
 use wire::slot::{SLOTS, slot};
 
 /// The nodes of a run, each with hash tags for its slots.
@@ -86,8 +85,8 @@ pub(crate) fn open_connection(target: &Target, endpoint: &Endpoint) -> Result<Co
 }
 
 /// Converts a connection to a non-blocking socket.
-pub(crate) fn into_nonblocking(connection: Connection) -> std::io::Result<File> {
-    let socket = connection.into_socket();
+pub(crate) fn into_nonblocking(connection: Connection) -> std::io::Result<Stream> {
+    let socket = connection.into_stream();
     rustix::io::ioctl_fionbio(&socket, true)?;
     Ok(socket)
 }

@@ -2,8 +2,8 @@
 
 use rustix::net::{Shutdown, shutdown};
 use signal_hook::consts::SIGINT;
-use std::fs::File;
 use std::io::{self, Read};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::exit;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,7 +15,7 @@ pub(super) struct Interrupt(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    socket: Option<File>,
+    socket: Option<OwnedFd>,
     /// An interruptible command is pending.
     waits: bool,
     happened: bool,
@@ -53,7 +53,7 @@ impl Interrupt {
     }
 
     /// Sets the connection to shut down on Ctrl-C.
-    pub(super) fn watch(&self, socket: Option<File>) {
+    pub(super) fn watch(&self, socket: Option<OwnedFd>) {
         self.state().socket = socket;
     }
 

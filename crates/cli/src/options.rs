@@ -143,19 +143,6 @@ const CLUSTER_WITH_VALUE: [&str; 11] = [
     "--cluster-threshold",
 ];
 
-/// redis-cli options that are not implemented, with the missing feature.
-const UNIMPLEMENTED: [(&str, &str); 9] = [
-    ("--tls", "TLS"),
-    ("--sni", "TLS"),
-    ("--cacert", "TLS"),
-    ("--cacertdir", "TLS"),
-    ("--insecure", "TLS"),
-    ("--cert", "TLS"),
-    ("--key", "TLS"),
-    ("--tls-ciphers", "TLS"),
-    ("--tls-ciphersuites", "TLS"),
-];
-
 /// The index of `--cluster`, if it is among the options.
 pub(super) fn cluster(args: &[Vec<u8>]) -> Option<usize> {
     let mut at = 0;
@@ -187,11 +174,6 @@ pub(super) fn parse(args: &[Vec<u8>]) -> Result<(Options, &[Vec<u8>]), String> {
             return Err(format!(
                 "{name}: the Lua debugger is not implemented; use redis.log() to write to \
                  the server's log"
-            ));
-        }
-        if let Some((_, part)) = UNIMPLEMENTED.iter().find(|(known, _)| *known == name) {
-            return Err(format!(
-                "{name} is not implemented: Holdfast's client does not support {part}"
             ));
         }
         rest = after;

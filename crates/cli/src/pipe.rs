@@ -1,12 +1,11 @@
 //! `--pipe`: sends raw protocol from standard input and counts the replies.
 
 use super::session::Session;
-use std::fs::File;
 use std::io::{self, Read, Write};
 use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
-use tool_client::reason;
+use tool_client::{Stream, reason};
 use wire::value::Value;
 
 /// How often the reader checks its timeout.
@@ -18,7 +17,7 @@ pub(super) fn run(session: &mut Session, timeout: Duration) -> Result<bool, Stri
     let mut mark = [0; 20];
     getrandom::fill(&mut mark).map_err(|error| error.to_string())?;
     let connection = session.connection().map_err(|error| reason(&error))?;
-    let socket = connection.socket().map_err(|error| reason(&error))?;
+    let socket = connection.writer().map_err(|error| reason(&error))?;
     connection.set_timeout(TICK).map_err(|error| reason(&error))?;
     let ended = Arc::new(OnceLock::new());
     let sender = {
@@ -65,7 +64,7 @@ pub(super) fn run(session: &mut Session, timeout: Duration) -> Result<bool, Stri
 }
 
 /// Copies standard input to the server, followed by an ECHO of `mark`, whose reply is the last.
-fn send(mut socket: File, mark: [u8; 20], ended: &OnceLock<Instant>) -> Result<(), String> {
+fn send(mut socket: Stream, mark: [u8; 20], ended: &OnceLock<Instant>) -> Result<(), String> {
     let mut input = io::stdin().lock();
     let mut buffer = vec![0; 128 * 1024];
     loop {

@@ -4,9 +4,10 @@
 use super::numbers::{count, decimal, integer};
 use crate::error::{Error, Result};
 use admin::Address;
-use std::time::Duration;
 use std::{env, io};
-use tool_client::{ConnectionOptions, Credentials, password};
+use tool_client::{
+    ConnectionOptions, Connector, Credentials, OptionsError, TlsConnector, password,
+};
 
 /// A parsed command line.
 #[derive(Debug)]
@@ -95,6 +96,7 @@ impl Default for Balance {
 pub(super) struct Access {
     pub(super) nodes: Option<Credentials>,
     pub(super) source: Option<Credentials>,
+    tls: Option<TlsConnector>,
     connection: ConnectionOptions,
     from_user: Option<Vec<u8>>,
     from_password: Option<Vec<u8>>,
@@ -103,15 +105,21 @@ pub(super) struct Access {
 
 impl Access {
     /// Reads the passwords that are not on the command line, and warns of one that is.
-    fn complete(&mut self) -> Result<(), password::PromptError> {
+    fn complete(&mut self) -> Result<(), OptionsError> {
         self.connection.warn_of_password();
-        self.nodes = self.connection.connector(Duration::ZERO)?.credentials;
+        self.nodes = self.connection.credentials()?;
+        self.tls = self.connection.tls().load()?;
         if self.from_askpass {
             self.from_password = Some(password::ask("Please input import source node password: ")?);
         }
         let user = self.from_user.take();
         self.source = self.from_password.take().map(|password| Credentials { user, password });
         Ok(())
+    }
+
+    /// A connector with these credentials. The TLS options apply to nodes, sources and proxies.
+    pub(super) fn connector(&self, credentials: Option<Credentials>) -> Connector {
+        crate::session::connector(credentials, self.tls.clone())
     }
 
     /// The arguments by which MIGRATE authenticates to a node.

@@ -2,7 +2,7 @@
 
 use super::arguments::{Options, address};
 use super::session::Session;
-use super::{Context, SETTLE_TIMEOUT, inspect, session};
+use super::{Context, SETTLE_TIMEOUT, inspect};
 use crate::error::{Error, Result};
 use admin::{Address, Topology};
 use serde_json::json;
@@ -30,7 +30,8 @@ pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
     let (from_text, seed_text) = (admin::text(&from), admin::text(seed));
     desk.console.line(format!(">>> Importing data from {from_text} to cluster {seed_text}"));
     let topology = checked_topology(desk, seed)?;
-    let source = session::connector(desk.options.access.source.clone()).connect(&from);
+    let access = &desk.options.access;
+    let source = access.connector(access.source.clone()).connect(&from);
     let mut source = source.map_err(|error| Error::from(error).followed_by("."))?;
     let mut query = |words: &[&str]| source.query_text(words).map_err(|it| failed(&from_text, &it));
     if info_field(&query(&["INFO"])?, "cluster_enabled") == Some("1") {

@@ -31,7 +31,7 @@ use executor::Executor;
 use session::Session;
 use std::process::ExitCode;
 use std::time::Duration;
-use tool_client::Credentials;
+use tool_client::Connector;
 
 pub use error::Error;
 
@@ -96,6 +96,8 @@ Cluster Manager Options:
   --verbose      Print more detail
   -a <password>, --user <name>, -u <uri>, --askpass
                  Credentials for the nodes; REDISCLI_AUTH may hold the password
+  --tls, --cacert <file>, --cert <file>, --key <file>
+                 Connect with TLS; holdfast cli --help lists all TLS options
 
 Options may appear anywhere, and the 'cluster-' prefix is optional.
 
@@ -129,7 +131,7 @@ fn run(order: &CommandLine) -> Result<bool> {
     let mut cx = Context {
         options,
         console: Console::new(options.output),
-        session: Session::new(options.access.nodes.clone()),
+        session: Session::new(&options.access.connector(options.access.nodes.clone())),
         left: Vec::new(),
     };
     match order.subcommand.as_str() {
@@ -154,8 +156,8 @@ fn run(order: &CommandLine) -> Result<bool> {
 }
 
 /// Checks, without changing anything, that all nodes of a plan are empty and in cluster mode.
-pub fn check_empty(plan: &Plan, credentials: Option<Credentials>) -> Result<()> {
-    let mut session = Session::new(credentials);
+pub fn check_empty(plan: &Plan, connector: &Connector) -> Result<()> {
+    let mut session = Session::new(connector);
     for node in plan.addresses() {
         let member = session.seed_member(node)?;
         create::must_be_empty(&mut session, node, &member)?;
@@ -164,8 +166,8 @@ pub fn check_empty(plan: &Plan, credentials: Option<Credentials>) -> Result<()> 
 }
 
 /// Creates a cluster from empty nodes, reporting progress to `report`.
-pub fn form(plan: &Plan, credentials: Option<Credentials>, report: impl FnMut(&str)) -> Result<()> {
-    create::form(&mut Session::new(credentials), plan, report)
+pub fn form(plan: &Plan, connector: &Connector, report: impl FnMut(&str)) -> Result<()> {
+    create::form(&mut Session::new(connector), plan, report)
 }
 
 /// The options, console and connections that every subcommand uses.

@@ -7,7 +7,9 @@ use std::collections::btree_map::Entry;
 use std::net::ToSocketAddrs;
 use std::time::Duration;
 use tool_client::reply::{info_field, text};
-use tool_client::{Code, Connection, Connector, Credentials, ErrorReply, retry, wait_until};
+use tool_client::{
+    Code, Connection, Connector, Credentials, ErrorReply, TlsConnector, retry, wait_until,
+};
 use wire::value::Value;
 
 /// How long a node may take to accept a connection, or to answer.
@@ -27,8 +29,8 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(credentials: Option<Credentials>) -> Self {
-        let connector = connector(credentials);
+    pub(super) fn new(given: &Connector) -> Self {
+        let connector = connector(given.credentials.clone(), given.tls.clone());
         Session { connector, links: BTreeMap::new(), announced: BTreeMap::new() }
     }
 
@@ -208,8 +210,8 @@ impl Session {
 }
 
 /// Like redis-cli, the cluster manager refuses to send a password to a node that has none.
-pub(super) fn connector(credentials: Option<Credentials>) -> Connector {
-    Connector { credentials, allow_passwordless: false, timeout: TIMEOUT }
+pub(super) fn connector(credentials: Option<Credentials>, tls: Option<TlsConnector>) -> Connector {
+    Connector { credentials, allow_passwordless: false, timeout: TIMEOUT, tls }
 }
 
 /// The error for a reply that is an error reply, or has the wrong form.

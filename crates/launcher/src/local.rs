@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 use tool_client::reply::info_field;
-use tool_client::{ConnectionOptions, Connector, Credentials, Error, wait_until};
+use tool_client::{ConnectionOptions, Connector, Credentials, Error, TlsOptions, wait_until};
 
 /// Offset from a node's client port to its cluster bus port.
 const BUS_PORT_OFFSET: u16 = 10_000;
@@ -39,7 +39,8 @@ fn usage(name: &str) -> String {
          All files are kept in the current directory. PORT, NODES, REPLICAS, TIMEOUT, \
          CLUSTER_HOST, PROTECTED_MODE and ADDITIONAL_OPTIONS are read from {SETTINGS} there.\n\
          The servers' password is taken from -a, -u or --askpass before the subcommand, or from \
-         --requirepass in ADDITIONAL_OPTIONS. REDISCLI_AUTH authenticates, but sets no password."
+         --requirepass in ADDITIONAL_OPTIONS. REDISCLI_AUTH authenticates, but sets no password.\n\
+         With --tls, --cacert, --cert and --key before the subcommand, the servers use only TLS."
     )
 }
 
@@ -91,10 +92,13 @@ fn prepare<'w>(mut words: &'w [&'w str]) -> Result<(Settings, &'w [&'w str]), St
         };
     }
     let mut settings = Settings::read(Path::new(SETTINGS))?;
-    settings.credentials = crate::credentials(&options, &settings.more)?;
+    settings.connector.credentials = crate::credentials(&options, &settings.more)?;
+    settings.tls = options.tls();
+    crate::check_server_files(&settings.tls)?;
+    settings.connector.tls = settings.tls.load().map_err(|error| error.to_string())?;
     if options.has_password()
         && crate::requirepass(&settings.more).is_none()
-        && let Some(Credentials { password, .. }) = &settings.credentials
+        && let Some(Credentials { password, .. }) = &settings.connector.credentials
     {
         let password = String::from_utf8_lossy(password);
         let directives = ["--requirepass", &password, "--masterauth", &password];
@@ -109,7 +113,7 @@ fn return_code(done: bool) -> Result<(), String> {
 }
 
 /// The variables of `config.sh`.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 struct Settings {
     host: String,
     /// The nodes use the ports after this one.
@@ -119,7 +123,8 @@ struct Settings {
     timeout_ms: u32,
     protected: String,
     more: Vec<String>,
-    credentials: Option<Credentials>,
+    connector: Connector,
+    tls: TlsOptions,
 }
 
 impl Settings {
@@ -133,7 +138,8 @@ impl Settings {
             timeout_ms: 2000,
             protected: String::from("yes"),
             more: Vec::new(),
-            credentials: None,
+            connector: Connector::new(None, TIMEOUT),
+            tls: TlsOptions::default(),
         };
         let text = match fs::read_to_string(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
@@ -200,9 +206,8 @@ impl Settings {
                 continue;
             }
             let mut command = Command::new(&program);
-            command.arg("server");
+            command.arg("server").args(crate::port_args(port, &self.tls));
             for (name, value) in [
-                ("--port", port.to_string()),
                 ("--protected-mode", self.protected.clone()),
                 ("--cluster-enabled", "yes".into()),
                 ("--cluster-config-file", format!("nodes-{port}.conf")),
@@ -277,17 +282,20 @@ impl Settings {
         cluster_manager::main(&words) == ExitCode::SUCCESS
     }
 
-    /// The credentials as options of `holdfast cli` and `holdfast cluster`.
+    /// The credentials and TLS options for `holdfast cli` and `holdfast cluster`.
     fn connection_options(&self) -> Vec<String> {
-        let Some(Credentials { user, password }) = &self.credentials else { return Vec::new() };
+        let mut options = self.tls.to_args();
+        let Some(Credentials { user, password }) = &self.connector.credentials else {
+            return options;
+        };
         let text = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).into_owned();
-        let mut options = vec!["--no-auth-warning".into(), "-a".into(), text(password)];
+        options.extend(["--no-auth-warning".into(), "-a".into(), text(password)]);
         options.extend(user.iter().flat_map(|user| ["--user".into(), text(user)]));
         options
     }
 
     fn query(&self, port: u16, words: &[&str]) -> Result<String, Error> {
-        Connector::new(self.credentials.clone(), TIMEOUT).query_text((&*self.host, port), words)
+        self.connector.query_text((&*self.host, port), words)
     }
 
     /// Sends SHUTDOWN to all nodes before waiting for any, since each saves its data first.

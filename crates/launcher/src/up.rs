@@ -1,10 +1,12 @@
 //! `holdfast up`: runs and supervises a local cluster in the foreground. The Sentinel variant is in
 //! [`group`].
 
+mod access;
 mod data_dir;
 mod process;
 mod sentinel_group;
 
+use access::Access;
 use admin::Node;
 use admin::create::Plan;
 use process::Process;
@@ -18,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tool_client::reply::info_field;
-use tool_client::{ConnectionOptions, Connector, Credentials, cluster_nodes, wait_until};
+use tool_client::{ConnectionOptions, Credentials, cluster_nodes, wait_until};
 
 /// A larger node count is treated as a usage error.
 const MAX_NODES: u16 = 100;
@@ -37,7 +39,6 @@ const BUS_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_BUS_PAUSE: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const PASSWORD_DIRECTIVES: &[&str] = &["requirepass", "masterauth"];
-const PASSWORD_HINT: &str = "Clients need the password: set REDISCLI_AUTH, or pass -a.";
 
 /// Options of `holdfast up`.
 #[derive(clap::Args, Debug)]
@@ -67,7 +68,8 @@ pub struct Options {
     #[arg(long)]
     no_restart: bool,
     /// Directives for every server: --directive value ... With --requirepass, or a password in the
-    /// connection options, the servers require that password
+    /// connection options, the servers require that password. With --tls they use only TLS, and a
+    /// CA, a certificate and a password are generated in --dir unless options give them
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     directives: Vec<String>,
     #[command(flatten)]
@@ -78,8 +80,10 @@ pub struct Options {
 pub fn run(options: &Options) -> Result<(), String> {
     let values = |pair: &&[String]| !["--requirepass", "--masterauth"].contains(&pair[0].as_str());
     let mut later = options.directives.windows(2).filter(values).map(|pair| &pair[1]);
-    // `--user` is also a directive.
-    if let Some(option) = later.find(|word| *word != "--user" && ConnectionOptions::is_option(word))
+    let is_directive =
+        |word: &str| ["--user", "--tls-ciphers", "--tls-ciphersuites"].contains(&word);
+    if let Some(option) =
+        later.find(|word| !is_directive(word) && ConnectionOptions::is_option(word))
     {
         return Err(format!("put {option} before the server directives"));
     }
@@ -198,7 +202,7 @@ struct Cluster {
     nodes: Vec<Process>,
     /// The first proxy port, for clients without cluster support.
     proxy: Option<u16>,
-    connector: Connector,
+    access: Access,
     /// Cluster creation is in progress, so its partial state can be discarded.
     unfinished: bool,
 }
@@ -206,16 +210,17 @@ struct Cluster {
 impl Cluster {
     fn start(options: &Options, count: u16) -> Result<Self, String> {
         let ports = options.port + PROXY_PORT_OFFSET..options.port + PROXY_PORT_OFFSET + count;
-        // Proxy ports are optional: skip them if any is in use.
-        let proxies = ports.clone().all(|port| TcpListener::bind((HOST, port)).is_ok());
+        let access = Access::prepare(options)?;
+        // Proxy ports are optional: skip them if any is in use, or if they would bypass TLS.
+        let proxies =
+            !access.tls.tls && ports.clone().all(|port| TcpListener::bind((HOST, port)).is_ok());
         let proxy = proxies.then_some(ports.start);
-        let connector = Connector::new(credentials(options)?, TIMEOUT);
-        let mut cluster = Cluster { nodes: Vec::new(), proxy, connector, unfinished: false };
+        let mut cluster = Cluster { nodes: Vec::new(), proxy, access, unfinished: false };
         for port in options.port..options.port + count {
             let dir = options.dir.join(port.to_string());
             let mut args: Vec<String> = vec!["server".into()];
+            args.extend(crate::port_args(port, &cluster.access.tls));
             for (name, value) in [
-                ("--port", port.to_string()),
                 ("--bind", HOST.to_string()),
                 ("--dir", dir.display().to_string()),
                 ("--logfile", "node.log".to_string()),
@@ -237,7 +242,7 @@ impl Cluster {
             }
             args.extend(options.directives.iter().cloned());
             let mut process = Process::new("node", (port, dir), args, FIRST_PAUSE)?
-                .with_password(PASSWORD_DIRECTIVES, &cluster.connector);
+                .with_password(PASSWORD_DIRECTIVES, &cluster.access.connector);
             if let Err(error) = process.spawn() {
                 process::stop(&mut cluster.nodes);
                 return Err(format!("cannot start a node: {error}"));
@@ -268,13 +273,12 @@ impl Cluster {
         }
         if fresh {
             let plan = Plan::new(&addresses, usize::from(options.replicas))?;
-            let credentials = &self.connector.credentials;
-            cluster_manager::check_empty(&plan, credentials.clone())
-                .map_err(|it| it.to_string())?;
+            let connector = &self.access.connector;
+            cluster_manager::check_empty(&plan, connector).map_err(|it| it.to_string())?;
             // From here on the nodes hold nothing but what is being made now.
             self.unfinished = true;
             let show = |step: &str| println!("{}...", step.trim_start_matches(">>> "));
-            cluster_manager::form(&plan, credentials.clone(), show).map_err(|it| it.to_string())?;
+            cluster_manager::form(&plan, connector, show).map_err(|it| it.to_string())?;
         }
         let primaries = usize::from(options.primaries);
         let is_ready = wait_until(START, || stopped() || self.is_serving(primaries));
@@ -315,7 +319,9 @@ impl Cluster {
             };
             // Use a key that does not exist, so that nothing changes.
             let key = (0..1_000_000).map(|n| format!("holdfast:up:{n}")).find(owned);
-            key.is_some_and(|key| self.connector.query((HOST, node.port), &["DEL", &key]).is_ok())
+            key.is_some_and(|key| {
+                self.access.connector.query((HOST, node.port), &["DEL", &key]).is_ok()
+            })
         })
     }
 
@@ -338,12 +344,12 @@ impl Cluster {
     }
 
     fn view_of(&self, node: &Process) -> Option<Vec<Node>> {
-        cluster_nodes(&mut self.connector.connect((HOST, node.port)).ok()?).ok()
+        cluster_nodes(&mut self.access.connector.connect((HOST, node.port)).ok()?).ok()
     }
 
     /// A field of a node's reply to INFO or CLUSTER INFO.
     fn field(&self, node: &Process, command: &[&str], name: &str) -> Option<String> {
-        let info = self.connector.query_text((HOST, node.port), command).ok()?;
+        let info = self.access.connector.query_text((HOST, node.port), command).ok()?;
         info_field(&info, name).map(String::from)
     }
 
@@ -373,7 +379,13 @@ impl Cluster {
         }
         println!();
         println!(
-            "All 16384 slots are served. Connect with: redis-cli -c -p {}",
+            "All 16384 slots are served. Connect with: {} -c -p {}",
+            // A redis-cli may have been built without TLS.
+            self.access.command_with_password(if self.access.tls.tls {
+                "holdfast cli"
+            } else {
+                "redis-cli"
+            }),
             self.nodes[0].port
         );
         if let Some(port) = self.proxy {
@@ -385,9 +397,7 @@ impl Cluster {
                 "Acknowledged writes are in the append-only files: you can kill any or all nodes."
             );
         }
-        if self.connector.credentials.is_some() {
-            println!("{PASSWORD_HINT}");
-        }
+        self.access.print_password_hint();
         println!("Ctrl-C stops all nodes.");
         println!();
     }

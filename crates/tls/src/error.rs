@@ -1,14 +1,17 @@
 //! TLS failures as I/O errors, with a cause and a next step.
 
-use rustls::{AlertDescription as Alert, Error, InvalidMessage};
+use rustls::{AlertDescription as Alert, CertificateError, Error, InvalidMessage};
 use std::{fmt, io};
 
 #[derive(Debug)]
-struct Failure(String);
+struct Failure {
+    text: String,
+    is_untrusted: bool,
+}
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }
 
@@ -19,13 +22,24 @@ pub fn is_tls_error(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|inner| inner.is::<Failure>())
 }
 
+/// Whether a handshake failed because no trusted CA has issued the peer's certificate.
+pub fn is_untrusted(error: &io::Error) -> bool {
+    error
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref())
+        .is_some_and(|it: &Failure| it.is_untrusted)
+}
+
 pub(crate) fn failure(text: impl Into<String>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, Failure(text.into()))
+    io::Error::new(io::ErrorKind::InvalidData, Failure { text: text.into(), is_untrusted: false })
 }
 
 pub(crate) fn from_rustls(error: Error) -> io::Error {
     if let Some(reason) = crate::verifier::take_rejection() {
-        return failure(format!("certificate verify failed: {reason}"));
+        use CertificateError::{BadSignature, UnknownIssuer};
+        let is_untrusted = matches!(error, Error::InvalidCertificate(UnknownIssuer | BadSignature));
+        let text = format!("certificate verify failed: {reason}");
+        return io::Error::new(io::ErrorKind::InvalidData, Failure { text, is_untrusted });
     }
     failure(match error {
         Error::InvalidMessage(

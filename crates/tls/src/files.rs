@@ -122,6 +122,12 @@ fn read_certificates(path: &Path) -> Result<Certificates, String> {
     Ok(certificates)
 }
 
+/// Whether a file holds a key that needs a passphrase.
+pub fn is_encrypted_key(path: &str) -> bool {
+    let sections = read_pem(Path::new(path)).unwrap_or_default();
+    sections.iter().any(|section| section.tag() == "ENCRYPTED PRIVATE KEY")
+}
+
 fn read_key(path: &Path, passphrase: &str) -> Result<PrivateKeyDer<'static>, String> {
     let section =
         read_pem(path)?.into_iter().find(|section| section.tag().ends_with("PRIVATE KEY"));

@@ -1,24 +1,22 @@
 //! A blocking RESP connection for the tools: one request, one reply, in bounded time.
 
-use crate::{Endpoint, Error, ErrorReply, Result, reply};
+use crate::{Endpoint, Error, ErrorReply, Result, Stream, TlsConnector, reason, reply};
 use rustix::net::sockopt;
-use std::fs::File;
 use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::net::UnixStream;
 use std::time::Duration;
 use wire::number;
 use wire::reply_scanner::ReplyScanner;
 use wire::value::{Value, decode};
 
-/// A blocking connection to one server, over TCP or a Unix socket.
+/// A blocking connection to one server, over TCP, TLS or a Unix socket.
 pub struct Connection {
     endpoint: Endpoint,
     stream: Stream,
     input: Vec<u8>,
     /// Scan progress in the first buffered reply, so that a long reply is decoded only once.
     scanner: ReplyScanner,
+    has_received: bool,
 }
 
 /// Idle time before the first TCP keepalive probe.
@@ -32,64 +30,6 @@ pub struct LongString {
     len: usize,
     /// Whether it is a RESP3 verbatim string.
     pub verbatim: bool,
-}
-
-/// The underlying socket.
-enum Stream {
-    Tcp(TcpStream),
-    Unix(UnixStream),
-}
-
-impl Stream {
-    fn open(endpoint: &Endpoint, timeout: Duration) -> io::Result<Self> {
-        let (host, port) = match endpoint {
-            Endpoint::Unix(path) => return UnixStream::connect(path).map(Stream::Unix),
-            Endpoint::Tcp(address) => address,
-        };
-        let mut last = io::Error::new(io::ErrorKind::NotFound, "the name resolves to no address");
-        for address in (host.as_str(), *port).to_socket_addrs()? {
-            match TcpStream::connect_timeout(&address, timeout) {
-                Ok(stream) => return stream.set_nodelay(true).map(|()| Stream::Tcp(stream)),
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
-    }
-
-    fn set_read_timeout(&self, timeout: Option<Duration>) -> io::Result<()> {
-        match self {
-            Stream::Tcp(stream) => stream.set_read_timeout(timeout),
-            Stream::Unix(stream) => stream.set_read_timeout(timeout),
-        }
-    }
-
-    fn set_timeouts(&self, timeout: Option<Duration>) -> io::Result<()> {
-        self.set_read_timeout(timeout)?;
-        match self {
-            Stream::Tcp(stream) => stream.set_write_timeout(timeout),
-            Stream::Unix(stream) => stream.set_write_timeout(timeout),
-        }
-    }
-
-    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        match self {
-            Stream::Tcp(stream) => stream.write_all(bytes),
-            Stream::Unix(stream) => stream.write_all(bytes),
-        }
-    }
-
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let read = match self {
-                Stream::Tcp(stream) => stream.read(buffer),
-                Stream::Unix(stream) => stream.read(buffer),
-            };
-            // With a timeout set, a read is interrupted after a suspend.
-            if !read.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {
-                return read;
-            }
-        }
-    }
 }
 
 /// Requests with typed errors.
@@ -134,17 +74,26 @@ impl Connection {
 /// Socket-level I/O.
 impl Connection {
     /// Connects within `timeout`, which also bounds each later reply.
-    pub(crate) fn open(endpoint: &Endpoint, timeout: Duration) -> io::Result<Self> {
-        let stream = Stream::open(endpoint, timeout)?;
-        stream.set_timeouts(Some(timeout))?;
+    pub(crate) fn open(
+        endpoint: &Endpoint,
+        tls: Option<&TlsConnector>,
+        timeout: Duration,
+    ) -> io::Result<Self> {
+        let stream = Stream::open(endpoint, tls, timeout)?;
         let endpoint = endpoint.clone();
-        Ok(Connection { endpoint, stream, input: Vec::new(), scanner: ReplyScanner::default() })
+        Ok(Connection {
+            endpoint,
+            stream,
+            input: Vec::new(),
+            scanner: ReplyScanner::default(),
+            has_received: false,
+        })
     }
 
     /// Lets replies take any time. TCP keepalive detects a host that is gone.
     pub fn clear_timeout(&mut self) -> io::Result<()> {
         self.stream.set_timeouts(None)?;
-        if let Stream::Tcp(stream) = &self.stream {
+        if let stream @ (Stream::Tcp(_) | Stream::Tls(_)) = &self.stream {
             sockopt::set_socket_keepalive(stream, true)?;
             sockopt::set_tcp_keepidle(stream, KEEPALIVE_IDLE)?;
             sockopt::set_tcp_keepintvl(stream, KEEPALIVE_IDLE / 3)?;
@@ -153,21 +102,19 @@ impl Connection {
         Ok(())
     }
 
-    /// Duplicates the socket, to write or shut it down while another thread reads.
-    pub fn socket(&self) -> io::Result<File> {
-        let socket = match &self.stream {
-            Stream::Tcp(stream) => stream.as_fd(),
-            Stream::Unix(stream) => stream.as_fd(),
-        };
-        socket.try_clone_to_owned().map(File::from)
+    /// Duplicates the socket, to shut it down while another thread reads.
+    pub fn socket(&self) -> io::Result<OwnedFd> {
+        self.stream.as_fd().try_clone_to_owned()
     }
 
-    /// Returns the raw socket, TCP or Unix, as a file. Call only between replies.
-    pub fn into_socket(self) -> File {
-        File::from(match self.stream {
-            Stream::Tcp(stream) => OwnedFd::from(stream),
-            Stream::Unix(stream) => OwnedFd::from(stream),
-        })
+    /// A handle with which another thread can write while this one reads.
+    pub fn writer(&self) -> io::Result<Stream> {
+        self.stream.try_clone()
+    }
+
+    /// Returns the byte stream. Call only between replies.
+    pub fn into_stream(self) -> Stream {
+        self.stream
     }
 
     /// Sets the read timeout for later replies.
@@ -206,7 +153,7 @@ impl Connection {
                 bytes.extend_from_slice(b"\r\n");
             }
         }
-        self.stream.write_all(&bytes)
+        self.write_all(&bytes)
     }
 
     /// Waits for a reply; pushes in between are dropped.
@@ -295,13 +242,31 @@ impl Connection {
             }
             _ => error,
         };
-        match self.stream.read(&mut buffer).map_err(late)? {
+        let read = self.stream.read(&mut buffer);
+        if !self.has_received && matches!(self.stream, Stream::Tcp(_)) {
+            detect_tls_port(read.as_ref().map(|count| &buffer[..*count]))?;
+        }
+        match read.map_err(late)? {
             0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "Server closed the connection")),
             n => {
+                self.has_received = true;
                 self.input.extend_from_slice(&buffer[..n]);
                 Ok(())
             }
         }
+    }
+}
+
+/// Fails if the first read of a plaintext connection suggests that the server expects TLS.
+fn detect_tls_port(read: Result<&[u8], &io::Error>) -> io::Result<()> {
+    match read {
+        // A TLS alert.
+        Ok([0x15, 3, ..]) => Err(io::Error::other("The server expects TLS; connect with --tls")),
+        Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {
+            let text = format!("{}; if this is a TLS port, connect with --tls", reason(error));
+            Err(io::Error::new(error.kind(), text))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -320,7 +285,8 @@ impl Read for Connection {
 
 impl Write for Connection {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.stream.write_all(bytes).map(|()| bytes.len())
+        let written = self.stream.write_all(bytes).map(|()| bytes.len());
+        written.map_err(|error| self.stream.explain(error))
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -1,6 +1,6 @@
 //! Opens and authenticates connections.
 
-use crate::{Code, Connection, Credentials, Endpoint, Error, Result};
+use crate::{Code, Connection, Credentials, Endpoint, Error, Result, TlsConnector};
 use std::time::Duration;
 use wire::value::Value;
 
@@ -13,12 +13,14 @@ pub struct Connector {
     pub allow_passwordless: bool,
     /// The limit for connecting, and for each reply.
     pub timeout: Duration,
+    /// Without it, connections are in plaintext.
+    pub tls: Option<TlsConnector>,
 }
 
 impl Connector {
     /// A connector that accepts a server without a password.
     pub fn new(credentials: Option<Credentials>, timeout: Duration) -> Self {
-        Connector { credentials, allow_passwordless: true, timeout }
+        Connector { credentials, allow_passwordless: true, timeout, tls: None }
     }
 
     /// The same with another timeout.
@@ -34,7 +36,8 @@ impl Connector {
     /// Connects without authenticating.
     pub fn open(&self, endpoint: impl Into<Endpoint>) -> Result<Connection> {
         let endpoint = endpoint.into();
-        Connection::open(&endpoint, self.timeout).map_err(|error| Error::Connect(endpoint, error))
+        Connection::open(&endpoint, self.tls.as_ref(), self.timeout)
+            .map_err(|error| Error::Connect(endpoint, error))
     }
 
     /// Sends AUTH, if there are credentials.

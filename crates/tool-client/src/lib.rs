@@ -17,6 +17,8 @@ pub mod password;
 pub mod reply;
 mod sentinel;
 pub mod snapshot;
+mod stream;
+mod tls_options;
 mod uri;
 
 pub use address::{Address, Endpoint};
@@ -25,9 +27,11 @@ pub use cluster::{ClusterClient, cluster_nodes};
 pub use connection::{Connection, LongString};
 pub use connector::Connector;
 pub use error::{Error, Result, reason};
-pub use options::ConnectionOptions;
+pub use options::{ConnectionOptions, OptionsError};
 pub use reply::{Code, ErrorReply, Redirect};
 pub use sentinel::{SentinelClient, Sentinels};
+pub use stream::Stream;
+pub use tls_options::{TlsConnector, TlsOptions};
 pub use uri::{Uri, UriError};
 
 use std::time::{Duration, Instant};

@@ -3,13 +3,13 @@
 //! Tools with arguments of their own flatten [`ConnectionOptions`] into clap. Those that imitate a
 //! Redis program parse their arguments by hand and call [`ConnectionOptions::set`].
 
-use crate::{Address, Connector, Credentials, Uri, UriError, password};
+use crate::{Address, Connector, Credentials, TlsOptions, Uri, UriError, password};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 use std::{env, io};
 
-/// The parsed authentication and URI options.
+/// The parsed authentication, URI and TLS options.
 #[derive(clap::Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Connection options", about = None, long_about = None)]
 pub struct ConnectionOptions {
@@ -20,7 +20,7 @@ pub struct ConnectionOptions {
     /// User to authenticate as, instead of the default user
     #[arg(long, value_name = "NAME", overrides_with = "user")]
     user: Option<OsString>,
-    /// Address and credentials: redis://[[USER:]PASSWORD@]HOST[:PORT]
+    /// Address and credentials: redis://[[USER:]PASSWORD@]HOST[:PORT], or rediss:// for TLS
     #[arg(short = 'u', value_name = "URI", value_parser = |text: &str| Uri::parse(text.as_bytes()))]
     uri: Option<Uri>,
     /// Prompt for the password
@@ -29,11 +29,36 @@ pub struct ConnectionOptions {
     /// Do not warn of a password on the command line
     #[arg(long)]
     no_auth_warning: bool,
+    #[command(flatten)]
+    tls: TlsOptions,
+}
+
+/// Why the options yield no connector.
+#[derive(Debug, thiserror::Error)]
+pub enum OptionsError {
+    /// A prompt failed.
+    #[error(transparent)]
+    Prompt(#[from] password::PromptError),
+    /// A TLS option or its file is invalid.
+    #[error("{0}")]
+    Tls(String),
 }
 
 impl ConnectionOptions {
     /// The options that are followed by a value.
-    pub const WITH_VALUE: [&str; 4] = ["-a", "--pass", "--user", "-u"];
+    pub const WITH_VALUE: [&str; 11] = [
+        "-a",
+        "--pass",
+        "--user",
+        "-u",
+        "--cacert",
+        "--cacertdir",
+        "--cert",
+        "--key",
+        "--sni",
+        "--tls-ciphers",
+        "--tls-ciphersuites",
+    ];
 
     /// Whether `name` is one of the connection options.
     pub fn is_option(name: &str) -> bool {
@@ -45,6 +70,8 @@ impl ConnectionOptions {
         match name {
             "--askpass" => self.askpass = true,
             "--no-auth-warning" => self.no_auth_warning = true,
+            "--tls" => self.tls.tls = true,
+            "--insecure" => self.tls.insecure = true,
             _ => return false,
         }
         true
@@ -52,11 +79,16 @@ impl ConnectionOptions {
 
     /// Takes one of [`Self::WITH_VALUE`]. A later option overrides an earlier one.
     pub fn set(&mut self, name: &str, value: &[u8]) -> Result<(), UriError> {
+        if let Some(option) = self.tls.value_mut(name) {
+            *option = Some(String::from_utf8_lossy(value).into());
+            return Ok(());
+        }
         match name {
             "-u" => {
                 let uri = Uri::parse(value)?;
                 self.user = uri.user.clone().map(OsString::from_vec).or(self.user.take());
                 self.pass = uri.password.clone().map(OsString::from_vec).or(self.pass.take());
+                self.tls.tls |= uri.tls;
                 self.uri = Some(uri);
             }
             "--user" => self.user = Some(OsString::from_vec(value.to_vec())),
@@ -75,6 +107,12 @@ impl ConnectionOptions {
         self.uri.as_ref().map(Uri::address).transpose()
     }
 
+    /// The TLS options; `rediss://` counts as `--tls`.
+    pub fn tls(&self) -> TlsOptions {
+        let tls = self.tls.tls || self.uri.as_ref().is_some_and(|uri| uri.tls);
+        TlsOptions { tls, ..self.tls.clone() }
+    }
+
     /// Whether an option supplies the password, as opposed to the environment.
     pub fn has_password(&self) -> bool {
         self.askpass || self.password().is_some()
@@ -90,9 +128,14 @@ impl ConnectionOptions {
         }
     }
 
-    /// A connector with the password from the prompt, the command line or REDISCLI_AUTH, in this
+    /// A connector with the credentials and the TLS options.
+    pub fn connector(&self, timeout: Duration) -> Result<Connector, OptionsError> {
+        Ok(Connector { tls: self.tls().load()?, ..Connector::new(self.credentials()?, timeout) })
+    }
+
+    /// The user, and the password from the prompt, the command line or REDISCLI_AUTH, in this
     /// order.
-    pub fn connector(&self, timeout: Duration) -> Result<Connector, password::PromptError> {
+    pub fn credentials(&self) -> Result<Option<Credentials>, password::PromptError> {
         let password = match self.askpass {
             true => Some(password::ask("Please input password: ")?),
             false => {
@@ -103,7 +146,7 @@ impl ConnectionOptions {
         let user = user.or_else(|| self.uri.as_ref()?.user.clone());
         // `redis://:password@host` has an empty user, which means the default user.
         let user = user.filter(|user| !user.is_empty());
-        Ok(Connector::new(password.map(|password| Credentials { user, password }), timeout))
+        Ok(password.map(|password| Credentials { user, password }))
     }
 
     fn password(&self) -> Option<Vec<u8>> {
@@ -125,6 +168,19 @@ mod tests {
 
     fn credentials(options: &ConnectionOptions) -> Credentials {
         options.connector(Duration::ZERO).unwrap().credentials.unwrap()
+    }
+
+    #[test]
+    fn both_parsers_read_the_same_tls_options() {
+        let line = "--cacert a --cacertdir b --cert c --key d --sni e --tls-ciphers f \
+                    --tls-ciphersuites g";
+        let words: Vec<&str> = line.split(' ').chain(["-u", "rediss://h"]).collect();
+        let mut by_hand = ConnectionOptions::default();
+        words.chunks(2).for_each(|pair| by_hand.set(pair[0], pair[1].as_bytes()).unwrap());
+        let by_clap = Tool::parse_from([&["tool"], &words[..]].concat()).connection;
+        for options in [by_hand, by_clap] {
+            assert_eq!(options.tls().to_args().join(" "), format!("--tls {line}"));
+        }
     }
 
     #[test]

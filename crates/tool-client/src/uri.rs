@@ -1,4 +1,5 @@
-//! URIs: `redis://[user[:password]@]host[:port][/database]`.
+//! URIs: `redis://[user[:password]@]host[:port][/database]`. `rediss://` selects TLS, and
+//! `valkey://` and `valkeys://` are synonyms.
 //!
 //! A single word before the `@` is the password, as for Redis's tools. A host may be an IPv6
 //! address in brackets.
@@ -9,6 +10,8 @@ use wire::number::leading;
 /// The parts that a URI has.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Uri {
+    /// Whether the scheme selects TLS.
+    pub tls: bool,
     /// Without brackets.
     pub host: Option<String>,
     /// Any number: each tool reports one that is out of range in its own words.
@@ -24,10 +27,7 @@ pub struct Uri {
 /// Why a URI is refused, in Redis's words where Redis has any.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum UriError {
-    /// It asks for TLS.
-    #[error("rediss:// is not supported: TLS is not implemented")]
-    Tls,
-    /// It does not begin with `redis://`.
+    /// It does not begin with a known scheme.
     #[error("Invalid URI scheme")]
     Scheme,
     /// The user or password ends in `%`.
@@ -51,11 +51,12 @@ impl Uri {
 
     /// Parses a URI.
     pub fn parse(text: &[u8]) -> Result<Self, UriError> {
-        if strip_scheme(text, b"rediss://").is_some() {
-            return Err(UriError::Tls);
-        }
-        let rest = strip_scheme(text, b"redis://").ok_or(UriError::Scheme)?;
-        let mut uri = Uri::default();
+        let schemes =
+            [("redis://", false), ("rediss://", true), ("valkey://", false), ("valkeys://", true)];
+        let matches =
+            |(scheme, tls): (&str, bool)| Some((strip_scheme(text, scheme.as_bytes())?, tls));
+        let (rest, tls) = schemes.into_iter().find_map(matches).ok_or(UriError::Scheme)?;
+        let mut uri = Uri { tls, ..Uri::default() };
         // A password may hold a slash, so the `@` is looked for in all of the rest.
         let place = match split_at_byte(rest, b'@') {
             None => rest,
@@ -145,6 +146,7 @@ mod tests {
     fn uri_components_are_parsed() {
         for (text, parts) in [
             ("redis://", "- - - - -"),
+            ("valkeys://h:1", "h 1 - - -"),
             ("REDIS://h", "h - - - -"),
             ("redis://h:7000/3", "h 7000 - - 3"),
             ("redis://h/", "h - - - -"),
@@ -170,7 +172,6 @@ mod tests {
         for (text, why) in [
             ("", "Invalid URI scheme"),
             ("h:7000", "Invalid URI scheme"),
-            ("rediss://h", "rediss:// is not supported: TLS is not implemented"),
             ("redis://a%@h", "Incomplete URI encoding"),
             ("redis://a%4@h", "Illegal character in URI encoding"),
             ("redis://%zz:b@h", "Illegal character in URI encoding"),

@@ -1,10 +1,9 @@
 //! A connection to a server, node or proxy in a live import. Its errors name the peer.
 
-use crate::session;
 use std::fmt::Display;
 use std::time::Duration;
 use tool_client::reply::info_field;
-use tool_client::{Connection, Credentials, Endpoint, reason};
+use tool_client::{Connection, Connector, Endpoint, reason};
 use wire::value::Value;
 
 /// The reply timeout. It equals a replica's, and is enough to dump or restore a large value.
@@ -17,15 +16,12 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub(super) fn open(endpoint: &Endpoint, login: Option<&Credentials>) -> Result<Self, String> {
-        Peer::connect(endpoint, login).map_err(|error| error.to_string())
+    pub(super) fn open(endpoint: &Endpoint, connector: &Connector) -> Result<Self, String> {
+        Peer::connect(endpoint, connector).map_err(|error| error.to_string())
     }
 
-    pub(super) fn connect(
-        endpoint: &Endpoint,
-        login: Option<&Credentials>,
-    ) -> tool_client::Result<Self> {
-        let mut link = session::connector(login.cloned()).connect(endpoint.clone())?;
+    pub(super) fn connect(endpoint: &Endpoint, connector: &Connector) -> tool_client::Result<Self> {
+        let mut link = connector.connect(endpoint.clone())?;
         link.set_timeout(REPLY_TIMEOUT).map_err(|error| link.broken(error))?;
         Ok(Peer { name: endpoint.to_string(), link })
     }

@@ -8,7 +8,7 @@ use proxy::pools::{Distribution, NutcrackerConfig, Pool, PoolAddress, Ring};
 use std::io::ErrorKind;
 use std::path::Path;
 use tool_client::reply::text;
-use tool_client::{Code, Credentials, Endpoint, Error as ClientError};
+use tool_client::{Code, Connector, Credentials, Endpoint, Error as ClientError};
 use wire::value::Value;
 
 /// The pool to import, and how to reach its servers and proxies.
@@ -16,14 +16,14 @@ pub(super) struct Plan {
     /// The pool's name in the proxies.
     pub(super) pool: String,
     pub(super) servers: Vec<Endpoint>,
-    pub(super) login: Option<Credentials>,
+    pub(super) connector: Connector,
     pub(super) db: u32,
     pub(super) ignore_other_databases: bool,
     /// The pool's hash ring. `None` imports all keys of each server.
     ring: Option<Ring>,
     pub(super) proxies: Vec<Endpoint>,
     /// The cluster's password is the pool's.
-    pub(super) proxy_login: Option<Credentials>,
+    pub(super) proxy_connector: Connector,
 }
 
 impl Plan {
@@ -32,18 +32,19 @@ impl Plan {
         let (from, access) = (import::from(options)?, &options.access);
         let proxies = parse_endpoints(options.transfer.proxies.iter().map(String::as_str))?;
         let proxy_login = credentials(access.nodes.clone().map(|login| login.password));
-        let [name, servers, db, layout] = query_pool(&proxies, proxy_login.as_ref())?;
+        let proxy_connector = access.connector(proxy_login);
+        let [name, servers, db, layout] = query_pool(&proxies, &proxy_connector)?;
         let mut plan = Plan {
             pool: name,
             servers: Vec::new(),
-            login: access.source.clone(),
+            connector: access.connector(access.source.clone()),
             db: db.parse().map_err(|_| {
                 Error::Finding(format!("[ERR] The proxies name a database '{db}'."))
             })?,
             ignore_other_databases: options.transfer.ignore_other_databases,
             ring: None,
             proxies,
-            proxy_login,
+            proxy_connector,
         };
         if from.contains(':') && !Path::new(from).is_file() {
             // A pool's only server may be another proxy, whose own servers are unknown here.
@@ -61,7 +62,7 @@ impl Plan {
                 )));
             }
             plan.ring = Some(Ring::new(&pool));
-            plan.login = plan.login.or(credentials(pool.redis_auth));
+            plan.connector.credentials = access.source.clone().or(credentials(pool.redis_auth));
             plan.servers =
                 pool.servers.into_iter().map(|server| endpoint(server.endpoint)).collect();
         }
@@ -101,9 +102,9 @@ fn parse_endpoints<'w>(words: impl Iterator<Item = &'w str>) -> Result<Vec<Endpo
 }
 
 /// The pool's name, server count, database and layout, on which all proxies must agree.
-fn query_pool(proxies: &[Endpoint], login: Option<&Credentials>) -> Result<[String; 4]> {
+fn query_pool(proxies: &[Endpoint], connector: &Connector) -> Result<[String; 4]> {
     let ask = |endpoint| {
-        let mut link = Peer::connect(endpoint, login)?.link;
+        let mut link = Peer::connect(endpoint, connector)?.link;
         let reply = link.query(&["PROXY", "POOL"])?;
         let Value::Array(words) = &reply else { return Err(link.unexpected(&reply)) };
         let words: Vec<String> = words.iter().filter_map(text).collect();

@@ -55,7 +55,7 @@ impl<'p> Source<'p> {
 
     /// Restores the server's snapshot in the cluster, and starts tracking its changes.
     pub(super) fn copy_snapshot(&mut self, replace: bool, tally: &Tally) -> Result<(), String> {
-        let mut server = Peer::open(&self.plan.servers[self.index], self.plan.login.as_ref())?;
+        let mut server = Peer::open(&self.plan.servers[self.index], &self.plan.connector)?;
         // Allows a diskless snapshot. Old servers reject this and write a file.
         server.call(&["REPLCONF", "capa", "eof"])?;
         let reader = Reader::new(self.settings.clone());
@@ -160,7 +160,7 @@ fn check_databases(plan: &Plan, server: &mut Peer) -> Result<(), String> {
 }
 
 fn connect(plan: &Plan, index: usize) -> Result<Peer, String> {
-    let mut server = Peer::open(&plan.servers[index], plan.login.as_ref())?;
+    let mut server = Peer::open(&plan.servers[index], &plan.connector)?;
     server.query_text(&["SELECT", &plan.db.to_string()])?;
     Ok(server)
 }

@@ -44,7 +44,7 @@ impl<'p> Switch<'p> {
         let ticket = getrandom::u64().map_err(|why| why.to_string())?.to_string();
         self.target.owner(&self.marks.ticket).query_text(&["SET", &self.marks.ticket, &ticket])?;
         let reach = |address| {
-            let mut proxy = Peer::open(address, self.plan.proxy_login.as_ref())?;
+            let mut proxy = Peer::open(address, &self.plan.proxy_connector)?;
             match proxy.call(&["PROXY", "TICKET"])? {
                 Value::Bulk(seen) if seen == ticket.as_bytes() => Ok(proxy),
                 Value::Error(_) => Err(proxy.error_text(

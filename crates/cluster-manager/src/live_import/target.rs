@@ -47,7 +47,8 @@ impl Target {
     pub(super) fn open(topology: &Topology, access: &Access) -> Result<Self, String> {
         let mut target = Target { primaries: Vec::new(), owners: vec![0; SLOTS] };
         for (index, node) in topology.primaries().enumerate() {
-            let mut peer = Peer::open(&(&node.address()).into(), access.nodes.as_ref())?;
+            let mut peer =
+                Peer::open(&(&node.address()).into(), &access.connector(access.nodes.clone()))?;
             let evicted = evicted_keys(&mut peer)?;
             let (requests, keys) = (Vec::new(), Vec::new());
             target.primaries.push(Primary { peer, requests, keys, evicted });

@@ -3,8 +3,9 @@
 //! Each configuration file is written once and then maintained by its process. The Sentinels' files
 //! record the current primary.
 
+use super::access::Access;
 use super::process::{self, Process};
-use super::{HOST, Options, PASSWORD_DIRECTIVES, PASSWORD_HINT, START, TIMEOUT, data_dir};
+use super::{HOST, Options, PASSWORD_DIRECTIVES, START, data_dir};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
@@ -15,7 +16,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tool_client::reply::{field, info_field};
-use tool_client::{Connector, Sentinels, wait_until};
+use tool_client::{Connector, Sentinels, TlsOptions, wait_until};
 use wire::value::Value;
 
 /// Number of servers, and of Sentinels.
@@ -43,8 +44,8 @@ const SERVER_PAUSE: Duration = Duration::from_secs(3);
 struct Group {
     servers: Vec<Process>,
     sentinels: Vec<Process>,
-    /// Connects to the servers. The Sentinels have no password.
-    connector: Connector,
+    /// For the servers. The Sentinels have no password.
+    access: Access,
 }
 
 /// Runs until Ctrl-C.
@@ -53,15 +54,15 @@ pub(super) fn run(options: &Options) -> Result<(), String> {
     if options.port == 0 || options.port > highest {
         return Err(format!("--port must be between 1 and {highest} with --sentinel"));
     }
-    let connector = Connector::new(super::credentials(options)?, TIMEOUT);
     let _lock = super::lock(&options.dir)?;
     data_dir::check_left_over(&options.dir)?;
     data_dir::check_group(&options.dir, options.port, COUNT)?;
-    if connector.credentials.is_none() {
+    let access = Access::prepare(options)?;
+    if access.connector.credentials.is_none() {
         data_dir::check_no_password(&options.dir)?;
     }
     check_ports(options.port)?;
-    let mut group = Group::prepare(options, connector)?;
+    let mut group = Group::prepare(options, access)?;
     let stop = super::stop_at_signals()?;
     let result = group.form(&stop).map(|()| {
         group.show();
@@ -103,8 +104,9 @@ fn write_once(path: &Path, text: &str) -> Result<(), String> {
 
 impl Group {
     /// Creates the directories and configuration files without starting anything.
-    fn prepare(options: &Options, connector: Connector) -> Result<Self, String> {
-        let mut group = Group { servers: Vec::new(), sentinels: Vec::new(), connector };
+    fn prepare(options: &Options, access: Access) -> Result<Self, String> {
+        let mut group = Group { servers: Vec::new(), sentinels: Vec::new(), access };
+        let tls = &group.access.tls;
         let first = options.port;
         for port in first..first + COUNT {
             let more = [
@@ -115,9 +117,10 @@ impl Group {
             ];
             let more = more.iter().flat_map(|(name, value)| [*name, *value]);
             let more = more.chain(options.directives.iter().map(String::as_str));
-            let server = node("server", (options, port), data_dir::SERVER, more, SERVER_PAUSE)?;
+            let server =
+                node("server", (options, port, tls), data_dir::SERVER, more, SERVER_PAUSE)?;
             write_once(&server.dir.join(data_dir::SERVER), "")?;
-            group.servers.push(server.with_password(PASSWORD_DIRECTIVES, &group.connector));
+            group.servers.push(server.with_password(PASSWORD_DIRECTIVES, &group.access.connector));
         }
         let text = format!(
             "sentinel monitor {NAME} {HOST} {first} {QUORUM}\n\
@@ -127,9 +130,9 @@ impl Group {
         );
         let auth_pass = format!("sentinel auth-pass {NAME}");
         for port in first + OFFSET..first + OFFSET + COUNT {
-            let watcher = node("sentinel", (options, port), SENTINEL, [].into_iter(), PAUSE)?;
+            let watcher = node("sentinel", (options, port, tls), SENTINEL, [].into_iter(), PAUSE)?;
             write_once(&watcher.dir.join(SENTINEL), &text)?;
-            group.sentinels.push(watcher.with_password(&[&auth_pass], &group.connector));
+            group.sentinels.push(watcher.with_password(&[&auth_pass], &group.access.connector));
         }
         let remembered = group
             .sentinels
@@ -185,7 +188,7 @@ impl Group {
     /// Whether every server has loaded its data and every replica has synchronized.
     fn is_linked(&self) -> bool {
         self.servers.iter().all(|node| {
-            self.connector.query_text((HOST, node.port), &["INFO"]).is_ok_and(|info| {
+            self.access.connector.query_text((HOST, node.port), &["INFO"]).is_ok_and(|info| {
                 info_field(&info, "loading") == Some("0")
                     && info_field(&info, "master_link_status") != Some("down")
             })
@@ -205,7 +208,7 @@ impl Group {
         ];
         let agree = self.sentinels.iter().all(|node| {
             let fields =
-                sentinel_connector().query((HOST, node.port), &["SENTINEL", "MASTER", NAME]);
+                self.sentinel_connector().query((HOST, node.port), &["SENTINEL", "MASTER", NAME]);
             fields.is_ok_and(|fields| {
                 wanted.iter().all(|(name, value)| field(&fields, name).as_deref() == Some(value))
             })
@@ -217,7 +220,7 @@ impl Group {
     /// The port to which the Sentinels send clients.
     fn primary(&self) -> Option<u16> {
         let addresses = self.sentinels.iter().map(|node| (HOST.to_string(), node.port)).collect();
-        let primary = Sentinels::new(addresses, sentinel_connector()).primary(NAME);
+        let primary = Sentinels::new(addresses, self.sentinel_connector()).primary(NAME);
         primary.ok().map(|(_, port)| port)
     }
 
@@ -229,8 +232,12 @@ impl Group {
         self.servers.iter().filter_map(role).collect()
     }
 
+    fn sentinel_connector(&self) -> Connector {
+        self.access.connector.with_credentials(None)
+    }
+
     fn query(&self, port: u16, words: &[&str]) -> tool_client::Result<Value> {
-        self.connector.query((HOST, port), words)
+        self.access.connector.query((HOST, port), words)
     }
 
     fn show(&self) {
@@ -253,12 +260,16 @@ impl Group {
         println!();
         println!("Clients ask the Sentinels for '{NAME}': {}", all.join(", "));
         println!();
-        println!("Find the primary:       holdfast cli -p {} {ASK} {NAME}", ports[0]);
-        println!("Check for lost writes:  holdfast check --sentinel {}", all.join(","));
-        println!();
-        if self.connector.credentials.is_some() {
-            println!("{PASSWORD_HINT}");
+        let cli = self.access.command("holdfast cli");
+        println!("Find the primary:       {cli} -p {} {ASK} {NAME}", ports[0]);
+        if let Some(port) = self.primary().filter(|_| self.access.tls.tls) {
+            let cli = self.access.command_with_password("holdfast cli");
+            println!("Connect to it:          {cli} -p {port}");
         }
+        let check = self.access.command_with_password("holdfast check");
+        println!("Check for lost writes:  {check} --sentinel {}", all.join(","));
+        println!();
+        self.access.print_password_hint();
         println!("Killed processes are restarted. Ctrl-C stops all.");
         println!();
     }
@@ -305,7 +316,7 @@ fn saved_primary(text: &str) -> Option<(u64, u16)> {
 /// Prepares a process in a directory named after its port. `file` is its configuration file.
 fn node<'a>(
     what: &'static str,
-    (options, port): (&Options, u16),
+    (options, port, tls): (&Options, u16, &TlsOptions),
     file: &str,
     more: impl Iterator<Item = &'a str>,
     pause: Duration,
@@ -313,8 +324,8 @@ fn node<'a>(
     let dir = options.dir.join(port.to_string());
     let dir = std::path::absolute(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let mut args = vec![what.to_string(), dir.join(file).display().to_string()];
+    args.extend(crate::port_args(port, tls));
     for (name, value) in [
-        ("--port", port.to_string()),
         ("--bind", HOST.to_string()),
         ("--dir", dir.display().to_string()),
         ("--logfile", "node.log".to_string()),
@@ -328,10 +339,6 @@ fn node<'a>(
 fn start(nodes: &mut [Process]) -> Result<(), String> {
     let mut started = nodes.iter_mut().map(Process::spawn);
     started.try_for_each(|result| result).map_err(|error| format!("cannot start a node: {error}"))
-}
-
-fn sentinel_connector() -> Connector {
-    Connector::new(None, TIMEOUT)
 }
 
 /// The role that a server reports.
