@@ -1,8 +1,8 @@
 //! A thread that performs TLS handshakes, so that their CPU time never delays the event loop.
 //!
 //! It owns each socket until the handshake ends, and then returns it to the driver. Handshakes are
-//! limited in time, in number and in buffered input; the one that has waited longest is dropped
-//! first, so stalled peers cannot keep others out.
+//! limited in time, in number and in buffered input. At a limit the oldest or the largest one is
+//! dropped, so stalled peers cannot keep others out.
 
 use crate::allocator::counted;
 use crate::clock::monotonic;
@@ -21,8 +21,6 @@ use std::thread;
 use std::time::Duration;
 use tls::{Context, Session};
 
-/// How long a peer may take to send its first message, and then to send all the others.
-pub(crate) const TIMEOUT: Span = Span::secs(10);
 /// The input that all pending handshakes together may have buffered.
 const MAX_BUFFERED_BYTES: usize = 32 << 20;
 /// Handshakes continued between two checks for new requests.
@@ -60,6 +58,7 @@ pub(crate) struct Handshakes {
 }
 
 impl Handshakes {
+    /// A peer has `timeout` to send its first message, and as long again for all the others.
     pub(crate) fn start(context: Context, notifier: Notifier, timeout: Span) -> io::Result<Self> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKER)?;
@@ -72,6 +71,7 @@ impl Handshakes {
             poll,
             pending,
             deadlines,
+            sizes: BTreeSet::new(),
             last_id: 0,
             buffered: 0,
         };
@@ -131,6 +131,8 @@ struct Worker {
     poll: Poll,
     pending: BTreeMap<usize, Pending>,
     deadlines: BTreeSet<(Instant, usize)>,
+    /// The bytes that each handshake has received.
+    sizes: BTreeSet<(usize, usize)>,
     last_id: usize,
     buffered: usize,
 }
@@ -161,7 +163,11 @@ impl Worker {
     }
 
     fn admit(&mut self, request: Request) {
-        while self.pending.len() >= request.max_pending && self.evict() {}
+        while self.pending.len() >= request.max_pending
+            && let Some(&(_, oldest)) = self.deadlines.first()
+        {
+            self.evict(oldest);
+        }
         self.last_id += 1;
         let (id, deadline) = (self.last_id, monotonic() + self.timeout);
         let mut source = SourceFd(&request.socket.0.as_raw_fd());
@@ -179,6 +185,8 @@ impl Worker {
         let before = pending.received();
         let result = pending.advance(&self.context);
         self.buffered += pending.received() - before;
+        self.sizes.remove(&(before, id));
+        self.sizes.insert((pending.received(), id));
         if !result.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock) {
             return self.finish(id, result);
         }
@@ -188,7 +196,11 @@ impl Worker {
             pending.deadline = monotonic() + self.timeout;
             self.deadlines.insert((pending.deadline, id));
         }
-        while self.buffered > MAX_BUFFERED_BYTES && self.evict() {}
+        while self.buffered > MAX_BUFFERED_BYTES
+            && let Some(&(_, largest)) = self.sizes.last()
+        {
+            self.evict(largest);
+        }
     }
 
     fn expire(&mut self) {
@@ -205,21 +217,23 @@ impl Worker {
         }
     }
 
-    /// Drops the handshake that has waited longest. Returns whether there was one.
-    fn evict(&mut self) -> bool {
-        let Some(&(_, id)) = self.deadlines.first() else { return false };
+    fn evict(&mut self, id: usize) {
         self.finish(id, Err(io::Error::other("too many handshakes are pending")));
-        true
     }
 
     fn finish(&mut self, id: usize, result: io::Result<()>) {
         let Some(pending) = self.pending.remove(&id) else { return };
         self.deadlines.remove(&(pending.deadline, id));
+        self.sizes.remove(&(pending.received(), id));
         self.buffered -= pending.received();
         let is_silent = pending.received() == 0;
         let Pending { request: Request { socket, side, peer, .. }, session, .. } = pending;
         // This fails only if the registration did.
         let _ = self.poll.registry().deregister(&mut SourceFd(&socket.0.as_raw_fd()));
+        if result.as_ref().is_err_and(tls::is_plaintext) {
+            // Like Redis, reset the connection. If this fails, it is closed normally.
+            let _ = rustix::net::sockopt::set_socket_linger(&socket.0, Some(Duration::ZERO));
+        }
         let is_incoming = matches!(side, Side::Server(_));
         let result = result.map(|()| {
             let session = *session.expect("it has completed");
@@ -308,6 +322,7 @@ mod tests {
         let mut client = bench.connect(10);
         client.write_all(b"PING\r\n").unwrap();
         assert!(bench.next_result().unwrap_err().to_string().contains("does not use TLS"));
+        assert_eq!(client.read(&mut [0]).unwrap_err().kind(), ErrorKind::ConnectionReset);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use crate::conn::Conn;
 use crate::driver::Driver;
-use crate::handshakes::{self, Handshakes, Outcome, Request, Side, is_hangup};
+use crate::handshakes::{Handshakes, Outcome, Request, Side, is_hangup};
 use crate::notifications::Notifier;
 use crate::stream::{AnyStream, Socket, TlsSocket};
 use crate::{net, sys};
@@ -17,6 +17,10 @@ use tls::Context;
 const DEFAULT_MAX_CONNECTIONS: usize = 4096;
 /// Handshakes allowed beyond that limit, so that a client can be told that the server is full.
 const MIN_PENDING: usize = 16;
+/// A client that opens thousands of connections at once needs many seconds for its own side.
+const INCOMING_TIMEOUT: Span = Span::secs(30);
+/// Bounds the attempts that a state machine has abandoned.
+const OUTGOING_TIMEOUT: Span = Span::secs(10);
 /// The minimum time between two log lines about failures in one direction.
 const LOG_INTERVAL: Span = Span::secs(1);
 
@@ -63,17 +67,20 @@ impl<M: Machine> Driver<M> {
     #[cold]
     pub(crate) fn begin_handshake(&mut self, socket: Socket, side: Side, peer: Peer) {
         let tls = &mut self.sockets.tls;
-        let (direction, max_pending) = match side {
-            Side::Client(..) => (&mut tls.outgoing, usize::MAX),
+        let (direction, timeout, max_pending) = match side {
+            Side::Client(..) => (&mut tls.outgoing, OUTGOING_TIMEOUT, usize::MAX),
             Side::Server(_) => {
                 // Handshakes must not take the file descriptors that persistence needs.
                 let files = sys::max_open_files().saturating_sub(sys::SPARE_FILES);
                 let limit = tls.max_connections.min(usize::try_from(files).unwrap_or(usize::MAX));
-                (&mut tls.incoming, limit.saturating_sub(self.conns.count()).max(MIN_PENDING))
+                (
+                    &mut tls.incoming,
+                    INCOMING_TIMEOUT,
+                    limit.saturating_sub(self.conns.count()).max(MIN_PENDING),
+                )
             }
         };
-        let start =
-            || Handshakes::start(tls.context.clone(), tls.notifier.clone(), handshakes::TIMEOUT);
+        let start = || Handshakes::start(tls.context.clone(), tls.notifier.clone(), timeout);
         match direction.thread.take().map_or_else(start, Ok) {
             Ok(thread) => {
                 direction.thread.insert(thread).submit(Request { socket, side, peer, max_pending });

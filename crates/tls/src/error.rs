@@ -6,7 +6,14 @@ use std::{fmt, io};
 #[derive(Debug)]
 struct Failure {
     text: String,
-    is_untrusted: bool,
+    cause: Cause,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Cause {
+    Untrusted,
+    Plaintext,
+    Other,
 }
 
 impl fmt::Display for Failure {
@@ -19,32 +26,45 @@ impl std::error::Error for Failure {}
 
 /// Whether TLS failed, as opposed to the socket.
 pub fn is_tls_error(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|inner| inner.is::<Failure>())
+    cause(error).is_some()
 }
 
 /// Whether a handshake failed because no trusted CA has issued the peer's certificate.
 pub fn is_untrusted(error: &io::Error) -> bool {
-    error
-        .get_ref()
-        .and_then(|inner| inner.downcast_ref())
-        .is_some_and(|it: &Failure| it.is_untrusted)
+    cause(error) == Some(Cause::Untrusted)
+}
+
+/// Whether a handshake failed because the peer sent something other than TLS.
+pub fn is_plaintext(error: &io::Error) -> bool {
+    cause(error) == Some(Cause::Plaintext)
+}
+
+fn cause(error: &io::Error) -> Option<Cause> {
+    Some(error.get_ref()?.downcast_ref::<Failure>()?.cause)
 }
 
 pub(crate) fn failure(text: impl Into<String>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, Failure { text: text.into(), is_untrusted: false })
+    failure_with(Cause::Other, text.into())
+}
+
+fn failure_with(cause: Cause, text: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, Failure { text, cause })
 }
 
 pub(crate) fn from_rustls(error: Error) -> io::Error {
     if let Some(reason) = crate::verifier::take_rejection() {
         use CertificateError::{BadSignature, UnknownIssuer};
         let is_untrusted = matches!(error, Error::InvalidCertificate(UnknownIssuer | BadSignature));
-        let text = format!("certificate verify failed: {reason}");
-        return io::Error::new(io::ErrorKind::InvalidData, Failure { text, is_untrusted });
+        let cause = if is_untrusted { Cause::Untrusted } else { Cause::Other };
+        return failure_with(cause, format!("certificate verify failed: {reason}"));
     }
     failure(match error {
         Error::InvalidMessage(
             InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
-        ) => "the peer does not use TLS; check the port and its TLS settings",
+        ) => {
+            let text = "the peer does not use TLS; check the port and its TLS settings";
+            return failure_with(Cause::Plaintext, text.into());
+        }
         Error::NoCertificatesPresented => {
             "the client sent no certificate; give it one, or set tls-auth-clients to optional"
         }

@@ -25,7 +25,7 @@ mod verifier;
 pub use authority::{Authority, Issued};
 pub use client::{Client, ClientOptions};
 pub use context::Context;
-pub use error::{is_tls_error, is_untrusted};
+pub use error::{is_plaintext, is_tls_error, is_untrusted};
 pub use files::is_encrypted_key;
 pub use machine::TlsIdentity;
 pub use session::Session;

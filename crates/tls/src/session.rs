@@ -1,7 +1,7 @@
 //! The encryption of one connection, over a socket that the caller passes to each call.
 
 use crate::certificate::Certificate;
-use crate::error::{failure, from_rustls};
+use crate::error::{failure, from_rustls, is_plaintext};
 use machine::ClientCertificate;
 use rustls::Connection;
 use std::cell::RefCell;
@@ -57,9 +57,13 @@ impl Session {
                 return Err(failure("the handshake is too large"));
             }
             if let Err(error) = self.connection.process_new_packets() {
-                // The alert is a courtesy; the connection ends either way.
-                let _ = self.flush(socket);
-                return Err(from_rustls(error));
+                let error = from_rustls(error);
+                // A plaintext client would take the alert for a corrupt reply.
+                if !is_plaintext(&error) {
+                    // The connection ends even if the alert cannot be sent.
+                    let _ = self.flush(socket);
+                }
+                return Err(error);
             }
         }
     }
