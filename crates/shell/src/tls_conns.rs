@@ -141,7 +141,7 @@ impl<M: Machine> Driver<M> {
         }
         direction.next_log = self.now.mono + LOG_INTERVAL;
         let Peer::Tcp { remote, local } = peer else { return };
-        let advice = if is_incoming { "" } else { "; check that it is a TLS port" };
+        let advice = if is_incoming { "" } else { "; the peer is down, or this is not a TLS port" };
         let cause = match error.kind() {
             ErrorKind::TimedOut => format!("the TLS handshake timed out{advice}"),
             _ if is_hangup(error) => format!("the peer closed it during the TLS handshake{advice}"),
