@@ -1,8 +1,23 @@
 //! Replication between Holdfast processes.
 
 use crate::support::replication::{count, follow, linked};
-use testkit::client::requests;
+use testkit::client::{requests, show};
 use testkit::{Server, until};
+
+#[test]
+fn monitor_on_a_replica_shows_replicated_commands() {
+    let (primary, replica) = (Server::with(&["--repl-diskless-sync-delay", "0"]), Server::start());
+    follow(&replica, primary.port);
+    linked(&replica);
+    let (mut monitor, mut client) = (replica.client(), primary.client());
+    assert_eq!(
+        [monitor.line("MONITOR"), client.line("SELECT 3"), client.line("SET a 1")],
+        ["+OK"; 3]
+    );
+    let line = std::iter::repeat_with(|| show(&monitor.read())).find(|line| line.contains("SET"));
+    let expected = format!(r#"[3 127.0.0.1:{}] "SET" "a" "1""#, primary.port);
+    assert!(line.as_ref().is_some_and(|line| line.ends_with(&expected)), "{line:?}");
+}
 
 #[test]
 fn the_replication_link_uses_the_configured_source_address() {

@@ -1,9 +1,10 @@
 //! MONITOR: a line for each command that ran.
 
 use super::redacted_args;
+use client::Target;
 use front::Session;
 use machine::{ConnId, Out, Peer, UnixMicros};
-use wire::command::{Command, CommandId, flag};
+use wire::command::{self, Command, CommandId, flag};
 use wire::words;
 
 /// The clients in MONITOR mode.
@@ -36,7 +37,7 @@ impl Monitors {
         buffer: &mut Vec<u8>,
         out: &mut Out,
     ) {
-        if !spec.flags.has(flag::SKIP_MONITOR) && !spec.flags.has(flag::ADMIN) {
+        if is_shown(spec) {
             self.feed_always(spec, (session, args), now, buffer, out);
         }
     }
@@ -54,7 +55,12 @@ impl Monitors {
         if self.0.is_empty() {
             return;
         }
-        let line = line(spec.id, session, args, now.0);
+        let client = match &session.peer {
+            _ if session.modes.script => String::from("lua"),
+            Peer::Tcp { remote, .. } => remote.to_string(),
+            Peer::Unix { path } => format!("unix:{path}"),
+        };
+        let line = line(spec.id, (session.db, &client), args, now.0);
         for monitor in &self.0 {
             if *monitor == session.conn {
                 buffer.extend_from_slice(&line);
@@ -63,16 +69,35 @@ impl Monitors {
             }
         }
     }
+
+    /// Sends a command of the replication stream to the monitors.
+    pub(crate) fn feed_replicated(
+        &self,
+        spec: &Command,
+        (db, primary, args): (u32, &Target, &[&[u8]]),
+        now: UnixMicros,
+        out: &mut Out,
+    ) {
+        let spec = args.get(1).and_then(|word| command::lookup_sub(spec, word)).unwrap_or(spec);
+        if !is_shown(spec) {
+            return;
+        }
+        let client = match primary {
+            Target { host, port } if host.contains(':') => format!("[{host}]:{port}"),
+            Target { host, port } => format!("{host}:{port}"),
+        };
+        let line = line(spec.id, (db, &client), args, now.0);
+        self.0.iter().for_each(|monitor| out.queue(*monitor, &line));
+    }
 }
 
-fn line(id: CommandId, session: &Session, args: &[&[u8]], micros: u64) -> Vec<u8> {
-    let peer = match &session.peer {
-        _ if session.modes.script => String::from("lua"),
-        Peer::Tcp { remote, .. } => remote.to_string(),
-        Peer::Unix { path } => format!("unix:{path}"),
-    };
+fn is_shown(spec: &Command) -> bool {
+    !spec.flags.has(flag::SKIP_MONITOR) && !spec.flags.has(flag::ADMIN)
+}
+
+fn line(id: CommandId, (db, client): (u32, &str), args: &[&[u8]], micros: u64) -> Vec<u8> {
     let (seconds, rest) = (micros / 1_000_000, micros % 1_000_000);
-    let mut line = format!("+{seconds}.{rest:06} [{} {peer}]", session.db).into_bytes();
+    let mut line = format!("+{seconds}.{rest:06} [{db} {client}]").into_bytes();
     for arg in redacted_args(id, args) {
         line.push(b' ');
         words::quote(arg, &mut line);

@@ -65,6 +65,12 @@ impl Node {
         }
         self.statistics.processed += 1;
         self.statistics.record_call(spec.id, out.ticks().wrapping_sub(began));
+        if !self.monitors.is_empty()
+            && let Some(primary) = self.primary_link.target()
+        {
+            let command = (self.stream.applied_db(), primary, args);
+            self.monitors.feed_replicated(spec, command, now.wall, out);
+        }
     }
 
     pub(super) fn apply_spec(
