@@ -4,11 +4,12 @@
 //! aligned value of the type it expects, which it fills before returning success.
 
 use crate::seccomp;
+use rustix::net::{AddressFamily, sockopt};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, BorrowedFd};
 
 /// CPU time in microseconds.
 #[derive(Clone, Copy, Default)]
@@ -58,9 +59,7 @@ pub(crate) fn ignore_hangup() {
 /// Shuts down all sockets of this process. Exiting does so only after freeing memory, during which
 /// peers would wait for replies.
 pub fn shutdown_sockets() {
-    let files = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
-    let files = files.filter_map(|file| file.file_name().to_str()?.parse::<i32>().ok());
-    for file in files {
+    for file in open_descriptors() {
         // SAFETY: no pointer is handed over, and a file that is no socket refuses.
         unsafe {
             // Inherited descriptors lack FD_CLOEXEC and may be in use by other processes.
@@ -71,12 +70,27 @@ pub fn shutdown_sockets() {
     }
 }
 
-/// Gives the calling thread a private copy of the descriptor table, if permitted.
+/// The descriptors in the calling thread's table.
+fn open_descriptors() -> impl Iterator<Item = i32> {
+    let files = std::fs::read_dir("/proc/thread-self/fd").into_iter().flatten().flatten();
+    files.filter_map(|file| file.file_name().to_str()?.parse().ok())
+}
+
+/// Gives the calling thread a private descriptor table without TCP sockets, if permitted. A copy
+/// of another driver's socket would stay open after that driver has closed it.
 pub(crate) fn unshare_fd_table() {
     #[cfg(target_os = "linux")]
-    if seccomp::own_files() {
-        // SAFETY: no pointer is handed over, and no other thread uses files that this one opens.
-        unsafe { libc::unshare(libc::CLONE_FILES) };
+    // SAFETY: no pointer is handed over, and no other thread uses files that this one opens.
+    if seccomp::own_files() && unsafe { libc::unshare(libc::CLONE_FILES) } == 0 {
+        for file in open_descriptors().filter(|file| *file > 2) {
+            // SAFETY: the table is private, and this thread uses no TCP socket.
+            unsafe {
+                let domain = sockopt::socket_domain(BorrowedFd::borrow_raw(file));
+                if matches!(domain, Ok(AddressFamily::INET | AddressFamily::INET6)) {
+                    libc::close(file);
+                }
+            }
+        }
     }
 }
 

@@ -8,8 +8,8 @@ mod tls_links;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Serialises the tests. A new driver's file thread copies the descriptor table, which would keep
-/// the sockets of another test open.
+/// Serialises the tests. A new driver's file thread copies the descriptor table, which would
+/// briefly keep the sockets of another test open.
 fn run_alone() -> MutexGuard<'static, ()> {
     static RUNNING: Mutex<()> = Mutex::new(());
     RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
