@@ -15,6 +15,17 @@ pub struct Route {
     pub target: Target,
 }
 
+/// How a node's own proxy uses TLS: a message to the proxy in the same process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ProxyTransport {
+    /// Its clients use TLS.
+    pub listens_with_tls: bool,
+    /// Its connections to the nodes use TLS.
+    pub connects_with_tls: bool,
+    /// The node's port for such connections.
+    pub node_port: u16,
+}
+
 /// A node's slot map as its reply to CLUSTER SLOTS: a message to the proxy in the same process.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SlotMap(pub Vec<u8>);

@@ -4,12 +4,14 @@
 //! [`Admission::limits`], named by [`Renames::find`], validated by [`resolve`] and authorized by
 //! [`Admission::check`]. A request that names no command is shown to [`reject_http`].
 
-use crate::acl::Acl;
+use crate::acl::{Acl, User};
 use crate::connection::{unknown_command, unknown_subcommand, wrong_arity};
 use crate::gate;
 use crate::renames::Renames;
 use crate::session::{Session, Sessions, is_local};
+use crate::tls::CertificateUser;
 use machine::{ConnId, Instant, Level, Out, Peer};
+use std::sync::Arc;
 use wire::command::{self, Command, CommandId};
 use wire::request::Limits;
 
@@ -62,6 +64,8 @@ impl Allowed {
 pub struct Admission {
     /// The users, `requirepass` and the ACL directives.
     pub acl: Acl,
+    /// `tls-auth-clients-user`.
+    pub certificate_user: CertificateUser,
     /// `protected-mode`.
     pub protected_mode: bool,
     /// `enable-debug-command`.
@@ -83,6 +87,7 @@ impl Default for Admission {
         let Limits { max_bulk, max_query, .. } = Limits::default();
         Admission {
             acl: Acl::default(),
+            certificate_user: CertificateUser::Off,
             protected_mode: true,
             debug_command: Allowed::No,
             protected_configs: Allowed::No,
@@ -112,15 +117,31 @@ impl Admission {
             out.queue(conn, DENIED.as_bytes());
         } else {
             sessions.open(conn, peer.clone(), now, user);
+            if let Some((user, session)) = self.certified_user(out).zip(sessions.get_mut(conn)) {
+                session.set_user(Arc::clone(user));
+                session.set_closed(gate::AUTH, false);
+            }
             return true;
         }
         out.close_after_flush(conn);
         false
     }
 
+    /// The enabled user that the certificate of the connection being accepted names.
+    fn certified_user(&self, out: &mut Out) -> Option<&Arc<User>> {
+        let certificate = out.take_client_certificate()?;
+        let names = match self.certificate_user {
+            CertificateUser::Off => return None,
+            CertificateUser::CommonName => Vec::from_iter(certificate.common_name),
+            CertificateUser::Uri => certificate.uris,
+        };
+        names.iter().filter_map(|name| self.acl.user(name.as_bytes())).find(|it| it.is_enabled())
+    }
+
     /// A copy for a proxy, whose clients' permissions are checked by the servers.
     pub fn for_proxy(&self) -> Self {
-        Admission { acl: self.acl.credentials_only(), ..self.clone() }
+        let (acl, certificate_user) = (self.acl.credentials_only(), CertificateUser::Off);
+        Admission { acl, certificate_user, ..self.clone() }
     }
 
     /// How large a session's next request may be. Before AUTH it must be small.

@@ -18,6 +18,7 @@ mod prefix_lengths;
 mod pubsub;
 mod renames;
 mod session;
+pub mod tls;
 mod tracking;
 mod transaction;
 

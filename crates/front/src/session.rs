@@ -62,7 +62,7 @@ pub enum Awaited {
     Save,
     /// The configuration file or the ACL file is written or read: CONFIG REWRITE, ACL SAVE, LOAD.
     Rewrite,
-    /// CONFIG SET of `bind` or `port`: the new sockets are open.
+    /// CONFIG SET of `bind`, a port or TLS: the certificates are loaded and the sockets are open.
     Listeners,
     /// CONFIG SET of `appendonly` or `dir`: the directory has been tested.
     Directory,
@@ -260,6 +260,8 @@ pub struct Modes {
     pub redirect: bool,
     /// CLIENT IMPORT-SOURCE: in `import-mode`, it sees expired keys.
     pub import_source: bool,
+    /// Redirects and the topology name TLS ports, as for a client that is connected with TLS.
+    pub tls: bool,
 }
 
 /// Which replies a session wants.
@@ -357,7 +359,8 @@ impl Session {
         self.db = 0;
         self.label.name.clear();
         // A capability belongs to the client library, which RESET does not change.
-        self.modes = Modes { redirect: self.modes.redirect, ..Modes::default() };
+        self.modes =
+            Modes { redirect: self.modes.redirect, tls: self.modes.tls, ..Modes::default() };
         self.closed_gates = if default_user.requires_auth() { gate::AUTH } else { 0 };
         self.set_user(Arc::clone(default_user));
     }

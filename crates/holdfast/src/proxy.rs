@@ -4,12 +4,13 @@ pub(crate) mod embedded;
 pub(crate) mod forwarding;
 mod lifecycle;
 pub(crate) mod nutcracker;
+mod tls;
 
 use crate::addresses::resolve_host;
 use client::{Credentials, Target};
 use forwarding::{FORWARDER, SENTINEL};
 use lifecycle::StandaloneProxy;
-use machine::{Address, Level, ListenOn, Machine};
+use machine::{Address, Level, ListenOn};
 use proxy::pools::{NutcrackerConfig, Pool, PoolAddress};
 use proxy::{BackendConfig, DiscoveryConfig, Frontend, PrimaryDiscovery, RelaySetup, Seeds};
 use shell::{Driver, LogSink, Mailboxes, SPARE_FILES};
@@ -19,7 +20,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::thread;
-use std::time::Duration;
+use tls::ProxyTls;
 use tool_client::{ConnectionOptions, address};
 
 /// In-process addresses of the proxy and of its signal thread.
@@ -54,20 +55,24 @@ pub(crate) struct Options {
     clients: u32,
     #[command(flatten)]
     connection: ConnectionOptions,
+    #[command(flatten)]
+    listener: tls::ListenerOptions,
 }
 
 /// Runs the proxy until shutdown. Returns whether it exited successfully.
 pub(crate) fn run(options: &Options) -> Result<bool, String> {
+    let tls = ProxyTls::load(&options.listener, &options.connection.tls())?;
     if !options.sentinel.is_empty() {
-        return Ok(run_sentinel_proxy(options)? == 0);
+        return Ok(run_sentinel_proxy(options, tls)? == 0);
     }
     let Some(file) = &options.file else {
         let endpoints =
-            ProxyEndpoints { fronts: vec![cluster(options)?], statistics: None, file: None };
+            ProxyEndpoints { fronts: vec![cluster(options)?], statistics: None, file: None, tls };
         return serve(endpoints, options.clients, log(), || {});
     };
     let fronts = pools(settings(file)?, &mut log())?;
-    let endpoints = ProxyEndpoints { fronts, statistics: None, file: Some((file.clone(), log())) };
+    let endpoints =
+        ProxyEndpoints { fronts, statistics: None, file: Some((file.clone(), log())), tls };
     serve(endpoints, options.clients, log(), || {})
 }
 
@@ -78,6 +83,7 @@ pub(crate) struct ProxyEndpoints {
     pub(crate) statistics: Option<ListenOn>,
     /// The configuration file to reload on SIGHUP, and the log for its warnings.
     pub(crate) file: Option<(PathBuf, LogSink)>,
+    pub(crate) tls: ProxyTls,
 }
 
 /// Serves up to `clients` clients until shutdown. Returns whether it exited successfully. Calls
@@ -92,13 +98,15 @@ pub(crate) fn serve(
     // The number of backend connections is unknown, so raise the limit to its maximum.
     let files = shell::raise_open_files(shell::max_open_files());
     let files = files.map_err(|error| error.to_string())?.saturating_sub(2 * SPARE_FILES);
-    let relay = StandaloneProxy::new(RelaySetup {
-        frontends: limited(endpoints.fronts, clients),
+    let tls = endpoints.tls;
+    let setup = RelaySetup {
+        frontends: with_options(endpoints.fronts, clients, &tls),
         files: files as usize,
         version: wire::REDIS_VERSION,
         statistics: endpoints.statistics,
         host,
-    });
+    };
+    let relay = StandaloneProxy::new(setup, tls.connects());
     let post = Mailboxes::new();
     let options = shell::Options {
         log,
@@ -106,33 +114,49 @@ pub(crate) fn serve(
         signals: true,
         mailboxes: post.clone(),
         address: RELAY,
+        tls: tls.context.clone(),
         ..shell::Options::default()
     };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
-    if let Some((file, log)) = endpoints.file {
-        reload_on_sighup(file, clients, log, post).map_err(|error| error.to_string())?;
-    }
+    let reloading = match endpoints.file {
+        Some((file, log)) => reload_on_sighup(file, (clients, tls), log, post),
+        None => reload_tls_on_sighup(tls),
+    };
+    reloading.map_err(|error| error.to_string())?;
     Ok(driver.run().map_err(|error| error.to_string())? == 0)
 }
 
-/// Sets the limit on the number of clients of all fronts together.
-fn limited(mut fronts: Vec<Frontend>, clients: u32) -> Vec<Frontend> {
-    fronts.iter_mut().for_each(|front| front.admission.max_clients = clients);
+/// Sets the limit on the number of clients of all fronts together, and their use of TLS.
+fn with_options(mut fronts: Vec<Frontend>, clients: u32, tls: &ProxyTls) -> Vec<Frontend> {
+    for front in &mut fronts {
+        front.admission.max_clients = clients;
+        tls.secure(front);
+    }
     fronts
 }
 
 /// Reloads the configuration on SIGHUP. An invalid file changes nothing.
 fn reload_on_sighup(
     file: PathBuf,
-    clients: u32,
+    (clients, tls): (u32, ProxyTls),
     mut log: LogSink,
     mailboxes: Mailboxes,
 ) -> std::io::Result<()> {
     at_signal(signal_hook::consts::SIGHUP, move || {
+        tls.reload(&mut log);
         let fronts = settings(&file).and_then(|settings| pools(settings, &mut log));
+        let fronts = fronts.map(|fronts| with_options(fronts, clients, &tls));
         // The proxy logs the outcome.
-        mailboxes.send(SIGNALS, RELAY, Box::new(fronts.map(|fronts| limited(fronts, clients))));
+        mailboxes.send(SIGNALS, RELAY, Box::new(fronts));
     })
+}
+
+/// Reloads the certificates on SIGHUP, if there are any.
+fn reload_tls_on_sighup(tls: ProxyTls) -> std::io::Result<()> {
+    if !tls.is_on() {
+        return Ok(());
+    }
+    at_signal(signal_hook::consts::SIGHUP, move || tls.reload(&mut log()))
 }
 
 /// Spawns a thread that calls `act` on each delivery of `signal`. For SIGHUP, create the driver
@@ -152,7 +176,7 @@ pub(crate) fn at_signal(
 }
 
 /// Forwards clients to the primary that the Sentinels report.
-fn run_sentinel_proxy(options: &Options) -> Result<i32, String> {
+fn run_sentinel_proxy(options: &Options, tls: ProxyTls) -> Result<i32, String> {
     let bind = options.bind.iter().map(|address| bound(address)).collect::<Result<_, _>>()?;
     let setup = proxy::Setup {
         bind,
@@ -165,16 +189,23 @@ fn run_sentinel_proxy(options: &Options) -> Result<i32, String> {
     let scout = PrimaryDiscovery::new(DiscoveryConfig {
         sentinels: targets(&options.sentinel, options)?,
         credentials: credentials(options)?,
+        tls: tls.connects(),
         master: options.master.clone(),
         port: options.port,
         forwarder: FORWARDER,
     });
-    drive(scout, shell::Options { mailboxes: post, address: SENTINEL, ..shell::Options::default() })
-}
-
-fn drive(machine: impl Machine, options: shell::Options) -> Result<i32, String> {
-    let options = shell::Options { log: log(), signals: true, ..options };
-    let status = Driver::new(machine, options).and_then(|mut driver| driver.run());
+    let options = shell::Options {
+        log: log(),
+        signals: true,
+        mailboxes: post,
+        address: SENTINEL,
+        tls: tls.context.clone(),
+        ..shell::Options::default()
+    };
+    let status = Driver::new(scout, options).and_then(|mut driver| {
+        reload_tls_on_sighup(tls)?;
+        driver.run()
+    });
     status.map_err(|error| error.to_string())
 }
 
@@ -238,8 +269,7 @@ fn front(pool: Pool) -> Result<Frontend, String> {
 
 /// Credentials for reading the topology. Clients authenticate with their own.
 fn credentials(options: &Options) -> Result<Option<Credentials>, String> {
-    let connector = options.connection.connector(Duration::ZERO);
-    Ok(connector.map_err(|error| error.to_string())?.credentials)
+    options.connection.credentials().map_err(|error| error.to_string())
 }
 
 /// The addresses in `words` or, if there are none, the one in `-u`.

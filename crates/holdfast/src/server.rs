@@ -8,6 +8,7 @@ mod sentinel;
 mod settings;
 mod supervisor;
 mod syslog;
+mod tls;
 
 use crate::process::{self, PidFile, path_of};
 use crate::proxy::embedded;
@@ -225,6 +226,8 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         log()?(Level::Notice, &notice);
     }
     acl_file::load(&mut config).inspect_err(warn)?;
+    config::cluster::check_ports(&config).map_err(String::from).inspect_err(warn)?;
+    let (tls, certificates) = tls::load(&config).inspect_err(warn)?;
     let mut data = DataFiles::hold(&mut config, &mut log()?).inspect_err(warn)?;
     let _pid_file = PidFile::write(&config).inspect_err(warn);
     let files = adjust_open_files_limit(&mut config, &mut log()?)?;
@@ -241,18 +244,17 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     if let Some(setup) = &control {
         cluster_bus::await_port(setup, &config, &mut log()?)?;
     }
-    if config.port == 0 && config.process.unixsocket.is_empty() {
+    if config.main_port() == 0 && config.process.unixsocket.is_empty() {
         log()?(Level::Warning, "Configured to not listen anywhere, exiting.");
         return Ok(1);
     }
     let keepalive = config.clients.keepalive;
-    let proxy = match proxy_files {
-        Some(files) => embedded::start(&config, files, post.clone(), log()?).map(Some),
-        None => Ok(None),
-    };
-    let proxy = proxy.inspect_err(warn)?;
+    let (shared, proxy_log) = ((post.clone(), tls.clone()), log()?);
+    let proxy = proxy_files.map(|files| embedded::start(&config, files, shared, proxy_log));
+    let proxy = proxy.transpose().inspect_err(warn)?;
     let node =
-        Node::new(Setup { config, secret, run_id, control: cluster_bus::CONTROL, proxy, stages });
+        Node::new(Setup { config, secret, run_id, control: cluster_bus::CONTROL, proxy, stages })
+            .with_certificates(certificates);
     let options = Options {
         keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),
         // The node filters by level itself, because `loglevel` can change at run time.
@@ -263,11 +265,12 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         address: cluster_bus::NODE,
         memory: Some(shell::allocator::ALLOCATOR),
         signals: true,
+        tls: tls.clone(),
         ..Options::default()
     };
     let mut driver = Driver::new(node, options)?;
     if let Some(setup) = control {
-        cluster_bus::start(setup, post, log()?)?;
+        cluster_bus::start(setup, post, tls, log()?)?;
     }
     let status = driver.run()?;
     data.mark_exiting();

@@ -19,11 +19,12 @@ mod rewrite_job;
 mod secrets;
 mod source;
 mod title;
+mod tls;
 mod users;
 mod validators;
 mod warnings;
 
-pub(crate) use derived::Change;
+pub(crate) use derived::{Change, ConfigSet};
 pub use directive::{Access, Directive, Support};
 pub use directives::GROUPS;
 pub use field::{OutputLimit, OutputLimits, Policy, SizeOrPercent, SlotMetrics};
@@ -37,6 +38,7 @@ pub(crate) use rewrite_job::ConfigRewriter;
 pub use secrets::has_secret_argument;
 pub use source::Source;
 pub use title::title;
+pub use tls::Tls;
 
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
@@ -51,6 +53,8 @@ pub struct Config {
     pub port: u16,
     /// `bind`, as written.
     pub bind: String,
+    /// TLS.
+    pub tls: Tls,
     /// `databases`.
     pub databases: u32,
     /// Which clients and requests are accepted.
@@ -65,10 +69,8 @@ pub struct Config {
     pub dbfilename: String,
     /// `replicaof`: host and port; empty on a primary.
     pub replicaof: String,
-    /// `masteruser`.
-    pub masteruser: Vec<u8>,
-    /// `masterauth`.
-    pub masterauth: Vec<u8>,
+    /// `masteruser` and `masterauth`.
+    pub primary_login: PrimaryLogin,
     /// Cluster mode.
     pub cluster: cluster::Cluster,
     /// Replication.
@@ -95,6 +97,15 @@ pub struct Config {
     pub process: Process,
     /// The non-default values of directives that have no effect.
     pub inactive: BTreeMap<&'static str, Vec<u8>>,
+}
+
+/// The credentials that a replica sends to its primary.
+#[derive(Clone, Debug, Default)]
+pub struct PrimaryLogin {
+    /// `masteruser`; may be empty.
+    pub user: Vec<u8>,
+    /// `masterauth`; may be empty.
+    pub password: Vec<u8>,
 }
 
 /// Replication directives.
@@ -392,6 +403,7 @@ impl Default for Config {
         Config {
             port: 6379,
             bind: String::from("* -::*"),
+            tls: Tls::default(),
             databases: 16,
             admission: Admission::default(),
             latency: LatencyConfig::default(),
@@ -399,8 +411,7 @@ impl Default for Config {
             aof: Aof::default(),
             dbfilename: String::from("dump.rdb"),
             replicaof: String::new(),
-            masteruser: Vec::new(),
-            masterauth: Vec::new(),
+            primary_login: PrimaryLogin::default(),
             cluster: cluster::Cluster::default(),
             repl: Repl::default(),
             replica_read_only: true,

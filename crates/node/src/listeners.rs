@@ -1,6 +1,7 @@
-//! Listening sockets (`bind`, `port`, `unixsocket`): opened at startup, and rebound by CONFIG SET.
+//! Listening sockets (`bind`, `port`, `tls-port`, `unixsocket`): opened at startup, and rebound by
+//! CONFIG SET.
 
-use crate::config::{self, Change, Config};
+use crate::config::{self, Change, Config, ConfigSet};
 use core::net::{IpAddr, SocketAddr};
 use machine::{Action, ConnId, Level, ListenOn, NetError, Out, Token};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +30,7 @@ enum BindAddress {
 #[derive(Clone)]
 struct Listener {
     address: BindAddress,
+    tls: bool,
     need: BindPolicy,
     is_listening: bool,
 }
@@ -54,7 +56,8 @@ struct Rebind {
     /// settings meanwhile.
     conn: ConnId,
     changes: Vec<Change>,
-    to_port: bool,
+    /// The directive that an error names.
+    directive: &'static str,
     /// The sockets closed for this change.
     closed: Vec<Listener>,
     /// The sockets opened for this change. `waiting` holds those with no result yet.
@@ -74,6 +77,16 @@ impl Listeners {
         self.by_token.contains_key(&token.0)
     }
 
+    /// Whether a listener's clients use TLS.
+    pub(crate) fn uses_tls(&self, token: Token) -> bool {
+        self.by_token.get(&token.0).is_some_and(|listener| listener.tls)
+    }
+
+    /// Whether a CONFIG SET waits for sockets.
+    pub(crate) fn is_rebinding(&self) -> bool {
+        self.rebind.is_some()
+    }
+
     fn add(&mut self, listener: Listener) -> Token {
         let token = TOKENS + self.next;
         self.next += 1;
@@ -82,20 +95,23 @@ impl Listeners {
     }
 }
 
-/// Returns the sockets that `bind` and `port` specify.
+/// Returns the sockets that `bind`, `port` and `tls-port` specify.
 fn configured_listeners(config: &Config) -> Vec<Listener> {
-    if config.port == 0 {
-        return Vec::new();
-    }
-    let addresses = config::cluster::bound(&config.bind).map(|(word, must)| {
-        let need = if must { BindPolicy::Required } else { BindPolicy::Optional };
-        let place = match config::cluster::address(word) {
-            Some(ip) => BindAddress::At(SocketAddr::new(ip, config.port)),
-            None => BindAddress::Named(word.into(), config.port),
-        };
-        Listener { address: place, need, is_listening: false }
-    });
-    addresses.collect()
+    let on_port = |(port, tls)| {
+        config::cluster::bound(&config.bind).map(move |(word, must)| {
+            let need = if must { BindPolicy::Required } else { BindPolicy::Optional };
+            let place = match config::cluster::address(word) {
+                Some(ip) => BindAddress::At(SocketAddr::new(ip, port)),
+                None => BindAddress::Named(word.into(), port),
+            };
+            Listener { address: place, tls, need, is_listening: false }
+        })
+    };
+    config.client_ports().flat_map(on_port).collect()
+}
+
+fn listen_on(address: SocketAddr, tls: bool) -> ListenOn {
+    if tls { ListenOn::Tls(address) } else { ListenOn::Tcp(address) }
 }
 
 /// The outcome of a listener event, for the node to act on.
@@ -124,6 +140,7 @@ impl Listeners {
         if !config.process.unixsocket.is_empty() {
             let listener = Listener {
                 address: BindAddress::Unix,
+                tls: false,
                 need: BindPolicy::Required,
                 is_listening: false,
             };
@@ -135,11 +152,11 @@ impl Listeners {
     }
 
     fn open(&mut self, listener: Listener, config: &Config, out: &mut Out) -> Token {
-        let address = listener.address.clone();
+        let (address, tls) = (listener.address.clone(), listener.tls);
         let token = self.add(Listener { is_listening: false, ..listener });
         let process = &config.process;
         let on = match address {
-            BindAddress::At(at) => ListenOn::Tcp(at),
+            BindAddress::At(at) => listen_on(at, tls),
             BindAddress::Named(host, _) => {
                 out.act(Action::Resolve { token, host });
                 return token;
@@ -168,7 +185,7 @@ impl Listeners {
         };
         let best = found.iter().find(|ip| ip.is_ipv4()).or(found.first());
         let Some(ip) = best else { return self.failed(token, NetError::NotFound, config, out) };
-        let on = ListenOn::Tcp(SocketAddr::new(*ip, *port));
+        let on = listen_on(SocketAddr::new(*ip, *port), self.uses_tls(token));
         out.act(Action::Listen { token, on, backlog: config.process.tcp_backlog });
         ListenOutcome::Pending
     }
@@ -187,9 +204,14 @@ impl Listeners {
         if first && !self.failed && !self.announced {
             out.log(
                 Level::Notice,
-                format_args!("Server initialized, listening on port {}", config.port),
+                format_args!("Server initialized, listening on port {}", config.main_port()),
             );
-            out.log(Level::Notice, format_args!("Ready to accept connections tcp"));
+            if config.port > 0 || config.tls.port == 0 {
+                out.log(Level::Notice, format_args!("Ready to accept connections tcp"));
+            }
+            if config.tls.port > 0 {
+                out.log(Level::Notice, format_args!("Ready to accept connections tls"));
+            }
         }
         self.advance_rebind(token, true, config, out)
             .map_or(ListenOutcome::Listening, ListenOutcome::Rebound)
@@ -227,8 +249,9 @@ impl Listeners {
         }
         self.failed = true;
         if let BindAddress::At(_) | BindAddress::Named(..) = listener.address {
-            let port = config.port;
-            let text = format_args!("Failed listening on port {port} (tcp), aborting.");
+            let (port, kind) =
+                if listener.tls { (config.tls.port, "tls") } else { (config.port, "tcp") };
+            let text = format_args!("Failed listening on port {port} ({kind}), aborting.");
             out.log(Level::Warning, text);
         }
         ListenOutcome::Fatal
@@ -252,17 +275,18 @@ impl Listeners {
         &mut self,
         config: &Config,
         old: &Config,
-        (conn, changes): (ConnId, Vec<Change>),
+        (conn, changes): ConfigSet,
         out: &mut Out,
     ) -> Result<bool, String> {
-        let to_port = old.port != config.port;
+        let directive = rebound_directive(config, old).unwrap_or("bind");
         if self.rebind.is_some() {
-            return Err(rebind_error(to_port));
+            return Err(rebind_error(directive));
         }
         let wanted = configured_listeners(config);
         let mut closed = Vec::new();
         let gone = |listener: &Listener| {
-            let stays = wanted.iter().any(|wanted| wanted.address == listener.address);
+            let stays =
+                wanted.iter().any(|it| it.address == listener.address && it.tls == listener.tls);
             !stays && listener.address != BindAddress::Unix
         };
         // Close first: a wildcard address would keep specific addresses from being bound.
@@ -274,15 +298,15 @@ impl Listeners {
             !gone(listener)
         });
         let standing: Vec<_> =
-            self.by_token.values().map(|listener| listener.address.clone()).collect();
-        let new = wanted.into_iter().filter(|wanted| !standing.contains(&wanted.address));
+            self.by_token.values().map(|it| (it.address.clone(), it.tls)).collect();
+        let new = wanted.into_iter().filter(|it| !standing.contains(&(it.address.clone(), it.tls)));
         let opened: Vec<Token> = new.map(|new| self.open(new, old, out)).collect();
         if opened.is_empty() {
             return Ok(false);
         }
         let waiting = opened.iter().map(|token| token.0).collect();
         let failed = false;
-        self.rebind = Some(Rebind { conn, changes, to_port, closed, opened, waiting, failed });
+        self.rebind = Some(Rebind { conn, changes, directive, closed, opened, waiting, failed });
         Ok(true)
     }
 
@@ -296,7 +320,7 @@ impl Listeners {
     ) -> Option<RebindResult> {
         let moving = self.rebind.as_mut()?;
         moving.failed |= moving.waiting.remove(&token.0) && !stands;
-        let Rebind { conn, changes, to_port, closed, opened, failed, .. } =
+        let Rebind { conn, changes, directive, closed, opened, failed, .. } =
             self.rebind.take_if(|moving| moving.waiting.is_empty())?;
         if !failed {
             return Some(RebindResult { conn, result: Ok(changes) });
@@ -309,7 +333,7 @@ impl Listeners {
         for listener in closed {
             self.open(Listener { need: BindPolicy::Reopen, ..listener }, config, out);
         }
-        Some(RebindResult { conn, result: Err(rebind_error(to_port)) })
+        Some(RebindResult { conn, result: Err(rebind_error(directive)) })
     }
 
     /// Detaches a disconnected client, whose connection ID may be reused before the reply.
@@ -348,11 +372,21 @@ fn bind_error_message(address: &BindAddress, why: NetError, config: &Config) -> 
     format!("Warning: Could not create server TCP listening socket {host}:{port}: {why}{advice}")
 }
 
+/// The directive whose change requires other sockets, if there is one.
+pub(crate) fn rebound_directive(new: &Config, old: &Config) -> Option<&'static str> {
+    let changes = [
+        ("port", new.port != old.port),
+        ("tls-port", new.tls.port != old.tls.port),
+        ("bind", new.bind != old.bind),
+    ];
+    changes.into_iter().find(|(_, changed)| *changed).map(|(name, _)| name)
+}
+
 /// Returns the error reply for a failed rebind.
-pub(crate) fn rebind_error(port: bool) -> String {
-    let (name, why) = match port {
-        true => ("port", "Unable to listen on this port. Check server logs."),
-        false => ("bind", "Failed to bind to specified addresses."),
+pub(crate) fn rebind_error(name: &str) -> String {
+    let why = match name {
+        "bind" => "Failed to bind to specified addresses.",
+        _ => "Unable to listen on this port. Check server logs.",
     };
     format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}")
 }

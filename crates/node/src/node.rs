@@ -3,6 +3,7 @@
 use crate::blocked::{BlockedClients, Pause, Waits};
 use crate::clients::{ClientLimits, ClientLists, Monitors};
 use crate::clustering::ClusterState;
+use crate::config::ConfigSet;
 use crate::config::{Allowed, Config, ConfigRewriter};
 use crate::data::Store;
 use crate::debug_switches::DebugSwitches;
@@ -23,10 +24,11 @@ use crate::snapshot::Snapshot;
 use crate::stages::Stages;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
 use front::acl::AclState;
+use front::tls::Certificates;
 use front::{Sessions, Subscriptions, Tracking, gate};
 use machine::{
     Action, Address, ConnId, Event, FileError, FileOutput, Instant, Level, Machine, Now, Out,
-    ProcessMetrics, Span, Ticket,
+    ProcessMetrics, Span, Ticket, TlsInfo,
 };
 use replication::Target;
 use restart::Mode;
@@ -79,6 +81,7 @@ pub struct Node {
 
     // Clients.
     pub(crate) listeners: Listeners,
+    pub(crate) certificates: Certificates<ConfigSet>,
     pub(crate) acl: AclState,
     pub(crate) pause: Pause,
     pub(crate) waits: Waits,
@@ -151,6 +154,7 @@ impl Node {
             command_logs: CommandLogs::default(),
             slot_stats: SlotStats::default(),
             listeners: Listeners::default(),
+            certificates: Certificates::default(),
             acl: AclState::new(&setup.secret, |op, out| FileOwner::AclFile.submit(op, out)),
             pause: Pause::default(),
             waits: Waits::default(),
@@ -183,6 +187,15 @@ impl Node {
         }
     }
 
+    /// Records the certificates that the driver has loaded for the configuration.
+    #[must_use]
+    pub fn with_certificates(mut self, info: Option<TlsInfo>) -> Self {
+        if let Some((settings, info)) = self.config.tls.settings().zip(info) {
+            self.certificates = Certificates::loaded(settings, info);
+        }
+        self
+    }
+
     fn start(&mut self, now: Now, out: &mut Out) {
         self.started = now.mono;
         self.set_log_level(out);
@@ -193,6 +206,7 @@ impl Node {
         // Replies are held until the end of the iteration, when the lease is checked again.
         out.hold_writes(self.clustering.is_some());
         self.warn_about_repl_timeout(out);
+        self.certificates.warn_of_expiry(now, out);
         self.recovery.begin(self.file_ids.next(), &self.config, out);
         self.load_saved(now, out);
         if let Some((host, port)) = self.config.replicaof.clone().rsplit_once(' ') {
@@ -233,7 +247,7 @@ impl Node {
                 "Holdfast {} (as Redis {}), {mode} mode. Port: {}. PID: {}.",
                 env!("CARGO_PKG_VERSION"),
                 crate::REDIS_VERSION,
-                self.config.port,
+                self.config.main_port(),
                 self.metrics.pid
             ),
         );
@@ -413,6 +427,7 @@ impl Node {
         self.update_record(now, out);
         self.check_clients(now, out);
         self.migrations.drop_idle(now.mono, out);
+        self.refresh_certificates(now, out);
         let Traffic { repl_input, repl_output, .. } = self.statistics.traffic;
         let (input, output) = (self.metrics.net_input, self.metrics.net_output);
         let totals = [self.statistics.processed, input, output, repl_input, repl_output];
@@ -483,7 +498,9 @@ impl Machine for Node {
             }
             Event::TurnEnd { units } => self.turn_end(units, now, out),
             Event::Body { conn, body } => self.body(conn, body),
-            Event::Accepted { conn, peer, .. } => self.accepted(conn, peer, now, out),
+            Event::Accepted { conn, peer, listener } => {
+                self.accepted(conn, peer, listener, now, out)
+            }
             Event::Closed { conn, .. } => self.closed(conn, now, out),
             Event::Started => self.start(now, out),
             Event::Listening { token, .. } => {

@@ -375,13 +375,14 @@ pub(crate) fn link_options(
     let some = |bytes: &Vec<u8>| (!bytes.is_empty()).then(|| bytes.clone());
     let announced = config.repl.announce_port;
     LinkOptions {
-        port: if announced == 0 { config.port } else { announced },
+        port: if announced == 0 { config.replication_port() } else { announced },
+        tls: config.tls.replication,
         source: config.repl.source.parse().ok(),
         announce_ip: Some(config.repl.announce_ip.clone()).filter(|ip| !ip.is_empty()),
-        user: some(&config.masteruser),
+        user: some(&config.primary_login.user),
         // A primary often has no `masterauth`. Its replica has just logged in with this password,
         // and most likely requires the same.
-        password: some(&config.masterauth)
+        password: some(&config.primary_login.password)
             .or_else(|| some(&config.admission.acl.requirepass().into()).filter(|_| returned)),
         timeout: Span::secs(config.repl_timeout),
         failover: asks,

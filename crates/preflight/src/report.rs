@@ -73,7 +73,7 @@ impl Check {
         } else if error.is(Code::UnknownCommand) {
             "The command is renamed or disabled. Make it available, or do this check by hand."
         } else {
-            "Run preflight again when the node is serving and reachable without TLS."
+            "Run preflight again when the node is serving, with --tls if it uses TLS."
         };
         // Without the address, so that the same failure on several nodes is one finding.
         let message = match error {

@@ -85,8 +85,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tls_is_a_blocker() {
-        for (name, value) in [("tls-port", "6380"), ("tls-cluster", "yes")] {
+    fn a_rejected_value_is_a_blocker() {
+        for (name, value) in [("rdma-port", "6380"), ("cluster-databases", "16")] {
             let finding = assess(config::find(name).unwrap(), value.as_bytes()).unwrap();
             assert_eq!(finding.severity, Severity::Blocker, "{name}");
         }

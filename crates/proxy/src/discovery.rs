@@ -15,6 +15,8 @@ pub struct DiscoveryConfig {
     pub sentinels: Vec<Target>,
     /// Credentials for the Sentinels and servers, if needed.
     pub credentials: Option<Credentials>,
+    /// Whether the Sentinels and servers use TLS.
+    pub tls: bool,
     /// The name under which the primary is monitored.
     pub master: String,
     /// The port that clients connect to.
@@ -73,7 +75,7 @@ impl PrimaryDiscovery {
     pub fn new(quest: DiscoveryConfig) -> Self {
         let words = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", &quest.master];
         let poll = |target: &Target| Sentinel {
-            poller: Poller::new(target.clone(), quest.credentials.as_ref(), &words),
+            poller: Poller::new(target.clone(), &quest, &words),
             logged: String::new(),
         };
         let sentinels = quest.sentinels.iter().map(poll).collect();
@@ -119,8 +121,7 @@ impl PrimaryDiscovery {
         let current = wanted.iter().filter(|target| Some(*target) == self.current.as_ref());
         for target in current.chain(wanted) {
             if self.candidates.iter().all(|server| server.target != *target) {
-                let credentials = self.config.credentials.as_ref();
-                self.candidates.push(Poller::new(target.clone(), credentials, &["ROLE"]));
+                self.candidates.push(Poller::new(target.clone(), &self.config, &["ROLE"]));
             }
         }
     }

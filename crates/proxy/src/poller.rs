@@ -1,6 +1,7 @@
 //! Polls one server with one request and keeps the last reply.
 
-use client::{ConnectAttempt, Credentials, Target, line};
+use crate::DiscoveryConfig;
+use client::{ConnectAttempt, Target, line};
 use machine::{ConnId, Event, Instant, Out, Span, Token};
 use wire::value::{Value, decode};
 
@@ -20,6 +21,7 @@ pub(crate) struct Poller {
     /// AUTH, or nothing. Only WRONGPASS is a failure: the server may have no password.
     greeting: Vec<u8>,
     request: Vec<u8>,
+    tls: bool,
     link: Link,
 }
 
@@ -31,11 +33,19 @@ enum Link {
 }
 
 impl Poller {
-    pub(crate) fn new(target: Target, credentials: Option<&Credentials>, words: &[&str]) -> Self {
+    pub(crate) fn new(target: Target, config: &DiscoveryConfig, words: &[&str]) -> Self {
         let (mut greeting, mut request) = (Vec::new(), Vec::new());
-        credentials.into_iter().for_each(|credentials| credentials.encode(&mut greeting));
+        config.credentials.iter().for_each(|credentials| credentials.encode(&mut greeting));
         wire::request::encode(words, &mut request);
-        Poller { target, outcome: None, next: Instant(0), greeting, request, link: Link::None }
+        Poller {
+            target,
+            outcome: None,
+            next: Instant(0),
+            greeting,
+            request,
+            tls: config.tls,
+            link: Link::None,
+        }
     }
 
     /// Takes the next step if it is due. `tokens` counts the attempts of all pollers.
@@ -47,9 +57,10 @@ impl Poller {
         match self.link {
             Link::None => {
                 *tokens += 1;
-                self.link = Link::Connecting(ConnectAttempt::begin(
+                self.link = Link::Connecting(ConnectAttempt::begin_with(
                     &self.target,
                     None,
+                    self.tls,
                     Token(*tokens),
                     out,
                 ));

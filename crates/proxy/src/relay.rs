@@ -115,8 +115,8 @@ pub enum BackendConfig {
 /// State machine that routes requests to backend servers and returns replies in request order.
 ///
 /// A message of type `Result<Vec<Front>, String>` replaces the [`Frontend`]s without disconnecting
-/// clients; an `Err` is logged. A node with an embedded relay sends it its [`Admission`] and
-/// [`SlotMap`] whenever they change.
+/// clients; an `Err` is logged. A node with an embedded relay sends it its [`Admission`],
+/// [`client::ProxyTransport`] and [`SlotMap`] whenever they change.
 pub struct Relay {
     setup: Setup,
     /// The backend of each frontend, by frontend index.
@@ -237,6 +237,13 @@ impl Relay {
         }
     }
 
+    /// Sets whether connections to servers use TLS.
+    #[must_use]
+    pub fn with_tls_to_servers(mut self, tls: bool) -> Self {
+        self.links.tls = tls;
+        self
+    }
+
     fn admission(&self, front: u16) -> &Admission {
         &self.setup.frontends[usize::from(front)].admission
     }
@@ -260,6 +267,8 @@ impl Relay {
     ) {
         if let Some(admission) = message.downcast_ref::<Admission>() {
             self.setup.frontends[0].admission = admission.for_proxy();
+        } else if let Some(transport) = message.downcast_ref() {
+            self.set_transport(*transport, out);
         } else if let Some(SlotMap(map)) = message.downcast_ref() {
             if let Backend::Cluster(cluster) = &mut self.backends[0] {
                 cluster.own_map = Some(map.clone());

@@ -28,6 +28,8 @@ use wire::request::encode;
 pub struct LinkOptions {
     /// The port announced with `REPLCONF listening-port`.
     pub port: u16,
+    /// `tls-replication`.
+    pub tls: bool,
     /// `bind-source-addr`, if it is an address.
     pub source: Option<IpAddr>,
     /// `replica-announce-ip`.
@@ -286,7 +288,7 @@ impl Link {
     ) -> bool {
         if let State::Backoff { until } = self.state {
             if until <= now {
-                self.attempt(options.source, now, out);
+                self.attempt(options, now, out);
             }
             return false;
         }
@@ -320,12 +322,14 @@ impl Link {
         if self.unseen.is_some_and(insists) { FAST_ACK_PERIOD } else { KEEPALIVE_PERIOD }
     }
 
-    fn attempt(&mut self, source: Option<IpAddr>, now: Instant, out: &mut Out) {
+    fn attempt(&mut self, options: &LinkOptions, now: Instant, out: &mut Out) {
         let Target { host, port } = &self.target;
         out.log(Level::Notice, format_args!("Connecting to MASTER {host}:{port}"));
         self.last_io = now;
         self.tokens += 1;
-        let reach = ConnectAttempt::begin(&self.target, source, Token(self.tokens), out);
+        let token = Token(self.tokens);
+        let reach =
+            ConnectAttempt::begin_with(&self.target, options.source, options.tls, token, out);
         self.state = State::Connecting(reach);
     }
 

@@ -54,7 +54,8 @@ impl Sentinel {
         if server.link.is_down() {
             let owner = Owner::Server(name, member.clone());
             let Server { address, link, .. } = server;
-            let way = ConnectParams { owner, address, source: self.server_config.source };
+            let (source, tls) = (self.server_config.source, self.server_config.connects_with_tls());
+            let way = ConnectParams { owner, address, source, tls };
             return link.open(&way, (pace, now), (&mut self.connections, out));
         }
         if server.link.pending() >= MAX_PENDING {
@@ -151,7 +152,9 @@ impl Sentinel {
         for (id, Peer { address, link }) in &mut self.peers {
             if link.is_down() {
                 let owner = Owner::Peer(id.clone());
-                let way = ConnectParams { owner, address, source: self.server_config.source };
+                let (source, tls) =
+                    (self.server_config.source, self.server_config.connects_with_tls());
+                let way = ConnectParams { owner, address, source, tls };
                 link.open(&way, (self.periods.ping, now), (&mut self.connections, out));
             } else if link.pending() < MAX_PENDING * self.groups.len() {
                 link.ping_if_due("PING", self.periods.ping.min(after), now, out);

@@ -46,7 +46,9 @@ mod server_info;
 mod set;
 mod settings;
 mod timer;
+mod tls;
 mod vote;
 
 pub use sentinel::{Sentinel, ServerConfig, Setup};
 pub use settings::{Settings, Words};
+pub use tls::Tls;

@@ -144,6 +144,7 @@ pub(crate) struct ConnectParams<'a> {
     pub(crate) owner: Owner,
     pub(crate) address: &'a Address,
     pub(crate) source: Option<IpAddr>,
+    pub(crate) tls: bool,
 }
 
 impl Link {
@@ -242,13 +243,14 @@ impl Link {
         wires.names.refresh(&way.address.host, now, out);
         let addresses = wires.names.candidates(way.address);
         let to = (&addresses[..], way.address.port);
+        let tls_host = way.tls.then_some(way.address.host.as_str());
         for (channel, wire) in [(false, Some(&mut self.command)), (true, self.channel.as_mut())] {
             let Some(wire) = wire.filter(|wire| matches!(wire.state, State::Down)) else {
                 continue;
             };
             self.tried = Some(now);
             let token = wires.begin(way.owner.clone(), channel);
-            match ConnectAttempt::to_addresses(to, way.source, token, out) {
+            match ConnectAttempt::to_addresses_with(to, way.source, tls_host, token, out) {
                 Ok(reach) => wire.state = State::Trying(reach),
                 Err(_) => drop(wires.settle(token)),
             }

@@ -31,8 +31,10 @@ pub struct ServerConfig {
     pub listen: Vec<(ListenOn, bool)>,
     /// Length of the accept queue.
     pub backlog: u32,
-    /// `port`, which is announced to peers.
+    /// The port that is announced to peers.
     pub port: u16,
+    /// Present if any link uses TLS.
+    pub tls: Option<crate::Tls>,
     /// The source address of outbound connections, if configured.
     pub source: Option<IpAddr>,
     /// Which clients are accepted. Its password is also sent to peer Sentinels if no other is set.
@@ -180,6 +182,7 @@ impl Sentinel {
             }
             None => {}
         }
+        self.server_config.tls.iter_mut().for_each(|tls| tls.refresh(now, out));
         self.poll_peers(now, out);
         for name in self.groups.keys().cloned().collect::<Vec<String>>() {
             self.with_group(&name, |sentinel, group| sentinel.monitor_group(group, now, out));
@@ -392,6 +395,11 @@ impl Machine for Sentinel {
             },
             Event::HalfClosed { conn } => self.half_closed(conn, out),
             Event::Closed { conn, .. } => self.closed(conn, mono),
+            Event::JobDone { ticket, result } => {
+                if let Some(tls) = &mut self.server_config.tls {
+                    tls.certificates.finish((ticket, result), now, out);
+                }
+            }
             Event::FileDone { ticket, result } => {
                 self.acl.files.file_done(ticket, &result, out);
                 self.file_done(ticket, result, mono, out);

@@ -135,6 +135,11 @@ impl User {
         &self.name
     }
 
+    /// Whether the user is `on`.
+    pub fn is_enabled(&self) -> bool {
+        self.enabled
+    }
+
     /// Whether any password is accepted.
     pub fn is_nopass(&self) -> bool {
         self.nopass

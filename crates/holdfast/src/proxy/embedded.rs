@@ -6,7 +6,7 @@ use client::Target;
 use machine::{Address, Level, ListenOn};
 use node::config::Config;
 use proxy::{BackendConfig, Frontend, Relay, RelaySetup, Seeds};
-use shell::{Driver, LogSink, Mailboxes};
+use shell::{Driver, LogSink, Mailboxes, TlsContext};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::thread;
 
@@ -43,7 +43,7 @@ pub(crate) fn reserve_files(
 pub(crate) fn start(
     config: &Config,
     files: u64,
-    post: Mailboxes,
+    (post, tls): (Mailboxes, TlsContext),
     log: LogSink,
 ) -> Result<Address, String> {
     let (port, bound) = (config.cluster.ports.proxy, addresses::bind_addresses(config));
@@ -53,8 +53,10 @@ pub(crate) fn start(
             return Err(format!("Failed listening on port {port} (cluster-proxy-port): {why}"));
         }
     }
-    let node = Target { host: own_address(&bound).to_string(), port: config.port };
-    let on = |(ip, must): &(IpAddr, bool)| (ListenOn::Tcp(SocketAddr::new(*ip, port)), *must);
+    let transport = config.proxy_transport();
+    let node = Target { host: own_address(&bound).to_string(), port: transport.node_port };
+    let listen_on = if transport.listens_with_tls { ListenOn::Tls } else { ListenOn::Tcp };
+    let on = |(ip, must): &(IpAddr, bool)| (listen_on(SocketAddr::new(*ip, port)), *must);
     let front = Frontend {
         listen: bound.iter().map(on).collect(),
         backlog: config.process.tcp_backlog,
@@ -68,9 +70,10 @@ pub(crate) fn start(
         version: wire::REDIS_VERSION,
         statistics: None,
         host: String::new(),
-    });
+    })
+    .with_tls_to_servers(transport.connects_with_tls);
     let options =
-        shell::Options { log, mailboxes: post, address: PROXY, ..shell::Options::default() };
+        shell::Options { log, mailboxes: post, address: PROXY, tls, ..shell::Options::default() };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
     let run = move || {
         shell::allocator::excluded(|| {

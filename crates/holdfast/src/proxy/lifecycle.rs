@@ -13,7 +13,7 @@ pub(super) struct StandaloneProxy {
 }
 
 impl StandaloneProxy {
-    pub(super) fn new(setup: RelaySetup) -> Self {
+    pub(super) fn new(setup: RelaySetup, tls_to_servers: bool) -> Self {
         let listen = setup.frontends.iter().flat_map(|front| &front.listen);
         let mut awaited: Vec<ListenOn> =
             listen.filter(|(_, must)| *must).map(|(on, _)| on.clone()).collect();
@@ -23,7 +23,11 @@ impl StandaloneProxy {
         };
         let places = awaited.iter().map(name).collect::<Vec<_>>().join(", ");
         awaited.extend(setup.statistics.clone());
-        StandaloneProxy { relay: Relay::new(setup), awaited, places }
+        StandaloneProxy {
+            relay: Relay::new(setup).with_tls_to_servers(tls_to_servers),
+            awaited,
+            places,
+        }
     }
 
     #[cold]

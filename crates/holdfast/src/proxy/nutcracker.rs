@@ -106,6 +106,7 @@ fn serve(arguments: &Arguments, log: &Log) -> Result<bool, String> {
         fronts: super::pools(settings, &mut log.sink())?,
         statistics: Some(ListenOn::Tcp(SocketAddr::new(ip, stats.port))),
         file: Some((file.to_path_buf(), log.sink())),
+        tls: super::ProxyTls::default(),
     };
     // Removed only after the ports close, so that its removal means a new proxy can start.
     let pid_file = Arc::new(OnceLock::new());

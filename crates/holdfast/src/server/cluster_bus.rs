@@ -4,7 +4,7 @@
 use crate::addresses::bind_addresses;
 use cluster::{Cluster, Setup};
 use machine::{Address, Level};
-use shell::{Driver, LogSink, Mailboxes, Options};
+use shell::{Driver, LogSink, Mailboxes, Options, TlsContext};
 use std::io::ErrorKind;
 use std::net::{IpAddr, TcpListener};
 use std::thread;
@@ -79,13 +79,19 @@ pub(crate) fn await_port(
 
 /// Starts the control plane thread. If it stops (port in use, corrupt nodes.conf), the process
 /// exits: a node that its peers cannot reach must not keep serving.
-pub(crate) fn start(bus: Bus, post: Mailboxes, log: LogSink) -> std::io::Result<()> {
+pub(crate) fn start(
+    bus: Bus,
+    post: Mailboxes,
+    tls: TlsContext,
+    log: LogSink,
+) -> std::io::Result<()> {
     let Bus { setup, also_at } = bus;
     let options = Options {
         log,
         mailboxes: post,
         address: CONTROL,
         extra_bind: also_at,
+        tls,
         ..Options::default()
     };
     let mut driver = Driver::new(Cluster::new(setup), options)?;

@@ -53,7 +53,7 @@ impl DataFiles {
         let found = loop {
             let waited = began.elapsed();
             let so_far = WaitTimes { waited, timeout, since_save: calm.elapsed() };
-            match Search::new(&dir, config.port, so_far).run(config) {
+            match Search::new(&dir, config.main_port(), so_far).run(config) {
                 Ok(found) => break found,
                 Err(Obstacle::Refused(why)) => return Err(why),
                 Err(Obstacle::Predecessor { why, .. }) if waited >= timeout => return Err(why),
@@ -122,7 +122,7 @@ fn adopt(config: &mut Config, [dump, aof]: [&Claim; 2], dir: &Path, log: &mut Lo
             "Several servers share the directory {}: this server (port {}) keeps its data in \
              {} (see {})",
             dir.display(),
-            config.port,
+            config.main_port(),
             names.join(" and "),
             ports::NAME
         );

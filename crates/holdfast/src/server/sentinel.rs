@@ -1,6 +1,6 @@
 //! `holdfast sentinel`: runs a Sentinel. Argument parsing and process setup are the server's.
 
-use super::{Logs, acl_file, adjust_open_files_limit, enter_dir, random_bytes, supervisor};
+use super::{Logs, acl_file, adjust_open_files_limit, enter_dir, random_bytes, supervisor, tls};
 use crate::addresses::bind_addresses;
 use crate::process::{PRIVATE_VARIABLES, PidFile};
 use crate::proxy::forwarding;
@@ -31,17 +31,18 @@ pub(crate) fn run(
     if let Some(warning) = config.admission.acl.requirepass_warning() {
         log(Level::Warning, warning);
     }
+    let (context, loaded) = tls::load(&config).inspect_err(|why| log(Level::Warning, why))?;
     let _pid_file = PidFile::write(&config).inspect_err(|why| log(Level::Warning, why));
     adjust_open_files_limit(&mut config, &mut log)?;
     let clients_with_proxy = forwarding::client_limit(config.admission.max_clients)?;
-    let mut seed = [0; 8];
-    let mut run_id = [0; 20];
-    getrandom::fill(&mut seed)?;
-    getrandom::fill(&mut run_id)?;
+    let (seed, run_id) = (random_bytes()?, random_bytes::<20>()?);
     let server_config = ServerConfig {
         listen: listeners(&config),
         backlog: config.process.tcp_backlog,
-        port: config.port,
+        port: if config.tls.replication { config.replication_port() } else { config.main_port() },
+        tls: config.tls.settings().zip(loaded).map(|(settings, info)| {
+            sentinel::Tls::new(settings, info, config.tls.replication, config.tls.reload_interval)
+        }),
         source: config.repl.source.parse().ok(),
         admission: config.admission.clone(),
         clients_with_proxy: Some(clients_with_proxy),
@@ -68,6 +69,7 @@ pub(crate) fn run(
         address: forwarding::SENTINEL,
         memory: Some(shell::allocator::ALLOCATOR),
         signals: true,
+        tls: context,
         children: ChildOptions { private_variables: PRIVATE_VARIABLES, reap_orphans: true },
         ..Options::default()
     };
@@ -86,11 +88,12 @@ fn keeps_state(path: &str) -> Result<(), String> {
     })
 }
 
-/// Where `bind`, `port` and `unixsocket` say that clients may connect.
+/// Where `bind`, the ports and `unixsocket` say that clients may connect.
 fn listeners(config: &Config) -> Vec<(ListenOn, bool)> {
     let mut listeners = Vec::new();
-    if config.port > 0 {
-        let on = |ip| ListenOn::Tcp(SocketAddr::new(ip, config.port));
+    for (port, tls) in config.client_ports() {
+        let listen_on = if tls { ListenOn::Tls } else { ListenOn::Tcp };
+        let on = |ip| listen_on(SocketAddr::new(ip, port));
         listeners.extend(bind_addresses(config).into_iter().map(|(ip, must)| (on(ip), must)));
     }
     let process = &config.process;

@@ -53,6 +53,8 @@ mod slow_scripts;
 mod streams;
 #[path = "../support/mod.rs"]
 mod support;
+mod tls;
+mod tls_proxy;
 mod tools;
 mod transactions;
 mod up;

@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use testkit::{Process, TIMEOUT, TestDir, holdfast, ports, retry, tree};
+use testkit::{Certificates, Process, TIMEOUT, TestDir, holdfast, ports, retry, tree};
 
 const DEFAULT_HOST: &str = "10.0.0.1";
+const HOSTS: [&str; 3] = [DEFAULT_HOST, "10.0.0.2", "10.0.0.3"];
 /// The subcommands that keep running, and what each prints once it is ready.
 const DAEMONS: [(&str, &str); 4] = [
     ("holdfast server", "Ready to accept connections"),
@@ -37,6 +38,25 @@ fn the_sentinel_setup_works() {
 #[test]
 fn the_cluster_setup_works() {
     assert_eq!(run_page("docs/deploy/cluster.md"), 6);
+}
+
+#[test]
+fn a_running_cluster_is_secured_and_restarts() {
+    let (mut hosts, certificates) = (Hosts::new(), Certificates::generate());
+    hosts.run_page("docs/deploy/cluster.md");
+    let files = [certificates.ca(), certificates.cert(), certificates.key()];
+    for host in HOSTS {
+        for (from, name) in files.iter().zip(["ca.crt", "node.crt", "node.key"]) {
+            fs::copy(from, hosts.directory(host).join(name)).expect("a copy");
+        }
+    }
+    hosts.run_page("docs/operate/security.md");
+    hosts.daemons.clear();
+    for host in HOSTS {
+        hosts.run(host, "holdfast server node1.conf\nholdfast server node2.conf");
+    }
+    let check = blocks("docs/operate/security.md").into_iter().rfind(|it| it.marker == ["run"]);
+    hosts.run(DEFAULT_HOST, &check.expect("the last step").text);
 }
 
 #[test]
@@ -77,23 +97,8 @@ fn blocks(page: &str) -> Vec<Block> {
 
 /// Runs the marked blocks of a page, and returns how many processes they started.
 fn run_page(page: &str) -> usize {
-    let mut hosts = Hosts::default();
-    std::os::unix::fs::symlink(holdfast(), hosts.dir.file("holdfast")).expect("a link");
-    for Block { marker, text } in blocks(page) {
-        let text = text.replace("\\\n", "").replace("cargo run --release --", "holdfast");
-        let text = text.replace("holdfast up", "holdfast up --port 30001");
-        let marker: Vec<&str> = marker.iter().map(String::as_str).collect();
-        match marker[..] {
-            [] => {}
-            ["file", name, "on", ref on @ ..] => {
-                on.iter().for_each(|host| hosts.append(host, name, &text));
-            }
-            ["run"] => hosts.run(DEFAULT_HOST, &text),
-            ["run", "on", ref on @ ..] => on.iter().for_each(|host| hosts.run(host, &text)),
-            _ => panic!("{page}: unknown marker {marker:?}"),
-        }
-    }
-    assert!(hosts.daemons.iter_mut().all(|daemon| daemon.exit_status().is_none()));
+    let mut hosts = Hosts::new();
+    hosts.run_page(page);
     hosts.daemons.len()
 }
 
@@ -107,6 +112,30 @@ struct Hosts {
 }
 
 impl Hosts {
+    fn new() -> Self {
+        let hosts = Hosts::default();
+        std::os::unix::fs::symlink(holdfast(), hosts.dir.file("holdfast")).expect("a link");
+        hosts
+    }
+
+    fn run_page(&mut self, page: &str) {
+        for Block { marker, text } in blocks(page) {
+            let text = text.replace("\\\n", "").replace("cargo run --release --", "holdfast");
+            let text = text.replace("holdfast up", "holdfast up --port 30001");
+            let marker: Vec<&str> = marker.iter().map(String::as_str).collect();
+            match marker[..] {
+                [] => {}
+                ["file", name, "on", ref on @ ..] => {
+                    on.iter().for_each(|host| self.append(host, name, &text));
+                }
+                ["run"] => self.run(DEFAULT_HOST, &text),
+                ["run", "on", ref on @ ..] => on.iter().for_each(|host| self.run(host, &text)),
+                _ => panic!("{page}: unknown marker {marker:?}"),
+            }
+        }
+        assert!(self.daemons.iter_mut().all(|daemon| daemon.exit_status().is_none()));
+    }
+
     fn append(&mut self, host: &str, name: &str, text: &str) {
         let path = self.directory(host).join(name);
         let before = fs::read_to_string(&path).unwrap_or_default();

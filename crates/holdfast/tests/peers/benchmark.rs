@@ -190,11 +190,6 @@ fn errors_match_redis_benchmark() {
         });
         assert_eq!(ours, theirs, "{line}");
     }
-    let [_, mut ours] = programs();
-    ours.args(["-q", "--cacert", "file"]);
-    let told = tell(ours, b"");
-    assert_eq!(told.status, Some(1));
-    assert_eq!(told.errors, ["--cacert is not supported: TLS is not implemented"]);
 }
 
 #[test]

@@ -56,6 +56,9 @@ mod slow_scripts;
 mod streams;
 #[path = "../support/mod.rs"]
 mod support;
+mod tls_deployments;
+mod tls_tools;
+mod tls_up;
 mod tools;
 mod transactions;
 mod valkey_cluster;

@@ -147,7 +147,7 @@ fn users_are_no_blockers_and_ignored_settings_are_warnings() {
     );
     execute(&mut client, &["CONFIG SET tls-key-file-pass secret", "CONFIG SET maxmemory 1gb"]);
     let report = report(&server, &[], "ready");
-    assert_eq!(subjects(&report, "warnings"), ["settings hz", "settings tls-key-file-pass"]);
+    assert_eq!(subjects(&report, "warnings"), ["settings hz"]);
     assert!(!report.to_string().contains("secret"), "{report:#}");
 }
 

@@ -46,8 +46,9 @@ fn processes() -> impl Iterator<Item = u32> {
 fn works_in(pid: u32, dirs: &[PathBuf]) -> bool {
     let Ok(home) = fs::read_link(format!("/proc/{pid}/cwd")) else { return false };
     let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    // `up` passes this argument to every node.
-    let is_node = words.split(|byte| *byte == 0).any(|word| word == b"node.log");
+    // `up` passes this argument to every node. One with a secret among its arguments has a title.
+    let is_node = words.split(|byte| *byte == 0).any(|word| word == b"node.log")
+        || words.starts_with(b"redis-server ");
     is_node && dirs.contains(&home)
 }
 

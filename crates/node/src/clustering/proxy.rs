@@ -22,12 +22,19 @@ impl ProxyFeed {
 
     pub(crate) fn send_settings(&self, config: &Config, out: &mut Out) {
         out.send_message(self.address, Box::new(config.admission.clone()));
+        out.send_message(self.address, Box::new(config.proxy_transport()));
     }
 
     /// Sends the slot map if it has changed.
     pub(crate) fn send_slots(&mut self, topology: &Topology, config: &Config, out: &mut Out) {
         let (mut map, endpoint) = (Vec::new(), &config.cluster.announce.endpoint);
-        topology_replies::slots(topology, endpoint, &mut Reply::new(&mut map, Protocol::Resp2));
+        let tls = config.proxy_transport().connects_with_tls;
+        topology_replies::slots(
+            topology,
+            endpoint,
+            tls,
+            &mut Reply::new(&mut map, Protocol::Resp2),
+        );
         if map != self.sent {
             self.sent.clone_from(&map);
             out.send_message(self.address, Box::new(SlotMap(map)));

@@ -199,7 +199,9 @@ impl ClusterState {
         if let Some(to) = giving.filter(|_| presence.missing) {
             let prefer = &here.config.announce.endpoint;
             let to = topology.node(*to).filter(|_| !presence.present);
-            return Err(to.map_or(RouteError::TryAgain, |to| ask_redirect(slot, to, prefer)));
+            return Err(
+                to.map_or(RouteError::TryAgain, |to| ask_redirect(slot, to, prefer, session))
+            );
         }
         let asking = session.modes.asking || spec.flags.has(flag::ASKING);
         if taking && !asking && here.migrations.is_closed(slot) {
@@ -301,16 +303,16 @@ impl ClusterState {
         if reads_here && topology.me().primary == Some(owner.id) {
             return Ok(());
         }
-        Err(moved_redirect(slot, owner, &config.announce.endpoint))
+        Err(moved_redirect(slot, owner, &config.announce.endpoint, session))
     }
 }
 
-fn ask_redirect(slot: u16, to: &NodeView, prefer: &str) -> RouteError {
+fn ask_redirect(slot: u16, to: &NodeView, prefer: &str, session: &Session) -> RouteError {
     let host = endpoint(&to.at, prefer).to_owned();
-    RouteError::Ask { slot, host, port: to.at.port }
+    RouteError::Ask { slot, host, port: to.at.client_port(session.modes.tls) }
 }
 
-fn moved_redirect(slot: u16, owner: &NodeView, prefer: &str) -> RouteError {
+fn moved_redirect(slot: u16, owner: &NodeView, prefer: &str, session: &Session) -> RouteError {
     let host = endpoint(&owner.at, prefer).to_owned();
-    RouteError::Moved { slot, host, port: owner.at.port }
+    RouteError::Moved { slot, host, port: owner.at.client_port(session.modes.tls) }
 }

@@ -31,7 +31,9 @@ impl ClusterState {
         let healthy = replicas.filter(|node| !node.fail && !node.pfail && node.linked);
         // A link does not have the node ID, and its port differs from an announced one.
         let best = healthy.max_by_key(|node| {
-            let is_online = online().any(|replica| replica.handshake.port == node.at.port);
+            let is_online = online().any(|replica| {
+                [node.at.tcp_port, node.at.tls_port].contains(&replica.handshake.port)
+            });
             (is_online, !node.no_failover, !node.data.loading, node.data.offset)
         });
         best.map(|node| node.id)

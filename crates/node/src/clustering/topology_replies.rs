@@ -5,18 +5,18 @@ use cluster::{NodeView, Topology};
 use std::fmt::Write;
 use wire::reply::Reply;
 
-/// CLUSTER NODES: one line per node.
-pub(crate) fn nodes(topology: &Topology) -> String {
-    topology.nodes.iter().map(|node| line(topology, node) + "\n").collect()
+/// CLUSTER NODES: one line per node. `tls` selects the client ports, here and below.
+pub(crate) fn nodes(topology: &Topology, tls: bool) -> String {
+    topology.nodes.iter().map(|node| line(topology, node, tls) + "\n").collect()
 }
 
 /// One line of CLUSTER NODES.
-pub(crate) fn line(topology: &Topology, node: &NodeView) -> String {
+pub(crate) fn line(topology: &Topology, node: &NodeView, tls: bool) -> String {
     let mut text = format!(
         "{} {}:{}@{}{}{} {} {} {} {} {} {}",
         node.id,
         node.at.ip,
-        node.at.port,
+        node.at.client_port(tls),
         node.at.bus_port,
         if node.at.hostname.is_empty() { "" } else { "," },
         node.at.hostname,
@@ -69,7 +69,7 @@ fn runs(topology: &Topology) -> Vec<(u16, u16, u16)> {
 }
 
 /// CLUSTER SLOTS.
-pub(crate) fn slots(topology: &Topology, prefer: &str, reply: &mut Reply<'_>) {
+pub(crate) fn slots(topology: &Topology, prefer: &str, tls: bool, reply: &mut Reply<'_>) {
     let runs = runs(topology);
     reply.array(runs.len());
     for (first, last, owner) in runs {
@@ -82,18 +82,18 @@ pub(crate) fn slots(topology: &Topology, prefer: &str, reply: &mut Reply<'_>) {
         reply.integer(i64::from(first));
         reply.integer(i64::from(last));
         for node in [owner].into_iter().chain(replicas) {
-            slot_node(node, prefer, reply);
+            slot_node(node, prefer, tls, reply);
         }
     }
 }
 
-fn slot_node(node: &NodeView, prefer: &str, reply: &mut Reply<'_>) {
+fn slot_node(node: &NodeView, prefer: &str, tls: bool, reply: &mut Reply<'_>) {
     reply.array(4);
     match prefer {
         "unknown-endpoint" => reply.null(),
         _ => reply.bulk(endpoint(&node.at, prefer).as_bytes()),
     }
-    reply.integer(i64::from(node.at.port));
+    reply.integer(i64::from(node.at.client_port(tls)));
     reply.bulk(node.id.as_str().as_bytes());
     let Endpoint { ip, hostname, zone, .. } = &node.at;
     let others = [("ip", ip), ("hostname", hostname), ("availability-zone", zone)].into_iter();
@@ -148,11 +148,19 @@ fn shard_node(node: &NodeView, prefer: &str, reply: &mut Reply<'_>) {
     };
     let hostname = node.at.hostname.as_str();
     let zone = node.at.zone.as_str();
-    reply.map(7 + usize::from(!hostname.is_empty()) + usize::from(!zone.is_empty()));
+    let ports = [("port", node.at.tcp_port), ("tls-port", node.at.tls_port)];
+    let ports = ports.into_iter().filter(|(_, port)| *port > 0);
+    reply.map(
+        6 + ports.clone().count()
+            + usize::from(!hostname.is_empty())
+            + usize::from(!zone.is_empty()),
+    );
     reply.bulk(b"id");
     reply.bulk(node.id.as_str().as_bytes());
-    reply.bulk(b"port");
-    reply.integer(i64::from(node.at.port));
+    for (name, port) in ports {
+        reply.bulk(name.as_bytes());
+        reply.integer(i64::from(port));
+    }
     let words = [
         ("ip", node.at.ip.as_str()),
         ("endpoint", endpoint(&node.at, prefer)),

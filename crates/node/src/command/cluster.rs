@@ -35,13 +35,14 @@ impl Node {
             return reply.error("CLUSTERDOWN The cluster is down");
         };
         let prefer = self.config.cluster.announce.endpoint.as_str();
+        let tls = session.modes.tls;
         match id {
             CommandId::ClusterMyid => reply.bulk(topology.me().id.as_str().as_bytes()),
             CommandId::ClusterMyshardid => reply.bulk(topology.me().shard.as_str().as_bytes()),
             CommandId::ClusterNodes => {
-                reply.verbatim(*b"txt", topology_replies::nodes(&topology).as_bytes());
+                reply.verbatim(*b"txt", topology_replies::nodes(&topology, tls).as_bytes());
             }
-            CommandId::ClusterSlots => topology_replies::slots(&topology, prefer, &mut reply),
+            CommandId::ClusterSlots => topology_replies::slots(&topology, prefer, tls, &mut reply),
             CommandId::ClusterShards => topology_replies::shards(&topology, prefer, &mut reply),
             CommandId::ClusterInfo => {
                 let unleased = clustering.lacks_lease(cx.now.mono) && !self.pause.is_failover();
@@ -62,7 +63,7 @@ impl Node {
             CommandId::ClusterSlotStats => self.slot_stats(&topology, args, &mut reply),
             CommandId::ClusterFlushslot => self.flush_slot(args, &mut reply),
             CommandId::ClusterReplicas | CommandId::ClusterSlaves => {
-                replicas(&topology, args[2], &mut reply);
+                replicas(&topology, args[2], tls, &mut reply);
             }
             _ if session.transaction.running.is_some() => {
                 reply.error("ERR Command not allowed inside a transaction");
@@ -179,7 +180,7 @@ fn words(args: &[&[u8]]) -> Vec<Vec<u8>> {
     args[1..].iter().map(|word| word.to_vec()).collect()
 }
 
-fn replicas(topology: &Topology, id: &[u8], reply: &mut Reply<'_>) {
+fn replicas(topology: &Topology, id: &[u8], tls: bool, reply: &mut Reply<'_>) {
     let Some(node) = NodeId::parse(id).and_then(|id| topology.node(id)) else {
         let id = String::from_utf8_lossy(id);
         return reply.error(&format!("ERR Unknown node {id}"));
@@ -189,7 +190,7 @@ fn replicas(topology: &Topology, id: &[u8], reply: &mut Reply<'_>) {
     }
     let lines: Vec<String> = topology
         .replicas(node.id)
-        .map(|replica| topology_replies::line(topology, replica))
+        .map(|replica| topology_replies::line(topology, replica, tls))
         .collect();
     reply.array(lines.len());
     lines.iter().for_each(|line| reply.bulk(line.as_bytes()));

@@ -1,18 +1,19 @@
 //! CONFIG GET, SET and REWRITE.
 
-use crate::config::{Access, Change, Config, Directive, Extent, find, matching};
-use crate::listeners::rebind_error;
+use crate::config::{Access, Change, Config, ConfigSet, Directive, Extent, find, matching};
+use crate::listeners::{rebind_error, rebound_directive};
 use crate::node::Node;
 use crate::persistence::DirCheckResult;
 use crate::request::{LOADING, RequestContext};
 use front::{Awaited, Session};
-use machine::{ConnId, FileError, FileOutput, Level, Out, Ticket};
+use machine::{AnyMessage, ConnId, FileError, FileOutput, Level, Now, Out, Ticket};
 use std::path::{Path, PathBuf};
 use wire::reply::Reply;
 
 /// The directives that cannot change while loading.
 const FIXED_WHILE_LOADING: [&str; 3] = ["appendonly", "dir", "repl-diskless-load"];
 
+const FAILED: &str = "ERR CONFIG SET failed (possibly related to argument";
 /// The prefix of the error for `dir`. The cause is appended.
 const DIR_ERROR: &str = "ERR CONFIG SET failed (possibly related to argument 'dir') - ";
 /// The append-only file cannot be turned on.
@@ -43,7 +44,7 @@ impl Node {
             };
             let mut before = words.chunks_exact(2).take(index);
             let fixed = directive.access == Access::Fixed
-                || self.clustering.is_some() && matches!(directive.name, "port" | "bind");
+                || self.clustering.is_some() && directive.name == "bind";
             let result = if fixed {
                 Err(String::from("can't set immutable config"))
             } else if let Err(denied) = self.config.admission.check_directive(pair[0], session) {
@@ -62,6 +63,22 @@ impl Node {
                 ));
             }
         }
+        if let Err(why) = crate::config::cluster::check_ports(&config) {
+            let name = changes[0].0.name;
+            return reply.error(&format!("{FAILED} '{name}') - {why}"));
+        }
+        self.start_config_set(config, changes, session, cx);
+    }
+
+    /// Applies validated changes, or starts the first step that they must wait for.
+    fn start_config_set(
+        &mut self,
+        config: Config,
+        changes: Vec<Change>,
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         let alone = session.transaction.running.is_none();
         let asked = (session.conn, changes);
         if config.process.dir != self.config.process.dir {
@@ -94,7 +111,7 @@ impl Node {
     fn change_dir(
         &mut self,
         config: &Config,
-        (conn, mut changes): (ConnId, Vec<Change>),
+        (conn, mut changes): ConfigSet,
         alone: bool,
         out: &mut Out,
     ) -> Result<(), &'static str> {
@@ -120,13 +137,63 @@ impl Node {
     fn try_apply_config(
         &mut self,
         config: Config,
-        asked: (ConnId, Vec<Change>),
+        asked: ConfigSet,
         alone: bool,
         out: &mut Out,
     ) -> Result<Option<Awaited>, String> {
-        if (config.port, &config.bind) != (self.config.port, &self.config.bind) {
+        // An unchanged file name also reloads the file.
+        let Some((name, settings)) = tls_directive(&asked.1).zip(config.tls.settings()) else {
+            return self.rebind_and_apply(config, asked, alone, out);
+        };
+        if !alone {
+            return Err(format!("{FAILED} '{name}') - not possible inside a transaction"));
+        }
+        if let Err(why) = config.tls.check() {
+            out.log(Level::Warning, format_args!("{why}"));
+            return Err(tls_error(&asked.1));
+        }
+        self.certificates.load(settings, asked, out);
+        Ok(Some(Awaited::Listeners))
+    }
+
+    /// Handles a finished load of the TLS files, and continues or fails its CONFIG SET.
+    pub(crate) fn certificates_loaded(
+        &mut self,
+        job: (Ticket, AnyMessage),
+        now: Now,
+        out: &mut Out,
+    ) {
+        let Some(((conn, changes), loaded)) = self.certificates.finish(job, now, out) else {
+            return;
+        };
+        let result = if loaded {
+            self.rebind_and_apply(self.config.with(&changes), (conn, changes), true, out)
+        } else {
+            Err(tls_error(&changes))
+        };
+        self.continue_config_set((conn, Awaited::Listeners), result, out);
+    }
+
+    /// Reloads the TLS files when that is due.
+    pub(crate) fn refresh_certificates(&mut self, now: Now, out: &mut Out) {
+        let tls = &self.config.tls;
+        // During a rebind, the settings of its CONFIG SET are loaded but not yet applied.
+        if let Some(settings) = tls.settings().filter(|_| !self.listeners.is_rebinding()) {
+            self.certificates.refresh(settings, tls.reload_interval, now.mono, out);
+        }
+    }
+
+    /// The part of [`Node::try_apply_config`] that follows the load of the TLS files.
+    fn rebind_and_apply(
+        &mut self,
+        config: Config,
+        asked: ConfigSet,
+        alone: bool,
+        out: &mut Out,
+    ) -> Result<Option<Awaited>, String> {
+        if let Some(directive) = rebound_directive(&config, &self.config) {
             if !alone {
-                return Err(rebind_error(self.config.port != config.port));
+                return Err(rebind_error(directive));
             }
             if self.listeners.start_rebind(&config, &self.config, asked, out)? {
                 return Ok(Some(Awaited::Listeners));
@@ -160,17 +227,28 @@ impl Node {
             }
             None => self.try_apply_config(self.config.with(&changes), (conn, changes), true, out),
         };
-        let reply = match pursued {
+        self.continue_config_set((conn, Awaited::Directory), pursued, out);
+    }
+
+    /// Replies to a CONFIG SET whose wait for `ended` is over, or lets it wait for the next step.
+    fn continue_config_set(
+        &mut self,
+        (conn, ended): (ConnId, Awaited),
+        result: Result<Option<Awaited>, String>,
+        out: &mut Out,
+    ) {
+        let reply = match result {
+            Ok(Some(awaited)) if awaited == ended => return,
             Ok(Some(awaited)) => {
                 if let Some(session) = self.sessions.get_mut(conn) {
                     session.waiting.begin(awaited);
                 }
-                return self.sessions.end_wait(conn, Awaited::Directory, out);
+                return self.sessions.end_wait(conn, ended, out);
             }
             Ok(None) => String::from("+OK\r\n"),
             Err(why) => format!("-{why}\r\n"),
         };
-        self.sessions.reply_deferred(conn, Awaited::Directory, reply.as_bytes(), out);
+        self.sessions.reply_deferred(conn, ended, reply.as_bytes(), out);
     }
 
     /// Rejects a `maxclients` above the file descriptor limit.
@@ -208,6 +286,16 @@ impl Node {
         let conn = (!in_transaction).then_some(session.conn);
         self.rewriting.begin(conn, self.file_ids.next(), (path, extent), cx.out);
     }
+}
+
+/// The first TLS directive among the changes.
+fn tls_directive(changes: &[Change]) -> Option<&'static str> {
+    changes.iter().map(|(directive, _)| directive.name).find(|name| name.starts_with("tls-"))
+}
+
+fn tls_error(changes: &[Change]) -> String {
+    let name = tls_directive(changes).unwrap_or_default();
+    format!("{FAILED} '{name}') - Unable to update TLS configuration. Check server logs.")
 }
 
 /// CONFIG GET.

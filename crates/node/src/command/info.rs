@@ -130,7 +130,7 @@ impl Node {
         field("process_id", &self.metrics.pid);
         field("process_supervised", &self.config.process.system.supervised);
         field("run_id", &self.run_id);
-        field("tcp_port", &self.config.port);
+        field("tcp_port", &self.config.main_port());
         field("server_time_usec", &now.wall.0);
         field("uptime_in_seconds", &uptime);
         field("uptime_in_days", &(uptime / 86_400));
@@ -146,6 +146,7 @@ impl Node {
         field("config_file", &self.config.process.source.path);
         field("io_threads_active", &0);
         field("availability_zone", &self.config.cluster.announce.zone);
+        self.certificates.info(now, field);
     }
 
     fn clients_section(&self, out: &Out, field: &mut Field<'_>) {

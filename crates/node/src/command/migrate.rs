@@ -39,6 +39,7 @@ impl Node {
             return Reply::new(cx.buffer, session.protocol).simple("NOKEY");
         }
         words.vendor = self.config.memory.thresholds.rdb.vendor;
+        words.tls = self.config.tls.cluster;
         session.waiting.begin(Awaited::MigrateTarget);
         let (asked, keys) = ((session.conn, words), (session.db, keys));
         self.migrations.begin(asked, keys, &self.data.keyspace, cx.now, cx.out);

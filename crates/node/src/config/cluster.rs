@@ -42,7 +42,7 @@ pub struct Cluster {
 /// The ports of a cluster node in addition to `port`.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Ports {
-    /// `cluster-port`; 0: `port` + 10000.
+    /// `cluster-port`; 0: `port`, or with `tls-cluster` `tls-port`, + 10000.
     pub bus: u16,
     /// `cluster-proxy-port`, for clients without cluster support; 0 disables it.
     pub proxy: u16,
@@ -106,8 +106,23 @@ impl Default for Announce {
 /// The bus port; `None` if it would exceed 65535.
 pub fn bus_port(config: &Config) -> Option<u16> {
     match config.cluster.ports.bus {
+        0 if config.tls.cluster => config.tls.port.checked_add(10_000),
         0 => config.port.checked_add(10_000),
         port => Some(port),
+    }
+}
+
+/// Checks that a cluster node has the client port by which the other nodes know it.
+///
+/// # Errors
+/// The directive to change.
+pub fn check_ports(config: &Config) -> Result<(), &'static str> {
+    match (config.cluster.enabled, config.tls.cluster) {
+        (true, true) if config.tls.port == 0 => Err("'tls-cluster yes' requires a 'tls-port'"),
+        (true, false) if config.port == 0 && config.tls.port > 0 => {
+            Err("a cluster node with 'port 0' requires 'tls-cluster yes'")
+        }
+        _ => Ok(()),
     }
 }
 
@@ -138,10 +153,13 @@ pub fn control(config: &Config) -> cluster::Config {
         bind: bind.unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
         transport: cluster::Transport {
             source: config.repl.source.parse().ok(),
-            ..Default::default()
+            tls: config.tls.cluster,
+            tls_replication: config.tls.replication,
+            tls_port: config.tls.port,
+            announce_tls_port: config.tls.announce_port,
         },
         port: config.port,
-        // Startup fails without a valid bus port, and CONFIG SET `port` does not move the bus.
+        // Startup fails without a valid bus port, and CONFIG SET does not move the bus.
         bus_port: bus_port(config).unwrap_or(u16::MAX),
         announce: cluster::Announce {
             ip: Some(ip).filter(|ip| !ip.is_empty()),

@@ -10,6 +10,9 @@ use wire::number;
 /// A directive and its new value.
 pub(crate) type Change = (&'static Directive, Vec<u8>);
 
+/// A CONFIG SET that waits for I/O: its client and its changes.
+pub(crate) type ConfigSet = (machine::ConnId, Vec<Change>);
+
 impl Config {
     /// A copy with these changes applied. They have been validated already.
     pub(crate) fn with(&self, changes: &[Change]) -> Config {

@@ -9,6 +9,7 @@ mod process;
 mod redis8;
 mod replication;
 mod security;
+mod tls;
 mod valkey;
 
 use super::directive::Directive;
@@ -19,6 +20,7 @@ pub const GROUPS: &[(&str, &[Directive])] = &[
     ("Process and logging", process::ROWS),
     ("Databases, statistics and commands", general::ROWS),
     ("Security", security::ROWS),
+    ("TLS", tls::ROWS),
     ("Memory and encodings", memory::ROWS),
     ("Persistence", persistence::ROWS),
     ("Replication", replication::ROWS),

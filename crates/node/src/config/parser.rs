@@ -303,7 +303,7 @@ mod tests {
 
     #[test]
     fn the_last_value_counts_also_where_only_one_is_taken() {
-        assert!(settings(b"tls-port 1\nport 1\ntls-port 0").is_ok());
+        assert!(settings(b"rdma-port 1\nport 1\nrdma-port 0").is_ok());
         let why = settings(b"port 1\ntls-port 1\nport 2").unwrap_err();
         assert!(why.contains("at line 2\n>>> 'tls-port 1'\nTLS is not implemented"), "{why}");
     }
@@ -369,7 +369,7 @@ mod tests {
     fn bytes_stay_what_they_are() {
         let config = settings(b"requirepass K\xe4se\nmasterauth \"\\xff\"\ndir /caf\xe9").unwrap();
         assert_eq!(
-            (config.admission.acl.requirepass(), &config.masterauth[..]),
+            (config.admission.acl.requirepass(), &config.primary_login.password[..]),
             (&b"K\xe4se"[..], &b"\xff"[..])
         );
         assert_eq!(config.process.dir, b"/caf\xe9");

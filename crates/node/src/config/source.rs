@@ -34,7 +34,7 @@ impl Config {
     }
 
     fn stand_in(&mut self, name: &'static str, asked: String, in_force: String) {
-        let (asked, in_force, port) = (asked.into_bytes(), in_force.into_bytes(), self.port);
+        let (asked, in_force, port) = (asked.into_bytes(), in_force.into_bytes(), self.main_port());
         self.process.source.stand_ins.push(NameOverride { name, asked, in_force, port });
     }
 
@@ -44,7 +44,7 @@ impl Config {
     pub(super) fn to_write(&self, directive: &Directive) -> Vec<u8> {
         let value = self.value(directive);
         let stands_in = |s: &&NameOverride| {
-            s.name == directive.name && s.in_force == value && s.port == self.port
+            s.name == directive.name && s.in_force == value && s.port == self.main_port()
         };
         let found = self.process.source.stand_ins.iter().find(stands_in);
         found.map_or(value, |stand_in| stand_in.asked.clone())

@@ -6,7 +6,7 @@ use super::Config;
 pub fn title(config: &Config) -> String {
     let process = &config.process;
     let first = config.bind.split_whitespace().next().unwrap_or("*").trim_start_matches('-');
-    let address = match config.port {
+    let address = match config.main_port() {
         0 if !process.unixsocket.is_empty() => process.unixsocket.clone(),
         port => format!("{first}:{port}"),
     };
@@ -22,7 +22,7 @@ pub fn title(config: &Config) -> String {
         .replace("{listen-addr}", &address)
         .replace("{server-mode}", mode)
         .replace("{port}", &config.port.to_string())
-        .replace("{tls-port}", "0")
+        .replace("{tls-port}", &config.tls.port.to_string())
         .replace("{unixsocket}", &process.unixsocket)
         .replace("{config-file}", &process.source.path);
     String::from(title.trim_end())

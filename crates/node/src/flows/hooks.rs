@@ -19,7 +19,7 @@ impl Node {
         let Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
-            acl,
+            acl, certificates,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
@@ -51,6 +51,9 @@ impl Node {
         rewriting.forget(conn);
         acl.files.forget(conn);
         listeners.forget(conn);
+        for (client, _) in certificates.requests_mut().filter(|(client, _)| *client == conn) {
+            *client = ConnId(u32::MAX);
+        }
         oom.forget(conn);
         snapshot.forget_slowed(conn);
         if let Some(clustering) = clustering {
@@ -67,7 +70,7 @@ impl Node {
             blocking, failover, shutdown, switches, next_cron,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
-            statistics: _,
+            statistics: _, certificates: _,
             // These have no timeout.
             run_id: _, random: _, started: _, metrics: _, turn_began: _, stages: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,

@@ -24,7 +24,12 @@ impl Node {
     }
 
     /// Switches to a new configuration.
-    pub(crate) fn apply_config(&mut self, config: Config, out: &mut Out) {
+    pub(crate) fn apply_config(&mut self, mut config: Config, out: &mut Out) {
+        let bus_port = config::cluster::bus_port(&self.config);
+        if self.clustering.is_some() && config::cluster::bus_port(&config) != bus_port {
+            // The bus keeps its port, also after CONFIG REWRITE and a restart.
+            config.cluster.ports.bus = bus_port.unwrap_or_default();
+        }
         for warning in config.warnings(&self.config) {
             out.log(Level::Warning, format_args!("{warning}"));
         }
@@ -47,6 +52,9 @@ impl Node {
         });
         self.stream.set_limit(self.config.repl_backlog_size);
         self.send_settings(out);
+        if let Some(clustering) = &mut self.clustering {
+            clustering.send_proxy_slots(&self.config, out);
+        }
         if other_log {
             self.switch_aof(out);
         }

@@ -136,6 +136,9 @@ impl Node {
 
     /// Passes the result of a background job to the component that submitted it.
     pub(crate) fn job_done(&mut self, ticket: Ticket, result: AnyMessage, now: Now, out: &mut Out) {
+        if self.certificates.awaits(ticket) {
+            return self.certificates_loaded((ticket, result), now, out);
+        }
         let keyspace = &mut self.data.keyspace;
         let Some(result) = self.files.job_done(ticket, result) else { return };
         let Some(result) = self.memory.freed(ticket, result, keyspace) else { return };

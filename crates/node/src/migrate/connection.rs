@@ -48,7 +48,8 @@ impl Migrations {
             job.start_session(idle.conn, idle.selected, out);
             job.send(keyspace, now.wall.millis(), out);
         } else {
-            job.state = State::Connecting(ConnectAttempt::begin(to, None, token, out));
+            let attempt = ConnectAttempt::begin_with(to, None, job.options.tls, token, out);
+            job.state = State::Connecting(attempt);
         }
     }
 

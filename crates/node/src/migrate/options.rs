@@ -22,6 +22,8 @@ pub(crate) struct MigrateOptions {
     pub(super) credentials: Option<Credentials>,
     /// `rdb-format`.
     pub(crate) vendor: Vendor,
+    /// `tls-cluster`.
+    pub(crate) tls: bool,
 }
 
 impl MigrateOptions {
@@ -73,6 +75,7 @@ impl MigrateOptions {
                 replace,
                 credentials,
                 vendor: Vendor::default(),
+                tls: false,
             },
             keys,
         ))

@@ -65,7 +65,7 @@ fn stat(file: DataFile, config: &Config) -> FileOp {
 impl RecordFile {
     /// Requests everything that is needed at startup.
     pub(super) fn begin(&mut self, file: FileId, config: &Config, out: &mut Out) {
-        (self.path, self.file) = (path(config.port), Some(file));
+        (self.path, self.file) = (path(config.main_port()), Some(file));
         let open = FileOp::Open { file, path: self.path.clone(), mode: OpenMode::Read };
         self.request(open, Operation::Open, out);
         self.request(FileOp::Read { file, len: MAX_LEN }, Operation::Read, out);

@@ -37,7 +37,7 @@ impl Recovery {
             self.update_role(role, config.repl.backlog_ttl, now);
         }
         self.disk.wanted |= self.mode == Mode::Cluster;
-        self.disk.write(config.port, out);
+        self.disk.write(config.main_port(), out);
     }
 
     fn update_role(&mut self, role: Role, ttl: u64, now: Instant) {

@@ -1,15 +1,27 @@
 //! Accepts client connections.
 
 use crate::node::Node;
-use machine::{ConnId, Now, Out, Peer};
+use machine::{ConnId, Now, Out, Peer, Token};
 
 impl Node {
     /// Opens a session, unless the connection is rejected.
-    pub(crate) fn accepted(&mut self, conn: ConnId, peer: &Peer, now: Now, out: &mut Out) {
+    pub(crate) fn accepted(
+        &mut self,
+        conn: ConnId,
+        peer: &Peer,
+        listener: Token,
+        now: Now,
+        out: &mut Out,
+    ) {
         let admission = &self.config.admission;
         match admission.accept(&mut self.sessions, usize::MAX, (conn, peer), now.mono, out) {
             true => self.statistics.connections += 1,
             false => self.statistics.rejected_connections += 1,
+        }
+        if let Some(session) = self.sessions.get_mut(conn) {
+            // A client of the Unix socket needs ports that the other nodes have.
+            session.modes.tls = self.listeners.uses_tls(listener)
+                || self.config.port == 0 && self.config.tls.port > 0;
         }
     }
 }

@@ -23,7 +23,8 @@ fn the_replication_stream_and_the_aof_are_applied_whatever_the_users_may_do() {
 #[test]
 fn a_replica_is_disconnected_with_its_user_and_resumes_when_that_returns() {
     let mut d = Deployment::with(2, 2, |config| {
-        (config.masteruser, config.masterauth) = (b"replica".into(), b"pw".into());
+        (config.primary_login.user, config.primary_login.password) =
+            (b"replica".into(), b"pw".into());
     });
     let create = "ACL SETUSER replica on >pw +psync +replconf +ping";
     d.ask(0, create);

@@ -6,7 +6,7 @@ use super::login::{Login, LoginId};
 use super::statistics::STATISTICS;
 use super::{BackendConfig, Frontend, Relay};
 use crate::pools::{Pool, PoolAddress};
-use client::Target;
+use client::{ProxyTransport, Target};
 use machine::{Action, Level, ListenOn, NetError, Out, Token};
 
 /// A listening socket of a frontend.
@@ -137,6 +137,22 @@ impl Relay {
             new.before = Some(old.map(|front| front.listen.clone()).unwrap_or_default());
         }
         out.log(Level::Notice, format_args!("Configuration reloaded"));
+    }
+
+    /// Follows a change of TLS on the node that embeds this proxy. Connections stay open.
+    pub(super) fn set_transport(&mut self, transport: ProxyTransport, out: &mut Out) {
+        self.links.tls = transport.connects_with_tls;
+        if let Backend::Cluster(cluster) = &mut self.backends[0] {
+            cluster.seeds.nodes.iter_mut().for_each(|node| node.port = transport.node_port);
+        }
+        let mut front = self.setup.frontends[0].clone();
+        let listen_on = if transport.listens_with_tls { ListenOn::Tls } else { ListenOn::Tcp };
+        for (on, _) in &mut front.listen {
+            if let ListenOn::Tcp(address) | ListenOn::Tls(address) = *on {
+                *on = listen_on(address);
+            }
+        }
+        self.replace(0, front, out);
     }
 
     fn replace(&mut self, number: u16, front: Frontend, out: &mut Out) {

@@ -32,6 +32,8 @@ pub(crate) struct Links {
     /// Connections with requests to send at the end of the event-loop iteration.
     unsent: Vec<LinkId>,
     count: u64,
+    /// Whether new connections use TLS.
+    pub(crate) tls: bool,
     /// Cluster nodes that have lost a connection and not answered since. A dying process may still
     /// accept the next one, and a write sent over it would be in doubt too.
     pub(crate) suspect: BTreeSet<u32>,
@@ -104,7 +106,9 @@ impl Links {
         let link = Link {
             server,
             login,
-            stage: LinkState::Connecting(ConnectAttempt::begin(target, None, token, out)),
+            stage: LinkState::Connecting(ConnectAttempt::begin_with(
+                target, None, self.tls, token, out,
+            )),
             extent: ReplyScanner::default(),
             pending: VecDeque::new(),
             resend_buffer: super::resend_buffer::ResendBuffer::default(),

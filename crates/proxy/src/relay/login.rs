@@ -28,11 +28,15 @@ impl Login {
         Login { credentials, db: pool.redis_db, ..Login::default() }
     }
 
-    /// Returns the encoded handshake requests and their count.
-    pub(crate) fn greeting(&self, renames: &Renames) -> (Vec<u8>, u32) {
+    /// Returns the encoded handshake requests and their count. With `resets`, a login without
+    /// credentials starts with RESET.
+    pub(crate) fn greeting(&self, resets: bool, renames: &Renames) -> (Vec<u8>, u32) {
         let (mut encoded, mut count) = (Vec::new(), 0);
         if let Some(credentials) = &self.credentials {
             encode_auth(credentials, renames, &mut encoded);
+            count += 1;
+        } else if resets {
+            renames.encode(CommandId::Reset, &[], &mut encoded);
             count += 1;
         }
         if self.protocol == Protocol::Resp3 {

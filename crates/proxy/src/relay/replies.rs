@@ -23,7 +23,10 @@ impl Relay {
         let Some((server, login)) = link.map(|link| (link.server, link.login)) else {
             return out.close(conn);
         };
-        let greeting = self.logins.get(login).greeting(self.renames_at(server));
+        // A node may take the proxy's certificate for a user's, whose rights are not the client's.
+        let backend = &self.backends[usize::from(self.servers[server as usize].1)];
+        let resets = self.links.tls && matches!(backend, Backend::Cluster(_));
+        let greeting = self.logins.get(login).greeting(resets, self.renames_at(server));
         if self.links.connected((conn, token), greeting, out).is_none() {
             out.close(conn);
         }

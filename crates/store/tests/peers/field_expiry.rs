@@ -23,7 +23,8 @@ fn unusual(lines: &mut HashLines) -> String {
         hexpire a 0,hpexpire a 9223372036854775807,hexpireat a x,hexpire text 9,hexpiretime b,\
         hpersist a,hpersist text,httl text,httl none,hgetdel a,hgetdel text,hgetex a,hgetex text,\
         hgetex none,hsetex a,hsetex text,hsetex c";
-    const OPTIONS: &str = ",,,,, nx, XX, gt, fnx, FXX, persist, keepttl, ex, exat 4000000030, px -1, ex 0, pxat x, zz";
+    const OPTIONS: &str = ",,,,, nx, XX, gt, fnx, FXX, persist, keepttl, \
+        ex, exat 4000000030, px -1, ex 0, pxat x, zz";
     const FIELDS: &str = "FIELDS 1 f1,fields 2 f1 f2,fields 1 f1 v,fields 0 f1,fields -1 f1,\
         fields x f1,fields 9223372036854775807 f1 v,field 1 f1,fields 3 f1 f2";
     let mut pick = |list: &'static str| lines.pick(&list.split(',').collect::<Vec<_>>());

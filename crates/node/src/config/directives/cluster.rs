@@ -1,7 +1,7 @@
 //! Cluster mode.
 
 use super::super::cluster::{hostname, human_name};
-use super::super::directive::{Access, Directive, INT, ignored, supported};
+use super::super::directive::{Access, Directive, INT, supported};
 use super::super::kind::Kind;
 
 /// Cluster mode.
@@ -56,7 +56,13 @@ pub(super) const ROWS: &[Directive] = &[
         Access::Mutable,
         slot!(cluster.announce.port),
     ),
-    ignored("cluster-announce-tls-port", Kind::Int(0, 65535), "0", Access::Mutable),
+    supported(
+        "cluster-announce-tls-port",
+        Kind::Int(0, 65535),
+        "0",
+        Access::Mutable,
+        slot!(tls.announce_port),
+    ),
     supported(
         "cluster-busy-timeout",
         Kind::Int(0, INT),

@@ -6,8 +6,8 @@ use super::super::validators;
 
 /// Replication.
 pub(super) const ROWS: &[Directive] = &[
-    supported("masterauth", Kind::Bytes, "", Access::Mutable, slot!(masterauth)),
-    supported("masteruser", Kind::Bytes, "", Access::Mutable, slot!(masteruser)),
+    supported("masterauth", Kind::Bytes, "", Access::Mutable, slot!(primary_login.password)),
+    supported("masteruser", Kind::Bytes, "", Access::Mutable, slot!(primary_login.user)),
     supported(
         "min-replicas-max-lag",
         Kind::Int(0, INT),

@@ -1,9 +1,9 @@
-//! Passwords, access control and TLS.
+//! Passwords and access control.
 
-use super::super::directive::{Access, Directive, FieldAccess, INT, ignored, rejected, supported};
+use super::super::directive::{Access, Directive, FieldAccess, supported};
 use super::super::kind::Kind;
 
-/// Passwords, access control and TLS.
+/// Passwords and access control.
 pub(super) const ROWS: &[Directive] = &[
     supported(
         "acl-pubsub-default",
@@ -36,24 +36,4 @@ pub(super) const ROWS: &[Directive] = &[
             set: |config, value| config.admission.acl.set_requirepass(value),
         },
     ),
-    ignored("tls-auth-clients", Kind::Enum(&["no", "yes", "optional"]), "yes", Access::Mutable),
-    ignored("tls-ca-cert-dir", Kind::Bytes, "", Access::Mutable),
-    ignored("tls-ca-cert-file", Kind::Bytes, "", Access::Mutable),
-    ignored("tls-cert-file", Kind::Bytes, "", Access::Mutable),
-    ignored("tls-ciphers", Kind::Text, "", Access::Mutable),
-    ignored("tls-ciphersuites", Kind::Text, "", Access::Mutable),
-    ignored("tls-client-cert-file", Kind::Bytes, "", Access::Mutable),
-    ignored("tls-client-key-file", Kind::Bytes, "", Access::Mutable),
-    ignored("tls-client-key-file-pass", Kind::Bytes, "", Access::Mutable),
-    rejected("tls-cluster", Kind::Bool, "no", Access::Mutable, "TLS is not implemented"),
-    ignored("tls-dh-params-file", Kind::Bytes, "", Access::Mutable),
-    ignored("tls-key-file", Kind::Bytes, "", Access::Mutable),
-    ignored("tls-key-file-pass", Kind::Bytes, "", Access::Mutable),
-    rejected("tls-port", Kind::Int(0, 65535), "0", Access::Mutable, "TLS is not implemented"),
-    ignored("tls-prefer-server-ciphers", Kind::Bool, "no", Access::Mutable),
-    ignored("tls-protocols", Kind::Words, "", Access::Mutable),
-    rejected("tls-replication", Kind::Bool, "no", Access::Mutable, "TLS is not implemented"),
-    ignored("tls-session-cache-size", Kind::Int(0, INT), "20480", Access::Mutable),
-    ignored("tls-session-cache-timeout", Kind::Int(0, INT), "300", Access::Mutable),
-    ignored("tls-session-caching", Kind::Bool, "yes", Access::Mutable),
 ];

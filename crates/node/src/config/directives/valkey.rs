@@ -139,8 +139,6 @@ pub(super) const ROWS: &[Directive] = &[
     ignored("repl-mptcp", Kind::Bool, "no", Access::Fixed),
     ignored("req-res-logfile", Kind::Text, "", Access::Fixed).hidden(),
     ignored("slot-migration-max-failover-repl-bytes", Kind::Text, "0", Access::Mutable),
-    ignored("tls-auth-clients-user", Kind::Enum(&["cn", "uri", "off"]), "off", Access::Mutable),
-    ignored("tls-auto-reload-interval", Kind::Int(0, INT), "0", Access::Mutable),
     rejected(
         "unixsocketgroup",
         Kind::Text,

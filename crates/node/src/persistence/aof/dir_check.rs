@@ -5,7 +5,7 @@
 
 use super::create_incr_file;
 use super::op_sequence::{OpSequence, Step};
-use crate::config::{self, Change};
+use crate::config::{self, Change, ConfigSet};
 use crate::file_owner::FileOwner;
 use machine::{ConnId, FileError, FileOp, FileOutput, Out, Ticket};
 
@@ -36,7 +36,7 @@ impl DirChecks {
     /// Starts checking that files can be created in the AOF directory.
     pub(crate) fn begin(
         &mut self,
-        (conn, changes): (ConnId, Vec<Change>),
+        (conn, changes): ConfigSet,
         config: &config::Aof,
         out: &mut Out,
     ) {
@@ -51,7 +51,7 @@ impl DirChecks {
     }
 
     /// Starts changing the working directory.
-    pub(crate) fn enter(&mut self, asked: (ConnId, Vec<Change>), path: String, out: &mut Out) {
+    pub(crate) fn enter(&mut self, asked: ConfigSet, path: String, out: &mut Out) {
         let (conn, changes) = asked;
         let chain = OpSequence::new(FileOwner::DirectoryTrial, [FileOp::ChangeDir { path }], out);
         self.0.push(DirCheck { conn, changes, chain, path: None });

@@ -74,6 +74,7 @@ fn place(config: &Config, seed: u64) -> ServerConfig {
         listen: vec![(ListenOn::Tcp(SocketAddr::new(everywhere, config.port)), true)],
         backlog: config.process.tcp_backlog,
         port: config.port,
+        tls: None,
         source: None,
         admission: config.admission.clone(),
         clients_with_proxy: None,

@@ -1,0 +1,98 @@
+//! Replication, clusters and Sentinel quorums in which Holdfast, Redis and Valkey use only TLS.
+
+use crate::support::replication::{follow, linked};
+use testkit::{Program, Server, ServerOptions, until};
+
+const PEERS: [Program; 4] = [Program::Redis, Program::Redis72, Program::Redis88, Program::Valkey];
+
+fn options(program: Program) -> ServerOptions {
+    ServerOptions::new(program).tls()
+}
+
+fn replicate(primary: &Server, replica: &Server, key: &str) {
+    linked(replica);
+    let mut client = primary.client();
+    until("it accepts writes", || (client.line(&format!("SET {key} 1")) == "+OK").then_some(()));
+    assert_eq!(client.line("WAIT 1 0"), ":1");
+}
+
+#[test]
+fn each_peer_replicates_in_both_directions() {
+    for peer in PEERS {
+        for programs in [[peer, Program::Holdfast], [Program::Holdfast, peer]] {
+            let [primary, replica] = programs.map(|it| options(it).no_sync_delay().start());
+            primary.client().line("SETRANGE large 3000000 x");
+            follow(&replica, primary.port);
+            replicate(&primary, &replica, "a");
+            assert_eq!(replica.client().line("STRLEN large"), ":3000001", "{programs:?}");
+        }
+    }
+}
+
+#[test]
+fn a_mixed_cluster_redirects_migrates_and_fails_over() {
+    for peer in PEERS {
+        let start = |program| options(program).no_sync_delay().cluster_node(15_000).start();
+        let nodes = [peer, Program::Holdfast, Program::Holdfast].map(start);
+        let [mut theirs, mut ours, mut replica] = [0, 1, 2].map(|index| nodes[index].client());
+        assert_eq!(theirs.line("CLUSTER ADDSLOTSRANGE 0 8191"), "+OK");
+        assert_eq!(ours.line("CLUSTER ADDSLOTSRANGE 8192 16383"), "+OK");
+        for client in [&mut ours, &mut replica] {
+            client.line(&format!("CLUSTER MEET 127.0.0.1 {}", nodes[0].port));
+        }
+        let (their_id, our_id) = (theirs.line("CLUSTER MYID"), ours.line("CLUSTER MYID"));
+        let moved = |slot, node: &Server| format!("-MOVED {slot} 127.0.0.1:{}", node.port);
+        until("they redirect", || (theirs.line("GET a") == moved(15495, &nodes[1])).then_some(()));
+        until("we redirect", || (ours.line("GET b") == moved(3300, &nodes[0])).then_some(()));
+        assert_eq!(ours.line("SET a 1"), "+OK");
+        assert_eq!(theirs.line(&format!("CLUSTER SETSLOT 15495 IMPORTING {our_id}")), "+OK");
+        assert_eq!(ours.line(&format!("CLUSTER SETSLOT 15495 MIGRATING {their_id}")), "+OK");
+        assert_eq!(ours.line(&format!("MIGRATE 127.0.0.1 {} a 0 60000", nodes[0].port)), "+OK");
+        for client in [&mut theirs, &mut ours] {
+            assert_eq!(client.line(&format!("CLUSTER SETSLOT 15495 NODE {their_id}")), "+OK");
+        }
+        let line = format!("CLUSTER REPLICATE {their_id}");
+        until("it joins", || (replica.line(&line) == "+OK").then_some(()));
+        replicate(&nodes[0], &nodes[2], "b");
+        for client in [&mut theirs, &mut ours] {
+            let line = format!("slave {their_id}");
+            until("it is known", || client.line("CLUSTER NODES").contains(&line).then_some(()));
+        }
+        assert_eq!(replica.line("CLUSTER FAILOVER"), "+OK");
+        until("it is a replica", || (nodes[0].client().info("role") == "slave").then_some(()));
+        replicate(&nodes[2], &nodes[0], "b");
+        assert_eq!(replica.line("GET a"), "1", "{peer:?}");
+    }
+}
+
+#[test]
+fn a_mixed_quorum_fails_over() {
+    let [mut primary, replica] =
+        [Program::Redis72, Program::Holdfast].map(|it| options(it).no_sync_delay().start());
+    follow(&replica, primary.port);
+    replicate(&primary, &replica, "a");
+    let config = format!(
+        "sentinel monitor db 127.0.0.1 {} 3\nsentinel down-after-milliseconds db 1000\n\
+         sentinel failover-timeout db 5000",
+        primary.port
+    );
+    let programs = [Program::Holdfast, Program::Redis88, Program::Valkey];
+    let mut sentinels =
+        programs.map(|it| options(it).sentinel(&config).start()).map(|it| (it.client(), it));
+    for (client, _) in &mut sentinels {
+        // A stall of the machine must not suspend failovers.
+        assert_eq!(client.line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
+        until("it knows all", || {
+            let shown = client.line("SENTINEL MASTER db");
+            (shown.contains("num-slaves 1") && shown.contains("num-other-sentinels 2"))
+                .then_some(())
+        });
+    }
+    primary.process.kill();
+    for (client, _) in &mut sentinels {
+        let address = format!("[127.0.0.1 {}]", replica.port);
+        let line = "SENTINEL GET-MASTER-ADDR-BY-NAME db";
+        until("it has failed over", || (client.line(line) == address).then_some(()));
+    }
+    assert_eq!(replica.client().line("INCR a"), ":2");
+}
