@@ -9,6 +9,7 @@
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey};
 use crate::message::{RecoveryReport, ToNode};
+use alloc::vec::Vec;
 use machine::{Instant, Level, Now, Out, Span};
 use restart::{Mode, RecoveryState, Step};
 use wire::bus::{Body, flag};
@@ -30,6 +31,8 @@ pub(crate) struct Recovery {
     since: Option<Instant>,
     /// When this node last broadcast FAIL about itself.
     renounced: Option<Instant>,
+    /// The members that have been sent that FAIL.
+    notified: Vec<MemberKey>,
     /// When it last logged that it waits without a limit.
     reminded: Option<Instant>,
 }
@@ -164,8 +167,24 @@ impl Cluster {
                 Level::Notice,
                 format_args!("A replica has newer data: marking this node as failed to elect it"),
             );
+            self.health.recovery.notified.clear();
+        }
+        if self.health.recovery.renounced.is_some() {
+            self.send_own_failure(out);
+        }
+    }
+
+    /// Sends FAIL to the members that have not had it. Just after the start, most links are still
+    /// down, and a voter that misses it would deny the election, which Redis retries much later.
+    fn send_own_failure(&mut self, out: &mut Out) {
+        let notified = &self.health.recovery.notified;
+        let members = self.members.others().filter(|(key, _)| !notified.contains(key));
+        let known = members.filter(|(_, member)| !member.is(flag::HANDSHAKE));
+        let links: Vec<_> = known.filter_map(|(key, member)| Some((key, member.conn()?))).collect();
+        for (key, conn) in links {
             let packet = self.packet(Body::Fail(self.members.me().id().0));
-            self.broadcast(&packet, out);
+            self.send(conn, &packet, out);
+            self.health.recovery.notified.push(key);
         }
     }
 

@@ -2,6 +2,8 @@
 
 mod data;
 
+use crate::shard::{add_replica, meet, node, wait_for_reply};
+use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
 use crate::support::replication::{follow, linked, start, start_in};
 use data::{assert_same, items, write};
 use rustix::process::Signal;
@@ -265,6 +267,29 @@ fn holdfast_joins_a_cluster_of_every_peer_and_takes_over() {
         wait_for_offset(&ours, &theirs);
         assert_same(&ours, &theirs);
     }
+}
+
+#[test]
+fn a_cluster_primary_is_replaced_in_place_without_waiting_for_a_timeout() {
+    let aof = ["--appendonly", "yes", "--repl-diskless-sync-delay", "0"];
+    let [old, second, third] = ["2 16383", "0 0", "1 1"].map(|it| node(Program::Redis72, it, &aof));
+    let replica = add_replica(&old, Program::Redis72, &aof);
+    let role = format!("slave {}", old.client().line("CLUSTER MYID"));
+    meet(&second, &third);
+    for voter in [&second, &third] {
+        meet(voter, &old);
+        meet(voter, &replica);
+        wait_for_reply(voter, "CLUSTER NODES", &role);
+    }
+    for server in [&old, &second, &third, &replica] {
+        wait_for_reply(server, "CLUSTER INFO", "cluster_state:ok");
+    }
+    let (mut client, port) = (old.client(), old.port);
+    assert_eq!([client.line("SET a 1"), client.line("WAIT 1 0")], ["+OK", ":1"]);
+    let options = ServerOptions::new(Program::Holdfast).cluster_node(LONG_NODE_TIMEOUT_MS);
+    let ours = options.port(port).args(&aof).try_start_in(old.stop(Signal::TERM).1).unwrap();
+    let serves = |server: &&Server| server.client().line("GET a") == "1";
+    until("one of them serves the key", || [&ours, &replica].into_iter().find(serves));
 }
 
 #[test]
