@@ -86,7 +86,7 @@ impl<R> Certificates<R> {
             Ok(info) => {
                 self.info = info;
                 out.log(Level::Notice, format_args!("Loaded new TLS certificates"));
-                self.warn_of_expiry(now, out);
+                self.log_warnings(now, out);
             }
             Err(why) => out.log(
                 Level::Warning,
@@ -101,8 +101,9 @@ impl<R> Certificates<R> {
         self.loading.values_mut().filter_map(|(_, request)| request.as_mut())
     }
 
-    /// Logs the certificates that have expired or soon will.
-    pub fn warn_of_expiry(&self, now: Now, out: &mut Out) {
+    /// Logs the certificates that have expired, soon will, or have other problems.
+    pub fn log_warnings(&self, now: Now, out: &mut Out) {
+        self.info.warnings.iter().for_each(|text| out.log(Level::Warning, format_args!("{text}")));
         for (name, certificate) in self.named(now) {
             let Some((serial, left)) = certificate.filter(|it| it.1 < EXPIRY_WARNING_S) else {
                 continue;
@@ -128,7 +129,7 @@ impl<R> Certificates<R> {
 
     /// Each certificate's serial number and remaining seconds.
     fn named(&self, now: Now) -> [(&'static str, Option<(&str, i64)>); 3] {
-        let TlsInfo { server, client, ca } = &self.info;
+        let TlsInfo { server, client, ca, .. } = &self.info;
         [("server", server), ("client", client), ("CA", ca)].map(|(name, certificate)| {
             let left = |not_after_s: i64| not_after_s.saturating_sub_unsigned(now.wall.secs());
             (name, certificate.as_ref().map(|it| (it.serial.as_str(), left(it.not_after_s))))

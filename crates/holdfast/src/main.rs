@@ -140,7 +140,11 @@ fn main() -> ExitCode {
         (_, Some("cluster")) => return cluster_manager::main(&args[2..]),
         _ => {}
     }
-    let result: Result<bool, Box<dyn Error>> = match Cli::parse().command {
+    let tool = Cli::parse().command;
+    if matches!(tool, Tool::Proxy(_) | Tool::Check(_) | Tool::Example(_) | Tool::Up(_)) {
+        process::hide_passwords(&args);
+    }
+    let result: Result<bool, Box<dyn Error>> = match tool {
         Tool::Server { args } => return run("server", &bytes(args)),
         Tool::Sentinel { args } => return run("sentinel", &bytes(args)),
         Tool::Cli { args } => return run("cli", &bytes(args)),

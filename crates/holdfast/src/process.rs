@@ -16,6 +16,17 @@ const DETACHED: &str = "HOLDFAST_DETACHED";
 /// process's arguments for its own.
 pub(crate) const PRIVATE_VARIABLES: &[&str] = &[ARGUMENTS, DETACHED];
 
+/// Shortens the process title of a long-running tool whose arguments may contain a password.
+pub(crate) fn hide_passwords(args: &[String]) {
+    let is_secret = |arg: &String| {
+        let is_option = arg.starts_with('-') && (arg.contains("pass") || arg.contains("auth"));
+        is_option || arg.starts_with("-a") || arg.contains("://") && arg.contains('@')
+    };
+    if let Some(first) = args.iter().position(is_secret) {
+        shell::set_title(&args[..first].join(" "));
+    }
+}
+
 /// Returns the arguments passed through the environment by [`retitle`] or [`detach`].
 pub(crate) fn inherited_args() -> Option<Vec<Vec<u8>>> {
     let text = std::env::var(ARGUMENTS).ok()?;

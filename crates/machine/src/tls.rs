@@ -92,6 +92,8 @@ pub struct TlsInfo {
     pub client: Option<CertificateInfo>,
     /// The CA certificate that expires first.
     pub ca: Option<CertificateInfo>,
+    /// Problems that do not prevent the load, each naming its file.
+    pub warnings: Vec<String>,
 }
 
 /// What INFO reports about a certificate.

@@ -206,7 +206,7 @@ impl Node {
         // Replies are held until the end of the iteration, when the lease is checked again.
         out.hold_writes(self.clustering.is_some());
         self.warn_about_repl_timeout(out);
-        self.certificates.warn_of_expiry(now, out);
+        self.certificates.log_warnings(now, out);
         self.recovery.begin(self.file_ids.next(), &self.config, out);
         self.load_saved(now, out);
         if let Some((host, port)) = self.config.replicaof.clone().rsplit_once(' ') {

@@ -377,7 +377,13 @@ impl Machine for Sentinel {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         let mono = now.mono;
         match event {
-            Event::Started => self.start(mono, out),
+            Event::Started => {
+                self.server_config
+                    .tls
+                    .iter()
+                    .for_each(|tls| tls.certificates.log_warnings(now, out));
+                self.start(mono, out);
+            }
             Event::Listening { .. } if !self.stats.ready => {
                 self.stats.ready = true;
                 out.act(Action::Ready);

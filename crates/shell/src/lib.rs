@@ -55,4 +55,5 @@ pub use options::{Allocator, LogSink, Options};
 pub use sys::{
     SPARE_FILES, max_open_files, preallocate_fd_table, raise_open_files, shutdown_sockets,
 };
+pub use title::show as set_title;
 pub use tls::Context as TlsContext;

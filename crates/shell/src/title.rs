@@ -19,7 +19,7 @@ struct Map {
 }
 
 /// Sets the process title, if the kernel permits it.
-pub(crate) fn show(text: &str) {
+pub fn show(text: &str) {
     let Ok(text) = CString::new(text) else { return };
     let len = text.as_bytes_with_nul().len() as u64;
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();

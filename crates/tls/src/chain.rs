@@ -11,6 +11,8 @@ use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime
 const MAX_INTERMEDIATES: usize = 10;
 /// The most signatures checked for one chain, which bounds the search for a path.
 const MAX_SIGNATURES: u32 = 32;
+pub(crate) const UNSUPPORTED_SIGNATURE: &str = "has an unsupported signature algorithm; sign it \
+    with SHA-256, SHA-384 or SHA-512, and for RSA-PSS with rsa_pss_saltlen:digest";
 const DIGITAL_SIGNATURE: u8 = 0x80;
 const KEY_ENCIPHERMENT: u8 = 0x20;
 const KEY_AGREEMENT: u8 = 0x08;
@@ -162,10 +164,7 @@ impl Search<'_> {
                 "is not signed by the CA of that issuer name, or that CA's RSA key has fewer than \
                  2048 bits"
             }
-            None => {
-                "has an unsupported signature algorithm; sign it with SHA-256 and an RSA, P-256, \
-                 P-384 or Ed25519 key"
-            }
+            None => UNSUPPORTED_SIGNATURE,
         };
         reject(kind, subject, reason)
     }

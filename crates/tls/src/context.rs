@@ -47,7 +47,9 @@ impl Context {
         let identity = client.as_ref().or(server.as_ref());
         let connecting = Client::new(&algorithms, Verifier::new(trusted, true), identity)?;
         *self.configs() = Configs { server: accepting.map(Arc::new), client: Some(connecting) };
-        Ok(TlsInfo { server: server.map(|own| own.info), client: client.map(|own| own.info), ca })
+        let warnings = server.iter().chain(&client).filter_map(|own| own.warning.clone()).collect();
+        let [server, client] = [server, client].map(|own| own.map(|own| own.info));
+        Ok(TlsInfo { server, client, ca, warnings })
     }
 
     /// Whether a server certificate is loaded.

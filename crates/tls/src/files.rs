@@ -1,6 +1,7 @@
 //! Reads certificates and private keys from PEM files. Every error names the file.
 
 use crate::certificate::Certificate;
+use crate::chain::UNSUPPORTED_SIGNATURE;
 use crate::der::{Reader, SEQUENCE};
 use machine::{CertificateInfo, TlsIdentity};
 use pem::Pem;
@@ -20,6 +21,8 @@ type Certificates = Vec<CertificateDer<'static>>;
 pub(crate) struct Identity {
     pub(crate) key: Arc<CertifiedKey>,
     pub(crate) info: CertificateInfo,
+    /// Why Holdfast peers will reject the certificate, although other clients may accept it.
+    pub(crate) warning: Option<String>,
 }
 
 impl Identity {
@@ -56,7 +59,17 @@ impl Identity {
         if key.public_key().is_some_and(|public| *public != *leaf.key_info) {
             return Err(failed(&format!("it does not match the first certificate in {cert_file}")));
         }
-        Ok(Some(Identity { info: leaf.info(), key: Arc::new(CertifiedKey::new(chain, key)) }))
+        let algorithms = crate::ciphers::provider().signature_verification_algorithms.all;
+        let is_verifiable = trusted.contains(&chain[0])
+            || algorithms.iter().any(|it| *it.signature_alg_id() == *leaf.signature_algorithm);
+        let warning = (!is_verifiable).then(|| {
+            format!("Holdfast nodes and tools will reject {cert_file}: it {UNSUPPORTED_SIGNATURE}")
+        });
+        Ok(Some(Identity {
+            info: leaf.info(),
+            warning,
+            key: Arc::new(CertifiedKey::new(chain, key)),
+        }))
     }
 }
 

@@ -168,6 +168,15 @@ fn client_certificates_follow_tls_auth_clients() {
 }
 
 #[test]
+fn a_certificate_that_peers_will_reject_loads_with_a_warning() {
+    let files = Files::make("root ca; sign good ca; DIGEST=-sha224; sign node ca");
+    let warnings = |name| Context::default().load(&files.settings(name)).unwrap().warnings;
+    assert_eq!(warnings("good"), [""; 0]);
+    assert!(warnings("node").concat().contains(&files.path("node.crt")));
+    assert_fails(&files.settings("node"), &files.settings("good"), "unsupported signature");
+}
+
+#[test]
 fn load_errors_name_the_file_and_the_cause() {
     for (script, file, cause) in [
         ("rm node.crt", "node.crt", "No such file"),

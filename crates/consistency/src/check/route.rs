@@ -30,6 +30,9 @@ pub(super) struct SentinelOptions {
     /// Password of the Sentinels
     #[arg(long, value_name = "PASSWORD", requires = "sentinel")]
     sentinel_pass: Option<String>,
+    /// User to authenticate as on the Sentinels
+    #[arg(long, value_name = "NAME", requires = "sentinel_pass")]
+    sentinel_user: Option<String>,
 }
 
 /// A cluster client or a Sentinel client.
@@ -87,8 +90,9 @@ pub(super) fn find(
     let addresses = watched.sentinel.iter().map(|word| address::parse_or(word, SENTINEL));
     let addresses: Vec<Address> = addresses.collect::<Result<_, _>>()?;
     let password = watched.sentinel_pass.clone().map(String::into_bytes);
+    let user = watched.sentinel_user.clone().map(String::into_bytes);
     let of_sentinels =
-        connector.with_credentials(password.map(|password| Credentials { user: None, password }));
+        connector.with_credentials(password.map(|password| Credentials { user, password }));
     let first = Sentinels::new(addresses.clone(), of_sentinels.with_timeout(CONNECT_TIMEOUT));
     let name = name(first, watched.master.as_deref())?;
     let mut sentinels = Sentinels::new(addresses, of_sentinels);

@@ -108,3 +108,10 @@ fn a_pool_has_the_permissions_of_the_default_user() {
     ok(&mut admin, "ACL SETUSER default resetkeys");
     assert_eq!(client.line("GET a"), KEY_DENIED);
 }
+
+#[test]
+fn a_proxy_keeps_its_password_out_of_its_title() {
+    let proxy = proxy(&["--cluster", "127.0.0.1:1", "-a", "hidden"]);
+    let title = proxy.proc("cmdline");
+    assert!(title.contains("proxy --cluster") && !title.contains("hidden"), "{title}");
+}

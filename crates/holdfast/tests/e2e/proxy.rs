@@ -39,7 +39,7 @@ fn a_primary_dies_behind_a_proxy() {
     let (sure, errors) = counted.join().expect("all is answered");
     // Only in-flight requests may have an unknown outcome, and no client is redirected.
     assert!(errors.len() <= 1, "{errors:?}");
-    assert!(errors.iter().all(|error| error.contains("may have been done")), "{errors:?}");
+    assert!(errors.iter().all(|error| error.contains("may have been executed")), "{errors:?}");
     for (key, sure) in sure.into_iter().enumerate() {
         let held: i64 = client.line(&format!("GET counter{key}")).parse().expect("a number");
         assert!(held >= sure, "counter{key} was {sure}, and is {held}");

@@ -123,7 +123,9 @@ impl Relay {
     pub(super) fn proxy_command(&mut self, args: &[&[u8]], cx: &mut ClientContext<'_>) {
         let front = cx.client.front;
         let Backend::Pool(members) = &self.backends[usize::from(front)] else {
-            return cx.reply_error("ERR A cluster serves this port already");
+            return cx.reply_error(
+                "ERR PROXY applies only to a twemproxy pool; this port already serves a cluster",
+            );
         };
         let Some(moving) = self.migrations.get_mut(&front) else {
             let advice = "add 'cluster: HOST:PORT' to it, and send SIGHUP";

@@ -17,8 +17,8 @@ use wire::reply::Protocol;
 use wire::request::encode;
 
 const OUTCOME_UNKNOWN: &[u8] =
-    b"-ERR The server was lost before it answered: this may have been done, \
-    or not\r\n";
+    b"-ERR The server was lost before it answered: the command may have been \
+    executed\r\n";
 
 impl Relay {
     /// Handles an error reply to a connection's oldest request. Returns true if it was a redirect
