@@ -17,13 +17,14 @@ mod peers;
 mod proxies;
 mod report;
 mod stages;
+mod transport;
 
 pub(crate) use options::Options;
 
 use std::fs::File;
 
 use anyhow::{Context, Result, bail};
-use testkit::{cores, measured};
+use testkit::{Certificates, cores, measured};
 
 /// Warns if the machine is busy: other processes use both cores and evict the CPU caches.
 fn warn_if_busy() -> Result<()> {
@@ -64,7 +65,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         warn_if_busy()?;
         return proxies::run(options, &cases);
     }
-    let programs = peers::programs(options)?;
+    let mut programs = peers::programs(options)?;
     warn_if_busy()?;
     if options.collections {
         return match options.memory {
@@ -80,6 +81,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     if options.instead.latency {
         return latency::run(options, &programs);
+    }
+    let certificates = options.shape.tls.then(Certificates::shared);
+    if let Some(certificates) = &certificates {
+        programs.iter_mut().for_each(|program| peers::require_tls(program, certificates));
     }
     let mut servers = measured::start_all(&programs)?;
     let figures = measure::rounds(options, &cases, &mut servers)?;

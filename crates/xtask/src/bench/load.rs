@@ -16,6 +16,7 @@ use testkit::client::requests;
 
 use super::batch::{Batch, Keys, expected_reply};
 use super::options::Case;
+use super::transport::Transport;
 
 /// The reply timeout.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -28,7 +29,7 @@ pub(crate) struct Load {
 }
 
 struct Link {
-    stream: TcpStream,
+    stream: Transport,
     batch: Batch,
     /// Bytes of the batch that have been sent.
     written: usize,
@@ -46,8 +47,17 @@ pub(crate) struct Work<'a> {
 }
 
 impl Load {
-    /// Opens the connections.
+    /// Opens plaintext connections.
     pub(crate) fn connect(port: u16, connections: usize) -> Result<Self> {
+        Self::connect_with(port, connections, None)
+    }
+
+    /// Opens the connections, with TLS if a client configuration is given.
+    pub(crate) fn connect_with(
+        port: u16,
+        connections: usize,
+        tls: Option<&tls::Client>,
+    ) -> Result<Self> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let mut links = Vec::new();
         for index in 0..connections {
@@ -59,6 +69,7 @@ impl Load {
             // no call is needed to say when it wants to write.
             let flags = epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::ET;
             epoll::add(&epoll, &stream, epoll::EventData::new_u64(index as u64), flags)?;
+            let stream = Transport::new(stream, tls).context("TLS handshake")?;
             let batch = Batch::new(super::options::Operation::Get, 0, b"");
             links.push(Link { stream, batch, written: 0, awaited: 0, sent_at: None });
         }
@@ -88,14 +99,14 @@ impl Load {
         for link in &mut self.links {
             link.batch = Batch::new(operation, depth, work.value);
             link.batch.draw(work.keys);
-            link.stream.set_nonblocking(false)?;
+            link.stream.socket().set_nonblocking(false)?;
             link.stream.write_all(link.batch.bytes())?;
             link.stream.read_exact(&mut replies).context("reading the first replies")?;
             if replies != expected {
                 let start = &replies[..replies.len().min(80)];
                 bail!("wrong reply to {}: {}", work.case.name(), start.escape_ascii());
             }
-            link.stream.set_nonblocking(true)?;
+            link.stream.socket().set_nonblocking(true)?;
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use super::batch::{self, Keys};
 use super::cpu;
 use super::load::{Load, Work};
 use super::options::{Case, Operation, Options, Shape};
-use testkit::Server;
+use testkit::{Certificates, Server};
 
 /// One case on one server, in one round.
 #[derive(Clone, Copy)]
@@ -50,8 +50,10 @@ pub(crate) fn rounds(
     let value = batch::value(shape.size);
     let mut loads = Vec::new();
     let mut figures = Vec::new();
+    let tls = shape.tls.then(|| Certificates::shared().client());
     for server in &*servers {
-        let mut load = Load::connect(server.port, shape.connections)?;
+        let mut load = Load::connect_with(server.port, shape.connections, tls.as_ref())
+            .with_context(|| server.name.clone())?;
         if shape.acl {
             load.log_in_restricted().with_context(|| server.name.clone())?;
         }

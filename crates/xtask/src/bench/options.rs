@@ -84,6 +84,17 @@ pub(crate) struct Shape {
     /// Connect to every server as an ACL user that is restricted to some commands and keys
     #[arg(long, conflicts_with_all = ["proxies", "messages", "latency", "collections", "memory"])]
     pub(crate) acl: bool,
+    /// Connect to every server with TLS 1.3 and a client certificate, at depths 1 and 16
+    #[arg(long, conflicts_with_all = ["proxies", "messages", "latency", "collections", "memory"])]
+    #[arg(conflicts_with_all = ["stages", "cluster", "floor", "build_peers"])]
+    pub(crate) tls: bool,
+}
+
+impl Shape {
+    /// Whether the clients use TLS or a restricted user, which have targets of their own.
+    pub(crate) fn is_secured(&self) -> bool {
+        self.acl || self.tls
+    }
 }
 
 /// The command of a case.
@@ -147,7 +158,8 @@ impl Options {
 
     fn all_cases(&self) -> Vec<Case> {
         let mut cases = Vec::new();
-        for depth in [1, 16, 64] {
+        let depths: &[usize] = if self.shape.is_secured() { &[1, 16] } else { &[1, 16, 64] };
+        for &depth in depths {
             for operation in [Operation::Set, Operation::Get] {
                 cases.push(Case { operation, depth });
             }

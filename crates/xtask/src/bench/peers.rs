@@ -8,9 +8,9 @@ use std::process::Command;
 use anyhow::{Context, Result, bail};
 
 use super::options::Options;
-use testkit::Program;
 use testkit::measured::CommandLine;
 use testkit::peers::{cached_valkey, on_path};
+use testkit::{Certificates, Program};
 
 /// Returns Holdfast, then Valkey and Redis if available, then the `--floor` server.
 pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
@@ -58,5 +58,16 @@ fn valkey(options: &Options) -> Result<Option<PathBuf>> {
     if let Some(path) = &options.valkey {
         return Ok(Some(path.canonicalize().with_context(|| format!("{}", path.display()))?));
     }
+    if options.shape.tls {
+        // The build from Debian's source package has no TLS.
+        return Program::Valkey.locate().map(Some);
+    }
     cached_valkey(options.build_peers)
+}
+
+/// Makes a server accept only TLS 1.3 on its port.
+pub(crate) fn require_tls(program: &mut CommandLine, certificates: &Certificates) {
+    let directives = ["--port", "0", "--tls-port", "{port}", "--tls-protocols", "TLSv1.3"];
+    program.command.extend(directives.map(String::from));
+    program.command.extend(certificates.server_args());
 }

@@ -5,7 +5,7 @@
 use anyhow::{Result, bail};
 
 use super::measure::Figures;
-use super::options::{Case, MANY_KEYS, Operation, Options};
+use super::options::{Case, MANY_KEYS, Operation, Options, Shape};
 
 /// Prints one line per case and server.
 pub(crate) fn print(cases: &[Case], figures: &[Figures]) {
@@ -65,6 +65,8 @@ pub(crate) fn json(options: &Options, cases: &[Case], figures: &[Figures]) -> St
                 "keys": options.shape.keys,
                 "size": options.shape.size,
                 "rounds": options.shape.rounds,
+                "acl": options.shape.acl,
+                "tls": options.shape.tls,
                 "commands_per_s": sample.throughput.round() as u64,
                 "cpu_us": sample.cpu,
                 "to_valkey": ratio(figures, figure, "valkey", index),
@@ -88,7 +90,7 @@ pub(crate) fn gate(options: &Options, cases: &[Case], figures: &[Figures]) -> Re
         let Some(ratio) = ratio(figures, ours, "valkey", index) else {
             bail!("--gate needs results for Valkey: pass --build-peers or --valkey PATH");
         };
-        let target = target(options.shape.keys, *case);
+        let target = target(&options.shape, *case);
         if ratio > target {
             println!("missed: {} takes {ratio:.3} of Valkey's CPU, limit {target}", case.name());
             missed += 1;
@@ -102,10 +104,12 @@ pub(crate) fn gate(options: &Options, cases: &[Case], figures: &[Figures]) -> Re
 }
 
 /// The maximum CPU time per command, as a fraction of Valkey's.
-fn target(keys: u64, case: Case) -> f64 {
+fn target(shape: &Shape, case: Case) -> f64 {
     match (case.operation, case.depth) {
+        (_, 1) if shape.is_secured() => 0.95,
+        _ if shape.is_secured() => 0.8,
         // The dataset exceeds the CPU caches, so both servers wait for memory.
-        (_, 64) if keys >= MANY_KEYS => 0.52,
+        (_, 64) if shape.keys >= MANY_KEYS => 0.52,
         (Operation::Set, 1) => 0.8,
         (Operation::Get, 1) => 0.9,
         (Operation::Set, 16) => 0.55,

@@ -49,8 +49,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("launcher", &["wire", "tool-client", "admin", "cli", "cluster-manager", "tls"]),
     ("testkit", &["wire", "tls"]),
     ("systest", &["wire", "testkit"]),
-    // Its command table is counted by tidy.
-    ("xtask", &["wire", "testkit"]),
+    // Tidy counts the command table of `wire`, and the load generator uses `tls`.
+    ("xtask", &["wire", "testkit", "tls"]),
 ];
 
 /// The binary crate, which may depend on every other crate.
