@@ -48,6 +48,7 @@ const FAST: &[&str] = &[
     "unit/auth",
     "unit/acl",
     "unit/acl-v2",
+    "unit/tls",
     "unit/quit",
     "unit/type/incr",
     "unit/keyspace",

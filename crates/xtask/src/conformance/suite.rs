@@ -25,6 +25,8 @@ const ENCODING: &str = include_str!("encoding.tcl");
 const DEPLOYMENTS: [&str; 2] = ["cluster", "sentinel"];
 /// The prefix of Valkey's test files.
 const VALKEY: &str = "valkey/";
+/// The file whose tests exist only when the suite runs with `--tls`.
+const TLS_FILE: &str = "unit/tls";
 /// Time limit for one test file.
 const FILE_TIMEOUT: Duration = Duration::from_secs(900);
 /// Time limit without any output.
@@ -161,7 +163,24 @@ impl Suite {
         for test in excused.skipped.iter().filter(|test| *test != "*") {
             command.args(["--skiptest", test]);
         }
+        if file == TLS_FILE {
+            self.generate_certificates()?;
+            command.arg("--tls");
+        }
         Ok(command)
+    }
+
+    /// Runs the suite's own script, which writes to `tests/tls`.
+    fn generate_certificates(&self) -> Result<()> {
+        // The script would search for new DH parameters, which can take minutes.
+        let script = "mkdir -p tests/tls && openssl genpkey -genparam -algorithm DH \
+            -pkeyopt group:ffdhe2048 -out tests/tls/redis.dh && bash -e utils/gen-test-certs.sh";
+        let output = Command::new("sh").args(["-c", script]).current_dir(&self.dir).output()?;
+        if !output.status.success() {
+            let cause = String::from_utf8_lossy(&output.stderr);
+            bail!("cannot generate the suite's certificates (Debian: openssl): {}", cause.trim());
+        }
+        Ok(())
     }
 
     /// The command for a file of [`DEPLOYMENTS`], each of which has its own runner.

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use testkit::tree;
 
 /// A Debian package, and a command that succeeds if it is installed.
-const PACKAGES: [(&str, &str, &[&str]); 8] = [
+const PACKAGES: [(&str, &str, &[&str]); 10] = [
     ("redis-server", "redis-server", &["--version"]),
     ("redis-tools", "redis-cli", &["--version"]),
     ("nutcracker", "nutcracker", &["--version"]),
@@ -14,6 +14,8 @@ const PACKAGES: [(&str, &str, &[&str]); 8] = [
     ("nodejs", "node", &["--version"]),
     ("npm", "npm", &["--version"]),
     ("tcl", "tclsh", &["/dev/null"]),
+    ("tcl-tls", "sh", &["-c", "echo 'exit [catch {package require tls}]' | tclsh"]),
+    ("openssl", "openssl", &["version"]),
     ("git", "git", &["--version"]),
 ];
 
