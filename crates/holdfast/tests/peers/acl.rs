@@ -2,10 +2,12 @@
 
 use crate::applications::{IOREDIS, modules, node, python};
 use crate::support::cluster::{NODES, Up};
+use anyhow::Result;
 use machine::Rng;
 use std::collections::BTreeSet;
 use testkit::client::{Client, request, show};
-use testkit::{Program, Server, TestDir};
+use testkit::connection::Connection;
+use testkit::{Certificates, Program, Server, TestDir};
 use wire::command::{self, Command, CommandId, category};
 use wire::value::Value;
 
@@ -242,14 +244,35 @@ fn every_command_and_category_of_newer_servers_is_accepted_in_rules() {
 #[test]
 fn redis_py_and_ioredis_work_as_a_restricted_user() {
     let up = Up::start();
+    run_libraries(&up, Connection::open, &[]);
+}
+
+#[test]
+fn redis_py_and_ioredis_work_as_a_restricted_user_over_tls() {
+    let certificates = Certificates::generate();
+    let options = [certificates.tool_args(), vec!["-a".into(), "admin-pw".into()]].concat();
+    let up = Up::with(&options.iter().map(String::as_str).collect::<Vec<_>>());
+    let connect = |port| {
+        let mut connection = Connection::open_tls(port, &certificates)?;
+        connection.query("AUTH admin-pw")?;
+        Ok(connection)
+    };
+    let (cert, key) = certificates.issue("app", "app");
+    run_libraries(&up, connect, &[certificates.ca(), cert, key]);
+}
+
+/// Replaces `default` with the user `app` on every node, and runs both libraries as that user.
+fn run_libraries(up: &Up, connect: impl Fn(u16) -> Result<Connection>, tls_files: &[String]) {
     let user = "ACL SETUSER app on >pw ~app:* +@read +@write +@connection +info \
         +cluster|slots +cluster|info";
     for node in 0..NODES {
-        assert_eq!(Client::connect(up.port + node).line(user), "+OK");
-        assert_eq!(Client::connect(up.port + node).line("ACL SETUSER default off"), "+OK");
+        let mut connection = connect(up.port + node).expect("a connection");
+        for line in [user, "ACL SETUSER default off"] {
+            assert_eq!(connection.show(line).expect("a reply"), "+OK");
+        }
     }
     for mut program in [python("restricted_user"), node(&modules(IOREDIS), "restricted_user")] {
-        let output = program.arg(up.port.to_string()).output().expect("it runs");
+        let output = program.arg(up.port.to_string()).args(tls_files).output().expect("it runs");
         let printed = String::from_utf8_lossy(&output.stdout);
         assert_eq!(printed, "20 keys, denied\n", "{}", String::from_utf8_lossy(&output.stderr));
     }

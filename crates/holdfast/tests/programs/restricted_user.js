@@ -1,11 +1,14 @@
 // Uses a cluster with ioredis as the user `app`, which may access only the keys `app:*`.
+// Arguments: a port and, for TLS, the files of the CA, the client's certificate and its key.
 
 "use strict";
 
+const { readFileSync } = require("fs");
 const { PATIENCE, connect } = require("./program");
 
 async function main() {
-  const redis = connect({ username: "app", password: "pw" });
+  const [ca, cert, key] = process.argv.slice(3).map((path) => readFileSync(path));
+  const redis = connect({ username: "app", password: "pw", tls: ca && { ca, cert, key } });
   // The library would retry a rejected connection forever.
   setTimeout(() => process.exit(1), PATIENCE * 1000).unref();
   let count = 0;
