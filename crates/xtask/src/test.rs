@@ -60,7 +60,7 @@ pub(crate) fn run() -> Result<()> {
     prerequisites::check()?;
     let (mut steps, (mut simulations, told)) = (steps()?, simulations()?);
     let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
-    println!("steps: {}; simulations run concurrently with the last three", names.join(", "));
+    println!("steps: {}; simulations run concurrently with the last four", names.join(", "));
     let start = Instant::now();
     let (count, stop) = (steps.len(), AtomicBool::new(false));
     let mut run = |(index, step): (usize, &mut Step)| {
@@ -68,7 +68,7 @@ pub(crate) fn run() -> Result<()> {
         step.run(&stop)
     };
     let mut steps = steps.iter_mut().enumerate();
-    steps.by_ref().take(count - 3).try_for_each(&mut run)?;
+    steps.by_ref().take(count - 4).try_for_each(&mut run)?;
     thread::scope(|scope| {
         // The first side to fail cancels the other.
         let beside = scope.spawn(|| {
@@ -141,8 +141,23 @@ fn steps() -> Result<Vec<Step>> {
         Step::cargo("build", 20, &["build", "--bin=sim", "--test=peers", "--test=runbooks"]),
         Step::cargo("peers", 30, &["test", "--no-fail-fast", "--test", "peers"]),
         Step::cargo("runbooks", 30, &["test", "--test", "runbooks"]),
+        secured_runbooks(),
         conformance,
     ])
+}
+
+/// A sample of the runbooks with TLS and ACL users: rolling restarts with cluster and Sentinel
+/// failovers, a reshard, an automatic Sentinel failover and a restore.
+fn secured_runbooks() -> Step {
+    let mut step = Step::cargo("runbooks with TLS", 15, &["test", "--test", "runbooks", "--"]);
+    step.command.env("RUNBOOK_SECURITY", "tls").args([
+        "rolling_restart::cluster",
+        "rolling_restart::sentinel",
+        "scaling::a_shard_with_a_broken_replica_gives_slots_away",
+        "replace_node::sentinel",
+        "backup_restore::cluster",
+    ]);
+    step
 }
 
 /// Lints the fuzz targets, which are a separate workspace. With the same lock file and target

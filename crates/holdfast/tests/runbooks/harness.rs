@@ -5,6 +5,7 @@ mod connection;
 mod dataset;
 mod deployment;
 mod node;
+mod security;
 mod sentinel;
 mod writer;
 
@@ -12,6 +13,7 @@ pub(crate) use cluster::Tool;
 pub(crate) use connection::{NEW_PASSWORD, PASSWORD, connect};
 pub(crate) use dataset::tag;
 pub(crate) use deployment::{Deployment, Topology};
+pub(crate) use security::{SERVER_USERS, Security};
 
 use std::time::Duration;
 use testkit::{Program, retry};

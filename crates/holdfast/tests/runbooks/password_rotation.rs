@@ -1,15 +1,24 @@
 //! The password changes at run time. Replication, restarts and failovers work with the new one.
 
-use crate::harness::{Deployment, NEW_PASSWORD, PASSWORD, Topology, connect};
+use crate::harness::{
+    Deployment, NEW_PASSWORD, PASSWORD, SERVER_USERS, Security, Topology, connect,
+};
 
 fn rotate_password(topology: Topology) {
     let mut deployment = Deployment::start(topology);
-    for (_, node) in deployment.running() {
-        node.run(&format!("CONFIG SET masterauth {NEW_PASSWORD} requirepass {NEW_PASSWORD}"));
-        node.run("CONFIG REWRITE");
-    }
-    for sentinel in &deployment.sentinels {
-        sentinel.run(&format!("SENTINEL SET db auth-pass {NEW_PASSWORD}"));
+    let security = Security::selected();
+    match security {
+        Security::Password => {
+            let set = format!("CONFIG SET masterauth {NEW_PASSWORD} requirepass {NEW_PASSWORD}");
+            run_on_servers(&deployment, &set);
+            update_sentinels(&deployment);
+        }
+        Security::TlsAndUsers => {
+            change_every_user(&deployment, &format!(">{NEW_PASSWORD}"));
+            run_on_servers(&deployment, &format!("CONFIG SET masterauth {NEW_PASSWORD}"));
+            update_sentinels(&deployment);
+            change_every_user(&deployment, &format!("<{PASSWORD}"));
+        }
     }
     // Connections that authenticated with the old password would hide a mistake.
     for (_, node) in deployment.running() {
@@ -26,8 +35,28 @@ fn rotate_password(topology: Topology) {
     }
     deployment.verify();
     for (_, node) in deployment.running() {
-        let reply = connect(node.port).and_then(|mut c| c.show(&format!("AUTH {PASSWORD}")));
+        let reply = connect(node.port).and_then(|mut c| c.show(&security.auth("app", PASSWORD)));
         assert!(reply.expect("a reply").starts_with("-WRONGPASS"), "port {}", node.port);
+    }
+}
+
+/// Runs a command on every server, and saves the configuration.
+fn run_on_servers(deployment: &Deployment, command: &str) {
+    for (_, node) in deployment.running() {
+        node.run(command);
+        node.run("CONFIG REWRITE");
+    }
+}
+
+fn change_every_user(deployment: &Deployment, rule: &str) {
+    for (user, _) in SERVER_USERS {
+        run_on_servers(deployment, &format!("ACL SETUSER {user} {rule}"));
+    }
+}
+
+fn update_sentinels(deployment: &Deployment) {
+    for sentinel in &deployment.sentinels {
+        sentinel.run(&format!("SENTINEL SET db auth-pass {NEW_PASSWORD}"));
     }
 }
 

@@ -1,10 +1,10 @@
 //! Cluster nodes, and the tools that manage them.
 
-use super::connection::{PASSWORD, field};
+use super::connection::field;
 use super::dataset::SLOTS;
 use super::deployment::{Deployment, Shard};
 use super::node::Node;
-use super::{program, wait_for};
+use super::{Security, program, wait_for};
 use anyhow::{Context, Result, ensure};
 use std::process::{Command, Stdio};
 use testkit::{Program, holdfast};
@@ -33,7 +33,8 @@ impl Tool {
             Tool::RedisCli => ("redis-cli", "--cluster"),
         };
         let mut command = Command::new(path);
-        command.arg(first).args(line.split(' ')).args(["--cluster-yes", "-a", PASSWORD]);
+        command.arg(first).args(line.split(' ')).arg("--cluster-yes");
+        command.args(Security::selected().tool_args());
         let output = command.stdin(Stdio::null()).output().expect("the tool runs");
         let printed = [output.stdout, output.stderr].concat();
         let tail = String::from_utf8_lossy(&printed[printed.len().saturating_sub(2000)..]);

@@ -1,7 +1,7 @@
 //! A server or a Sentinel that keeps its port, directory and configuration file across restarts.
 
-use super::connection::{PASSWORD, connect, field};
-use super::program;
+use super::connection::{connect, field};
+use super::{Security, program};
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use testkit::{Server, ServerOptions};
@@ -14,14 +14,12 @@ pub(crate) struct Node {
 impl Node {
     /// Starts a server with these directives.
     pub(crate) fn server(directives: &str) -> Self {
-        let config = format!("requirepass {PASSWORD}\nmasterauth {PASSWORD}\n{directives}");
-        Node::new(ServerOptions::new(program()).config(&config))
+        Node::new(Security::selected().server(ServerOptions::new(program()), directives))
     }
 
     /// Starts a Sentinel with these directives.
     pub(crate) fn sentinel(directives: &str) -> Self {
-        let config = format!("requirepass {PASSWORD}\n{directives}");
-        Node::new(ServerOptions::new(program()).sentinel(&config))
+        Node::new(Security::selected().sentinel(ServerOptions::new(program()), directives))
     }
 
     fn new(options: ServerOptions) -> Self {

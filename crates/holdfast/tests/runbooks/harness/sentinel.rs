@@ -1,6 +1,6 @@
 //! The Sentinels of a deployment, which call their primary `db`.
 
-use super::connection::{PASSWORD, connect};
+use super::connection::{connect, connect_as};
 use super::deployment::{Deployment, Shard};
 use super::node::Node;
 use super::{program, wait_for};
@@ -13,16 +13,13 @@ use wire::value::Value;
 pub(super) fn start(primary: &Node, host: &str, directives: &str) -> Vec<Node> {
     // They would otherwise learn of the replicas with their second INFO, ten seconds later.
     wait_for("the replicas to connect", || primary.check("connected_slaves", "2"));
-    let directives = format!(
-        "{directives}\nsentinel monitor db {host} {} 2\nsentinel auth-pass db {PASSWORD}",
-        primary.port
-    );
+    let directives = format!("{directives}\nsentinel monitor db {host} {} 2", primary.port);
     (0..3).map(|_| Node::sentinel(&directives)).collect()
 }
 
 /// The port to which the Sentinel at `port` sends clients.
 pub(super) fn named_primary(port: u16) -> Result<u16> {
-    let reply = connect(port)?.show("SENTINEL GET-MASTER-ADDR-BY-NAME db")?;
+    let reply = connect_as("app", port)?.show("SENTINEL GET-MASTER-ADDR-BY-NAME db")?;
     Ok(reply.trim_end_matches(']').rsplit(' ').next().context("a port")?.parse()?)
 }
 

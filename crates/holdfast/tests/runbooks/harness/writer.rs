@@ -1,6 +1,6 @@
 //! A client that writes a new key every few milliseconds and records what was acknowledged.
 
-use super::connection::connect;
+use super::connection::connect_as;
 use super::dataset::SLOTS;
 use super::{Topology, wait_for};
 use anyhow::{Context, Result, bail, ensure};
@@ -142,7 +142,7 @@ impl Client {
         for _ in 0..5 {
             let connection = match self.open.entry(port) {
                 Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => entry.insert(connect(port)?),
+                Entry::Vacant(entry) => entry.insert(connect_as("app", port)?),
             };
             if is_asking {
                 connection.call("ASKING")?;
