@@ -13,6 +13,7 @@ mod load;
 pub(crate) mod migration_kill;
 mod replace;
 mod rows;
+mod security;
 
 use super::Options;
 use super::servers::FullSync;
@@ -23,7 +24,7 @@ use testkit::Program;
 
 /// Clusters of Holdfast nodes alone.
 pub(crate) fn failovers(options: &Options) -> Result<()> {
-    let rows = (0..options.rounds).flat_map(|_| failovers::rows()).collect();
+    let rows = (0..options.rounds).flat_map(|_| failovers::rows(options.tls)).collect();
     run(options, FullSync::Diskless, rows)
 }
 

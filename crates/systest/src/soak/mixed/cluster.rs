@@ -2,6 +2,7 @@
 
 use super::super::compare;
 use super::super::servers::FullSync;
+use super::security::Security;
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
@@ -39,6 +40,8 @@ pub(in super::super) struct Cluster {
     hosts: Hosts,
     /// How many nodes began as primaries with slots.
     pub(super) shards: usize,
+    /// Set if the nodes use TLS and ACL users.
+    pub(super) security: Option<Arc<Security>>,
 }
 
 /// The fields on which all nodes must agree: a node's primary and its slots.
@@ -71,19 +74,21 @@ impl Cluster {
         primaries: &[Program],
         replicas: &[(Program, usize)],
     ) -> Result<Self> {
-        Self::start_on(sync, timeout, primaries, replicas, Hosts::This)
+        Self::start_on(sync, timeout, primaries, replicas, Hosts::This, false)
     }
 
-    /// The same with nodes on these hosts.
+    /// The same with nodes on these hosts, and optionally with TLS and ACL users.
     pub(super) fn start_on(
         sync: FullSync,
         timeout: u16,
         primaries: &[Program],
         replicas: &[(Program, usize)],
         hosts: Hosts,
+        tls: bool,
     ) -> Result<Self> {
         let nodes = primaries.len() + replicas.len();
         let mut cluster = Self::empty(sync, timeout, primaries.len(), nodes, hosts)?;
+        cluster.security = tls.then(Security::generate);
         let programs = primaries.iter().chain(replicas.iter().map(|(program, _)| program));
         for program in programs {
             cluster.add(*program)?;
@@ -132,13 +137,16 @@ impl Cluster {
         hosts: Hosts,
     ) -> Result<Self> {
         let next = ports::reserve_range(nodes as u16 + 6);
-        Ok(Self { sync, nodes: Vec::new(), next, timeout, hosts, shards })
+        Ok(Self { sync, nodes: Vec::new(), next, timeout, hosts, shards, security: None })
     }
 
     /// Starts a node that has not joined the cluster, and returns its index.
     pub(super) fn add(&mut self, program: Program) -> Result<usize> {
         let options = self.sync.server(program).port(self.next).cluster_node(self.timeout.into());
-        let options = options.args(&["--repl-ping-replica-period", "10"]);
+        let mut options = options.args(&["--repl-ping-replica-period", "10"]);
+        if let Some(security) = &self.security {
+            options = security.apply(options);
+        }
         let server = match &self.hosts {
             Hosts::This => options.try_start(),
             Hosts::Lan(lan, places) => {

@@ -22,17 +22,21 @@ const HANDOVERS: usize = 50;
 /// How soon a supervisor starts a process again.
 const AT_ONCE: Duration = Duration::from_millis(100);
 
-/// All rows.
-pub(super) fn rows() -> Vec<Row> {
+/// All rows; with `tls`, their clusters use TLS and ACL users.
+pub(super) fn rows(tls: bool) -> Vec<Row> {
     vec![
-        Row::of_ours("kill -9 (15 s)", 1.0, |sync, _| died(sync, Life::Over)),
-        Row::of_ours("kill -9, back without data after 100 ms (15 s)", 1.0, |sync, _| {
-            died(sync, Life::Again)
+        Row::of_ours("kill -9 (15 s)", 1.0, move |sync| died(sync, tls, Life::Over)),
+        Row::of_ours("kill -9, back without data after 100 ms (15 s)", 1.0, move |sync| {
+            died(sync, tls, Life::Again)
         }),
-        Row::of_ours("SIGSTOP, then SIGCONT (2 s)", 3.0, |sync, _| hung(sync)),
-        Row::of_ours("host cut off in network namespaces (2 s)", 3.5, |sync, _| cut_off(sync)),
-        Row::of_ours("4 of 10 primaries killed at once (15 s)", 3.0, |sync, _| four(sync)),
-        Row::of_ours("50 handovers, slowest write (15 s)", 0.05, |sync, _| handed_over(sync)),
+        Row::of_ours("SIGSTOP, then SIGCONT (2 s)", 3.0, move |sync| hung(sync, tls)),
+        Row::of_ours("host cut off in network namespaces (2 s)", 3.5, move |sync| {
+            cut_off(sync, tls)
+        }),
+        Row::of_ours("4 of 10 primaries killed at once (15 s)", 3.0, move |sync| four(sync, tls)),
+        Row::of_ours("50 handovers, slowest write (15 s)", 0.05, move |sync| {
+            handed_over(sync, tls)
+        }),
     ]
 }
 
@@ -44,9 +48,9 @@ enum Life {
 }
 
 /// So many primaries, each with a replica.
-fn start(sync: FullSync, timeout: u16, shards: usize) -> Result<Cluster> {
+fn start(sync: FullSync, tls: bool, timeout: u16, shards: usize) -> Result<Cluster> {
     let replicas: Vec<_> = (0..shards).map(|primary| (Program::Holdfast, primary)).collect();
-    Cluster::start_with(sync, timeout, &vec![Program::Holdfast; shards], &replicas)
+    Cluster::start_on(sync, timeout, &vec![Program::Holdfast; shards], &replicas, Hosts::This, tls)
 }
 
 /// Nothing is lost where a replica was left, whatever the load counted.
@@ -61,8 +65,8 @@ fn ended(cluster: &Cluster, load: super::load::Load, former: &[usize]) -> Result
     Ok(metrics)
 }
 
-fn died(sync: FullSync, life: Life) -> Result<Metrics> {
-    let mut cluster = start(sync, USUAL, 3)?;
+fn died(sync: FullSync, tls: bool, life: Life) -> Result<Metrics> {
+    let mut cluster = start(sync, tls, USUAL, 3)?;
     let load = load(&cluster)?;
     cluster.nodes[0].server.process.kill();
     if life == Life::Again {
@@ -76,8 +80,8 @@ fn died(sync: FullSync, life: Life) -> Result<Metrics> {
     ended(&cluster, load, &[0])
 }
 
-fn hung(sync: FullSync) -> Result<Metrics> {
-    let cluster = start(sync, SHORT, 3)?;
+fn hung(sync: FullSync, tls: bool) -> Result<Metrics> {
+    let cluster = start(sync, tls, SHORT, 3)?;
     let load = load(&cluster)?;
     cluster.nodes[0].server.process.signal(Signal::STOP);
     cluster.promoted(3)?;
@@ -85,8 +89,8 @@ fn hung(sync: FullSync) -> Result<Metrics> {
     ended(&cluster, load, &[0])
 }
 
-fn four(sync: FullSync) -> Result<Metrics> {
-    let mut cluster = start(sync, USUAL, 10)?;
+fn four(sync: FullSync, tls: bool) -> Result<Metrics> {
+    let mut cluster = start(sync, tls, USUAL, 10)?;
     let load = load(&cluster)?;
     for node in 0..4 {
         cluster.nodes[node].server.process.signal(Signal::KILL);
@@ -100,8 +104,8 @@ fn four(sync: FullSync) -> Result<Metrics> {
 }
 
 /// Manual failovers pause writes instead of rejecting them, so this measures latency.
-fn handed_over(sync: FullSync) -> Result<Metrics> {
-    let cluster = start(sync, USUAL, 3)?;
+fn handed_over(sync: FullSync, tls: bool) -> Result<Metrics> {
+    let cluster = start(sync, tls, USUAL, 3)?;
     let load = load(&cluster)?;
     for successor in [3, 0].into_iter().cycle().take(HANDOVERS) {
         cluster.must(successor, "CLUSTER FAILOVER")?;
@@ -119,7 +123,7 @@ const LEASE: Duration = Duration::from_millis(SHORT as u64);
 const CUT: Duration = Duration::from_secs(6);
 
 /// A partition whose majority side has two of three primaries and the replicas needed for failover.
-fn cut_off(sync: FullSync) -> Result<Metrics> {
+fn cut_off(sync: FullSync, tls: bool) -> Result<Metrics> {
     let lan = Arc::new(Lan::new());
     ensure!(lan.is_wired(), "this takes network namespaces");
     // The test's clients run on the majority side.
@@ -127,7 +131,8 @@ fn cut_off(sync: FullSync) -> Result<Metrics> {
         let hosts = [Host::B, Host::A, Host::A, Host::A, Host::B, Host::A];
         let replicas = [0, 1, 2].map(|primary| (Program::Holdfast, primary));
         let hosts = Hosts::Lan(lan.clone(), hosts.to_vec());
-        let cluster = Cluster::start_on(sync, SHORT, &[Program::Holdfast; 3], &replicas, hosts)?;
+        let cluster =
+            Cluster::start_on(sync, SHORT, &[Program::Holdfast; 3], &replicas, hosts, tls)?;
         let load = load(&cluster)?;
         let last = pull(&cluster, &lan)?;
         println!("  the host that was cut off acknowledged its last write after {last:.2?}");

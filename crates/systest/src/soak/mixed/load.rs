@@ -1,5 +1,6 @@
 //! Runs `holdfast check` against a cluster, and parses its counters.
 
+use super::security::Security;
 use anyhow::{Context, Result, bail};
 use rustix::process::Signal;
 use std::process::{Command, Stdio};
@@ -29,9 +30,10 @@ pub(super) struct Metrics {
 
 impl Load {
     /// Starts it with these nodes to begin with.
-    pub(super) fn start(nodes: &[Address]) -> Result<Self> {
+    pub(super) fn start(nodes: &[Address], security: Option<&Security>) -> Result<Self> {
         let mut command = Command::new(holdfast());
         command.args(["check", "--json"]);
+        command.args(security.map(Security::load_args).unwrap_or_default());
         for Address(at) in nodes {
             command.args([at.ip().to_string(), at.port().to_string()]);
         }

@@ -18,7 +18,7 @@ pub(super) struct Row {
     pub(super) within: f64,
     /// So many acknowledged writes may be lost.
     may_lose: u64,
-    run: fn(FullSync, Program) -> Result<Metrics>,
+    run: Box<dyn Fn(FullSync) -> Result<Metrics>>,
 }
 
 /// The maximum outage after a process exits, if another Holdfast node confirms the failure.
@@ -38,13 +38,13 @@ const BEFORE_IT_HEARS: u64 = 50;
 
 /// All scenarios with nodes of this program.
 pub(super) fn of(theirs: Program) -> Vec<Row> {
-    let row = |title: &'static str, within, run| {
+    let row = |title: &'static str, within, run: fn(FullSync, Program) -> Result<Metrics>| {
         let may_lose = match title {
             _ if title.starts_with("ours replaces a killed") => LAST_WORDS,
             "ours replaces a hung THEIRS" => BEFORE_IT_HEARS,
             _ => 0,
         };
-        Row { title, theirs, within, may_lose, run }
+        Row { title, theirs, within, may_lose, run: Box::new(move |sync| run(sync, theirs)) }
     };
     vec![
         row("ours replaces a killed THEIRS", AT_ONCE, |sync, theirs| {
@@ -91,9 +91,9 @@ impl Row {
     pub(super) fn of_ours(
         title: &'static str,
         within: f64,
-        run: fn(FullSync, Program) -> Result<Metrics>,
+        run: impl Fn(FullSync) -> Result<Metrics> + 'static,
     ) -> Self {
-        Row { title, theirs: Program::Holdfast, within, may_lose: 0, run }
+        Row { title, theirs: Program::Holdfast, within, may_lose: 0, run: Box::new(run) }
     }
 
     /// What the table calls it.
@@ -103,7 +103,7 @@ impl Row {
 
     /// Runs the scenario.
     pub(super) fn play(&self, sync: FullSync) -> Result<Metrics> {
-        (self.run)(sync, self.theirs)
+        (self.run)(sync)
     }
 
     /// Checks the metrics against the limits.
@@ -127,7 +127,7 @@ const REPLICA: usize = 3;
 /// The load, once it writes everywhere and its writes reach the replicas.
 pub(super) fn load(cluster: &Cluster) -> Result<Load> {
     let nodes: Vec<Address> = cluster.nodes.iter().map(|node| node.server.address()).collect();
-    let load = Load::start(&nodes)?;
+    let load = Load::start(&nodes, cluster.security.as_deref())?;
     try_until("the check writes", || {
         let mut keys = 0;
         for node in 0..cluster.shards {
