@@ -675,7 +675,7 @@ mod tests {
             ("dbfilename", "x.rdb"),
             ("slave-priority", "5"),
             ("slave-lazy-flush", "yes"),
-            ("lazyfree-lazy-expire", "yes"),
+            ("activedefrag", "yes"),
             ("maxmemory-clients", "5%"),
             ("maxmemory-policy", "volatile-lfu"),
             ("maxmemory-policy", "allkeys-random"),
@@ -689,7 +689,7 @@ mod tests {
             assert_eq!(config.value(find(name).unwrap()), value.as_bytes());
         }
         let warnings = config.warnings(&Config::default());
-        assert!(matches!(&warnings[..], [only] if only.contains("'lazyfree-lazy-expire'")));
+        assert!(matches!(&warnings[..], [only] if only.contains("'activedefrag'")));
         config.apply("save", &[""]).unwrap();
         assert_eq!(config.save, "");
     }
@@ -712,7 +712,7 @@ mod tests {
                 "sometimes",
                 "argument(s) must be one of the following: everysec, always, no",
             ),
-            ("tls-port", "1", "TLS is not implemented"),
+            ("rdma-port", "1", "RDMA is not implemented"),
             ("no-such", "1", "Bad directive or wrong number of arguments"),
         ] {
             assert_eq!(config.apply(name, &[value]).unwrap_err(), why, "{name}");

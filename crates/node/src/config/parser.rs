@@ -304,8 +304,8 @@ mod tests {
     #[test]
     fn the_last_value_counts_also_where_only_one_is_taken() {
         assert!(settings(b"rdma-port 1\nport 1\nrdma-port 0").is_ok());
-        let why = settings(b"port 1\ntls-port 1\nport 2").unwrap_err();
-        assert!(why.contains("at line 2\n>>> 'tls-port 1'\nTLS is not implemented"), "{why}");
+        let why = settings(b"port 1\nrdma-port 1\nport 2").unwrap_err();
+        assert!(why.contains("at line 2\n>>> 'rdma-port 1'\nRDMA is not implemented"), "{why}");
     }
 
     #[test]
