@@ -158,5 +158,6 @@ fn groups_behind_another_proxy_are_imported_once_conflicts_are_resolved() {
     import(&up, &groups, &[&ours]).expect("it moves");
     drop(servers);
     assert_eq!([client.line("MGET a b c d"), client.line("FCALL f 1 a")], ["[2 2 3 4]", ":7"]);
-    assert!(import(&up, &groups, &[&ours]).expect_err("it has").contains("serves this port"));
+    let said = import(&up, &groups, &[&ours]).expect_err("the import has finished");
+    assert!(said.contains("this port already serves a cluster"), "{said}");
 }

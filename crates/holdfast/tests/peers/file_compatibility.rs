@@ -76,16 +76,16 @@ fn redis_starts_with_a_config_file_rewritten_by_holdfast() {
         command
     });
     let mut client = ours.client();
-    // Redis is built without this directive; the others are newer than 7.0, or specific to
-    // Holdfast.
-    let other = ["activedefrag", "set-max-", "replica-accept-empty", "cluster-busy", "-fast-"];
+    // Every directive that Redis 7.0 has; it is built without `activedefrag`.
+    let control = Server::of(Program::Redis, TestDir::new(), &[]).client().line("CONFIG GET *");
+    let known = |name| control.trim_matches(['[', ']']).split(' ').any(|word| word == name);
     let own = ["port", "maxmemory", "maxclients", "timeout", "cluster-port", "loglevel"];
     let all = client.line("CONFIG GET *");
     let words: Vec<&str> = all.trim_matches(['[', ']']).split(' ').collect();
     let mut changed = 0;
     for pair in words.windows(2) {
         let [name, value] = pair else { continue };
-        let skip = own.contains(name) || other.iter().any(|part| name.contains(part));
+        let skip = own.contains(name) || !known(*name) || *name == "activedefrag";
         let next = match *value {
             "yes" => String::from("no"),
             "no" => String::from("yes"),
