@@ -155,6 +155,13 @@ impl Map {
         self.leaf_of(hash.0).prefetch_tags();
     }
 
+    /// Prefetches the element of a hash. This reads what [`Map::prefetch`] loads.
+    #[inline]
+    pub fn prefetch_element(&self, hash: Hash) {
+        let leaf = self.leaf_of(hash.0);
+        leaf.matches(hash.0).each().for_each(|lane| crate::table::prefetch(leaf.start(lane)));
+    }
+
     /// The element whose key has this hash.
     pub fn by_hash(&self, hash: Hash, hasher: &Hasher) -> Option<Item<'_>> {
         let leaf = self.leaf_of(hash.0);

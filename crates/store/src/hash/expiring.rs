@@ -26,8 +26,8 @@ pub struct ExpiringMap {
     pub(super) fields: Map,
     /// The expiry of each field that has one, in eight bytes.
     expiries: Map,
-    /// Pairs of expiry and field hash.
-    order: OrderedMap<(u64, u64), ()>,
+    /// The [`order_key`] of each of them.
+    order: OrderedMap<u128, ()>,
     /// The first expiry in `order`.
     next: Option<u64>,
     hasher: Hasher,
@@ -80,6 +80,7 @@ impl ExpiringHash {
             ExpiringHash::Packed(packed) => packed.get(field),
             ExpiringHash::Map(map) => {
                 let hash = map.hasher.hash(field);
+                map.expiries.prefetch_element(hash);
                 let item = map.fields.get(hash, field)?;
                 Some(Value { expires: map.expiry(hash, field), ..item.into() })
             }
@@ -126,7 +127,7 @@ impl ExpiringHash {
             ExpiringHash::Packed(packed) => {
                 packed.iter().filter(|(_, value)| value.is_expired(now)).count()
             }
-            ExpiringHash::Map(map) => map.order.rank(&(now, 0)),
+            ExpiringHash::Map(map) => map.order.rank(&order_key(now, Hash(0))),
         }
     }
 
@@ -138,9 +139,10 @@ impl ExpiringHash {
                 expired.take(most).map(|(field, _)| field.to_vec()).collect()
             }
             ExpiringHash::Map(map) => {
-                let expired = map.order.iter().take_while(|((at, _), ())| *at < now).take(most);
+                let expired =
+                    map.order.iter().take_while(|(key, ())| time_of(*key) < now).take(most);
                 let field = |hash| map.expiries.by_hash(Hash(hash), &map.hasher);
-                expired.filter_map(|((_, hash), ())| Some(field(*hash)?.key.to_vec())).collect()
+                expired.filter_map(|(key, ())| Some(field(*key as u64)?.key.to_vec())).collect()
             }
         }
     }
@@ -257,20 +259,31 @@ impl ExpiringMap {
         if old == expires {
             return;
         }
-        if let Some(at) = old {
-            self.order.remove(&(at, hash.0));
-        }
+        // The old position is loaded while the new one is stored.
+        let old_key = old.map(|at| order_key(at, hash)).inspect(|key| self.order.prefetch(key));
         if let Some(at) = expires {
-            self.order.insert((at, hash.0), ());
+            self.order.insert(order_key(at, hash), ());
             self.expiries.put(self.hasher, (hash, field), &at.to_le_bytes(), None);
         } else {
             self.expiries.remove(self.hasher, hash, field);
         }
+        if let Some(key) = old_key {
+            self.order.remove(&key);
+        }
         self.next = match old == self.next {
-            true => self.order.first().map(|(at, _)| *at),
+            true => self.order.first().copied().map(time_of),
             false => self.next.into_iter().chain(expires).min(),
         };
     }
+}
+
+/// An expiry followed by the field's hash. One integer compares faster than a pair.
+fn order_key(at: u64, hash: Hash) -> u128 {
+    u128::from(at) << 64 | u128::from(hash.0)
+}
+
+fn time_of(order_key: u128) -> u64 {
+    (order_key >> 64) as u64
 }
 
 impl std::fmt::Debug for ExpiringMap {

@@ -1,5 +1,6 @@
 //! A persistent ordered map whose values may contain nested maps.
 
+use crate::table::prefetch;
 use crate::tree::{Change, Chunk, Tree};
 use std::borrow::Borrow;
 use std::ops::Range;
@@ -25,7 +26,7 @@ pub trait HeapSize: Clone {
     }
 }
 
-impl HeapSize for (u64, u64) {}
+impl HeapSize for u128 {}
 
 /// A copy-on-write ordered map with memory accounting.
 #[derive(Clone)]
@@ -63,6 +64,12 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
     {
         let pairs = self.tree.find(|mark| mark.borrow() <= key)?;
         Some(&pairs.0[pairs.search(key).ok()?].1)
+    }
+
+    /// Prefetches the chunk of a key. A binary search would wait for its cache lines one by one.
+    pub fn prefetch(&self, key: &K) {
+        let Some(pairs) = self.tree.find(|mark| mark <= key) else { return };
+        pairs.0.iter().step_by(64usize.div_ceil(size_of::<(K, V)>())).for_each(|it| prefetch(it));
     }
 
     /// The least key.
