@@ -16,7 +16,7 @@ use data_files::DataFiles;
 use machine::Level;
 use node::config::{self, Config};
 use node::{Node, Setup, Stages};
-use shell::{Driver, LogSink, Mailboxes, Options, RedisLog, Role, SPARE_FILES};
+use shell::{Driver, LogSink, Mailboxes, Options, LogStyle, RedisLog, SPARE_FILES};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 use std::process::ExitCode;
@@ -117,13 +117,14 @@ fn is_called_as_redis() -> bool {
 /// Creates log sinks for the log file or standard output, plus syslog if enabled.
 pub(crate) struct Logs {
     process: config::Process,
-    role: Role,
+    style: LogStyle,
 }
 
 impl Logs {
     /// `role` is the letter in each log line, such as `M`.
     pub(crate) fn new(config: &Config, role: char) -> Self {
-        Logs { process: config.process.clone(), role: Role::new(role) }
+        let style = LogStyle::new(role, config.process.log_format);
+        Logs { process: config.process.clone(), style }
     }
 
     fn file(&self) -> Option<&Path> {
@@ -144,8 +145,8 @@ impl Logs {
     /// Returns a sink for lines at level `least` or above.
     pub(crate) fn sink(&self, least: Level) -> std::io::Result<LogSink> {
         let own = match self.file() {
-            None => RedisLog::stdout(self.role.clone(), least),
-            Some(path) => RedisLog::file(path, self.role.clone(), least).map_err(|error| {
+            None => RedisLog::stdout(self.style.clone(), least),
+            Some(path) => RedisLog::file(path, self.style.clone(), least).map_err(|error| {
                 let (path, kind) = (path.display(), error.kind());
                 let advice =
                     "'logfile' must be in an existing directory that this user can write to";
@@ -259,7 +260,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),
         // The node filters by level itself, because `loglevel` can change at run time.
         log: logs.sink(Level::Debug)?,
-        role: Some(logs.role.clone()),
+        log_style: Some(logs.style.clone()),
         ready: supervisor::ready_notifier(&logs.process.system.supervised),
         mailboxes: post.clone(),
         address: cluster_bus::NODE,

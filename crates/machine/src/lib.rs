@@ -47,6 +47,7 @@ mod action;
 #[cfg(feature = "conformance")]
 pub mod conformance;
 mod event;
+mod log_format;
 mod out;
 mod output;
 mod rng;
@@ -61,6 +62,7 @@ pub use event::{
     Capacity, ChildStatus, CloseReason, ConnId, Event, FileError, FileErrorKind, FileOutput,
     NetError, Peer, ProcessMetrics, Signal,
 };
+pub use log_format::{LineFormat, LogFormat, TimestampFormat};
 pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};
 pub use output::{OpenBarriers, Output, OutputBarrier};
 pub use rng::Rng;

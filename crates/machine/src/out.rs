@@ -1,7 +1,7 @@
 //! The output and actions that a state machine passes to its driver.
 
 use crate::{
-    Action, Address, AnyMessage, ClientCertificate, ConnId, FileOp, Job, Level, OpenBarriers,
+    Action, Address, AnyMessage, ClientCertificate, ConnId, FileOp, Job, Level, LogFormat, OpenBarriers,
     Output, OutputBarrier, Span, Ticket, TlsSettings,
 };
 use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
@@ -69,6 +69,8 @@ pub struct HostSettings {
     pub keepalive: Option<Span>,
     /// Whether a crash leaves a report in the log.
     pub crash_log: bool,
+    /// The format of later log lines.
+    pub log_format: LogFormat,
     /// Maximum number of connections.
     pub connections: u32,
     /// A new process title.

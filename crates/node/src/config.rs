@@ -40,7 +40,7 @@ pub use source::Source;
 pub use title::title;
 pub use tls::Tls;
 
-use machine::{Instant, Span};
+use machine::{Instant, LogFormat, Span};
 use std::collections::BTreeMap;
 use store::rdb::Loader;
 use store::thresholds::Thresholds;
@@ -317,6 +317,8 @@ pub struct Process {
     pub unixsocketperm: String,
     /// `loglevel`.
     pub loglevel: String,
+    /// `log-format` and `log-timestamp-format`.
+    pub log_format: LogFormat,
     /// Integration with the operating system.
     pub system: SystemIntegration,
     /// `logfile`; empty: standard output.
@@ -529,6 +531,7 @@ impl Default for Process {
             unixsocket: String::new(),
             unixsocketperm: String::from("0"),
             loglevel: String::from("notice"),
+            log_format: LogFormat::default(),
             system: SystemIntegration::default(),
             logfile: Vec::new(),
         }

@@ -55,7 +55,7 @@ pub(crate) struct Sockets {
 /// The driver's callbacks into the rest of the program.
 pub(crate) struct Callbacks {
     pub(crate) log: LogSink,
-    pub(crate) role: Option<crate::Role>,
+    pub(crate) log_style: Option<crate::LogStyle>,
     pub(crate) ready: Box<dyn FnMut() + Send>,
     pub(crate) memory: Option<Allocator>,
 }
@@ -145,7 +145,7 @@ impl<M: Machine> Driver<M> {
             signals,
             callbacks: Callbacks {
                 log: options.log,
-                role: options.role,
+                log_style: options.log_style,
                 ready: options.ready,
                 memory: options.memory,
             },
@@ -459,6 +459,7 @@ impl<M: Machine> Driver<M> {
     pub(crate) fn apply_host_settings(&mut self, settings: HostSettings) {
         self.sockets.keepalive = settings.keepalive.map(|idle| Duration::from_nanos(idle.0));
         self.sockets.tls.max_connections = settings.connections as usize;
+        self.callbacks.log_style.iter().for_each(|style| style.set_format(settings.log_format));
         let _ = crash::report(settings.crash_log);
         if let Some(text) = settings.title {
             title::show(&text);

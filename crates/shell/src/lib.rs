@@ -49,7 +49,7 @@ mod writing;
 pub use children::ChildOptions;
 pub use clock::stopwatch;
 pub use driver::Driver;
-pub use log::{RedisLog, Role};
+pub use log::{LogStyle, RedisLog};
 pub use mailbox::Mailboxes;
 pub use options::{Allocator, LogSink, Options};
 pub use sys::{

@@ -24,8 +24,8 @@ pub struct Allocator {
 pub struct Options {
     /// Where log lines go.
     pub log: LogSink,
-    /// The role letter of those lines, if the machine may change it.
-    pub role: Option<crate::Role>,
+    /// The role and format of those lines, if the machine may change them.
+    pub log_style: Option<crate::LogStyle>,
     /// Called when the state machine reports that it is ready.
     pub ready: Box<dyn FnMut() + Send>,
     /// The allocator, if the program knows it.
@@ -55,7 +55,7 @@ impl Default for Options {
     fn default() -> Self {
         Options {
             log: Box::new(|_, _| {}),
-            role: None,
+            log_style: None,
             ready: Box::new(|| {}),
             memory: None,
             mailboxes: Mailboxes::default(),

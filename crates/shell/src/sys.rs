@@ -124,6 +124,8 @@ pub(crate) struct LocalTime {
     pub(crate) hour: i32,
     pub(crate) minute: i32,
     pub(crate) second: i32,
+    /// Minutes ahead of UTC.
+    pub(crate) offset_minutes: i32,
 }
 
 /// Converts Unix time to local time.
@@ -142,6 +144,7 @@ pub(crate) fn local_time(seconds: i64) -> LocalTime {
         hour: tm.tm_hour,
         minute: tm.tm_min,
         second: tm.tm_sec,
+        offset_minutes: (tm.tm_gmtoff / 60) as i32,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Conversions between the typed fields of [`Config`](super::Config) and their text.
 
 use front::Allowed;
+use machine::{LineFormat, TimestampFormat};
 use store::evict::EvictionOrder;
 use store::rdb::Vendor;
 use wire::number;
@@ -79,6 +80,40 @@ macro_rules! numbers {
 }
 
 numbers!(u16, u32, u64, usize, i64);
+
+/// The values of `log-format`, in the order of [`LineFormat`].
+pub(super) const LINE_FORMATS: [&str; 3] = ["legacy", "logfmt", "json"];
+
+impl Text for LineFormat {
+    fn show(&self) -> String {
+        LINE_FORMATS[*self as usize].into()
+    }
+
+    fn take(&mut self, text: &str) {
+        *self = match text {
+            "logfmt" => LineFormat::Logfmt,
+            "json" => LineFormat::Json,
+            _ => LineFormat::Legacy,
+        };
+    }
+}
+
+/// The values of `log-timestamp-format`, in the order of [`TimestampFormat`].
+pub(super) const TIMESTAMP_FORMATS: [&str; 3] = ["legacy", "iso8601", "milliseconds"];
+
+impl Text for TimestampFormat {
+    fn show(&self) -> String {
+        TIMESTAMP_FORMATS[*self as usize].into()
+    }
+
+    fn take(&mut self, text: &str) {
+        *self = match text {
+            "iso8601" => TimestampFormat::Iso8601,
+            "milliseconds" => TimestampFormat::Milliseconds,
+            _ => TimestampFormat::Legacy,
+        };
+    }
+}
 
 /// `maxmemory-policy`: which keys are evicted first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -47,6 +47,7 @@ impl Node {
         out.set_host(HostSettings {
             keepalive: (clients.keepalive > 0).then(|| Span::secs(clients.keepalive)),
             crash_log: self.config.process.crash_log,
+            log_format: self.config.process.log_format,
             connections: self.config.admission.max_clients,
             title: retitled.then(|| config::title(&self.config)),
         });

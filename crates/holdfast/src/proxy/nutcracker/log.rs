@@ -1,8 +1,8 @@
 //! The log, with nutcracker's levels, which may change while it runs.
 
 use super::daemon;
-use machine::Level;
-use shell::{LogSink, RedisLog, Role};
+use machine::{Level, LogFormat};
+use shell::{LogSink, LogStyle, RedisLog};
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,7 +25,7 @@ impl Log {
     /// Opens the log, which also receives crash reports.
     pub(super) fn open(path: Option<&Path>, verbosity: u32) -> Result<Self, String> {
         let open = |path: &Path| {
-            let file = RedisLog::file(path, Role::new('P'), Level::Debug);
+            let file = RedisLog::file(path, LogStyle::new('P', LogFormat::default()), Level::Debug);
             file.map_err(|error| format!("opening log file '{}' failed: {error}", path.display()))
         };
         let file = path.map(open).transpose()?;

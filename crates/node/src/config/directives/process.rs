@@ -1,6 +1,7 @@
 //! The process.
 
 use super::super::directive::{Access, Directive, INT, ignored, supported};
+use super::super::field::{LINE_FORMATS, TIMESTAMP_FORMATS};
 use super::super::kind::Kind;
 use super::super::validators;
 
@@ -17,6 +18,8 @@ pub(super) const ROWS: &[Directive] = &[
     ignored("disable-thp", Kind::Bool, "yes", Access::Fixed),
     ignored("ignore-warnings", Kind::Text, "", Access::Mutable),
     ignored("locale-collate", Kind::Text, "", Access::Mutable),
+    supported("log-format", Kind::Enum(&LINE_FORMATS), "legacy", Access::Mutable, slot!(process.log_format.line)),
+    supported("log-timestamp-format", Kind::Enum(&TIMESTAMP_FORMATS), "legacy", Access::Mutable, slot!(process.log_format.timestamp)),
     supported("logfile", Kind::Bytes, "", Access::Fixed, slot!(process.logfile)),
     supported(
         "loglevel",

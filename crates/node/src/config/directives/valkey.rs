@@ -107,13 +107,6 @@ pub(super) const ROWS: &[Directive] = &[
         Access::Mutable,
     )
     .hidden(),
-    ignored("log-format", Kind::Enum(&["legacy", "logfmt", "json"]), "legacy", Access::Mutable),
-    ignored(
-        "log-timestamp-format",
-        Kind::Enum(&["legacy", "iso8601", "milliseconds"]),
-        "legacy",
-        Access::Mutable,
-    ),
     ignored("lua-enable-insecure-api", Kind::Bool, "no", Access::Mutable)
         .or("lua-enable-deprecated-api")
         .hidden(),
