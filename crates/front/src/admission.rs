@@ -4,7 +4,7 @@
 //! [`Admission::limits`], named by [`Renames::find`], validated by [`resolve`] and authorized by
 //! [`Admission::check`]. A request that names no command is shown to [`reject_http`].
 
-use crate::acl::{Acl, User};
+use crate::acl::Acl;
 use crate::connection::{unknown_command, unknown_subcommand, wrong_arity};
 use crate::gate;
 use crate::renames::Renames;
@@ -117,25 +117,30 @@ impl Admission {
             out.queue(conn, DENIED.as_bytes());
         } else {
             sessions.open(conn, peer.clone(), now, user);
-            if let Some((user, session)) = self.certified_user(out).zip(sessions.get_mut(conn)) {
-                session.set_user(Arc::clone(user));
-                session.set_closed(gate::AUTH, false);
-            }
+            self.log_in_by_certificate(sessions, conn, out);
             return true;
         }
         out.close_after_flush(conn);
         false
     }
 
-    /// The enabled user that the certificate of the connection being accepted names.
-    fn certified_user(&self, out: &mut Out) -> Option<&Arc<User>> {
-        let certificate = out.take_client_certificate()?;
+    /// Authenticates a new session as the enabled user that its certificate names, if any.
+    fn log_in_by_certificate(&self, sessions: &mut Sessions, conn: ConnId, out: &mut Out) {
+        let Some(certificate) = out.take_client_certificate() else { return };
         let names = match self.certificate_user {
-            CertificateUser::Off => return None,
+            CertificateUser::Off => return,
             CertificateUser::CommonName => Vec::from_iter(certificate.common_name),
             CertificateUser::Uri => certificate.uris,
         };
-        names.iter().filter_map(|name| self.acl.user(name.as_bytes())).find(|it| it.is_enabled())
+        let mut users = names.iter().filter_map(|name| self.acl.user(name.as_bytes()));
+        let Some(user) = users.find(|user| user.is_enabled()) else {
+            sessions.unmatched_certificates += u64::from(!names.is_empty());
+            return;
+        };
+        if let Some(session) = sessions.get_mut(conn) {
+            session.set_user(Arc::clone(user));
+            session.set_closed(gate::AUTH, false);
+        }
     }
 
     /// A copy for a proxy, whose clients' permissions are checked by the servers.

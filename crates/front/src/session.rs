@@ -388,6 +388,8 @@ pub struct Sessions {
     by_conn: Vec<Option<Box<Session>>>,
     by_id: BTreeMap<u64, ConnId>,
     last_id: u64,
+    /// `acl_access_denied_tls_cert`: clients whose certificate has named no enabled user.
+    pub unmatched_certificates: u64,
 }
 
 impl Sessions {

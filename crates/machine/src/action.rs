@@ -389,8 +389,8 @@ pub enum Action {
         /// Text, one line.
         text: String,
     },
-    /// Resets [`ProcessMetrics::max_turn_us`](crate::ProcessMetrics::max_turn_us).
-    ResetMaxTurn,
+    /// Resets [`ProcessMetrics::turns`](crate::ProcessMetrics::turns).
+    ResetTurnStats,
     /// Asks the allocator to return unused pages to the OS in the background.
     PurgeMemory,
     /// Reports that the server is ready, for example to a supervisor.

@@ -1,6 +1,6 @@
 //! The events that a driver delivers to a state machine.
 
-use crate::{Address, AnyMessage, Ticket, Token};
+use crate::{Address, AnyMessage, Span, Ticket, Token};
 use alloc::{string::String, sync::Arc, vec::Vec};
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
@@ -176,12 +176,33 @@ pub struct ProcessMetrics {
     pub executable: String,
     /// Kernel name, release and architecture (`Linux 6.1.0 x86_64`).
     pub os: String,
-    /// The longest event-loop iteration since the last reset, in microseconds.
-    pub max_turn_us: u64,
+    /// The event-loop iterations since the last reset.
+    pub turns: TurnStats,
     /// Bytes read from the network since the start.
     pub net_input: u64,
     /// Bytes written to the network since the start.
     pub net_output: u64,
+}
+
+/// The number and duration of event-loop iterations, without the time spent waiting for events.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct TurnStats {
+    /// How many there were.
+    pub count: u64,
+    /// Their total duration.
+    pub total: Span,
+    /// The longest one.
+    pub longest: Span,
+}
+
+impl TurnStats {
+    /// Counts an iteration.
+    #[inline]
+    pub fn record(&mut self, duration: Span) {
+        self.count += 1;
+        self.total.0 += duration.0;
+        self.longest = self.longest.max(duration);
+    }
 }
 
 /// An input to a state machine.

@@ -60,7 +60,7 @@ pub use action::{
 };
 pub use event::{
     Capacity, ChildStatus, CloseReason, ConnId, Event, FileError, FileErrorKind, FileOutput,
-    NetError, Peer, ProcessMetrics, Signal,
+    NetError, Peer, ProcessMetrics, Signal, TurnStats,
 };
 pub use log_format::{LineFormat, LogFormat, TimestampFormat};
 pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};

@@ -25,7 +25,7 @@ use crate::config::Extent;
 use crate::node::Node;
 use crate::request::RequestContext;
 use front::Session;
-use machine::{Action, Out};
+use machine::{Action, Out, TurnStats};
 use store::events::Event;
 use wire::command::{self, CommandId};
 use wire::reply::Reply;
@@ -54,7 +54,7 @@ impl Node {
                 reply.bulk((now.wall.0 % 1_000_000).to_string().as_bytes());
             }
             CommandId::Info => {
-                let text = self.info(&args[1..], session, now, cx.out);
+                let text = self.info(&args[1..], Some(session), now, cx.out);
                 reply.verbatim(*b"txt", text.as_bytes());
             }
             CommandId::ConfigGet => config::get(&self.settings(), &args[2..], reply),
@@ -162,8 +162,10 @@ impl Node {
         self.memory.reset();
         self.slot_stats.reset();
         self.replica_links.reset_counts();
-        self.metrics.max_turn_us = 0;
-        out.act(Action::ResetMaxTurn);
+        self.scripting.reset_evicted();
+        self.sessions.unmatched_certificates = 0;
+        self.metrics.turns = TurnStats::default();
+        out.act(Action::ResetTurnStats);
     }
 
     /// Empties the databases. Returns false, after an error reply, if the arguments are invalid.

@@ -430,7 +430,9 @@ impl Node {
         self.refresh_certificates(now, out);
         let Traffic { repl_input, repl_output, .. } = self.statistics.traffic;
         let (input, output) = (self.metrics.net_input, self.metrics.net_output);
-        let totals = [self.statistics.processed, input, output, repl_input, repl_output];
+        let (turns, busy_us) = (self.metrics.turns.count, self.metrics.turns.total.as_micros());
+        let totals =
+            [self.statistics.processed, input, output, repl_input, repl_output, turns, busy_us];
         self.statistics.rates.sample(now.mono, totals);
         if let Some(clustering) = &mut self.clustering {
             clustering.request_report();

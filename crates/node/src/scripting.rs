@@ -30,6 +30,8 @@ pub(crate) struct Scripting {
     /// Created with the first script, and taken out while a script runs.
     engine: Option<Box<Engine>>,
     cache: ScriptCache,
+    /// `evicted_scripts`.
+    evicted: u64,
     libraries: Libraries,
     /// The script that has paused.
     run: Option<Box<ScriptRun>>,
@@ -59,7 +61,7 @@ impl Scripting {
         };
         let engine = engine(&mut self.engine, version)?;
         let flags = self.cache.add(name, text, engine)?;
-        self.cache.trim(engine);
+        self.evicted += u64::from(self.cache.trim(engine));
         Ok(flags)
     }
 
@@ -216,6 +218,16 @@ impl Scripting {
     pub(crate) fn deadline(&self, timeout: u64) -> Option<Instant> {
         let run = self.run.as_ref().filter(|_| !self.slow && timeout > 0)?;
         Some(run.began.mono + machine::Span::millis(timeout))
+    }
+
+    /// How many EVAL scripts have been evicted from the cache.
+    pub(crate) fn evicted(&self) -> u64 {
+        self.evicted
+    }
+
+    /// Resets that count, for CONFIG RESETSTAT.
+    pub(crate) fn reset_evicted(&mut self) {
+        self.evicted = 0;
     }
 
     /// Returns the memory used by function libraries.

@@ -54,8 +54,8 @@ pub(crate) struct Statistics {
     pub rejected_connections: u64,
     /// `total_error_replies`.
     pub error_replies: u64,
-    /// The number of protocol errors.
-    pub protocol_errors: u64,
+    /// The ticks of commands within a transaction or script, which EXEC or EVAL counts again.
+    pub nested_ticks: u64,
     /// The latency monitor.
     pub latency: Latency,
     /// Per-second rates.
@@ -91,6 +91,8 @@ pub(crate) struct Traffic {
     pub repl_input: u64,
     /// Bytes of snapshots and streams to replicas.
     pub repl_output: u64,
+    /// `client_query_buffer_limit_disconnections`.
+    pub oversized_queries: u64,
 }
 
 /// Counters of the active expiry cycle.
@@ -126,7 +128,7 @@ impl Statistics {
             connections: 0,
             rejected_connections: 0,
             error_replies: 0,
-            protocol_errors: 0,
+            nested_ticks: 0,
             latency: Latency::default(),
             rates: Rates::default(),
             memory_peak: 0,
@@ -196,6 +198,12 @@ impl Statistics {
     /// How often a command ran.
     pub(crate) fn calls(&self, id: CommandId) -> u64 {
         self.commands[id as usize].calls
+    }
+
+    /// The total time of all commands, in microseconds.
+    pub(crate) fn command_micros(&self) -> u64 {
+        let ticks: u64 = self.commands.iter().map(|stats| stats.ticks).sum();
+        self.micros(ticks.saturating_sub(self.nested_ticks)) as u64
     }
 
     /// The commands that were called or refused, with their counts.

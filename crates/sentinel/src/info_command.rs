@@ -57,6 +57,7 @@ impl Sentinel {
                     field("pubsub_channels", &channels);
                     field("pubsub_patterns", &patterns);
                     self.acl.log.counters().for_each(|(name, count)| field(name, &count));
+                    field("acl_access_denied_tls_cert", &self.sessions.unmatched_certificates);
                 }
                 _ => self.sentinel_section(now.mono, &mut field),
             }

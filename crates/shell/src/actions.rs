@@ -78,7 +78,7 @@ impl<M: Machine> Driver<M> {
             Action::Kill { ticket } => self.offload.programs.kill(ticket),
             Action::Message { to, letter } => self.mailboxes.send(self.address, to, letter),
             Action::Log { level, text } => (self.callbacks.log)(level, &text),
-            Action::ResetMaxTurn => self.metrics.max_turn_us = 0,
+            Action::ResetTurnStats => self.metrics.turns = machine::TurnStats::default(),
             Action::PurgeMemory => {
                 if let Some(allocator) = self.callbacks.memory {
                     (allocator.purge)();

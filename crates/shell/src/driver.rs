@@ -451,8 +451,7 @@ impl<M: Machine> Driver<M> {
         self.background.ask(self.out.take_more_work());
         self.flush_turn();
         self.conns.recycle();
-        let turn = monotonic().since(began).as_micros();
-        self.metrics.max_turn_us = self.metrics.max_turn_us.max(turn);
+        self.metrics.turns.record(monotonic().since(began));
     }
 
     /// Applies the state machine's process settings, as far as the OS allows.

@@ -83,7 +83,7 @@ impl Process {
             Action::Log { level, text } => {
                 core.record(Some(self.host), format!("machine {} {level:?}: {text}", self.id));
             }
-            Action::ResetMaxTurn => self.metrics.max_turn_us = 0,
+            Action::ResetTurnStats => self.metrics.turns = machine::TurnStats::default(),
             // There is no allocator of its own.
             Action::PurgeMemory => {}
             // A packet here is as large as what is written at once.

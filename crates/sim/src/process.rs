@@ -214,8 +214,7 @@ impl Process {
         let spent = self.out.ticks() - start;
         let work = TURN + spent + input as u64 / 2 + u64::from(units) * UNIT;
         self.busy_until = self.busy_until.max(core.time) + work;
-        self.metrics.max_turn_us =
-            self.metrics.max_turn_us.max((self.busy_until - core.time) / 1000);
+        self.metrics.turns.record(machine::Span(self.busy_until - core.time));
         let more = self.out.take_more_work();
         if let Some(percent) = more {
             // Kept for the next turn's end.

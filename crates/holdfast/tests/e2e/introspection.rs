@@ -230,3 +230,30 @@ fn slowlog_and_latency_histograms_record_commands() {
     assert!(histogram.contains("get [calls :1 histogram_usec ["), "{histogram}");
     assert!(histogram.contains("set [calls :1 histogram_usec ["), "{histogram}");
 }
+
+#[test]
+fn event_loop_fields_count_a_nested_command_once() {
+    let server = Server::with(&["--enable-debug-command", "yes"]);
+    let mut client = server.client();
+    for line in ["MULTI", "DEBUG SLEEP 0.05", "EXEC"] {
+        client.line(line);
+    }
+    client.call(&["EVAL", "redis.call('SETRANGE', 'key', 8000000, 'x')", "0"]);
+    let info = client.line("INFO all");
+    let number = |name: &str, before: &str| -> i64 {
+        let line = info.lines().find(|line| line.starts_with(name)).expect(name);
+        let digits = line.split_once(before).expect(before).1.split(',').next();
+        digits.and_then(|digits| digits.parse().ok()).expect("a number")
+    };
+    let outer = ["cmdstat_multi", "cmdstat_exec", "cmdstat_eval"].map(|name| number(name, "usec="));
+    let others = info.lines().filter(|line| line.starts_with("cmdstat_ping"));
+    let others: i64 = others.map(|line| number(line, "usec=")).sum();
+    let difference = number("eventloop_duration_cmd_sum", ":") - outer.iter().sum::<i64>() - others;
+    // Each total is rounded.
+    assert!(difference.abs() <= 4, "{info}");
+    until("the iteration is reported", || {
+        let values = client.infos(["eventloop_cycles", "eventloop_duration_sum"]);
+        let [cycles, micros] = values.map(|value| value.parse::<u64>().expect("a number"));
+        (cycles >= 4 && micros >= 50_000).then_some(())
+    });
+}

@@ -1,9 +1,12 @@
 //! The fields that monitoring tools read by name, compared with Redis.
 
 use std::fs;
+use std::io::Write;
+use std::net::TcpStream;
 use std::process::Command;
-use testkit::client::Client;
-use testkit::{Program, Server, TestDir, holdfast, until};
+use testkit::client::{Client, request, show};
+use testkit::{Program, Server, ServerOptions, TestDir, holdfast, until};
+use wire::value::Value;
 
 /// Section and name of every field.
 fn fields(client: &mut Client, line: &str) -> Vec<(String, String)> {
@@ -83,4 +86,76 @@ fn monitored_fields_have_correct_values() {
     theirs.client().call(&["FUNCTION", "LOAD", library]);
     other.line(&format!("REPLICAOF 127.0.0.1 {}", theirs.port));
     until("it has the library", || (other.info("number_of_libraries") == "1").then_some(()));
+}
+
+/// The names in a reply of INFO, CLIENT INFO or MEMORY STATS.
+fn names(server: &Server, line: &str) -> Vec<String> {
+    let mut client = server.client();
+    client.line("SET key value");
+    match client.ask(&line.split(' ').collect::<Vec<_>>()) {
+        Value::Array(items) => items.iter().step_by(2).map(show).collect(),
+        _ if line.starts_with("INFO") => fields(&mut client, line).into_iter().map(|it| it.1).collect(),
+        text => show(&text).split(' ').filter_map(|it| Some(it.split_once('=')?.0.into())).collect(),
+    }
+}
+
+#[test]
+fn every_field_that_both_redis_8_and_valkey_have_is_reported() {
+    let servers = [Program::Holdfast, Program::Redis88, Program::Valkey]
+        .map(|program| ServerOptions::new(program).args(&["--save", ""]).start());
+    for line in ["INFO", "CLIENT INFO", "MEMORY STATS"] {
+        let [ours, mut missing, valkey] = servers.each_ref().map(|server| names(server, line));
+        assert!(missing.len() > 20, "{line}: {missing:?}");
+        // Both list a built-in module.
+        missing.retain(|name| valkey.contains(name) && !ours.contains(name) && name != "module");
+        assert_eq!(missing, [""; 0], "{line}");
+    }
+    for server in servers {
+        let listener = format!("name=tcp,bind=127.0.0.1,port={}", server.port);
+        assert_eq!(server.client().info("listener0"), listener);
+    }
+}
+
+#[test]
+fn subscribers_evicted_scripts_and_oversized_queries_are_counted_as_by_valkey() {
+    for program in [Program::Holdfast, Program::Valkey] {
+        let limit = ["--save", "", "--client-query-buffer-limit", "1mb"];
+        let server = ServerOptions::new(program).args(&limit).start();
+        let (mut client, mut subscriber) = (server.client(), server.client());
+        subscriber.line("SUBSCRIBE news");
+        (0..503).for_each(|number| drop(client.call(&["EVAL", &format!("return {number}"), "0"])));
+        let mut oversized = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
+        // The server may close the connection first.
+        let _ = oversized.write_all(&request(&["SET", "key", &"x".repeat(4 << 20)]));
+        let names =
+            ["pubsub_clients", "evicted_scripts", "client_query_buffer_limit_disconnections"];
+        until("the client is disconnected", || (client.info(names[2]) != "0").then_some(()));
+        assert_eq!(client.infos(names), ["1", "3", "1"], "{}", server.name);
+        client.line("CONFIG RESETSTAT");
+        assert_eq!(client.infos(names), ["1", "0", "0"], "{}", server.name);
+    }
+}
+
+#[test]
+fn log_lines_have_valkeys_formats() {
+    let servers = [Program::Holdfast, Program::Valkey].map(|program| {
+        let options = ServerOptions::new(program).wrapper(&["env", "TZ=ZONE-5:30"]);
+        options.args(&["--save", ""]).start()
+    });
+    for format in ["json", "logfmt", "legacy"] {
+        for time in ["iso8601", "milliseconds", "legacy"] {
+            let [ours, theirs] = servers.each_ref().map(|server| {
+                let mut client = server.client();
+                client.line(&format!("CONFIG SET log-format {format} log-timestamp-format {time}"));
+                let marker = format!("<{format} {time}>");
+                let script = "redis.log(redis.LOG_WARNING, ARGV[1])";
+                client.call(&["EVAL", script, "0", &format!("{marker} \"a\"=\té")]);
+                let find = |log: String| log.lines().find(|it| it.contains(&marker)).map(String::from);
+                let line = until("it is logged", || find(server.dir.log()));
+                assert_eq!(line.contains("+05:30"), time == "iso8601", "{line}");
+                line.replacen(&server.pid().to_string(), "", 1).replace(char::is_numeric, "0")
+            });
+            assert_eq!(ours, theirs);
+        }
+    }
 }

@@ -22,34 +22,31 @@ pub(super) struct ClientCounts {
     /// Clients that watch keys, and the number of watched keys.
     pub(super) watching: usize,
     pub(super) watched: usize,
+    /// Clients with subscriptions.
+    pub(super) subscribed: usize,
     /// The largest query buffer, in bytes.
     pub(super) largest_input: usize,
-    /// Bytes used by all clients, excluding output.
-    pub(super) memory: usize,
 }
 
 impl Node {
-    /// Counts the clients, including the caller.
-    pub(super) fn count_clients(&self) -> ClientCounts {
+    /// Counts the clients, including the caller, whose session is out of the table.
+    pub(super) fn count_clients(&self, asking: Option<&Session>) -> ClientCounts {
         let (waiting, bounded) = self.waits.count();
         let replicas = self.replica_links.replicas().iter().count();
         let (blocked, timed) = self.blocking.count();
         let mut census = ClientCounts {
-            connected: self.sessions.len().saturating_sub(replicas).max(1),
+            connected: self.sessions.len().saturating_sub(replicas).max(asking.iter().len()),
             blocked: waiting + self.pause.waiting() + self.migrations.waiting() + blocked,
             timed: bounded + timed,
             ..ClientCounts::default()
         };
-        for session in self.sessions.iter() {
+        for session in self.sessions.iter().chain(asking) {
+            census.subscribed += usize::from(session.push.subscribed.is_some());
             let watched = session.transaction.watched.len();
             census.watching += usize::from(watched > 0);
             census.watched += watched;
             let input = session.decoder.held_bytes();
             census.largest_input = census.largest_input.max(input);
-            census.memory += size_of::<Session>()
-                + input
-                + session.transaction.footprint()
-                + session.waiting.footprint();
         }
         census
     }

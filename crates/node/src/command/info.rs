@@ -40,11 +40,11 @@ impl Node {
         topology.map(|topology| topology.traffic).unwrap_or_default()
     }
 
-    /// The text of INFO for these sections.
+    /// The text of INFO for these sections. `asking` is the caller's session, if a client asks.
     pub(super) fn info(
         &mut self,
         sections: &[&[u8]],
-        asking: &Session,
+        asking: Option<&Session>,
         now: Now,
         out: &mut Out,
     ) -> String {
@@ -59,13 +59,13 @@ impl Node {
                 }
                 // Measuring visits every table, so it is done only for this section.
                 let memory = (name == "memory").then(|| self.measure_memory(asking, out));
-                self.section(name, &memory.unwrap_or_default(), now, out, &mut text);
+                self.section((name, asking), &memory.unwrap_or_default(), now, out, &mut text);
             }
         }
         text
     }
 
-    fn section(&self, name: &str, memory: &MemoryStats, now: Now, out: &Out, text: &mut String) {
+    fn section(&self, (name, asking): (&str, Option<&Session>), memory: &MemoryStats, now: Now, out: &Out, text: &mut String) {
         let title = match name {
             "cpu" => String::from("CPU"),
             _ => name[..1].to_ascii_uppercase() + &name[1..],
@@ -82,7 +82,7 @@ impl Node {
         };
         match name {
             "server" => self.server_section(now, &mut field),
-            "clients" => self.clients_section(out, &mut field),
+            "clients" => self.clients_section(asking, out, &mut field),
             "memory" => memory.section(&self.config, &mut field),
             "persistence" => {
                 self.persistence_section(now, &mut field);
@@ -146,11 +146,27 @@ impl Node {
         field("config_file", &self.config.process.source.path);
         field("io_threads_active", &0);
         field("availability_zone", &self.config.cluster.announce.zone);
+        self.listener_fields(field);
         self.certificates.info(now, field);
     }
 
-    fn clients_section(&self, out: &Out, field: &mut Field<'_>) {
-        let clients = self.count_clients();
+    /// Each kind of listener has a fixed number.
+    fn listener_fields(&self, field: &mut Field<'_>) {
+        let config = &self.config;
+        let binds: String = config.bind.split_whitespace().map(|at| format!(",bind={at}")).collect();
+        if config.port > 0 {
+            field("listener0", &format_args!("name=tcp{binds},port={}", config.port));
+        }
+        if !config.process.unixsocket.is_empty() {
+            field("listener1", &format_args!("name=unix,bind={}", config.process.unixsocket));
+        }
+        if config.tls.port > 0 {
+            field("listener2", &format_args!("name=tls{binds},port={}", config.tls.port));
+        }
+    }
+
+    fn clients_section(&self, asking: Option<&Session>, out: &Out, field: &mut Field<'_>) {
+        let clients = self.count_clients(asking);
         field("connected_clients", &clients.connected);
         field("cluster_connections", &self.bus_traffic().connections);
         field("maxclients", &self.config.admission.max_clients);
@@ -159,6 +175,7 @@ impl Node {
         field("client_recent_max_output_buffer", &outputs.max().unwrap_or(0));
         field("blocked_clients", &clients.blocked);
         field("tracking_clients", &self.tracking.counts()[0]);
+        field("pubsub_clients", &clients.subscribed);
         field("clients_in_timeout_table", &clients.timed);
         field("watching_clients", &clients.watching);
         field("total_watched_keys", &clients.watched);
@@ -230,6 +247,7 @@ impl Node {
         let spent = statistics.micros(expiry.ticks) / 1000.0;
         field("expire_cycle_cpu_milliseconds", &(spent as u64));
         field("evicted_keys", &self.memory.evicted_keys());
+        field("evicted_scripts", &self.scripting.evicted());
         let [total, current] = self.memory.exceeded_millis(now);
         field("total_eviction_exceeded_time", &total);
         field("current_eviction_exceeded_time", &current);
@@ -250,7 +268,14 @@ impl Node {
         field("migrate_cached_sockets", &self.migrations.connections());
         field("total_error_replies", &statistics.error_replies);
         field("unexpected_error_replies", &statistics.unexpected);
+        self.request_stats(field);
+    }
+
+    /// The part of the stats section about rejected requests, I/O and the event loop.
+    fn request_stats(&self, field: &mut Field<'_>) {
+        let statistics = &self.statistics;
         self.acl.log.counters().for_each(|(name, count)| field(name, &count));
+        field("acl_access_denied_tls_cert", &self.sessions.unmatched_certificates);
         // Every payload is validated before use.
         let payloads = [CommandId::Restore, CommandId::RestoreAsking];
         let payloads: u64 = payloads.into_iter().map(|id| statistics.calls(id)).sum();
@@ -259,8 +284,16 @@ impl Node {
         field("total_writes_processed", &statistics.traffic.writes);
         let [overflowed, evicted] = self.limits.counts();
         field("evicted_clients", &evicted);
+        field("client_query_buffer_limit_disconnections", &statistics.traffic.oversized_queries);
         field("client_output_buffer_limit_disconnections", &overflowed);
-        field("max_turn_us", &self.metrics.max_turn_us);
+        let turns = self.metrics.turns;
+        field("eventloop_cycles", &turns.count);
+        field("eventloop_duration_sum", &turns.total.as_micros());
+        field("eventloop_duration_cmd_sum", &statistics.command_micros());
+        let (cycles, busy_us) = (statistics.rates.mean(5), statistics.rates.mean(6));
+        field("instantaneous_eventloop_cycles_per_sec", &cycles);
+        field("instantaneous_eventloop_duration_usec", &busy_us.checked_div(cycles).unwrap_or(0));
+        field("max_turn_us", &turns.longest.as_micros());
     }
 
     fn cpu_section(&self, field: &mut Field<'_>) {
@@ -353,6 +386,8 @@ const ALWAYS_ZERO: &[&str] = &[
     "current_active_defrag_time",
     "io_threaded_reads_processed",
     "io_threaded_writes_processed",
+    "io_threaded_total_prefetch_batches",
+    "io_threaded_total_prefetch_entries",
     "reply_buffer_shrinks",
     "reply_buffer_expands",
 ];

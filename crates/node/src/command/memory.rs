@@ -16,7 +16,7 @@ impl Node {
         session: &Session,
         cx: &mut RequestContext<'_>,
     ) {
-        let stats = self.measure_memory(session, cx.out);
+        let stats = self.measure_memory(Some(session), cx.out);
         let mut reply = Reply::new(cx.buffer, session.protocol);
         match id {
             CommandId::MemoryStats => stats.stats(&self.data.keyspace, &mut reply),
@@ -30,7 +30,7 @@ impl Node {
     }
 
     /// Measures memory use. `asking` is the caller's session, which is out of the table.
-    pub(super) fn measure_memory(&mut self, asking: &Session, out: &mut Out) -> MemoryStats {
+    pub(super) fn measure_memory(&mut self, asking: Option<&Session>, out: &mut Out) -> MemoryStats {
         self.scripting.libraries().sync(&self.data.keyspace.functions, out);
         let clients = (&self.sessions, asking);
         let process = (&self.metrics, self.statistics.memory_peak);

@@ -10,6 +10,11 @@ use machine::{Out, ProcessMetrics};
 use store::keyspace::Keyspace;
 use wire::reply::Reply;
 
+/// jemalloc runs without a muzzy decay time, so unused pages go straight back to the OS.
+const MUZZY_BYTES: u64 = 0;
+/// A table grows by splitting one segment within a command, so none is ever seen rehashing.
+const REHASHING: u64 = 0;
+
 /// Memory statistics at one point in time.
 #[derive(Clone, Default)]
 pub(crate) struct MemoryStats {
@@ -45,7 +50,7 @@ impl Memory {
         &self,
         keyspace: &Keyspace,
         users: &MemoryUsers<'_>,
-        (sessions, asking): (&Sessions, &Session),
+        (sessions, asking): (&Sessions, Option<&Session>),
         (metrics, peak): (&ProcessMetrics, u64),
         out: &Out,
     ) -> MemoryStats {
@@ -65,7 +70,7 @@ impl Memory {
             metrics: metrics.clone(),
             ..MemoryStats::default()
         };
-        for session in sessions.iter().chain([asking]) {
+        for session in sessions.iter().chain(asking) {
             let kind = kind(session, users.replica_links);
             let bytes = client_stats(session, kind, out).footprint(session) as u64;
             let sum = match kind {
@@ -114,6 +119,7 @@ impl MemoryStats {
         field("allocator_allocated", &self.used);
         field("allocator_active", &metrics.memory_active);
         field("allocator_resident", &metrics.memory_kept);
+        field("allocator_muzzy", &MUZZY_BYTES);
         both("total_system_memory", metrics.capacity.host, field);
         script_fields(&self.scripts, &self.functions, field);
         both("maxmemory", config.memory.limit, field);
@@ -130,6 +136,7 @@ impl MemoryStats {
         field("mem_cluster_links", &self.cluster_links);
         field("mem_aof_buffer", &self.aof_buffer);
         field("mem_allocator", &"jemalloc");
+        field("mem_overhead_db_hashtable_rehashing", &REHASHING);
         field("active_defrag_running", &0);
         field("lazyfree_pending_objects", &self.freeing.0);
         field("lazyfreed_objects", &self.freeing.1);
@@ -176,20 +183,22 @@ impl MemoryStats {
             (0..keyspace.databases()).filter(|db| keyspace.len(*db) > 0).collect();
         let keys: usize = databases.iter().map(|db| keyspace.len(*db)).sum();
         let grown = self.used.saturating_sub(startup);
-        reply.map(27 + databases.len());
+        reply.map(31 + databases.len());
         number(reply, "peak.allocated", self.peak);
         number(reply, "total.allocated", self.used);
         number(reply, "startup.allocated", startup);
         number(reply, "replication.backlog", self.backlog.0);
         number(reply, "clients.slaves", self.replicas.0);
         number(reply, "clients.normal", self.clients.0);
-        for name in ["cluster.links", "aof.buffer"] {
-            number(reply, name, 0);
-        }
+        number(reply, "cluster.links", self.cluster_links);
+        number(reply, "aof.buffer", self.aof_buffer);
         number(reply, "lua.caches", self.scripts.source as u64);
         number(reply, "functions.caches", self.functions.source as u64);
-        databases.into_iter().for_each(|db| database_stats(keyspace, db, reply));
+        let tables = databases.into_iter().map(|db| database_stats(keyspace, db, reply)).sum();
+        number(reply, "overhead.db.hashtable.lut", tables);
+        number(reply, "overhead.db.hashtable.rehashing", REHASHING);
         number(reply, "overhead.total", self.used.saturating_sub(dataset));
+        number(reply, "db.dict.rehashing.count", REHASHING);
         number(reply, "keys.count", keys as u64);
         number(reply, "keys.bytes-per-key", grown.checked_div(keys as u64).unwrap_or(0));
         number(reply, "dataset.bytes", dataset);
@@ -202,6 +211,7 @@ impl MemoryStats {
         number(reply, "allocator.allocated", self.used);
         number(reply, "allocator.active", metrics.memory_active);
         number(reply, "allocator.resident", metrics.memory_kept);
+        number(reply, "allocator.muzzy", MUZZY_BYTES);
         for gap in self.overheads() {
             fraction(reply, gap.ratio.0, gap.value());
             reply.bulk(gap.bytes.0.as_bytes());
@@ -224,7 +234,8 @@ fn number(reply: &mut Reply<'_>, name: &str, value: u64) {
     reply.integer(value as i64);
 }
 
-fn database_stats(keyspace: &Keyspace, db: u32, reply: &mut Reply<'_>) {
+/// Writes the overhead of a database's tables, and returns its sum.
+fn database_stats(keyspace: &Keyspace, db: u32, reply: &mut Reply<'_>) -> u64 {
     reply.bulk(format!("db.{db}").as_bytes());
     reply.map(3);
     let (mut main, mut volatile) = (0, 0);
@@ -235,6 +246,7 @@ fn database_stats(keyspace: &Keyspace, db: u32, reply: &mut Reply<'_>) {
     number(reply, "overhead.hashtable.main", main as u64);
     number(reply, "overhead.hashtable.expires", volatile as u64);
     number(reply, "overhead.hashtable.slot-to-keys", 0);
+    (main + volatile) as u64
 }
 
 /// Emits the scripting fields. Scripts and functions have separate Lua VMs.

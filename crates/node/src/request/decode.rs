@@ -245,7 +245,7 @@ impl Node {
         error: &ProtocolError,
         cx: &mut RequestContext<'_>,
     ) {
-        self.statistics.protocol_errors += 1;
+        self.statistics.traffic.oversized_queries += u64::from(*error == ProtocolError::QueryTooLong);
         session.closing = true;
         if !error.is_silent() {
             let start = cx.buffer.len();

@@ -128,9 +128,11 @@ impl Host for ScriptHost<'_> {
             args[0] = spec.name.as_bytes();
             let request = Request { args: &args, ..call.request };
             let call = Call { request, ..call };
-            return self.node.run_from_script(spec, self.session, &call, &mut cx);
+            self.node.run_from_script(spec, self.session, &call, &mut cx);
+        } else {
+            self.node.run_from_script(spec, self.session, &call, &mut cx);
         }
-        self.node.run_from_script(spec, self.session, &call, &mut cx);
+        self.node.statistics.nested_ticks += cx.ticks.saturating_sub(ticks);
     }
 
     fn set_protocol(&mut self, protocol: Protocol) {

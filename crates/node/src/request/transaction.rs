@@ -158,6 +158,7 @@ impl Node {
             session.written.offset = Some(self.stream.end());
         }
         // EXEC's duration includes all its commands.
+        self.statistics.nested_ticks += cx.ticks.saturating_sub(rest.began);
         cx.ticks = rest.began;
     }
 

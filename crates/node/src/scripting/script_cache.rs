@@ -79,8 +79,8 @@ impl ScriptCache {
         Ok(flags)
     }
 
-    /// Evicts the least recently used EVAL script if there are too many.
-    pub(super) fn trim(&mut self, engine: &mut Engine) {
+    /// Evicts the least recently used EVAL script if there are too many. Returns whether it did.
+    pub(super) fn trim(&mut self, engine: &mut Engine) -> bool {
         let last_use = |at: &usize| self.scripts.get(&self.evictable[*at]).map(|entry| entry.used);
         if self.evictable.len() > MAX_EVAL_SCRIPTS
             && let Some(oldest) = (0..self.evictable.len()).min_by_key(last_use)
@@ -88,7 +88,9 @@ impl ScriptCache {
         {
             self.bytes -= entry.text.len();
             engine.forget(entry.script);
+            return true;
         }
+        false
     }
 
     /// Exempts a script from eviction, for SCRIPT LOAD.
