@@ -113,7 +113,7 @@ impl Admission {
         let user = self.acl.default_user();
         if sessions.len() >= capacity.min(self.max_clients as usize) {
             out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
-        } else if self.protected_mode && user.is_nopass() && !is_local(peer) {
+        } else if self.is_local_only() && !is_local(peer) {
             out.queue(conn, DENIED.as_bytes());
         } else {
             sessions.open(conn, peer.clone(), now, user);
@@ -122,6 +122,11 @@ impl Admission {
         }
         out.close_after_flush(conn);
         false
+    }
+
+    /// Whether protected mode rejects remote clients.
+    pub fn is_local_only(&self) -> bool {
+        self.protected_mode && self.acl.default_user().is_nopass()
     }
 
     /// Authenticates a new session as the enabled user that its certificate names, if any.

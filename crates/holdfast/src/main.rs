@@ -5,6 +5,7 @@
 
 mod addresses;
 mod install;
+mod metrics_port;
 mod panics;
 mod process;
 mod proxy;

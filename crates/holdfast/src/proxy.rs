@@ -7,7 +7,9 @@ pub(crate) mod nutcracker;
 mod tls;
 
 use crate::addresses::resolve_host;
+use crate::metrics_port;
 use client::{Credentials, Target};
+use exporter::Program;
 use forwarding::{FORWARDER, SENTINEL};
 use lifecycle::StandaloneProxy;
 use machine::{Address, Level, ListenOn};
@@ -53,6 +55,12 @@ pub(crate) struct Options {
     /// Maximum number of connected clients
     #[arg(long, default_value_t = 10_000)]
     clients: u32,
+    /// HTTP port of /metrics, /healthz and /readyz
+    #[arg(long, value_name = "PORT")]
+    metrics_port: Option<u16>,
+    /// Addresses of the metrics port [default: those of --bind]
+    #[arg(long, value_name = "ADDRESS", requires = "metrics_port")]
+    metrics_bind: Vec<String>,
     #[command(flatten)]
     connection: ConnectionOptions,
     #[command(flatten)]
@@ -62,18 +70,33 @@ pub(crate) struct Options {
 /// Runs the proxy until shutdown. Returns whether it exited successfully.
 pub(crate) fn run(options: &Options) -> Result<bool, String> {
     let tls = ProxyTls::load(&options.listener, &options.connection.tls())?;
+    let post = Mailboxes::new();
     if !options.sentinel.is_empty() {
-        return Ok(run_sentinel_proxy(options, tls)? == 0);
+        let _metrics = start_metrics(options, post.clone(), FORWARDER)?;
+        return Ok(run_sentinel_proxy(options, tls, post)? == 0);
     }
+    let _metrics = start_metrics(options, post.clone(), RELAY)?;
     let Some(file) = &options.file else {
         let endpoints =
             ProxyEndpoints { fronts: vec![cluster(options)?], statistics: None, file: None, tls };
-        return serve(endpoints, options.clients, log(), || {});
+        return serve(endpoints, options.clients, post, log(), || {});
     };
     let fronts = pools(settings(file)?, &mut log())?;
     let endpoints =
         ProxyEndpoints { fronts, statistics: None, file: Some((file.clone(), log())), tls };
-    serve(endpoints, options.clients, log(), || {})
+    serve(endpoints, options.clients, post, log(), || {})
+}
+
+/// Starts the metrics port, if there is one, for the machine that serves the clients.
+fn start_metrics(
+    options: &Options,
+    post: Mailboxes,
+    machine: Address,
+) -> Result<Option<exporter::Server>, String> {
+    let Some(port) = options.metrics_port else { return Ok(None) };
+    let words = if options.metrics_bind.is_empty() { &options.bind } else { &options.metrics_bind };
+    let addresses: Vec<_> = words.iter().map(|word| bound(word)).collect::<Result<_, _>>()?;
+    metrics_port::start(Program::Proxy, (&addresses, port), (post, machine))
 }
 
 /// The listeners and backends of a proxy.
@@ -91,6 +114,7 @@ pub(crate) struct ProxyEndpoints {
 pub(crate) fn serve(
     endpoints: ProxyEndpoints,
     clients: u32,
+    post: Mailboxes,
     log: LogSink,
     ready: impl FnMut() + Send + 'static,
 ) -> Result<bool, String> {
@@ -107,7 +131,6 @@ pub(crate) fn serve(
         host,
     };
     let relay = StandaloneProxy::new(setup, tls.connects());
-    let post = Mailboxes::new();
     let options = shell::Options {
         log,
         ready: Box::new(ready),
@@ -176,7 +199,7 @@ pub(crate) fn at_signal(
 }
 
 /// Forwards clients to the primary that the Sentinels report.
-fn run_sentinel_proxy(options: &Options, tls: ProxyTls) -> Result<i32, String> {
+fn run_sentinel_proxy(options: &Options, tls: ProxyTls, post: Mailboxes) -> Result<i32, String> {
     let bind = options.bind.iter().map(|address| bound(address)).collect::<Result<_, _>>()?;
     let setup = proxy::Setup {
         bind,
@@ -184,7 +207,6 @@ fn run_sentinel_proxy(options: &Options, tls: ProxyTls) -> Result<i32, String> {
         source: None,
         clients: client_capacity(options.clients)?,
     };
-    let post = Mailboxes::new();
     forwarding::start(setup, post.clone(), log()).map_err(|error| error.to_string())?;
     let scout = PrimaryDiscovery::new(DiscoveryConfig {
         sentinels: targets(&options.sentinel, options)?,

@@ -10,13 +10,14 @@ mod supervisor;
 mod syslog;
 mod tls;
 
+use crate::metrics_port;
 use crate::process::{self, PidFile, path_of};
 use crate::proxy::embedded;
 use data_files::DataFiles;
 use machine::Level;
 use node::config::{self, Config};
 use node::{Node, Setup, Stages};
-use shell::{Driver, LogSink, Mailboxes, Options, LogStyle, RedisLog, SPARE_FILES};
+use shell::{Driver, LogSink, LogStyle, Mailboxes, Options, RedisLog, SPARE_FILES};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 use std::process::ExitCode;
@@ -237,8 +238,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let _ = shell::preallocate_fd_table(files + proxy_files.unwrap_or(0));
     let (secret, seed) = (random_bytes()?, u64::from_le_bytes(random_bytes()?));
     let run_id = random_bytes::<20>()?.iter().map(|byte| format!("{byte:02x}")).collect();
-    let stages = stages()?;
-    let post = Mailboxes::new();
+    let (stages, post) = (stages()?, Mailboxes::new());
     let control = config.cluster.enabled.then(|| cluster_bus::setup(&config, seed));
     // Otherwise page faults limit how fast the dataset can grow.
     shell::allocator::start_prefaulting();
@@ -262,6 +262,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         log: logs.sink(Level::Debug)?,
         log_style: Some(logs.style.clone()),
         ready: supervisor::ready_notifier(&logs.process.system.supervised),
+        serve_metrics: metrics_port::on_demand(post.clone(), cluster_bus::NODE),
         mailboxes: post.clone(),
         address: cluster_bus::NODE,
         memory: Some(shell::allocator::ALLOCATOR),

@@ -64,7 +64,10 @@ pub(crate) async fn serve(
 }
 
 /// Reads the whole body, so that no handler waits for a client.
-async fn read_body(request: Request<Incoming>, limits: Limits) -> Result<Request<Body>, StatusCode> {
+async fn read_body(
+    request: Request<Incoming>,
+    limits: Limits,
+) -> Result<Request<Body>, StatusCode> {
     let (head, body) = request.into_parts();
     match timeout(limits.timeout, to_bytes(Body::new(body), limits.bytes)).await {
         Ok(Ok(bytes)) => Ok(Request::from_parts(head, Body::from(bytes))),

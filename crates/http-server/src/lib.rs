@@ -42,7 +42,8 @@ struct Limits {
 }
 
 /// The connections fit into the file descriptors that a server reserves beyond `maxclients`.
-const LIMITS: Limits = Limits { connections: 32, timeout: Duration::from_secs(10), bytes: 64 << 10 };
+const LIMITS: Limits =
+    Limits { connections: 32, timeout: Duration::from_secs(10), bytes: 64 << 10 };
 
 /// Serves `router` on a new thread called `name`.
 ///

@@ -100,6 +100,8 @@ pub enum ListenOn {
     Tcp(SocketAddr),
     /// A TCP address whose clients use TLS. A server certificate must have been loaded.
     Tls(SocketAddr),
+    /// A TCP address of the metrics port. The machine sees none of its connections.
+    Metrics(SocketAddr),
     /// A Unix socket at this path, with these permission bits (0: as the umask leaves them).
     Unix {
         /// File system path.

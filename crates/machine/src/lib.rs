@@ -51,6 +51,7 @@ mod log_format;
 mod out;
 mod output;
 mod rng;
+mod status;
 mod time;
 mod tls;
 
@@ -66,6 +67,7 @@ pub use log_format::{LineFormat, LogFormat, TimestampFormat};
 pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};
 pub use output::{OpenBarriers, Output, OutputBarrier};
 pub use rng::Rng;
+pub use status::{Detail, Status};
 pub use time::{Instant, Now, Span, UnixMicros};
 pub use tls::{
     CertificateInfo, ClientAuth, ClientCertificate, TlsIdentity, TlsInfo, TlsLoaded, TlsSettings,
@@ -94,6 +96,13 @@ pub trait Machine {
         0
     }
 
+    /// Describes the machine for its metrics port. The driver calls this between events, and only
+    /// when another thread asks. It must have no effect that a client or peer can see.
+    fn status(&mut self, now: Now, detail: Detail, out: &mut Out) -> Status {
+        let _ = (now, detail, out);
+        Status::default()
+    }
+
     /// The latest time at which to deliver [`Event::Wake`], if any. Must be O(1): the driver calls
     /// it after every iteration.
     fn deadline(&self) -> Option<Instant>;
@@ -106,6 +115,10 @@ impl<M: Machine + ?Sized> Machine for alloc::boxed::Box<M> {
 
     fn prefetch(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
         (**self).prefetch(inputs)
+    }
+
+    fn status(&mut self, now: Now, detail: Detail, out: &mut Out) -> Status {
+        (**self).status(now, detail, out)
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -1,8 +1,8 @@
 //! The output and actions that a state machine passes to its driver.
 
 use crate::{
-    Action, Address, AnyMessage, ClientCertificate, ConnId, FileOp, Job, Level, LogFormat, OpenBarriers,
-    Output, OutputBarrier, Span, Ticket, TlsSettings,
+    Action, Address, AnyMessage, ClientCertificate, ConnId, FileOp, Job, Level, LogFormat,
+    OpenBarriers, Output, OutputBarrier, Span, Ticket, TlsSettings,
 };
 use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
 use core::fmt::Write;

@@ -17,6 +17,7 @@ mod persistence;
 mod pubsub;
 mod replication;
 mod slot_stats;
+mod status;
 mod wait;
 
 pub(crate) use pubsub::is_subscription;

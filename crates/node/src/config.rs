@@ -325,7 +325,7 @@ pub struct Process {
     pub logfile: Vec<u8>,
 }
 
-/// Directives of the process title, supervision, the OOM score and syslog.
+/// Directives of the process title, supervision, metrics, the OOM score and syslog.
 #[derive(Clone, Debug)]
 pub struct SystemIntegration {
     /// Whether the process is a Sentinel.
@@ -336,6 +336,8 @@ pub struct SystemIntegration {
     pub title: String,
     /// `supervised`: the service manager to notify when the server is ready.
     pub supervised: String,
+    /// `metrics-port`; 0: none.
+    pub metrics_port: u16,
     /// `oom-score-adj` and its values.
     pub oom: OomRule,
     /// `syslog-enabled`.
@@ -376,6 +378,7 @@ impl Default for SystemIntegration {
             set_title: true,
             title: String::from("{title} {listen-addr} {server-mode}"),
             supervised: String::from("no"),
+            metrics_port: 0,
             oom: OomRule::default(),
             syslog: false,
             syslog_ident: String::from("redis"),

@@ -1,5 +1,5 @@
-//! Listening sockets (`bind`, `port`, `tls-port`, `unixsocket`): opened at startup, and rebound by
-//! CONFIG SET.
+//! Listening sockets (`bind`, `port`, `tls-port`, `metrics-port`, `unixsocket`): opened at startup,
+//! and rebound by CONFIG SET.
 
 use crate::config::{self, Change, Config, ConfigSet};
 use core::net::{IpAddr, SocketAddr};
@@ -26,11 +26,19 @@ enum BindAddress {
     Named(String, u16),
 }
 
+/// What a socket serves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Service {
+    Plain,
+    Tls,
+    Metrics,
+}
+
 /// One listening socket.
 #[derive(Clone)]
 struct Listener {
     address: BindAddress,
-    tls: bool,
+    service: Service,
     need: BindPolicy,
     is_listening: bool,
 }
@@ -68,8 +76,8 @@ struct Rebind {
 
 impl Listeners {
     /// Whether clients can connect.
-    fn is_listening(&self) -> bool {
-        self.by_token.values().any(|listener| listener.is_listening)
+    pub(crate) fn is_listening(&self) -> bool {
+        self.by_token.values().any(|it| it.is_listening && it.service != Service::Metrics)
     }
 
     /// Whether a DNS lookup belongs to a listener.
@@ -79,7 +87,7 @@ impl Listeners {
 
     /// Whether a listener's clients use TLS.
     pub(crate) fn uses_tls(&self, token: Token) -> bool {
-        self.by_token.get(&token.0).is_some_and(|listener| listener.tls)
+        self.by_token.get(&token.0).is_some_and(|listener| listener.service == Service::Tls)
     }
 
     /// Whether a CONFIG SET waits for sockets.
@@ -95,23 +103,33 @@ impl Listeners {
     }
 }
 
-/// Returns the sockets that `bind`, `port` and `tls-port` specify.
+/// Returns the sockets that `bind` and the ports specify.
 fn configured_listeners(config: &Config) -> Vec<Listener> {
-    let on_port = |(port, tls)| {
+    let on_port = |(port, service)| {
         config::cluster::bound(&config.bind).map(move |(word, must)| {
             let need = if must { BindPolicy::Required } else { BindPolicy::Optional };
             let place = match config::cluster::address(word) {
                 Some(ip) => BindAddress::At(SocketAddr::new(ip, port)),
                 None => BindAddress::Named(word.into(), port),
             };
-            Listener { address: place, tls, need, is_listening: false }
+            Listener { address: place, service, need, is_listening: false }
         })
     };
-    config.client_ports().flat_map(on_port).collect()
+    // The metrics port is first, so that the server does not report readiness before it fails.
+    let ports = [
+        (config.process.system.metrics_port, Service::Metrics),
+        (config.port, Service::Plain),
+        (config.tls.port, Service::Tls),
+    ];
+    ports.into_iter().filter(|(port, _)| *port > 0).flat_map(on_port).collect()
 }
 
-fn listen_on(address: SocketAddr, tls: bool) -> ListenOn {
-    if tls { ListenOn::Tls(address) } else { ListenOn::Tcp(address) }
+fn listen_on(address: SocketAddr, service: Service) -> ListenOn {
+    match service {
+        Service::Plain => ListenOn::Tcp(address),
+        Service::Tls => ListenOn::Tls(address),
+        Service::Metrics => ListenOn::Metrics(address),
+    }
 }
 
 /// The outcome of a listener event, for the node to act on.
@@ -140,7 +158,7 @@ impl Listeners {
         if !config.process.unixsocket.is_empty() {
             let listener = Listener {
                 address: BindAddress::Unix,
-                tls: false,
+                service: Service::Plain,
                 need: BindPolicy::Required,
                 is_listening: false,
             };
@@ -152,11 +170,11 @@ impl Listeners {
     }
 
     fn open(&mut self, listener: Listener, config: &Config, out: &mut Out) -> Token {
-        let (address, tls) = (listener.address.clone(), listener.tls);
+        let (address, service) = (listener.address.clone(), listener.service);
         let token = self.add(Listener { is_listening: false, ..listener });
         let process = &config.process;
         let on = match address {
-            BindAddress::At(at) => listen_on(at, tls),
+            BindAddress::At(at) => listen_on(at, service),
             BindAddress::Named(host, _) => {
                 out.act(Action::Resolve { token, host });
                 return token;
@@ -180,12 +198,12 @@ impl Listeners {
         out: &mut Out,
     ) -> ListenOutcome {
         let listener = self.by_token.get(&token.0);
-        let Some(BindAddress::Named(_, port)) = listener.map(|listener| &listener.address) else {
+        let Some(&Listener { address: BindAddress::Named(_, port), service, .. }) = listener else {
             return ListenOutcome::Pending;
         };
         let best = found.iter().find(|ip| ip.is_ipv4()).or(found.first());
         let Some(ip) = best else { return self.failed(token, NetError::NotFound, config, out) };
-        let on = listen_on(SocketAddr::new(*ip, *port), self.uses_tls(token));
+        let on = listen_on(SocketAddr::new(*ip, port), service);
         out.act(Action::Listen { token, on, backlog: config.process.tcp_backlog });
         ListenOutcome::Pending
     }
@@ -201,7 +219,7 @@ impl Listeners {
         if let Some(listener) = self.by_token.get_mut(&token.0) {
             listener.is_listening = true;
         }
-        if first && !self.failed && !self.announced {
+        if first && self.is_listening() && !self.failed && !self.announced {
             out.log(
                 Level::Notice,
                 format_args!("Server initialized, listening on port {}", config.main_port()),
@@ -249,8 +267,11 @@ impl Listeners {
         }
         self.failed = true;
         if let BindAddress::At(_) | BindAddress::Named(..) = listener.address {
-            let (port, kind) =
-                if listener.tls { (config.tls.port, "tls") } else { (config.port, "tcp") };
+            let (port, kind) = match listener.service {
+                Service::Plain => (config.port, "tcp"),
+                Service::Tls => (config.tls.port, "tls"),
+                Service::Metrics => (config.process.system.metrics_port, "metrics-port"),
+            };
             let text = format_args!("Failed listening on port {port} ({kind}), aborting.");
             out.log(Level::Warning, text);
         }
@@ -259,7 +280,7 @@ impl Listeners {
 
     /// Returns true once, when the server is first listening.
     pub(crate) fn announce(&mut self) -> bool {
-        self.is_listening() && !std::mem::replace(&mut self.announced, true)
+        self.is_listening() && !self.failed && !std::mem::replace(&mut self.announced, true)
     }
 }
 
@@ -285,8 +306,9 @@ impl Listeners {
         let wanted = configured_listeners(config);
         let mut closed = Vec::new();
         let gone = |listener: &Listener| {
-            let stays =
-                wanted.iter().any(|it| it.address == listener.address && it.tls == listener.tls);
+            let stays = wanted
+                .iter()
+                .any(|it| it.address == listener.address && it.service == listener.service);
             !stays && listener.address != BindAddress::Unix
         };
         // Close first: a wildcard address would keep specific addresses from being bound.
@@ -298,8 +320,9 @@ impl Listeners {
             !gone(listener)
         });
         let standing: Vec<_> =
-            self.by_token.values().map(|it| (it.address.clone(), it.tls)).collect();
-        let new = wanted.into_iter().filter(|it| !standing.contains(&(it.address.clone(), it.tls)));
+            self.by_token.values().map(|it| (it.address.clone(), it.service)).collect();
+        let new =
+            wanted.into_iter().filter(|it| !standing.contains(&(it.address.clone(), it.service)));
         let opened: Vec<Token> = new.map(|new| self.open(new, old, out)).collect();
         if opened.is_empty() {
             return Ok(false);
@@ -377,6 +400,7 @@ pub(crate) fn rebound_directive(new: &Config, old: &Config) -> Option<&'static s
     let changes = [
         ("port", new.port != old.port),
         ("tls-port", new.tls.port != old.tls.port),
+        ("metrics-port", new.process.system.metrics_port != old.process.system.metrics_port),
         ("bind", new.bind != old.bind),
     ];
     changes.into_iter().find(|(_, changed)| *changed).map(|(name, _)| name)

@@ -27,8 +27,8 @@ use front::acl::AclState;
 use front::tls::Certificates;
 use front::{Sessions, Subscriptions, Tracking, gate};
 use machine::{
-    Action, Address, ConnId, Event, FileError, FileOutput, Instant, Level, Machine, Now, Out,
-    ProcessMetrics, Span, Ticket, TlsInfo,
+    Action, Address, ConnId, Detail, Event, FileError, FileOutput, Instant, Level, Machine, Now,
+    Out, ProcessMetrics, Span, Status, Ticket, TlsInfo,
 };
 use replication::Target;
 use restart::Mode;
@@ -551,6 +551,10 @@ impl Machine for Node {
             Event::Program { .. } => {}
         }
         self.update_gates();
+    }
+
+    fn status(&mut self, now: Now, detail: Detail, out: &mut Out) -> Status {
+        self.report_status(now, detail, out)
     }
 
     fn deadline(&self) -> Option<Instant> {

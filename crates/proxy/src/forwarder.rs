@@ -5,7 +5,9 @@ use crate::ports::Ports;
 use client::{ConnectAttempt, Route, Target};
 use core::net::IpAddr;
 use front::admission::TOO_MANY_CLIENTS;
-use machine::{Action, ConnId, Event, Instant, Level, Machine, Now, Out, Peer, Span, Token};
+use machine::{
+    Action, ConnId, Detail, Event, Instant, Level, Machine, Now, Out, Peer, Span, Status, Token,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Configuration of a [`Forwarder`].
@@ -301,6 +303,19 @@ impl Machine for Forwarder {
             Event::Wake => self.wake(mono, out),
             _ => {}
         }
+    }
+
+    fn status(&mut self, _: Now, _: Detail, _: &mut Out) -> Status {
+        let is_closed = self.ports.open_routes().next().is_none();
+        let not_ready = is_closed.then_some("no primary known, or port in use");
+        let mut status = Status { not_ready, ..Status::default() };
+        status.field("proxy_clients", self.pairs.count() + self.waiting.len());
+        status.field("proxy_waiting_clients", self.waiting.len());
+        for Route { name, target: Target { host, port }, .. } in self.ports.open_routes() {
+            status.field("route", name);
+            status.field("route_address", format_args!("{host}:{port}"));
+        }
+        status
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -50,6 +50,12 @@ impl Ports {
         self.routes.get(name)
     }
 
+    /// The routes whose ports are open.
+    pub(crate) fn open_routes(&self) -> impl Iterator<Item = &Route> {
+        let is_missing = |route: &Route| self.missing.iter().any(|(name, ..)| *name == route.name);
+        self.routes.values().filter(move |route| !is_missing(route))
+    }
+
     /// Applies a route. Returns whether its target changed or it was removed.
     pub(crate) fn change(&mut self, route: Route, out: &mut Out) -> bool {
         let old = self.routes.remove(&route.name);

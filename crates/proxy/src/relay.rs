@@ -27,6 +27,7 @@ mod resend_buffer;
 mod retry;
 mod split;
 mod statistics;
+mod status;
 mod timeouts;
 mod transaction;
 mod unknown_commands;
@@ -41,7 +42,8 @@ use frontends::Listener;
 use links::{LinkId, Links};
 use login::{LoginId, Logins};
 use machine::{
-    AnyMessage, CloseReason, ConnId, Event, Instant, ListenOn, Machine, Now, Out, Token,
+    AnyMessage, CloseReason, ConnId, Detail, Event, Instant, ListenOn, Machine, Now, Out, Status,
+    Token,
 };
 use migration::Migration;
 use reply_queue::ReplyQueue;
@@ -342,6 +344,10 @@ impl Machine for Relay {
             }
             _ => {}
         }
+    }
+
+    fn status(&mut self, _: Now, detail: Detail, _: &mut Out) -> Status {
+        self.report_status(detail)
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -314,6 +314,14 @@ impl Sentinel {
 
 /// SENTINEL CKQUORUM: whether enough Sentinels are up for the quorum and for a majority.
 fn check_quorum(group: &Group, reply: &mut Reply<'_>) {
+    match quorum_verdict(group) {
+        Ok(text) => reply.simple(&text),
+        Err(text) => reply.error(&text),
+    }
+}
+
+/// The reply of SENTINEL CKQUORUM.
+pub(crate) fn quorum_verdict(group: &Group) -> Result<String, String> {
     let usable = 1 + group.peers.values().filter(|peer| peer.sdown.now.is_none()).count();
     let mut missing = Vec::new();
     if usable < group.quorum {
@@ -325,11 +333,9 @@ fn check_quorum(group: &Group, reply: &mut Reply<'_>) {
             .push("Not enough available Sentinels to reach the majority and authorize a failover");
     }
     match missing.is_empty() {
-        true => reply.simple(&format!(
+        true => Ok(format!(
             "OK {usable} usable Sentinels. Quorum and failover authorization can be reached"
         )),
-        false => {
-            reply.error(&format!("NOQUORUM {usable} usable Sentinels. {}", missing.join(". ")));
-        }
+        false => Err(format!("NOQUORUM {usable} usable Sentinels. {}", missing.join(". "))),
     }
 }

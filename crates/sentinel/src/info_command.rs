@@ -1,5 +1,6 @@
 //! A Sentinel's own INFO reply.
 
+use crate::group::Group;
 use crate::sentinel::Sentinel;
 use front::Mode;
 use machine::{Instant, Now, ProcessMetrics};
@@ -109,11 +110,7 @@ impl Sentinel {
         field("sentinel_scripts_queue_length", &self.scripts.0.len());
         field("sentinel_simulate_failure_flags", &flags);
         for (index, group) in self.groups.values().enumerate() {
-            let status = match (group.odown.now, group.primary.sdown.now) {
-                (Some(_), _) => "odown",
-                (None, Some(_)) => "sdown",
-                (None, None) => "ok",
-            };
+            let status = primary_status(group);
             let address = &group.primary.address;
             let (host, port) = (address.announced_host(self.settings.announce_names), address.port);
             let (name, replicas, voters) = (&group.name, group.replicas.len(), group.voters());
@@ -123,5 +120,14 @@ impl Sentinel {
             );
             field(&format!("master{index}"), &text);
         }
+    }
+}
+
+/// The `status` of a group's primary.
+pub(crate) fn primary_status(group: &Group) -> &'static str {
+    match (group.odown.now, group.primary.sdown.now) {
+        (Some(_), _) => "odown",
+        (None, Some(_)) => "sdown",
+        (None, None) => "ok",
     }
 }

@@ -45,6 +45,7 @@ mod server;
 mod server_info;
 mod set;
 mod settings;
+mod status;
 mod timer;
 mod tls;
 mod vote;

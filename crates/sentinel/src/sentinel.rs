@@ -16,8 +16,8 @@ use core::net::IpAddr;
 use front::acl::AclState;
 use front::{Sessions, Subscriptions};
 use machine::{
-    Action, ConnId, Event, Instant, Level, ListenOn, Machine, NetError, Now, Out, Peer as Ends,
-    Signal, Token,
+    Action, ConnId, Detail, Event, Instant, Level, ListenOn, Machine, NetError, Now, Out,
+    Peer as Ends, Signal, Status, Token,
 };
 use std::collections::BTreeMap;
 use wire::request::encode;
@@ -428,6 +428,10 @@ impl Machine for Sentinel {
         self.send_routes(out);
         self.state.begin(mono, out);
         self.send_messages(out);
+    }
+
+    fn status(&mut self, now: Now, detail: Detail, _: &mut Out) -> Status {
+        self.report_status(now, detail)
     }
 
     fn deadline(&self) -> Option<Instant> {

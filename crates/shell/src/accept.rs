@@ -44,6 +44,7 @@ impl<M: Machine> Driver<M> {
             ListenOn::Tcp(address) => self.further(*address, ListenOn::Tcp),
             ListenOn::Tls(address) => self.further(*address, ListenOn::Tls),
             ListenOn::Unix { .. } => Vec::new(),
+            ListenOn::Metrics(address) => return self.listen_for_metrics(token, *address, backlog),
         };
         let mut made = self.listen_on(token, on, backlog);
         for (on, must) in more {
@@ -58,6 +59,20 @@ impl<M: Machine> Driver<M> {
         self.later.push_back(match made {
             Ok(address) => DeferredEvent::Listening(token, address),
             Err(errno) => DeferredEvent::ListenFailed(token, net::net_error(errno)),
+        });
+    }
+
+    /// Binds an address of the metrics port, and hands the socket to the HTTP server.
+    fn listen_for_metrics(&mut self, token: Token, address: SocketAddr, backlog: u32) {
+        let server = net::tcp_listener(address, backlog).and_then(|listener| {
+            (self.callbacks.serve_metrics)(listener).map_err(|it| net::net_error(net::errno(&it)))
+        });
+        self.later.push_back(match server {
+            Ok(server) => {
+                self.sockets.metrics_servers.insert(token, server);
+                DeferredEvent::Listening(token, Some(address))
+            }
+            Err(why) => DeferredEvent::ListenFailed(token, why),
         });
     }
 
@@ -90,6 +105,7 @@ impl<M: Machine> Driver<M> {
     }
 
     pub(crate) fn unlisten(&mut self, token: Token) {
+        self.sockets.metrics_servers.remove(&token);
         for slot in &mut self.listeners {
             if slot.as_ref().is_some_and(|l| l.token == token) {
                 *slot = None;
@@ -134,7 +150,7 @@ impl<M: Machine> Driver<M> {
         let token = listener.token;
         let peer = match &listener.on {
             ListenOn::Unix { path, .. } => Peer::Unix { path: path.clone() },
-            ListenOn::Tcp(_) | ListenOn::Tls(_) => {
+            ListenOn::Tcp(_) | ListenOn::Tls(_) | ListenOn::Metrics(_) => {
                 net::tune(&fd, self.sockets.keepalive);
                 // The connection is already gone; do not report it.
                 let Ok(peer) = net::peer(&fd) else { return };

@@ -85,7 +85,9 @@ impl<M: Machine> Driver<M> {
                 }
             }
             Action::Ready => (self.callbacks.ready)(),
-            Action::LogAs { role } => self.callbacks.log_style.iter().for_each(|style| style.set_role(role)),
+            Action::LogAs { role } => {
+                self.callbacks.log_style.iter().for_each(|style| style.set_role(role))
+            }
             Action::Stall { span } => std::thread::sleep(Duration::from_nanos(span.0)),
             Action::Crash { how } => crash::trigger(how),
             Action::Exit { status } => self.exit = Some(status),

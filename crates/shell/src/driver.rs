@@ -7,7 +7,7 @@ use crate::connect::Race;
 use crate::files::Files;
 use crate::notifications::{Notification, Notifications, notes};
 use crate::offload::Offload;
-use crate::options::{Allocator, LogSink, Options};
+use crate::options::{Allocator, LogSink, MetricsServer, Options};
 use crate::read_batch::ReadBatch;
 use crate::signals::Signals;
 use crate::tls_conns::TlsConns;
@@ -50,6 +50,8 @@ pub(crate) struct Sockets {
     pub(crate) also_at: Vec<(IpAddr, bool)>,
     pub(crate) races: BTreeMap<Token, Race>,
     pub(crate) tls: TlsConns,
+    /// The HTTP servers of the metrics port, by listener.
+    pub(crate) metrics_servers: BTreeMap<Token, Box<dyn Send>>,
 }
 
 /// The driver's callbacks into the rest of the program.
@@ -57,6 +59,7 @@ pub(crate) struct Callbacks {
     pub(crate) log: LogSink,
     pub(crate) log_style: Option<crate::LogStyle>,
     pub(crate) ready: Box<dyn FnMut() + Send>,
+    pub(crate) serve_metrics: MetricsServer,
     pub(crate) memory: Option<Allocator>,
 }
 
@@ -147,6 +150,7 @@ impl<M: Machine> Driver<M> {
                 log: options.log,
                 log_style: options.log_style,
                 ready: options.ready,
+                serve_metrics: options.serve_metrics,
                 memory: options.memory,
             },
             metrics: process_metrics::constants(),
@@ -156,6 +160,7 @@ impl<M: Machine> Driver<M> {
                 keepalive: options.keepalive,
                 also_at: options.extra_bind,
                 races: BTreeMap::new(),
+                metrics_servers: BTreeMap::new(),
                 tls: TlsConns::new(options.tls, notifier),
             },
             linger: options.linger,
@@ -322,6 +327,11 @@ impl<M: Machine> Driver<M> {
                     self.call(Event::Program { ticket, course })
                 }
                 Notification::Message(from, letter) => self.call(Event::Message { from, letter }),
+                Notification::Status(detail, answer) => {
+                    let status = self.machine.status(self.now, detail, &mut self.out);
+                    answer(&status, &self.metrics);
+                    self.after_call();
+                }
                 Notification::Handshake(outcome) => self.sockets.tls.finished.push_back(*outcome),
             }
         }

@@ -51,7 +51,8 @@ pub use clock::stopwatch;
 pub use driver::Driver;
 pub use log::{LogStyle, RedisLog};
 pub use mailbox::Mailboxes;
-pub use options::{Allocator, LogSink, Options};
+pub use net::tcp_listener;
+pub use options::{Allocator, LogSink, MetricsServer, Options};
 pub use sys::{
     SPARE_FILES, max_open_files, preallocate_fd_table, raise_open_files, shutdown_sockets,
 };

@@ -1,13 +1,16 @@
 //! Message passing between the state machines of one process.
 
 use crate::notifications::{Notification, Notifier};
-use machine::{Address, AnyMessage};
+use machine::{Address, AnyMessage, Detail, ProcessMetrics, Status};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+/// Receives a machine's status, on the machine's thread.
+pub(crate) type StatusCallback = Box<dyn FnOnce(&Status, &ProcessMetrics) + Send>;
+
 enum Mailbox {
     /// The driver has not started yet, so messages are queued.
-    Waiting(Vec<(Address, AnyMessage)>),
+    Waiting(Vec<Notification>),
     Open(Notifier),
 }
 
@@ -25,19 +28,31 @@ impl Mailboxes {
     pub(crate) fn open(&self, address: Address, notifier: Notifier) {
         let mut boxes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(Mailbox::Waiting(messages)) = boxes.remove(&address) {
-            for (from, message) in messages {
-                notifier.send(Notification::Message(from, message));
-            }
+            messages.into_iter().for_each(|message| notifier.send(message));
         }
         boxes.insert(address, Mailbox::Open(notifier));
     }
 
     /// Sends a message from one state machine to another.
     pub fn send(&self, from: Address, to: Address, message: AnyMessage) {
+        self.notify(to, Notification::Message(from, message));
+    }
+
+    /// Asks a machine for its status. `answer` runs in its event loop, so it must be quick.
+    pub fn request_status(
+        &self,
+        of: Address,
+        detail: Detail,
+        answer: impl FnOnce(&Status, &ProcessMetrics) + Send + 'static,
+    ) {
+        self.notify(of, Notification::Status(detail, Box::new(answer)));
+    }
+
+    fn notify(&self, to: Address, notification: Notification) {
         let mut boxes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match boxes.entry(to).or_insert_with(|| Mailbox::Waiting(Vec::new())) {
-            Mailbox::Waiting(messages) => messages.push((from, message)),
-            Mailbox::Open(notifier) => notifier.send(Notification::Message(from, message)),
+            Mailbox::Waiting(messages) => messages.push(notification),
+            Mailbox::Open(notifier) => notifier.send(notification),
         }
     }
 }

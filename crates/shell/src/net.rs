@@ -9,7 +9,7 @@ use rustix::net::{
 };
 use std::fs::{self, Permissions};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub(crate) fn listener(
 ) -> Result<(OwnedFd, Option<SocketAddr>), Errno> {
     let backlog = i32::try_from(backlog).unwrap_or(i32::MAX);
     match on {
-        ListenOn::Tcp(address) | ListenOn::Tls(address) => {
+        ListenOn::Tcp(address) | ListenOn::Tls(address) | ListenOn::Metrics(address) => {
             let fd = socket_with(family(address), SocketType::STREAM, FLAGS, None)?;
             sockopt::set_socket_reuseaddr(&fd, true)?;
             if address.is_ipv6() {
@@ -57,6 +57,14 @@ pub(crate) fn listener(
             Ok((fd, None))
         }
     }
+}
+
+/// A TCP listener with the options of a driver's own, for use outside a driver.
+///
+/// # Errors
+/// The address cannot be bound.
+pub fn tcp_listener(address: SocketAddr, backlog: u32) -> Result<TcpListener, NetError> {
+    listener(&ListenOn::Tcp(address), backlog).map(|(fd, _)| fd.into()).map_err(net_error)
 }
 
 /// Whether a process listens on a Unix socket, even if its backlog is full.

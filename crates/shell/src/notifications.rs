@@ -1,7 +1,8 @@
 //! The channel by which other threads report to a driver.
 
 use crate::handshakes::Outcome;
-use machine::{Address, AnyMessage, ChildStatus, FileError, FileOutput, Ticket, Token};
+use crate::mailbox::StatusCallback;
+use machine::{Address, AnyMessage, ChildStatus, Detail, FileError, FileOutput, Ticket, Token};
 use mio::Waker;
 use std::collections::VecDeque;
 use std::io;
@@ -17,6 +18,7 @@ pub(crate) enum Notification {
     Resolved(Token, Vec<IpAddr>),
     Program(Ticket, ChildStatus),
     Message(Address, AnyMessage),
+    Status(Detail, StatusCallback),
     Handshake(Box<Outcome>),
 }
 

@@ -2,12 +2,16 @@
 
 use crate::{ChildOptions, Mailboxes};
 use machine::{Address, Level};
-use std::net::IpAddr;
+use std::io;
+use std::net::{IpAddr, TcpListener};
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// Takes log lines.
 pub type LogSink = Box<dyn FnMut(Level, &str) + Send>;
+
+/// Serves the metrics port on a listener, until the result is dropped.
+pub type MetricsServer = Box<dyn FnMut(TcpListener) -> io::Result<Box<dyn Send>> + Send>;
 
 /// Hooks into the allocator.
 #[derive(Clone, Copy)]
@@ -28,6 +32,8 @@ pub struct Options {
     pub log_style: Option<crate::LogStyle>,
     /// Called when the state machine reports that it is ready.
     pub ready: Box<dyn FnMut() + Send>,
+    /// Called for each listener on [`ListenOn::Metrics`](machine::ListenOn::Metrics).
+    pub serve_metrics: MetricsServer,
     /// The allocator, if the program knows it.
     pub memory: Option<Allocator>,
     /// The registry through which machines of this process reach each other.
@@ -57,6 +63,7 @@ impl Default for Options {
             log: Box::new(|_, _| {}),
             log_style: None,
             ready: Box::new(|| {}),
+            serve_metrics: Box::new(|_| Err(io::ErrorKind::Unsupported.into())),
             memory: None,
             mailboxes: Mailboxes::default(),
             address: Address(0),

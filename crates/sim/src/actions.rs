@@ -116,8 +116,8 @@ impl Process {
         let (address, tls) = match on {
             ListenOn::Tcp(address) => (address, false),
             ListenOn::Tls(address) => (address, true),
-            // Unix sockets are not simulated.
-            ListenOn::Unix { .. } => {
+            // Unix sockets and the metrics port are not simulated.
+            ListenOn::Unix { .. } | ListenOn::Metrics(_) => {
                 let failed = Incoming::ListenFailed(token, NetError::Other(0));
                 return self.deliver_after(0, failed, core);
             }

@@ -1,6 +1,6 @@
 //! Startup and shutdown logging for a standalone proxy.
 
-use machine::{Action, Event, Instant, Level, ListenOn, Machine, Now, Out, Signal};
+use machine::{Action, Detail, Event, Instant, Level, ListenOn, Machine, Now, Out, Signal, Status};
 use proxy::{Relay, RelaySetup};
 
 /// Wraps a `Relay` to report readiness and to log its addresses and shutdown signals.
@@ -18,7 +18,7 @@ impl StandaloneProxy {
         let mut awaited: Vec<ListenOn> =
             listen.filter(|(_, must)| *must).map(|(on, _)| on.clone()).collect();
         let name = |on: &ListenOn| match on {
-            ListenOn::Tcp(address) | ListenOn::Tls(address) => address.to_string(),
+            ListenOn::Tcp(at) | ListenOn::Tls(at) | ListenOn::Metrics(at) => at.to_string(),
             ListenOn::Unix { path, .. } => path.clone(),
         };
         let places = awaited.iter().map(name).collect::<Vec<_>>().join(", ");
@@ -33,7 +33,7 @@ impl StandaloneProxy {
     #[cold]
     fn listening(&mut self, address: Option<std::net::SocketAddr>, out: &mut Out) {
         let same = |on: &ListenOn| match on {
-            ListenOn::Tcp(awaited) | ListenOn::Tls(awaited) => address == Some(*awaited),
+            ListenOn::Tcp(at) | ListenOn::Tls(at) | ListenOn::Metrics(at) => address == Some(*at),
             ListenOn::Unix { .. } => address.is_none(),
         };
         let Some(at) = self.awaited.iter().position(same) else { return };
@@ -57,6 +57,10 @@ impl Machine for StandaloneProxy {
             _ => {}
         }
         self.relay.handle(now, event, out);
+    }
+
+    fn status(&mut self, now: Now, detail: Detail, out: &mut Out) -> Status {
+        self.relay.status(now, detail, out)
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -2,9 +2,11 @@
 
 use super::{Logs, acl_file, adjust_open_files_limit, enter_dir, random_bytes, supervisor, tls};
 use crate::addresses::bind_addresses;
+use crate::metrics_port;
 use crate::process::{PRIVATE_VARIABLES, PidFile};
 use crate::proxy::forwarding;
-use machine::{Level, ListenOn};
+use exporter::Program;
+use machine::{Level, ListenOn, TlsInfo};
 use node::config::{Config, SentinelLine};
 use rustix::fs::{Access, access};
 use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
@@ -35,25 +37,16 @@ pub(crate) fn run(
     let _pid_file = PidFile::write(&config).inspect_err(|why| log(Level::Warning, why));
     adjust_open_files_limit(&mut config, &mut log)?;
     let clients_with_proxy = forwarding::client_limit(config.admission.max_clients)?;
-    let (seed, run_id) = (random_bytes()?, random_bytes::<20>()?);
-    let server_config = ServerConfig {
-        listen: listeners(&config),
-        backlog: config.process.tcp_backlog,
-        port: if config.tls.replication { config.replication_port() } else { config.main_port() },
-        tls: config.tls.settings().zip(loaded).map(|(settings, info)| {
-            sentinel::Tls::new(settings, info, config.tls.replication, config.tls.reload_interval)
-        }),
-        source: config.repl.source.parse().ok(),
-        admission: config.admission.clone(),
-        clients_with_proxy: Some(clients_with_proxy),
-        run_id: run_id.iter().map(|byte| format!("{byte:02x}")).collect(),
-        version: wire::REDIS_VERSION,
-        path: config.process.source.path.clone(),
-        forwarder: Some(forwarding::FORWARDER),
-    };
+    let seed = random_bytes()?;
+    let server_config = server_config(&config, loaded, clients_with_proxy)?;
     let post = Mailboxes::new();
+    let bind = bind_addresses(&config);
+    let address = (&bind[..], config.process.system.metrics_port);
+    let metrics =
+        metrics_port::start(Program::Server, address, (post.clone(), forwarding::SENTINEL));
+    let _metrics = metrics.inspect_err(|why| log(Level::Warning, why))?;
     let forwarder = proxy::Setup {
-        bind: bind_addresses(&config),
+        bind,
         backlog: server_config.backlog,
         source: server_config.source,
         clients: clients_with_proxy as usize,
@@ -74,6 +67,30 @@ pub(crate) fn run(
         ..Options::default()
     };
     Ok(Driver::new(machine, options)?.run()?)
+}
+
+/// The directives that a Sentinel shares with a server. `loaded` describes its certificates.
+fn server_config(
+    config: &Config,
+    loaded: Option<TlsInfo>,
+    clients_with_proxy: u32,
+) -> Result<ServerConfig, getrandom::Error> {
+    let run_id = random_bytes::<20>()?;
+    Ok(ServerConfig {
+        listen: listeners(config),
+        backlog: config.process.tcp_backlog,
+        port: if config.tls.replication { config.replication_port() } else { config.main_port() },
+        tls: config.tls.settings().zip(loaded).map(|(settings, info)| {
+            sentinel::Tls::new(settings, info, config.tls.replication, config.tls.reload_interval)
+        }),
+        source: config.repl.source.parse().ok(),
+        admission: config.admission.clone(),
+        clients_with_proxy: Some(clients_with_proxy),
+        run_id: run_id.iter().map(|byte| format!("{byte:02x}")).collect(),
+        version: wire::REDIS_VERSION,
+        path: config.process.source.path.clone(),
+        forwarder: Some(forwarding::FORWARDER),
+    })
 }
 
 /// Checks that the configuration file is writable, since a Sentinel saves its state there.

@@ -233,9 +233,9 @@ fn slowlog_and_latency_histograms_record_commands() {
 
 #[test]
 fn event_loop_fields_count_a_nested_command_once() {
-    let server = Server::with(&["--enable-debug-command", "yes"]);
+    let server = Server::start();
     let mut client = server.client();
-    for line in ["MULTI", "DEBUG SLEEP 0.05", "EXEC"] {
+    for line in ["MULTI", "SETRANGE other 8000000 x", "EXEC"] {
         client.line(line);
     }
     client.call(&["EVAL", "redis.call('SETRANGE', 'key', 8000000, 'x')", "0"]);
@@ -253,7 +253,7 @@ fn event_loop_fields_count_a_nested_command_once() {
     assert!(difference.abs() <= 4, "{info}");
     until("the iteration is reported", || {
         let values = client.infos(["eventloop_cycles", "eventloop_duration_sum"]);
-        let [cycles, micros] = values.map(|value| value.parse::<u64>().expect("a number"));
-        (cycles >= 4 && micros >= 50_000).then_some(())
+        let [cycles, micros] = values.map(|value| value.parse::<i64>().expect("a number"));
+        (cycles >= 4 && micros >= outer[1]).then_some(())
     });
 }

@@ -31,6 +31,7 @@ mod local;
 mod manual;
 mod many_clients;
 mod memory;
+mod metrics;
 mod newer_primary;
 mod os_environment;
 mod process;

@@ -8,10 +8,11 @@ use testkit::{Program, Server, TestDir, holdfast, ports, until};
 use wire::value::Value;
 
 /// The directives that only Holdfast has.
-const OWN: [&str; 5] = [
+const OWN: [&str; 6] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
+    "metrics-port",
     "rdb-format",
     "replica-accept-empty-primary",
 ];

@@ -37,6 +37,7 @@ mod newer_config;
 mod os_environment;
 mod preflight;
 mod process;
+mod prometheus;
 mod proxy;
 mod proxy_files;
 mod proxy_key_distribution;

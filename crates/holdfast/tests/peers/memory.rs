@@ -100,7 +100,18 @@ fn memory_stats_and_info_have_the_fields_of_redis() {
         text.split([' ', '[', ']', '{', '}']).filter(is_name).map(String::from).collect::<Vec<_>>()
     };
     for three in [false, true] {
-        assert_eq!(names(&ours, three), names(&theirs, three));
+        let mut expected = names(&theirs, three);
+        // The fields that Redis 8 and Valkey have added, at their places.
+        for (name, before) in [
+            ("overhead.db.hashtable.lut", "overhead.total"),
+            ("overhead.db.hashtable.rehashing", "overhead.total"),
+            ("db.dict.rehashing.count", "keys.count"),
+            ("allocator.muzzy", "allocator-fragmentation.ratio"),
+        ] {
+            let at = expected.iter().position(|other| other.starts_with(before)).expect(before);
+            expected.insert(at, expected[at].replace(before, name));
+        }
+        assert_eq!(names(&ours, three), expected);
     }
     let fields = |server: &Server, section: &str| {
         let text = server.client().line(&format!("INFO {section}"));

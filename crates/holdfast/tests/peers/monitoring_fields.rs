@@ -94,8 +94,12 @@ fn names(server: &Server, line: &str) -> Vec<String> {
     client.line("SET key value");
     match client.ask(&line.split(' ').collect::<Vec<_>>()) {
         Value::Array(items) => items.iter().step_by(2).map(show).collect(),
-        _ if line.starts_with("INFO") => fields(&mut client, line).into_iter().map(|it| it.1).collect(),
-        text => show(&text).split(' ').filter_map(|it| Some(it.split_once('=')?.0.into())).collect(),
+        _ if line.starts_with("INFO") => {
+            fields(&mut client, line).into_iter().map(|it| it.1).collect()
+        }
+        text => {
+            show(&text).split(' ').filter_map(|it| Some(it.split_once('=')?.0.into())).collect()
+        }
     }
 }
 
@@ -126,7 +130,8 @@ fn subscribers_evicted_scripts_and_oversized_queries_are_counted_as_by_valkey() 
         (0..503).for_each(|number| drop(client.call(&["EVAL", &format!("return {number}"), "0"])));
         let mut oversized = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
         // The server may close the connection first.
-        let _ = oversized.write_all(&request(&["SET", "key", &"x".repeat(4 << 20)]));
+        let queued = request(&["SET", "key", &"x".repeat(200 << 10)]).repeat(20);
+        let _ = oversized.write_all(&[request(&["MULTI"]), queued].concat());
         let names =
             ["pubsub_clients", "evicted_scripts", "client_query_buffer_limit_disconnections"];
         until("the client is disconnected", || (client.info(names[2]) != "0").then_some(()));
@@ -150,9 +155,12 @@ fn log_lines_have_valkeys_formats() {
                 let marker = format!("<{format} {time}>");
                 let script = "redis.log(redis.LOG_WARNING, ARGV[1])";
                 client.call(&["EVAL", script, "0", &format!("{marker} \"a\"=\té")]);
-                let find = |log: String| log.lines().find(|it| it.contains(&marker)).map(String::from);
+                let find =
+                    |log: String| log.lines().find(|it| it.contains(&marker)).map(String::from);
                 let line = until("it is logged", || find(server.dir.log()));
                 assert_eq!(line.contains("+05:30"), time == "iso8601", "{line}");
+                // Valkey's Lua engine is a module, whose name precedes its messages.
+                let line = line.replacen("<lua> ", "", 1);
                 line.replacen(&server.pid().to_string(), "", 1).replace(char::is_numeric, "0")
             });
             assert_eq!(ours, theirs);

@@ -11,6 +11,7 @@ pub(crate) mod command_line;
 pub(crate) mod debug;
 pub(crate) mod failover;
 pub(crate) mod full_sync;
+pub(crate) mod metrics;
 pub(crate) mod proxy;
 pub(crate) mod replication;
 pub(crate) mod replies;

@@ -9,7 +9,7 @@ use cluster::message::DataPlaneState;
 use cluster::topology::UNASSIGNED;
 use cluster::{NodeId, Topology};
 use front::{Mode, Queue, Session};
-use machine::Out;
+use machine::{Now, Out};
 use store::keyspace::DbSlot;
 use wire::command::CommandId;
 use wire::number;
@@ -45,7 +45,7 @@ impl Node {
             CommandId::ClusterSlots => topology_replies::slots(&topology, prefer, tls, &mut reply),
             CommandId::ClusterShards => topology_replies::shards(&topology, prefer, &mut reply),
             CommandId::ClusterInfo => {
-                let unleased = clustering.lacks_lease(cx.now.mono) && !self.pause.is_failover();
+                let unleased = self.is_unleased(cx.now);
                 reply.verbatim(*b"txt", info(&topology, unleased).as_bytes());
             }
             CommandId::ClusterKeyslot => reply.integer(i64::from(slot(args[2]))),
@@ -78,6 +78,12 @@ impl Node {
                 Err(error) => reply.error(error),
             },
         }
+    }
+
+    /// Whether this node rejects writes to its slots because it has no lease.
+    pub(super) fn is_unleased(&self, now: Now) -> bool {
+        let lacks_lease = self.clustering.as_ref().is_some_and(|it| it.lacks_lease(now.mono));
+        lacks_lease && !self.pause.is_failover()
     }
 
     fn count_keys(&self, slot: &[u8], reply: &mut Reply<'_>) {
@@ -197,7 +203,7 @@ fn replicas(topology: &Topology, id: &[u8], tls: bool, reply: &mut Reply<'_>) {
 }
 
 /// CLUSTER INFO. `unleased`: this node rejects writes because it has no lease.
-fn info(topology: &Topology, unleased: bool) -> String {
+pub(super) fn info(topology: &Topology, unleased: bool) -> String {
     let mut counts = [0; 4];
     for owner in topology.owners.iter().filter(|owner| **owner != UNASSIGNED) {
         let owner = &topology.nodes[usize::from(*owner)];

@@ -65,7 +65,14 @@ impl Node {
         text
     }
 
-    fn section(&self, (name, asking): (&str, Option<&Session>), memory: &MemoryStats, now: Now, out: &Out, text: &mut String) {
+    fn section(
+        &self,
+        (name, asking): (&str, Option<&Session>),
+        memory: &MemoryStats,
+        now: Now,
+        out: &Out,
+        text: &mut String,
+    ) {
         let title = match name {
             "cpu" => String::from("CPU"),
             _ => name[..1].to_ascii_uppercase() + &name[1..],
@@ -153,7 +160,8 @@ impl Node {
     /// Each kind of listener has a fixed number.
     fn listener_fields(&self, field: &mut Field<'_>) {
         let config = &self.config;
-        let binds: String = config.bind.split_whitespace().map(|at| format!(",bind={at}")).collect();
+        let binds: String =
+            config.bind.split_whitespace().map(|at| format!(",bind={at}")).collect();
         if config.port > 0 {
             field("listener0", &format_args!("name=tcp{binds},port={}", config.port));
         }

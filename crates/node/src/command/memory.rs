@@ -30,7 +30,11 @@ impl Node {
     }
 
     /// Measures memory use. `asking` is the caller's session, which is out of the table.
-    pub(super) fn measure_memory(&mut self, asking: Option<&Session>, out: &mut Out) -> MemoryStats {
+    pub(super) fn measure_memory(
+        &mut self,
+        asking: Option<&Session>,
+        out: &mut Out,
+    ) -> MemoryStats {
         self.scripting.libraries().sync(&self.data.keyspace.functions, out);
         let clients = (&self.sessions, asking);
         let process = (&self.metrics, self.statistics.memory_peak);

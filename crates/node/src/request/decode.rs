@@ -245,7 +245,8 @@ impl Node {
         error: &ProtocolError,
         cx: &mut RequestContext<'_>,
     ) {
-        self.statistics.traffic.oversized_queries += u64::from(*error == ProtocolError::QueryTooLong);
+        self.statistics.traffic.oversized_queries +=
+            u64::from(*error == ProtocolError::QueryTooLong);
         session.closing = true;
         if !error.is_silent() {
             let start = cx.buffer.len();

@@ -79,6 +79,7 @@ impl Node {
         }
         queue.requests.push(spec, call.request.args, call.request.bodies);
         if queue.requests.bytes() > self.config.admission.max_query {
+            self.statistics.traffic.oversized_queries += 1;
             session.closing = true;
             cx.out.log(
                 Level::Warning,

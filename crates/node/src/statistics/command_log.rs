@@ -99,6 +99,11 @@ impl Log {
         self.entries.len()
     }
 
+    /// The ID and the duration or size of the newest entry.
+    pub(crate) fn newest(&self) -> Option<(u64, u64)> {
+        self.entries.front().map(|entry| (entry.id, entry.value))
+    }
+
     /// Forgets all entries.
     pub(crate) fn clear(&mut self) {
         self.entries.clear();

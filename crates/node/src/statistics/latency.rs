@@ -56,6 +56,13 @@ impl Latency {
         before - self.series.len()
     }
 
+    /// Each event, with the Unix time and the milliseconds of its latest spike.
+    pub(crate) fn spikes(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
+        self.series.iter().filter_map(|(event, series)| {
+            series.samples.back().map(|last| (*event, last.at, last.millis))
+        })
+    }
+
     /// Returns an event's canonical name and samples, ignoring case.
     pub(crate) fn find(&self, name: &[u8]) -> Option<(&'static str, &Series)> {
         let mut series = self.series.iter();

@@ -207,7 +207,7 @@ impl Relay {
         let missing = matches!(why, NetError::AddressNotAvailable | NetError::Other(_));
         if listener.must || !missing {
             let on = match listener.on {
-                ListenOn::Tcp(address) | ListenOn::Tls(address) => address.to_string(),
+                ListenOn::Tcp(at) | ListenOn::Tls(at) | ListenOn::Metrics(at) => at.to_string(),
                 ListenOn::Unix { path, .. } => path,
             };
             out.log(Level::Warning, format_args!("Listening on {on} failed: {why}"));

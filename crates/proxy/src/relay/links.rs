@@ -2,6 +2,7 @@
 
 use super::link::{Link, LinkState, PendingRequest, Traffic};
 use super::login::LoginId;
+use super::status::ServerTotals;
 use client::{ConnectAttempt, Target};
 use machine::{ConnId, Instant, Out, Token};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -32,6 +33,8 @@ pub(crate) struct Links {
     /// Connections with requests to send at the end of the event-loop iteration.
     unsent: Vec<LinkId>,
     count: u64,
+    /// The totals of the connections that have been removed, by server.
+    pub(crate) closed: BTreeMap<u32, ServerTotals>,
     /// Whether new connections use TLS.
     pub(crate) tls: bool,
     /// Cluster nodes that have lost a connection and not answered since. A dying process may still
@@ -169,6 +172,7 @@ impl Links {
         self.get_mut(id)?;
         let (_, link) = self.all[id.at as usize].take()?;
         self.free.push(id.at);
+        self.closed.entry(link.server).or_default().add_traffic(&link);
         match &link.stage {
             LinkState::Connecting(reach) => drop(self.attempts.remove(&reach.token())),
             LinkState::Handshake(conn, _) | LinkState::Ready(conn) => {

@@ -257,6 +257,7 @@ impl Relay {
     /// Handles a failed or closed server connection: retries or fails its pending requests.
     pub(super) fn lost(&mut self, id: LinkId, why: Option<NetError>, now: Now, out: &mut Out) {
         let Some(mut link) = self.links.remove(id, out) else { return };
+        self.links.closed.entry(link.server).or_default().lost += 1;
         let ready = matches!(link.stage, LinkState::Ready(_));
         if let Some(owner) = link.owner
             && let Some(client) = self.client_mut(owner.conn)

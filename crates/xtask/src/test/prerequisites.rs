@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use testkit::tree;
 
 /// A Debian package, and a command that succeeds if it is installed.
-const PACKAGES: [(&str, &str, &[&str]); 10] = [
+const PACKAGES: [(&str, &str, &[&str]); 11] = [
     ("redis-server", "redis-server", &["--version"]),
     ("redis-tools", "redis-cli", &["--version"]),
     ("nutcracker", "nutcracker", &["--version"]),
@@ -16,6 +16,7 @@ const PACKAGES: [(&str, &str, &[&str]); 10] = [
     ("tcl", "tclsh", &["/dev/null"]),
     ("tcl-tls", "sh", &["-c", "echo 'exit [catch {package require tls}]' | tclsh"]),
     ("openssl", "openssl", &["version"]),
+    ("prometheus", "promtool", &["--version"]),
     ("git", "git", &["--version"]),
 ];
 

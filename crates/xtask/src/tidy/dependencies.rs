@@ -37,6 +37,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("tls", &["machine"]),
     ("http-server", &[]),
+    ("exporter", &["machine", "http-server"]),
     ("shell", &["machine", "tls"]),
     // The driver itself knows `machine` alone; its program `sim` runs whole servers.
     ("sim", &["wire", "machine", "client", "node", "cluster", "sentinel", "proxy"]),

@@ -38,6 +38,13 @@ pub(super) const ROWS: &[Directive] = &[
         Access::Mutable,
         slot!(clients.max_memory),
     ),
+    supported(
+        "metrics-port",
+        Kind::Int(0, 65535),
+        "0",
+        Access::Mutable,
+        slot!(process.system.metrics_port),
+    ),
     supported("port", Kind::Int(0, 65535), "6379", Access::Mutable, slot!(port)),
     supported(
         "protected-mode",

@@ -18,8 +18,20 @@ pub(super) const ROWS: &[Directive] = &[
     ignored("disable-thp", Kind::Bool, "yes", Access::Fixed),
     ignored("ignore-warnings", Kind::Text, "", Access::Mutable),
     ignored("locale-collate", Kind::Text, "", Access::Mutable),
-    supported("log-format", Kind::Enum(&LINE_FORMATS), "legacy", Access::Mutable, slot!(process.log_format.line)),
-    supported("log-timestamp-format", Kind::Enum(&TIMESTAMP_FORMATS), "legacy", Access::Mutable, slot!(process.log_format.timestamp)),
+    supported(
+        "log-format",
+        Kind::Enum(&LINE_FORMATS),
+        "legacy",
+        Access::Mutable,
+        slot!(process.log_format.line),
+    ),
+    supported(
+        "log-timestamp-format",
+        Kind::Enum(&TIMESTAMP_FORMATS),
+        "legacy",
+        Access::Mutable,
+        slot!(process.log_format.timestamp),
+    ),
     supported("logfile", Kind::Bytes, "", Access::Fixed, slot!(process.logfile)),
     supported(
         "loglevel",

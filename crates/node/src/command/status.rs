@@ -1,0 +1,121 @@
+//! The node's readiness and statistics for its metrics port, which runs no command to get them.
+
+use super::cluster;
+use crate::clustering::ClusterState;
+use crate::config;
+use crate::node::Node;
+use crate::statistics::LogType;
+use machine::{Detail, Now, Out, Status};
+use replication::Link;
+
+/// The directives that are exported. None of them is a secret or a path.
+const DIRECTIVES: [&str; 10] = [
+    "commandlog-large-reply-max-len",
+    "commandlog-large-request-max-len",
+    "commandlog-reply-larger-than",
+    "commandlog-request-larger-than",
+    "io-threads",
+    "maxclients",
+    "maxmemory",
+    "repl-backlog-size",
+    "slowlog-log-slower-than",
+    "slowlog-max-len",
+];
+
+impl Node {
+    /// Answers [`Machine::status`](machine::Machine::status).
+    pub(crate) fn report_status(&mut self, now: Now, detail: Detail, out: &mut Out) -> Status {
+        let local_only = self.config.admission.is_local_only();
+        let mut status = Status { not_ready: self.not_ready(now), local_only, ..Status::default() };
+        if detail == Detail::Statistics {
+            status.fields = self.info(&[b"all"], None, now, out);
+            self.state_fields(now, &mut status);
+            self.latency_fields(&mut status);
+            self.config_fields(&mut status);
+        }
+        status
+    }
+
+    /// Why clients should use another node, if they should.
+    fn not_ready(&self, now: Now) -> Option<&'static str> {
+        let topology = self.clustering.as_ref().and_then(ClusterState::topology);
+        let link = &self.primary_link;
+        // Once it has been in sync, a replica stays ready while its primary is down or replaced.
+        let may_serve_stale = self.config.replica_serve_stale_data
+            && self.stream.is_synced()
+            && link.last_primary_contact().is_some();
+        let is_syncing = link.link().is_some_and(Link::is_syncing);
+        // A new node is ready, because the tools that create a cluster wait for its nodes.
+        let is_down = topology.is_some_and(|it| !it.ok && it.size > 0) || self.is_unleased(now);
+        let reasons = [
+            (!self.listeners.is_listening(), "starting"),
+            (self.shutdown.is_in_progress(), "shutting down"),
+            (self.files.is_loading(), "loading"),
+            (
+                self.recovery.blocks_clients() || topology.is_some_and(|it| it.recovering),
+                "recovering",
+            ),
+            (self.stream.has_diverged(), "diverged"),
+            (is_syncing || self.is_loading(), "syncing"),
+            (link.is_replica() && !link.is_up() && !may_serve_stale, "primary link down"),
+            (is_down, "cluster down"),
+            (self.scripting.is_slow(), "busy script"),
+        ];
+        reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
+    }
+
+    /// CLUSTER INFO, and conditions that INFO shows only while they hold.
+    fn state_fields(&self, now: Now, status: &mut Status) {
+        if let Some(topology) = self.clustering.as_ref().and_then(ClusterState::topology) {
+            let unleased = self.is_unleased(now);
+            status.fields += &cluster::info(topology, unleased);
+            status.field("write_lease_missing", u8::from(unleased));
+            let open = topology.moving.as_ref().map_or(0, |it| it.to.len() + it.from.len());
+            status.field("open_slots", open);
+            status.field("owns_slots", u8::from(topology.owners.contains(&0)));
+        }
+        status.field("databases", self.data.keyspace.databases());
+        status.field("script_busy", u8::from(self.scripting.is_slow()));
+        status.field("replica_diverged", u8::from(self.stream.has_diverged()));
+        status.field("replica_refused", u8::from(self.primary_link.refused().is_some()));
+        status.field("replica_sync_error", u8::from(self.primary_link.unreadable().is_some()));
+    }
+
+    /// What SLOWLOG, COMMANDLOG and LATENCY report, without the arguments of any command.
+    fn latency_fields(&mut self, status: &mut Status) {
+        let (id, micros) = self.command_logs.log(LogType::Slow).newest().unwrap_or_default();
+        status.field("slowlog_last_id", id);
+        status.field("slowlog_last_usec", micros);
+        for (name, log) in [
+            ("slowlog_length", LogType::Slow),
+            ("large_request_log_length", LogType::LargeRequest),
+            ("large_reply_log_length", LogType::LargeReply),
+        ] {
+            status.field(name, self.command_logs.log(log).len());
+        }
+        for (event, at, millis) in self.statistics.latency.spikes() {
+            status.field(&format!("spike_{event}"), format_args!("time={at},ms={millis}"));
+        }
+        let is_tracked = self.config.latency.tracked;
+        for (spec, stats) in self.statistics.used().filter(|(_, it)| is_tracked && it.calls > 0) {
+            let buckets = self.statistics.histogram(stats).into_iter();
+            let buckets: Vec<_> = buckets.map(|(upto, calls)| format!("{upto}={calls}")).collect();
+            status.field(&format!("histogram_usec_{}", spec.full_name()), buckets.join(","));
+        }
+    }
+
+    fn config_fields(&self, status: &mut Status) {
+        for directive in DIRECTIVES.into_iter().filter_map(config::find) {
+            let value = self.config.value(directive);
+            status.field(&format!("config_{}", directive.name), String::from_utf8_lossy(&value));
+        }
+        let limits = self.config.clients.output;
+        for (class, limit) in
+            [("normal", limits.normal), ("slave", limits.replica), ("pubsub", limits.pubsub)]
+        {
+            let config::OutputLimit { hard, soft, seconds } = limit;
+            let values = format_args!("hard={hard},soft={soft},seconds={seconds}");
+            status.field(&format!("output_limit_{class}"), values);
+        }
+    }
+}

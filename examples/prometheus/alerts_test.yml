@@ -1,0 +1,279 @@
+# Run with `promtool test rules alerts_test.yml`. In each test, only the instance "bad" must alert.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+
+tests:
+  - name: HoldfastDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'up{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "bad cannot be scraped"
+              description: "Check the process, its log and the network."
+  - name: HoldfastNotResponding
+    interval: 1m
+    input_series:
+      - {series: 'redis_up{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'redis_up{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastNotResponding
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "The event loop of bad does not answer"
+              description: "Look for a slow command or a swapping host."
+  - name: HoldfastNotReady
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_ready{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'holdfast_ready{job="holdfast", instance="good"}', values: 1x14 0x5 1x10}
+    alert_rule_test:
+      - alertname: HoldfastNotReady
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has not been ready for 10 minutes"
+              description: "/readyz on its metrics port gives the reason."
+  - name: HoldfastBusyScript
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_script_busy{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_script_busy{job="holdfast", instance="good"}', values: 0x30}
+    alert_rule_test:
+      - alertname: HoldfastBusyScript
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "A script blocks bad"
+              description: "Run SCRIPT KILL or FUNCTION KILL."
+  - name: HoldfastRejectedConnections
+    interval: 1m
+    input_series:
+      - {series: 'redis_rejected_connections_total{job="holdfast", instance="bad"}', values: 0+1x30}
+      - {series: 'redis_rejected_connections_total{job="holdfast", instance="good"}', values: 7x30}
+    alert_rule_test:
+      - alertname: HoldfastRejectedConnections
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad rejects connections"
+              description: "Check maxclients and protected mode."
+  - name: HoldfastCertificateExpiring
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_tls_certificate_expires_in_seconds{job="holdfast", instance="bad", serial="01"}', values: 86400x30}
+      - {series: 'holdfast_tls_certificate_expires_in_seconds{job="holdfast", instance="good", serial="none"}', values: 0x30}
+    alert_rule_test:
+      - alertname: HoldfastCertificateExpiring
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning, serial: "01"}
+            exp_annotations:
+              summary: "A certificate of bad expires within 14 days"
+              description: "Replace it: see docs/operate/tls.md."
+  - name: HoldfastMemoryNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes{job="holdfast", instance="bad"}', values: 95x30}
+      - {series: 'redis_memory_used_bytes{job="holdfast", instance="good"}', values: 95x30}
+      - {series: 'redis_memory_max_bytes{job="holdfast", instance="bad"}', values: 100x30}
+      - {series: 'redis_memory_max_bytes{job="holdfast", instance="good"}', values: 0x30}
+      - {series: 'redis_instance_info{job="holdfast", instance="bad", maxmemory_policy="noeviction"}', values: 1x30}
+      - {series: 'redis_instance_info{job="holdfast", instance="good", maxmemory_policy="noeviction"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastMemoryNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad uses over 90% of maxmemory and does not evict"
+              description: "Raise maxmemory or delete keys before writes are rejected."
+  - name: HoldfastAofWriteFailing
+    interval: 1m
+    input_series:
+      - {series: 'redis_aof_last_write_status{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'redis_aof_last_write_status{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastAofWriteFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "bad cannot write its AOF and rejects writes"
+              description: "Free disk space or repair the disk."
+  - name: HoldfastSnapshotFailing
+    interval: 1m
+    input_series:
+      - {series: 'redis_aof_last_bgrewrite_status{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'redis_aof_last_bgrewrite_status{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastSnapshotFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "The last snapshot or AOF rewrite of bad failed"
+              description: "Its log gives the cause."
+  - name: HoldfastReplicationLinkDown
+    interval: 1m
+    input_series:
+      - {series: 'redis_master_link_up{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'redis_master_link_up{job="holdfast", instance="good"}', values: 1x17 0x1 1x10}
+    alert_rule_test:
+      - alertname: HoldfastReplicationLinkDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad is not replicating from its primary"
+              description: "Check INFO replication and both logs."
+  - name: HoldfastReplicaLagging
+    interval: 1m
+    input_series:
+      - {series: 'redis_connected_slave_offset_bytes{job="holdfast", instance="bad", slave_state="online"}', values: 1000x30}
+      - {series: 'redis_connected_slave_offset_bytes{job="holdfast", instance="good", slave_state="online"}', values: 99999000x30}
+      - {series: 'redis_master_repl_offset{job="holdfast", instance="bad"}', values: 100000000x30}
+      - {series: 'redis_master_repl_offset{job="holdfast", instance="good"}', values: 100000000x30}
+    alert_rule_test:
+      - alertname: HoldfastReplicaLagging
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning, slave_state: "online"}
+            exp_annotations:
+              summary: "A replica of bad lags by over 64 MiB or 10 seconds"
+              description: "A failover would lose those writes. Check the replica and the network."
+  - name: HoldfastRepeatedFullResyncs
+    interval: 1m
+    input_series:
+      - {series: 'redis_replica_resyncs_full{job="holdfast", instance="bad"}', values: 0+1x30}
+      - {series: 'redis_replica_resyncs_full{job="holdfast", instance="good"}', values: 0x5 2x25}
+    alert_rule_test:
+      - alertname: HoldfastRepeatedFullResyncs
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has served several full resyncs in 30 minutes"
+              description: "Increase repl-backlog-size or the output buffer limit of replicas."
+  - name: HoldfastReplicaNeedsAttention
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_replica_diverged{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'holdfast_replica_diverged{job="holdfast", instance="good"}', values: 0x30}
+      - {series: 'holdfast_replica_refusing_resync{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_replica_refusing_resync{job="holdfast", instance="good"}', values: 0x30}
+      - {series: 'holdfast_replica_sync_error{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'holdfast_replica_sync_error{job="holdfast", instance="good"}', values: 0x30}
+    alert_rule_test:
+      - alertname: HoldfastReplicaNeedsAttention
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "bad has diverged, refuses to resync or cannot load a snapshot"
+              description: "INFO replication gives the cause: see docs/operate/troubleshooting.md."
+  - name: HoldfastClusterDown
+    interval: 1m
+    input_series:
+      - {series: 'redis_cluster_state{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'redis_cluster_state{job="holdfast", instance="good"}', values: 0x30}
+      - {series: 'redis_cluster_slots_assigned{job="holdfast", instance="bad"}', values: 16384x30}
+      - {series: 'redis_cluster_slots_assigned{job="holdfast", instance="good"}', values: 0x30}
+    alert_rule_test:
+      - alertname: HoldfastClusterDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "bad reports that the cluster is down"
+              description: "Run holdfast cluster check."
+  - name: HoldfastShardWithoutReplica
+    interval: 1m
+    input_series:
+      - {series: 'redis_connected_slaves{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'redis_connected_slaves{job="holdfast", instance="good"}', values: 0x30}
+      - {series: 'holdfast_cluster_owns_slots{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_cluster_owns_slots{job="holdfast", instance="good"}', values: 0x30}
+    alert_rule_test:
+      - alertname: HoldfastShardWithoutReplica
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "The primary bad has no replica"
+              description: "Restart or add a replica."
+  - name: HoldfastOpenSlots
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_cluster_open_slots{job="holdfast", instance="bad"}', values: 1x70}
+      - {series: 'holdfast_cluster_open_slots{job="holdfast", instance="good"}', values: 0x70}
+    alert_rule_test:
+      - alertname: HoldfastOpenSlots
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has been migrating or importing slots for an hour"
+              description: "Unless a reshard is running, run holdfast cluster fix."
+  - name: HoldfastSentinelPrimaryDown
+    interval: 1m
+    input_series:
+      - {series: 'redis_sentinel_master_status{job="holdfast", instance="bad", master_name="db"}', values: 0x30}
+      - {series: 'redis_sentinel_master_status{job="holdfast", instance="good", master_name="db"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastSentinelPrimaryDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical, master_name: "db"}
+            exp_annotations:
+              summary: "bad sees the primary of db as down"
+              description: "No failover has replaced it. Check the replicas and the quorum."
+  - name: HoldfastSentinelNoQuorum
+    interval: 1m
+    input_series:
+      - {series: 'redis_sentinel_master_ckquorum_status{job="holdfast", instance="bad", master_name="db"}', values: 0x30}
+      - {series: 'redis_sentinel_master_ckquorum_status{job="holdfast", instance="good", master_name="db"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastSentinelNoQuorum
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical, master_name: "db"}
+            exp_annotations:
+              summary: "bad could not fail over db"
+              description: "Restart the missing Sentinels."
+  - name: HoldfastSentinelNoReplica
+    interval: 1m
+    input_series:
+      - {series: 'redis_sentinel_master_ok_slaves{job="holdfast", instance="bad", master_name="db"}', values: 0x30}
+      - {series: 'redis_sentinel_master_ok_slaves{job="holdfast", instance="good", master_name="db"}', values: 2x30}
+    alert_rule_test:
+      - alertname: HoldfastSentinelNoReplica
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning, master_name: "db"}
+            exp_annotations:
+              summary: "bad knows no working replica of db"
+              description: "Restart or add a replica."
+  - name: HoldfastProxyServerEjected
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_proxy_pool_ejected_servers{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_proxy_pool_ejected_servers{job="holdfast", instance="good"}', values: 0x30}
+    alert_rule_test:
+      - alertname: HoldfastProxyServerEjected
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has ejected a server from a pool"
+              description: "Its keys go to other servers until it answers again."
