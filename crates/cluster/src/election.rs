@@ -3,8 +3,10 @@
 use crate::announce::Deferred;
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey};
-use crate::message::ToNode;
+use crate::message::{FailoverCause, Promotion, ToNode};
 use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::{Body, Header, HeartbeatKind, flag, own_flag, packet_flag};
@@ -89,8 +91,8 @@ pub(crate) struct Election {
     logged_stale_data: bool,
     /// The data plane was asked to pause the replication stream.
     frozen: bool,
-    /// The epoch of a won election that the data plane has not been notified of.
-    won: Option<u64>,
+    /// A won election that the data plane has not been notified of.
+    won: Option<Promotion>,
     /// A vote request that arrived before this node had evidence of the primary's exit.
     pub(crate) parked: Option<(Instant, MemberKey, Header)>,
 }
@@ -244,6 +246,7 @@ impl Cluster {
                      option."
                 ),
             );
+            self.report_abort("the data is older than cluster-replica-validity-factor allows", out);
         }
         fresh
     }
@@ -399,13 +402,21 @@ impl Cluster {
         self.election.slowest = self.election.slowest.max(now.mono.since(asked));
         if self.election.votes.len() >= self.quorum() && self.may_elect(now) {
             self.election.due = true;
-            self.win(now, self.election.epoch);
+            self.win(now, self.election.epoch, self.failover_cause(), self.election.votes.len());
         }
     }
 
+    fn failover_cause(&self) -> FailoverCause {
+        let evidence = self.members.my_primary().map(|(_, primary)| &primary.exit_evidence);
+        let failure = evidence.and_then(|evidence| evidence.cause());
+        self.manual.cause().or(failure).unwrap_or(FailoverCause::Timeout)
+    }
+
     /// Replaces the primary, with `epoch` as the config epoch.
-    pub(crate) fn win(&mut self, now: Now, epoch: u64) {
-        let Some((old, _)) = self.members.my_primary() else { return };
+    pub(crate) fn win(&mut self, now: Now, epoch: u64, cause: FailoverCause, votes: usize) {
+        let Some((old, primary)) = self.members.my_primary() else { return };
+        let last_contact = self.manual.paused_since().or(primary.times.last_received);
+        let promotion = Promotion { cause, last_contact, epoch, votes, quorum: self.quorum() };
         let slots = self.inherited_slots(old);
         let me = self.members.my_key();
         // A node that replaced this one in an earlier failover must not win an epoch tie now.
@@ -419,7 +430,7 @@ impl Cluster {
         self.slots.set_all(&slots, Some(me), &mut self.members);
         self.inherit_open();
         self.cluster_view.followed = None;
-        self.election.won = Some(epoch);
+        self.election.won = Some(promotion);
         self.election.stage = ElectionStage::Idle;
         self.election.frozen = false;
         self.grants.reset(now.mono);
@@ -427,13 +438,14 @@ impl Cluster {
 
     /// Logs a won election and promotes the data plane.
     pub(crate) fn finish_promotion(&mut self, now: Now, out: &mut Out) {
-        let Some(epoch) = self.election.won.take() else { return };
+        let Some(promotion) = self.election.won.take() else { return };
+        let epoch = promotion.epoch;
         out.log(Level::Warning, format_args!("Failover election won: I'm the new master."));
         out.log(
             Level::Warning,
             format_args!("configEpoch set to {epoch} after successful failover"),
         );
-        self.send_to_data_plane(ToNode::Promote, out);
+        self.send_to_data_plane(ToNode::Promote(promotion), out);
         self.end_manual(now, out);
     }
 
@@ -453,8 +465,15 @@ impl Cluster {
         if unread && self.election.basis == FailureBasis::Exited {
             self.election.basis = FailureBasis::DrainTimedOut;
         }
-        self.election.stage = ElectionStage::Idle;
+        let stage = core::mem::take(&mut self.election.stage);
         if self.may_elect(now) {
+            let (votes, quorum) = (self.election.votes.len(), self.quorum());
+            let reason = match stage {
+                ElectionStage::Voting(_) => format!("{votes} of {quorum} required votes arrived"),
+                ElectionStage::Saving => "the new epoch was not saved in time".into(),
+                _ => "the replica was not ready to request votes".into(),
+            };
+            self.report_abort(reason, out);
             out.log(
                 Level::Warning,
                 format_args!("Currently unable to failover: Failover attempt expired."),
@@ -468,6 +487,11 @@ impl Cluster {
             let pause = Span::millis(quiet + self.rng.below(RANDOM_DELAY));
             self.election.stage = ElectionStage::Delayed(now.mono + pause);
         }
+    }
+
+    /// Has the data plane record a failed attempt in the event history.
+    pub(crate) fn report_abort(&mut self, reason: impl Into<String>, out: &mut Out) {
+        self.send_to_data_plane(ToNode::FailoverAborted { reason: reason.into() }, out);
     }
 
     fn thaw(&mut self, out: &mut Out) {

@@ -13,6 +13,7 @@
 use crate::cluster::Cluster;
 use crate::link::Probe;
 use crate::members::{Member, MemberKey};
+use crate::message::FailoverCause;
 use alloc::collections::BTreeMap;
 use machine::{CloseReason, Instant, Level, NetError, Now, Out, Span};
 use wire::bus::{HeartbeatKind, flag};
@@ -52,6 +53,8 @@ pub(crate) struct ExitEvidence {
     refusals: [Option<Instant>; 3],
     /// The client port refused a probe too.
     client_port_refused: bool,
+    /// The first sign of the exit was a packet from the restarted process.
+    restarted: bool,
     /// When the next probe is due.
     next: Option<Instant>,
     /// The peers that hold evidence, and when each last reported it.
@@ -62,6 +65,14 @@ impl ExitEvidence {
     /// Whether this node holds evidence itself.
     pub(crate) fn is_held(&self) -> bool {
         matches!(self.stage, Stage::Held(_))
+    }
+
+    /// How this node has learnt of the exit, if it has.
+    pub(crate) fn cause(&self) -> Option<FailoverCause> {
+        match self.restarted {
+            true => Some(FailoverCause::Restart),
+            false => self.is_held().then_some(FailoverCause::Crash),
+        }
     }
 
     fn refused_in_time(&self) -> bool {
@@ -201,6 +212,9 @@ impl Cluster {
 
     /// Handles a member's RECOVERING flag: the process that held the lease has exited.
     pub(crate) fn handle_recovering_peer(&mut self, now: Now, key: MemberKey, out: &mut Out) {
+        if let Some(member) = self.members.get_mut(key) {
+            member.exit_evidence.restarted |= !member.exit_evidence.is_held();
+        }
         if self.members.is_replaceable(key) && self.config.fast_failover {
             self.record_exit(now, key, out);
         }
@@ -227,10 +241,9 @@ impl Cluster {
 
     /// Discards the evidence because a packet arrived from the process.
     pub(crate) fn clear_exit_evidence(&mut self, key: MemberKey) {
-        if let Some(member) = self.members.get_mut(key)
-            && (member.exit_evidence.stage != Stage::None
-                || member.exit_evidence.ended != [false; 2])
-        {
+        let Some(member) = self.members.get_mut(key) else { return };
+        member.exit_evidence.restarted = false;
+        if member.exit_evidence.stage != Stage::None || member.exit_evidence.ended != [false; 2] {
             let held = member.exit_evidence.is_held();
             member.exit_evidence = ExitEvidence::default();
             if held && member.is(flag::PFAIL) {

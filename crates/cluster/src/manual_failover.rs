@@ -15,7 +15,7 @@
 use crate::announce::Deferred;
 use crate::cluster::Cluster;
 use crate::members::MemberKey;
-use crate::message::ToNode;
+use crate::message::{FailoverCause, ToNode};
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::{Body, Header, HeartbeatKind, flag, packet_flag};
 
@@ -61,6 +61,18 @@ impl ManualFailover {
     /// Whether this replica may start an election although its primary has not failed.
     pub(crate) fn is_ready(&self) -> bool {
         self.request.as_ref().is_some_and(|request| request.ready)
+    }
+
+    /// The kind of manual failover that lets this replica start an election, if any.
+    pub(crate) fn cause(&self) -> Option<FailoverCause> {
+        let request = self.request.as_ref().filter(|request| request.ready)?;
+        Some(if request.offset.is_some() { FailoverCause::Manual } else { FailoverCause::Force })
+    }
+
+    /// When this replica sent the MFSTART for which its primary has paused writes.
+    pub(crate) fn paused_since(&self) -> Option<Instant> {
+        let request = self.request.as_ref().filter(|request| request.offset.is_some())?;
+        Some(request.until - TIMEOUT)
     }
 
     /// Whether `epoch` is reserved for the coming election.
@@ -244,6 +256,9 @@ impl Cluster {
         let pausing = self.manual.pausing.as_ref().map(|pausing| pausing.until);
         if request.into_iter().chain(pausing).any(|until| until <= now.mono) {
             out.log(Level::Warning, format_args!("Manual failover timed out."));
+            if request.is_some() {
+                self.report_abort("the manual failover timed out", out);
+            }
             self.end_manual(now, out);
         }
     }

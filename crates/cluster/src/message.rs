@@ -11,6 +11,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use machine::Instant;
 
 /// From the control plane to the data plane.
 #[derive(Clone, Debug)]
@@ -51,7 +52,12 @@ pub enum ToNode {
     /// Replicas from which a copy has failed may be tried again.
     RetryCopies,
     /// Stop replicating and become a primary.
-    Promote,
+    Promote(Promotion),
+    /// This replica has failed to replace its primary.
+    FailoverAborted {
+        /// Why, for the event history.
+        reason: String,
+    },
     /// This replica has left its shard: stop replicating and discard the former primary's data.
     Leave,
     /// Append a slot migration note to the replication stream for the replicas' control planes, and
@@ -180,6 +186,55 @@ pub enum ToCluster {
         /// Each command's arguments after CLUSTER, and the data plane's state.
         commands: Vec<(Vec<Vec<u8>>, DataPlaneState)>,
     },
+}
+
+/// How a replica came to replace its primary, for the event history.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Promotion {
+    /// Why the primary was replaced.
+    pub cause: FailoverCause,
+    /// When it last sent a bus packet or, in a manual failover, was asked to pause writes.
+    pub last_contact: Option<Instant>,
+    /// The new config epoch.
+    pub epoch: u64,
+    /// The votes received.
+    pub votes: usize,
+    /// The votes needed.
+    pub quorum: usize,
+}
+
+/// Why a replica replaces its primary.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FailoverCause {
+    /// The primary's process has exited.
+    Crash,
+    /// The primary stopped answering.
+    Timeout,
+    /// The primary restarted, and its data may be stale.
+    Restart,
+    /// CLUSTER FAILOVER or FAILOVER.
+    Manual,
+    /// CLUSTER FAILOVER FORCE.
+    Force,
+    /// CLUSTER FAILOVER TAKEOVER.
+    Takeover,
+    /// REPLICAOF NO ONE, outside a cluster.
+    Replicaof,
+}
+
+impl FailoverCause {
+    /// The name in the event history.
+    pub fn name(self) -> &'static str {
+        match self {
+            FailoverCause::Crash => "crash",
+            FailoverCause::Timeout => "timeout",
+            FailoverCause::Restart => "restart",
+            FailoverCause::Manual => "manual",
+            FailoverCause::Force => "force",
+            FailoverCause::Takeover => "takeover",
+            FailoverCause::Replicaof => "replicaof",
+        }
+    }
 }
 
 /// What the data plane of a restarted primary knows of its files and its replicas.

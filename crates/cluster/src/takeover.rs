@@ -7,6 +7,7 @@
 
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey};
+use crate::message::FailoverCause;
 use machine::{Instant, Now, Out, Span};
 
 /// Time for the UPDATE packets of voters that answer but grant no lease yet.
@@ -30,7 +31,7 @@ impl Cluster {
         let accepted = self.members.others().all(|(_, member)| member.failover.supports_handoff);
         let primary = self.members.my_primary().map(|(_, primary)| primary);
         let inherited = primary.filter(|it| accepted && it.slots() > 0).map(Member::config_epoch);
-        self.win(now, inherited.unwrap_or(new));
+        self.win(now, inherited.unwrap_or(new), FailoverCause::Takeover, 0);
         self.members.me_mut().failover.provisional =
             inherited.map(|_| Provisional { since: now.mono, answered: None });
     }

@@ -1,4 +1,5 @@
-//! Client sessions, admission checks, ACL, pub/sub, tracking, and the connection commands.
+//! Client sessions, admission checks, ACL, pub/sub, tracking, the connection commands, and the
+//! event history.
 //!
 //! A session belongs to one client connection and holds its decoder, protocol, database, name and
 //! permissions. This crate knows nothing of data, replication or sockets.
@@ -11,6 +12,7 @@ mod client_filter;
 mod client_tracking;
 mod connection;
 mod deferred;
+pub mod event_log;
 pub mod gate;
 mod introspect;
 mod patterns;

@@ -375,6 +375,7 @@ impl Settings {
             ("", ".log"),
             ("appendonlydir-", ""),
             ("dump-", ".rdb"),
+            ("events-", ".log"),
             ("nodes-", ".conf"),
             ("replicas-", ".conf"),
         ];

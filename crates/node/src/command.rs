@@ -71,6 +71,7 @@ impl Node {
                 reply.error("ERR Error unloading module: no such module with that name");
             }
             CommandId::Clusterscan => self.cluster_scan(args, now, reply),
+            CommandId::EventlogGet => self.event_log.get(&args[2..], reply),
             CommandId::Role => self.role(reply),
             CommandId::Bgrewriteaof => self.bgrewriteaof(session, now, reply),
             CommandId::Bgsave => self.bgsave(&args[1..], session, now, cx.out, reply),

@@ -21,6 +21,8 @@ pub(crate) enum FileOwner {
     Aof,
     /// The restart record.
     Recovery,
+    /// The event history.
+    EventLog,
     /// Copies of data that is about to be replaced.
     Rescue,
     /// The empty RDB file after FLUSHALL.
@@ -51,6 +53,7 @@ impl FileOwner {
             Loading,
             Aof,
             Recovery,
+            EventLog,
             Rescue,
             EmptyDump,
             Snapshot,

@@ -2,7 +2,8 @@
 //!
 //! Every change of the dataset passes through `commit`. The other files cover replication (role
 //! changes, the link to the primary, full syncs), persistence (saving, loading, the AOF, restart
-//! recovery), eviction, reconfiguration, control plane messages, push messages and shutdown.
+//! recovery), eviction, reconfiguration, control plane messages, push messages, the event history
+//! and shutdown.
 
 mod aof;
 mod aof_reload;
@@ -14,6 +15,7 @@ mod delete_slots;
 mod eviction;
 mod flushall;
 mod full_sync;
+mod history;
 mod hooks;
 mod loading;
 mod notifications;

@@ -24,11 +24,12 @@ use crate::snapshot::Snapshot;
 use crate::stages::Stages;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
 use front::acl::AclState;
+use front::event_log::EventLog;
 use front::tls::Certificates;
 use front::{Sessions, Subscriptions, Tracking, gate};
 use machine::{
-    Action, Address, ConnId, Detail, Event, FileError, FileOutput, Instant, Level, Machine, Now,
-    Out, ProcessMetrics, Span, Status, Ticket, TlsInfo,
+    Action, Address, CloseReason, ConnId, Detail, Event, FileError, FileOutput, Instant, Level,
+    Machine, Now, Out, ProcessMetrics, Span, Status, Ticket, TlsInfo,
 };
 use replication::Target;
 use restart::Mode;
@@ -116,6 +117,7 @@ pub struct Node {
     pub(crate) recovery: Recovery,
     pub(crate) rescue: SafetyCopy,
     pub(crate) migrations: Migrations,
+    pub(crate) event_log: EventLog,
     /// In cluster mode only.
     pub(crate) clustering: Option<ClusterState>,
 }
@@ -183,6 +185,7 @@ impl Node {
             recovery: Recovery::new(if clustered { Mode::Cluster } else { Mode::Standalone }),
             rescue: SafetyCopy::default(),
             migrations: Migrations::default(),
+            event_log: EventLog::default(),
             clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),
         }
     }
@@ -208,6 +211,7 @@ impl Node {
         self.warn_about_repl_timeout(out);
         self.certificates.log_warnings(now, out);
         self.recovery.begin(self.file_ids.next(), &self.config, out);
+        self.open_history(out);
         self.load_saved(now, out);
         if let Some((host, port)) = self.config.replicaof.clone().rsplit_once(' ') {
             let target = Target { host: host.into(), port: port.parse().unwrap_or(0) };
@@ -323,9 +327,9 @@ impl Node {
         }
     }
 
-    fn closed(&mut self, conn: ConnId, now: Now, out: &mut Out) {
+    fn closed(&mut self, conn: ConnId, why: CloseReason, now: Now, out: &mut Out) {
         if self.primary_link.is_link(conn) {
-            return self.link_closed(now, out);
+            return self.link_closed(why, now, out);
         }
         if self.migrations.owns(conn) {
             return self.migrations.closed(conn, &self.data.keyspace, now, out);
@@ -457,6 +461,7 @@ impl Node {
             FileOwner::Loading => self.load_step(ticket, result, now, out),
             FileOwner::Aof => self.on_aof_file_done(ticket, result, now, out),
             FileOwner::Recovery => self.recovery_step(ticket, result, now, out),
+            FileOwner::EventLog => self.event_log.file_done(ticket, result, now.mono, out),
             FileOwner::Rescue => self.rescue.step(ticket, result, out),
             FileOwner::EmptyDump => self.on_empty_dump_done(ticket, result, now, out),
             FileOwner::Snapshot => self.save_step(ticket, result, now, out),
@@ -503,7 +508,7 @@ impl Machine for Node {
             Event::Accepted { conn, peer, listener } => {
                 self.accepted(conn, peer, listener, now, out)
             }
-            Event::Closed { conn, .. } => self.closed(conn, now, out),
+            Event::Closed { conn, why } => self.closed(conn, why, now, out),
             Event::Started => self.start(now, out),
             Event::Listening { token, .. } => {
                 let listened = self.listeners.on_listening(token, &self.config, out);

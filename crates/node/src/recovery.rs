@@ -33,7 +33,7 @@ use machine::{FileId, Instant, Level, Out, Span};
 use record_file::RecordFile;
 use replication::{Handshake, Link, ReplicationId, ReplicationIds, Target};
 use restart::{
-    Files, Mode, RecoveryState, Relation, Retained, STANDALONE_WAIT_MS, StartupData, Step,
+    Files, Mode, RecoveryState, Relation, Retained, STANDALONE_WAIT_MS, Shutdown, StartupData, Step,
 };
 use std::fmt::Display;
 
@@ -288,6 +288,21 @@ impl Recovery {
     /// Whether the data has not been loaded and classified yet.
     pub(crate) fn is_loading(&self) -> bool {
         matches!(self.stage, Stage::Loading)
+    }
+
+    /// Whether the previous process was shut down cleanly; unknown without a restart record.
+    pub(crate) fn was_shut_down(&self) -> Option<bool> {
+        self.disk.was_found().then(|| self.disk.shutdown(None) != Shutdown::Crash)
+    }
+
+    /// Whether the node keeps a restart record.
+    pub(crate) fn has_record(&self) -> bool {
+        self.disk.wanted
+    }
+
+    /// Whether the node has been a replica since its start, and has yet to use its first link.
+    pub(crate) fn starts_as_replica(&self) -> bool {
+        self.started_as_replica
     }
 
     /// Whether other data may still replace what was loaded.

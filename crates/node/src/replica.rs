@@ -13,7 +13,7 @@ pub(crate) use translate::translate;
 use crate::config::Config;
 use core::net::IpAddr;
 use divergence::Backoff;
-use machine::{Action, ConnId, Instant, NetError, Out, Span, Token};
+use machine::{Action, CloseReason, ConnId, Instant, NetError, Out, Span, Token};
 use replication::{AckOffsets, Claim, Link, LinkEvent, LinkOptions, ReplicationId, Target};
 use restart::{Loss, Relation};
 use std::sync::Arc;
@@ -38,6 +38,8 @@ pub(crate) struct PrimaryLink {
     paused: usize,
     /// When this process last received data on an established link.
     last_contact: Option<Instant>,
+    /// When the primary last closed an established link.
+    closed_by_primary: Option<Instant>,
     /// `master_refused`: why the last full resync was declined.
     refused: Option<Loss>,
     /// How the data that was loaded at startup is related to the link's primary.
@@ -248,7 +250,11 @@ impl PrimaryLink {
     }
 
     /// Handles the end of the connection. A snapshot that is already being loaded is kept.
-    pub(crate) fn closed(&mut self, now: Instant, out: &mut Out) {
+    pub(crate) fn closed(&mut self, why: CloseReason, now: Instant, out: &mut Out) {
+        // A reset may come from a host that has rebooted, long after the process ended.
+        if why == CloseReason::Remote && self.is_up() {
+            self.closed_by_primary = Some(now);
+        }
         self.record_primary_contact();
         if let Some(link) = &mut self.link {
             link.closed(now, out);
@@ -361,6 +367,13 @@ impl PrimaryLink {
             Some(link) if link.is_streaming() => Some(link.last_io()),
             _ => self.last_contact,
         }
+    }
+
+    /// When the current primary was last known to be alive. An idle one sends data only every
+    /// `repl-ping-replica-period`, so the closing of its link counts too.
+    pub(crate) fn last_alive(&self) -> Option<Instant> {
+        let has_synced = self.link.as_ref().is_some_and(Link::has_synced);
+        self.last_primary_contact().max(self.closed_by_primary).filter(|_| has_synced)
     }
 }
 

@@ -132,6 +132,11 @@ impl ReplicationStream {
         self.synced
     }
 
+    /// The replication ID and offset of the dataset, if it belongs to one.
+    pub(crate) fn position(&self) -> Option<(ReplicationId, u64)> {
+        self.synced.then(|| (self.identity.id, self.end()))
+    }
+
     /// Whether the dataset matches the replication ID and the current offset exactly.
     pub(crate) fn can_partial_resync(&self) -> bool {
         self.synced && self.diverged_at.is_none()
@@ -455,6 +460,12 @@ impl ReplicationStream {
     /// Whether the replication ID has already been restored from a file.
     pub(crate) fn is_restored(&self) -> bool {
         self.restored.is_some()
+    }
+
+    /// The replication ID and offset in the loaded file, until the stream moves on from them.
+    pub(crate) fn restored_position(&self) -> Option<(ReplicationId, u64)> {
+        let id = self.restored?;
+        self.identity.previous.filter(|(previous, _)| *previous == id).or(Some((id, self.end())))
     }
 
     /// Restores the offset from a file that has no replication ID.

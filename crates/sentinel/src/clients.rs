@@ -212,6 +212,7 @@ impl Sentinel {
             {
                 self.acl_command(id, args, session, cx)
             }
+            CommandId::EventlogGet => self.state.history.log.get(&args[2..], &mut reply),
             CommandId::Role => {
                 reply.array(2);
                 reply.bulk(b"sentinel");

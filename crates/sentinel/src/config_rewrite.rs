@@ -5,6 +5,7 @@
 //! is overwritten in place.
 
 use crate::group::{Credentials, Group};
+use crate::history::History;
 use crate::sentinel::Sentinel;
 use front::acl::Acl;
 use front::{Awaited, Sessions};
@@ -56,6 +57,8 @@ pub(crate) struct StateFile {
     /// When to retry a failed save.
     retry_at: Option<Instant>,
     pending_replies: Vec<PendingReply>,
+    /// The other state that survives a restart. It has its own file, which no reply waits for.
+    pub(crate) history: History,
 }
 
 impl StateFile {
@@ -71,6 +74,7 @@ impl StateFile {
             in_place: false,
             retry_at: None,
             pending_replies: Vec::new(),
+            history: History::default(),
         }
     }
 

@@ -10,6 +10,7 @@ use crate::address::Address;
 use crate::backoff::Attempt;
 use crate::events::{PRIMARY, Subject};
 use crate::group::{Group, GroupSettings, Member, PeerState};
+use crate::history::Circumstances;
 use crate::link::Request;
 use crate::manual_failover::ManualFailover;
 use crate::pause::Pause;
@@ -65,6 +66,7 @@ pub(crate) struct Failover {
     pub(crate) primary_unreachable: bool,
     /// The chosen replica's key in [`Group::replicas`].
     pub(crate) promoted: Option<String>,
+    pub(crate) circumstances: Circumstances,
 }
 
 impl Failover {
@@ -176,6 +178,7 @@ impl Sentinel {
             pause: Pause::No,
             primary_unreachable: false,
             promoted: None,
+            circumstances: Circumstances::of(group, forced),
         });
     }
 
@@ -230,6 +233,10 @@ impl Sentinel {
                 self.abort_failover(group, "-failover-abort-not-elected", out);
             }
             return;
+        }
+        let votes = (group.votes_for(&self.settings.id, epoch), group.votes_needed());
+        if let Some(failover) = group.failover.as_mut().filter(|_| !forced || coordinated) {
+            failover.circumstances.votes = Some(votes);
         }
         self.event((Level::Warning, "+elected-leader"), (group, PRIMARY), "", out);
         if self.settings.simulated.after_election {
@@ -307,6 +314,7 @@ impl Sentinel {
 
     pub(crate) fn abort_failover(&mut self, group: &mut Group, why: &str, out: &mut Out) {
         self.event((Level::Warning, why), (group, PRIMARY), "", out);
+        self.record_abort(group, why);
         group.resume_primary(out);
         if group.failover.take().is_some_and(|failover| failover.forced) {
             // An aborted manual failover does not delay the next attempt.
@@ -322,6 +330,7 @@ impl Sentinel {
         self.state.save();
         let chosen = Member::Replica(failover.promoted.clone().unwrap_or_default());
         self.event((Level::Warning, "+promoted-slave"), (group, Subject::Server(&chosen)), "", out);
+        self.record_failover(group);
         if self.settings.simulated.after_promotion {
             return self.crash(out);
         }

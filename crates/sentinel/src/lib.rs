@@ -28,6 +28,7 @@ mod events;
 mod failover;
 mod group;
 mod hello;
+mod history;
 mod identity;
 mod info_command;
 mod instance_fields;
@@ -50,6 +51,7 @@ mod timer;
 mod tls;
 mod vote;
 
+pub use front::event_log::file_name as history_file_name;
 pub use sentinel::{Sentinel, ServerConfig, Setup};
 pub use settings::{Settings, Words};
 pub use tls::Tls;

@@ -127,6 +127,8 @@ pub(crate) struct Link {
     process: ProcessState,
     /// The process has announced a shutdown.
     pub(crate) shuts_down: bool,
+    /// When the command connection last ended, if the other end closed it cleanly.
+    pub(crate) closed_by_peer: Option<Instant>,
     /// The times of the last healthy PING reply, and of the last PING reply of any kind.
     pub(crate) last_ok_reply: Instant,
     pub(crate) last_reply: Instant,
@@ -159,6 +161,7 @@ impl Link {
             tried: None,
             process: ProcessState::Unknown,
             shuts_down: false,
+            closed_by_peer: None,
             last_ok_reply: now,
             last_reply: now,
             unanswered: Some(now),

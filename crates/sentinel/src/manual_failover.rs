@@ -81,6 +81,7 @@ impl Sentinel {
         group.primary.link.send(&words, Request::Failover, out);
         if let Some(failover) = &mut group.failover {
             failover.manual = ManualFailover::Sent;
+            failover.circumstances.last_contact = Some(self.state.history.now.mono);
         }
         true
     }

@@ -16,8 +16,8 @@ use core::net::IpAddr;
 use front::acl::AclState;
 use front::{Sessions, Subscriptions};
 use machine::{
-    Action, ConnId, Detail, Event, Instant, Level, ListenOn, Machine, NetError, Now, Out,
-    Peer as Ends, Signal, Status, Token,
+    Action, CloseReason, ConnId, Detail, Event, Instant, Level, ListenOn, Machine, NetError, Now,
+    Out, Peer as Ends, Signal, Status, Token,
 };
 use std::collections::BTreeMap;
 use wire::request::encode;
@@ -47,6 +47,8 @@ pub struct ServerConfig {
     pub version: &'static str,
     /// The path of sentinel.conf.
     pub path: String,
+    /// The file of the event history. Without one, a restart clears the history.
+    pub history_path: Option<String>,
     /// The forwarder that serves proxy ports and receives the primaries' addresses.
     pub forwarder: Option<machine::Address>,
 }
@@ -139,6 +141,7 @@ impl Sentinel {
         out.keep_half_open();
         self.stats.since = now;
         self.begin(now);
+        self.open_history(out);
         if self.settings.id.is_empty() {
             self.settings.id = self.timer.id();
             self.state.save();
@@ -355,10 +358,16 @@ impl Sentinel {
         }
     }
 
-    fn closed(&mut self, conn: ConnId, now: Instant) {
+    fn closed(&mut self, conn: ConnId, why: CloseReason, now: Instant) {
         if let Some((owner, channel)) = self.connections.ended(conn) {
             let period = self.periods.ping;
-            self.link(&owner, |link, _| link.broke(channel, period, now));
+            self.link(&owner, |link, _| {
+                // A reset may come from a host that has rebooted, long after the process ended.
+                if !channel {
+                    link.closed_by_peer = (why == CloseReason::Remote).then_some(now);
+                }
+                link.broke(channel, period, now);
+            });
         } else if let Some(mut session) = self.sessions.close(conn) {
             self.subscriptions.forget(&mut session);
             self.state.forget(conn);
@@ -376,6 +385,7 @@ fn is_refusal(reply: &Value) -> bool {
 impl Machine for Sentinel {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         let mono = now.mono;
+        self.state.history.now = now;
         match event {
             Event::Started => {
                 self.server_config
@@ -400,7 +410,7 @@ impl Machine for Sentinel {
                 None => self.requests(conn, bytes, now, out),
             },
             Event::HalfClosed { conn } => self.half_closed(conn, out),
-            Event::Closed { conn, .. } => self.closed(conn, mono),
+            Event::Closed { conn, why } => self.closed(conn, why, mono),
             Event::JobDone { ticket, result } => {
                 if let Some(tls) = &mut self.server_config.tls {
                     tls.certificates.finish((ticket, result), now, out);
@@ -408,6 +418,7 @@ impl Machine for Sentinel {
             }
             Event::FileDone { ticket, result } => {
                 self.acl.files.file_done(ticket, &result, out);
+                self.state.history.log.file_done(ticket, &result, mono, out);
                 self.file_done(ticket, result, mono, out);
             }
             Event::Program { ticket, course } => {
@@ -427,6 +438,7 @@ impl Machine for Sentinel {
         self.advance_acl_file(out);
         self.send_routes(out);
         self.state.begin(mono, out);
+        self.state.history.log.save(mono, out);
         self.send_messages(out);
     }
 

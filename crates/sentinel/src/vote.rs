@@ -70,8 +70,23 @@ impl Sentinel {
         if let Some(own) = own.filter(|_| voted == epoch && self.state.is_saved()) {
             *votes.entry(own).or_default() += 1;
         }
-        let least = (group.voters() / 2 + 1).max(group.quorum);
+        let least = group.votes_needed();
         votes.into_iter().find(|(_, votes)| *votes >= least).map(|(leader, _)| leader)
+    }
+}
+
+impl Group {
+    /// The votes that elect a leader: a majority of the Sentinels, and at least the quorum.
+    pub(crate) fn votes_needed(&self) -> usize {
+        (self.voters() / 2 + 1).max(self.quorum)
+    }
+
+    /// The known votes for `candidate` in an epoch, including this Sentinel's.
+    pub(crate) fn votes_for(&self, candidate: &str, epoch: u64) -> usize {
+        let peers = self.peers.values().filter_map(|peer| peer.vote.as_ref());
+        let own = self.vote.0.as_ref().map(|leader| (leader, self.vote.1));
+        let votes = peers.map(|(leader, voted)| (leader, *voted)).chain(own);
+        votes.filter(|(leader, voted)| *leader == candidate && *voted == epoch).count()
     }
 }
 

@@ -174,7 +174,7 @@ impl Stub {
                 seen.frozen = false;
                 seen.following = Some(id.to_string());
             }
-            ToNode::Promote | ToNode::Leave => {
+            ToNode::Promote(_) | ToNode::Leave => {
                 seen.frozen = false;
                 seen.following = None;
                 seen.promotions += 1;
@@ -186,7 +186,7 @@ impl Stub {
             }
             ToNode::ResumeWrites => self.paused = false,
             ToNode::ReportState | ToNode::CopyFromReplica | ToNode::RetryCopies => {}
-            ToNode::Forwarded { .. } => {}
+            ToNode::Forwarded { .. } | ToNode::FailoverAborted { .. } => {}
             ToNode::Message(message) => seen.messages.push(message),
             ToNode::Note { number, text } => {
                 self.note(&text, &seen);

@@ -12,6 +12,8 @@ use rustix::fs::{Access, access};
 use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
 use shell::{ChildOptions, Driver, Mailboxes, Options};
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 
 /// Runs a Sentinel until shutdown.
 pub(crate) fn run(
@@ -89,6 +91,7 @@ fn server_config(
         run_id: run_id.iter().map(|byte| format!("{byte:02x}")).collect(),
         version: wire::REDIS_VERSION,
         path: config.process.source.path.clone(),
+        history_path: Some(history_path(config)),
         forwarder: Some(forwarding::FORWARDER),
     })
 }
@@ -103,6 +106,19 @@ fn keeps_state(path: &str) -> Result<(), String> {
         let why = why.split(" (os error").next().unwrap_or_default();
         format!("Sentinel config file {path} is not writable: {why}. Exiting...")
     })
+}
+
+/// The path of the event history: in `dir`, unless that is a public directory such as `/tmp`, the
+/// value in Redis's sample sentinel.conf. There a reboot or systemd's `PrivateTmp` would delete the
+/// file, and any user could plant a link or a pipe under its name.
+fn history_path(config: &Config) -> String {
+    const STICKY_AND_WORLD_WRITABLE: u32 = 0o1002;
+    let name = sentinel::history_file_name(config.main_port());
+    let mode = std::fs::metadata(".").map_or(0, |dir| dir.permissions().mode());
+    match mode & STICKY_AND_WORLD_WRITABLE == STICKY_AND_WORLD_WRITABLE {
+        true => Path::new(&config.process.source.path).with_file_name(name).display().to_string(),
+        false => name,
+    }
 }
 
 /// Where `bind`, the ports and `unixsocket` say that clients may connect.

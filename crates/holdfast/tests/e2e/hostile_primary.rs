@@ -158,7 +158,9 @@ fn survives(rdb: &[u8], load: &str) {
     }
     until("it is let go", || (client.line("REPLICAOF NO ONE") == "+OK").then_some(()));
     // The change of role is saved in the background, through a temporary file.
-    let expected = [String::from("dump.rdb"), format!("replicas-{}.conf", replica.port)];
+    let port = replica.port;
+    let expected =
+        ["dump.rdb".into(), format!("replicas-{port}.conf"), format!("events-{port}.log")];
     until("no temporary file is left", || {
         replica.dir.file_names().iter().all(|name| expected.contains(name)).then_some(())
     });

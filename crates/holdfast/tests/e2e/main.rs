@@ -21,6 +21,7 @@ mod config;
 mod connection_options;
 mod corruption;
 mod debug;
+mod event_log;
 mod failover;
 mod full_sync;
 mod hostile_primary;

@@ -3,6 +3,7 @@
 use crate::node::Node;
 use crate::recovery::REFUSAL_HINT;
 use crate::request::RequestContext;
+use cluster::message::FailoverCause;
 use front::Session;
 use machine::{Action, Level, Now};
 use replication::{Link, PsyncDecision, ReplconfReply, ReplicationId, Target};
@@ -28,6 +29,7 @@ impl Node {
         }
         if args[1].eq_ignore_ascii_case(b"no") && args[2].eq_ignore_ascii_case(b"one") {
             reply.ok();
+            self.record_requested_promotion(FailoverCause::Replicaof, cx.now);
             return self.promote("user request", cx.now, cx.out);
         }
         let port = number::parse_i64(args[2]).and_then(|port| u16::try_from(port).ok());
@@ -84,6 +86,7 @@ impl Node {
             return Err("ERR PSYNC FAILOVER replid must match my replid.");
         }
         let remote = session.remote();
+        self.record_requested_promotion(FailoverCause::Manual, cx.now);
         self.promote(&format!("failover request from '{remote}'"), cx.now, cx.out);
         Ok(())
     }

@@ -5,7 +5,7 @@ use crate::clustering::{ClusterState, ReplicationContext, common_slot};
 use crate::config;
 use crate::node::Node;
 use cluster::Topology;
-use cluster::message::{PacketFilter, ToCluster, ToNode};
+use cluster::message::{PacketFilter, Promotion, ToCluster, ToNode};
 use cluster::topology::Lease;
 use front::Topic;
 use machine::{AnyMessage, Now, Out, Span};
@@ -60,11 +60,8 @@ impl Node {
             }
             ToNode::CopyFromReplica => self.copy_from_replica(now, out),
             ToNode::RetryCopies => self.recovery.retry_copies(),
-            ToNode::Promote => {
-                self.await_lease(now);
-                self.become_primary("cluster failover", now, out);
-                self.report_replication_state(now, out);
-            }
+            ToNode::Promote(promotion) => self.replace_primary(&promotion, now, out),
+            ToNode::FailoverAborted { reason } => self.record_aborted_failover(&reason, now, out),
             ToNode::Leave => self.leave_cluster(now, out),
             ToNode::Message(it) => {
                 let topic = if it.sharded { Topic::Shard } else { Topic::Channel };
@@ -78,6 +75,13 @@ impl Node {
                 clustering.on_reply(number, &reply, &mut self.sessions, out);
             }
         }
+    }
+
+    fn replace_primary(&mut self, promotion: &Promotion, now: Now, out: &mut Out) {
+        self.record_cluster_promotion(promotion, now);
+        self.await_lease(now);
+        self.become_primary("cluster failover", now, out);
+        self.report_replication_state(now, out);
     }
 
     /// Becomes an empty primary. Like FLUSHALL, this also empties the replicas.
@@ -97,6 +101,7 @@ impl Node {
             self.replicate_from(target, now, out);
         } else if self.recovery.is_copying() {
             // The source of the copy has been elected meanwhile.
+            self.record_demotion(now, out);
             self.defer_to_primary(now, out);
         }
     }

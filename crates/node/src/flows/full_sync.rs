@@ -34,7 +34,7 @@ impl Node {
         let aside = match self.config.repl.diskless_load.as_str() {
             "swapdb" => true,
             "flushdb" | "flush-before-load" => {
-                self.flush_before_load(offer, out);
+                self.flush_before_load(offer, now, out);
                 true
             }
             "on-empty-db" => self.data.keyspace.is_empty(),
@@ -60,12 +60,13 @@ impl Node {
 
     /// Deletes the dataset so that the new one does not need twice the memory, unless it is still
     /// in use or may be the only copy of what the primary has lost.
-    fn flush_before_load(&mut self, offer: FullResync, out: &mut Out) {
+    fn flush_before_load(&mut self, offer: FullResync, now: Now, out: &mut Out) {
         let in_use = self.scripting.paused().is_some() || self.shutdown.is_saving();
         let protected = self.is_suspect(offer) && self.protects(Loss::Empty);
         if in_use || protected || self.recovery.is_copying() {
             return;
         }
+        self.record_full_resync(now, out);
         self.abort_save(out);
         self.replica_links.drop_all(out);
         self.stream.mark_unsynced();
@@ -204,6 +205,7 @@ impl Node {
             return self.drop_link(now, out);
         }
         out.log(Level::Notice, format_args!("MASTER <-> REPLICA sync: Flushing old data"));
+        self.record_full_resync(now, out);
         // A save of the old data is obsolete.
         self.abort_save(out);
         // The replication ID changes, so sub-replicas need a full sync too.

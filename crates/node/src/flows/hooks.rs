@@ -27,7 +27,7 @@ impl Node {
             stages: _, specs: _, active_gates: _, average_reply_len: _, statistics: _,
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
             failover: _, recovery: _, rescue: _, has_redirect_clients: _, command_logs: _,
-            slot_stats: _,
+            slot_stats: _, event_log: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -70,7 +70,7 @@ impl Node {
             blocking, failover, shutdown, switches, next_cron,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
-            statistics: _, certificates: _,
+            statistics: _, certificates: _, event_log: _,
             // These have no timeout.
             run_id: _, random: _, started: _, metrics: _, turn_began: _, stages: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,

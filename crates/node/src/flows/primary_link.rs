@@ -2,7 +2,7 @@
 
 use crate::node::Node;
 use crate::replica::{CommandEnd, CommandSink, link_options};
-use machine::{Level, Now, Out};
+use machine::{CloseReason, Level, Now, Out};
 use replication::{AckOffsets, Claim, LinkEvent, LinkOptions, ReplicationId};
 use restart::{Relation, ReplicaData};
 use std::sync::Arc;
@@ -72,8 +72,8 @@ impl Node {
     }
 
     /// Handles the loss of the connection to the primary.
-    pub(crate) fn link_closed(&mut self, now: Now, out: &mut Out) {
-        self.primary_link.closed(now.mono, out);
+    pub(crate) fn link_closed(&mut self, why: CloseReason, now: Now, out: &mut Out) {
+        self.primary_link.closed(why, now.mono, out);
         self.stream_drained(now, out);
     }
 
@@ -116,13 +116,13 @@ impl Node {
                     break;
                 }
                 LinkEvent::Full(offer) => {
-                    self.accepted_by_primary();
+                    self.accepted_by_primary(now, out);
                     self.begin_full_sync(offer, now, out);
                 }
                 LinkEvent::Snapshot(part) => self.receive_snapshot_chunk(part, false, now, out),
                 LinkEvent::SnapshotEnd(part) => self.receive_snapshot_chunk(part, true, now, out),
                 LinkEvent::Continue(id) => {
-                    self.accepted_by_primary();
+                    self.accepted_by_primary(now, out);
                     self.continued(id, out);
                 }
             }

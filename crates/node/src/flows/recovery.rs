@@ -21,7 +21,12 @@ impl Node {
         if !self.recovery.is_loading() {
             return;
         }
+        self.record_start(now);
         if self.primary_link.is_replica() {
+            if !self.recovery.starts_as_replica() {
+                // It was replaced while it was loading.
+                self.record_demotion(now, out);
+            }
             self.recovery.skip(&self.stream, !self.data.keyspace.is_empty());
             self.defer_to_primary(now, out);
         } else {
@@ -135,6 +140,9 @@ impl Node {
             },
         };
         self.recovery.update_record((self.stream.identity(), role), &self.config, now.mono, out);
+        if self.recovery.has_record() {
+            self.save_history(now, out);
+        }
     }
 
     /// Handles the completion of a file operation on the restart record.

@@ -11,7 +11,13 @@ use replication::Target;
 impl Node {
     /// Becomes a replica of `target`. The data is kept until a complete snapshot has arrived.
     pub(crate) fn replicate_from(&mut self, target: Target, now: Now, out: &mut Out) {
+        let was_primary = self.recovery.is_copying()
+            || !self.primary_link.is_replica() && !self.recovery.starts_as_replica();
         self.prepare_link(target, now, out);
+        // While loading the offset is not known yet, and FAILOVER may still be aborted.
+        if was_primary && !self.recovery.is_loading() && !self.failover.is_on() {
+            self.record_demotion(now, out);
+        }
         self.defer_to_primary(now, out);
         self.tick_link(now, out);
     }
@@ -132,13 +138,14 @@ impl Node {
         let handed = self.failover.abort(why, out);
         self.pause.hold(hold::FAILOVER, false);
         if handed {
-            self.promote("user request", now, out);
+            self.promote("FAILOVER was aborted", now, out);
         }
     }
 
     /// Handles an accepted PSYNC, which completes a manual failover.
-    pub(super) fn accepted_by_primary(&mut self) {
+    pub(super) fn accepted_by_primary(&mut self, now: Now, out: &mut Out) {
         if self.failover.done() {
+            self.record_demotion(now, out);
             self.pause.hold(hold::FAILOVER, false);
         }
     }

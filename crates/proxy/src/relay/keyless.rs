@@ -171,6 +171,7 @@ pub(super) fn unsupported_error(spec: &Command) -> Option<String> {
         | CommandId::Failover
         | CommandId::Shutdown
         | CommandId::Debug
+        | CommandId::Eventlog
         | CommandId::Save
         | CommandId::Bgsave
         | CommandId::Bgrewriteaof

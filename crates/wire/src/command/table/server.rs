@@ -11,7 +11,7 @@ use crate::command::flag::{
 use crate::command::keys::uses::{OW, RO, UPDATE};
 use crate::command::keys::{Begin, Find, KeySpec};
 
-pub(super) const ROWS: [Command; 81] = [
+pub(super) const ROWS: [Command; 84] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE)
         .about("6.0.0", "", "Commands about access rules.")
         .subcommands(&[
@@ -210,6 +210,19 @@ pub(super) const ROWS: [Command; 81] = [
         .about("1.0.0", "", "Commands for testing the server itself.")
         .implemented()
         .system(),
+    command(Id::Eventlog, "eventlog", -2, SENTINEL, NONE)
+        .about("7.2.4", "", "Commands about the history of starts and failovers.")
+        .implemented()
+        .subcommands(&[Id::EventlogGet, Id::EventlogHelp]),
+    command(Id::EventlogGet, "get", -2, ADMIN | LOADING | STALE | SENTINEL, NONE)
+        .about("7.2.4", "O(N)", "Shows the newest starts, role changes and failovers.")
+        .implemented()
+        .within(Id::Eventlog)
+        .tips(&["nondeterministic_output"]),
+    command(Id::EventlogHelp, "help", 2, LOADING | STALE | SENTINEL, NONE)
+        .about("7.2.4", "O(1)", "Describes the subcommands.")
+        .implemented()
+        .within(Id::Eventlog),
     command(Id::Failover, "failover", -1, ADMIN | NOSCRIPT | STALE, NONE)
         .about("6.2.0", "O(1)", "Hands the primary role over to a replica in an orderly way.")
         .implemented(),

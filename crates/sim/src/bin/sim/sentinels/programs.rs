@@ -81,6 +81,7 @@ fn place(config: &Config, seed: u64) -> ServerConfig {
         run_id: format!("{seed:040x}"),
         version: wire::REDIS_VERSION,
         path: SENTINEL_FILE.into(),
+        history_path: Some(sentinel::history_file_name(config.port)),
         forwarder: None,
     }
 }
