@@ -1,0 +1,91 @@
+// The JSON of the dashboard's API. Times are Unix milliseconds; null means unknown.
+
+/**
+ * @typedef {object} State
+ * @property {number} time
+ * @property {"cluster" | "sentinel" | "replication"} kind
+ * @property {string} seed
+ * @property {?string} error Why no node can be read.
+ * @property {boolean} actions False if the dashboard is read-only.
+ * @property {Shard[]} shards
+ * @property {Node[]} nodes
+ * @property {{slot: number, from: string, to: string}[]} migrations
+ * @property {SlowCommand[]} slowlog Newest first.
+ * @property {Failover[]} failovers Newest first.
+ * @property {Risk[]} risks Critical first.
+ * @property {Record<string, Array<?number>>} series Samples by metric, and their `time`.
+ * @property {?Job} job
+ */
+
+/**
+ * @typedef {object} Shard
+ * @property {string} name
+ * @property {[number, number][]} slots Inclusive ranges.
+ * @property {string[]} nodes Addresses, the primary first.
+ */
+
+/**
+ * @typedef {object} Node
+ * @property {string} address
+ * @property {?string} host
+ * @property {?string} id
+ * @property {?("primary" | "replica" | "sentinel")} role
+ * @property {?string} primary
+ * @property {?string} server
+ * @property {?string} error Why the node is unreachable.
+ * @property {?("up" | "down" | "syncing")} link
+ * @property {?number} lag_bytes
+ * @property {?number} keys
+ * @property {?number} used_memory
+ * @property {?number} maxmemory Zero means no limit.
+ * @property {?number} clients
+ * @property {?number} ops_per_sec
+ * @property {?number} ping_us
+ * @property {?number} uptime_s
+ */
+
+/**
+ * @typedef {object} SlowCommand
+ * @property {string} node
+ * @property {number} time
+ * @property {number} duration_us
+ * @property {string[]} command
+ * @property {?string} client
+ */
+
+/**
+ * @typedef {object} Failover
+ * @property {number} time
+ * @property {?string} shard
+ * @property {?string} old_primary
+ * @property {?string} new_primary Null if the failover was aborted.
+ * @property {?string} cause
+ * @property {?string} explanation
+ * @property {?number} epoch
+ * @property {?number} votes
+ * @property {?number} quorum
+ * @property {?number} downtime_ms
+ * @property {?number} discarded_bytes
+ */
+
+/**
+ * @typedef {object} Risk
+ * @property {string} check
+ * @property {"critical" | "warning"} severity
+ * @property {string} message
+ * @property {string} remedy
+ */
+
+/**
+ * @typedef {object} Job
+ * @property {number} id
+ * @property {string} title
+ * @property {"running" | "done" | "failed"} state
+ * @property {number} done
+ * @property {number} total Zero if unknown.
+ * @property {string[]} lines
+ */
+
+/** @typedef {{id: number, title: string, lines: string[]}} Plan */
+
+export {};
