@@ -102,7 +102,8 @@ async function submit(session, form) {
     }
   } catch (error) {
     const hasNewToken = error instanceof Unauthorized && (await askForToken());
-    if (!hasNewToken) session.error = /** @type {Error} */ (error).message;
+    // A plan can be confirmed only once, so a rejected one must be requested again.
+    if (!hasNewToken) update(session, { plan: null, error: /** @type {Error} */ (error).message });
   }
   update(session, { isWaiting: false });
 }

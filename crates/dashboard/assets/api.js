@@ -2,7 +2,8 @@
 
 import { currentToken, discardToken } from "./token.js";
 
-const STATE_TIMEOUT_MS = 5000;
+/** The first request waits until the nodes have been read. */
+const STATE_TIMEOUT_MS = 10000;
 /** Planning reads every node, and waits for unreachable ones. */
 const ACTION_TIMEOUT_MS = 60000;
 

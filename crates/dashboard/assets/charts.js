@@ -20,7 +20,7 @@ import { linearScale, logScale } from "./scale.js";
 const CHARTS = [
   {
     title: "Throughput",
-    description: "Commands per second on all nodes",
+    description: "Commands per second on all primaries",
     lines: { ops_per_sec: "ops/s" },
     format: format.compact,
     scale: (values) => linearScale(Math.max(10, ...values), 1000),

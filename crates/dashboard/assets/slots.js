@@ -39,7 +39,7 @@ export function slotsView(shards, migrations) {
       unassigned > 0 && h("li", { key: "unassigned" },
         h("span", { class: "swatch unserved" }),
         status("critical", `${plural(unassigned, "slot")} unassigned`)),
-      [...groupBy(migrations, ({ from, to }) => `${from} → ${to}`)].map(migrationView)),
+      [...groupBy(migrations, routeOf)].map(migrationView)),
   ];
 }
 
@@ -75,6 +75,14 @@ function migrationView([route, migrations]) {
   return h("li", { key: route, class: "migration" },
     h("span", { class: "marker" }),
     `Migrating ${noun} ${slots}${rest > 0 ? ` and ${count(rest)} more` : ""}: ${route}`);
+}
+
+/**
+ * Only one side may know of an interrupted migration.
+ * @param {Migrations[number]} migration
+ */
+function routeOf({ from, to }) {
+  return `${from ?? "unknown node"} → ${to ?? "unknown node"}`;
 }
 
 /** @param {Shard} shard */

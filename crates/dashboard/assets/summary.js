@@ -62,7 +62,7 @@ export function summaryView(health, { shards, members }) {
         `on ${format.plural(hosts, "host")}`),
       metric("Keys", format.compact(total(primaries, "keys")),
         `in ${format.plural(shards.length, "shard")}`),
-      metric("Throughput", format.compact(total(servers, "ops_per_sec")), "ops/s"),
+      metric("Throughput", format.compact(total(primaries, "ops_per_sec")), "ops/s"),
       metric("Memory", format.bytes(total(servers, "used_memory")), limit),
       metric("Clients", format.count(total(servers, "clients")), "connected")),
   ];

@@ -9,7 +9,7 @@
  * @property {boolean} actions False if the dashboard is read-only.
  * @property {Shard[]} shards
  * @property {Node[]} nodes
- * @property {{slot: number, from: string, to: string}[]} migrations
+ * @property {{slot: number, from: ?string, to: ?string}[]} migrations
  * @property {SlowCommand[]} slowlog Newest first.
  * @property {Failover[]} failovers Newest first.
  * @property {Risk[]} risks Critical first.
