@@ -1,7 +1,7 @@
 //! Compares the commands that a server has executed with Holdfast's command table.
 
-use crate::info::{Info, number};
 use crate::report::{Check, Finding, Report, Severity};
+use tool_client::info::{Info, number};
 use wire::command::{Group, flag, lookup, lookup_sub};
 
 /// Administrative commands that Holdfast's table does not describe.

@@ -1,10 +1,10 @@
 //! Finds the nodes of a deployment and runs the checks on each.
 
-use crate::info::{Database, Info, attribute};
 use crate::keys::Scan;
 use crate::report::{Check, Node, Report, Severity};
 use crate::{commands, settings, users};
 use std::ops::RangeInclusive;
+use tool_client::info::{Database, Info, attribute};
 use tool_client::{Address, Connector, Endpoint, cluster_nodes};
 
 /// Modules that are part of the server. Their commands and keys are still checked.

@@ -1,9 +1,9 @@
 //! Scans a node for keys of types that Holdfast cannot load, one batch in memory at a time.
 
-use crate::info::Database;
 use crate::output::quoted;
 use crate::report::{Check, MAX_EXAMPLES, Report, Severity};
 use std::io::{self, IsTerminal};
+use tool_client::info::Database;
 use tool_client::reply::text;
 use tool_client::{Connection, Error, ErrorReply, Result};
 use wire::value::Value;

@@ -9,7 +9,6 @@
 #![forbid(unsafe_code)]
 
 mod commands;
-mod info;
 mod inspect;
 mod keys;
 mod output;

@@ -2,6 +2,7 @@
 
 use crate::report::{Check, Finding, Occurrences, Report, Severity, Verdict};
 use serde_json::{Value, json};
+use tool_client::table::{align, plural};
 use wire::words;
 
 /// Each severity with its heading and its JSON key.
@@ -98,18 +99,6 @@ fn section(findings: &[(&Finding, &Occurrences)]) -> Vec<String> {
     lines
 }
 
-fn align<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
-    let widths: [usize; N] = std::array::from_fn(|column| {
-        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
-    });
-    let line = |row: &[String; N]| {
-        let padding = |(cell, width): (&String, usize)| " ".repeat(width - cell.chars().count());
-        let cells = row.iter().zip(widths).map(|cell| format!("{}{}  ", cell.0, padding(cell)));
-        cells.collect::<String>().trim_end().to_string()
-    };
-    rows.iter().map(line).collect()
-}
-
 fn verdict(report: &Report) -> String {
     let count = |severity| report.of(severity).len() as u64;
     let mut line = format!(
@@ -126,8 +115,4 @@ fn verdict(report: &Report) -> String {
         line += &format!(", {} not checked", count(Severity::NotChecked));
     }
     line + if report.sampled { "; only a sample of the keys was scanned." } else { "." }
-}
-
-fn plural(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -12,12 +12,14 @@ mod cluster;
 mod connection;
 mod connector;
 mod error;
+pub mod info;
 mod options;
 pub mod password;
 pub mod reply;
 mod sentinel;
 pub mod snapshot;
 mod stream;
+pub mod table;
 mod tls_options;
 mod uri;
 

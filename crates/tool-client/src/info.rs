@@ -1,49 +1,61 @@
-//! The parts of an INFO reply that the checks use.
+//! Reading a reply to INFO.
 
-use tool_client::reply::info_field;
+use crate::reply::info_field;
 
-/// The reply to `INFO all`.
-pub(crate) struct Info(pub(crate) String);
+/// A reply to INFO or CLUSTER INFO.
+#[derive(Clone, Debug, Default)]
+pub struct Info(pub String);
 
 /// A line of the keyspace section.
-pub(crate) struct Database {
-    pub(crate) index: u32,
-    pub(crate) keys: u64,
-    pub(crate) hashes_with_field_ttls: u64,
+pub struct Database {
+    /// The number for SELECT.
+    pub index: u32,
+    /// How many keys it has.
+    pub keys: u64,
+    /// How many of its hashes have a field that expires.
+    pub hashes_with_field_ttls: u64,
 }
 
 impl Info {
-    pub(crate) fn field(&self, name: &str) -> Option<&str> {
+    /// The value of a field.
+    pub fn field(&self, name: &str) -> Option<&str> {
         info_field(&self.0, name)
     }
 
+    /// The value of a field that is a count.
+    pub fn number(&self, name: &str) -> Option<u64> {
+        self.field(name)?.parse().ok()
+    }
+
     /// The product and its version. Valkey and Holdfast also report a `redis_version`.
-    pub(crate) fn product(&self) -> (&'static str, &str) {
+    pub fn product(&self) -> (&'static str, &str) {
         let fields = [("Holdfast", "holdfast_version"), ("Valkey", "valkey_version")];
         let fork = fields.iter().find_map(|(product, name)| Some((*product, self.field(name)?)));
         fork.unwrap_or(("Redis", self.field("redis_version").unwrap_or("unknown")))
     }
 
     /// `standalone`, `cluster` or `sentinel`.
-    pub(crate) fn mode(&self) -> &str {
+    pub fn mode(&self) -> &str {
         self.field("redis_mode").or(self.field("server_mode")).unwrap_or("standalone")
     }
 
-    pub(crate) fn is_replica(&self) -> bool {
+    /// Whether the server replicates from another.
+    pub fn is_replica(&self) -> bool {
         self.field("role") == Some("slave")
     }
 
-    pub(crate) fn has_section(&self, title: &str) -> bool {
+    /// Whether the reply has a section with this heading.
+    pub fn has_section(&self, title: &str) -> bool {
         self.0.lines().any(|line| line.strip_prefix("# ") == Some(title))
     }
 
     /// The fields whose names have this prefix: the rest of each name, and the value.
-    pub(crate) fn with_prefix(&self, prefix: &str) -> impl Iterator<Item = (&str, &str)> {
+    pub fn with_prefix(&self, prefix: &str) -> impl Iterator<Item = (&str, &str)> {
         self.0.lines().filter_map(move |line| line.strip_prefix(prefix)?.split_once(':'))
     }
 
     /// The databases that have keys.
-    pub(crate) fn databases(&self) -> impl Iterator<Item = Database> {
+    pub fn databases(&self) -> impl Iterator<Item = Database> {
         self.with_prefix("db").filter_map(|(index, value)| {
             Some(Database {
                 index: index.parse().ok()?,
@@ -57,11 +69,11 @@ impl Info {
 }
 
 /// One attribute of a value such as `name=lua,ver=1`.
-pub(crate) fn attribute<'v>(value: &'v str, name: &str) -> Option<&'v str> {
+pub fn attribute<'v>(value: &'v str, name: &str) -> Option<&'v str> {
     value.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
 }
 
 /// A numeric [`attribute`]; 0 if it is absent.
-pub(crate) fn number(value: &str, name: &str) -> u64 {
+pub fn number(value: &str, name: &str) -> u64 {
     attribute(value, name).and_then(|text| text.parse().ok()).unwrap_or(0)
 }

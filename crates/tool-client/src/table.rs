@@ -1,0 +1,19 @@
+//! Formatting of the reports that tools print.
+
+/// Pads the cells so that the columns line up.
+pub fn align<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
+    let widths: [usize; N] = std::array::from_fn(|column| {
+        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
+    });
+    let line = |row: &[String; N]| {
+        let padding = |(cell, width): (&String, usize)| " ".repeat(width - cell.chars().count());
+        let cells = row.iter().zip(widths).map(|cell| format!("{}{}  ", cell.0, padding(cell)));
+        cells.collect::<String>().trim_end().to_string()
+    };
+    rows.iter().map(line).collect()
+}
+
+/// A count with its noun, such as `2 keys`.
+pub fn plural(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
