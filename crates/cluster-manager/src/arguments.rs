@@ -104,6 +104,12 @@ pub(super) struct Access {
 }
 
 impl Access {
+    /// The credentials and transport of a connector.
+    pub(super) fn of(connector: &Connector) -> Self {
+        let (nodes, tls) = (connector.credentials.clone(), connector.tls.clone());
+        Access { nodes, tls, ..Access::default() }
+    }
+
     /// Reads the passwords that are not on the command line, and warns of one that is.
     fn complete(&mut self) -> Result<(), OptionsError> {
         self.connection.warn_of_password();

@@ -2,23 +2,32 @@
 
 use super::arguments::OutputOptions;
 use crate::error::{Error, Result};
+use crate::operation::Observer;
 use std::io::{self, BufRead, IsTerminal, Write};
+use std::sync::Arc;
 
 /// Prints messages, with colours on a terminal, and reads the operator's answers.
 pub(super) struct Console {
     manner: OutputOptions,
     colours: bool,
+    /// Receives the output and the progress instead of the terminal.
+    pub(super) observer: Option<Arc<dyn Observer>>,
 }
 
 impl Console {
     pub(super) fn new(manner: OutputOptions) -> Self {
         let xterm = std::env::var("TERM").is_ok_and(|term| term.contains("xterm"));
-        Console { manner, colours: xterm && !manner.json && io::stdout().is_terminal() }
+        let colours = xterm && !manner.json && io::stdout().is_terminal();
+        Console { manner, colours, observer: None }
+    }
+
+    pub(super) fn observed(manner: OutputOptions, observer: Arc<dyn Observer>) -> Self {
+        Console { manner, colours: false, observer: Some(observer) }
     }
 
     /// Whether a progress bar can be drawn.
     pub(super) fn can_draw_progress(&self) -> bool {
-        !self.manner.json && io::stdout().is_terminal()
+        self.observer.is_some() || !self.manner.json && io::stdout().is_terminal()
     }
 
     /// Prints a line, coloured by its prefix.
@@ -45,6 +54,9 @@ impl Console {
 
     /// Like `part`, for arbitrary bytes from a server.
     pub(super) fn bytes(&self, bytes: &[u8]) {
+        if let Some(observer) = &self.observer {
+            return observer.output(&String::from_utf8_lossy(bytes));
+        }
         // An output error must not abort the operation.
         let _ = if self.manner.json {
             io::stderr().write_all(bytes)

@@ -292,8 +292,9 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(total: usize) -> Result<Self> {
-        let stop = interruption()?;
+    pub(super) fn new(console: &Console, total: usize) -> Result<Self> {
+        let stop = console.observer.as_ref().map_or_else(interruption, |it| Ok(it.stop_flag()))?;
+        console.observer.iter().for_each(|observer| observer.progress(0, total));
         Ok(Progress { stop, total, done: 0, began: Instant::now(), last_redraw: None })
     }
 
@@ -329,6 +330,9 @@ impl Progress {
     /// Counts a migrated slot, and redraws the progress bar on a terminal.
     pub(super) fn step(&mut self, console: &Console, keys: u64) {
         self.done += 1;
+        if let Some(observer) = &console.observer {
+            return observer.progress(self.done, self.total);
+        }
         let now = Instant::now();
         let recent = self.last_redraw.is_some_and(|at| now - at < Duration::from_millis(100));
         if !console.can_draw_progress() || (recent && self.done < self.total) {

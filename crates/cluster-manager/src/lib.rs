@@ -17,6 +17,7 @@ mod live_import;
 mod members;
 mod nodes;
 mod numbers;
+mod operation;
 mod rebalance;
 mod reshard;
 mod session;
@@ -34,6 +35,7 @@ use std::time::Duration;
 use tool_client::Connector;
 
 pub use error::Error;
+pub use operation::{Observer, Operation};
 
 /// How long nodes may take to agree after a change.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -113,7 +115,8 @@ pub fn main(args: &[String]) -> ExitCode {
         print!("{USAGE}");
         return ExitCode::SUCCESS;
     }
-    match CommandLine::read(args).and_then(|order| run(&order)) {
+    match CommandLine::read(args).and_then(|order| run(&order, Console::new(order.options.output)))
+    {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -126,11 +129,11 @@ pub fn main(args: &[String]) -> ExitCode {
     }
 }
 
-fn run(order: &CommandLine) -> Result<bool> {
+fn run(order: &CommandLine, console: Console) -> Result<bool> {
     let options = &order.options;
     let mut cx = Context {
         options,
-        console: Console::new(options.output),
+        console,
         session: Session::new(&options.access.connector(options.access.nodes.clone())),
         left: Vec::new(),
     };
@@ -194,7 +197,9 @@ impl Context<'_> {
 
     /// Prints the result as JSON, if `--cluster-json` was given.
     fn result(&self, json: impl FnOnce() -> serde_json::Value) {
-        if self.options.output.json {
+        if let Some(observer) = &self.console.observer {
+            observer.result(json());
+        } else if self.options.output.json {
             println!("{}", json());
         }
     }

@@ -45,7 +45,7 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
     }
     let nodes: Vec<Node> = topology.nodes().cloned().collect();
     let total = plan.transfers.iter().map(|transfer| transfer.slots.len()).sum();
-    let mut progress = Progress::new(total)?;
+    let mut progress = Progress::new(&cx.console, total)?;
     let mut result = Ok(());
     for transfer in &plan.transfers {
         result = run_transfer(cx, transfer, &nodes, simulate, &mut progress);

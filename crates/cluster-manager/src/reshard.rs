@@ -46,7 +46,7 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
         return Ok(false);
     }
     let nodes: Vec<Node> = topology.nodes().cloned().collect();
-    let mut progress = Progress::new(moves.len())?;
+    let mut progress = Progress::new(&cx.console, moves.len())?;
     let moved = move_slots(cx, &mut progress, &moves, target, &nodes);
     cx.settle(seed);
     let keys = moved?;
@@ -95,6 +95,10 @@ fn show(
     sources.iter().for_each(|node| console.line(inspect::format_node(topology, node, "    ")));
     console.line("  Destination node:");
     console.line(inspect::format_node(topology, target, "    "));
+    // An observer gets the plan as the result of a dry run.
+    if console.observer.is_some() {
+        return;
+    }
     console.line("  Resharding plan:");
     let line =
         |(slot, from): &reshard::Move<'_>| format!("    Moving slot {slot} from {}\n", from.id);
