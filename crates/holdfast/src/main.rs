@@ -94,6 +94,10 @@ enum Tool {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
+    /// Serve a live web page for a cluster, a Sentinel group or a primary and its replicas
+    Dashboard(dashboard::Options),
+    /// Report the risks of a deployment, with their remedies, and explain recent failovers
+    Doctor(doctor::Options),
     /// Report what would block a migration from a running Redis or Valkey server or cluster
     Preflight(preflight::Options),
     /// Install the binary, symlinks with Redis's and Valkey's names, and sample configuration files
@@ -141,9 +145,15 @@ fn main() -> ExitCode {
         (_, Some("cluster")) => return cluster_manager::main(&args[2..]),
         _ => {}
     }
-    let tool = Cli::parse().command;
-    if matches!(tool, Tool::Proxy(_) | Tool::Check(_) | Tool::Example(_) | Tool::Up(_)) {
-        process::hide_passwords(&args);
+    run_tool(Cli::parse().command, &args)
+}
+
+/// Runs a subcommand that clap has parsed from `args`.
+fn run_tool(tool: Tool, args: &[String]) -> ExitCode {
+    if let Tool::Proxy(_) | Tool::Check(_) | Tool::Example(_) | Tool::Up(_) | Tool::Dashboard(_) =
+        tool
+    {
+        process::hide_passwords(args);
     }
     let result: Result<bool, Box<dyn Error>> = match tool {
         Tool::Server { args } => return run("server", &bytes(args)),
@@ -155,6 +165,8 @@ fn main() -> ExitCode {
         Tool::Up(options) => up::run(&options).map(|()| true).map_err(Box::from),
         Tool::Install(options) => install::run(&options).map(|()| true).map_err(Box::from),
         Tool::Check(options) => check::run(&options),
+        Tool::Dashboard(options) => dashboard::run(&options).map(|()| true),
+        Tool::Doctor(options) => doctor::run(&options),
         Tool::Preflight(options) => preflight::run(&options),
         Tool::Proxy(options) => proxy::run(&options).map_err(Box::from),
         Tool::Example(options) => example::run(&options).map(|()| true),

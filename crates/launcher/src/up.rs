@@ -9,6 +9,7 @@ mod sentinel_group;
 use access::Access;
 use admin::Node;
 use admin::create::Plan;
+use dashboard::Dashboard;
 use process::Process;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::collections::BTreeMap;
@@ -67,6 +68,9 @@ pub struct Options {
     /// Do not restart nodes that exit
     #[arg(long)]
     no_restart: bool,
+    /// Port of the read-only dashboard, instead of a free port
+    #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
+    dashboard_port: u16,
     /// Directives for every server: --directive value ... With --requirepass, or a password in the
     /// connection options, the servers require that password. With --tls they use only TLS, and a
     /// CA, a certificate and a password are generated in --dir unless options give them
@@ -112,7 +116,8 @@ pub fn run(options: &Options) -> Result<(), String> {
     let stop = stop_at_signals()?;
     let mut cluster = Cluster::start(options, count)?;
     let result = cluster.form(options, &stop).map(|()| {
-        cluster.show();
+        let dashboard = start_dashboard(options, &cluster.nodes, &cluster.access);
+        cluster.show(&dashboard);
         cluster.watch(options, &stop);
     });
     process::stop(&mut cluster.nodes);
@@ -150,6 +155,21 @@ fn stop_at_signals() -> Result<Arc<AtomicBool>, String> {
             .map_err(|error| error.to_string())?;
     }
     Ok(stop)
+}
+
+/// The deployment runs without a dashboard that cannot start.
+type StartedDashboard = Result<Dashboard, dashboard::Error>;
+
+fn start_dashboard(options: &Options, nodes: &[Process], access: &Access) -> StartedDashboard {
+    let seeds = nodes.iter().map(|node| (HOST.into(), node.port)).collect();
+    Dashboard::local(seeds, &access.connector, options.dashboard_port)
+}
+
+fn print_dashboard(dashboard: &StartedDashboard) {
+    match dashboard {
+        Ok(dashboard) => println!("Dashboard: {}", dashboard.url()),
+        Err(error) => println!("No dashboard: {error}"),
+    }
 }
 
 fn print_stopped(dir: &Path) {
@@ -353,7 +373,7 @@ impl Cluster {
         info_field(&info, name).map(String::from)
     }
 
-    fn show(&self) {
+    fn show(&self, dashboard: &StartedDashboard) {
         let Some(mut view) = self.view() else { return };
         view.sort_by_key(|node| node.port);
         let ports: BTreeMap<String, u16> =
@@ -397,6 +417,7 @@ impl Cluster {
                 "Acknowledged writes are in the append-only files: you can kill any or all nodes."
             );
         }
+        print_dashboard(dashboard);
         self.access.print_password_hint();
         println!("Ctrl-C stops all nodes.");
         println!();

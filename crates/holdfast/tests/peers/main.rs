@@ -21,6 +21,7 @@ mod collections;
 mod command_line;
 mod config;
 mod corruption;
+mod dashboard;
 mod debug;
 mod errors_and_command_docs;
 mod failover;

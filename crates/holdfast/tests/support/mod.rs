@@ -8,6 +8,7 @@ pub(crate) mod check_aof;
 pub(crate) mod cluster;
 pub(crate) mod cluster_tool;
 pub(crate) mod command_line;
+pub(crate) mod dashboard;
 pub(crate) mod debug;
 pub(crate) mod failover;
 pub(crate) mod full_sync;

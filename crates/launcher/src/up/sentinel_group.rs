@@ -65,7 +65,8 @@ pub(super) fn run(options: &Options) -> Result<(), String> {
     let mut group = Group::prepare(options, access)?;
     let stop = super::stop_at_signals()?;
     let result = group.form(&stop).map(|()| {
-        group.show();
+        let dashboard = super::start_dashboard(options, &group.sentinels, &group.access);
+        group.show(&dashboard);
         group.watch(!options.no_restart, &stop);
     });
     // Stop the Sentinels first, so that they do not start a failover.
@@ -240,7 +241,7 @@ impl Group {
         self.access.connector.query((HOST, port), words)
     }
 
-    fn show(&self) {
+    fn show(&self, dashboard: &super::StartedDashboard) {
         println!();
         println!("{:<17} {:<8} {:<11} pid", "address", "role", "replica of");
         let line = |node: &Process, role: &str, of: &str| {
@@ -269,6 +270,7 @@ impl Group {
         let check = self.access.command_with_password("holdfast check");
         println!("Check for lost writes:  {check} --sentinel {}", all.join(","));
         println!();
+        super::print_dashboard(dashboard);
         self.access.print_password_hint();
         println!("Killed processes are restarted. Ctrl-C stops all.");
         println!();

@@ -48,7 +48,9 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("consistency", &["wire", "tool-client"]),
     ("file-check", &["wire", "store"]),
     ("preflight", &["wire", "tool-client", "node"]),
-    ("launcher", &["wire", "tool-client", "admin", "cli", "cluster-manager", "tls"]),
+    ("doctor", &["wire", "tool-client", "admin"]),
+    ("dashboard", &["wire", "tool-client", "admin", "cluster-manager", "doctor", "http-server"]),
+    ("launcher", &["wire", "tool-client", "admin", "cli", "cluster-manager", "dashboard", "tls"]),
     ("testkit", &["wire", "tls"]),
     ("systest", &["wire", "testkit"]),
     // Tidy counts the command table of `wire`, and the load generator uses `tls`.

@@ -1,0 +1,129 @@
+//! A manual failover, by the command that suits the deployment.
+
+use crate::action::ActionError;
+use crate::job::Output;
+use cluster_manager::Observer;
+use doctor::{Access, Deployment, Kind, Node, Role, name};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tool_client::reply::info_field;
+use tool_client::{Address, wait_until};
+
+/// How long a promotion may take.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long FAILOVER may pause writes while the replica catches up.
+const PAUSE_MS: &str = "5000";
+const NO_LOSS: &str = "The primary pauses writes until the replica has all of them. None is lost.";
+const LOSS: &str = "Writes that the replica has not received are lost.";
+
+/// A command, and the servers of which it should promote one.
+pub(crate) struct Promotion {
+    recipient: Address,
+    command: Vec<String>,
+    candidates: Vec<Address>,
+}
+
+/// The promotion of a replica, with its title and description.
+pub(crate) fn plan(
+    deployment: &Deployment,
+    index: usize,
+) -> Result<(Promotion, String, Vec<String>), ActionError> {
+    let replica = &deployment.nodes[index];
+    let shard = deployment.shard_of(index).filter(|_| is_replica(replica));
+    let shard = shard.ok_or_else(|| refused(replica, "is not a replica that can be reached"))?;
+    let primary = &deployment.nodes[shard.primary];
+    let mut title = format!("Fail over from {} to {}", primary.name(), replica.name());
+    let mut candidates = vec![replica.address.clone()];
+    let (recipient, command, effects): (&Node, Vec<String>, &[&str]) = match deployment.kind {
+        Kind::Cluster if primary.error.is_some() => (
+            replica,
+            words(&["CLUSTER", "FAILOVER", "FORCE"]),
+            &["The primary cannot be reached.", LOSS],
+        ),
+        Kind::Cluster => (replica, words(&["CLUSTER", "FAILOVER"]), &[NO_LOSS]),
+        Kind::Sentinel => {
+            let mut sentinels = shard.sentinels.iter().map(|it| &deployment.nodes[*it]);
+            let reachable = sentinels.clone().find(|it| it.error.is_none());
+            let sentinel = sentinels.find(|it| is_holdfast(it)).or(reachable);
+            let sentinel = sentinel.ok_or_else(|| refused(primary, "has no reachable Sentinel"))?;
+            let replicas = shard.replicas.iter().map(|it| &deployment.nodes[*it]);
+            candidates =
+                replicas.filter(|it| is_replica(it)).map(|it| it.address.clone()).collect();
+            title = format!("Fail over '{}' from {}", shard.name, primary.name());
+            let effects: &[&str] = match is_holdfast(sentinel) && is_holdfast(primary) {
+                true => &["The Sentinel chooses the replica.", NO_LOSS],
+                false => &["The Sentinel chooses the replica.", LOSS],
+            };
+            (sentinel, words(&["SENTINEL", "FAILOVER", &shard.name]), effects)
+        }
+        Kind::Replication => {
+            let effects =
+                &[NO_LOSS, "It then becomes a replica: point the clients to the new primary."];
+            (primary, failover_command(primary, replica)?, effects)
+        }
+    };
+    let first = format!("Send {} to {}.", command.join(" "), recipient.name());
+    let lines = std::iter::once(first).chain(words(effects)).collect();
+    Ok((Promotion { recipient: recipient.address.clone(), command, candidates }, title, lines))
+}
+
+/// FAILOVER must name the replica as the primary does.
+fn failover_command(primary: &Node, replica: &Node) -> Result<Vec<String>, ActionError> {
+    const DOWN: &str = "cannot be reached. Make sure that it stays down, then send REPLICAOF NO ONE \
+                        to the replica";
+    let reading = primary.reading().ok_or_else(|| refused(primary, DOWN))?;
+    if reading.has_sentinels {
+        return Err(refused(
+            primary,
+            "is monitored by Sentinels. Open the dashboard on one of them",
+        ));
+    }
+    let listed = reading.replicas().find(|(address, _)| replica.is_at(address));
+    let ((host, port), _) =
+        listed.ok_or_else(|| refused(replica, "is not connected to the primary"))?;
+    Ok(words(&["FAILOVER", "TO", &host, &port.to_string(), "TIMEOUT", PAUSE_MS]))
+}
+
+impl Promotion {
+    pub(crate) fn run(&self, access: &Access, output: &Output) -> Result<(), ActionError> {
+        output.output(&format!(
+            "Sending {} to {}\n",
+            self.command.join(" "),
+            name(&self.recipient)
+        ));
+        access.connect(&self.recipient)?.query(&self.command)?;
+        let is_primary = |address: &&Address| {
+            let info = access.servers.query_text(*address, &["INFO", "replication"]);
+            info.is_ok_and(|info| info_field(&info, "role") == Some("master"))
+        };
+        let (mut promoted, stop) = (None, output.stop_flag());
+        wait_until(TIMEOUT, || {
+            promoted = self.candidates.iter().find(is_primary);
+            promoted.is_some() || stop.load(Ordering::Relaxed)
+        });
+        let promoted = promoted.ok_or_else(|| {
+            let (seconds, recipient) = (TIMEOUT.as_secs(), name(&self.recipient));
+            ActionError::Refused(format!(
+                "No replica was promoted in {seconds} s. See the log of {recipient}."
+            ))
+        })?;
+        output.output(&format!("[OK] {} is the primary.\n", name(promoted)));
+        Ok(())
+    }
+}
+
+fn is_replica(node: &Node) -> bool {
+    node.role == Role::Replica && node.error.is_none()
+}
+
+fn is_holdfast(node: &Node) -> bool {
+    node.reading().is_some_and(|reading| reading.info.product().0 == "Holdfast")
+}
+
+fn refused(node: &Node, reason: &str) -> ActionError {
+    ActionError::Refused(format!("{} {reason}.", node.name()))
+}
+
+fn words(words: &[&str]) -> Vec<String> {
+    words.iter().map(|word| word.to_string()).collect()
+}

@@ -1,0 +1,201 @@
+//! Faults that exist now: unreachable nodes, slots, replication links and disks.
+
+use super::{Report, Severity};
+use crate::deployment::{Kind, Role};
+use crate::reading::Reading;
+use crate::topology::short;
+use admin::Slots;
+use std::collections::BTreeMap;
+
+/// A state that one INFO field reveals.
+struct Symptom {
+    check: &'static str,
+    severity: Severity,
+    field: &'static str,
+    is_bad: fn(&str) -> bool,
+    /// Follows the addresses of the nodes.
+    message: &'static str,
+    remedy: &'static str,
+}
+
+const RESYNC: &str = "Find the failed command in the replica's log and remove its cause, such as a \
+    differing version or directive. Then replace the replica's data with a full resync. Do not \
+    fail over to it.";
+const DISK: &str = "Free disk space or repair the permissions of 'dir'. The log names the error.";
+const CERTIFICATE_WARNING_SECONDS: i64 = 14 * 24 * 3600;
+
+const SYMPTOMS: &[Symptom] = &[
+    Symptom {
+        check: "diverged-replica",
+        severity: Severity::Critical,
+        field: "master_diverged",
+        is_bad: |value| value == "1",
+        message: "could not apply a command from the primary, so its data differs",
+        remedy: RESYNC,
+    },
+    Symptom {
+        check: "diverged-replica",
+        severity: Severity::Critical,
+        field: "master_refused",
+        is_bad: |_| true,
+        message: "has data that the primary lost, and refuses to resync",
+        remedy: "Decide which data to keep, and follow master_refused_hint in its INFO replication.",
+    },
+    Symptom {
+        check: "diverged-replica",
+        severity: Severity::Warning,
+        field: "unexpected_error_replies",
+        is_bad: |value| value != "0",
+        message: "has had errors in replication or while loading its AOF, so its data may differ",
+        remedy: RESYNC,
+    },
+    Symptom {
+        check: "cluster-down",
+        severity: Severity::Critical,
+        field: "cluster_state",
+        is_bad: |value| value != "ok",
+        message: "reports cluster_state:fail and rejects commands",
+        remedy: "Restore the unreachable primaries or the network, and assign any uncovered slots.",
+    },
+    Symptom {
+        check: "persistence",
+        severity: Severity::Critical,
+        field: "aof_last_write_status",
+        is_bad: |value| value != "ok",
+        message: "cannot write its AOF and rejects writes",
+        remedy: DISK,
+    },
+    Symptom {
+        check: "persistence",
+        severity: Severity::Critical,
+        field: "rdb_last_bgsave_status",
+        is_bad: |value| value != "ok",
+        message: "could not save its last snapshot, and may reject writes",
+        remedy: DISK,
+    },
+];
+
+pub(super) fn check(report: &mut Report<'_>) {
+    unreachable(report);
+    for symptom in SYMPTOMS {
+        let has_it =
+            |reading: &Reading| reading.info.field(symptom.field).is_some_and(symptom.is_bad);
+        for_nodes(
+            report,
+            has_it,
+            (symptom.check, symptom.severity),
+            symptom.message,
+            symptom.remedy,
+        );
+    }
+    for_nodes(
+        report,
+        |reading| reading.link() == Some("down"),
+        ("link-down", Severity::Warning),
+        "is not connected to its primary",
+        "Check the primary, the network and masterauth. The replica's log names the error.",
+    );
+    for_nodes(
+        report,
+        certificate_expires,
+        ("certificate", Severity::Warning),
+        "has a TLS certificate that has expired, or expires within 14 days",
+        "Replace the certificate files and reload them with CONFIG SET tls-cert-file.",
+    );
+    if report.deployment.kind == Kind::Cluster {
+        slots(report);
+    }
+    not_checked(report);
+}
+
+/// Adds one risk for all nodes that match.
+fn for_nodes(
+    report: &mut Report<'_>,
+    matches: impl Fn(&Reading) -> bool,
+    (check, severity): (&'static str, Severity),
+    message: &str,
+    remedy: &str,
+) {
+    let nodes = &report.deployment.nodes;
+    let found: Vec<usize> =
+        (0..nodes.len()).filter(|it| nodes[*it].reading().is_some_and(&matches)).collect();
+    if !found.is_empty() {
+        let each = if found.len() > 1 { "Each of " } else { "" };
+        report.add(check, severity, format!("{each}{} {message}.", report.names(&found)), remedy);
+    }
+}
+
+fn certificate_expires(reading: &Reading) -> bool {
+    ["server", "client", "ca"].iter().any(|kind| {
+        let field = |name| reading.info.field(&format!("tls_{kind}_cert_{name}"));
+        let seconds = field("expires_in_seconds").and_then(|text| text.parse::<i64>().ok());
+        field("serial") != Some("none")
+            && seconds.is_some_and(|it| it < CERTIFICATE_WARNING_SECONDS)
+    })
+}
+
+fn unreachable(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    for (index, node) in deployment.nodes.iter().enumerate() {
+        let Some(error) = &node.error else { continue };
+        let serves = report.serving().any(|shard| shard.primary == index);
+        let role = match node.role {
+            Role::Primary if serves => "Primary",
+            Role::Replica => "Replica",
+            Role::Sentinel => "Sentinel",
+            Role::Primary => "Node",
+        };
+        let remedy = match deployment.kind {
+            _ if serves => "Restart it, or repair the network or the credentials.",
+            Kind::Cluster => "Restart it. If it is gone for good, run holdfast cluster del-node.",
+            Kind::Sentinel => {
+                "Restart it. If it is gone for good, run SENTINEL RESET on each Sentinel."
+            }
+            Kind::Replication => "Restart it, or repair the network or the credentials.",
+        };
+        let message = format!("{role} {} cannot be read: {error}", node.name());
+        report.add("unreachable", Severity::critical_if(serves), message, remedy);
+    }
+}
+
+fn slots(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    let covered: Slots = deployment.shards.iter().flat_map(|shard| shard.slots.iter()).collect();
+    if covered.len() < wire::slot::SLOTS {
+        let message =
+            format!("No primary serves slots {}.", short(&Slots::all().without(&covered)));
+        let remedy = "Run holdfast cluster fix, or for new nodes holdfast cluster create.";
+        report.add("uncovered-slots", Severity::Critical, message, remedy);
+    }
+    let open: Slots = deployment.open_slots.iter().map(|open| open.slot).collect();
+    if !open.is_empty() {
+        let message = format!("Slots are open for migration: {}.", short(&open));
+        let remedy = "Unless a migration is running, complete it with holdfast cluster fix.";
+        report.add("open-slots", Severity::Warning, message, remedy);
+    }
+}
+
+/// A check that could not run must not look like one that passed.
+fn not_checked(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    let mut failed: BTreeMap<&str, (&str, Vec<usize>)> = BTreeMap::new();
+    for (index, node) in deployment.nodes.iter().enumerate() {
+        for (command, error) in node.reading().iter().flat_map(|reading| &reading.failed) {
+            failed.entry(command).or_insert((error, Vec::new())).1.push(index);
+        }
+    }
+    for (command, (error, nodes)) in failed {
+        let message = format!("{command} failed on {}: {error}", report.names(&nodes));
+        let remedy = "The checks that need this command did not run. Allow it for this user.";
+        report.add("not-checked", Severity::Warning, message, remedy);
+    }
+    if deployment.kind == Kind::Replication {
+        for_nodes(
+            report,
+            |reading| reading.has_sentinels,
+            ("not-checked", Severity::Warning),
+            "is monitored by Sentinels, which were not checked",
+            "Give the address of a Sentinel instead.",
+        );
+    }
+}

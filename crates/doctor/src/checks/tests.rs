@@ -1,0 +1,146 @@
+//! Each check finds its risk, and a well-placed deployment has none.
+
+use super::risks;
+use crate::fixtures::Fixture;
+use crate::reading::Load;
+
+const SLOTS: [&str; 3] = ["0-5000", "5001-10000", "10001-16383"];
+
+/// Three primaries, and replicas of the first three in order.
+fn cluster(addresses: &[&str]) -> Fixture {
+    let owned = SLOTS.iter().chain(addresses).copied();
+    Fixture::cluster(&addresses.iter().copied().zip(owned).collect::<Vec<_>>())
+}
+
+fn good_cluster() -> Fixture {
+    cluster(&["a:1", "b:1", "c:1", "b:2", "c:2", "a:2"])
+}
+
+fn group(sentinels: &[&str], quorum: usize) -> Fixture {
+    let servers = Fixture::default().server("a:1", None).server("b:1", Some("a:1"));
+    sentinels.iter().fold(servers, |it, own| it.sentinel(own, "a:1", &["b:1"], sentinels, quorum))
+}
+
+#[track_caller]
+fn expect(fixture: &Fixture, seed: &str, expected: &[&str]) {
+    let found = risks(&fixture.assemble(seed));
+    let found =
+        found.iter().map(|it| format!("{} {}: {}", it.severity.name(), it.check, it.message));
+    let found: Vec<String> = found.collect();
+    let matches = found.iter().zip(expected).all(|(line, start)| line.starts_with(start));
+    assert!(matches && found.len() == expected.len(), "{found:#?}");
+}
+
+#[test]
+fn well_placed_deployments_have_no_risks() {
+    expect(&good_cluster(), "a:1", &[]);
+    expect(&group(&["a:9", "b:9", "c:9"], 2), "a:9", &[]);
+    expect(&group(&[], 0), "b:1", &[]);
+}
+
+#[test]
+fn replicas_are_missing_or_on_the_host_of_their_primary() {
+    let expected = [
+        "critical same-host: Primary a:1 shares its host with its replica a:2, and has no replica",
+        "critical no-replica: Primary c:1 has no replica.",
+    ];
+    expect(&cluster(&["a:1", "b:1", "c:1", "a:2", "c:2"]), "a:1", &expected);
+    let expected = [
+        "critical no-replica: Primary a:1 has no replica that is in sync.",
+        "warning link-down: b:2 is not connected",
+    ];
+    expect(&good_cluster().info("b:2", "master_link_status:down"), "a:1", &expected);
+    let local = cluster(&["a:1", "a:2", "a:3", "a:4", "a:5", "a:6"]);
+    expect(&local, "a:1", &["warning same-host: All 6 nodes are on a"]);
+}
+
+#[test]
+fn a_quorum_must_survive_the_loss_of_any_host() {
+    let two_on_one = cluster(&["a:1", "a:2", "c:1", "b:1", "b:2", "b:3"]);
+    let expected =
+        "critical quorum: The loss of a would leave 1 of the 3 primaries, and a failover";
+    expect(&two_on_one, "a:1", &[expected]);
+    let expected = "critical quorum: The loss of a would leave 1 of the 3 Sentinels of 'db'";
+    expect(&group(&["a:8", "a:9", "b:9"], 1), "a:9", &[expected]);
+    let all = ["a:9", "b:9", "c:9"];
+    expect(&group(&all, 3), "a:9", &["critical quorum: The loss of c would leave 2"]);
+    let expected = [
+        "critical quorum: A failover needs 2 of the 3 Sentinels of 'db', and 1 can be reached.",
+        "warning unreachable: Sentinel b:9",
+        "warning unreachable: Sentinel c:9",
+    ];
+    expect(&group(&all, 2).down("b:9").down("c:9"), "a:9", &expected);
+}
+
+#[test]
+fn the_backlog_must_hold_ten_seconds_of_writes() {
+    let writing = |rate| {
+        let load = Some(Load { written: Some(rate), ..Load::default() });
+        good_cluster().info("a:1", "repl_backlog_size:1048576").change("a:1", |it| it.load = load)
+    };
+    expect(&writing(100_000.0), "a:1", &[]);
+    expect(
+        &writing(524_288.0),
+        "a:1",
+        &["warning backlog: The backlog of a:1 (1.0 MB) holds 2.0 s"],
+    );
+    assert!(risks(&writing(524_288.0).assemble("a:1"))[0].remedy.contains("size 30mb"));
+}
+
+#[test]
+fn directives_are_compared_within_a_shard_or_the_cluster() {
+    let fixture = good_cluster()
+        .config("a:1", "maxmemory=10 cluster-node-timeout=5 requirepass=set masterauth=")
+        .config("b:2", "maxmemory=20 cluster-node-timeout=5 requirepass=set masterauth=set")
+        .config("c:1", "maxmemory=30 cluster-node-timeout=6");
+    let expected = [
+        "warning configuration: maxmemory differs: '10' on a:1; '20' on b:2.",
+        "warning configuration: cluster-node-timeout differs: '5' on a:1, b:2; '6' on c:1.",
+        "warning masterauth: masterauth is missing on a:1.",
+    ];
+    expect(&fixture, "a:1", &expected);
+}
+
+#[test]
+fn slots_are_open_or_uncovered() {
+    let fixture = Fixture::cluster(&[("a:1", "0-9 [7->-a:2]"), ("a:2", "20-16383")]);
+    let expected = [
+        "critical uncovered-slots: No primary serves slots 10-19.",
+        "critical no-replica",
+        "critical no-replica",
+        "warning open-slots: Slots are open for migration: 7.",
+        "warning same-host",
+    ];
+    expect(&fixture, "a:1", &expected);
+}
+
+#[test]
+fn faults_of_single_nodes_are_reported() {
+    let with = |lines| good_cluster().info("b:2", lines);
+    expect(&with("master_diverged:1"), "a:1", &["critical diverged-replica: b:2 could not"]);
+    expect(&with("aof_last_write_status:err"), "a:1", &["critical persistence: b:2 cannot"]);
+    expect(&with("tls_ca_cert_serial:none\ntls_ca_cert_expires_in_seconds:0"), "a:1", &[]);
+    let expired = with("tls_ca_cert_serial:1F\ntls_ca_cert_expires_in_seconds:-5");
+    expect(&expired, "a:1", &["warning certificate"]);
+    let refused = ("CONFIG GET".into(), "NOPERM".into());
+    let restricted = good_cluster().change("c:1", |reading| reading.failed.push(refused));
+    expect(&restricted, "a:1", &["warning not-checked: CONFIG GET failed on c:1: NOPERM"]);
+}
+
+#[test]
+fn the_cluster_is_still_seen_when_the_seed_has_failed_or_left() {
+    let expected = ["critical unreachable: Primary a:1", "critical quorum: The loss of c"];
+    expect(&good_cluster().down("a:1"), "a:1", &expected);
+    let alone = String::from("z:1 z:1@1 myself,master - 0 0 0 connected\n");
+    expect(&good_cluster().change("z:1", |reading| reading.cluster_nodes = alone), "z:1", &[]);
+}
+
+#[test]
+fn a_server_with_two_addresses_counts_once_and_a_cycle_is_one_shard() {
+    let fixture = Fixture::default().server("a:1", None).server("name:1", None);
+    let fixture = fixture.info("a:1", "run_id:x").info("name:1", "run_id:x");
+    let deployment = fixture.server("b:1", Some("name:1")).assemble("a:1");
+    assert_eq!((deployment.nodes.len(), &deployment.shards[0].replicas), (2, &vec![1]));
+    let cycle = Fixture::default().server("a:1", Some("b:1")).server("b:1", Some("a:1"));
+    assert_eq!(cycle.assemble("a:1").shards.len(), 1);
+}

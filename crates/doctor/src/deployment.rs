@@ -1,0 +1,168 @@
+//! The nodes of a deployment and how they relate, whatever its kind.
+
+use crate::reading::Reading;
+use admin::Slots;
+use std::sync::Arc;
+use tool_client::Address;
+
+/// What provides failover.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Kind {
+    /// The nodes of a cluster.
+    Cluster,
+    /// Sentinels.
+    Sentinel,
+    /// Nothing: a primary, with or without replicas.
+    #[default]
+    Replication,
+}
+
+/// What a node does.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Role {
+    /// It accepts writes.
+    #[default]
+    Primary,
+    /// It replicates from another server.
+    Replica,
+    /// It monitors servers.
+    Sentinel,
+}
+
+/// The result of a survey. Nodes refer to each other by their indexes in `nodes`.
+#[derive(Clone, Debug, Default)]
+pub struct Deployment {
+    /// What provides failover.
+    pub kind: Kind,
+    /// Servers and Sentinels.
+    pub nodes: Vec<Node>,
+    /// Each primary with its replicas.
+    pub shards: Vec<Shard>,
+    /// Slots that are migrating or importing.
+    pub open_slots: Vec<OpenSlot>,
+}
+
+/// A server or a Sentinel. Of an unreachable one, the role is the last that is known.
+#[derive(Clone, Debug, Default)]
+pub struct Node {
+    /// Where it is read.
+    pub address: Address,
+    /// Its IP address, or the host name if that does not resolve.
+    pub host: String,
+    /// Its cluster node ID.
+    pub id: Option<String>,
+    /// What it does.
+    pub role: Role,
+    /// The node from which it replicates.
+    pub primary: Option<usize>,
+    /// Why it cannot be read now.
+    pub error: Option<String>,
+    /// Its last reading, however old.
+    pub latest: Option<Arc<Reading>>,
+    /// The other addresses by which nodes name it.
+    pub(crate) aliases: Vec<Address>,
+}
+
+/// A primary and the nodes that can replace it.
+#[derive(Clone, Debug, Default)]
+pub struct Shard {
+    /// Its slots, its name among Sentinels, or else the primary's address.
+    pub name: String,
+    /// Empty outside a cluster.
+    pub slots: Slots,
+    /// The primary.
+    pub primary: usize,
+    /// The other servers.
+    pub replicas: Vec<usize>,
+    /// The Sentinels that monitor it.
+    pub sentinels: Vec<usize>,
+    /// How many Sentinels must agree that the primary is down.
+    pub quorum: usize,
+}
+
+/// A slot that is being migrated, or whose migration was interrupted.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct OpenSlot {
+    /// Its number.
+    pub slot: u16,
+    /// The source, unless the cluster has forgotten it.
+    pub from: Option<usize>,
+    /// The target, likewise.
+    pub to: Option<usize>,
+}
+
+impl Kind {
+    /// The name in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::Cluster => "cluster",
+            Kind::Sentinel => "sentinel",
+            Kind::Replication => "replication",
+        }
+    }
+}
+
+impl Role {
+    /// The name in JSON and in reports.
+    pub fn name(self) -> &'static str {
+        match self {
+            Role::Primary => "primary",
+            Role::Replica => "replica",
+            Role::Sentinel => "sentinel",
+        }
+    }
+}
+
+impl Node {
+    /// Its address as text.
+    pub fn name(&self) -> String {
+        crate::name(&self.address)
+    }
+
+    /// Its current reading, if it is reachable.
+    pub fn reading(&self) -> Option<&Reading> {
+        self.latest.as_deref().filter(|_| self.error.is_none())
+    }
+
+    /// Whether this is one of its addresses.
+    pub fn is_at(&self, address: &Address) -> bool {
+        self.address == *address
+            || self.aliases.contains(address)
+            || (self.host == address.0 && self.address.1 == address.1)
+    }
+}
+
+impl Shard {
+    /// The primary, then the replicas.
+    pub fn servers(&self) -> impl Iterator<Item = usize> {
+        std::iter::once(self.primary).chain(self.replicas.iter().copied())
+    }
+}
+
+impl Deployment {
+    /// The index of the node with this address.
+    pub fn find(&self, address: &Address) -> Option<usize> {
+        self.nodes.iter().position(|node| node.is_at(address))
+    }
+
+    /// The shard of a server.
+    pub fn shard_of(&self, node: usize) -> Option<&Shard> {
+        self.shards.iter().find(|shard| shard.servers().any(|server| server == node))
+    }
+
+    /// The error of the first node, if no node can be read.
+    pub fn error(&self) -> Option<&str> {
+        let is_down = self.nodes.iter().all(|node| node.error.is_some());
+        self.nodes.first().filter(|_| is_down)?.error.as_deref()
+    }
+
+    /// How many bytes of the replication stream a replica lacks.
+    pub fn lag(&self, replica: &Node) -> Option<u64> {
+        let primary = self.nodes[replica.primary?].reading()?;
+        let own = replica.reading().filter(|reading| reading.link() != Some("syncing"))?;
+        // The two readings are not simultaneous, and a replica acknowledges only once a second.
+        let acknowledged = primary.replicas().find(|(address, _)| replica.is_at(address));
+        let offset = own.info.number("slave_repl_offset").max(acknowledged.map(|it| it.1))?;
+        Some(primary.info.number("master_repl_offset")?.saturating_sub(offset))
+    }
+}

@@ -1,0 +1,221 @@
+//! Joins the event histories of all nodes into one account of each failover.
+//!
+//! The promoted replica records the promotion, a Sentinel the cause and the votes, and the old
+//! primary how far its data reached. Durations use one node's clock, never two.
+
+use crate::deployment::Deployment;
+use crate::record::Record;
+use crate::units::{duration, size};
+use std::cmp::Reverse;
+use tool_client::Address;
+
+/// The most failovers that are reported.
+const MAX_FAILOVERS: usize = 50;
+/// How far apart a Sentinel's record and the promoted replica's may be, including clock skew.
+const SAME_FAILOVER_MS: u64 = 300_000;
+
+/// A completed or aborted failover. `None` means unknown.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Failover {
+    /// Unix time in milliseconds.
+    pub time: u64,
+    /// The current name of its shard.
+    pub shard: Option<String>,
+    /// The primary that was replaced.
+    pub old_primary: Option<Address>,
+    /// `None` if the failover was aborted.
+    pub new_primary: Option<Address>,
+    /// A cause of the event history; for an aborted failover, the reason.
+    pub cause: Option<String>,
+    /// The epoch of the election.
+    pub epoch: Option<u64>,
+    /// The votes that the winner had when it won.
+    pub votes: Option<u64>,
+    /// The votes that it needed.
+    pub quorum: Option<u64>,
+    /// From the last contact with the old primary to the promotion.
+    pub downtime_ms: Option<u64>,
+    /// How much of the old primary's replication stream the new one lacked.
+    pub discarded_bytes: Option<u64>,
+}
+
+/// An event and the index of the node that recorded it.
+type Event<'d> = (usize, &'d Record);
+
+/// The recent failovers, newest first.
+pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
+    // The last reading of a node that has since become unreachable counts too.
+    let histories = deployment.nodes.iter().map(|node| node.latest.as_ref()?.events.as_ref());
+    let events: Vec<Event<'_>> = histories
+        .enumerate()
+        .flat_map(|(node, events)| events.into_iter().flatten().map(move |event| (node, event)))
+        .collect();
+    let newest = |kind: &str| {
+        let mut found: Vec<Event<'_>> =
+            events.iter().copied().filter(|(_, event)| event.text("event") == Some(kind)).collect();
+        found.sort_by_key(|(_, event)| Reverse(event.number("time")));
+        found.truncate(MAX_FAILOVERS);
+        found
+    };
+    let mut promotions = newest("promoted");
+    let mut failovers = Vec::new();
+    for (_, led) in newest("failover") {
+        let mut failover = read(deployment, led);
+        if let Some(promotion) = take_promotion(deployment, &mut promotions, &failover) {
+            failover.discarded_bytes = discarded(deployment, &events, promotion);
+        }
+        failovers.push(failover);
+    }
+    for promotion @ (node, event) in promotions {
+        let mut failover = read(deployment, event);
+        failover.new_primary = Some(deployment.nodes[node].address.clone());
+        failover.shard = deployment.shard_of(node).map(|shard| shard.name.clone());
+        failover.discarded_bytes = discarded(deployment, &events, promotion);
+        failovers.push(failover);
+    }
+    // Repeated attempts must not displace the completed failovers.
+    let aborted = newest("failover-aborted").into_iter().take(MAX_FAILOVERS / 5);
+    failovers.extend(aborted.map(|(_, event)| read(deployment, event)));
+    failovers.sort_by_key(|failover| Reverse(failover.time));
+    failovers.truncate(MAX_FAILOVERS);
+    failovers
+}
+
+fn read(deployment: &Deployment, event: &Record) -> Failover {
+    let time = event.number("time").unwrap_or(0);
+    let old_primary = event.address("old-primary");
+    let shard = || deployment.shard_of(deployment.find(old_primary.as_ref()?)?);
+    // REPLICAOF NO ONE says nothing about whether the old primary was serving.
+    let last_contact =
+        event.number("last-contact").filter(|_| event.text("cause") != Some("replicaof"));
+    Failover {
+        time,
+        shard: event.text("name").or_else(|| Some(&shard()?.name)).map(String::from),
+        new_primary: event.address("new-primary"),
+        cause: event.text("cause").or(event.text("reason")).map(String::from),
+        epoch: event.number("epoch"),
+        votes: event.number("votes"),
+        quorum: event.number("quorum"),
+        downtime_ms: last_contact.map(|contact| time.saturating_sub(contact)),
+        discarded_bytes: None,
+        old_primary,
+    }
+}
+
+/// Removes and returns the promotion that a Sentinel's failover caused.
+fn take_promotion<'d>(
+    deployment: &Deployment,
+    promotions: &mut Vec<Event<'d>>,
+    failover: &Failover,
+) -> Option<Event<'d>> {
+    let promoted = deployment.find(failover.new_primary.as_ref()?)?;
+    let distance = |event: &Record| event.number("time").unwrap_or(0).abs_diff(failover.time);
+    let candidates = promotions.iter().enumerate().filter(|(_, (node, _))| *node == promoted);
+    let (apart, index) = candidates.map(|(index, (_, event))| (distance(event), index)).min()?;
+    (apart <= SAME_FAILOVER_MS).then(|| promotions.remove(index))
+}
+
+/// How far any other node had got in the replication stream that the promotion ended.
+fn discarded(deployment: &Deployment, events: &[Event<'_>], promotion: Event<'_>) -> Option<u64> {
+    let (promoted, event) = promotion;
+    let (replid, offset) = (event.text("replid")?, event.number("offset")?);
+    let old_primary = event.address("old-primary").and_then(|address| deployment.find(&address));
+    let excess = |(node, other): &Event<'_>| {
+        let is_relevant = *node != promoted && other.text("replid") == Some(replid);
+        let excess = other.number("offset").filter(|_| is_relevant)?.checked_sub(offset)?;
+        // Only the old primary knows that nothing was lost. One that restarted with less data
+        // than the replica had does not know either.
+        (excess > 0 || Some(*node) == old_primary).then_some(excess)
+    };
+    events.iter().filter_map(excess).max()
+}
+
+impl Failover {
+    /// Why it happened, as a sentence.
+    pub fn explanation(&self) -> String {
+        let text = match (self.cause.as_deref(), &self.new_primary) {
+            (Some(reason), None) => return format!("The failover was aborted: {reason}."),
+            (Some("crash"), _) => {
+                "The primary crashed or was shut down: its port refused connections."
+            }
+            (Some("timeout"), _) => {
+                "The primary did not reply in time: it was stalled or partitioned."
+            }
+            (Some("restart"), _) => "The primary restarted, and its data may have been stale.",
+            (Some("manual"), _) => "An operator requested the failover.",
+            (Some("force"), _) => {
+                "An operator forced the failover, without waiting for the primary."
+            }
+            (Some("takeover"), _) => "An operator requested a takeover, which needs no votes.",
+            (Some("replicaof"), _) => "An operator or a Sentinel sent REPLICAOF NO ONE.",
+            (Some(other), _) => return format!("The recorded cause is '{other}'."),
+            (None, _) => "The cause is unknown, because this server keeps no event history.",
+        };
+        text.into()
+    }
+
+    /// The votes, the downtime and the loss, as far as they are known.
+    pub(crate) fn consequences(&self) -> String {
+        let votes = self.votes.zip(self.quorum).map(|(votes, quorum)| {
+            let epoch = self.epoch.map(|epoch| format!(" in epoch {epoch}")).unwrap_or_default();
+            format!("Votes: {votes}{epoch}, {quorum} needed.")
+        });
+        let downtime = self.downtime_ms.map(|ms| format!("Downtime: at most {}.", duration(ms)));
+        let discarded = self.new_primary.as_ref().map(|_| match self.discarded_bytes {
+            Some(0) => String::from("No writes were discarded."),
+            Some(bytes) => format!("Discarded: {} of the replication stream.", size(bytes)),
+            None => String::from("Discarded: unknown."),
+        });
+        [votes, downtime, discarded].into_iter().flatten().collect::<Vec<_>>().join(" ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{Fixture, at};
+
+    const PROMOTED: &str = "event=promoted time=9000 old-primary=a:1 replid=r offset=500";
+
+    fn pair() -> Fixture {
+        Fixture::default().server("b:1", None).server("a:1", Some("b:1")).server("c:1", Some("b:1"))
+    }
+
+    #[test]
+    fn the_loss_is_known_only_if_the_old_primary_or_a_longer_replica_reports_it() {
+        let loss = |node, event| {
+            let fixture = pair().event("b:1", PROMOTED).event(node, event);
+            failovers(&fixture.assemble("b:1"))[0].discarded_bytes
+        };
+        assert_eq!(loss("a:1", "event=demoted replid=r offset=740"), Some(240));
+        assert_eq!(loss("a:1", "event=demoted replid=r offset=500"), Some(0));
+        assert_eq!(loss("a:1", "event=started replid=r offset=100"), None);
+        assert_eq!(loss("a:1", "event=demoted replid=other offset=740"), None);
+        assert_eq!(loss("c:1", "event=full-resync replid=r offset=500"), None);
+        assert_eq!(loss("c:1", "event=full-resync replid=r offset=510"), Some(10));
+    }
+
+    #[test]
+    fn a_sentinel_supplies_the_cause_of_a_promotion() {
+        let fixture = pair()
+            .sentinel("s:1", "b:1", &["a:1", "c:1"], &[], 1)
+            .event("b:1", &format!("{PROMOTED} cause=replicaof last-contact=1"))
+            .event("b:1", "event=promoted time=900000 cause=replicaof last-contact=1")
+            .event("a:1", "event=demoted replid=r offset=600")
+            .event(
+                "s:1",
+                "event=failover time=9100 name=db old-primary=a:1 new-primary=b:1 cause=timeout \
+                 last-contact=5800 epoch=4 votes=2 quorum=2",
+            )
+            .event("s:1", "event=failover-aborted time=7000 name=db reason=no-good-slave");
+        let [by_hand, led, aborted] = &failovers(&fixture.assemble("s:1"))[..] else { panic!() };
+        assert_eq!((by_hand.cause.as_deref(), by_hand.downtime_ms), (Some("replicaof"), None));
+        assert_eq!((&led.old_primary, &led.new_primary), (&Some(at("a:1")), &Some(at("b:1"))));
+        assert_eq!(
+            led.consequences(),
+            "Votes: 2 in epoch 4, 2 needed. Downtime: at most 3.3 s. Discarded: 100 bytes of the \
+             replication stream."
+        );
+        assert_eq!(aborted.explanation(), "The failover was aborted: no-good-slave.");
+    }
+}

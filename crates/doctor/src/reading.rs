@@ -1,0 +1,266 @@
+//! What one node reports about itself and its peers at one moment.
+
+use crate::record::{Record, items};
+use std::time::{Duration, Instant};
+use tool_client::info::{Info, attribute, number};
+use tool_client::reply::text;
+use tool_client::{Address, Code, Connection, ErrorReply, Result};
+use wire::value::Value;
+
+/// Identifies the connections in CLIENT LIST and in the slow log.
+pub(crate) const CLIENT_NAME: &str = "holdfast-doctor";
+/// How many slow log entries are read from each node.
+const SLOW_COMMANDS: &str = "20";
+/// Commands that monitoring and replication send. They would distort the load of a quiet server.
+const ADMINISTRATIVE: [&str; 10] = [
+    "auth", "cluster", "config", "eventlog", "info", "ping", "psync", "pubsub", "replconf",
+    "slowlog",
+];
+/// The weight of the latest interval in the write rate.
+const SMOOTHING: f64 = 0.2;
+
+/// The replies of one node.
+#[derive(Clone, Debug, Default)]
+pub struct Reading {
+    /// `INFO all`, followed by CLUSTER INFO.
+    pub info: Info,
+    /// The round trip of a PING.
+    pub ping: Duration,
+    /// The latest entries of the slow log, other than those of readings.
+    pub slow_log: Vec<SlowCommand>,
+    /// The load since the previous reading of the same process.
+    pub load: Option<Load>,
+    /// Whether Sentinels subscribe to this server.
+    pub has_sentinels: bool,
+    /// CLUSTER NODES. Only the lines that are needed are parsed: n nodes report n² lines.
+    pub(crate) cluster_nodes: String,
+    /// CONFIG GET, with each secret reduced to whether it is set.
+    pub(crate) config: Record,
+    /// The event history; `None` for Redis, Valkey and older releases.
+    pub(crate) events: Option<Vec<Record>>,
+    /// What a Sentinel monitors.
+    pub(crate) groups: Vec<Group>,
+    /// The commands that failed, with their errors.
+    pub(crate) failed: Vec<(String, String)>,
+}
+
+/// An entry of SLOWLOG GET.
+#[derive(Clone, Debug)]
+pub struct SlowCommand {
+    /// Unix time in seconds.
+    pub time: u64,
+    /// The execution time.
+    pub duration_us: u64,
+    /// The command and its arguments.
+    pub command: Vec<String>,
+    /// The client's name, or else its address.
+    pub client: String,
+}
+
+/// Rates between two readings. Administrative commands do not count.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Load {
+    /// Commands per second.
+    pub commands: f64,
+    /// Microseconds of command execution per second.
+    pub busy_us: f64,
+    /// Bytes of the replication stream per second, smoothed; `None` unless this is a primary.
+    pub written: Option<f64>,
+}
+
+/// A Sentinel's view of one primary.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Group {
+    /// The entry of SENTINEL MASTERS.
+    pub(crate) primary: Record,
+    pub(crate) replicas: Vec<Address>,
+    /// The other Sentinels.
+    pub(crate) sentinels: Vec<Address>,
+}
+
+impl Reading {
+    /// Reads a node. Only a failure of INFO or of the connection is an error. What rarely changes
+    /// is copied from `recent`, an earlier reading on the same connection.
+    pub(crate) fn take(connection: &mut Connection, recent: Option<&Reading>) -> Result<Reading> {
+        let began = Instant::now();
+        connection.request(&["PING"])?;
+        let ping = began.elapsed();
+        let info = Info(connection.query_text(&["INFO", "all"])?);
+        let mut reading = Reading { info, ping, ..Reading::default() };
+        match reading.info.mode() {
+            "sentinel" => reading.read_groups(connection)?,
+            "cluster" => {
+                let nodes = reading.ask(connection, &["CLUSTER", "NODES"])?;
+                reading.cluster_nodes = text(&nodes).unwrap_or_default();
+                let state = reading.ask(connection, &["CLUSTER", "INFO"])?;
+                reading.info.0 += &text(&state).unwrap_or_default();
+            }
+            _ => {
+                // Optional: a user need not have the permission.
+                let reply = connection.request(&["PUBSUB", "NUMSUB", "__sentinel__:hello"])?;
+                reading.has_sentinels = matches!(items(&reply), [_, Value::Integer(1..)]);
+            }
+        }
+        if !reading.is_sentinel() {
+            let entries = reading.ask(connection, &["SLOWLOG", "GET", SLOW_COMMANDS])?;
+            reading.slow_log = items(&entries).iter().filter_map(SlowCommand::read).collect();
+            reading.slow_log.retain(|entry| entry.client != CLIENT_NAME);
+            match recent.filter(|recent| !recent.config.0.is_empty()) {
+                Some(recent) => reading.config = recent.config.clone(),
+                None => reading.read_config(connection)?,
+            }
+        }
+        // Sending it to Redis would add to its error statistics.
+        if reading.info.field("holdfast_version").is_some() {
+            let events = reading.ask(connection, &["EVENTLOG", "GET"])?;
+            reading.events = matches!(events, Value::Array(_)).then(|| Record::read_all(&events));
+            // An older release has no history, which is no fault.
+            if ErrorReply::of(&events).is_some_and(|it| it.code() == Code::UnknownCommand) {
+                reading.failed.pop();
+            }
+        }
+        Ok(reading)
+    }
+
+    /// Sends a command, and notes an error reply.
+    fn ask(&mut self, connection: &mut Connection, words: &[&str]) -> Result<Value> {
+        let reply = connection.request(words)?;
+        if let Some(error) = ErrorReply::of(&reply) {
+            self.failed.push((words[..2].join(" "), error.to_string()));
+        }
+        Ok(reply)
+    }
+
+    fn read_config(&mut self, connection: &mut Connection) -> Result<()> {
+        let names = crate::checks::directives();
+        // Redis 6.2 takes only one pattern.
+        let is_old = self.info.field("redis_version").is_some_and(|it| it.starts_with("6."));
+        let patterns = if is_old { vec!["*"] } else { names.clone() };
+        let words = [&["CONFIG", "GET"], &patterns[..]].concat();
+        self.config = Record::read(&self.ask(connection, &words)?);
+        self.config.0.retain(|name, _| names.contains(&name.as_str()));
+        for (name, value) in &mut self.config.0 {
+            if crate::checks::SECRETS.contains(&name.as_str()) && !value.is_empty() {
+                *value = String::from("set");
+            }
+        }
+        Ok(())
+    }
+
+    fn read_groups(&mut self, connection: &mut Connection) -> Result<()> {
+        for primary in Record::read_all(&self.ask(connection, &["SENTINEL", "MASTERS"])?) {
+            let name = primary.text("name").unwrap_or_default();
+            let mut list = |subcommand| -> Result<Vec<Address>> {
+                let reply = self.ask(connection, &["SENTINEL", subcommand, name])?;
+                Ok(Record::read_all(&reply).iter().filter_map(Record::ip_and_port).collect())
+            };
+            let (replicas, sentinels) = (list("REPLICAS")?, list("SENTINELS")?);
+            self.groups.push(Group { primary, replicas, sentinels });
+        }
+        Ok(())
+    }
+
+    /// Computes the load from a reading that is `elapsed` older.
+    pub(crate) fn compare_with(&mut self, earlier: &Reading, elapsed: Duration) {
+        if self.info.field("run_id") != earlier.info.field("run_id") {
+            return;
+        }
+        // CONFIG RESETSTAT lowers the counters.
+        let rate = |now: u64, before| now.saturating_sub(before) as f64 / elapsed.as_secs_f64();
+        let offset = |it: &Reading| it.info.number("master_repl_offset").unwrap_or(0);
+        let is_primary = !self.info.is_replica() && !earlier.info.is_replica();
+        let written = is_primary.then(|| {
+            let latest = rate(offset(self), offset(earlier));
+            let smoothed = earlier.load.and_then(|load| load.written).unwrap_or(latest);
+            smoothed + SMOOTHING * (latest - smoothed)
+        });
+        let counter = |name| rate(self.command_total(name), earlier.command_total(name));
+        self.load = Some(Load { commands: counter("calls"), busy_us: counter("usec"), written });
+    }
+
+    fn command_total(&self, counter: &str) -> u64 {
+        let counts = |name: &str| !ADMINISTRATIVE.contains(&name.split('|').next().unwrap_or(name));
+        let commands = self.info.with_prefix("cmdstat_").filter(|(name, _)| counts(name));
+        commands.map(|(_, value)| number(value, counter)).fold(0, u64::saturating_add)
+    }
+
+    pub(crate) fn is_sentinel(&self) -> bool {
+        self.info.mode() == "sentinel"
+    }
+
+    /// Whether the node keeps an event history.
+    pub fn has_history(&self) -> bool {
+        self.events.is_some()
+    }
+
+    /// The node's own line of CLUSTER NODES.
+    pub(crate) fn own_line(&self, host: &str) -> Option<admin::Node> {
+        let is_own = |line: &&str| line.split(' ').nth(2).is_some_and(|it| it.contains("myself"));
+        admin::Node::read(self.cluster_nodes.lines().find(is_own)?, host)
+    }
+
+    /// The address from which a replica replicates.
+    pub(crate) fn primary(&self) -> Option<Address> {
+        let port = self.info.field("master_port")?.parse().ok()?;
+        Some((self.info.field("master_host")?.into(), port))
+    }
+
+    /// The connected replicas, as this node names them, with their acknowledged offsets.
+    pub fn replicas(&self) -> impl Iterator<Item = (Address, u64)> {
+        self.info.with_prefix("slave").filter_map(|(_, value)| {
+            let address = (attribute(value, "ip")?.into(), attribute(value, "port")?.parse().ok()?);
+            Some((address, number(value, "offset")))
+        })
+    }
+
+    /// The state of a replica's link: `up`, `syncing` or `down`.
+    pub fn link(&self) -> Option<&'static str> {
+        Some(match self.info.field("master_link_status")? {
+            "up" => "up",
+            _ if self.info.field("master_sync_in_progress") == Some("1") => "syncing",
+            _ => "down",
+        })
+    }
+}
+
+impl SlowCommand {
+    fn read(entry: &Value) -> Option<SlowCommand> {
+        let [_, time, duration, command, address, name, ..] = items(entry) else { return None };
+        Some(SlowCommand {
+            time: text(time)?.parse().ok()?,
+            duration_us: text(duration)?.parse().ok()?,
+            command: items(command).iter().filter_map(text).collect(),
+            client: text(name).filter(|name| !name.is_empty()).or(text(address))?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reading(run_id: &str, offset: u64, sets: u64, infos: u64) -> Reading {
+        let info = format!(
+            "run_id:{run_id}\r\nrole:master\r\nmaster_repl_offset:{offset}\r\n\
+             cmdstat_set:calls={sets},usec={}\r\ncmdstat_info:calls={infos},usec=900\r\n\
+             cmdstat_cluster|nodes:calls={infos},usec=70\r\n",
+            sets * 3
+        );
+        Reading { info: Info(info), ..Reading::default() }
+    }
+
+    #[test]
+    fn the_load_excludes_monitoring_and_does_not_span_a_restart() {
+        let (first, interval) = (reading("a", 1000, 10, 1), Duration::from_secs(2));
+        let mut second = reading("a", 5000, 110, 9);
+        second.compare_with(&first, interval);
+        let load = second.load.unwrap();
+        assert_eq!((load.commands, load.busy_us, load.written), (50.0, 150.0, Some(2000.0)));
+        let mut idle = reading("a", 5000, 0, 0);
+        idle.compare_with(&second, interval);
+        assert_eq!(idle.load.map(|it| (it.commands, it.written)), Some((0.0, Some(1600.0))));
+        let mut restarted = reading("b", 9000, 500, 0);
+        restarted.compare_with(&second, interval);
+        assert!(restarted.load.is_none());
+    }
+}

@@ -1,0 +1,105 @@
+//! `holdfast doctor` on real deployments. Unit tests cover the rules of each check.
+
+use crate::support::admin::Nodes;
+use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up};
+use crate::support::dashboard::{column, doctor, local, node};
+use anyhow::ensure;
+use rustix::process::Signal;
+use serde_json::json;
+use std::process::Command;
+use testkit::{Program, Relay, Server, ServerOptions, TIMEOUT, holdfast, ports, retry, until};
+
+#[test]
+fn a_crash_is_explained_after_the_primary_has_returned() {
+    let up = Up::with_node_timeout(LONG_NODE_TIMEOUT_MS);
+    let (status, report) = doctor(up.port, &[]);
+    assert_eq!((status, column(&report["risks"], "check")), (0, vec!["same-host"]), "{report:#}");
+    assert_eq!(report["failovers"], json!([]));
+    let replica = up.replica_of(0);
+    rustix::process::kill_process(up.pid(0), Signal::KILL).unwrap();
+    let failover = retry("the old primary is a replica", TIMEOUT, || {
+        let (_, report) = doctor(up.port + 1, &[]);
+        ensure!(node(&report, up.port)["link"] == "up", "{report:#}");
+        Ok(report["failovers"][0].clone())
+    });
+    assert_eq!(failover["old_primary"], local(up.port), "{failover:#}");
+    assert_eq!(failover["new_primary"], local(up.port + replica));
+    assert_eq!([&failover["cause"], &failover["shard"]], ["crash", "0-5460"]);
+    assert_eq!([&failover["votes"], &failover["quorum"]], [2, 2]);
+    assert!(failover["downtime_ms"].is_u64(), "{failover:#}");
+}
+
+#[test]
+fn the_discarded_part_of_the_replication_stream_is_exact() {
+    let primary =
+        Server::with(&["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "600"]);
+    let relay = Relay::to(primary.port).unwrap();
+    let replica = Server::with(&["--replicaof", "127.0.0.1", &relay.port.to_string()]);
+    let (mut old, mut new) = (primary.client(), replica.client());
+    old.line("SET kept 1");
+    until("it replicates", || (new.line("GET kept") == "1").then_some(()));
+    relay.cut();
+    until("the link is down", || (new.info("master_link_status") == "down").then_some(()));
+    let before: u64 = new.info("master_repl_offset").parse().unwrap();
+    old.call(&["SET", "lost", &"x".repeat(1000)]);
+    let after: u64 = old.info("master_repl_offset").parse().unwrap();
+    assert_eq!(new.line("REPLICAOF NO ONE"), "+OK");
+    assert_eq!(old.line(&format!("REPLICAOF 127.0.0.1 {}", replica.port)), "+OK");
+    until("it resyncs", || (old.info("master_link_status") == "up").then_some(()));
+    let (_, report) = doctor(replica.port, &[]);
+    assert!(after > before + 1000);
+    assert_eq!(report["failovers"][0]["discarded_bytes"], after - before, "{report:#}");
+}
+
+#[test]
+fn an_open_slot_and_missing_replicas_fail_the_check() {
+    let nodes = Nodes::cluster(Program::Holdfast, 3);
+    assert_eq!(nodes.query(1, &format!("CLUSTER SETSLOT 7 IMPORTING {}", nodes.id(0))), "+OK");
+    assert_eq!(nodes.query(2, "CONFIG SET cluster-node-timeout 9000"), "+OK");
+    let output = Command::new(holdfast()).args(["doctor", &nodes.at(0)]).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    for expected in [
+        format!("critical  Primary {} has no replica.", nodes.at(2)),
+        String::from("warning   Slots are open for migration: 7."),
+        String::from(
+            "Remedy: Unless a migration is running, complete it with holdfast cluster fix.",
+        ),
+        format!("; '9000' on {}.", nodes.at(2)),
+        String::from("3 critical risks, 3 warnings.\n"),
+    ] {
+        assert!(text.contains(&expected), "{expected}\n{text}");
+    }
+    assert_eq!(output.status.code(), Some(1));
+}
+
+#[test]
+fn sentinels_may_have_a_password_of_their_own() {
+    let server = Server::with(&["--requirepass", "servers"]);
+    let config = format!(
+        "requirepass sentinels\nsentinel monitor db 127.0.0.1 {} 1\nsentinel auth-pass db servers\n",
+        server.port
+    );
+    let sentinel = ServerOptions::new(Program::Holdfast).sentinel(&config).start();
+    let (_, report) = doctor(sentinel.port, &["-a", "servers", "--sentinel-pass", "sentinels"]);
+    assert_eq!(
+        (column(&report["nodes"], "server").len(), &report["kind"]),
+        (2, &json!("sentinel"))
+    );
+    let (status, report) = doctor(sentinel.port, &["-a", "sentinels"]);
+    assert!(node(&report, server.port)["error"].to_string().contains("WRONGPASS"), "{report:#}");
+    assert_eq!(status, 1);
+}
+
+#[test]
+fn a_node_that_cannot_be_read_is_an_error_with_a_next_step() {
+    let server = Server::with(&["--requirepass", "secret"]);
+    for (port, expected) in [(server.port, "Give its password"), (ports::reserve(), "refused")] {
+        for tool in ["doctor", "dashboard"] {
+            let mut command = Command::new(holdfast());
+            let output = command.args([tool, &local(port)]).env_remove("REDISCLI_AUTH").output();
+            let output = output.unwrap();
+            assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{output:?}");
+            assert_eq!(output.status.code(), Some(1));
+        }
+    }
+}
