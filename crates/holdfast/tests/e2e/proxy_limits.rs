@@ -116,3 +116,11 @@ fn buffers_of_a_proxy_port_are_bounded_and_evict_no_keys() {
     assert!(node.peak_mebibytes() < 300, "{} MiB", node.peak_mebibytes());
     assert_eq!(node.client().info("evicted_keys"), "0");
 }
+
+#[test]
+fn a_request_fails_if_no_seed_ever_replies() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let seed = silent.local_addr().expect("an address").to_string();
+    let proxy = crate::support::proxy::proxy(&["--cluster", &seed]);
+    assert!(proxy.client().line("GET key").starts_with("-CLUSTERDOWN"));
+}

@@ -37,8 +37,8 @@ pub(crate) enum Step {
 /// What a node has answered.
 #[derive(Default)]
 struct Access {
-    /// A probe is outstanding.
-    is_pending: bool,
+    /// When the outstanding probe was sent.
+    pending_since: Option<Instant>,
     needs_password: bool,
     is_protected: bool,
     /// It has no RESET (Redis before 6.2), so each probe needs a new connection.
@@ -132,7 +132,10 @@ impl Relay {
         let Some(Cluster { probes, .. }) = self.cluster_mut(front) else { return };
         probes.nodes.retain(|node, _| nodes.contains(node));
         let is_free = |node: &u32| {
-            !std::mem::replace(&mut probes.nodes.entry(*node).or_default().is_pending, true)
+            let since = &mut probes.nodes.entry(*node).or_default().pending_since;
+            let is_free = since.is_none();
+            since.get_or_insert(now);
+            is_free
         };
         nodes.retain(is_free);
         probes.not_before = now + Span(GAP_PER_NODE.0 * nodes.len() as u64);
@@ -184,7 +187,7 @@ impl Relay {
         if step != Step::Ping {
             return;
         }
-        access.is_pending = false;
+        access.pending_since = None;
         let lacks_reset = access.lacks_reset;
         if let Some(round) = probes.round.as_mut().filter(|round| round.asked.contains(&node)) {
             round.asked.retain(|asked| *asked != node);
@@ -219,16 +222,17 @@ impl Relay {
         }
     }
 
-    /// No node has answered. Clients wait for as long as a busy one still may.
+    /// No node has answered. A client waits beyond its timeout only for a probe that was sent
+    /// before it, which a busy node may still answer. Later probes would keep it forever.
     fn repeat_round(&mut self, front: u16, round: Round, now: Instant, out: &mut Out) {
         let Some(Cluster { probes, .. }) = self.cluster_mut(front) else { return };
-        let is_pending = probes.nodes.values().any(|node| node.is_pending);
+        let oldest = probes.nodes.values().filter_map(|node| node.pending_since).min();
         let mut waiting = Vec::new();
         for (owner, since) in round.clients {
             if self.client_of(owner.conn, owner.generation).is_none() {
                 continue;
             }
-            if is_pending || now < since + RETRY_TIMEOUT {
+            if oldest.unwrap_or(now) < since + RETRY_TIMEOUT {
                 waiting.push((owner, since));
             } else {
                 out.queue(owner.conn, RETRY_TIMEOUT_ERROR);
