@@ -334,6 +334,9 @@ impl Decoder {
                     return Err(ProtocolError::QueryTooLong);
                 }
                 Bulk::Short => return Ok(Progress::More { consumed: at }),
+                Bulk::Big { len, .. } if len > limits.max_query => {
+                    return Err(ProtocolError::QueryTooLong);
+                }
                 Bulk::Big { start, len } => {
                     assembly.want = Some(len);
                     return Ok(Progress::Want { consumed: start, len });

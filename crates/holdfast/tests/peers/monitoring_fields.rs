@@ -138,6 +138,10 @@ fn subscribers_evicted_scripts_and_oversized_queries_are_counted_as_by_valkey() 
         assert_eq!(client.infos(names), ["1", "3", "1"], "{}", server.name);
         client.line("CONFIG RESETSTAT");
         assert_eq!(client.infos(names), ["1", "0", "0"], "{}", server.name);
+        let mut oversized = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
+        let _ = oversized.write_all(&request(&["SET", "key", &"x".repeat(4 << 20)]));
+        until("one argument counts too", || (client.info(names[2]) == "1").then_some(()));
+        assert_eq!(client.line("EXISTS key"), ":0", "{}", server.name);
     }
 }
 
