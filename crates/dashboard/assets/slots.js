@@ -11,7 +11,7 @@ import { heading, status, swatch } from "./widgets.js";
 const TICKS = [0, 4096, 8192, 12288, SLOTS - 1];
 /** With more shards the legend would outgrow the map. The node table has the same numbers. */
 const MAX_LEGEND_SHARDS = 12;
-const MAX_LISTED_SLOTS = 8;
+const MAX_LISTED_RANGES = 8;
 
 /**
  * @param {Shard[]} shards
@@ -24,7 +24,7 @@ export function slotsView(shards, migrations) {
   const note = `${count(servedCount)} of ${count(SLOTS)} served`;
   const viewBox = `0 0 ${SLOTS} 1`;
   const listed = shards.filter((shard) => {
-    return shards.length <= MAX_LEGEND_SHARDS || (!shard.isServed && shard.slotCount > 0);
+    return shard.slotCount > 0 && (shards.length <= MAX_LEGEND_SHARDS || !shard.isServed);
   });
   return [
     heading("Slots", servedCount < SLOTS ? status("critical", note) : note),
@@ -59,7 +59,7 @@ function rangesView(shard) {
 
 /** @param {Shard} shard */
 function legendView(shard) {
-  const isDown = !shard.isServed && shard.slotCount > 0;
+  const isDown = !shard.isServed;
   return h("li", { key: owner(shard) },
     isDown ? h("span", { class: "swatch unserved" }) : swatch(shard.color),
     `${owner(shard)} `,
@@ -69,12 +69,26 @@ function legendView(shard) {
 
 /** @param {[string, Migrations]} group */
 function migrationView([route, migrations]) {
-  const slots = migrations.slice(0, MAX_LISTED_SLOTS).map(({ slot }) => slot).join(", ");
-  const rest = migrations.length - MAX_LISTED_SLOTS;
-  const noun = migrations.length === 1 ? "slot" : "slots";
+  const ranges = toRanges(migrations.map(({ slot }) => slot));
+  const more = ranges.length > MAX_LISTED_RANGES ? ", …" : "";
+  const listed = ranges.slice(0, MAX_LISTED_RANGES).join(", ") + more;
   return h("li", { key: route, class: "migration" },
     h("span", { class: "marker" }),
-    `Migrating ${noun} ${slots}${rest > 0 ? ` and ${count(rest)} more` : ""}: ${route}`);
+    `Migrating ${plural(migrations.length, "slot")} (${listed}): ${route}`);
+}
+
+/**
+ * @param {number[]} slots
+ * @returns {string[]} Such as "7" and "10-25".
+ */
+function toRanges(slots) {
+  const sorted = [...new Set(slots)].sort((a, b) => a - b);
+  // Consecutive slots have the same distance from their index.
+  const runs = groupBy(sorted.entries(), ([index, slot]) => slot - index).values();
+  return [...runs].map((run) => {
+    const first = run[0][1];
+    return run.length === 1 ? `${first}` : `${first}-${first + run.length - 1}`;
+  });
 }
 
 /**

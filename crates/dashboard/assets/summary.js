@@ -50,6 +50,8 @@ export function summaryView(health, { shards, members }) {
   const online = members.filter((member) => !member.error);
   const servers = online.filter((member) => member.role !== "sentinel");
   const primaries = servers.filter((member) => member.role === "primary");
+  // In a cluster, a failed or new primary forms a shard that has no slots.
+  const shardCount = shards.filter((shard) => shard.slotCount > 0).length || shards.length;
   const hosts = new Set(members.map((member) => member.host)).size;
   const hasLimit = servers.length > 0 && servers.every((member) => member.maxmemory);
   const limit = hasLimit ? `of ${format.bytes(total(servers, "maxmemory"))}` : "on all nodes";
@@ -61,7 +63,7 @@ export function summaryView(health, { shards, members }) {
       metric("Nodes online", `${online.length} / ${members.length}`,
         `on ${format.plural(hosts, "host")}`),
       metric("Keys", format.compact(total(primaries, "keys")),
-        `in ${format.plural(shards.length, "shard")}`),
+        `in ${format.plural(shardCount, "shard")}`),
       metric("Throughput", format.compact(total(primaries, "ops_per_sec")), "ops/s"),
       metric("Memory", format.bytes(total(servers, "used_memory")), limit),
       metric("Clients", format.count(total(servers, "clients")), "connected")),

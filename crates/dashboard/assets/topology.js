@@ -29,6 +29,8 @@ export const SLOTS = 16384;
 
 /** The number of `--shard-N` colours in style.css. */
 const COLORS = 8;
+/** A primary that has just joined a cluster, or has been replaced in a failover. */
+const EMPTY_SHARD = { name: "No slots", color: "var(--control-border)" };
 
 /**
  * Colour numbers by address. Names and order change in a reshard, but a shard keeps its colour.
@@ -48,7 +50,9 @@ export function buildTopology(state) {
     const primary = members[0] && members[0].role !== "replica" ? members[0] : null;
     const slotCount = slots.reduce((sum, [first, last]) => sum + last - first + 1, 0);
     const isServed = primary !== null && !primary.error;
-    const shard = { name, slots, slotCount, color: colors[index], members, primary, isServed };
+    const isEmpty = state.kind === "cluster" && slotCount === 0;
+    const label = isEmpty ? EMPTY_SHARD : { name, color: colors[index] };
+    const shard = { ...label, slots, slotCount, members, primary, isServed };
     for (const member of members) {
       member.shard = shard;
       member.sharesHost = member !== primary && member.host === primary?.host;
