@@ -12,6 +12,8 @@ mod bad_input;
 mod bench;
 mod benchmark;
 mod blocking;
+#[path = "../browser/dashboard.rs"]
+mod browser;
 mod check_aof;
 mod check_rdb;
 mod clients;

@@ -1,0 +1,121 @@
+//! The dashboard in Chromium, through a crash, a manual failover and a reshard.
+//!
+//! `dashboard.js` drives the page and prints the name of each step that needs the servers. With
+//! `DASHBOARD_SCREENSHOTS=DIRECTORY` it saves light, dark and narrow screenshots there.
+
+use crate::applications::modules;
+use crate::support::admin::Nodes;
+use std::process::Command;
+use testkit::client::Client;
+use testkit::peers::on_path;
+use testkit::{Process, Program, Script, TIMEOUT, TestDir, holdfast, until};
+
+const PLAYWRIGHT: &str = "playwright-core@1.64.1";
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/browser/dashboard.js");
+const KEYS: u32 = 1000;
+
+/// The hash tag puts the key on node 2.
+const HTML_KEY: &str = "{foo}<img/src=x/onerror=alert(1)>";
+const HTML_CLIENT: &str = "<b>client</b>&amp;";
+
+#[test]
+fn the_dashboard_shows_failovers_and_runs_actions() {
+    let mut nodes = start_cluster();
+    log_html_as_slow(&nodes);
+    let dir = TestDir::new();
+    let (mut dashboard, url) = start_dashboard(&dir, &nodes.at(0));
+    let mut browser = start_browser(&url, &nodes);
+
+    // Node 0 is the dashboard's seed.
+    step(&mut browser, "kill node 0", || nodes.nodes[0].process.kill());
+    step(&mut browser, "restart node 0", || {
+        nodes.nodes[0].restart();
+        wait_until_synced(&nodes, 0);
+    });
+    step(&mut browser, "pause node 2", || {
+        assert_eq!(Client::connect(nodes.port + 4).info("role"), "master");
+        // Blocks MIGRATE, so that the page has a running job to show.
+        assert_eq!(nodes.query(2, "CLIENT PAUSE 600000 WRITE"), "+OK");
+    });
+    step(&mut browser, "unpause node 2", || assert_eq!(nodes.query(2, "CLIENT UNPAUSE"), "+OK"));
+    step(&mut browser, "check the slots", || {
+        nodes.expect(0, &format!("check {}", nodes.at(2)), "(5261 slots)");
+        assert_eq!(nodes.keys(&[2, 3, 4]), KEYS + 1);
+    });
+    step(&mut browser, "wait for node 6", || wait_until_synced(&nodes, 6));
+    step(&mut browser, "kill the dashboard", || dashboard.kill());
+    assert!(browser.process.wait().success());
+}
+
+/// Nodes 0 to 2 are primaries, 3 to 5 are their replicas, and 6 is not in the cluster.
+fn start_cluster() -> Nodes {
+    let nodes = Nodes::cluster(Program::Holdfast, 7);
+    nodes.fill(KEYS);
+    for primary in 0..3 {
+        let (replica, seed, id) = (nodes.at(primary + 3), nodes.at(primary), nodes.id(primary));
+        let add = format!("add-node {replica} {seed} --cluster-slave --cluster-master-id {id}");
+        nodes.expect(0, &add, "New node added correctly");
+    }
+    for replica in 3..6 {
+        wait_until_synced(&nodes, replica);
+    }
+    nodes
+}
+
+/// Waits until a replica has its primary's data, and every node knows it as a replica.
+fn wait_until_synced(nodes: &Nodes, replica: u16) {
+    let id = nodes.id(replica);
+    let knows_replica = |index| {
+        let view = nodes.query(index, "CLUSTER NODES");
+        view.lines().any(|line| line.starts_with(&id) && line.contains("slave"))
+    };
+    until("the replica is in sync", || {
+        let is_synced = nodes.query(replica, "INFO replication").contains("master_link_status:up");
+        (is_synced && (0..6).all(knows_replica)).then_some(())
+    });
+}
+
+fn log_html_as_slow(nodes: &Nodes) {
+    // On a busy machine, other commands would displace the entry.
+    for index in 0..6 {
+        assert_eq!(nodes.query(index, "CONFIG SET slowlog-log-slower-than -1"), "+OK");
+        assert_eq!(nodes.query(index, "SLOWLOG RESET"), "+OK");
+    }
+    let mut client = Client::connect(nodes.port + 2);
+    assert_eq!(client.call(&["CLIENT", "SETNAME", HTML_CLIENT]), "+OK");
+    assert_eq!(client.line("CONFIG SET slowlog-log-slower-than 0"), "+OK");
+    assert_eq!(client.call(&["SET", HTML_KEY, "1"]), "+OK");
+    assert_eq!(client.line("CONFIG SET slowlog-log-slower-than -1"), "+OK");
+}
+
+/// Returns the process and its URL, which includes the token.
+fn start_dashboard(dir: &TestDir, seed: &str) -> (Process, String) {
+    let mut command = Command::new(holdfast());
+    command.args(["dashboard", seed, "--port", "0", "--actions"]);
+    let mut process = dir.spawn(command);
+    let line = process.wait_for_log("#token=").expect("the dashboard starts");
+    let url = line.split_whitespace().next_back().expect("a URL").to_owned();
+    (process, url)
+}
+
+fn start_browser(url: &str, nodes: &Nodes) -> Script {
+    let chromium = on_path("chromium").expect("chromium is in PATH");
+    let mut command = Command::new("node");
+    command.env("NODE_PATH", modules(PLAYWRIGHT)).arg(SCRIPT).arg(chromium);
+    command.args([url, HTML_KEY, HTML_CLIENT]).args((0..7).map(|index| nodes.at(index)));
+    Script::start(&mut command).expect("node starts")
+}
+
+/// Waits until the script requests this step, performs it, and lets the script continue.
+fn step(browser: &mut Script, name: &str, perform: impl FnOnce()) {
+    loop {
+        let line = browser.next(TIMEOUT);
+        let line = line.unwrap_or_else(|| panic!("the script failed before '{name}'"));
+        println!("{line}");
+        if line == name {
+            break;
+        }
+    }
+    perform();
+    browser.send_line("done").expect("the script reads");
+}
