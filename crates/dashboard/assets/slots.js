@@ -28,7 +28,7 @@ export function slotsView(shards, migrations) {
   });
   return [
     heading("Slots", servedCount < SLOTS ? status("critical", note) : note),
-    h("div", { class: "slot-map" },
+    h("div", { class: servedCount < SLOTS ? "slot-map incomplete" : "slot-map" },
       h("svg", { viewBox, preserveAspectRatio: "none", role: "img", "aria-label": "Slot map" },
         shards.map(rangesView)),
       migrations.map(({ slot }) =>
@@ -49,7 +49,8 @@ export function slotsView(shards, migrations) {
  * @param {Shard} shard
  */
 function rangesView(shard) {
-  const d = shard.slots.map(([first, last]) => `M${first} 0H${last + 1}V1H${first}z`).join("");
+  // The upper and lower borders lie outside the map.
+  const d = shard.slots.map(([first, last]) => `M${first} -1H${last + 1}V2H${first}z`).join("");
   const fill = shard.isServed ? shard.color : "transparent";
   const title = `${owner(shard)}: ${plural(shard.slotCount, "slot")} (${shard.name})`;
   // Borders would cover ranges that are narrower than a pixel.
