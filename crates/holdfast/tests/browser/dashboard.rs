@@ -5,10 +5,11 @@
 
 use crate::applications::modules;
 use crate::support::admin::Nodes;
+use crate::support::dashboard::Page;
 use std::process::Command;
 use testkit::client::Client;
 use testkit::peers::on_path;
-use testkit::{Process, Program, Script, TIMEOUT, TestDir, holdfast, until};
+use testkit::{Program, Script, TIMEOUT, TestDir, until};
 
 const PLAYWRIGHT: &str = "playwright-core@1.64.1";
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/browser/dashboard.js");
@@ -23,7 +24,8 @@ fn the_dashboard_shows_failovers_and_runs_actions() {
     let mut nodes = start_cluster();
     log_html_as_slow(&nodes);
     let dir = TestDir::new();
-    let (mut dashboard, url) = start_dashboard(&dir, &nodes.at(0));
+    let (mut dashboard, page) = Page::start(&dir, nodes.port, &["--actions"]);
+    let url = format!("http://{}/#token={}", page.address, page.token);
     let mut browser = start_browser(&url, &nodes);
 
     // Node 0 is the dashboard's seed.
@@ -86,16 +88,6 @@ fn log_html_as_slow(nodes: &Nodes) {
     assert_eq!(client.line("CONFIG SET slowlog-log-slower-than 0"), "+OK");
     assert_eq!(client.call(&["SET", HTML_KEY, "1"]), "+OK");
     assert_eq!(client.line("CONFIG SET slowlog-log-slower-than -1"), "+OK");
-}
-
-/// Returns the process and its URL, which includes the token.
-fn start_dashboard(dir: &TestDir, seed: &str) -> (Process, String) {
-    let mut command = Command::new(holdfast());
-    command.args(["dashboard", seed, "--port", "0", "--actions"]);
-    let mut process = dir.spawn(command);
-    let line = process.wait_for_log("#token=").expect("the dashboard starts");
-    let url = line.split_whitespace().next_back().expect("a URL").to_owned();
-    (process, url)
 }
 
 fn start_browser(url: &str, nodes: &Nodes) -> Script {

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use testkit::tree;
 
 /// A Debian package, and a command that succeeds if it is installed.
-const PACKAGES: [(&str, &str, &[&str]); 11] = [
+const PACKAGES: [(&str, &str, &[&str]); 12] = [
     ("redis-server", "redis-server", &["--version"]),
     ("redis-tools", "redis-cli", &["--version"]),
     ("nutcracker", "nutcracker", &["--version"]),
@@ -17,6 +17,7 @@ const PACKAGES: [(&str, &str, &[&str]); 11] = [
     ("tcl-tls", "sh", &["-c", "echo 'exit [catch {package require tls}]' | tclsh"]),
     ("openssl", "openssl", &["version"]),
     ("prometheus", "promtool", &["--version"]),
+    ("chromium", "chromium", &["--version"]),
     ("git", "git", &["--version"]),
 ];
 
