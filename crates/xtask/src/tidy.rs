@@ -97,9 +97,10 @@ fn sources() -> Result<Vec<Source>> {
     let mut sources = Vec::new();
     for path in paths {
         let file: PathBuf = root.join(path);
-        // Skips deleted files, symbolic links to directories, and binary files.
-        if let Ok(text) = std::fs::read_to_string(&file) {
-            sources.push(Source::new(path, text));
+        // Skips deleted files and symbolic links to directories. A binary file has no text to
+        // check, but pages may link to it.
+        if let Ok(bytes) = std::fs::read(&file) {
+            sources.push(Source::new(path, String::from_utf8(bytes).unwrap_or_default()));
         }
     }
     Ok(sources)

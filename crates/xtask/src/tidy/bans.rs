@@ -16,6 +16,8 @@ const SLEEPERS: &[&str] = &[
     "benchmark",
     "cluster-manager",
     "consistency",
+    "doctor",
+    "dashboard",
     "launcher",
     "systest",
     "xtask",
