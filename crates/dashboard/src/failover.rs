@@ -69,8 +69,8 @@ pub(crate) fn plan(
 
 /// FAILOVER must name the replica as the primary does.
 fn failover_command(primary: &Node, replica: &Node) -> Result<Vec<String>, ActionError> {
-    const DOWN: &str = "cannot be reached. Make sure that it stays down, then send REPLICAOF NO ONE \
-                        to the replica";
+    const DOWN: &str = "cannot be reached. Make sure that it stays down, then send \
+                        REPLICAOF NO ONE to the replica";
     let reading = primary.reading().ok_or_else(|| refused(primary, DOWN))?;
     if reading.has_sentinels {
         return Err(refused(

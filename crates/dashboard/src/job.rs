@@ -108,7 +108,14 @@ impl Jobs {
         let Some(Job { id, title, output, .. }) = &*current else { return Value::Null };
         let Record { lines, done, total, has_succeeded, .. } = &*lock(&output.record);
         let state = has_succeeded.map_or("running", |it| if it { "done" } else { "failed" });
-        json!({"id": id, "title": title, "state": state, "done": done, "total": total, "lines": lines})
+        json!({
+            "id": id,
+            "title": title,
+            "state": state,
+            "done": done,
+            "total": total,
+            "lines": lines,
+        })
     }
 
     /// Lets a migration finish its batch, so that it leaves no slot open.

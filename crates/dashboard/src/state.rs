@@ -27,6 +27,7 @@ pub(crate) fn survey(
     let migration =
         |it: &OpenSlot| json!({"slot": it.slot, "from": it.from.map(name), "to": it.to.map(name)});
     let nodes = deployment.nodes.iter().map(|node| doctor::node_json(deployment, node));
+    let failovers = timeline.failovers(deployment);
     json!({
         "time": now,
         "kind": deployment.kind.name(),
@@ -36,7 +37,7 @@ pub(crate) fn survey(
         "nodes": Value::from_iter(nodes),
         "migrations": Value::from_iter(deployment.open_slots.iter().map(migration)),
         "slowlog": slow_log(deployment),
-        "failovers": Value::from_iter(timeline.failovers(deployment).iter().map(doctor::failover_json)),
+        "failovers": Value::from_iter(failovers.iter().map(doctor::failover_json)),
         "risks": Value::from_iter(doctor::risks(deployment).iter().map(doctor::risk_json)),
         "series": series.json(),
     })

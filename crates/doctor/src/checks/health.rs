@@ -39,7 +39,7 @@ const SYMPTOMS: &[Symptom] = &[
         field: "master_refused",
         is_bad: |_| true,
         message: "has data that the primary lost, and refuses to resync",
-        remedy: "Decide which data to keep, and follow master_refused_hint in its INFO replication.",
+        remedy: "Decide which data to keep, and follow master_refused_hint in its INFO.",
     },
     Symptom {
         check: "diverged-replica",

@@ -16,7 +16,10 @@ fn actions_grow_reshard_and_shrink_a_cluster() {
     let (_process, page) = Page::start(&dir, nodes.port, &["--actions"]);
     page.act(&json!({"action": "add-node", "node": nodes.at(3)}));
     page.act(&json!({"action": "add-node", "node": nodes.at(4), "replica_of": nodes.at(1)}));
-    let moving = |from, to| json!({"action": "move-slots", "from": nodes.at(from), "to": nodes.at(to), "count": 100});
+    let moving = |from, to| {
+        let (from, to) = (nodes.at(from), nodes.at(to));
+        json!({"action": "move-slots", "from": from, "to": to, "count": 100})
+    };
     let (plan, job) = page.act(&moving(0, 3));
     assert!(plan.contains(&format!("100 slots from {} to {}: 0-99.", nodes.at(0), nodes.at(3))));
     assert_eq!([&job["done"], &job["total"]], [100, 100]);

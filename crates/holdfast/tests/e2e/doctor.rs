@@ -76,7 +76,8 @@ fn an_open_slot_and_missing_replicas_fail_the_check() {
 fn sentinels_may_have_a_password_of_their_own() {
     let server = Server::with(&["--requirepass", "servers"]);
     let config = format!(
-        "requirepass sentinels\nsentinel monitor db 127.0.0.1 {} 1\nsentinel auth-pass db servers\n",
+        "requirepass sentinels\nsentinel monitor db 127.0.0.1 {} 1\n\
+         sentinel auth-pass db servers\n",
         server.port
     );
     let sentinel = ServerOptions::new(Program::Holdfast).sentinel(&config).start();
