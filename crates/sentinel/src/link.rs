@@ -7,7 +7,7 @@ use crate::group::Member;
 use crate::periods::Periods;
 use client::ConnectAttempt;
 use core::net::IpAddr;
-use machine::{ConnId, Instant, Out, Span, Token};
+use machine::{CloseReason, ConnId, Instant, Out, Span, Token};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use wire::request::encode;
 
@@ -127,7 +127,7 @@ pub(crate) struct Link {
     process: ProcessState,
     /// The process has announced a shutdown.
     pub(crate) shuts_down: bool,
-    /// When the command connection last ended, if the other end closed it cleanly.
+    /// When a connection last ended, if the other end closed it cleanly.
     pub(crate) closed_by_peer: Option<Instant>,
     /// The times of the last healthy PING reply, and of the last PING reply of any kind.
     pub(crate) last_ok_reply: Instant,
@@ -273,7 +273,19 @@ impl Link {
 
     /// Handles a connection closed by the other end. Reconnects at once, which shows whether the
     /// process is running, unless the connection was younger than `period`.
-    pub(crate) fn broke(&mut self, channel: bool, period: Span, now: Instant) {
+    pub(crate) fn broke(
+        &mut self,
+        (channel, why): (bool, CloseReason),
+        period: Span,
+        now: Instant,
+    ) {
+        // A reset may come from a host that has rebooted, long after the process ended. One that
+        // follows a close at once is for a reconnection that the exiting process did not accept.
+        self.closed_by_peer = match why {
+            // The Sentinel closes a connection itself when the other end has half-closed it.
+            CloseReason::Remote | CloseReason::Local => Some(now),
+            CloseReason::Error(_) => self.closed_by_peer.filter(|at| now.since(*at) <= period),
+        };
         if self.connection(channel).is_some_and(|wire| now.since(wire.since) > period) {
             self.tried = None;
         }

@@ -361,13 +361,7 @@ impl Sentinel {
     fn closed(&mut self, conn: ConnId, why: CloseReason, now: Instant) {
         if let Some((owner, channel)) = self.connections.ended(conn) {
             let period = self.periods.ping;
-            self.link(&owner, |link, _| {
-                // A reset may come from a host that has rebooted, long after the process ended.
-                if !channel {
-                    link.closed_by_peer = (why == CloseReason::Remote).then_some(now);
-                }
-                link.broke(channel, period, now);
-            });
+            self.link(&owner, |link, _| link.broke((channel, why), period, now));
         } else if let Some(mut session) = self.sessions.close(conn) {
             self.subscriptions.forget(&mut session);
             self.state.forget(conn);

@@ -53,11 +53,7 @@ impl HistoryFile {
     /// Starts to read the file.
     pub(super) fn open(path: String, id: FileId, submit: Submit, out: &mut Out) -> Self {
         let open = FileOp::Open { file: id, path: path.clone(), mode: OpenMode::Read };
-        let pending = vec![
-            (submit(open, out), Operation::OpenToRead),
-            (submit(FileOp::Read { file: id, len: MAX_BYTES }, out), Operation::Read),
-        ];
-        submit(FileOp::Close { file: id }, out);
+        let pending = vec![(submit(open, out), Operation::OpenToRead)];
         HistoryFile {
             path,
             old_path: None,
@@ -124,6 +120,11 @@ impl HistoryFile {
     ) -> Option<Vec<Entry>> {
         let at = self.pending.iter().position(|(own, _)| *own == ticket)?;
         match (self.pending.remove(at).1, result) {
+            (Operation::OpenToRead, Ok(FileOutput::Opened { len })) => {
+                let (file, len) = (self.id, MAX_BYTES.min(*len as usize));
+                self.request(FileOp::Read { file, len }, Operation::Read, out);
+                (self.submit)(FileOp::Close { file }, out);
+            }
             (Operation::Read, Ok(FileOutput::Bytes(bytes))) => {
                 return Some(self.load(bytes, now, out));
             }
@@ -172,8 +173,8 @@ impl HistoryFile {
     }
 
     fn read_failed(&mut self, error: &FileError, out: &mut Out) {
-        // A failed open makes the read fail too.
-        if !std::mem::replace(&mut self.is_loaded, true) && error.kind != FileErrorKind::NotFound {
+        self.is_loaded = true;
+        if error.kind != FileErrorKind::NotFound {
             let path = &self.path;
             let text = format_args!(
                 "Cannot read event history '{path}': {error}. EVENTLOG GET lacks earlier events."

@@ -228,3 +228,20 @@ fn text_from_peers_stays_text() {
     let long = entry.clone().with("name", "\u{e4}".repeat(9000));
     assert_eq!(long, entry.with("name", "\u{e4}".repeat(150)));
 }
+
+/// The fixture has lines of two cluster nodes and a Sentinel, as commit `0c9aa475` wrote them.
+#[test]
+fn the_first_format_is_read_and_written_back_unchanged() {
+    let text = include_str!("fixtures/0c9aa475.txt");
+    let mut rig = Rig::new(Some(text.as_bytes()));
+    let events = rig.get(&[]);
+    assert_eq!((events.len(), rig.warnings.len()), (text.lines().count(), 0));
+    let promoted = "time :1798310158967 event promoted old-primary 127.0.0.1:22001 cause timeout \
+                    replid aefab55c0954637e0282e7f34e32389a8bd8d0a0 offset :81 \
+                    last-contact :1798310154763 epoch :4 votes :2 quorum :2";
+    assert_eq!(events[7], promoted);
+    assert!(events[0].ends_with("reason no replica was eligible"));
+    rig.log.set_path(file_name(2));
+    rig.pass(Span(0));
+    assert_eq!(rig.files["events-2.log"], text.as_bytes());
+}

@@ -82,8 +82,8 @@ fn replicate_write(port: u16) -> (String, u128) {
 fn a_cluster_records_a_crash_and_manual_failovers() {
     let up = Up::with_node_timeout(LONG_NODE_TIMEOUT_MS);
     let (old, new) = (up.port, up.port + up.replica_of(0));
+    let written = now_ms();
     let (id, offset) = replicate_write(old);
-    let killed = now_ms();
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
     let event = wait_for(new, "promoted");
     let epoch = up.query(new - old, &["cluster", "info"]);
@@ -92,7 +92,7 @@ fn a_cluster_records_a_crash_and_manual_failovers() {
     assert_eq!(event.fields("old-primary cause replid votes quorum"), expected);
     assert!(event.integer("offset") >= offset);
     // The conversion between the server's two clocks may round down by a millisecond.
-    event.assert_contact_after(killed - 1);
+    event.assert_contact_after(written - 1);
 
     up.wait("the old primary is back", |up| up.query(0, &["role"]).contains("connected"));
     assert_eq!(wait_for(old, "started").fields("previous"), "crash");
@@ -138,6 +138,7 @@ fn the_leading_sentinel_records_its_failovers_and_keeps_them_across_a_kill() {
             (is_ready && shown[0].contains(" flags master ")).then_some(())
         });
     }
+    let killed = now_ms();
     group.servers[second].process.kill();
     let third = until("a failover", || group.primary().filter(|new| *new != second));
     let crash = |it: &Server| find(it.port, "failover").filter(|it| it.fields("cause") == "crash");
@@ -149,7 +150,7 @@ fn the_leading_sentinel_records_its_failovers_and_keeps_them_across_a_kill() {
     let expected = format!("{} {} :2", addresses[second], addresses[third]);
     assert_eq!(event.fields("old-primary new-primary quorum"), expected);
     assert!((2..=3).contains(&event.integer("votes")) && event.integer("epoch") >= 2);
-    event.assert_contact_after(promoted.integer("time"));
+    event.assert_contact_after(killed - 1);
     assert_eq!(wait_for(group.servers[third].port, "promoted").fields("cause"), "replicaof");
 }
 

@@ -2,8 +2,8 @@
 
 use crate::deployment::{Deployment, Health, Outcome};
 use crate::invariants::{
-    check_caches, check_message_delivery, every_slot_is_served, readers_are_served,
-    replicas_are_equal, streams_are_equal,
+    check_caches, check_message_delivery, every_slot_is_served, promotions_are_recorded,
+    readers_are_served, replicas_are_equal, streams_are_equal,
 };
 use crate::operator::Operator;
 use crate::plan::{Fault, FaultKind, Plan};
@@ -121,6 +121,7 @@ impl Run {
         check_caches(&mut self.deployment)?;
         readers_are_served(&mut self.deployment)?;
         streams_are_equal(&mut self.deployment)?;
+        promotions_are_recorded(&mut self.deployment)?;
         Ok(RunStats::of(&self.deployment, healing))
     }
 

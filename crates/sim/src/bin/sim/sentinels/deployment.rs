@@ -24,7 +24,7 @@ const ANSWER: Span = Span::millis(450);
 pub(super) struct Program {
     pub(super) host: HostId,
     pub(super) health: Health,
-    process: Address,
+    pub(super) process: Address,
     clerk: Address,
     /// Its settings file, and what that says when it starts.
     file: &'static str,

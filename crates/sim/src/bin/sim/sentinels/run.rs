@@ -10,7 +10,7 @@ use super::operations;
 use super::plan::{CLIENTS, Fault, FaultKind, Plan, SERVERS};
 use crate::counter_client::key;
 use crate::deployment::Outcome;
-use crate::invariants::Acknowledged;
+use crate::invariants::{Acknowledged, check_history};
 use crate::run::RunStats;
 use machine::Span;
 use sim::World;
@@ -91,6 +91,11 @@ impl Run {
         self.site.world.note("all faults end");
         let healing = self.settle(bounds::convergence(&plan.shape))?;
         self.compare()?;
+        for program in 0..self.site.programs.len() {
+            let history = self.site.request(program, "EVENTLOG GET")?;
+            let process = self.site.programs[program].process;
+            check_history(self.site.world.transcript(), process, &history)?;
+        }
         Ok(RunStats {
             acknowledged: self.site.journal.borrow().acks.len() as u64,
             lost: self.acknowledged.lost,
