@@ -157,7 +157,8 @@ impl HistoryFile {
         let damaged = parsed.iter().filter(|entry| entry.is_none()).count();
         if damaged > 0 {
             let path = &self.path;
-            let text = format_args!("Dropping {damaged} damaged lines of event history '{path}'");
+            let text =
+                format_args!("Dropping the damaged lines of event history '{path}' ({damaged})");
             out.log(Level::Warning, text);
         }
         (self.is_loaded, self.lines) = (true, Some(parsed.len()));

@@ -212,7 +212,7 @@ fn damaged_lines_are_dropped_and_unknown_events_and_fields_are_kept() {
     let kept = "1 future size=7 note=\"a b\"\n5 promoted epoch=x new=\"\"\n5000 started epoch=1\n";
     assert_eq!(rig.file(), kept);
     assert_eq!(rig.get(&[])[2], "time :1 event future size 7 note a b");
-    assert_eq!(rig.warnings, ["Dropping 5 damaged lines of event history 'events-1.log'"]);
+    assert_eq!(rig.warnings, ["Dropping the damaged lines of event history 'events-1.log' (5)"]);
 }
 
 #[test]
