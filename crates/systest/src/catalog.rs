@@ -3,7 +3,7 @@
 use crate::options::Options;
 use crate::soak::{aof_kill, aof_load, aof_rewrite, applications, collections, disk_faults};
 use crate::soak::{full_sync, layouts, many_clients, mixed, new_seeds, primary_restart};
-use crate::soak::{proxy_load, replication_chains, sentinels, twemproxy};
+use crate::soak::{proxy_load, replication_chains, sentinels, twemproxy, upgrade};
 use crate::tutorials;
 use anyhow::{Result, bail};
 
@@ -60,6 +60,8 @@ const LONG_RUNS: &[Row] = &[
         "queues, locks, caches and sessions through a failover (10 min)"),
     ("interop/twemproxy", 3, twemproxy::run,
         "twemproxy's own tests, on nutcracker and on Holdfast"),
+    ("upgrade/rolling", 1, upgrade::run,
+        "a cluster and a Sentinel group go from the last release to this tree and back"),
     ("simulation/new-seeds", 3, new_seeds::run,
         "the property tests and the simulator with new seeds"),
 ];

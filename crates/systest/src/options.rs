@@ -41,6 +41,9 @@ pub(crate) struct Options {
     /// interop/applications: the server to run them on: holdfast, redis or valkey
     #[arg(long, value_parser = program, default_value = "holdfast")]
     pub(crate) server: Program,
+    /// upgrade/rolling: a built `holdfast` of the last release, instead of building it from Git
+    #[arg(long, value_name = "PATH")]
+    pub(crate) release: Option<PathBuf>,
     /// simulation/new-seeds: the duration of the run
     #[arg(long, default_value_t = 1.0)]
     pub(crate) hours: f64,

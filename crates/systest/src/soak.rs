@@ -22,6 +22,7 @@ mod rng;
 pub(crate) mod sentinels;
 mod servers;
 pub(crate) mod twemproxy;
+pub(crate) mod upgrade;
 mod writer;
 
 use crate::options::Options;

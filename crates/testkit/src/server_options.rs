@@ -7,6 +7,7 @@ use crate::{Certificates, Program, Server, TestDir, ports};
 use anyhow::Result;
 use std::fs;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -17,6 +18,8 @@ pub(crate) const CONFIG_FILE: &str = "redis.conf";
 pub struct ServerOptions {
     /// The program to run.
     pub program: Program,
+    /// Another build of that program, such as an earlier release.
+    pub executable: Option<PathBuf>,
     pub(crate) ip: Ipv4Addr,
     port: Option<u16>,
     arguments: Vec<String>,
@@ -34,6 +37,7 @@ impl ServerOptions {
         let (ip, arguments, wrapper) = (Ipv4Addr::LOCALHOST, Vec::new(), Vec::new());
         Self {
             program,
+            executable: None,
             ip,
             port: None,
             arguments,
@@ -161,7 +165,8 @@ impl ServerOptions {
         if let Some(command) = &mut self.custom {
             return Process::spawn_logged(command, &dir.log_path());
         }
-        let mut words = self.wrapper.iter().map(Into::into).chain([self.program.locate()?]);
+        let executable = self.executable.clone().map_or_else(|| self.program.locate(), Ok)?;
+        let mut words = self.wrapper.iter().map(Into::into).chain([executable]);
         let mut command = Command::new(words.next().expect("a program"));
         command.args(words).args(self.program.subcommand());
         if self.config.is_some() {

@@ -1,0 +1,147 @@
+//! The data of the upgrade test: every type of the release, in small and large encodings.
+
+use super::deployment::{Deployment, Kind, connect};
+use anyhow::{Context, Result, bail, ensure};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use testkit::client::{request, show};
+use testkit::connection::{Connection, text};
+use testkit::{Server, try_until};
+use wire::value::Value;
+
+/// The value and expiry time by database and key. A function library counts as a key.
+pub(super) type Content = BTreeMap<(u32, String), String>;
+
+/// The number of hash tags. Each has one key of every type.
+const TAGS: u32 = 400;
+/// The prefix of the keys of `holdfast check`.
+const COUNTER: &str = "key_";
+const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
+
+/// Writes the data, so that half of it is in the base file of every AOF and half in commands.
+pub(super) fn populate(deployment: &Deployment) -> Result<()> {
+    write(deployment, 0..TAGS / 2)?;
+    for shard in deployment.wait_until_healthy()? {
+        let mut primary = connect(&deployment.servers[shard.primary])?;
+        primary.write_bytes(&request(&["FUNCTION", "LOAD", LIBRARY]))?;
+        ensure!(text(&primary.reply()?) == "lib", "FUNCTION LOAD failed");
+    }
+    deployment.wait_for_replication()?;
+    for server in &deployment.servers {
+        let mut server = connect(server)?;
+        server.query("BGREWRITEAOF")?;
+        try_until("the AOF is rewritten", || {
+            let fields = ["aof_rewrite_scheduled", "aof_rewrite_in_progress"];
+            Ok((server.info(fields[0])? == "0" && server.info(fields[1])? == "0").then_some(()))
+        })?;
+    }
+    write(deployment, TAGS / 2..TAGS)
+}
+
+fn write(deployment: &Deployment, tags: Range<u32>) -> Result<()> {
+    for shard in deployment.wait_until_healthy()? {
+        let mut primary = connect(&deployment.servers[shard.primary])?;
+        for tag in tags.clone() {
+            if deployment.kind == Kind::Sentinel {
+                primary.query(&format!("SELECT {}", tag % 2))?;
+            }
+            // Another shard has this tag.
+            if primary.ask(&format!("EXISTS {{{tag}}}"))?.starts_with("-MOVED") {
+                continue;
+            }
+            for reply in primary.pipeline(&commands(tag))? {
+                ensure!(!matches!(reply, Value::Error(_)), "tag {tag}: {}", text(&reply));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The commands that create the keys of a tag. Each key's name begins with its type.
+fn commands(tag: u32) -> Vec<String> {
+    let len = if tag % 100 < 2 { 1000 } else { 1 + tag % 5 };
+    let each = |element: &str| {
+        (0..len).map(|n| element.replace('#', &n.to_string())).collect::<Vec<_>>().join(" ")
+    };
+    let mut lines = vec![
+        format!("SET string:{{{tag}}} {} EX 86400", "text".repeat(len as usize * 10)),
+        format!("INCRBY string:integer:{{{tag}}} {tag}"),
+        format!("RPUSH list:{{{tag}}} {}", each("element# #")),
+        format!("SADD set:{{{tag}}} {}", each("member#")),
+        format!("SADD set:integers:{{{tag}}} {}", each("#")),
+        format!("HSET hash:{{{tag}}} {}", each("field# value#")),
+        format!("EXPIRE hash:{{{tag}}} 86400"),
+        format!("ZADD zset:{{{tag}}} {}", each("#.5 member#")),
+    ];
+    lines.extend((0..=len).map(|n| format!("XADD stream:{{{tag}}} 1-{n} field {n}")));
+    lines.push(format!("XGROUP CREATE stream:{{{tag}}} group 0"));
+    lines.push(format!("XREADGROUP GROUP group consumer COUNT 1 STREAMS stream:{{{tag}}} >"));
+    lines
+}
+
+/// Reads the data of all primaries, and checks that each replica has the same as its primary.
+pub(super) fn read(deployment: &Deployment) -> Result<Content> {
+    let mut all = Content::new();
+    for (number, shard) in deployment.wait_for_replication()?.iter().enumerate() {
+        let content = |server| read_server(&deployment.servers[server], deployment.kind, number);
+        let primary = content(shard.primary)?;
+        for replica in &shard.replicas {
+            let port = deployment.servers[*replica].port;
+            compare(&primary, &content(*replica)?).with_context(|| format!("replica {port}"))?;
+        }
+        all.extend(primary.into_iter().filter(|((_, key), _)| !key.starts_with(COUNTER)));
+    }
+    Ok(all)
+}
+
+fn read_server(server: &Server, kind: Kind, shard: usize) -> Result<Content> {
+    let mut connection = connect(server)?;
+    let libraries = connection.show("FUNCTION LIST WITHCODE")?;
+    let mut content = Content::from([((0, format!("functions of shard {shard}")), libraries)]);
+    let databases = if kind == Kind::Cluster { 1 } else { 2 };
+    if kind == Kind::Cluster {
+        connection.query("READONLY")?;
+    }
+    for db in 0..databases {
+        connection.query(&format!("SELECT {db}"))?;
+        let Value::Array(keys) = connection.call("KEYS *")? else { bail!("KEYS failed") };
+        for key in keys.iter().map(text) {
+            let value = read_key(&mut connection, &key)?;
+            content.insert((db, key), value);
+        }
+    }
+    Ok(content)
+}
+
+fn read_key(connection: &mut Connection, key: &str) -> Result<String> {
+    // The second value is the size of an element whose order is unspecified.
+    let (reads, unordered): (&[&str], _) = match key.split(':').next() {
+        Some("list") => (&["LRANGE # 0 -1"], None),
+        Some("set") => (&["SMEMBERS #"], Some(1)),
+        Some("hash") => (&["HGETALL #"], Some(2)),
+        Some("zset") => (&["ZRANGE # 0 -1 WITHSCORES"], None),
+        Some("stream") => (&["XRANGE # - +", "XPENDING # group", "XINFO GROUPS #"], None),
+        _ => (&["GET #"], None),
+    };
+    let lines = reads.iter().chain(&["PEXPIRETIME #"]).map(|line| line.replace('#', key));
+    let mut parts = Vec::new();
+    for reply in connection.pipeline(&lines.collect::<Vec<_>>())? {
+        match (&reply, unordered) {
+            (Value::Error(_), _) => bail!("reading {key}: {}", text(&reply)),
+            (Value::Array(items), Some(size)) => {
+                parts.extend(items.chunks(size).map(|it| show(&Value::Array(it.into()))));
+                parts.sort();
+            }
+            _ => parts.push(show(&reply)),
+        }
+    }
+    Ok(parts.join(" "))
+}
+
+/// Fails with the first difference.
+pub(super) fn compare(expected: &Content, found: &Content) -> Result<()> {
+    match expected.keys().chain(found.keys()).find(|key| expected.get(key) != found.get(key)) {
+        Some(key) => bail!("{key:?} is {:?}, not {:?}", found.get(key), expected.get(key)),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,237 @@
+//! A cluster or a Sentinel group with a password and an AOF, and the steps of a rolling restart.
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::Signal;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use testkit::connection::{Connection, field};
+use testkit::{Program, Server, ServerOptions, holdfast, try_until};
+
+const PASSWORD: &str = "secret";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// Three primaries with a replica each.
+    Cluster,
+    /// A primary, two replicas and three Sentinels.
+    Sentinel,
+}
+
+impl Kind {
+    pub(super) fn name(self) -> &'static str {
+        if self == Kind::Cluster { "cluster" } else { "sentinel" }
+    }
+}
+
+/// A primary and its replicas, as indexes into [`Deployment::servers`].
+pub(super) struct Shard {
+    pub(super) primary: usize,
+    pub(super) replicas: Vec<usize>,
+}
+
+pub(super) struct Deployment {
+    pub(super) kind: Kind,
+    pub(super) servers: Vec<Server>,
+    pub(super) sentinels: Vec<Server>,
+}
+
+impl Deployment {
+    /// Sets it up with this executable and its own tools.
+    pub(super) fn start(kind: Kind, executable: &Path) -> Result<Self> {
+        let options = || {
+            let mut options = ServerOptions::new(Program::Holdfast);
+            options.executable = Some(executable.into());
+            options
+        };
+        let server = |more: &str| {
+            let text = format!("requirepass {PASSWORD}\nmasterauth {PASSWORD}\nappendonly yes");
+            options().config(&format!("{text}\n{more}")).try_start()
+        };
+        let mut deployment = Deployment { kind, servers: Vec::new(), sentinels: Vec::new() };
+        if kind == Kind::Cluster {
+            let nodes = (0..6).map(|_| server("cluster-enabled yes"));
+            deployment.servers = nodes.collect::<Result<_>>()?;
+            let mut create = Command::new(executable);
+            create.args(["cluster", "create"]).args(deployment.servers.iter().map(address));
+            succeed(create.args(["--cluster-replicas", "1", "--cluster-yes", "-a", PASSWORD]))?;
+        } else {
+            let primary = server("")?;
+            let at = format!("127.0.0.1 {}", primary.port);
+            let replica = || server(&format!("replicaof {at}"));
+            deployment.servers = vec![primary, replica()?, replica()?];
+            let text = format!(
+                "requirepass {PASSWORD}\nsentinel monitor db {at} 2\n\
+                 sentinel auth-pass db {PASSWORD}"
+            );
+            let sentinels = (0..3).map(|_| options().sentinel(&text).try_start());
+            deployment.sentinels = sentinels.collect::<Result<_>>()?;
+        }
+        Ok(deployment)
+    }
+
+    /// The command line of `holdfast check`.
+    pub(super) fn check_command(&self) -> Command {
+        let mut command = Command::new(holdfast());
+        command.args(["check", "--json", "-a", PASSWORD]);
+        let sentinels = self.sentinels.iter().map(address).collect::<Vec<_>>().join(",");
+        match self.kind {
+            Kind::Cluster => command.args(self.servers.iter().map(address)),
+            Kind::Sentinel => command.args(["--sentinel", &sentinels, "--sentinel-pass", PASSWORD]),
+        };
+        command
+    }
+
+    pub(super) fn replace_sentinel(&mut self, sentinel: usize, executable: &Path) -> Result<()> {
+        replace(&mut self.sentinels[sentinel], executable)?;
+        self.wait_for_writes()
+    }
+
+    /// Restarts a replica with this executable. Returns 1 if it needed a full resync, or else 0.
+    pub(super) fn replace_server(&mut self, server: usize, executable: &Path) -> Result<usize> {
+        replace(&mut self.servers[server], executable)?;
+        self.wait_for_writes()?;
+        Ok(self.servers[server].process.log().contains("Full resync").into())
+    }
+
+    /// Moves the primary role to a replica.
+    pub(super) fn fail_over(&self, shard: &Shard) -> Result<()> {
+        match self.kind {
+            Kind::Cluster => {
+                connect(&self.servers[shard.replicas[0]])?.query("CLUSTER FAILOVER")?
+            }
+            Kind::Sentinel => connect(&self.sentinels[0])?.query("SENTINEL FAILOVER db")?,
+        };
+        try_until("the former primary is a replica", || {
+            // A Sentinel disconnects the clients of a server whose role changes.
+            let role = connect(&self.servers[shard.primary]).and_then(|mut it| it.info("role"));
+            Ok(role.is_ok_and(|role| role == "slave").then_some(()))
+        })?;
+        self.wait_for_writes()
+    }
+
+    /// Fails unless every process runs this executable.
+    pub(super) fn check_executables(&self, executable: &Path) -> Result<()> {
+        for server in self.servers.iter().chain(&self.sentinels) {
+            let running = fs::read_link(format!("/proc/{}/exe", server.pid()))?;
+            ensure!(running == executable.canonicalize()?, "{} runs {running:?}", server.port);
+        }
+        Ok(())
+    }
+
+    /// Waits until the deployment is healthy and every primary has then accepted writes.
+    pub(super) fn wait_for_writes(&self) -> Result<()> {
+        const WRITES: u64 = 200;
+        for shard in self.wait_until_healthy()? {
+            let before = increments(&self.servers[shard.primary])?;
+            try_until("`holdfast check` writes", || {
+                Ok((increments(&self.servers[shard.primary])? > before + WRITES).then_some(()))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the replicas have all earlier writes.
+    pub(super) fn wait_for_replication(&self) -> Result<Vec<Shard>> {
+        let shards = self.wait_until_healthy()?;
+        for shard in &shards {
+            let goal = offset(&self.servers[shard.primary])?;
+            for replica in shard.replicas.iter().map(|replica| &self.servers[*replica]) {
+                try_until("the replica catches up", || {
+                    Ok((offset(replica)? >= goal).then_some(()))
+                })?;
+            }
+        }
+        Ok(shards)
+    }
+
+    /// Waits until the health checks of docs/operate/monitoring.md pass.
+    pub(super) fn wait_until_healthy(&self) -> Result<Vec<Shard>> {
+        // After the timeout, one more attempt supplies the reason.
+        try_until("the health checks pass", || Ok(self.check_health().ok()))
+            .or_else(|timeout| self.check_health().context(timeout))
+    }
+
+    fn check_health(&self) -> Result<Vec<Shard>> {
+        let shards = self.shards()?;
+        if self.kind == Kind::Cluster {
+            ensure!(shards.len() == 3, "{} primaries", shards.len());
+            for server in &self.servers {
+                let info = connect(server)?.query("CLUSTER INFO")?;
+                ensure!(field(&info, "cluster_state") == Some("ok"), "{}: {info}", server.port);
+            }
+            let seed = address(&self.servers[0]);
+            succeed(Command::new(holdfast()).args(["cluster", "check", &seed, "-a", PASSWORD]))?;
+            return Ok(shards);
+        }
+        ensure!(shards.len() == 1, "{} primaries", shards.len());
+        let port = format!(" port {} ", self.servers[shards[0].primary].port);
+        for sentinel in &self.sentinels {
+            let mut sentinel = connect(sentinel)?;
+            sentinel.query("SENTINEL CKQUORUM db")?;
+            let primary = sentinel.show("SENTINEL MASTER db")?;
+            let expected = [&port, " flags master ", " num-other-sentinels 2 "];
+            ensure!(expected.iter().all(|part| primary.contains(part)), "{primary}");
+            let replicas = sentinel.show("SENTINEL REPLICAS db")?;
+            let expected = [" flags slave ", " master-link-status ok "];
+            ensure!(expected.iter().all(|part| replicas.matches(part).count() == 2), "{replicas}");
+        }
+        Ok(shards)
+    }
+
+    /// The shards, if every replica is in sync with a primary.
+    fn shards(&self) -> Result<Vec<Shard>> {
+        let info = |server| connect(server)?.query("INFO replication");
+        let infos: Vec<String> = self.servers.iter().map(info).collect::<Result<_>>()?;
+        let has = |server: &usize, name, value: &str| field(&infos[*server], name) == Some(value);
+        let all = 0..infos.len();
+        let shard = |primary: usize| {
+            let port = self.servers[primary].port.to_string();
+            let is_linked = |it: &usize| has(it, "master_link_status", "up");
+            let replicas = all.clone().filter(|it| has(it, "master_port", &port) && is_linked(it));
+            Shard { primary, replicas: replicas.collect() }
+        };
+        let shards: Vec<Shard> =
+            all.clone().filter(|it| has(it, "role", "master")).map(shard).collect();
+        let placed: usize = shards.iter().map(|shard| 1 + shard.replicas.len()).sum();
+        ensure!(placed == infos.len(), "a replica is not in sync: {infos:?}");
+        Ok(shards)
+    }
+}
+
+/// Shuts a process down as a service manager does, and starts this executable in its place.
+fn replace(server: &mut Server, executable: &Path) -> Result<()> {
+    server.process.signal(Signal::TERM);
+    let status = server.process.try_wait()?;
+    ensure!(status.success(), "{status}; the log ends:\n{}", server.process.log_tail());
+    server.options.executable = Some(executable.into());
+    server.try_restart()
+}
+
+/// An authenticated connection.
+pub(super) fn connect(server: &Server) -> Result<Connection> {
+    let mut connection = server.connect()?;
+    connection.query(&format!("AUTH {PASSWORD}"))?;
+    Ok(connection)
+}
+
+fn offset(server: &Server) -> Result<u64> {
+    let offset = connect(server)?.info_in("replication", "master_repl_offset")?;
+    Ok(offset.context("INFO has no master_repl_offset")?.parse()?)
+}
+
+/// How many INCR commands, the writes of `holdfast check`, a server has run.
+fn increments(server: &Server) -> Result<u64> {
+    let statistics = connect(server)?.info_in("commandstats", "cmdstat_incr")?.unwrap_or_default();
+    Ok(statistics.split(['=', ',']).nth(1).unwrap_or("0").parse()?)
+}
+
+fn address(server: &Server) -> String {
+    format!("127.0.0.1:{}", server.port)
+}
+
+fn succeed(command: &mut Command) -> Result<()> {
+    let output = command.output()?;
+    ensure!(output.status.success(), "{command:?}: {output:?}");
+    Ok(())
+}

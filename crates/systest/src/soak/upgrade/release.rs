@@ -1,0 +1,40 @@
+//! Builds the last release from the Git history.
+
+use anyhow::{Context, Result, ensure};
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use testkit::tree;
+
+/// The commit of version 0.1.0.
+const COMMIT: &str = "7ca026d4";
+
+/// Returns the release's executable, which is built once and kept in the target directory.
+pub(super) fn build() -> Result<PathBuf> {
+    let executable = tree::target_dir().join(format!("holdfast-{COMMIT}"));
+    if executable.exists() {
+        return Ok(executable);
+    }
+    // Outside this tree, whose `.cargo/config.toml` would otherwise apply to the build.
+    let scratch = testkit::TestDir::new();
+    let (archive, source) = (scratch.path("source.tar"), scratch.data());
+    let mut git = Command::new("git");
+    git.args(["archive", COMMIT, "--output"]).arg(&archive).current_dir(tree::root());
+    run(&mut git).context("this needs the full Git history; otherwise use --release PATH")?;
+    run(Command::new("tar").arg("-xf").arg(&archive).current_dir(&source))?;
+    let mut cargo = Command::new(tree::cargo());
+    cargo.args(["build", "--locked", "--bin", "holdfast", "--target-dir", "target"]);
+    run(cargo.current_dir(&source))?;
+    // An interrupted copy must not pass for the executable.
+    let partial = executable.with_extension("partial");
+    fs::create_dir_all(tree::target_dir())?;
+    fs::copy(source.join("target/debug/holdfast"), &partial)?;
+    fs::rename(&partial, &executable)?;
+    Ok(executable)
+}
+
+fn run(command: &mut Command) -> Result<()> {
+    let status = command.status().with_context(|| format!("starting {command:?}"))?;
+    ensure!(status.success(), "{command:?}: {status}");
+    Ok(())
+}
