@@ -229,10 +229,10 @@ fn text_from_peers_stays_text() {
     assert_eq!(long, entry.with("name", "\u{e4}".repeat(150)));
 }
 
-/// The fixture has lines of two cluster nodes and a Sentinel, as commit `0c9aa475` wrote them.
+/// The fixture has lines of two cluster nodes and a Sentinel, as commit `3ccb919e` wrote them.
 #[test]
 fn the_first_format_is_read_and_written_back_unchanged() {
-    let text = include_str!("fixtures/0c9aa475.txt");
+    let text = include_str!("fixtures/3ccb919e.txt");
     let mut rig = Rig::new(Some(text.as_bytes()));
     let events = rig.get(&[]);
     assert_eq!((events.len(), rig.warnings.len()), (text.lines().count(), 0));
