@@ -102,6 +102,9 @@ impl Action {
             Action::RemoveNode(it) => {
                 (format!("Remove {}", name(it)), Operation::RemoveNode(id(it)?))
             }
+            Action::MoveSlots { from, to, .. } if find(from)? == find(to)? => {
+                return Err(ActionError::Refused("The source is also the target.".into()));
+            }
             Action::MoveSlots { from, to, count } => (
                 format!(
                     "Move {} from {} to {}",
@@ -178,13 +181,15 @@ fn describe(
             return Ok(vec![format!("{} is empty, and joins the cluster as {role}.", name(new))]);
         }
         Operation::RemoveNode(_) => return Ok(output.lines()),
-        Operation::MoveSlots { from, to, .. } => {
+        Operation::MoveSlots { from, to, count } => {
             let slots = list("moves").filter_map(|it| u16::try_from(it["slot"].as_u64()?).ok());
             let slots: Slots = slots.collect();
             let (from, to) = (node(&from.as_str().into()), node(&to.as_str().into()));
-            let count = plural(slots.len() as u64, "slot");
-            let line = format!("Move {count} from {from} to {to}: {}.", slots.plain());
-            (!slots.is_empty()).then_some(line).into_iter().collect()
+            let moved = plural(slots.len() as u64, "slot");
+            if slots.len() < *count {
+                return Err(ActionError::Refused(format!("{from} has only {moved}.")));
+            }
+            vec![format!("Move {moved} from {from} to {to}: {}.", slots.plain())]
         }
         Operation::Rebalance { .. } => {
             let line = |it: &Value| {

@@ -14,6 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long FAILOVER may pause writes while the replica catches up.
 const PAUSE_MS: &str = "5000";
 const NO_LOSS: &str = "The primary pauses writes until the replica has all of them. None is lost.";
+const CHOICE: &str = "The Sentinel chooses the replica.";
 const LOSS: &str = "Writes that the replica has not received are lost.";
 
 /// A command, and the servers of which it should promote one.
@@ -35,7 +36,7 @@ pub(crate) fn plan(
     let mut title = format!("Fail over from {} to {}", primary.name(), replica.name());
     let mut candidates = vec![replica.address.clone()];
     let (recipient, command, effects): (&Node, Vec<String>, &[&str]) = match deployment.kind {
-        Kind::Cluster if primary.error.is_some() => (
+        Kind::Cluster if primary.is_down() => (
             replica,
             words(&["CLUSTER", "FAILOVER", "FORCE"]),
             &["The primary cannot be reached.", LOSS],
@@ -50,11 +51,14 @@ pub(crate) fn plan(
             candidates =
                 replicas.filter(|it| is_replica(it)).map(|it| it.address.clone()).collect();
             title = format!("Fail over '{}' from {}", shard.name, primary.name());
-            let effects: &[&str] = match is_holdfast(sentinel) && is_holdfast(primary) {
-                true => &["The Sentinel chooses the replica.", NO_LOSS],
-                false => &["The Sentinel chooses the replica.", LOSS],
-            };
-            (sentinel, words(&["SENTINEL", "FAILOVER", &shard.name]), effects)
+            let mut command = words(&["SENTINEL", "FAILOVER", &shard.name]);
+            // Without COORDINATED, a primary that cannot run FAILOVER is replaced all the same.
+            if is_holdfast(sentinel) && is_holdfast(primary) {
+                command.push("COORDINATED".into());
+                (sentinel, command, &[CHOICE, NO_LOSS])
+            } else {
+                (sentinel, command, &[CHOICE, LOSS])
+            }
         }
         Kind::Replication => {
             let effects =
@@ -80,7 +84,7 @@ fn failover_command(primary: &Node, replica: &Node) -> Result<Vec<String>, Actio
     }
     let listed = reading.replicas().find(|(address, _)| replica.is_at(address));
     let ((host, port), _) =
-        listed.ok_or_else(|| refused(replica, "is not connected to the primary"))?;
+        listed.ok_or_else(|| refused(replica, "does not replicate directly from the primary"))?;
     Ok(words(&["FAILOVER", "TO", &host, &port.to_string(), "TIMEOUT", PAUSE_MS]))
 }
 

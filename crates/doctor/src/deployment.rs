@@ -57,6 +57,8 @@ pub struct Node {
     pub primary: Option<usize>,
     /// Why it cannot be read now.
     pub error: Option<String>,
+    /// That error is a reply, such as WRONGPASS or BUSY, so the node is running.
+    pub is_rejecting: bool,
     /// Its last reading, however old.
     pub latest: Option<Arc<Reading>>,
     /// The other addresses by which nodes name it.
@@ -122,6 +124,11 @@ impl Node {
     /// Its current reading, if it is reachable.
     pub fn reading(&self) -> Option<&Reading> {
         self.latest.as_deref().filter(|_| self.error.is_none())
+    }
+
+    /// Whether it does not reply at all.
+    pub fn is_down(&self) -> bool {
+        self.error.is_some() && !self.is_rejecting
     }
 
     /// Whether this is one of its addresses.

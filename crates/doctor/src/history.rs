@@ -76,6 +76,13 @@ pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
     // Repeated attempts must not displace the completed failovers.
     let aborted = newest("failover-aborted").into_iter().take(MAX_FAILOVERS / 5);
     failovers.extend(aborted.map(|(_, event)| read(deployment, event)));
+    for failover in &mut failovers {
+        if failover.cause.as_deref() == Some("crash")
+            && was_shut_down(deployment, &events, failover)
+        {
+            failover.cause = Some(String::from("shutdown"));
+        }
+    }
     failovers.sort_by_key(|failover| Reverse(failover.time));
     failovers.truncate(MAX_FAILOVERS);
     failovers
@@ -100,6 +107,17 @@ fn read(deployment: &Deployment, event: &Record) -> Failover {
         discarded_bytes: None,
         old_primary,
     }
+}
+
+/// Peers cannot tell a shutdown from a crash, but the old primary can at its next start.
+fn was_shut_down(deployment: &Deployment, events: &[Event<'_>], failover: &Failover) -> bool {
+    let old_primary = failover.old_primary.as_ref().and_then(|address| deployment.find(address));
+    let last_contact = failover.time.saturating_sub(failover.downtime_ms.unwrap_or(0));
+    let own = events.iter().filter(|(node, _)| Some(*node) == old_primary).map(|(_, event)| event);
+    let starts = own.filter(|event| event.text("event") == Some("started"));
+    let later = starts.filter(|event| event.number("time") > Some(last_contact));
+    let next = later.min_by_key(|event| event.number("time"));
+    next.is_some_and(|event| event.text("previous") == Some("shutdown"))
 }
 
 /// Removes and returns the promotion that a Sentinel's failover caused.
@@ -138,6 +156,7 @@ impl Failover {
             (Some("crash"), _) => {
                 "The primary crashed or was shut down: its port refused connections."
             }
+            (Some("shutdown"), _) => "The primary was shut down.",
             (Some("timeout"), _) => {
                 "The primary did not reply in time: it was stalled or partitioned."
             }
@@ -193,6 +212,19 @@ mod tests {
         assert_eq!(loss("a:1", "event=demoted replid=other offset=740"), None);
         assert_eq!(loss("c:1", "event=full-resync replid=r offset=500"), None);
         assert_eq!(loss("c:1", "event=full-resync replid=r offset=510"), Some(10));
+    }
+
+    #[test]
+    fn the_next_start_of_the_old_primary_reveals_a_shutdown() {
+        let cause = |next: &str| {
+            let fixture = pair()
+                .event("b:1", &format!("{PROMOTED} cause=crash last-contact=8000"))
+                .event("a:1", "event=started time=10 previous=shutdown")
+                .event("a:1", &format!("event=started time=9500 previous={next}"))
+                .event("a:1", "event=started time=20000 previous=shutdown");
+            failovers(&fixture.assemble("b:1")).remove(0).cause.unwrap()
+        };
+        assert_eq!([cause("crash"), cause("shutdown")], ["crash", "shutdown"]);
     }
 
     #[test]

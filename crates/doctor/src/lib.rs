@@ -33,7 +33,7 @@ use std::error::Error;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
-use tool_client::{Address, ConnectionOptions, Credentials, address};
+use tool_client::{Address, Code, ConnectionOptions, Credentials, address};
 
 /// The limit for connecting, and for each reply.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -77,7 +77,12 @@ impl Target {
         });
         let access = Access::new(&self.connection.connector(TIMEOUT)?, sentinel);
         let unreadable = |error| format!("cannot read {}: {}", name(&seed), probe::explain(&error));
-        access.connect(&seed).map_err(unreadable)?;
+        let mut connection = access.connect(&seed).map_err(unreadable)?;
+        // A proxy answers INFO with that of one of its servers.
+        if connection.query(&["EVENTLOG", "GET", "1"]).is_err_and(|it| it.is(Code::NotThroughProxy))
+        {
+            return Err(format!("{} is a proxy; give the address of a node", name(&seed)).into());
+        }
         Ok((seed, access))
     }
 }

@@ -102,11 +102,16 @@ fn node_table(deployment: &Deployment) -> Vec<String> {
     let row = |index: usize| {
         let node = &deployment.nodes[index];
         let state = match (node.reading().map(|it| it.link()), deployment.lag(node)) {
+            (None, _) if node.is_rejecting => String::from("replies with an error"),
             (None, _) => String::from("unreachable"),
             (Some(Some("up")), Some(lag @ 1..)) => format!("{} behind", size(lag)),
             (Some(Some("up") | None), _) => String::from("ok"),
             (Some(Some(link)), _) => format!("link {link}"),
         };
+        let source = node.primary.map(|source| &deployment.nodes[source]);
+        let chained = source.filter(|source| source.role == Role::Replica);
+        let state =
+            state + &chained.map(|it| format!(", through {}", it.name())).unwrap_or_default();
         let shard = deployment.shard_of(index).map_or("-", |shard| &shard.name);
         let product = product(node).unwrap_or_else(|| "-".into());
         [node.name(), node.role.name().into(), shard.into(), product, state]

@@ -55,7 +55,7 @@ pub(crate) struct Outcome {
     pub(crate) address: Address,
     /// What the host name resolves to.
     pub(crate) ip: Option<IpAddr>,
-    pub(crate) reading: Result<Arc<Reading>, String>,
+    pub(crate) reading: Result<Arc<Reading>>,
 }
 
 /// Starts the thread. Each message is a request, and dropping the sender ends the thread.
@@ -84,7 +84,7 @@ struct Probe {
 
 impl Probe {
     fn outcome(&mut self) -> Outcome {
-        let reading = self.read().map_err(|error| explain(&error));
+        let reading = self.read();
         Outcome { address: self.address.clone(), ip: self.ip, reading }
     }
 

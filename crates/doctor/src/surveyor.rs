@@ -6,7 +6,7 @@ use crate::topology::{self, Sample};
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
-use tool_client::Address;
+use tool_client::{Address, Error};
 
 /// The most addresses that are read: a cluster has at most about 1000 nodes.
 const MAX_NODES: usize = 2000;
@@ -91,7 +91,8 @@ impl Surveyor {
         probe.is_busy = false;
         let sample = self.samples.entry(address).or_default();
         sample.ip = ip.or(sample.ip);
-        sample.error = reading.as_ref().err().cloned();
+        sample.error = reading.as_ref().err().map(probe::explain);
+        sample.is_rejecting = matches!(reading, Err(Error::Reply(..)));
         if let Ok(reading) = reading {
             // A node that has left its cluster is forgotten although it replies.
             if reading.cluster_nodes.is_empty() {

@@ -18,6 +18,8 @@ pub(crate) struct Sample {
     pub(crate) ip: Option<IpAddr>,
     /// Why the last attempt failed.
     pub(crate) error: Option<String>,
+    /// That error is a reply.
+    pub(crate) is_rejecting: bool,
     /// The last reading that succeeded.
     pub(crate) latest: Option<Arc<Reading>>,
 }
@@ -56,7 +58,8 @@ fn kind(seed: &Address, samples: &Samples) -> Kind {
 /// The node at an address, without its relations.
 fn node(address: &Address, samples: &Samples) -> Node {
     let unread = || Sample { error: Some("No reply yet".into()), ..Sample::default() };
-    let Sample { ip, error, latest } = samples.get(address).cloned().unwrap_or_else(unread);
+    let Sample { ip, error, is_rejecting, latest } =
+        samples.get(address).cloned().unwrap_or_else(unread);
     let host = ip.map_or_else(|| address.0.clone(), |ip| ip.to_string());
-    Node { address: address.clone(), host, error, latest, ..Node::default() }
+    Node { address: address.clone(), host, error, is_rejecting, latest, ..Node::default() }
 }

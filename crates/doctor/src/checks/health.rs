@@ -146,12 +146,16 @@ fn unreachable(report: &mut Report<'_>) {
             Role::Primary => "Node",
         };
         let remedy = match deployment.kind {
-            _ if serves => "Restart it, or repair the network or the credentials.",
+            _ if node.is_rejecting && error.starts_with("BUSY") => {
+                "Wait for the script, or end it with SCRIPT KILL or FUNCTION KILL."
+            }
+            _ if node.is_rejecting => "It is running. Check the credentials and the permissions.",
+            _ if serves => "Restart it, or repair the network.",
             Kind::Cluster => "Restart it. If it is gone for good, run holdfast cluster del-node.",
             Kind::Sentinel => {
                 "Restart it. If it is gone for good, run SENTINEL RESET on each Sentinel."
             }
-            Kind::Replication => "Restart it, or repair the network or the credentials.",
+            Kind::Replication => "Restart it, or repair the network.",
         };
         let message = format!("{role} {} cannot be read: {error}", node.name());
         report.add("unreachable", Severity::critical_if(serves), message, remedy);

@@ -2,6 +2,7 @@
 
 use super::{Report, Severity};
 use crate::deployment::{Kind, Role, Shard};
+use crate::reading::Reading;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn check(report: &mut Report<'_>) {
@@ -24,8 +25,8 @@ pub(super) fn check(report: &mut Report<'_>) {
                 needed: voters.len() / 2 + 1,
                 voters: &voters,
                 noun: String::from("primaries"),
-                remedy: "Spread the primaries over at least three hosts, with CLUSTER FAILOVER or \
-                         holdfast cluster add-node.",
+                remedy: "Each host must have fewer than half of the primaries. Move one with \
+                         CLUSTER FAILOVER, or add a host.",
             };
             electorate.check(report, is_one_host);
         }
@@ -49,9 +50,11 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
     let (nodes, kind) = (&report.deployment.nodes, report.deployment.kind);
     let primary = &nodes[shard.primary];
     let is_usable = |index: &usize| {
-        let link = nodes[*index].reading().filter(|_| nodes[*index].role == Role::Replica);
+        let replica = &nodes[*index];
         // While the primary is down, so is every link.
-        link.is_some_and(|reading| reading.link() == Some("up") || primary.error.is_some())
+        let is_linked = |reading: &Reading| reading.link() == Some("up") || primary.is_down();
+        replica.role == Role::Replica
+            && (replica.is_rejecting || replica.reading().is_some_and(is_linked))
     };
     let usable: Vec<usize> = shard.replicas.iter().copied().filter(is_usable).collect();
     let local: Vec<usize> =
@@ -93,7 +96,7 @@ impl Electorate<'_> {
     fn check(&self, report: &mut Report<'_>, is_one_host: bool) {
         let (nodes, total) = (&report.deployment.nodes, self.voters.len());
         let Electorate { needed, noun, remedy, .. } = self;
-        let reachable = self.voters.iter().filter(|it| nodes[**it].error.is_none()).count();
+        let reachable = self.voters.iter().filter(|it| !nodes[**it].is_down()).count();
         if total > 0 && reachable < *needed {
             let message = format!(
                 "A failover needs {needed} of the {total} {noun}, and {reachable} can be reached."
@@ -102,7 +105,7 @@ impl Electorate<'_> {
             return report.add("quorum", Severity::Critical, message, remedy);
         }
         let mut by_host: BTreeMap<&str, usize> = BTreeMap::new();
-        for voter in self.voters.iter().map(|it| &nodes[*it]).filter(|it| it.error.is_none()) {
+        for voter in self.voters.iter().map(|it| &nodes[*it]).filter(|it| !it.is_down()) {
             *by_host.entry(&voter.host).or_default() += 1;
         }
         let worst = by_host.into_iter().max_by_key(|(_, count)| *count).filter(|_| !is_one_host);

@@ -115,6 +115,13 @@ fn slots_are_open_or_uncovered() {
 }
 
 #[test]
+fn a_replica_does_not_open_a_slot_of_its_own() {
+    let line = String::from("b:2 b:2@1 myself,slave a:1 0 0 1 connected [7->-b:1]\n");
+    let fixture = good_cluster().change("b:2", |reading| reading.cluster_nodes = line);
+    assert_eq!(fixture.assemble("a:1").open_slots, []);
+}
+
+#[test]
 fn faults_of_single_nodes_are_reported() {
     let with = |lines| good_cluster().info("b:2", lines);
     expect(&with("master_diverged:1"), "a:1", &["critical diverged-replica: b:2 could not"]);

@@ -44,6 +44,10 @@ pub(super) fn assemble(seed: &Address, samples: &Samples) -> Deployment {
     for (own, (node, line)) in nodes.iter_mut().zip(&lines).enumerate() {
         node.role = if line.is_primary() { Role::Primary } else { Role::Replica };
         node.primary = line.primary.as_deref().and_then(index);
+        // A replica repeats the open slots of its primary.
+        if node.role == Role::Replica {
+            continue;
+        }
         for (&slot, to) in &line.migrating {
             open_slots.insert(OpenSlot { slot, from: Some(own), to: index(to) });
         }

@@ -112,7 +112,8 @@ fn a_sentinel_group_fails_over() {
         page.wait("the replicas are in sync", |it| column(&it["nodes"], "link") == ["up"; 2]);
     assert_eq!(column(&state["nodes"], "role").iter().filter(|it| **it == "sentinel").count(), 3);
     assert_eq!(state["shards"][0]["name"], "db");
-    page.act(&json!({"action": "failover", "node": local(group.servers[1].port)}));
+    let (plan, _) = page.act(&json!({"action": "failover", "node": local(group.servers[1].port)}));
+    assert!(plan.contains("SENTINEL FAILOVER db COORDINATED"), "{plan}");
     let old = local(group.servers[0].port);
     let state = page.wait("the Sentinels switch", |it| {
         it["shards"][0]["nodes"][0] != old && it["failovers"][0]["cause"] == "manual"

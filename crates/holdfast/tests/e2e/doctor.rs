@@ -89,12 +89,17 @@ fn sentinels_may_have_a_password_of_their_own() {
     let (status, report) = doctor(sentinel.port, &["-a", "sentinels"]);
     assert!(node(&report, server.port)["error"].to_string().contains("WRONGPASS"), "{report:#}");
     assert_eq!(status, 1);
+    assert!(column(&report["risks"], "remedy")[0].starts_with("It is running."), "{report:#}");
 }
 
 #[test]
 fn a_node_that_cannot_be_read_is_an_error_with_a_next_step() {
     let server = Server::with(&["--requirepass", "secret"]);
-    for (port, expected) in [(server.port, "Give its password"), (ports::reserve(), "refused")] {
+    let up = Up::with_node_timeout(LONG_NODE_TIMEOUT_MS);
+    let (closed, proxy) = (ports::reserve(), up.port + 500);
+    for (port, expected) in
+        [(server.port, "Give its password"), (closed, "refused"), (proxy, "is a proxy")]
+    {
         for tool in ["doctor", "dashboard"] {
             let mut command = Command::new(holdfast());
             let output = command.args([tool, &local(port)]).env_remove("REDISCLI_AUTH").output();
