@@ -28,6 +28,8 @@ export function failoversView({ failovers, time }) {
 function failoverView(failover, now) {
   const { time, shard, cause, votes, quorum, downtime_ms, discarded_bytes, epoch } = failover;
   const { old_primary: from, new_primary: to } = failover;
+  const bound = failover.discarded_is_minimum ? "at least " : "";
+  const discarded = known(discarded_bytes, (bytes) => bound + format.bytes(bytes));
   const level = !to ? "critical" : REQUESTED.has(cause ?? "") ? "info" : "warning";
   const title = to ? `${from ?? "Unknown primary"} → ${to}` : `Aborted: ${from ?? shard}`;
   const quorumNote = quorum == null ? "" : ` (quorum ${quorum})`;
@@ -44,7 +46,7 @@ function failoverView(failover, now) {
         fact("Votes", votes == null ? null : `${votes}${quorumNote}`),
         fact("Epoch", epoch == null ? null : String(epoch)),
         to && fact("Downtime", known(downtime_ms, format.milliseconds)),
-        to && fact("Discarded", known(discarded_bytes, format.bytes), Boolean(discarded_bytes)))));
+        to && fact("Discarded", discarded, Boolean(discarded_bytes)))));
 }
 
 /**

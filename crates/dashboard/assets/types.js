@@ -66,6 +66,7 @@
  * @property {?number} quorum
  * @property {?number} downtime_ms
  * @property {?number} discarded_bytes
+ * @property {?boolean} discarded_is_minimum
  */
 
 /**

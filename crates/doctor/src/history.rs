@@ -4,6 +4,7 @@
 //! primary how far its data reached. Durations use one node's clock, never two.
 
 use crate::deployment::Deployment;
+use crate::loss::{self, Loss};
 use crate::record::Record;
 use crate::units::{duration, size};
 use std::cmp::Reverse;
@@ -36,7 +37,7 @@ pub struct Failover {
     /// From the last contact with the old primary to the promotion.
     pub downtime_ms: Option<u64>,
     /// How much of the old primary's replication stream the new one lacked.
-    pub discarded_bytes: Option<u64>,
+    pub discarded: Option<Loss>,
 }
 
 /// An event and the index of the node that recorded it.
@@ -62,7 +63,7 @@ pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
     for (_, led) in newest("failover") {
         let mut failover = read(deployment, led);
         if let Some(promotion) = take_promotion(deployment, &mut promotions, &failover) {
-            failover.discarded_bytes = discarded(deployment, &events, promotion);
+            failover.discarded = loss::of(deployment, promotion.0, promotion.1);
         }
         failovers.push(failover);
     }
@@ -70,7 +71,7 @@ pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
         let mut failover = read(deployment, event);
         failover.new_primary = Some(deployment.nodes[node].address.clone());
         failover.shard = deployment.shard_of(node).map(|shard| shard.name.clone());
-        failover.discarded_bytes = discarded(deployment, &events, promotion);
+        failover.discarded = loss::of(deployment, promotion.0, promotion.1);
         failovers.push(failover);
     }
     // Repeated attempts must not displace the completed failovers.
@@ -104,7 +105,7 @@ fn read(deployment: &Deployment, event: &Record) -> Failover {
         votes: event.number("votes"),
         quorum: event.number("quorum"),
         downtime_ms: last_contact.map(|contact| time.saturating_sub(contact)),
-        discarded_bytes: None,
+        discarded: None,
         old_primary,
     }
 }
@@ -131,21 +132,6 @@ fn take_promotion<'d>(
     let candidates = promotions.iter().enumerate().filter(|(_, (node, _))| *node == promoted);
     let (apart, index) = candidates.map(|(index, (_, event))| (distance(event), index)).min()?;
     (apart <= SAME_FAILOVER_MS).then(|| promotions.remove(index))
-}
-
-/// How far any other node had got in the replication stream that the promotion ended.
-fn discarded(deployment: &Deployment, events: &[Event<'_>], promotion: Event<'_>) -> Option<u64> {
-    let (promoted, event) = promotion;
-    let (replid, offset) = (event.text("replid")?, event.number("offset")?);
-    let old_primary = event.address("old-primary").and_then(|address| deployment.find(&address));
-    let excess = |(node, other): &Event<'_>| {
-        let is_relevant = *node != promoted && other.text("replid") == Some(replid);
-        let excess = other.number("offset").filter(|_| is_relevant)?.checked_sub(offset)?;
-        // Only the old primary knows that nothing was lost. One that restarted with less data
-        // than the replica had does not know either.
-        (excess > 0 || Some(*node) == old_primary).then_some(excess)
-    };
-    events.iter().filter_map(excess).max()
 }
 
 impl Failover {
@@ -180,9 +166,12 @@ impl Failover {
             format!("Votes: {votes}{epoch}, {quorum} needed.")
         });
         let downtime = self.downtime_ms.map(|ms| format!("Downtime: at most {}.", duration(ms)));
-        let discarded = self.new_primary.as_ref().map(|_| match self.discarded_bytes {
-            Some(0) => String::from("No writes were discarded."),
-            Some(bytes) => format!("Discarded: {} of the replication stream.", size(bytes)),
+        let discarded = self.new_primary.as_ref().map(|_| match self.discarded {
+            Some(Loss { bytes: 0, .. }) => String::from("No writes were discarded."),
+            Some(Loss { bytes, is_minimum }) => {
+                let bound = if is_minimum { "at least " } else { "" };
+                format!("Discarded: {bound}{} of the replication stream.", size(bytes))
+            }
             None => String::from("Discarded: unknown."),
         });
         [votes, downtime, discarded].into_iter().flatten().collect::<Vec<_>>().join(" ")
@@ -198,20 +187,6 @@ mod tests {
 
     fn pair() -> Fixture {
         Fixture::default().server("b:1", None).server("a:1", Some("b:1")).server("c:1", Some("b:1"))
-    }
-
-    #[test]
-    fn the_loss_is_known_only_if_the_old_primary_or_a_longer_replica_reports_it() {
-        let loss = |node, event| {
-            let fixture = pair().event("b:1", PROMOTED).event(node, event);
-            failovers(&fixture.assemble("b:1"))[0].discarded_bytes
-        };
-        assert_eq!(loss("a:1", "event=demoted replid=r offset=740"), Some(240));
-        assert_eq!(loss("a:1", "event=demoted replid=r offset=500"), Some(0));
-        assert_eq!(loss("a:1", "event=started replid=r offset=100"), None);
-        assert_eq!(loss("a:1", "event=demoted replid=other offset=740"), None);
-        assert_eq!(loss("c:1", "event=full-resync replid=r offset=500"), None);
-        assert_eq!(loss("c:1", "event=full-resync replid=r offset=510"), Some(10));
     }
 
     #[test]

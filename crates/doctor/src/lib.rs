@@ -12,6 +12,7 @@ mod deployment;
 #[cfg(test)]
 mod fixtures;
 mod history;
+mod loss;
 mod output;
 mod probe;
 mod reading;
@@ -23,6 +24,7 @@ mod units;
 pub use checks::{Risk, Severity, risks};
 pub use deployment::{Deployment, Kind, Node, OpenSlot, Role, Shard};
 pub use history::{Failover, failovers};
+pub use loss::Loss;
 pub use output::{failover_json, node_json, risk_json};
 pub use probe::Access;
 pub use reading::{Load, Reading, SlowCommand};

@@ -64,7 +64,8 @@ pub fn failover_json(failover: &Failover) -> Value {
         "votes": failover.votes,
         "quorum": failover.quorum,
         "downtime_ms": failover.downtime_ms,
-        "discarded_bytes": failover.discarded_bytes,
+        "discarded_bytes": failover.discarded.map(|loss| loss.bytes),
+        "discarded_is_minimum": failover.discarded.map(|loss| loss.is_minimum),
     })
 }
 

@@ -126,7 +126,9 @@ impl Reading {
     fn ask(&mut self, connection: &mut Connection, words: &[&str]) -> Result<Value> {
         let reply = connection.request(words)?;
         if let Some(error) = ErrorReply::of(&reply) {
-            self.failed.push((words[..2].join(" "), error.to_string()));
+            let mut text = error.to_string();
+            text.truncate(text.find(", with args beginning with").unwrap_or(text.len()));
+            self.failed.push((words[..2].join(" "), text));
         }
         Ok(reply)
     }

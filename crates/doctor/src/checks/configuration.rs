@@ -32,7 +32,7 @@ const GOOD_BACKLOG_SECONDS: f64 = 60.0;
 
 /// All directives that the checks read.
 pub(crate) fn directives() -> Vec<&'static str> {
-    [&SECRETS[..], &PER_SHARD, &PER_CLUSTER].concat()
+    [&SECRETS[..], &PER_SHARD, &PER_CLUSTER, &[super::placement::NO_FAILOVER]].concat()
 }
 
 pub(super) fn check(report: &mut Report<'_>) {

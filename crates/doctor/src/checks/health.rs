@@ -102,6 +102,7 @@ pub(super) fn check(report: &mut Report<'_>) {
         "has a TLS certificate that has expired, or expires within 14 days",
         "Replace the certificate files and reload them with CONFIG SET tls-cert-file.",
     );
+    rejected_writes(report);
     if report.deployment.kind == Kind::Cluster {
         slots(report);
     }
@@ -123,6 +124,35 @@ fn for_nodes(
         let each = if found.len() > 1 { "Each of " } else { "" };
         report.add(check, severity, format!("{each}{} {message}.", report.names(&found)), remedy);
     }
+}
+
+fn rejected_writes(report: &mut Report<'_>) {
+    for_nodes(
+        report,
+        |reading| !reading.info.is_replica() && is_nearly_full(reading) == Some(true),
+        ("memory", Severity::Critical),
+        "has used over 95% of maxmemory, at which noeviction rejects writes",
+        "Raise maxmemory, delete keys, or choose another maxmemory-policy.",
+    );
+    let lacks_replicas = |reading: &Reading| {
+        let good = reading.info.number("min_slaves_good_slaves");
+        let needed = reading.config.number("min-replicas-to-write");
+        !reading.info.is_replica() && good.zip(needed).is_some_and(|(good, needed)| good < needed)
+    };
+    for_nodes(
+        report,
+        lacks_replicas,
+        ("min-replicas", Severity::Critical),
+        "has fewer good replicas than min-replicas-to-write, and rejects writes",
+        "Restore its replicas, or lower min-replicas-to-write.",
+    );
+}
+
+fn is_nearly_full(Reading { info, .. }: &Reading) -> Option<bool> {
+    let limit = info.number("maxmemory").filter(|limit| *limit > 0)?;
+    let exempt = info.number("mem_not_counted_for_evict").unwrap_or(0);
+    let used = info.number("used_memory")?.saturating_sub(exempt);
+    Some(info.field("maxmemory_policy")? == "noeviction" && used > limit - limit / 20)
 }
 
 fn certificate_expires(reading: &Reading) -> bool {
@@ -149,7 +179,8 @@ fn unreachable(report: &mut Report<'_>) {
             _ if node.is_rejecting && error.starts_with("BUSY") => {
                 "Wait for the script, or end it with SCRIPT KILL or FUNCTION KILL."
             }
-            _ if node.is_rejecting => "It is running. Check the credentials and the permissions.",
+            _ if node.is_rejecting => "It is running. Check credentials, permissions and renames.",
+            _ if node.address.1 == 0 => "If it was replaced, run holdfast cluster del-node.",
             _ if serves => "Restart it, or repair the network.",
             Kind::Cluster => "Restart it. If it is gone for good, run holdfast cluster del-node.",
             Kind::Sentinel => {
@@ -190,7 +221,7 @@ fn not_checked(report: &mut Report<'_>) {
     }
     for (command, (error, nodes)) in failed {
         let message = format!("{command} failed on {}: {error}", report.names(&nodes));
-        let remedy = "The checks that need this command did not run. Allow it for this user.";
+        let remedy = "The checks that need this command did not run. It is renamed or forbidden.";
         report.add("not-checked", Severity::Warning, message, remedy);
     }
     if deployment.kind == Kind::Replication {

@@ -5,12 +5,15 @@ use crate::deployment::{Kind, Role, Shard};
 use crate::reading::Reading;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(super) const NO_FAILOVER: &str = "cluster-replica-no-failover";
+
 pub(super) fn check(report: &mut Report<'_>) {
     let deployment = report.deployment;
-    let hosts: BTreeSet<&str> = deployment.nodes.iter().map(|node| node.host.as_str()).collect();
+    let located = deployment.nodes.iter().filter(|node| node.address.1 != 0);
+    let hosts: BTreeSet<&str> = located.map(|node| node.host.as_str()).collect();
     let is_one_host = hosts.len() == 1;
-    if is_one_host && deployment.nodes.len() > 1 {
-        let (count, host) = (deployment.nodes.len(), &deployment.nodes[0].host);
+    let count = deployment.nodes.len();
+    if let Some(host) = hosts.first().filter(|_| is_one_host && count > 1) {
         let message = format!("All {count} nodes are on {host}, so its loss stops them all.");
         let remedy = "For production, spread primaries, replicas and Sentinels over three hosts.";
         report.add("same-host", Severity::Warning, message, remedy);
@@ -49,6 +52,12 @@ pub(super) fn check(report: &mut Report<'_>) {
 fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
     let (nodes, kind) = (&report.deployment.nodes, report.deployment.kind);
     let primary = &nodes[shard.primary];
+    if primary.role == Role::Replica {
+        let message =
+            format!("Shard {} has no primary: {} is a replica too.", shard.name, primary.name());
+        let remedy = "Unless a failover is in progress, promote the server with the latest data.";
+        return report.add("no-primary", Severity::Critical, message, remedy);
+    }
     let is_usable = |index: &usize| {
         let replica = &nodes[*index];
         // While the primary is down, so is every link.
@@ -68,6 +77,13 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
             _ => "Start a server on another host with the directive replicaof.",
         };
         report.add("no-replica", Severity::critical_if(kind != Kind::Replication), message, remedy);
+    } else if usable.iter().all(|it| nodes[*it].reading().is_some_and(|it| is_barred(it, kind))) {
+        let message = format!("No replica of {} may be promoted.", primary.name());
+        let remedy = match kind {
+            Kind::Cluster => "Set cluster-replica-no-failover to no on one of them.",
+            _ => "Set replica-priority above 0 on one of them.",
+        };
+        report.add("no-replica", Severity::Critical, message, remedy);
     } else if !local.is_empty() && !is_one_host {
         let is_all = local.len() == usable.len();
         let message = format!(
@@ -81,6 +97,15 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
             _ => "Move the replica to another host.",
         };
         report.add("same-host", Severity::critical_if(is_all), message, remedy);
+    }
+}
+
+/// Whether a directive excludes a replica from automatic failovers.
+fn is_barred(replica: &Reading, kind: Kind) -> bool {
+    match kind {
+        Kind::Cluster => replica.config.text(NO_FAILOVER) == Some("yes"),
+        Kind::Sentinel => replica.info.field("slave_priority") == Some("0"),
+        Kind::Replication => false,
     }
 }
 

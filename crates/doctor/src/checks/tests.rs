@@ -122,6 +122,24 @@ fn a_replica_does_not_open_a_slot_of_its_own() {
 }
 
 #[test]
+fn directives_that_prevent_writes_or_a_failover_are_critical() {
+    let memory =
+        |policy, used| format!("maxmemory:100\nmaxmemory_policy:{policy}\nused_memory:{used}");
+    expect(
+        &good_cluster().info("a:1", &memory("noeviction", 96)),
+        "a:1",
+        &["critical memory: a:1"],
+    );
+    expect(&good_cluster().info("a:1", &memory("noeviction", 90)), "a:1", &[]);
+    expect(&good_cluster().info("a:1", &memory("allkeys-lru", 100)), "a:1", &[]);
+    let strict = good_cluster().config("a:1", "min-replicas-to-write=2");
+    expect(&strict.info("a:1", "min_slaves_good_slaves:1"), "a:1", &["critical min-replicas"]);
+    let expected = ["critical no-replica: No replica of a:1 may be promoted."];
+    expect(&good_cluster().config("b:2", "cluster-replica-no-failover=yes"), "a:1", &expected);
+    expect(&group(&["a:9", "b:9", "c:9"], 2).info("b:1", "slave_priority:0"), "a:9", &expected);
+}
+
+#[test]
 fn faults_of_single_nodes_are_reported() {
     let with = |lines| good_cluster().info("b:2", lines);
     expect(&with("master_diverged:1"), "a:1", &["critical diverged-replica: b:2 could not"]);
@@ -149,5 +167,5 @@ fn a_server_with_two_addresses_counts_once_and_a_cycle_is_one_shard() {
     let deployment = fixture.server("b:1", Some("name:1")).assemble("a:1");
     assert_eq!((deployment.nodes.len(), &deployment.shards[0].replicas), (2, &vec![1]));
     let cycle = Fixture::default().server("a:1", Some("b:1")).server("b:1", Some("a:1"));
-    assert_eq!(cycle.assemble("a:1").shards.len(), 1);
+    expect(&cycle, "a:1", &["critical no-primary: Shard a:1 has no primary"]);
 }

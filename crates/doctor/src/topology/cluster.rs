@@ -26,6 +26,8 @@ fn members(seed: &Address, samples: &Samples) -> Vec<(Address, Line)> {
     let seed_id = samples.get(seed).and_then(|it| it.latest.as_deref()?.own_line(&seed.0));
     let address = |line: &Line| match &seed_id {
         Some(own) if own.id == line.id => seed.clone(),
+        // Its host is unknown too.
+        _ if line.port == 0 => (line.id.chars().take(8).collect(), 0),
         _ => line.address(),
     };
     let lines = text.lines().filter_map(|line| Line::read(line, host));
