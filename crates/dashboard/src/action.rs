@@ -66,7 +66,13 @@ impl Action {
                 let replica_of = (!request["replica_of"].is_null()).then(|| node("replica_of"));
                 Action::AddNode { node: node("node")?, replica_of: replica_of.transpose()? }
             }
-            Some("remove-node") => Action::RemoveNode(node("node")?),
+            // A node whose address the cluster has lost is listed with port 0.
+            Some("remove-node") => {
+                match request["node"].as_str().and_then(|it| it.strip_suffix(":0")) {
+                    Some(label) => Action::RemoveNode((label.into(), 0)),
+                    None => Action::RemoveNode(node("node")?),
+                }
+            }
             Some("move-slots") => {
                 let count = request["count"].as_u64().map(|count| count as usize);
                 let count = count.filter(|count| (1..=wire::slot::SLOTS).contains(count));

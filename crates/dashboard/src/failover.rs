@@ -96,20 +96,21 @@ impl Promotion {
             name(&self.recipient)
         ));
         access.connect(&self.recipient)?.query(&self.command)?;
-        let is_primary = |address: &&Address| {
-            let info = access.servers.query_text(*address, &["INFO", "replication"]);
-            info.is_ok_and(|info| info_field(&info, "role") == Some("master"))
+        let reports = |address: &Address, fields: &[(&str, &str)]| {
+            let info = access.servers.query_text(address, &["INFO", "replication"]);
+            let has = |info: &str, field: &(&str, &str)| info_field(info, field.0) == Some(field.1);
+            info.is_ok_and(|info| fields.iter().all(|field| has(&info, field)))
         };
+        let aborted = [("role", "master"), ("master_failover_state", "no-failover")];
         let (mut promoted, stop) = (None, output.stop_flag());
         wait_until(TIMEOUT, || {
-            promoted = self.candidates.iter().find(is_primary);
-            promoted.is_some() || stop.load(Ordering::Relaxed)
+            let is_aborted = self.command[0] == "FAILOVER" && reports(&self.recipient, &aborted);
+            promoted = self.candidates.iter().find(|it| reports(it, &[("role", "master")]));
+            promoted.is_some() || is_aborted || stop.load(Ordering::Relaxed)
         });
         let promoted = promoted.ok_or_else(|| {
-            let (seconds, recipient) = (TIMEOUT.as_secs(), name(&self.recipient));
-            ActionError::Refused(format!(
-                "No replica was promoted in {seconds} s. See the log of {recipient}."
-            ))
+            let recipient = name(&self.recipient);
+            ActionError::Refused(format!("No replica was promoted. See the log of {recipient}."))
         })?;
         output.output(&format!("[OK] {} is the primary.\n", name(promoted)));
         Ok(())

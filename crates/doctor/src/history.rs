@@ -102,7 +102,7 @@ fn read(deployment: &Deployment, event: &Record) -> Failover {
         new_primary: event.address("new-primary"),
         cause: event.text("cause").or(event.text("reason")).map(String::from),
         epoch: event.number("epoch"),
-        votes: event.number("votes"),
+        votes: event.number("votes").filter(|_| event.text("cause") != Some("takeover")),
         quorum: event.number("quorum"),
         downtime_ms: last_contact.map(|contact| time.saturating_sub(contact)),
         discarded: None,

@@ -186,6 +186,11 @@ impl Reading {
         commands.map(|(_, value)| number(value, counter)).fold(0, u64::saturating_add)
     }
 
+    /// A Sentinel's entry of SENTINEL MASTERS for this name.
+    pub(crate) fn group(&self, name: &str) -> Option<&Record> {
+        self.groups.iter().map(|group| &group.primary).find(|it| it.text("name") == Some(name))
+    }
+
     pub(crate) fn is_sentinel(&self) -> bool {
         self.info.mode() == "sentinel"
     }

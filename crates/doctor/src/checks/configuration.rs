@@ -71,10 +71,7 @@ pub(super) fn check(report: &mut Report<'_>) {
 fn sentinel_differences(report: &mut Report<'_>, shard: &Shard) {
     let nodes = &report.deployment.nodes;
     for name in PER_GROUP {
-        let value = |node: usize| {
-            let mut primaries = nodes[node].reading()?.groups.iter().map(|group| &group.primary);
-            primaries.find(|primary| primary.text("name") == Some(&shard.name))?.text(name)
-        };
+        let value = |node: usize| nodes[node].reading()?.group(&shard.name)?.text(name);
         let values = shard.sentinels.iter().map(|node| (*node, value(*node)));
         let remedy = "Give them the same value with SENTINEL SET.";
         differences(report, &format!("{name} of '{}'", shard.name), values, remedy);

@@ -106,7 +106,28 @@ pub(super) fn check(report: &mut Report<'_>) {
     if report.deployment.kind == Kind::Cluster {
         slots(report);
     }
+    sentinel_views(report);
     not_checked(report);
+}
+
+/// Sentinels that cannot use the servers cannot fail over either.
+fn sentinel_views(report: &mut Report<'_>) {
+    let nodes = &report.deployment.nodes;
+    for shard in report.serving().filter(|shard| !nodes[shard.primary].is_down()) {
+        let sees_it_down = |sentinel: &usize| {
+            let flags =
+                nodes[*sentinel].reading().and_then(|it| it.group(&shard.name)?.text("flags"));
+            flags.is_some_and(|flags| flags.contains("s_down"))
+        };
+        let found: Vec<usize> = shard.sentinels.iter().copied().filter(sees_it_down).collect();
+        if !found.is_empty() {
+            let (primary, sentinels) = (report.name(shard.primary), report.names(&found));
+            let message = format!("Primary {primary} is running, but down for {sentinels}.");
+            let remedy = "Check the network, auth-user and auth-pass of these Sentinels.";
+            let severity = Severity::critical_if(found.len() * 2 >= shard.sentinels.len());
+            report.add("sentinel-view", severity, message, remedy);
+        }
+    }
 }
 
 /// Adds one risk for all nodes that match.

@@ -140,6 +140,18 @@ fn directives_that_prevent_writes_or_a_failover_are_critical() {
 }
 
 #[test]
+fn sentinels_must_see_a_running_primary() {
+    let blind = |fixture: Fixture, sentinel| {
+        fixture.change(sentinel, |reading| {
+            reading.groups[0].primary.0.insert("flags".into(), "s_down,master".into());
+        })
+    };
+    let one = blind(group(&["a:9", "b:9", "c:9"], 2), "b:9");
+    expect(&one, "a:9", &["warning sentinel-view: Primary a:1 is running, but down for b:9."]);
+    expect(&blind(one, "c:9"), "a:9", &["critical sentinel-view"]);
+}
+
+#[test]
 fn faults_of_single_nodes_are_reported() {
     let with = |lines| good_cluster().info("b:2", lines);
     expect(&with("master_diverged:1"), "a:1", &["critical diverged-replica: b:2 could not"]);

@@ -123,6 +123,20 @@ fn a_sentinel_group_fails_over() {
 }
 
 #[test]
+fn a_node_without_an_address_can_be_removed() {
+    let (mut nodes, dir) = (Nodes::cluster(Program::Holdfast, 4), TestDir::new());
+    let (_process, page) = Page::start(&dir, nodes.port, &["--actions"]);
+    page.act(&json!({"action": "add-node", "node": nodes.at(3)}));
+    let id = nodes.id(3);
+    assert_eq!(nodes.query(3, "CLUSTER RESET HARD"), "+OK");
+    nodes.nodes[3].restart();
+    let label = format!("{}:0", &id[..8]);
+    page.wait("it has no address", |it| column(&it["nodes"], "address").contains(&label.as_str()));
+    page.act(&json!({"action": "remove-node", "node": label}));
+    assert!(!nodes.query(0, "CLUSTER NODES").contains(&id));
+}
+
+#[test]
 fn a_replica_leads_to_its_primary_whose_load_is_shown() {
     let primary = Server::with(&["--repl-diskless-sync-delay", "0"]);
     let replica = Server::with(&["--replicaof", "127.0.0.1", &primary.port.to_string()]);
