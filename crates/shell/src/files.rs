@@ -264,6 +264,10 @@ fn overwrite(path: &Path, data: &[u8]) -> io::Result<()> {
 fn replace(path: &Path, data: &[u8]) -> io::Result<()> {
     let target = fs::canonicalize(path);
     let path = target.as_deref().unwrap_or(path);
+    // Running as root, a link to /dev/null would otherwise replace the device.
+    if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir()) {
+        return Err(io::Error::other("Not a regular file"));
+    }
     let allowed = fs::metadata(path).map(|metadata| metadata.permissions());
     let mut name: OsString = path.as_os_str().into();
     name.push(format!(".{}.tmp", std::process::id()));
@@ -318,6 +322,18 @@ pub(crate) fn describe(error: io::Error) -> FileError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::{FileTypeExt, symlink};
+    use std::os::unix::net::UnixListener;
+
+    #[test]
+    fn a_special_file_behind_a_link_is_not_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let (socket, link) = (dir.path().join("socket"), dir.path().join("link"));
+        let _listener = UnixListener::bind(&socket).unwrap();
+        symlink(&socket, &link).unwrap();
+        assert_eq!(replace(&link, b"text").unwrap_err().to_string(), "Not a regular file");
+        assert!(fs::metadata(&socket).unwrap().file_type().is_socket());
+    }
 
     #[test]
     #[cfg(target_os = "linux")]
