@@ -247,6 +247,7 @@ impl Cluster {
             // Keep the time of a PING that was lost with the previous link.
             (member.times.ping_sent, member.times.ping_wall) = pending;
         }
+        self.send_mfstart(now, out);
         self.cluster_view.dirty = true;
     }
 

@@ -107,8 +107,9 @@ impl Cluster {
         let Some((_, primary)) = self.members.my_primary() else {
             return Err("I'm a replica but my master is unknown to me");
         };
-        let conn = primary.conn().filter(|_| !primary.is(flag::FAIL));
-        if conn.is_none() && option.is_empty() {
+        // The first cron run opens the links, and a replica can be in sync before that.
+        let is_linked = primary.conn().is_some() || self.clock.iteration <= 1;
+        if (!is_linked || primary.is(flag::FAIL)) && option.is_empty() {
             return Err("Master is down or failed, please use CLUSTER FAILOVER FORCE");
         }
         self.end_manual(now, out);

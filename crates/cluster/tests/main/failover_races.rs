@@ -125,6 +125,16 @@ fn an_election_winner_that_announces_late_waits_for_its_rival() {
     rig.wait("the other follows", Span::secs(5), |rig| rig.is_replica(first));
 }
 
+#[test]
+fn a_replica_accepts_a_manual_failover_before_its_first_cron_run() {
+    let mut rig = Rig::formed(5);
+    rig.kill(3);
+    rig.restart(3);
+    rig.run(Span::millis(50));
+    rig.command(3, &["FAILOVER"]);
+    rig.wait("it takes over", Span::secs(2), |rig| rig.writer(0) == Some(3));
+}
+
 /// The replica reports newer data and then dies permanently.
 #[test]
 fn a_recovering_primary_does_not_wait_for_a_dead_replica() {
