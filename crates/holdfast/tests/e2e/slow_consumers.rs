@@ -1,6 +1,6 @@
 //! A consumer that stops reading costs a bounded amount of memory, and no keys.
 
-use crate::support::cluster::Up;
+use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up};
 use crate::support::replication::{follow, linked};
 use rustix::process::{Signal, kill_process};
 use testkit::client::{Client, request};
@@ -58,11 +58,16 @@ fn a_replica_is_disconnected() {
 
 #[test]
 fn the_link_to_a_cluster_node_is_closed() {
-    let up = Up::with_node_timeout(15_000);
+    // After half the node timeout a silent link is replaced, which empties its buffer.
+    let up = Up::with_node_timeout(LONG_NODE_TIMEOUT_MS);
     let mut client = Client::connect(up.port);
     populate(&mut client);
     let limits = "maxmemory 20mb maxmemory-policy allkeys-lru cluster-link-sendbuf-limit 150mb";
     assert_eq!(client.line(&format!("CONFIG SET {limits}")), "+OK");
+    until("it is linked to all nodes", || {
+        let nodes = up.query(0, &["cluster", "nodes"]);
+        (nodes.matches(" connected").count() == 6 && !nodes.contains("handshake")).then_some(())
+    });
     let peer = up.pid(up.replica_of(1));
     kill_process(peer, Signal::STOP).expect("a signal");
     DEPTHS.into_iter().for_each(|depth| flood(&mut client, "PUBLISH", depth, 200));
