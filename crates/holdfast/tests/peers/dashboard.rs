@@ -49,7 +49,8 @@ fn the_documented_user_suffices_over_tls() {
     let page =
         std::fs::read_to_string(testkit::tree::root().join("docs/operate/dashboard.md")).unwrap();
     let user = page.lines().find_map(|line| line.strip_prefix("ACL SETUSER ")).unwrap();
-    let tls = Certificates::shared().tool_args();
+    let certificates = Certificates::shared();
+    let tls = certificates.tool_args();
     let options: Vec<&str> =
         tls.iter().map(String::as_str).chain(["--user", "monitor", "-a", "PASSWORD"]).collect();
     let start = |program, user: &str, more: &str| {
