@@ -298,19 +298,20 @@ slave 1111111111111111111111111111111111111111 0 1700000000000 3 disconnected
 vars currentEpoch 9 lastVoteEpoch 8
 ";
 
-    fn stranger() -> Member {
+    fn new_myself() -> Member {
         Member::new(NodeId([b'f'; 40]), flag::MYSELF | flag::PRIMARY, Instant(0))
     }
 
     #[test]
     fn a_file_is_read_and_written() {
-        let loaded = parse(FILE.as_bytes(), &stranger(), false, Instant(5)).expect("it is whole");
+        let loaded = parse(FILE.as_bytes(), &new_myself(), false, Instant(5)).expect("it is valid");
         assert_eq!(loaded.members.len(), 2);
         assert_eq!(loaded.members.me().slots(), 5462);
         assert_eq!((loaded.epochs.current, loaded.epochs.last_vote), (9, 8));
         let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
         assert_eq!(text, FILE.replace("1700000000000", "0"));
-        let loaded = parse(NAMED.as_bytes(), &stranger(), false, Instant(5)).expect("it is whole");
+        let loaded =
+            parse(NAMED.as_bytes(), &new_myself(), false, Instant(5)).expect("it is valid");
         assert_eq!(render(&loaded.members, &loaded.slots, loaded.epochs, false), text);
     }
 
@@ -318,7 +319,7 @@ vars currentEpoch 9 lastVoteEpoch 8
     #[test]
     fn an_acknowledged_claim_outlives_the_process() {
         let read = |text: &str| {
-            parse(text.as_bytes(), &stranger(), false, Instant(5)).expect("it is valid")
+            parse(text.as_bytes(), &new_myself(), false, Instant(5)).expect("it is valid")
         };
         assert_eq!(read(FILE).epochs.acknowledged, None);
         let file = FILE.replace("vars currentEpoch", "vars acknowledgedEpoch 3\nvars currentEpoch");
@@ -334,12 +335,12 @@ vars currentEpoch 9 lastVoteEpoch 8
         let open = " [5->-2222222222222222222222222222222222222222] \
                     [9000-<-2222222222222222222222222222222222222222]";
         let file = FILE.replace(" 16000\n", &format!(" 16000{open}\n"));
-        let read = |text: &str| parse(text.as_bytes(), &stranger(), false, Instant(5));
-        let loaded = read(&file).expect("it is whole");
+        let read = |text: &str| parse(text.as_bytes(), &new_myself(), false, Instant(5));
+        let loaded = read(&file).expect("it is valid");
         let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
         assert_eq!(text, file.replace("1700000000000", "0"));
         let theirs = FILE.replace("3 disconnected", &format!("3 disconnected{open}"));
-        let loaded = read(&theirs).expect("it is whole");
+        let loaded = read(&theirs).expect("it is valid");
         assert!(loaded.slots.open.view(&loaded.members).is_none());
         for bad in ["[5->-2]", "[5->-", "[16384-<-22", "[x]", "[5-=-22", "[5->-2222"] {
             let file = FILE.replace(" 16000\n", &format!(" {bad}\n"));
@@ -351,7 +352,8 @@ vars currentEpoch 9 lastVoteEpoch 8
     fn both_client_ports_are_read_from_redis_and_survive_a_change_of_tls_cluster() {
         let file =
             NAMED.replace("=eins,", "=eins,tls-port=7100,").replace(",,", ",,tcp-port=6000,");
-        let read = |text: &str, tls| parse(text.as_bytes(), &stranger(), tls, Instant(0)).unwrap();
+        let read =
+            |text: &str, tls| parse(text.as_bytes(), &new_myself(), tls, Instant(0)).unwrap();
         let ports = |loaded: &Loaded, tls| -> Vec<_> {
             loaded.members.iter().map(|(_, member)| member.address().ports(tls)).collect()
         };
@@ -367,7 +369,7 @@ vars currentEpoch 9 lastVoteEpoch 8
 
     #[test]
     fn corruption_is_reported_with_its_line() {
-        let bad = |text: &str| parse(text.as_bytes(), &stranger(), false, Instant(0)).err();
+        let bad = |text: &str| parse(text.as_bytes(), &new_myself(), false, Instant(0)).err();
         assert_eq!(bad(&FILE.replace("slave", "snail")), Some(2));
         assert_eq!(bad(&FILE.replace("0-5460", "0-16384")), Some(1));
         assert_eq!(bad(&FILE.replace("lastVoteEpoch 8", "lastVoteEpoch")), Some(5));

@@ -99,7 +99,7 @@ fn invalid_packets_are_logged_and_the_cluster_keeps_serving() {
     assert_eq!(up.query(0, &["set", "hello", "still"]).trim(), "OK");
     assert_eq!(up.pid(0), pid, "it was started again");
     let view = up.query(0, &["cluster", "nodes"]);
-    assert_eq!(view.lines().count(), nodes, "a stranger was taken in: {view}");
+    assert_eq!(view.lines().count(), nodes, "an unknown node was added: {view}");
     assert!(!view.contains("fail"), "{view}");
     up.wait("all slots", |up| up.query(5, &["cluster", "info"]).contains("cluster_state:ok"));
     drop(silent);

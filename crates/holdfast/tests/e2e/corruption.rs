@@ -186,7 +186,7 @@ fn a_corrupt_base_file_requires_a_backup() {
     let said = refusal(&dir, &LOG);
     assert!(said.contains("Restore appendonlydir/appendonly.aof.1.base.rdb from a backup"));
     assert!(!said.contains("--fix"), "which mends no snapshot: {said}");
-    fs::write(&base, whole).expect("it is whole");
+    fs::write(&base, whole).expect("it is restored");
     assert_eq!(keys(dir), "[1 1 (null) (null)]");
 }
 

@@ -58,8 +58,8 @@ fn a_restarted_proxy_does_not_return_to_the_pool() {
 #[test]
 fn the_switch_keeps_authentication_and_aborts_watched_transactions() {
     let (mut rig, client, mover) = moving("redis_auth: secret");
-    let stranger = rig.client();
-    assert!(rig.ask(&stranger, "PROXY HOLD").starts_with("-NOAUTH"));
+    let anonymous = rig.client();
+    assert!(rig.ask(&anonymous, "PROXY HOLD").starts_with("-NOAUTH"));
     rig.ask(&client, "AUTH secret; WATCH a; MULTI; INCR a");
     assert_eq!(rig.ask(&mover, "AUTH secret; PROXY HOLD"), "OK; OK");
     rig.answers(3, "EXISTS", ":1");
@@ -69,5 +69,5 @@ fn the_switch_keeps_authentication_and_aborts_watched_transactions() {
     rig.answers(3, "AUTH", "-WRONGPASS");
     rig.world.kill(rig.servers[2]);
     rig.world.restart(rig.servers[2]);
-    assert_eq!([rig.ask(&client, "GET a"), rig.ask(&stranger, "GET a")], ["-WRONGPASS", "3"]);
+    assert_eq!([rig.ask(&client, "GET a"), rig.ask(&anonymous, "GET a")], ["-WRONGPASS", "3"]);
 }

@@ -31,8 +31,8 @@ pub(super) fn play(sync: FullSync, old: Program, new: Program) -> Result<Metrics
     for node in 0..cluster.nodes.len() {
         let text = cluster.ask(node, "CLUSTER NODES")?;
         let known = text.lines().count();
-        let stranger = leaving.iter().flatten().find(|id| text.contains(id.as_str()));
-        ensure!(known == 6 && stranger.is_none(), "not only new nodes are left: {text}");
+        let removed = leaving.iter().flatten().find(|id| text.contains(id.as_str()));
+        ensure!(known == 6 && removed.is_none(), "not only new nodes are left: {text}");
     }
     Ok(metrics)
 }
