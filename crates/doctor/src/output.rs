@@ -105,6 +105,7 @@ fn node_table(deployment: &Deployment) -> Vec<String> {
         let state = match (node.reading().map(|it| it.link()), deployment.lag(node)) {
             (None, _) if node.is_rejecting => String::from("replies with an error"),
             (None, _) => String::from("unreachable"),
+            _ if node.reading().is_some_and(|it| it.is_loading()) => String::from("loading"),
             (Some(Some("up")), Some(lag @ 1..)) => format!("{} behind", size(lag)),
             (Some(Some("up") | None), _) => String::from("ok"),
             (Some(Some(link)), _) => format!("link {link}"),

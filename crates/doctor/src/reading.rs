@@ -191,6 +191,10 @@ impl Reading {
         self.groups.iter().map(|group| &group.primary).find(|it| it.text("name") == Some(name))
     }
 
+    pub(crate) fn is_loading(&self) -> bool {
+        self.info.field("loading") == Some("1")
+    }
+
     pub(crate) fn is_sentinel(&self) -> bool {
         self.info.mode() == "sentinel"
     }

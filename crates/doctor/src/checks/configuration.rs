@@ -38,7 +38,7 @@ pub(crate) fn directives() -> Vec<&'static str> {
 pub(super) fn check(report: &mut Report<'_>) {
     let deployment = report.deployment;
     let directive = |node: usize, name: &str| deployment.nodes[node].reading()?.config.text(name);
-    let persist = "Give them the same value with CONFIG SET, then run CONFIG REWRITE.";
+    let persist = "Put one value in their configuration files, then use CONFIG SET or restart.";
     for shard in deployment.shards.iter().filter(|shard| !shard.replicas.is_empty()) {
         backlog(report, shard);
         for name in PER_SHARD {

@@ -150,6 +150,13 @@ fn for_nodes(
 fn rejected_writes(report: &mut Report<'_>) {
     for_nodes(
         report,
+        |reading| !reading.info.is_replica() && reading.is_loading(),
+        ("loading", Severity::Critical),
+        "is loading its data, and rejects commands",
+        "Wait, because a restart begins again. INFO persistence shows the progress.",
+    );
+    for_nodes(
+        report,
         |reading| !reading.info.is_replica() && is_nearly_full(reading) == Some(true),
         ("memory", Severity::Critical),
         "has used over 95% of maxmemory, at which noeviction rejects writes",

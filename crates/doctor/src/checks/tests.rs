@@ -155,6 +155,7 @@ fn sentinels_must_see_a_running_primary() {
 fn faults_of_single_nodes_are_reported() {
     let with = |lines| good_cluster().info("b:2", lines);
     expect(&with("master_diverged:1"), "a:1", &["critical diverged-replica: b:2 could not"]);
+    expect(&good_cluster().info("a:1", "loading:1"), "a:1", &["critical loading: a:1 is loading"]);
     expect(&with("aof_last_write_status:err"), "a:1", &["critical persistence: b:2 cannot"]);
     expect(&with("tls_ca_cert_serial:none\ntls_ca_cert_expires_in_seconds:0"), "a:1", &[]);
     let expired = with("tls_ca_cert_serial:1F\ntls_ca_cert_expires_in_seconds:-5");
