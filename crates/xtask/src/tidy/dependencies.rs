@@ -17,8 +17,9 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("script", &["wire", "machine"]),
     ("store", &["wire", "machine"]),
     ("replication", &["wire", "machine", "client", "restart"]),
+    ("lossless", &["wire", "machine", "client"]),
     ("cluster", &["wire", "machine", "restart"]),
-    ("sentinel", &["wire", "machine", "front", "client"]),
+    ("sentinel", &["wire", "machine", "front", "client", "lossless"]),
     ("proxy", &["wire", "machine", "front", "client"]),
     ("admin", &["wire"]),
     (
@@ -31,6 +32,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "script",
             "store",
             "replication",
+            "lossless",
             "cluster",
             "restart",
         ],
@@ -40,7 +42,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("exporter", &["machine", "http-server"]),
     ("shell", &["machine", "tls"]),
     // The driver itself knows `machine` alone; its program `sim` runs whole servers.
-    ("sim", &["wire", "machine", "client", "node", "cluster", "sentinel", "proxy"]),
+    ("sim", &["wire", "machine", "client", "lossless", "node", "cluster", "sentinel", "proxy"]),
     ("tool-client", &["wire", "client", "admin", "tls"]),
     ("cli", &["wire", "tool-client"]),
     ("benchmark", &["wire", "tool-client", "shell"]),

@@ -1,0 +1,332 @@
+//! How a copy becomes its shard's primary.
+//!
+//! ```text
+//! find ─► read ─► promise ─► store      find: only on a server that knows no shard
+//!   └──────── found a shard ───┘
+//! ```
+//!
+//! Reading first keeps a copy that cannot win from disturbing the primary with a promise.
+
+use crate::address::Address;
+use crate::facts::{Facts, Identity, Role};
+use crate::id::{ShardId, Term};
+use crate::message::Request;
+use crate::record::{MAX_FORMER, Member, Record};
+use crate::rule::Rule;
+use crate::views::{Answer, View, Views, duplicate};
+use machine::{Instant, Rng, Span};
+use std::fmt;
+
+/// How long an election may take.
+const TIMEOUT: Span = Span::millis(4500);
+/// How often a candidate asks whether the old primary's lease has ended.
+const LEASE_POLL: Span = Span::millis(5);
+/// How often any other request is repeated.
+const REPEAT: Span = Span::millis(100);
+
+/// Why a copy wants to become the primary.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Motive {
+    /// The shard has no primary, or the server has no shard.
+    Vacancy,
+    /// The cluster considers this replica's primary as failed.
+    PrimaryFailed,
+    /// An operator or a Sentinel has asked for it.
+    Requested,
+    /// LOSSLESS TAKEOVER: the copy replaces the in-sync set, even if it is not in it.
+    Takeover,
+}
+
+/// Why an election or a change has failed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Failure {
+    /// The copy is not in the in-sync set.
+    NotInSync,
+    /// Another copy has a higher term or is serving.
+    Superseded,
+    /// The replica's primary is not of its shard.
+    ForeignPrimary,
+    /// Too few witnesses have answered.
+    NoWitnesses,
+    /// The server's data or state file was not ready.
+    NotReady,
+    /// Two addresses lead to one witness.
+    SameWitness(Address, Address),
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Failure::NotInSync => "this node is not in the shard's in-sync set",
+            Failure::Superseded => "another node is being promoted or has been",
+            Failure::ForeignPrimary => "this node does not have the data of its primary's shard",
+            Failure::NoWitnesses => "too few witnesses have answered",
+            Failure::NotReady => "this node is still loading or writing its files",
+            Failure::SameWitness(a, b) => return write!(f, "{a} and {b} are the same witness"),
+        })
+    }
+}
+
+/// An election in progress.
+#[derive(Clone, Debug)]
+pub(crate) struct Election {
+    pub(crate) motive: Motive,
+    began: Instant,
+    stage: Stage,
+    /// When the stage began. Earlier answers do not count for it.
+    since: Instant,
+    /// The copy was also the primary of the record that it has read.
+    was_primary: bool,
+}
+
+#[derive(Clone, Debug)]
+enum Stage {
+    Find { witnesses: Vec<Address>, request: Option<Request>, except: Vec<ShardId> },
+    Read(ShardId),
+    Promise(ShardId, Term),
+    Store(Record),
+}
+
+/// The result of a step.
+pub(crate) enum Progress {
+    Waiting,
+    /// The witnesses know this server's shard. The election continues in it.
+    Found(Record),
+    /// The record is stored. `resumed`: the same copy was the primary before.
+    Won {
+        record: Record,
+        resumed: bool,
+    },
+    Failed(Failure),
+}
+
+impl Election {
+    /// Starts an election in a known shard.
+    pub(crate) fn new(shard: ShardId, motive: Motive, now: Instant) -> Self {
+        Election { motive, began: now, stage: Stage::Read(shard), since: now, was_primary: false }
+    }
+
+    /// Starts one on a server that has to find or found its shard.
+    pub(crate) fn without_shard(
+        (witnesses, except): (Vec<Address>, Vec<ShardId>),
+        motive: Motive,
+        now: Instant,
+    ) -> Self {
+        let stage = Stage::Find { witnesses, request: None, except };
+        Election { motive, began: now, stage, since: now, was_primary: false }
+    }
+
+    /// The record that is being stored.
+    pub(crate) fn storing(&self) -> Option<&Record> {
+        match &self.stage {
+            Stage::Store(record) => Some(record),
+            _ => None,
+        }
+    }
+
+    /// The witnesses that it needs in addition to those of known records.
+    pub(crate) fn witnesses(&self) -> Vec<&Address> {
+        match &self.stage {
+            Stage::Find { witnesses, .. } => witnesses.iter().collect(),
+            Stage::Store(record) => record.all_witnesses().map(|it| &it.address).collect(),
+            Stage::Read(_) | Stage::Promise(..) => Vec::new(),
+        }
+    }
+
+    /// The request that is due for an idle witness.
+    pub(crate) fn request(&self, view: &View, now: Instant) -> Option<Request> {
+        let is_due = |period| view.asked < Some(self.since) || view.is_due(period, now);
+        match &self.stage {
+            Stage::Find { request, .. } => request.clone().filter(|_| is_due(REPEAT)),
+            Stage::Read(shard) => is_due(REPEAT).then_some(Request::Get(*shard)),
+            Stage::Promise(shard, term) => {
+                let answer = view.answer.as_ref().filter(|it| it.promise == Some(*term));
+                let is_due =
+                    answer.is_none_or(|it| it.reply.lease_left > Span(0) && is_due(LEASE_POLL));
+                is_due.then_some(Request::Promise(*shard, *term))
+            }
+            Stage::Store(record) => {
+                // A witness that has rejected the record will not accept it later.
+                let is_final = view.position() >= Some(record.position())
+                    || view.answer.as_ref().is_some_and(|it| it.reply.promised > record.term);
+                (!is_final).then(|| Request::Store(record.clone()))
+            }
+        }
+    }
+
+    /// Takes the next step that the witnesses' answers allow.
+    pub(crate) fn advance(
+        &mut self,
+        (views, facts): (&Views, &Facts<'_>),
+        rng: &mut Rng,
+        now: Instant,
+    ) -> Progress {
+        let identity = facts.identity.filter(|_| facts.acknowledged.is_some());
+        if now.since(self.began) > TIMEOUT {
+            let why = if identity.is_some() { Failure::NoWitnesses } else { Failure::NotReady };
+            return Progress::Failed(why);
+        }
+        let step = match (&self.stage, identity) {
+            (Stage::Find { .. }, _) => return self.find((views, facts), rng, now),
+            (Stage::Store(record), _) => return self.check_stored(record, views),
+            (_, None) => Ok(None),
+            (Stage::Read(_), Some(_)) => self.read((views, facts), rng),
+            (&Stage::Promise(_, term), Some(me)) => self.collect_promises(term, (views, facts), me),
+        };
+        match step {
+            Ok(Some(Stage::Store(record))) if !Rule::First.applies() => {
+                return Progress::Won { record, resumed: self.was_primary };
+            }
+            Ok(Some(stage)) => (self.stage, self.since) = (stage, now),
+            Ok(None) => {}
+            Err(failure) => return Progress::Failed(failure),
+        }
+        Progress::Waiting
+    }
+
+    /// Looks for a shard that names this server or its primary, and founds one if there is none.
+    fn find(
+        &mut self,
+        (views, facts): (&Views, &Facts<'_>),
+        rng: &mut Rng,
+        now: Instant,
+    ) -> Progress {
+        let (Stage::Find { witnesses, request, except }, Some(me)) =
+            (&mut self.stage, facts.identity)
+        else {
+            return Progress::Waiting;
+        };
+        if request.is_none() {
+            let mut names = vec![me.name()];
+            if let Role::Replica { primary, .. } = facts.role {
+                names.push(primary.into());
+            }
+            (*request, self.since) = (Some(Request::Find { names, except: except.clone() }), now);
+        }
+        if let Some(record) = views.records().next() {
+            (self.stage, self.since) = (Stage::Read(record.shard), now);
+            return Progress::Found(record.clone());
+        }
+        let is_ready = facts.may_found && facts.acknowledged.is_some();
+        let Some(set) = views.identify(witnesses, self.since).filter(|_| is_ready) else {
+            return Progress::Waiting;
+        };
+        if let Some((a, b)) = duplicate(&set) {
+            return Progress::Failed(Failure::SameWitness(a, b));
+        }
+        self.stage = Stage::Store(Record {
+            shard: ShardId(rng.next_u64()),
+            term: Term { number: 1, nonce: rng.next_u64() },
+            version: 0,
+            is_enabled: true,
+            members: vec![Member { copy: facts.copy, identity: me.clone() }],
+            witness_sets: vec![set],
+            former: Vec::new(),
+        });
+        Progress::Waiting
+    }
+
+    fn read(
+        &self,
+        (views, facts): (&Views, &Facts<'_>),
+        rng: &mut Rng,
+    ) -> Result<Option<Stage>, Failure> {
+        let is_fresh = |answer: &Answer| answer.asked >= self.since;
+        let Some(record) = views.newest(facts.copy, is_fresh) else { return Ok(None) };
+        if !self.may_win(record, (views, facts), is_fresh)? {
+            return Ok(None);
+        }
+        let primary = record.primary();
+        let may_depose = primary.copy == facts.copy
+            || match (self.motive, facts.role) {
+                (Motive::PrimaryFailed, Role::Replica { primary: failed, .. }) => {
+                    primary.identity.name() == failed
+                }
+                (motive, _) => matches!(motive, Motive::Requested | Motive::Takeover),
+            };
+        let is_vacant = |answer: &Answer| is_fresh(answer) && answer.reply.lease_left == Span(0);
+        if !may_depose && !views.has_quorum(record, is_vacant) {
+            return Err(Failure::Superseded);
+        }
+        let highest = views.answers().map(|it| it.reply.promised.number).max().unwrap_or(0);
+        Ok(Some(Stage::Promise(record.shard, Term { number: highest + 1, nonce: rng.next_u64() })))
+    }
+
+    /// Whether the copy may succeed this record. `Ok(false)`: further answers may allow it.
+    fn may_win(
+        &self,
+        record: &Record,
+        (views, facts): (&Views, &Facts<'_>),
+        counts: impl Fn(&Answer) -> bool,
+    ) -> Result<bool, Failure> {
+        // In a cluster, a promoted replica claims the slots of whichever node it replicates from.
+        if let Role::Replica { primary, .. } = facts.role
+            && facts.identity.is_some_and(|me| me.node_id.is_some())
+            && !record.names(primary)
+        {
+            return Err(Failure::ForeignPrimary);
+        }
+        // Any copy may complete the disabling of a shard.
+        let is_exempt = self.motive == Motive::Takeover || !record.is_enabled;
+        if is_exempt || record.lists(facts.copy) || !Rule::Listed.applies() {
+            return Ok(true);
+        }
+        let is_agreed = record.has_quorum(|witness| {
+            views.has_stored(witness, record) && views.of(witness).is_some_and(&counts)
+        });
+        if is_agreed { Err(Failure::NotInSync) } else { Ok(false) }
+    }
+
+    fn collect_promises(
+        &mut self,
+        term: Term,
+        (views, facts): (&Views, &Facts<'_>),
+        me: &Identity,
+    ) -> Result<Option<Stage>, Failure> {
+        if views.answers().any(|answer| answer.reply.promised > term) {
+            return Err(Failure::Superseded);
+        }
+        let has_promised = |answer: &Answer| answer.promise == Some(term);
+        let Some(old) = views.newest(facts.copy, has_promised) else { return Ok(None) };
+        let has_no_lease = |answer: &Answer| {
+            has_promised(answer) && (answer.reply.lease_left == Span(0) || !Rule::Lease.applies())
+        };
+        if !self.may_win(old, (views, facts), has_promised)? || !views.has_quorum(old, has_no_lease)
+        {
+            return Ok(None);
+        }
+        self.was_primary = old.primary().copy == facts.copy;
+        let me = Member { copy: facts.copy, identity: me.clone() };
+        Ok(Some(Stage::Store(self.first_record(old, term, me))))
+    }
+
+    /// The record with which `me` begins its term.
+    fn first_record(&self, old: &Record, term: Term, me: Member) -> Record {
+        // Replies would wait for a failed primary, which `min-replicas-to-write` may keep listed.
+        let kept = match self.motive {
+            Motive::Takeover => &[][..],
+            _ => &old.members[1..],
+        };
+        let others = kept.iter().filter(|member| member.copy != me.copy).cloned();
+        let replaced = old.primary().identity.name();
+        let earlier = old.former.iter().filter(|name| **name != replaced).cloned();
+        let former = [replaced.clone()].into_iter().chain(earlier).take(MAX_FORMER).collect();
+        let members = [me.clone()].into_iter().chain(others).collect();
+        Record { term, version: 1, members, former, ..old.clone() }
+    }
+
+    fn check_stored(&self, record: &Record, views: &Views) -> Progress {
+        let is_stored = match record.version {
+            // A server that has lost its files must find the shard at whichever witness answers.
+            0 => record.all_witnesses().all(|witness| views.has_stored(witness, record)),
+            _ => record.has_quorum(|witness| views.has_stored(witness, record)),
+        };
+        if is_stored {
+            Progress::Won { record: record.clone(), resumed: self.was_primary }
+        } else if views.answers().any(|answer| answer.reply.promised > record.term) {
+            Progress::Failed(Failure::Superseded)
+        } else {
+            Progress::Waiting
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! What a server tells the [`Protocol`](crate::Protocol) about itself.
+
+use crate::address::Address;
+use crate::id::CopyId;
+
+/// The current state of the server.
+#[derive(Clone, Copy, Debug)]
+pub struct Facts<'f> {
+    /// `None` until the server knows its address.
+    pub identity: Option<&'f Identity>,
+    /// Its copy ID.
+    pub copy: CopyId,
+    /// Its replication role.
+    pub role: Role<'f>,
+    /// The offset that its copy acknowledges; `None` while the copy must not be elected.
+    pub acknowledged: Option<u64>,
+    /// The end of its replication stream.
+    pub end: u64,
+    /// Its connected replicas that have a copy ID.
+    pub replicas: &'f [ReplicaProgress],
+    /// `min-replicas-to-write`.
+    pub min_replicas: usize,
+    /// Replies are waiting for a commit.
+    pub has_held_replies: bool,
+    /// `lossless yes`, on a primary that would serve data: it needs a shard.
+    pub needs_shard: bool,
+    /// Its data is settled, so it may found a shard if the witnesses know none.
+    pub may_found: bool,
+    /// Writes are paused, perhaps for a failover that will wait for the end of the lease.
+    pub is_paused: bool,
+}
+
+/// A server's replication role.
+#[derive(Clone, Copy, Debug)]
+pub enum Role<'f> {
+    /// It replicates from no server.
+    Primary,
+    /// It replicates, or tries to.
+    Replica {
+        /// The [name](Identity::name) of its primary.
+        primary: &'f str,
+        /// The replication link is up.
+        is_linked: bool,
+        /// The primary has lost its copy, and the configuration lets this replica replace it.
+        is_invited: bool,
+    },
+}
+
+/// How the other members of its shard know a server.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Identity {
+    /// The address at which replicas can connect to it.
+    pub address: Address,
+    /// Its cluster node ID, in a cluster.
+    pub node_id: Option<String>,
+}
+
+impl Identity {
+    /// Returns `None` if the node ID is not alphanumeric, or too long.
+    pub fn new(address: Address, node_id: Option<&str>) -> Option<Self> {
+        let is_valid = |id: &str| {
+            (1..=40).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_alphanumeric())
+        };
+        node_id.is_none_or(is_valid).then(|| Identity { address, node_id: node_id.map(Into::into) })
+    }
+
+    /// The name by which a server without a state file finds its shard.
+    pub fn name(&self) -> String {
+        self.node_id.clone().unwrap_or_else(|| self.address.to_string())
+    }
+}
+
+/// A replica as its primary sees it.
+#[derive(Clone, Debug)]
+pub struct ReplicaProgress {
+    /// Its copy ID.
+    pub copy: CopyId,
+    /// Its address and node ID.
+    pub identity: Identity,
+    /// The offset that its copy has acknowledged on this connection.
+    pub acknowledged: Option<u64>,
+    /// It has asked for a full resync.
+    pub needs_snapshot: bool,
+}

@@ -1,0 +1,48 @@
+//! Lossless mode: synchronous replication to an in-sync set that witnesses store.
+//!
+//! A shard's [`Record`] names the copies that hold every acknowledged write. Only those may be
+//! promoted, and a primary acknowledges a write only when all of them have it. The rules are
+//! described in docs/internals/lossless.md and named by [`Rule`].
+//!
+//! | Type | Role | I/O around it |
+//! |---|---|---|
+//! | [`Protocol`] | a server's side: elections, the in-sync set, the lease | [`Links`] |
+//! | [`LocalCopy`] | a server's copy ID and the offset that it may acknowledge | [`StateFile`] |
+//! | [`Witness`] | promises, records and leases of any number of shards | [`WitnessService`] |
+//!
+//! The types in the first column are pure state machines. Those in the last one request
+//! connections and file operations through [`machine::Out`].
+#![forbid(unsafe_code)]
+
+mod address;
+mod election;
+mod facts;
+mod id;
+mod links;
+mod local_copy;
+mod message;
+mod protocol;
+mod record;
+mod rule;
+mod state_file;
+mod tenure;
+mod text_file;
+mod views;
+mod witness;
+mod witness_service;
+
+pub use address::{Address, parse_witnesses};
+pub use election::{Failure, Motive};
+pub use facts::{Facts, Identity, ReplicaProgress, Role};
+pub use id::{CopyId, ShardId, Term, WitnessId};
+pub use links::{LinkOptions, Links};
+pub use local_copy::{DataOffsets, LoadedData, LocalCopy, StoredCopy};
+pub use message::{Reply, Request};
+pub use protocol::{Event, Protocol, WitnessState};
+pub use record::{Member, Record, WitnessRef};
+pub use rule::Rule;
+pub use state_file::{State, StateFile};
+pub use tenure::Tenure;
+pub use text_file::Submit;
+pub use witness::Witness;
+pub use witness_service::{WitnessService, is_witness_request};

@@ -1,0 +1,152 @@
+//! The requests to a witness and its replies (docs/internals/lossless.md).
+
+use crate::id::{ShardId, Term, WitnessId};
+use crate::record::{Record, list};
+use machine::Span;
+use std::fmt;
+
+/// How long a witness honours a lease that it has granted.
+pub(crate) const LEASE: Span = Span::secs(1);
+
+/// `REPLCONF WITNESS shard ...`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Request {
+    /// Looks for an enabled shard that names one of these servers.
+    Find {
+        /// The servers' [names](crate::Identity::name).
+        names: Vec<String>,
+        /// Shards to ignore.
+        except: Vec<ShardId>,
+    },
+    /// Reads the record.
+    Get(ShardId),
+    /// Asks the witness to reject lower terms from now on.
+    Promise(ShardId, Term),
+    /// Stores a record, and asks for a lease.
+    Store(Record),
+    /// Asks for a lease.
+    Lease(ShardId, Term),
+    /// Ends the leases that were granted over this connection.
+    Release(ShardId),
+}
+
+/// A witness's state for a shard, after a request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Reply {
+    /// The witness.
+    pub witness: WitnessId,
+    /// The request was accepted.
+    pub is_accepted: bool,
+    /// The highest term that it has promised.
+    pub promised: Term,
+    /// The time until the last lease that it has granted ends.
+    pub lease_left: Span,
+    /// Its newest record.
+    pub record: Option<Record>,
+}
+
+impl Request {
+    /// The shard that it is about, unless it looks for one.
+    pub fn shard(&self) -> Option<ShardId> {
+        match self {
+            Request::Find { .. } => None,
+            Request::Store(record) => Some(record.shard),
+            Request::Get(shard)
+            | Request::Promise(shard, _)
+            | Request::Lease(shard, _)
+            | Request::Release(shard) => Some(*shard),
+        }
+    }
+
+    /// The whole command.
+    pub fn words(&self) -> Vec<String> {
+        let (name, arguments) = match self {
+            Request::Find { names, except } => ("FIND", vec![list(names), list(except)]),
+            Request::Get(_) => ("GET", vec![]),
+            Request::Promise(_, term) => ("PROMISE", vec![term.to_string()]),
+            Request::Store(record) => ("STORE", vec![record.to_string()]),
+            Request::Lease(_, term) => ("LEASE", vec![term.to_string()]),
+            Request::Release(_) => ("RELEASE", vec![]),
+        };
+        let shard = list(self.shard().as_slice());
+        let head = ["REPLCONF", "WITNESS", &shard, name].map(String::from);
+        head.into_iter().chain(arguments).collect()
+    }
+
+    /// Parses the arguments after `REPLCONF WITNESS`.
+    pub fn parse(words: &[&[u8]]) -> Option<Self> {
+        let words = words.iter().map(|word| str::from_utf8(word).ok());
+        let words = words.take(5).collect::<Option<Vec<&str>>>()?;
+        let [shard, name, arguments @ ..] = &words[..] else { return None };
+        let shard = ShardId::parse(shard);
+        let request = match (name.to_ascii_uppercase().as_str(), arguments) {
+            ("FIND", [names, except]) => Request::Find {
+                names: names.split(',').take(2).map(String::from).collect(),
+                except: except.split(',').take(64).filter_map(ShardId::parse).collect(),
+            },
+            ("GET", []) => Request::Get(shard?),
+            ("PROMISE", [term]) => Request::Promise(shard?, Term::parse(term)?),
+            ("STORE", [record]) => Request::Store(Record::parse(record)?),
+            ("LEASE", [term]) => Request::Lease(shard?, Term::parse(term)?),
+            ("RELEASE", []) => Request::Release(shard?),
+            _ => return None,
+        };
+        (request.shard() == shard).then_some(request)
+    }
+}
+
+impl Reply {
+    /// Parses the text of the status reply.
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut words = text.splitn(5, ' ');
+        Some(Reply {
+            witness: WitnessId::parse(words.next()?)?,
+            is_accepted: words.next()? == "ok",
+            promised: Term::parse(words.next()?)?,
+            lease_left: Span::micros(words.next()?.parse().ok()?),
+            record: match words.next() {
+                Some(text) => Some(Record::parse(text)?),
+                None => None,
+            },
+        })
+    }
+}
+
+impl fmt::Display for Reply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verdict = if self.is_accepted { "ok" } else { "rejected" };
+        // Rounded up: zero means that the lease has ended.
+        let micros = self.lease_left.0.div_ceil(1000);
+        write!(f, "{} {verdict} {} {micros}", self.witness, self.promised)?;
+        self.record.iter().try_for_each(|record| write!(f, " {record}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_and_replies_survive_their_text_form() {
+        let record = Record::parse("a 1.2 0 on 1@h:1 5@w:1 -").unwrap();
+        let (shard, term) = (record.shard, record.term);
+        for request in [
+            Request::Find { names: vec!["h:1".into(), "ab".into()], except: vec![shard] },
+            Request::Find { names: vec!["h:1".into()], except: vec![] },
+            Request::Get(shard),
+            Request::Promise(shard, term),
+            Request::Store(record.clone()),
+            Request::Lease(shard, term),
+            Request::Release(shard),
+        ] {
+            let words = request.words();
+            let words: Vec<&[u8]> = words[2..].iter().map(String::as_bytes).collect();
+            assert_eq!(Request::parse(&words), Some(request));
+        }
+        for (is_accepted, record) in [(true, Some(record)), (false, None)] {
+            let (witness, lease_left) = (WitnessId(5), Span::millis(7));
+            let reply = Reply { witness, is_accepted, promised: term, lease_left, record };
+            assert_eq!(Reply::parse(&reply.to_string()), Some(reply));
+        }
+    }
+}

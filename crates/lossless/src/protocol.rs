@@ -1,0 +1,503 @@
+//! A server's side of lossless mode: when it stands for election, leads, or follows another copy.
+//!
+//! The caller passes [`Facts`] to [`Protocol::advance`] and acts on the [`Event`]s. It then sends
+//! each witness the request that [`Protocol::next_request`] returns. Requests are derived from the
+//! state, so none has to be repeated by the caller when a connection is lost.
+
+use crate::address::Address;
+use crate::election::{Election, Failure, Motive, Progress};
+use crate::facts::{Facts, Role};
+use crate::id::{CopyId, ShardId};
+use crate::message::{Reply, Request};
+use crate::record::{Member, Record, WitnessRef};
+use crate::rule::Rule;
+use crate::tenure::Tenure;
+use crate::views::{Answer, View, Views};
+use machine::{Instant, Rng, Span};
+
+/// How often a replica with a working link reads the record.
+const SLOW_POLL: Span = Span::secs(1);
+/// How often any other server that is not the primary does.
+const FAST_POLL: Span = Span::millis(50);
+/// Answers older than this lead to no decision.
+const MAX_AGE: Span = Span::secs(2);
+/// The time that another copy gets to complete its election, which may wait for a lease.
+const ELECTION_TIME: Span = Span::millis(1500);
+/// The delay between invited replicas, in the order of the record.
+const RANK_DELAY: Span = Span::millis(200);
+/// How many forgotten shards are remembered.
+const MAX_FORGOTTEN: usize = 8;
+
+/// What the server has to do.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Event {
+    /// The copy is the shard's primary. A replica must be promoted.
+    Elected(Motive),
+    /// An election has failed.
+    NotElected(Motive, Failure),
+    /// The witnesses have not been changed.
+    WitnessesUnchanged(Failure),
+    /// This primary has been replaced by that member, which is serving.
+    Replaced(Member),
+    /// Lossless mode has been disabled for the shard.
+    Disabled,
+}
+
+/// A witness of the record, as this server sees it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum WitnessState {
+    /// It answers.
+    Ok,
+    /// It does not.
+    Down,
+    /// A different witness answers at its address.
+    Replaced,
+}
+
+/// The state of one server.
+#[derive(Clone, Debug)]
+pub struct Protocol {
+    rng: Rng,
+    /// `lossless-witnesses`, for a server that knows no shard.
+    configured: Vec<Address>,
+    /// The newest record of the server's shard.
+    record: Option<Record>,
+    forgotten: Vec<ShardId>,
+    views: Views,
+    activity: Activity,
+    /// Since when no copy has held a lease.
+    vacant_since: Option<Instant>,
+    /// Since when a primary has seen a higher term, or has not had its role.
+    contested_since: Option<Instant>,
+    /// No automatic election starts before this time.
+    quiet_until: Instant,
+    poll: Span,
+}
+
+#[derive(Clone, Debug)]
+enum Activity {
+    Watching,
+    Electing(Election),
+    Leading(Box<Tenure>),
+}
+
+/// State and queries.
+impl Protocol {
+    /// Creates the state from what the state file has. `seed` must be random.
+    pub fn new(record: Option<Record>, forgotten: Vec<ShardId>, seed: u64) -> Self {
+        Protocol {
+            rng: Rng::new(seed),
+            configured: Vec::new(),
+            record,
+            forgotten,
+            views: Views::default(),
+            activity: Activity::Watching,
+            vacant_since: None,
+            contested_since: None,
+            quiet_until: Instant(0),
+            poll: FAST_POLL,
+        }
+    }
+
+    /// Sets `lossless-witnesses`.
+    pub fn configure(&mut self, witnesses: Vec<Address>) {
+        self.configured = witnesses;
+    }
+
+    /// The newest record of the server's shard, if it is in one.
+    pub fn record(&self) -> Option<&Record> {
+        self.record.as_ref()
+    }
+
+    /// The shards that the server has left, for the state file.
+    pub fn forgotten(&self) -> &[ShardId] {
+        &self.forgotten
+    }
+
+    /// The tenure, while the copy is the shard's primary as far as it knows.
+    pub fn tenure(&self) -> Option<&Tenure> {
+        match &self.activity {
+            Activity::Leading(tenure) => Some(tenure),
+            _ => None,
+        }
+    }
+
+    /// The same, to request a change.
+    pub fn tenure_mut(&mut self) -> Option<&mut Tenure> {
+        match &mut self.activity {
+            Activity::Leading(tenure) => Some(tenure),
+            _ => None,
+        }
+    }
+
+    fn election(&self) -> Option<&Election> {
+        match &self.activity {
+            Activity::Electing(election) => Some(election),
+            _ => None,
+        }
+    }
+
+    /// The motive of the election in progress.
+    pub fn electing(&self) -> Option<Motive> {
+        self.election().map(|election| election.motive)
+    }
+
+    /// Until when no other copy can be serving. Replies may be sent only before then.
+    pub fn lease_until(&self) -> Option<Instant> {
+        self.views.lease_until(self.tenure()?.record())
+    }
+
+    /// Whether a replica may acknowledge its primary.
+    pub fn may_acknowledge(&self) -> bool {
+        let is_promoted =
+            self.tenure().is_some() || self.election().and_then(Election::storing).is_some();
+        !is_promoted || !Rule::Follow.applies()
+    }
+
+    /// Whether the copy is in the in-sync set, as far as this server knows.
+    pub fn is_listed(&self, copy: CopyId) -> bool {
+        let read = self.views.newest(copy, |_| true).filter(|_| self.tenure().is_none());
+        // Answers may be older than the record from the replication stream.
+        let is_current = |read: &&Record| {
+            self.record.as_ref().is_some_and(|own| {
+                own.position() <= read.position()
+                    || self.views.records().any(|it| it.position() == own.position())
+            })
+        };
+        read.filter(is_current).or(self.record.as_ref()).is_some_and(|record| record.lists(copy))
+    }
+
+    /// Whether a majority of the witnesses reports that no copy holds a lease.
+    pub fn is_vacant(&self) -> bool {
+        self.vacant_since.is_some()
+    }
+
+    /// Whether a replica whose copy may be listed may accept a full resync. Its link has been down
+    /// since `since`. In a cluster, `primary` is its primary's node ID.
+    pub fn may_discard(&self, copy: CopyId, primary: Option<&str>, since: Instant) -> bool {
+        let is_out = |record: &Record| {
+            !record.lists(copy) || primary.is_some_and(|primary| !record.names(primary))
+        };
+        let is_confirmed =
+            self.views.newest(copy, |answer| answer.asked >= since).is_some_and(is_out);
+        matches!(self.activity, Activity::Watching)
+            && (self.record.is_none() || is_confirmed || !Rule::Snapshot.applies())
+    }
+
+    /// The state of a witness of the record.
+    pub fn witness_state(&self, witness: &WitnessRef, now: Instant) -> WitnessState {
+        match self.views.at(&witness.address).filter(|it| now.since(it.asked) <= MAX_AGE) {
+            None => WitnessState::Down,
+            Some(answer) if answer.reply.witness == witness.id => WitnessState::Ok,
+            Some(_) => WitnessState::Replaced,
+        }
+    }
+
+    /// Whether a majority of the record's witnesses answers.
+    pub fn has_witness_majority(&self, now: Instant) -> bool {
+        let is_ok = |witness: &WitnessRef| self.witness_state(witness, now) == WitnessState::Ok;
+        self.record.as_ref().is_some_and(|record| record.has_quorum(is_ok))
+    }
+}
+
+/// Commands of the server.
+impl Protocol {
+    /// Starts an election, replacing any other. A server without a shard finds or founds one.
+    pub fn stand(&mut self, motive: Motive, now: Instant) {
+        self.step_down();
+        self.activity = Activity::Electing(match &self.record {
+            Some(record) => Election::new(record.shard, motive, now),
+            None => {
+                self.forget_answers();
+                let known = (self.configured.clone(), self.forgotten.clone());
+                Election::without_shard(known, motive, now)
+            }
+        });
+    }
+
+    /// Ends the tenure or election. To be called when the server becomes a replica, and when its
+    /// copy ID changes.
+    pub fn step_down(&mut self) {
+        if let Some(first) =
+            self.election().and_then(Election::storing).filter(|it| it.version == 0)
+        {
+            self.remember_forgotten(first.shard);
+        }
+        (self.activity, self.vacant_since, self.contested_since) = (Activity::Watching, None, None);
+        self.views.0.values_mut().for_each(View::give_up_grant);
+    }
+
+    /// Takes a record from the primary that this replica is in sync with. Returns whether that
+    /// moves the server from another shard, so that its copy needs a new ID.
+    pub fn learn(&mut self, record: Record) -> bool {
+        let has_moved = self.record.as_ref().is_some_and(|own| own.shard != record.shard);
+        if has_moved {
+            self.forget();
+        }
+        if self.record.is_none() {
+            self.step_down();
+            self.forget_answers();
+            self.forgotten.retain(|shard| *shard != record.shard);
+        }
+        self.adopt(&record);
+        has_moved
+    }
+
+    /// Leaves the shard without asking the witnesses.
+    pub fn forget(&mut self) {
+        self.step_down();
+        if let Some(record) = self.record.take() {
+            self.remember_forgotten(record.shard);
+        }
+        self.forget_answers();
+    }
+
+    fn remember_forgotten(&mut self, shard: ShardId) {
+        self.forgotten.insert(0, shard);
+        self.forgotten.truncate(MAX_FORGOTTEN);
+    }
+
+    fn forget_answers(&mut self) {
+        for view in self.views.0.values_mut() {
+            *view = View { pending: view.pending.take(), ..View::default() };
+        }
+    }
+
+    fn adopt(&mut self, record: &Record) {
+        if self.record.as_ref().is_none_or(|own| own.position() < record.position()) {
+            self.record = Some(record.clone());
+        }
+    }
+}
+
+/// Decisions.
+impl Protocol {
+    /// Advances the committed offset only, which is cheaper than [`Protocol::advance`].
+    pub fn commit(&mut self, facts: &Facts<'_>, now: Instant) {
+        if let (Activity::Leading(tenure), Role::Primary) = (&mut self.activity, facts.role) {
+            tenure.commit(facts, now);
+        }
+    }
+
+    /// Takes the next step. To be called again after an event, after a witness has replied, and
+    /// by [`Protocol::poll_period`].
+    pub fn advance(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
+        self.commit(facts, now);
+        let is_linked = matches!(facts.role, Role::Replica { is_linked: true, .. });
+        self.poll = if is_linked { SLOW_POLL } else { FAST_POLL };
+        let event = match self.activity {
+            Activity::Watching => self.watch(facts, now),
+            Activity::Leading(_) => self.lead(facts, now),
+            Activity::Electing(_) => None,
+        };
+        let event = event.or_else(|| self.elect(facts, now));
+        self.update_contacts();
+        event
+    }
+
+    /// The longest time that may pass between calls of [`Protocol::advance`].
+    pub fn poll_period(&self, facts: &Facts<'_>) -> Span {
+        match self.activity {
+            Activity::Electing(_) => Span::millis(5),
+            Activity::Leading(_) if facts.is_paused || facts.has_held_replies => Span::millis(10),
+            Activity::Leading(_) => Span::millis(100),
+            Activity::Watching => self.poll.min(Span::millis(100)),
+        }
+    }
+
+    fn elect(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
+        let Activity::Electing(election) = &mut self.activity else { return None };
+        let motive = election.motive;
+        match election.advance((&self.views, facts), &mut self.rng, now) {
+            Progress::Waiting => None,
+            Progress::Found(record) => {
+                self.forget_answers();
+                self.record = Some(record);
+                if motive == Motive::Vacancy {
+                    self.step_down();
+                }
+                None
+            }
+            Progress::Won { record, .. } if !record.is_enabled => Some(self.end_shard()),
+            Progress::Won { record, resumed } => {
+                self.record = Some(record.clone());
+                self.activity = Activity::Leading(Box::new(Tenure::new(record, resumed, now)));
+                Some(Event::Elected(motive))
+            }
+            Progress::Failed(failure) => {
+                self.step_down();
+                // Random, so that two candidates do not outbid each other forever.
+                let pause = if failure == Failure::Superseded { ELECTION_TIME } else { RANK_DELAY };
+                self.quiet_until = now + pause + Span(self.rng.below(pause.0));
+                Some(Event::NotElected(motive, failure))
+            }
+        }
+    }
+
+    fn end_shard(&mut self) -> Event {
+        self.forget();
+        Event::Disabled
+    }
+
+    fn lead(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
+        let Activity::Leading(tenure) = &mut self.activity else { return None };
+        if tenure.complete_change(&self.views) {
+            if !tenure.record().is_enabled {
+                return Some(self.end_shard());
+            }
+            self.record = Some(tenure.record().clone());
+            tenure.commit(facts, now);
+        }
+        let term = tenure.record().term;
+        let is_primary = matches!(facts.role, Role::Primary);
+        let is_outbid = self.views.answers().any(|answer| answer.reply.promised > term);
+        let is_contested = is_outbid || !is_primary && !tenure.is_disabling();
+        self.contested_since = is_contested.then(|| self.contested_since.unwrap_or(now));
+        if self.views.records().any(|record| record.term > term)
+            || self.contested_since.is_some_and(|since| now.since(since) >= ELECTION_TIME)
+        {
+            self.step_down();
+            return None;
+        }
+        let may_change = is_primary || tenure.is_disabling();
+        let failure = may_change.then(|| tenure.propose((&self.views, facts), now).err());
+        failure.flatten().map(Event::WitnessesUnchanged)
+    }
+
+    /// Follows the record, and stands for election when the shard needs this copy.
+    fn watch(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
+        if self.record.is_none() {
+            if facts.needs_shard && now >= self.quiet_until {
+                self.stand(Motive::Vacancy, now);
+            }
+            return None;
+        }
+        let is_fresh = |answer: &Answer| now.since(answer.asked) <= MAX_AGE;
+        let Some(record) = self.views.newest(facts.copy, is_fresh).cloned() else {
+            self.vacant_since = None;
+            return None;
+        };
+        if !record.is_enabled && record.has_quorum(|it| self.views.has_stored(it, &record)) {
+            return Some(self.end_shard());
+        }
+        if self.was_never_founded(&record, facts) {
+            self.forget();
+            return None;
+        }
+        let has_no_lease = |answer: &Answer| is_fresh(answer) && answer.reply.lease_left == Span(0);
+        let is_vacant = self.views.has_quorum(&record, has_no_lease);
+        self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or(now));
+        if record.is_enabled {
+            self.adopt(&record);
+        }
+        let is_primary = matches!(facts.role, Role::Primary);
+        let primary = record.primary();
+        let is_other = facts.identity.is_some_and(|me| me.name() != primary.identity.name());
+        if is_primary && !is_vacant && is_other && primary.copy != facts.copy {
+            return Some(Event::Replaced(primary.clone()));
+        }
+        if now >= self.quiet_until && self.should_stand(&record, facts, now) {
+            self.stand(Motive::Vacancy, now);
+        }
+        None
+    }
+
+    /// Whether this is a first record of this server that did not reach all witnesses, so that no
+    /// write was acknowledged under it.
+    fn was_never_founded(&self, record: &Record, facts: &Facts<'_>) -> bool {
+        let is_own = facts.identity.is_some_and(|me| me.name() == record.primary().identity.name());
+        let lacks_it =
+            |it: &WitnessRef| self.views.of(it).is_some_and(|it| it.reply.record.is_none());
+        record.version == 0 && is_own && record.all_witnesses().any(lacks_it)
+    }
+
+    fn should_stand(&self, record: &Record, facts: &Facts<'_>, now: Instant) -> bool {
+        let is_vacant_for = |span| self.vacant_since.is_some_and(|since| now.since(since) >= span);
+        let rank = record.members.iter().position(|member| member.copy == facts.copy);
+        match (rank, facts.role) {
+            _ if facts.acknowledged.is_none() => false,
+            // An interrupted disabling is completed by any copy.
+            _ if !record.is_enabled => is_vacant_for(ELECTION_TIME),
+            (None, _) => false,
+            (Some(0), Role::Primary) => true,
+            (Some(0), Role::Replica { .. }) | (Some(_), Role::Primary) => {
+                is_vacant_for(ELECTION_TIME)
+            }
+            (Some(rank), Role::Replica { is_invited, .. }) => {
+                is_invited && is_vacant_for(Span(RANK_DELAY.0 * (rank as u64 - 1)))
+            }
+        }
+    }
+}
+
+/// Communication with the witnesses.
+impl Protocol {
+    /// The witnesses to be connected to.
+    pub fn contacts(&self) -> impl Iterator<Item = &Address> {
+        self.views.0.keys()
+    }
+
+    fn update_contacts(&mut self) {
+        let mut needed: Vec<&Address> = match &self.activity {
+            Activity::Leading(tenure) => tenure.witnesses().collect(),
+            _ => {
+                let records = self.record.iter().chain(self.views.records());
+                records.flat_map(Record::all_witnesses).map(|it| &it.address).collect()
+            }
+        };
+        needed.extend(self.election().iter().flat_map(|election| election.witnesses()));
+        needed.sort_unstable();
+        needed.dedup();
+        if !needed.iter().copied().eq(self.contacts()) {
+            let needed: Vec<Address> = needed.into_iter().cloned().collect();
+            self.views.0.retain(|address, _| needed.contains(address));
+            for address in needed {
+                self.views.0.entry(address).or_default();
+            }
+        }
+    }
+
+    /// The request to send to a connected witness now, if any.
+    pub fn next_request(&mut self, address: &Address, now: Instant) -> Option<Request> {
+        let view = self.views.0.get(address).filter(|view| view.pending.is_none())?;
+        let request = match (&self.activity, self.shard()) {
+            (_, Some(shard)) if view.needs_release => Request::Release(shard),
+            (Activity::Electing(election), _) => election.request(view, now)?,
+            (Activity::Leading(tenure), _) => tenure.request((address, view), now)?,
+            (Activity::Watching, shard) => {
+                Request::Get(shard.filter(|_| view.is_due(self.poll, now))?)
+            }
+        };
+        let view = self.views.0.get_mut(address)?;
+        (view.pending, view.asked) = (Some(request.clone()), Some(now));
+        Some(request)
+    }
+
+    /// The shard that requests are about.
+    fn shard(&self) -> Option<ShardId> {
+        let founding = self.election().and_then(Election::storing);
+        self.record.as_ref().or(founding).map(|record| record.shard)
+    }
+
+    /// Takes a witness's reply to its pending request.
+    pub fn on_reply(&mut self, address: &Address, reply: Reply) {
+        let shard = self.shard();
+        let term =
+            self.tenure().map(Tenure::record).or(self.election().and_then(Election::storing));
+        let term = term.map(|record| record.term);
+        let Some(view) = self.views.0.get_mut(address) else { return };
+        if let Some(request) = view.pending.take().filter(|request| request.shard() == shard) {
+            view.record_reply(&request, reply);
+            if view.grant.is_some_and(|(granted, _)| Some(granted) != term) {
+                view.give_up_grant();
+            }
+        }
+    }
+
+    /// The connection to a witness has ended, or is about to be closed. That ends its lease.
+    pub fn on_disconnect(&mut self, address: &Address) {
+        if let Some(view) = self.views.0.get_mut(address) {
+            *view = View::default();
+        }
+    }
+}

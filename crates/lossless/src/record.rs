@@ -1,0 +1,183 @@
+//! The record that witnesses store for a shard, and its text form (docs/reference/files.md).
+
+use crate::address::Address;
+use crate::facts::Identity;
+use crate::id::{CopyId, ShardId, Term, WitnessId};
+use std::fmt;
+
+/// The most copies in an in-sync set. Further replicas replicate asynchronously.
+pub(crate) const MAX_MEMBERS: usize = 16;
+/// How many former primaries a record remembers.
+pub(crate) const MAX_FORMER: usize = 8;
+/// An upper bound on the length of a record's text.
+pub(crate) const MAX_LEN: usize = 12 << 10;
+
+/// A shard's in-sync set and witnesses.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Record {
+    /// The shard.
+    pub shard: ShardId,
+    /// The term of the primary that stored it.
+    pub term: Term,
+    /// Incremented by each change within a term. Only a shard's first record has version 0.
+    pub version: u64,
+    /// False in the last record of a shard.
+    pub is_enabled: bool,
+    /// The in-sync set, starting with the primary. Never empty.
+    pub members: Vec<Member>,
+    /// One set of witnesses, or the old and the new one during a change.
+    pub witness_sets: Vec<Vec<WitnessRef>>,
+    /// The names of earlier primaries. One that restarts without files must not found a new shard.
+    pub former: Vec<String>,
+}
+
+/// A copy in the in-sync set.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Member {
+    /// Its ID.
+    pub copy: CopyId,
+    /// The server that has it.
+    pub identity: Identity,
+}
+
+/// A witness as a record names it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct WitnessRef {
+    /// The ID in its replies.
+    pub id: WitnessId,
+    /// Its client port.
+    pub address: Address,
+}
+
+impl Record {
+    /// A record with a higher position is newer.
+    pub fn position(&self) -> (Term, u64) {
+        (self.term, self.version)
+    }
+
+    /// The copy that stored the record.
+    pub fn primary(&self) -> &Member {
+        &self.members[0]
+    }
+
+    /// Whether this copy may be promoted.
+    pub fn lists(&self, copy: CopyId) -> bool {
+        self.is_enabled && self.members.iter().any(|member| member.copy == copy)
+    }
+
+    /// Whether a server with this [name](Identity::name) is a member or was a primary.
+    pub fn names(&self, name: &str) -> bool {
+        self.has_member(name) || self.former.iter().any(|former| former == name)
+    }
+
+    pub(crate) fn has_member(&self, name: &str) -> bool {
+        self.members.iter().any(|member| member.identity.name() == name)
+    }
+
+    /// The witnesses, or the new ones during a change.
+    pub fn witnesses(&self) -> &[WitnessRef] {
+        self.witness_sets.last().map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn all_witnesses(&self) -> impl Iterator<Item = &WitnessRef> {
+        self.witness_sets.iter().flatten()
+    }
+
+    /// Whether a majority of each witness set satisfies `counts`.
+    pub(crate) fn has_quorum(&self, counts: impl Fn(&WitnessRef) -> bool) -> bool {
+        let is_majority =
+            |set: &Vec<WitnessRef>| 2 * set.iter().filter(|it| counts(it)).count() > set.len();
+        self.witness_sets.iter().all(is_majority)
+    }
+
+    /// Parses the text form.
+    pub fn parse(text: &str) -> Option<Self> {
+        let words: Vec<&str> = text.split_whitespace().take(8).collect();
+        let [shard, term, version, mode, members, sets, former] = words[..] else { return None };
+        let former = former.split(',').filter(|name| *name != "-");
+        let record = Record {
+            shard: ShardId::parse(shard)?,
+            term: Term::parse(term)?,
+            version: version.parse().ok().filter(|version| *version < 1 << 62)?,
+            is_enabled: ["off", "on"].iter().position(|word| *word == mode)? == 1,
+            members: members.split(',').map(Member::parse).collect::<Option<_>>()?,
+            witness_sets: sets.split('/').map(parse_set).collect::<Option<_>>()?,
+            former: former.map(String::from).collect(),
+        };
+        (text.len() <= MAX_LEN && record.witness_sets.len() <= 2).then_some(record)
+    }
+}
+
+fn parse_set(text: &str) -> Option<Vec<WitnessRef>> {
+    let parse = |text: &str| {
+        let (id, address) = text.split_once('@')?;
+        Some(WitnessRef { id: WitnessId::parse(id)?, address: Address::parse(address)? })
+    };
+    text.split(',').map(parse).collect()
+}
+
+impl Member {
+    fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.splitn(3, '@');
+        let copy = CopyId::parse(parts.next()?)?;
+        let identity = Identity::new(Address::parse(parts.next()?)?, parts.next())?;
+        Some(Member { copy, identity })
+    }
+}
+
+impl fmt::Display for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}@{}", self.copy, self.identity.address)?;
+        self.identity.node_id.iter().try_for_each(|id| write!(f, "@{id}"))
+    }
+}
+
+impl fmt::Display for WitnessRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}@{}", self.id, self.address)
+    }
+}
+
+impl fmt::Display for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Record { shard, term, version, .. } = self;
+        let mode = if self.is_enabled { "on" } else { "off" };
+        let sets: Vec<String> = self.witness_sets.iter().map(|set| list(set)).collect();
+        let (members, sets, former) = (list(&self.members), sets.join("/"), list(&self.former));
+        write!(f, "{shard} {term} {version} {mode} {members} {sets} {former}")
+    }
+}
+
+/// Joins items with commas. An empty list is `-`.
+pub(crate) fn list(items: &[impl ToString]) -> String {
+    match items {
+        [] => "-".into(),
+        _ => items.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEXT: &str = "00000000000000aa 3.f 7 on 0000000000000001@a:1,0000000000000002@[::1]:2@ab12 \
+        0000000000000005@w:1/0000000000000006@w:2,0000000000000007@w:3 b:9";
+
+    #[test]
+    fn a_record_survives_its_text_form() {
+        let record = Record::parse(TEXT).unwrap();
+        assert_eq!(record.to_string(), TEXT);
+        assert!(record.lists(CopyId(2)) && !record.lists(CopyId(3)));
+        assert!(record.names("a:1") && record.names("ab12") && record.names("b:9"));
+        assert!(!record.names("[::1]:2"), "a cluster node is known by its ID only");
+    }
+
+    #[test]
+    fn a_damaged_record_is_rejected() {
+        for (good, bad) in
+            [(" on ", " yes "), ("3.f", "3"), ("@a:1", "@a"), (" b:9", ""), ("w:1", "w:1/1@w:4")]
+        {
+            assert_eq!(Record::parse(&TEXT.replace(good, bad)), None, "{bad}");
+        }
+    }
+}

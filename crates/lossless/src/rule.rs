@@ -1,0 +1,50 @@
+//! The names of the protocol's rules. Tests remove one at a time to show that each is needed.
+
+/// A rule of docs/internals/lossless.md.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Rule {
+    /// A reply waits for every copy in the set.
+    Reply,
+    /// A replica is listed only when it has everything that was committed.
+    Join,
+    /// A replica is waited for until the witnesses have agreed on its removal.
+    Strike,
+    /// Only a listed copy is promoted.
+    Listed,
+    /// A candidate may ignore replies beyond a majority.
+    Spare,
+    /// A new primary first stores a record of its own term.
+    First,
+    /// Before that, it stops acknowledging the old primary.
+    Follow,
+    /// A copy whose data may have changed gets a new ID.
+    Number,
+    /// A listed copy accepts no full resync.
+    Snapshot,
+    /// Witnesses change by joint consensus.
+    Sets,
+    /// A witness saves its state before it replies.
+    Disk,
+    /// A copy that keeps its ID across a crash acknowledges only what it has fsynced.
+    Fsync,
+    /// A new primary waits until the old one's lease has ended.
+    Lease,
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The rule that the current test has removed.
+    pub(crate) static REMOVED: std::cell::Cell<Option<Rule>> = const { std::cell::Cell::new(None) };
+}
+
+impl Rule {
+    #[cfg(not(test))]
+    pub(crate) const fn applies(self) -> bool {
+        true
+    }
+
+    #[cfg(test)]
+    pub(crate) fn applies(self) -> bool {
+        REMOVED.get() != Some(self)
+    }
+}

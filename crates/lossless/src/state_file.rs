@@ -1,0 +1,133 @@
+//! `lossless-PORT.conf`: a server's newest record and its stored copy ID.
+
+use crate::id::{CopyId, ShardId};
+use crate::local_copy::StoredCopy;
+use crate::record::Record;
+use crate::text_file::{Submit, TextFile, lines};
+use machine::{FileError, FileId, FileOutput, Instant, Out, Ticket};
+use std::fmt;
+
+/// The content of the file.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct State {
+    /// The newest record of the server's shard.
+    pub record: Option<Record>,
+    /// The copy ID, if it may outlive the process.
+    pub copy: Option<StoredCopy>,
+    /// The replication ID of a durable copy, by which its AOF is recognised during a rewrite.
+    pub replication_id: Option<String>,
+    /// Shards that the server has left although their records may name it.
+    pub forgotten: Vec<ShardId>,
+}
+
+/// The file, and the content that it should have.
+#[derive(Debug)]
+pub struct StateFile {
+    file: TextFile,
+    state: State,
+    generation: u64,
+}
+
+impl StateFile {
+    /// The name of the file of the server that listens on `port`.
+    pub fn file_name(port: u16) -> String {
+        format!("lossless-{port}.conf")
+    }
+
+    /// Starts reading the file.
+    pub fn open(path: String, (file, submit): (FileId, Submit), out: &mut Out) -> Self {
+        let file = TextFile::open(path, file, submit, out);
+        StateFile { file, state: State::default(), generation: 0 }
+    }
+
+    /// The path of the file.
+    pub fn path(&self) -> &str {
+        self.file.path()
+    }
+
+    /// The content that was read, or last passed to [`StateFile::save`].
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Whether the file has that content.
+    pub fn is_saved(&self) -> bool {
+        self.file.saved() == self.generation
+    }
+
+    /// Whether a file operation is in progress.
+    pub fn is_busy(&self) -> bool {
+        self.file.is_busy()
+    }
+
+    /// Why the last write failed.
+    pub fn error(&self) -> Option<&str> {
+        self.file.error()
+    }
+
+    /// Sets the content, and starts or repeats a write if one is needed.
+    pub fn save(&mut self, state: State, now: Instant, out: &mut Out) {
+        if state != self.state {
+            (self.state, self.generation) = (state, self.generation + 1);
+        }
+        self.file.save((self.generation, &self.state), now, out);
+    }
+
+    /// Handles a completed file operation. When reading ends, returns whether the file is usable.
+    pub fn file_done(
+        &mut self,
+        done: (Ticket, &Result<FileOutput, FileError>),
+        now: Instant,
+        out: &mut Out,
+    ) -> Option<Result<(), String>> {
+        let content = self.file.done(done, now, out)?;
+        let state =
+            content.and_then(|text| text.map_or(Ok(State::default()), |it| State::parse(&it)));
+        Some(state.map(|state| self.state = state))
+    }
+}
+
+impl State {
+    /// Parses the file.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let mut state = State::default();
+        for (number, keyword, rest) in lines(text) {
+            state.parse_line(&keyword, rest).ok_or_else(|| format!("line {number} is invalid"))?;
+        }
+        Ok(state)
+    }
+
+    fn parse_line(&mut self, keyword: &str, rest: &str) -> Option<()> {
+        match keyword {
+            "record" => self.record = Some(Record::parse(rest)?),
+            "replid" => self.replication_id = Some(rest.into()),
+            "forgotten" => self.forgotten.push(ShardId::parse(rest)?),
+            "copy" => {
+                let words: Vec<&str> = rest.split_whitespace().collect();
+                self.copy = Some(StoredCopy {
+                    id: CopyId::parse(words.first()?)?,
+                    is_durable: words.contains(&"durable"),
+                    was_shut_down: words.contains(&"shutdown"),
+                });
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+}
+
+impl fmt::Display for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "# State of lossless mode. Never restore it from a backup.")?;
+        self.record.iter().try_for_each(|record| writeln!(f, "record {record}"))?;
+        if let Some(StoredCopy { id, is_durable, was_shut_down }) = self.copy {
+            let durable = if is_durable { " durable" } else { "" };
+            writeln!(f, "copy {id}{durable}{}", if was_shut_down { " shutdown" } else { "" })?;
+        }
+        self.replication_id.iter().try_for_each(|id| writeln!(f, "replid {id}"))?;
+        self.forgotten.iter().try_for_each(|shard| writeln!(f, "forgotten {shard}"))
+    }
+}

@@ -1,0 +1,336 @@
+//! A primary's tenure: the committed offset, and changes to the in-sync set and the witnesses.
+
+use crate::address::Address;
+use crate::election::Failure;
+use crate::facts::{Facts, ReplicaProgress};
+use crate::id::CopyId;
+use crate::message::Request;
+use crate::record::{MAX_MEMBERS, Member, Record, WitnessRef};
+use crate::rule::Rule;
+use crate::views::{View, Views, duplicate};
+use machine::{Instant, Span};
+use std::collections::BTreeMap;
+
+/// A replica that takes longer than this to acknowledge an offset is removed.
+const LATE: Span = Span::secs(1);
+/// A replica that acknowledges within this time may join.
+const CAUGHT_UP: Span = Span::millis(250);
+/// How long replies wait for the other members to connect after a failover.
+const FAILOVER_GRACE: Span = Span::millis(100);
+/// A longer gap between two calls is a stall of the primary, for which no replica is late.
+const STALL: Span = Span::millis(500);
+/// The interval between lease requests.
+const RENEWAL: Span = Span::millis(200);
+/// The same while a successor may be waiting for the end of the lease.
+const FAST_RENEWAL: Span = Span::millis(10);
+/// How long new witnesses have to answer.
+const CHANGE_TIMEOUT: Span = Span::secs(4);
+
+/// The state of the shard's primary.
+#[derive(Clone, Debug)]
+pub struct Tenure {
+    agreed: Record,
+    proposed: Option<Record>,
+    /// The offset at the promotion, once the server is a primary.
+    base: Option<u64>,
+    committed: Option<u64>,
+    replicas: BTreeMap<CopyId, Follower>,
+    /// Replies wait for this replica, which will be proposed when it has caught up.
+    joining: Option<CopyId>,
+    /// Until when members that have not connected yet are waited for.
+    grace_until: Instant,
+    checked: Instant,
+    /// The witnesses that the operator has asked for, and when.
+    new_witnesses: Option<(Vec<Address>, Instant)>,
+    is_disabling: bool,
+    is_paused: bool,
+}
+
+/// A replica's progress.
+#[derive(Clone, Debug)]
+struct Follower {
+    acknowledged: Option<u64>,
+    /// The offset that it has to acknowledge next, and since when.
+    goal: (u64, Instant),
+    /// It reached its last goal quickly.
+    is_caught_up: bool,
+    /// When its connection ended.
+    lost: Option<Instant>,
+}
+
+impl Follower {
+    fn is_late(&self, now: Instant) -> bool {
+        self.acknowledged < Some(self.goal.0) && now.since(self.goal.1) > LATE
+    }
+}
+
+impl Tenure {
+    /// `resumed`: the copy was the primary before, and its replicas are about to reconnect.
+    pub(crate) fn new(record: Record, resumed: bool, now: Instant) -> Self {
+        Tenure {
+            agreed: record,
+            proposed: None,
+            base: None,
+            committed: None,
+            replicas: BTreeMap::new(),
+            joining: None,
+            grace_until: now + if resumed { LATE } else { FAILOVER_GRACE },
+            checked: now,
+            new_witnesses: None,
+            is_disabling: false,
+            is_paused: false,
+        }
+    }
+
+    /// The record that the witnesses have agreed on.
+    pub fn record(&self) -> &Record {
+        &self.agreed
+    }
+
+    /// The offset that every required copy has acknowledged.
+    pub fn committed(&self) -> Option<u64> {
+        self.committed
+    }
+
+    /// The replicas that are in the set, whether or not a pending change succeeds.
+    pub fn replicas_in_sync(&self) -> usize {
+        let stays = |copy| self.proposed.as_ref().is_none_or(|next| next.lists(copy));
+        self.agreed.members[1..].iter().filter(|member| stays(member.copy)).count()
+    }
+
+    /// The replicas in the set that are connected and not late.
+    pub fn responsive_replicas(&self, now: Instant) -> usize {
+        let is_responsive = |it: &Follower| it.lost.is_none() && !it.is_late(now);
+        let replicas = self.agreed.members[1..].iter().filter_map(|it| self.replicas.get(&it.copy));
+        replicas.filter(|replica| is_responsive(replica)).count()
+    }
+
+    /// The members that have not acknowledged `offset`.
+    pub fn lagging(&self, offset: u64) -> impl Iterator<Item = &Member> {
+        self.agreed.members[1..].iter().filter(move |it| self.acknowledged(it.copy) < Some(offset))
+    }
+
+    /// Whether the witnesses are being changed.
+    pub fn is_changing_witnesses(&self) -> bool {
+        self.new_witnesses.is_some() || self.records().any(|it| it.witness_sets.len() > 1)
+    }
+
+    /// Starts to change the witnesses.
+    pub fn change_witnesses(&mut self, witnesses: Vec<Address>, now: Instant) {
+        self.new_witnesses = Some((witnesses, now));
+    }
+
+    /// Starts to disable lossless mode for the shard.
+    pub fn disable(&mut self) {
+        self.is_disabling = true;
+    }
+
+    pub(crate) fn is_disabling(&self) -> bool {
+        self.is_disabling
+    }
+
+    fn records(&self) -> impl Iterator<Item = &Record> {
+        [&self.agreed].into_iter().chain(&self.proposed)
+    }
+
+    fn acknowledged(&self, copy: CopyId) -> Option<u64> {
+        self.replicas.get(&copy)?.acknowledged
+    }
+}
+
+/// Commits.
+impl Tenure {
+    /// Takes the acknowledgements of all copies, and advances the committed offset.
+    pub(crate) fn commit(&mut self, facts: &Facts<'_>, now: Instant) {
+        self.base.get_or_insert(facts.end);
+        self.track_replicas(facts, now);
+        let members = match &self.proposed {
+            Some(next) if !Rule::Strike.applies() => [&next.members[..], &[]],
+            next => [&self.agreed.members[..], next.as_ref().map_or(&[], |it| &it.members)],
+        };
+        let required = members.into_iter().flatten().map(|member| member.copy);
+        let required = required.chain(self.joining.filter(|_| Rule::Join.applies()));
+        let offsets = required.filter(|copy| *copy != facts.copy).map(|it| self.acknowledged(it));
+        let replicated = if Rule::Reply.applies() { offsets.min() } else { offsets.max() };
+        let reached = replicated.map_or(facts.acknowledged, |it| it.min(facts.acknowledged));
+        self.committed = self.committed.max(reached);
+    }
+
+    fn track_replicas(&mut self, facts: &Facts<'_>, now: Instant) {
+        let has_stalled = now.since(std::mem::replace(&mut self.checked, now)) > STALL;
+        for replica in facts.replicas {
+            let goal = (facts.end, now);
+            let new = Follower { acknowledged: None, goal, is_caught_up: false, lost: None };
+            let follower = self.replicas.entry(replica.copy).or_insert(new);
+            follower.acknowledged = follower.acknowledged.max(replica.acknowledged);
+            if follower.lost.take().is_some() || has_stalled {
+                follower.goal.1 = now;
+            }
+            if follower.acknowledged >= Some(follower.goal.0) {
+                follower.is_caught_up = now.since(follower.goal.1) <= CAUGHT_UP;
+                follower.goal = goal;
+            } else if now.since(follower.goal.1) > CAUGHT_UP {
+                follower.is_caught_up = false;
+            }
+        }
+        let (agreed, proposed) = (&self.agreed, &self.proposed);
+        self.replicas.retain(|copy, follower| {
+            if find(facts, *copy).is_none() {
+                follower.lost.get_or_insert(now);
+            }
+            follower.lost.is_none()
+                || agreed.lists(*copy)
+                || proposed.iter().any(|it| it.lists(*copy))
+        });
+        // The witnesses do not know a joining replica, so it can be dropped without them.
+        self.joining.take_if(|copy| self.replicas.get(copy).is_none_or(|it| it.is_late(now)));
+    }
+}
+
+fn find<'f>(facts: &Facts<'f>, copy: CopyId) -> Option<&'f ReplicaProgress> {
+    facts.replicas.iter().find(|replica| replica.copy == copy)
+}
+
+/// Changes of the record.
+impl Tenure {
+    /// Completes the pending change if the witnesses have stored it. Returns whether they have.
+    pub(crate) fn complete_change(&mut self, views: &Views) -> bool {
+        let is_stored = |next: &mut Record| {
+            let has_stored = |witness: &WitnessRef| views.has_stored(witness, next);
+            self.agreed.has_quorum(has_stored) && next.has_quorum(has_stored)
+        };
+        let stored = self.proposed.take_if(is_stored);
+        stored.map(|record| self.agreed = record).is_some()
+    }
+
+    /// Proposes the next change, if one is due and none is pending.
+    ///
+    /// # Errors
+    /// Why the witnesses that the operator has asked for cannot be used.
+    pub(crate) fn propose(
+        &mut self,
+        (views, facts): (&Views, &Facts<'_>),
+        now: Instant,
+    ) -> Result<(), Failure> {
+        self.is_paused = facts.is_paused;
+        if self.proposed.is_some() {
+            return Ok(());
+        }
+        let mut next = Record { version: self.agreed.version + 1, ..self.agreed.clone() };
+        next.is_enabled = !self.is_disabling;
+        if next.is_enabled {
+            self.update_members(&mut next.members, facts, now);
+        }
+        if next.is_enabled && next.members == self.agreed.members {
+            let Some(sets) = self.next_witness_sets(views, now)? else { return Ok(()) };
+            next.witness_sets = sets;
+        }
+        self.proposed = Some(next);
+        Ok(())
+    }
+
+    fn update_members(&mut self, members: &mut Vec<Member>, facts: &Facts<'_>, now: Instant) {
+        for member in members.iter_mut() {
+            let own = facts.identity.filter(|_| member.copy == facts.copy);
+            let identity = own.or(find(facts, member.copy).map(|replica| &replica.identity));
+            member.identity = identity.unwrap_or(&member.identity).clone();
+        }
+        members.retain(|member| !find(facts, member.copy).is_some_and(|it| it.needs_snapshot));
+        members.extend(self.advance_join(facts));
+        while members.len() > facts.min_replicas + 1
+            && let Some(index) = members[1..].iter().position(|it| self.has_failed(it, facts, now))
+        {
+            members.remove(index + 1);
+        }
+    }
+
+    /// Whether a member is late or disconnected. While no reply waits, it has time to reconnect.
+    fn has_failed(&self, member: &Member, facts: &Facts<'_>, now: Instant) -> bool {
+        let is_over = |since: Instant| now >= since && facts.has_held_replies || now > since + LATE;
+        match self.replicas.get(&member.copy) {
+            None => is_over(self.grace_until),
+            Some(follower) => follower.lost.map_or(follower.is_late(now), is_over),
+        }
+    }
+
+    /// Lets one replica at a time join. Returns it when it can be proposed.
+    fn advance_join(&mut self, facts: &Facts<'_>) -> Option<Member> {
+        if self.joining.is_none() && self.agreed.members.len() < MAX_MEMBERS {
+            let may_join = |(copy, it): &(&CopyId, &Follower)| {
+                it.is_caught_up && it.lost.is_none() && !self.agreed.lists(**copy)
+            };
+            self.joining = self.replicas.iter().find(may_join).map(|(copy, _)| *copy);
+        }
+        let replica = find(facts, self.joining?).filter(|it| !it.needs_snapshot)?;
+        let needed = self.committed.max(self.base);
+        if self.acknowledged(replica.copy) < needed && Rule::Join.applies() {
+            return None;
+        }
+        self.joining = None;
+        Some(Member { copy: replica.copy, identity: replica.identity.clone() })
+    }
+
+    /// The next step of a witness change. A witness that has lost its file is changed too.
+    fn next_witness_sets(
+        &mut self,
+        views: &Views,
+        now: Instant,
+    ) -> Result<Option<Vec<Vec<WitnessRef>>>, Failure> {
+        let current = self.agreed.witnesses().to_vec();
+        if self.agreed.witness_sets.len() > 1 {
+            return Ok(Some(vec![current]));
+        }
+        let new = match &self.new_witnesses {
+            Some((addresses, since)) => {
+                let (new, is_late) =
+                    (views.identify(addresses, *since), now.since(*since) > CHANGE_TIMEOUT);
+                if new.is_none() && !is_late {
+                    return Ok(None);
+                }
+                self.new_witnesses = None;
+                let new = new.ok_or(Failure::NoWitnesses)?;
+                duplicate(&new).map_or(Ok(new), |(a, b)| Err(Failure::SameWitness(a, b)))?
+            }
+            None => {
+                let renew = |old: &WitnessRef| {
+                    let id = views.at(&old.address).map_or(old.id, |it| it.reply.witness);
+                    WitnessRef { id, ..old.clone() }
+                };
+                current.iter().map(renew).collect()
+            }
+        };
+        let is_change = new != current && duplicate(&new).is_none();
+        Ok(is_change.then(|| if Rule::Sets.applies() { vec![current, new] } else { vec![new] }))
+    }
+}
+
+/// Requests.
+impl Tenure {
+    /// The witnesses to be in contact with.
+    pub(crate) fn witnesses(&self) -> impl Iterator<Item = &Address> {
+        let named = self.records().flat_map(Record::all_witnesses).map(|it| &it.address);
+        named.chain(self.new_witnesses.iter().flat_map(|(addresses, _)| addresses))
+    }
+
+    /// The request that is due for an idle witness.
+    pub(crate) fn request(
+        &self,
+        (address, view): (&Address, &View),
+        now: Instant,
+    ) -> Option<Request> {
+        let latest = self.proposed.as_ref().unwrap_or(&self.agreed);
+        let is_due = view.is_due(if self.is_paused { FAST_RENEWAL } else { RENEWAL }, now);
+        let reply = view.answer.as_ref().map(|answer| &answer.reply);
+        let is_named = |witness: &WitnessRef| {
+            witness.address == *address && reply.is_none_or(|reply| reply.witness == witness.id)
+        };
+        let is_outbid = reply.is_some_and(|reply| reply.promised > latest.term);
+        if is_outbid || !self.records().flat_map(Record::all_witnesses).any(is_named) {
+            is_due.then_some(Request::Get(latest.shard))
+        } else if reply.is_some() && view.position() < Some(latest.position()) {
+            Some(Request::Store(latest.clone()))
+        } else {
+            (is_due || reply.is_none()).then_some(Request::Lease(latest.shard, latest.term))
+        }
+    }
+}

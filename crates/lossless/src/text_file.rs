@@ -1,0 +1,126 @@
+//! A small text file that is read once and then replaced durably whenever its content changes.
+
+use machine::{
+    FileError, FileErrorKind, FileId, FileOp, FileOutput, Instant, Level, OpenMode, Out, Span,
+    Ticket,
+};
+
+/// Requests a file operation, such that its completion is routed back to the requester.
+pub type Submit = fn(FileOp, &mut Out) -> Ticket;
+
+/// The largest file that is read.
+const MAX_LEN: u64 = 64 << 20;
+/// The pause after a failed write.
+const RETRY: Span = Span::millis(500);
+
+/// The file and its pending operation.
+#[derive(Debug)]
+pub(crate) struct TextFile {
+    path: String,
+    submit: Submit,
+    pending: Option<(Ticket, Operation)>,
+    /// The generation of the content on disk.
+    saved: u64,
+    /// Why the last write failed, and when to try again.
+    failure: Option<(String, Instant)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Operation {
+    Open(FileId),
+    Read(FileId),
+    Write(u64),
+}
+
+/// The result of reading: the content, `None` if there is no file, or why it cannot be read.
+pub(crate) type Content = Result<Option<String>, String>;
+
+impl TextFile {
+    /// Starts reading the file.
+    pub(crate) fn open(path: String, file: FileId, submit: Submit, out: &mut Out) -> Self {
+        let ticket = submit(FileOp::Open { file, path: path.clone(), mode: OpenMode::Read }, out);
+        let pending = Some((ticket, Operation::Open(file)));
+        TextFile { path, submit, pending, saved: 0, failure: None }
+    }
+
+    pub(crate) fn path(&self) -> &str {
+        &self.path
+    }
+
+    pub(crate) fn saved(&self) -> u64 {
+        self.saved
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        self.pending.is_some()
+    }
+
+    /// Why the last write failed.
+    pub(crate) fn error(&self) -> Option<&str> {
+        self.failure.as_ref().map(|(why, _)| why.as_str())
+    }
+
+    /// Writes `content` unless this generation is on disk, or the file is busy.
+    pub(crate) fn save(
+        &mut self,
+        (generation, content): (u64, &dyn ToString),
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let is_paused = self.failure.as_ref().is_some_and(|(_, retry)| now < *retry);
+        if generation > self.saved && self.pending.is_none() && !is_paused {
+            let op = FileOp::Replace { path: self.path.clone(), data: content.to_string().into() };
+            self.pending = Some(((self.submit)(op, out), Operation::Write(generation)));
+        }
+    }
+
+    /// Handles a completed file operation. Returns the content when reading ends.
+    pub(crate) fn done(
+        &mut self,
+        (ticket, result): (Ticket, &Result<FileOutput, FileError>),
+        now: Instant,
+        out: &mut Out,
+    ) -> Option<Content> {
+        let (_, operation) = self.pending.take_if(|(pending, _)| *pending == ticket)?;
+        match (operation, result) {
+            (Operation::Open(file), Ok(FileOutput::Opened { len })) if *len <= MAX_LEN => {
+                let ticket = (self.submit)(FileOp::Read { file, len: *len as usize + 1 }, out);
+                self.pending = Some((ticket, Operation::Read(file)));
+            }
+            (Operation::Open(_), Err(error)) if error.kind == FileErrorKind::NotFound => {
+                return Some(Ok(None));
+            }
+            (Operation::Open(_), Err(error)) => return Some(Err(error.to_string())),
+            (Operation::Open(file) | Operation::Read(file), _) => {
+                (self.submit)(FileOp::Close { file }, out);
+                return Some(match result {
+                    Ok(FileOutput::Bytes(bytes)) => String::from_utf8(bytes.clone())
+                        .map(Some)
+                        .map_err(|_| "it is not UTF-8 text".into()),
+                    Ok(_) => Err("it is too large".into()),
+                    Err(error) => Err(error.to_string()),
+                });
+            }
+            (Operation::Write(generation), Ok(_)) => {
+                (self.saved, self.failure) = (generation, None)
+            }
+            (Operation::Write(_), Err(error)) => {
+                if self.failure.replace((error.to_string(), now + RETRY)).is_none() {
+                    let path = &self.path;
+                    let next = "Lossless mode depends on this file; check the disk. Retrying";
+                    out.log(Level::Warning, format_args!("Cannot write '{path}': {error}. {next}"));
+                }
+            }
+        }
+        None
+    }
+}
+
+/// The number, lower-case keyword and rest of each line that is neither empty nor a comment.
+pub(crate) fn lines(text: &str) -> impl Iterator<Item = (usize, String, &str)> {
+    let numbered = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+    numbered.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(|(number, line)| {
+        let (keyword, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+        (number, keyword.to_ascii_lowercase(), rest.trim_start())
+    })
+}

@@ -1,0 +1,205 @@
+//! A witness's state: per shard, the highest promised term, the newest record and the leases.
+
+use crate::id::{ShardId, Term, WitnessId};
+use crate::message::{LEASE, Reply, Request};
+use crate::record::Record;
+use crate::rule::Rule;
+use crate::text_file::lines;
+use machine::{ConnId, Instant};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The most shards of one witness. At the limit, disabled shards make room.
+pub(crate) const MAX_SHARDS: usize = 4096;
+
+/// The state of a witness. Its text form is the content of its file.
+#[derive(Clone, Debug)]
+pub struct Witness {
+    id: WitnessId,
+    shards: BTreeMap<ShardId, Shard>,
+    /// Incremented by each change that has to be saved.
+    generation: u64,
+    /// The generation that must be saved before the ID may be revealed.
+    created: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Shard {
+    promised: Term,
+    record: Option<Record>,
+    grants: Vec<Grant>,
+    /// Until when a lease of this witness's previous process may last.
+    unknown_until: Instant,
+    /// The generation of its last change.
+    changed: u64,
+    /// Orders the shards by their last change, as the lines of the file do.
+    recency: (u64, usize),
+}
+
+/// A lease.
+#[derive(Clone, Copy, Debug)]
+struct Grant {
+    /// The connection over which it can be released, while that is open.
+    conn: Option<ConnId>,
+    until: Instant,
+}
+
+impl Witness {
+    /// Creates a witness that has no file yet.
+    pub fn new(id: WitnessId) -> Self {
+        Witness { id, shards: BTreeMap::new(), generation: 1, created: 1 }
+    }
+
+    /// Restores a witness from its file.
+    ///
+    /// # Errors
+    /// What is wrong with the file.
+    pub fn parse(text: &str, now: Instant) -> Result<Self, String> {
+        let (mut id, mut shards) = (None, BTreeMap::new());
+        for (number, keyword, rest) in lines(text) {
+            let invalid = || format!("line {number} is invalid");
+            match keyword.as_str() {
+                "id" => id = Some(WitnessId::parse(rest).ok_or_else(invalid)?),
+                "shard" => {
+                    let (id, shard) = parse_shard(rest, now).ok_or_else(invalid)?;
+                    shards.insert(id, Shard { recency: (0, number), ..shard });
+                }
+                _ => return Err(invalid()),
+            }
+        }
+        let id = id.ok_or("it has no 'id' line")?;
+        Ok(Witness { id, shards, generation: 0, created: 0 })
+    }
+
+    /// The generation of the current state.
+    pub fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Handles a request. Returns the reply, and the generation that must be saved before it is
+    /// sent; `None` if there is no room for another shard.
+    pub fn handle(
+        &mut self,
+        conn: ConnId,
+        request: &Request,
+        now: Instant,
+    ) -> Option<(Reply, u64)> {
+        let id = match request {
+            Request::Find { names, except } => self.find(names, except),
+            _ => request.shard(),
+        };
+        if let (Request::Promise(..) | Request::Store(_), Some(id)) = (request, id) {
+            self.make_room(id)?;
+        }
+        let mut unknown = Shard::default();
+        let shard = id.and_then(|id| self.shards.get_mut(&id)).unwrap_or(&mut unknown);
+        let before = shard.version();
+        let is_accepted = shard.apply(conn, request, now);
+        if shard.version() != before {
+            self.generation += 1;
+            (shard.changed, shard.recency) = (self.generation, (self.generation, 0));
+        }
+        let ends = shard.grants.iter().map(|grant| grant.until);
+        // Only a candidate has to allow for leases that may not exist.
+        let unknown = matches!(request, Request::Promise(..)).then_some(shard.unknown_until);
+        let lease_left = ends.chain(unknown).max().unwrap_or(now).since(now);
+        let (promised, record) = (shard.promised, shard.record.clone());
+        let reply = Reply { witness: self.id, is_accepted, promised, lease_left, record };
+        Some((reply, if Rule::Disk.applies() { shard.changed.max(self.created) } else { 0 }))
+    }
+
+    /// Handles the end of a connection. A peer that closes it has given up its leases or exited. A
+    /// reset may come from a firewall, so the leases then last until they expire.
+    pub fn closed(&mut self, conn: ConnId, by_peer: bool) {
+        for shard in self.shards.values_mut() {
+            shard
+                .grants
+                .retain_mut(|grant| grant.conn.take_if(|it| *it == conn).is_none() || !by_peer);
+        }
+    }
+
+    /// The enabled shard that names one of these servers, preferably as a member, and recently.
+    fn find(&self, names: &[String], except: &[ShardId]) -> Option<ShardId> {
+        let rank = |shard: &Shard| {
+            let record = shard.record.as_ref().filter(|it| it.is_enabled)?;
+            let is_match =
+                !except.contains(&record.shard) && names.iter().any(|it| record.names(it));
+            let is_member = names.iter().any(|name| record.has_member(name));
+            is_match.then_some((is_member, shard.recency, record.shard))
+        };
+        self.shards.values().filter_map(rank).max().map(|(_, _, id)| id)
+    }
+
+    fn make_room(&mut self, id: ShardId) -> Option<()> {
+        if self.shards.len() >= MAX_SHARDS && !self.shards.contains_key(&id) {
+            let is_disabled = |it: &Shard| it.record.as_ref().is_some_and(|it| !it.is_enabled);
+            let disabled = self.shards.iter().filter(|(_, shard)| is_disabled(shard));
+            let (&oldest, _) = disabled.min_by_key(|(_, shard)| shard.recency)?;
+            self.shards.remove(&oldest);
+        }
+        self.shards.entry(id).or_default();
+        Some(())
+    }
+}
+
+fn parse_shard(text: &str, now: Instant) -> Option<(ShardId, Shard)> {
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let [id, promised, record @ ..] = &words[..] else { return None };
+    let id = ShardId::parse(id)?;
+    let record = match record {
+        [] => None,
+        _ => Some(Record::parse(&record.join(" ")).filter(|record| record.shard == id)?),
+    };
+    let (promised, unknown_until) = (Term::parse(promised)?, now + LEASE);
+    Some((id, Shard { promised, record, unknown_until, ..Shard::default() }))
+}
+
+impl Shard {
+    /// Changes whenever the saved part changes.
+    fn version(&self) -> (Term, Option<(Term, u64)>) {
+        (self.promised, self.record.as_ref().map(Record::position))
+    }
+
+    /// Returns whether the request is accepted.
+    fn apply(&mut self, conn: ConnId, request: &Request, now: Instant) -> bool {
+        self.grants.retain(|grant| grant.until > now);
+        let (promised, held) = self.version();
+        match request {
+            Request::Find { .. } | Request::Get(_) => {}
+            Request::Promise(_, term) if *term >= promised => self.promised = *term,
+            Request::Store(record)
+                if record.term >= promised && Some(record.position()) >= held =>
+            {
+                (self.promised, self.record) = (record.term, Some(record.clone()));
+                self.grant(conn, now);
+            }
+            Request::Lease(_, term) if *term >= promised && held.is_some() => self.grant(conn, now),
+            Request::Release(_) => self.grants.retain(|grant| grant.conn != Some(conn)),
+            Request::Promise(..) | Request::Store(_) | Request::Lease(..) => return false,
+        }
+        true
+    }
+
+    fn grant(&mut self, conn: ConnId, now: Instant) {
+        self.grants.retain(|grant| grant.conn != Some(conn));
+        self.grants.push(Grant { conn: Some(conn), until: now + LEASE });
+    }
+}
+
+impl fmt::Display for Witness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "# Witness state for lossless mode. Never edit it or restore it from a backup."
+        )?;
+        writeln!(f, "id {}", self.id)?;
+        let mut shards: Vec<_> = self.shards.iter().collect();
+        shards.sort_by_key(|(_, shard)| shard.recency);
+        for (id, shard) in shards {
+            write!(f, "shard {id} {}", shard.promised)?;
+            shard.record.iter().try_for_each(|record| write!(f, " {record}"))?;
+            writeln!(f)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,150 @@
+//! Answers `REPLCONF WITNESS` on a server or Sentinel, from `witness-PORT.conf`.
+//!
+//! The file is first read when a request arrives, so a process that is nobody's witness has none.
+
+use crate::id::WitnessId;
+use crate::message::Request;
+use crate::text_file::{Content, Submit, TextFile};
+use crate::witness::{MAX_SHARDS, Witness};
+use machine::{CloseReason, ConnId, FileError, FileId, FileOutput, Instant, Level, Out, Ticket};
+
+/// Whether the arguments of a command named REPLCONF are a request to a witness.
+pub fn is_witness_request(args: &[&[u8]]) -> bool {
+    args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"witness"))
+}
+
+/// A witness, its file and the clients that wait for that.
+#[derive(Debug)]
+pub struct WitnessService {
+    path: String,
+    file_id: FileId,
+    submit: Submit,
+    /// The ID to use if there is no file.
+    new_id: WitnessId,
+    file: Option<TextFile>,
+    witness: Option<Witness>,
+    /// Requests that wait for the file to be read.
+    unread: Vec<(ConnId, Request)>,
+    /// Encoded replies, each with the generation that must be saved first.
+    unsent: Vec<(ConnId, String, u64)>,
+    has_logged_error: bool,
+}
+
+impl WitnessService {
+    /// The name of the file of the process that listens on `port`.
+    pub fn file_name(port: u16) -> String {
+        format!("witness-{port}.conf")
+    }
+
+    /// Creates the service. `random` becomes the witness ID if there is no file.
+    pub fn new(path: String, (file_id, submit): (FileId, Submit), random: u64) -> Self {
+        WitnessService {
+            path,
+            file_id,
+            submit,
+            new_id: WitnessId(random),
+            file: None,
+            witness: None,
+            unread: Vec::new(),
+            unsent: Vec::new(),
+            has_logged_error: false,
+        }
+    }
+
+    /// Handles a command. Returns the encoded reply, or `None` if the client has to wait for
+    /// [`WitnessService::file_done`].
+    pub fn request(
+        &mut self,
+        (conn, args): (ConnId, &[&[u8]]),
+        now: Instant,
+        out: &mut Out,
+    ) -> Option<String> {
+        let Some(request) = Request::parse(&args[2..]) else {
+            return Some("-ERR syntax error\r\n".into());
+        };
+        if self.witness.is_none() {
+            let (path, id, submit) = (self.path.clone(), self.file_id, self.submit);
+            self.file.get_or_insert_with(|| TextFile::open(path, id, submit, out));
+            self.unread.push((conn, request));
+            return None;
+        }
+        self.run(conn, &request, now);
+        self.take_replies(now, out).pop().map(|(_, reply)| reply)
+    }
+
+    /// Handles a completed file operation. Returns the replies to send.
+    pub fn file_done(
+        &mut self,
+        done: (Ticket, &Result<FileOutput, FileError>),
+        now: Instant,
+        out: &mut Out,
+    ) -> Vec<(ConnId, String)> {
+        if let Some(content) = self.file.as_mut().and_then(|file| file.done(done, now, out)) {
+            self.load(content, now, out);
+        }
+        self.take_replies(now, out)
+    }
+
+    /// Handles the end of any client connection.
+    pub fn closed(&mut self, conn: ConnId, why: CloseReason) {
+        self.unread.retain(|(waiting, _)| *waiting != conn);
+        self.unsent.retain(|(waiting, ..)| *waiting != conn);
+        if let Some(witness) = &mut self.witness {
+            witness.closed(conn, why == CloseReason::Remote);
+        }
+    }
+
+    fn load(&mut self, content: Content, now: Instant, out: &mut Out) {
+        let parse = |text: Option<String>| match text {
+            Some(text) => Witness::parse(&text, now),
+            None => Ok(Witness::new(self.new_id)),
+        };
+        match content.and_then(parse) {
+            Ok(witness) => {
+                self.witness = Some(witness);
+                for (conn, request) in std::mem::take(&mut self.unread) {
+                    self.run(conn, &request, now);
+                }
+            }
+            Err(why) => {
+                let text = format!("Cannot use '{}': {why}", self.path);
+                if !std::mem::replace(&mut self.has_logged_error, true) {
+                    let next = "Remove the file to let the primaries enrol a new witness here";
+                    out.log(Level::Warning, format_args!("{text}. {next}"));
+                }
+                // The next request reads the file again.
+                self.file = None;
+                let refuse = |(conn, _)| (conn, error(&text), 0);
+                self.unsent.extend(self.unread.drain(..).map(refuse));
+            }
+        }
+    }
+
+    fn run(&mut self, conn: ConnId, request: &Request, now: Instant) {
+        let reply = self.witness.as_mut().and_then(|witness| witness.handle(conn, request, now));
+        self.unsent.push(match reply {
+            Some((reply, generation)) => (conn, format!("+{reply}\r\n"), generation),
+            None => (conn, error(&format!("This witness already has {MAX_SHARDS} shards")), 0),
+        });
+    }
+
+    /// Saves any change, and returns the replies that no longer wait for the file.
+    fn take_replies(&mut self, now: Instant, out: &mut Out) -> Vec<(ConnId, String)> {
+        let (mut saved, mut failure) = (0, None);
+        if let (Some(file), Some(witness)) = (&mut self.file, &self.witness) {
+            file.save((witness.generation(), witness), now, out);
+            saved = file.saved();
+            let why = file.error().filter(|_| !file.is_busy());
+            failure = why.map(|why| error(&format!("Cannot write '{}': {why}", file.path())));
+        }
+        let is_over = |(.., needed): &mut (_, _, u64)| *needed <= saved || failure.is_some();
+        let replies = self.unsent.extract_if(.., is_over).map(|(conn, reply, needed)| {
+            (conn, failure.clone().filter(|_| needed > saved).unwrap_or(reply))
+        });
+        replies.collect()
+    }
+}
+
+fn error(text: &str) -> String {
+    format!("-ERR {}\r\n", wire::words::one_line(text))
+}
