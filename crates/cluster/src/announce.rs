@@ -239,8 +239,15 @@ impl Cluster {
         let conceded = if conceded { own_flag::CONCEDED } else { 0 };
         let withdrawn = me.is_replica() && !announcement.primary && !self.election.counts_votes();
         let withdrawn = if withdrawn { own_flag::WITHDRAWN } else { 0 };
-        let own_flags =
-            own_flags | recovering | busy | loading | conceded | withdrawn | own_flag::HANDOFF;
+        let lossless = if me.failover.is_lossless { own_flag::LOSSLESS } else { 0 };
+        let own_flags = own_flags
+            | lossless
+            | recovering
+            | busy
+            | loading
+            | conceded
+            | withdrawn
+            | own_flag::HANDOFF;
         let role = if announcement.primary { flag::PRIMARY } else { flag::REPLICA };
         let kept = me.flags() & (flag::MYSELF | flag::NO_FAILOVER | flag::MIGRATE_TO);
         Header {

@@ -12,7 +12,7 @@ use crate::lease::LeaseGrants;
 use crate::link::Links;
 use crate::manual_failover::ManualFailover;
 use crate::members::{Member, Members, NodeAddress, NodeLabels};
-use crate::message::{ToCluster, ToNode};
+use crate::message::{Lossless, ToCluster, ToNode};
 use crate::setslot_replication::Command;
 use crate::slots::Slots;
 use alloc::boxed::Box;
@@ -78,6 +78,7 @@ pub(crate) struct ReplicationState {
     pub(crate) linked: bool,
     /// Whether this replica is still loading and cannot serve.
     pub(crate) loading: bool,
+    pub(crate) lossless: Lossless,
 }
 
 impl ReplicationState {
@@ -181,13 +182,16 @@ impl Cluster {
                 self.data.record_report(now, offset, data_age_ms);
                 self.frozen(now, epoch, out);
             }
-            ToCluster::State { offset, data_age_ms, linked, loading } => {
+            ToCluster::State { offset, data_age_ms, linked, loading, lossless } => {
                 self.data.record_report(now, offset, data_age_ms);
-                self.data.linked = linked;
+                (self.data.linked, self.data.lossless) = (linked, lossless);
+                self.members.me_mut().failover.is_lossless = lossless != Lossless::Off;
                 self.set_loading(now, loading, out);
                 self.members.me_mut().data.offset = offset;
                 self.advance_manual(now, out);
             }
+            ToCluster::Elected { primary, cause } => self.elected_by_witnesses(now, primary, cause),
+            ToCluster::NotElected { reason } => self.rejected_by_witnesses(now, &reason, out),
             ToCluster::Recovery(report) => self.recovery_reported(now, report),
             ToCluster::PausedAt { offset } => self.paused_at(now, offset, out),
             ToCluster::Loading => {

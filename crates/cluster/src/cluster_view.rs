@@ -97,6 +97,10 @@ impl Cluster {
             moving: self.slots.open.view(&self.members),
             ok: self.health.ok,
             recovering: self.is_recovering(),
+            has_foreign_voters: self
+                .members
+                .iter()
+                .any(|(_, it)| it.is_voter() && it.boot.is_none()),
             size: self.health.size,
             last_vote_epoch: self.config_store.epochs.last_vote,
             traffic: self.links.traffic,

@@ -1,9 +1,10 @@
 //! The candidate's side of a failover election: how a replica replaces a failed primary.
 
+use crate::NodeId;
 use crate::announce::Deferred;
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey};
-use crate::message::{FailoverCause, Promotion, ToNode};
+use crate::message::{FailoverCause, Lossless, Promotion, ToNode};
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
@@ -34,6 +35,9 @@ const SIBLING_STEP: Span = Span::millis(10);
 /// Between a failed attempt and the next.
 const RETRY: Span = Span::millis(1000);
 
+/// The data plane answers a request to ask the witnesses sooner than this.
+const WITNESS_TIMEOUT: Span = Span::secs(6);
+
 /// After so many failed attempts in a row a candidate is quiet for twice node-timeout, so that the
 /// votes of real Redis voters are free at the same time.
 const ATTEMPTS: u64 = 8;
@@ -54,6 +58,8 @@ enum ElectionStage {
     Saving,
     /// Votes were requested at this time.
     Voting(Instant),
+    /// In lossless mode, the data plane is asking the witnesses.
+    AskingWitnesses,
 }
 
 /// Why the primary is considered failed.
@@ -172,6 +178,12 @@ impl Cluster {
                     self.abandon_attempt(now, out);
                 }
             }
+            ElectionStage::AskingWitnesses
+                if now.mono.since(self.election.since) > WITNESS_TIMEOUT =>
+            {
+                self.abandon_attempt(now, out);
+            }
+            ElectionStage::AskingWitnesses => {}
             ElectionStage::Voting(asked) => {
                 let twice = Span(self.election.slowest.0 * 2);
                 let timeout = RETRY.max(twice).min(self.config.auth_timeout());
@@ -192,7 +204,8 @@ impl Cluster {
     /// Whether a fast election has to wait for a Redis or Valkey sibling. Such a replica stands
     /// only after FAIL, so one with more data would always be overtaken.
     fn defers_to_sibling(&mut self, now: Now, out: &mut Out) -> bool {
-        if self.election.per_rank != FAST_RANK_DELAY || self.manual.is_ready() {
+        let is_lossless = self.data.lossless != Lossless::Off;
+        if self.election.per_rank != FAST_RANK_DELAY || self.manual.is_ready() || is_lossless {
             return false;
         }
         let asked =
@@ -229,7 +242,13 @@ impl Cluster {
 
     fn data_is_fresh(&mut self, now: Now, out: &mut Out) -> bool {
         let factor = self.config.replica_validity_factor;
-        if factor == 0 || self.manual.is_ready() {
+        if self.data.lossless == Lossless::OutOfSync && !self.manual.is_ready() {
+            if !core::mem::replace(&mut self.election.logged_stale_data, true) {
+                self.log_rejection("this node is not in the shard's in-sync set", out);
+            }
+            return false;
+        }
+        if factor == 0 || self.manual.is_ready() || self.data.lossless == Lossless::InSync {
             return true;
         }
         let since_report = now.mono.since(self.data.age_reported_at).as_millis();
@@ -352,6 +371,11 @@ impl Cluster {
         if !self.may_elect(now) || !self.data_is_fresh(now, out) {
             return self.abandon_attempt(now, out);
         }
+        if self.data.lossless != Lossless::Off {
+            (self.election.stage, self.election.since) = (ElectionStage::AskingWitnesses, now.mono);
+            let is_manual = self.manual.is_ready();
+            return self.send_to_data_plane(ToNode::AskWitnesses { is_manual }, out);
+        }
         if let Some(epoch) = self.prepared_epoch() {
             self.election.epoch = epoch;
             self.election.stage = ElectionStage::Saving;
@@ -404,6 +428,33 @@ impl Cluster {
             self.election.due = true;
             self.win(now, self.election.epoch, self.failover_cause(), self.election.votes.len());
         }
+    }
+
+    /// Claims the slots of `primary`, unless this node has stopped being its replica.
+    pub(crate) fn elected_by_witnesses(
+        &mut self,
+        now: Now,
+        primary: NodeId,
+        cause: Option<FailoverCause>,
+    ) {
+        if self.members.me().primary() == Some(primary) {
+            self.take_over_without_votes(now, cause.unwrap_or_else(|| self.failover_cause()));
+        }
+    }
+
+    /// Ends an attempt that the witnesses have not confirmed.
+    pub(crate) fn rejected_by_witnesses(&mut self, now: Now, reason: &str, out: &mut Out) {
+        if self.election.stage == ElectionStage::AskingWitnesses {
+            self.thaw(out);
+            self.log_rejection(reason, out);
+            let pause = RETRY.0 + Span::millis(self.rng.below(RANDOM_DELAY)).0;
+            self.election.stage = ElectionStage::Delayed(now.mono + Span(pause));
+        }
+    }
+
+    fn log_rejection(&mut self, reason: &str, out: &mut Out) {
+        out.log(Level::Warning, format_args!("Currently unable to failover: {reason}."));
+        self.report_abort(reason, out);
     }
 
     fn failover_cause(&self) -> FailoverCause {

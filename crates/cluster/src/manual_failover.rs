@@ -15,7 +15,7 @@
 use crate::announce::Deferred;
 use crate::cluster::Cluster;
 use crate::members::MemberKey;
-use crate::message::{FailoverCause, ToNode};
+use crate::message::{FailoverCause, Lossless, ToNode};
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::{Body, Header, HeartbeatKind, flag, packet_flag};
 
@@ -112,17 +112,23 @@ impl Cluster {
         if (!is_linked || primary.is(flag::FAIL)) && option.is_empty() {
             return Err("Master is down or failed, please use CLUSTER FAILOVER FORCE");
         }
+        if self.data.lossless == Lossless::OutOfSync && !option.is_empty() {
+            return Err(
+                "This replica is not in the shard's in-sync set. LOSSLESS TAKEOVER promotes \
+                        it and discards the writes that it lacks",
+            );
+        }
         self.end_manual(now, out);
         let ready = !option.is_empty();
         let until = now.mono + TIMEOUT;
         self.manual.request =
             Some(FailoverRequest { until, offset: None, ready, asked: ready, epoch: None });
         match option {
-            b"takeover" => {
+            b"takeover" if self.data.lossless == Lossless::Off => {
                 out.log(Level::Notice, format_args!("Taking over the master (user request)."));
-                self.take_over_without_votes(now);
+                self.take_over_without_votes(now, FailoverCause::Takeover);
             }
-            b"force" => {
+            b"force" | b"takeover" => {
                 let text = "Forced failover user request accepted.";
                 out.log(Level::Warning, format_args!("{text}"));
                 self.election.due = true;
@@ -160,7 +166,8 @@ impl Cluster {
     /// would wait for nothing. The timeout restarts at this point.
     pub(crate) fn send_mfstart(&mut self, now: Now, out: &mut Out) {
         let Some((_, primary)) = self.members.my_primary() else { return };
-        let Some(conn) = primary.conn().filter(|_| self.data.linked) else { return };
+        let is_ready = self.data.linked && self.data.lossless != Lossless::OutOfSync;
+        let Some(conn) = primary.conn().filter(|_| is_ready) else { return };
         let kept = self.config_store.durable_epoch;
         let may_ask = |request: &&mut FailoverRequest| {
             !request.asked && request.epoch.is_some_and(|it| it <= kept)

@@ -29,6 +29,12 @@ pub enum ToNode {
         /// The primary's process has exited: answer only once its stream has ended.
         to_the_end: bool,
     },
+    /// In lossless mode, ask the witnesses in place of the voters. Answered by
+    /// [`ToCluster::Elected`] or [`ToCluster::NotElected`].
+    AskWitnesses {
+        /// An operator has requested the failover, so the primary may be working.
+        is_manual: bool,
+    },
     /// The election was not won: resume applying the replication stream.
     Thaw,
     /// Pause all writes, including expiry and replication PINGs, and answer
@@ -122,6 +128,21 @@ pub enum ToCluster {
         data_age_ms: Option<u64>,
         /// Whether this is a replica that cannot serve clients yet.
         loading: bool,
+        /// The node's standing in lossless mode.
+        lossless: Lossless,
+    },
+    /// The witnesses have made this replica its shard's primary, whether or not the control plane
+    /// has asked. It claims the slots without votes.
+    Elected {
+        /// The primary that it replaces.
+        primary: NodeId,
+        /// The cause, unless the control plane has asked.
+        cause: Option<FailoverCause>,
+    },
+    /// The witnesses have not.
+    NotElected {
+        /// Why, for the log and the event history.
+        reason: String,
     },
     /// Follows each [`ToCluster::State`] of a recovering primary.
     Recovery(RecoveryReport),
@@ -188,6 +209,18 @@ pub enum ToCluster {
     },
 }
 
+/// A node's standing in lossless mode.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Lossless {
+    /// Its shard replicates asynchronously.
+    #[default]
+    Off,
+    /// It has every acknowledged write.
+    InSync,
+    /// It may lack some, and cannot be promoted.
+    OutOfSync,
+}
+
 /// How a replica came to replace its primary, for the event history.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Promotion {
@@ -220,6 +253,8 @@ pub enum FailoverCause {
     Takeover,
     /// REPLICAOF NO ONE, outside a cluster.
     Replicaof,
+    /// LOSSLESS TAKEOVER.
+    LosslessTakeover,
 }
 
 impl FailoverCause {
@@ -233,6 +268,7 @@ impl FailoverCause {
             FailoverCause::Force => "force",
             FailoverCause::Takeover => "takeover",
             FailoverCause::Replicaof => "replicaof",
+            FailoverCause::LosslessTakeover => "lossless-takeover",
         }
     }
 }

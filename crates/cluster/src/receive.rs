@@ -158,6 +158,7 @@ impl Cluster {
         member.announced_epoch = header.current_epoch;
         member.boot = header.holdfast.map(|own| own.boot_id);
         member.failover.supports_handoff = has_own_flag(header, own_flag::HANDOFF);
+        member.failover.is_lossless = has_own_flag(header, own_flag::LOSSLESS);
         member.light = header.flags & flag::LIGHT != 0;
         let offset = header.offset;
         // Redis and Valkey send offset 0 while loading.

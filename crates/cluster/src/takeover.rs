@@ -1,4 +1,5 @@
-//! CLUSTER FAILOVER TAKEOVER: a replica replaces its primary without votes.
+//! A replica replaces its primary without votes: by CLUSTER FAILOVER TAKEOVER, or because the
+//! witnesses of a lossless shard have elected it.
 //!
 //! A partitioned replica does not know the newest epoch, nor which slots its shard has given away.
 //! With a new epoch it could take those back from the shard that has their keys. So it first claims
@@ -23,7 +24,7 @@ pub(crate) struct Provisional {
 
 impl Cluster {
     /// Takes the primary's place without asking any other node.
-    pub(crate) fn take_over_without_votes(&mut self, now: Now) {
+    pub(crate) fn take_over_without_votes(&mut self, now: Now, cause: FailoverCause) {
         let new = self.config_store.epochs.current.max(self.members.max_epoch()) + 1;
         self.config_store.epochs.current = new;
         self.election.due = true;
@@ -31,7 +32,7 @@ impl Cluster {
         let accepted = self.members.others().all(|(_, member)| member.failover.supports_handoff);
         let primary = self.members.my_primary().map(|(_, primary)| primary);
         let inherited = primary.filter(|it| accepted && it.slots() > 0).map(Member::config_epoch);
-        self.win(now, inherited.unwrap_or(new), FailoverCause::Takeover, 0);
+        self.win(now, inherited.unwrap_or(new), cause, 0);
         self.members.me_mut().failover.provisional =
             inherited.map(|_| Provisional { since: now.mono, answered: None });
     }

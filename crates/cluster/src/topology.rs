@@ -182,6 +182,8 @@ pub struct Topology {
     pub ok: bool,
     /// This node is a restarted primary whose data may be stale, so no replica may sync from it.
     pub recovering: bool,
+    /// Some primary with slots runs Redis or Valkey, and votes without regard to lossless mode.
+    pub has_foreign_voters: bool,
     /// `cluster_size`: primaries with slots.
     pub size: usize,
     /// Epoch of the last vote.
@@ -201,6 +203,7 @@ impl Topology {
             moving: None,
             ok: false,
             recovering: false,
+            has_foreign_voters: false,
             size: 0,
             last_vote_epoch: 0,
             traffic: BusStats::default(),

@@ -107,6 +107,9 @@ impl Cluster {
         let Some(candidate) = candidate else { return Err("it is a master node".into()) };
         let primary = candidate.primary().and_then(|id| self.members.by_id(id));
         let Some(primary) = primary else { return Err("I don't know its master".into()) };
+        if primary.failover.is_lossless {
+            return Err("its master is in lossless mode, where the witnesses decide".into());
+        }
         let forced = header.packet_flags[0] & packet_flag::FORCE_ACK != 0;
         let gone = header.holdfast.is_some_and(|own| own.flags & own_flag::GONE != 0);
         // If the primary is this node and it is recovering, there is no lease to wait for.

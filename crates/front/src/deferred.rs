@@ -1,7 +1,7 @@
 //! Deferred replies, and disconnection of clients by the server.
 
 use crate::session::{Awaited, Replies, Sessions};
-use machine::{Action, ConnId, Out, OutputBarrier};
+use machine::{Action, ConnId, Out};
 
 impl Sessions {
     /// Sends a deferred reply, if the client is still connected and wants replies, and ends its
@@ -10,11 +10,8 @@ impl Sessions {
         if self.wants_reply(conn) {
             // The reply may reflect writes that are not durable yet.
             let written = self.get(conn).map(|session| session.written).unwrap_or_default();
-            if written.batch > 0 {
-                out.gate(conn, OutputBarrier::Offset(written.batch));
-            }
-            if written.commit > out.opened().replicated {
-                out.gate(conn, OutputBarrier::Replicated(written.commit));
+            for barrier in written.barriers(0, out.opened()).into_iter().flatten() {
+                out.gate(conn, barrier);
             }
             out.queue(conn, reply);
         }

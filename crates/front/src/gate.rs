@@ -40,6 +40,8 @@ pub const HEALTHY: u32 = 1 << 13;
 pub const RESTRICTED: u32 = 1 << 14;
 /// May read keys that its arguments do not name (SORT): a restricted user takes the slow path.
 pub const PATTERNS: u32 = 1 << 15;
+/// Reads or writes the dataset, which a lossless primary may do only under its lease.
+pub const DATA: u32 = 1 << 16;
 /// Demanded by every command: closed when a session needs the slow path in any case.
 pub const ALL: u32 = 1 << 31;
 
@@ -80,9 +82,11 @@ pub fn demands(spec: &Command) -> u32 {
         (has(flag::PROTECTED), PROTECTED),
         (matches!(spec.id, Ping), HEALTHY),
         (matches!(spec.id, CommandId::Sort | CommandId::SortRo), PATTERNS),
+        (has(flag::WRITE) || has(flag::READONLY) && spec.id != CommandId::Lolwut, DATA),
+        (matches!(spec.id, Eval | Evalsha | Fcall), DATA),
         (true, ALL),
     ];
-    use CommandId::{Discard, Exec, Multi, Ping, Quit, Reset, Watch};
+    use CommandId::{Discard, Eval, Evalsha, Exec, Fcall, Multi, Ping, Quit, Reset, Watch};
     rules.into_iter().filter(|(applies, _)| *applies).fold(0, |word, (_, bit)| word | bit)
 }
 

@@ -325,7 +325,7 @@ impl Subscriptions {
         &mut self,
         sessions: &Sessions,
         mut own: Option<(u64, &mut Vec<u8>)>,
-        (gate, limit): (Option<OutputBarrier>, u64),
+        (barriers, limit): (&[Option<OutputBarrier>], u64),
         out: &mut Out,
     ) -> Vec<ConnId> {
         let mut full = Vec::new();
@@ -345,8 +345,8 @@ impl Subscriptions {
                         continue;
                     }
                     let Some(conn) = sessions.conn(*id) else { continue };
-                    if let Some(gate) = gate.filter(|_| of_data) {
-                        out.gate(conn, gate);
+                    for barrier in barriers.iter().flatten().filter(|_| of_data) {
+                        out.gate(conn, *barrier);
                     }
                     match &shared {
                         Some(shared) => out.queue_shared(conn, Arc::clone(shared), 0..shared.len()),

@@ -6,7 +6,7 @@ use crate::pubsub::Subscribed;
 use crate::tracking::{TrackingMode, TrackingState};
 use crate::transaction::Transaction;
 use core::net::SocketAddr;
-use machine::{ConnId, Instant, Peer};
+use machine::{ConnId, Instant, OpenBarriers, OutputBarrier, Peer};
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::ops::RangeInclusive;
@@ -86,6 +86,12 @@ pub enum Awaited {
     Elements,
     /// EVAL or FCALL: the yielded script ends.
     Script,
+    /// Fewer replies are held for a commit in lossless mode.
+    HeldReplies,
+    /// The witnesses have decided an election or a change of lossless mode.
+    Witnesses,
+    /// This process, as a witness, has read or saved its file.
+    WitnessFile,
 }
 
 /// The progress that replicas and the AOF must reach to cover a session's last write.
@@ -95,15 +101,31 @@ pub struct LastWrite {
     pub offset: Option<u64>,
     /// The AOF batch that its replies wait for, which also covers the data it has read.
     pub batch: u64,
-    /// The commit that its replies wait for during a slot migration: see `Gate::Replicated`.
+    /// The commit that its replies wait for during a slot migration: see
+    /// [`OutputBarrier::Replicated`].
     pub commit: u64,
+    /// The batch that its replies wait for in lossless mode, which also covers what it has read.
+    pub lossless: u64,
+}
+
+impl LastWrite {
+    /// The barriers that a reply has to wait behind. `released` is the last AOF batch whose replies
+    /// may be sent.
+    #[inline]
+    pub fn barriers(self, released: u64, opened: OpenBarriers) -> [Option<OutputBarrier>; 3] {
+        [
+            (self.batch > released).then_some(OutputBarrier::Offset(self.batch)),
+            (self.commit > opened.replicated).then_some(OutputBarrier::Replicated(self.commit)),
+            (self.lossless > opened.committed).then_some(OutputBarrier::Committed(self.lossless)),
+        ]
+    }
 }
 
 /// The set of things that a session waits for. It resumes only when the set is empty, so each wait
 /// can be ended independently.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Waiting {
-    awaited: u16,
+    awaited: u32,
     /// The size of the stored request that runs when the wait ends.
     kept: Kept,
 }
@@ -112,7 +134,7 @@ pub struct Waiting {
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 struct Kept {
     /// The wait that it belongs to.
-    awaited: u16,
+    awaited: u32,
     args: usize,
     bytes: usize,
 }

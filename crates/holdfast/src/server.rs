@@ -229,6 +229,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     }
     acl_file::load(&mut config).inspect_err(warn)?;
     config::cluster::check_ports(&config).map_err(String::from).inspect_err(warn)?;
+    config.lossless.check().map_err(String::from).inspect_err(warn)?;
     let (tls, certificates) = tls::load(&config).inspect_err(warn)?;
     let mut data = DataFiles::hold(&mut config, &mut log()?).inspect_err(warn)?;
     let _pid_file = PidFile::write(&config).inspect_err(warn);

@@ -295,11 +295,12 @@ impl Protocol {
         event
     }
 
-    /// The longest time that may pass between calls of [`Protocol::advance`].
-    pub fn poll_period(&self, facts: &Facts<'_>) -> Span {
+    /// The longest time that may pass between calls of [`Protocol::advance`]. `is_waiting`: writes
+    /// are paused, or replies are held.
+    pub fn poll_period(&self, is_waiting: bool) -> Span {
         match self.activity {
             Activity::Electing(_) => Span::millis(5),
-            Activity::Leading(_) if facts.is_paused || facts.has_held_replies => Span::millis(10),
+            Activity::Leading(_) if is_waiting => Span::millis(10),
             Activity::Leading(_) => Span::millis(100),
             Activity::Watching => self.poll.min(Span::millis(100)),
         }

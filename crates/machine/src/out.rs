@@ -189,6 +189,22 @@ impl Out {
         self.opened.replicated = self.opened.replicated.max(number);
     }
 
+    /// Holds back what is already queued for `conn`, and whatever follows, until `gate` opens.
+    pub fn gate_queued(&mut self, conn: ConnId, gate: OutputBarrier) {
+        self.output(conn).gate_queued(gate);
+    }
+
+    /// Opens every [`OutputBarrier::Committed`] up to `number`.
+    pub fn committed(&mut self, number: u64) {
+        self.opened.committed = self.opened.committed.max(number);
+    }
+
+    /// Whether output for `conn` waits behind an [`OutputBarrier::Committed`].
+    pub fn awaits_commit(&self, conn: ConnId) -> bool {
+        let output = self.outputs.get(conn.0 as usize);
+        output.is_some_and(|output| output.awaits_commit(self.opened.committed))
+    }
+
     /// Bytes queued for `conn` and not yet written.
     pub fn queued(&self, conn: ConnId) -> usize {
         self.outputs.get(conn.0 as usize).map_or(0, Output::queued)

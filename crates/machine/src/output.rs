@@ -13,15 +13,31 @@ pub enum OutputBarrier {
     Offset(u64),
     /// The machine has called [`Out::replicated`](crate::Out::replicated) with at least this.
     Replicated(u64),
+    /// The machine has called [`Out::committed`](crate::Out::committed) with at least this.
+    Committed(u64),
 }
 
 /// The values up to which numbered barriers are open.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct OpenBarriers {
-    /// For [`Gate::Offset`].
+    /// For [`OutputBarrier::Offset`].
     pub offset: u64,
-    /// For [`Gate::Replicated`].
+    /// For [`OutputBarrier::Replicated`].
     pub replicated: u64,
+    /// For [`OutputBarrier::Committed`].
+    pub committed: u64,
+}
+
+impl OpenBarriers {
+    /// Whether a barrier is open. `is_done` tells whether a file operation has succeeded.
+    pub fn include(self, barrier: OutputBarrier, is_done: impl Fn(Ticket) -> bool) -> bool {
+        match barrier {
+            OutputBarrier::Ticket(ticket) => is_done(ticket),
+            OutputBarrier::Offset(offset) => offset <= self.offset,
+            OutputBarrier::Replicated(number) => number <= self.replicated,
+            OutputBarrier::Committed(number) => number <= self.committed,
+        }
+    }
 }
 
 enum Segment {
@@ -114,6 +130,17 @@ impl Output {
     pub(crate) fn gate(&mut self, gate: OutputBarrier) {
         self.close_tail();
         self.segments.push_back(Segment::Gate(gate));
+    }
+
+    pub(crate) fn gate_queued(&mut self, gate: OutputBarrier) {
+        self.close_tail();
+        self.segments.push_front(Segment::Gate(gate));
+    }
+
+    /// Whether output waits for an [`OutputBarrier::Committed`] above `committed`.
+    pub(crate) fn awaits_commit(&self, committed: u64) -> bool {
+        let is_closed = |segment: &Segment| matches!(segment, Segment::Gate(OutputBarrier::Committed(number)) if *number > committed);
+        self.segments.iter().any(is_closed)
     }
 
     fn close_tail(&mut self) {
@@ -308,6 +335,18 @@ mod tests {
         assert!(!output.open_gates(|g| g == OutputBarrier::Offset(6)));
         assert_eq!(text(&output), b"");
         assert!(output.open_gates(|g| g == OutputBarrier::Offset(7)));
+        assert_eq!(text(&output), b"held");
+    }
+
+    #[test]
+    fn a_barrier_in_front_holds_back_partly_written_output() {
+        let (mut output, mut pool) = (Output::default(), vec![]);
+        own(&mut output, b"sent|held");
+        output.advance(5, &mut pool);
+        output.gate_queued(OutputBarrier::Committed(3));
+        assert!(output.awaits_commit(2) && !output.awaits_commit(3));
+        assert_eq!(text(&output), b"");
+        assert!(output.open_gates(|_| true));
         assert_eq!(text(&output), b"held");
     }
 }

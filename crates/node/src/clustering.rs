@@ -20,6 +20,7 @@ pub(crate) mod topology_replies;
 pub(crate) use args::{
     assigned_slot, continues_setslot_run, is_change, parse_slot, slot_number, without_timeout,
 };
+pub(crate) use commits::InSyncSet;
 pub(crate) use redirect::{RouteContext, RouteError, common_slot};
 pub(crate) use slot_notes::ReplicationContext;
 pub(crate) use takeover::takeover_request;
@@ -49,8 +50,7 @@ pub(crate) struct ClusterState {
     lease: Lease,
     /// Slots whose requests need no further routing checks; see [`ClusterState::is_plain`].
     fast_slots: SlotSet,
-    /// Whether this node serves any slots.
-    serves: bool,
+    serves: Service,
     /// CLUSTER commands that the control plane is processing, in order for each client.
     pending_commands: Vec<PendingCommand>,
     numbers: u64,
@@ -69,6 +69,15 @@ pub(crate) struct ClusterState {
     proxy: Option<ProxyFeed>,
 }
 
+/// This node's share of the slots.
+#[derive(Default)]
+struct Service {
+    /// It serves some.
+    is_on: bool,
+    /// It owns or imports some, even if the cluster is down.
+    has_slots: bool,
+}
+
 impl ClusterState {
     /// Creates the state, without a topology, for the control plane at `address`.
     pub(crate) fn new(address: Address, proxy: Option<Address>) -> Self {
@@ -77,7 +86,7 @@ impl ClusterState {
             topology: None,
             lease: Lease::default(),
             fast_slots: SlotSet::default(),
-            serves: false,
+            serves: Service::default(),
             pending_commands: Vec::new(),
             numbers: 0,
             notes: Vec::new(),
@@ -140,22 +149,29 @@ impl ClusterState {
     /// Installs a new topology. Returns whether this node served slots before, and whether it does
     /// now.
     pub(crate) fn set_topology(&mut self, topology: Arc<Topology>) -> (bool, bool) {
-        let before = self.serves;
+        let before = self.serves.is_on;
         let same = |old: &Arc<Topology>| {
             Arc::ptr_eq(&old.owners, &topology.owners)
                 && (old.ok, &old.moving) == (topology.ok, &topology.moving)
         };
         if !self.topology.as_ref().is_some_and(same) {
             self.fast_slots = topology.stable_slots();
-            self.serves = topology.serves();
+            let imports = topology.moving.as_ref().is_some_and(|it| !it.from.is_empty());
+            let has_slots = imports || topology.owners.contains(&0);
+            self.serves = Service { is_on: topology.serves(), has_slots };
         }
         self.topology = Some(topology);
-        (before, self.serves)
+        (before, self.serves.is_on)
     }
 
     /// Whether this node owns any slots, even if the cluster is down.
     pub(crate) fn owns_slots(&self) -> bool {
         self.topology.as_ref().is_some_and(|it| !it.ranges(it.me().id).is_empty())
+    }
+
+    /// Whether this node owns or imports any slots.
+    pub(crate) fn holds_slots(&self) -> bool {
+        self.serves.has_slots
     }
 
     /// Whether this node holds a valid write lease.
@@ -166,12 +182,12 @@ impl ClusterState {
 
     /// Whether this node serves slots and has no lease to write to them.
     pub(crate) fn lacks_lease(&self, now: Instant) -> bool {
-        self.serves && !self.is_leased(now)
+        self.serves.is_on && !self.is_leased(now)
     }
 
     /// Installs a new lease. Returns whether this node was serving slots under a valid one.
     pub(crate) fn set_lease(&mut self, lease: Lease, now: Instant) -> bool {
-        let served = self.lease.allows(now) && self.serves;
+        let served = self.lease.allows(now) && self.serves.is_on;
         self.lease = lease;
         served
     }
@@ -210,6 +226,11 @@ impl ClusterState {
     /// The commit for what has been written so far.
     pub(crate) fn request_commit(&mut self) -> u64 {
         self.commits.request()
+    }
+
+    /// Whether a commit is pending.
+    pub(crate) fn awaits_commit(&self) -> bool {
+        !self.commits.is_idle()
     }
 
     /// MIGRATE has deleted keys; returns the commit for that.

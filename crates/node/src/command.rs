@@ -11,6 +11,7 @@ mod function;
 mod info;
 mod latency;
 mod lolwut;
+mod lossless;
 mod memory;
 mod migrate;
 mod persistence;
@@ -25,6 +26,7 @@ pub(crate) use pubsub::is_subscription;
 use crate::config::Extent;
 use crate::node::Node;
 use crate::request::RequestContext;
+use ::lossless::is_witness_request;
 use front::Session;
 use machine::{Action, Out, TurnStats};
 use store::events::Event;
@@ -114,7 +116,12 @@ impl Node {
                 cx.stamp = self.config.stamp(cx.now);
             }
             CommandId::ConfigRewrite => self.config_rewrite(Extent::Set, session, cx),
+            CommandId::Replconf if is_witness_request(args) => {
+                self.witness_request(args, session, cx)
+            }
             CommandId::Replconf => self.replconf(args, session, cx),
+            CommandId::LosslessTakeover => self.lossless_takeover(session, cx),
+            CommandId::LosslessForget => self.lossless_forget(session, cx),
             CommandId::Psync => self.psync(args, session, cx),
             CommandId::Sync => self.sync(session, cx),
             CommandId::Failover => self.failover(&args[1..], session, cx),

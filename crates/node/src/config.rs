@@ -8,6 +8,7 @@ mod derived;
 mod field;
 mod hint;
 mod kind;
+mod lossless;
 mod notifications;
 #[macro_use]
 mod directive;
@@ -24,6 +25,7 @@ mod users;
 mod validators;
 mod warnings;
 
+pub use self::lossless::Lossless;
 pub(crate) use derived::{Change, ConfigSet};
 pub use directive::{Access, Directive, Support};
 pub use directives::GROUPS;
@@ -75,12 +77,10 @@ pub struct Config {
     pub cluster: cluster::Cluster,
     /// Replication.
     pub repl: Repl,
-    /// `replica-read-only`.
-    pub replica_read_only: bool,
-    /// `replica-serve-stale-data`.
-    pub replica_serve_stale_data: bool,
-    /// `replica-accept-empty-primary`, which only Holdfast has.
-    pub replica_accept_empty_primary: bool,
+    /// How a replica treats its clients and its primary.
+    pub replica: ReplicaPolicy,
+    /// Lossless mode.
+    pub lossless: Lossless,
     /// `repl-timeout`, in seconds.
     pub repl_timeout: u64,
     /// `repl-ping-replica-period`, in seconds.
@@ -97,6 +97,17 @@ pub struct Config {
     pub process: Process,
     /// The non-default values of directives that have no effect.
     pub inactive: BTreeMap<&'static str, Vec<u8>>,
+}
+
+/// The directives that apply only on a replica.
+#[derive(Clone, Copy, Debug)]
+pub struct ReplicaPolicy {
+    /// `replica-read-only`.
+    pub read_only: bool,
+    /// `replica-serve-stale-data`.
+    pub serve_stale_data: bool,
+    /// `replica-accept-empty-primary`, which only Holdfast has.
+    pub accept_empty_primary: bool,
 }
 
 /// The credentials that a replica sends to its primary.
@@ -419,9 +430,12 @@ impl Default for Config {
             primary_login: PrimaryLogin::default(),
             cluster: cluster::Cluster::default(),
             repl: Repl::default(),
-            replica_read_only: true,
-            replica_serve_stale_data: true,
-            replica_accept_empty_primary: false,
+            replica: ReplicaPolicy {
+                read_only: true,
+                serve_stale_data: true,
+                accept_empty_primary: false,
+            },
+            lossless: Lossless::default(),
             repl_timeout: 60,
             repl_ping_period: 10,
             repl_backlog_size: 1 << 20,

@@ -85,6 +85,16 @@ impl<'a> FailoverOptions<'a> {
         }
         Ok(request)
     }
+
+    /// Whether the replica at this address may be the target.
+    pub(crate) fn allows(&self, host: &str, port: u16) -> bool {
+        self.target.is_none_or(|target| target == (host.as_bytes(), port.into()))
+    }
+
+    /// Names the target.
+    pub(crate) fn set_target(&mut self, host: &'a str, port: u16) {
+        self.target = Some((host.as_bytes(), port.into()));
+    }
 }
 
 impl Failover {

@@ -23,6 +23,10 @@ pub(crate) enum FileOwner {
     Recovery,
     /// The event history.
     EventLog,
+    /// The state file of lossless mode.
+    Lossless,
+    /// The file of this node as a witness.
+    Witness,
     /// Copies of data that is about to be replaced.
     Rescue,
     /// The empty RDB file after FLUSHALL.
@@ -54,6 +58,8 @@ impl FileOwner {
             Aof,
             Recovery,
             EventLog,
+            Lossless,
+            Witness,
             Rescue,
             EmptyDump,
             Snapshot,

@@ -18,6 +18,7 @@ mod full_sync;
 mod history;
 mod hooks;
 mod loading;
+mod lossless;
 mod notifications;
 pub(crate) mod primary_link;
 mod reconfigure;

@@ -10,6 +10,7 @@ use crate::debug_switches::DebugSwitches;
 use crate::failover::Failover;
 use crate::file_owner::FileOwner;
 use crate::listeners::Listeners;
+use crate::lossless_mode::{HeldReplies, LosslessMode};
 use crate::memory::{Memory, OomScore};
 use crate::migrate::Migrations;
 use crate::persistence::{FileIds, Persistence};
@@ -27,6 +28,7 @@ use front::acl::AclState;
 use front::event_log::EventLog;
 use front::tls::Certificates;
 use front::{Sessions, Subscriptions, Tracking, gate};
+use lossless::WitnessService;
 use machine::{
     Action, Address, CloseReason, ConnId, Detail, Event, FileError, FileOutput, Instant, Level,
     Machine, Now, Out, ProcessMetrics, Span, Status, Ticket, TlsInfo,
@@ -118,6 +120,9 @@ pub struct Node {
     pub(crate) rescue: SafetyCopy,
     pub(crate) migrations: Migrations,
     pub(crate) event_log: EventLog,
+    pub(crate) lossless: LosslessMode,
+    pub(crate) held: HeldReplies,
+    pub(crate) witness: WitnessService,
     /// In cluster mode only.
     pub(crate) clustering: Option<ClusterState>,
 }
@@ -130,6 +135,12 @@ fn seed(run_id: &str) -> u64 {
     run_id.bytes().fold(0, |seed: u64, byte| seed.rotate_left(5) ^ u64::from(byte))
 }
 
+fn new_witness(config: &Config, file: machine::FileId, seed: u64) -> WitnessService {
+    let path = config.pinned_path(&WitnessService::file_name(config.main_port()));
+    let submit = |op, out: &mut Out| FileOwner::Witness.submit(op, out);
+    WitnessService::new(path, (file, submit), machine::Rng::new(!seed).next_u64())
+}
+
 impl Node {
     /// Creates a node that has not started yet.
     pub fn new(setup: Setup) -> Self {
@@ -139,6 +150,8 @@ impl Node {
         let seed = seed(&setup.run_id);
         let (mut random, frequency) = (Random::new(seed), LfuPolicy::new(!seed));
         let stream = ReplicationStream::new(new_id(&mut random));
+        let mut file_ids = FileIds::default();
+        let witness = new_witness(&setup.config, file_ids.next(), seed);
         Node {
             config: setup.config,
             run_id: setup.run_id,
@@ -176,7 +189,7 @@ impl Node {
             oom: OomScore::default(),
             snapshot: Snapshot::default(),
             files: Persistence::default(),
-            file_ids: FileIds::default(),
+            file_ids,
             shutdown: Shutdown::default(),
             stream,
             replica_links: ReplicaLinks::default(),
@@ -186,6 +199,9 @@ impl Node {
             rescue: SafetyCopy::default(),
             migrations: Migrations::default(),
             event_log: EventLog::default(),
+            lossless: LosslessMode::new(seed.rotate_left(17)),
+            held: HeldReplies::default(),
+            witness,
             clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),
         }
     }
@@ -212,6 +228,7 @@ impl Node {
         self.certificates.log_warnings(now, out);
         self.recovery.begin(self.file_ids.next(), &self.config, out);
         self.open_history(out);
+        self.lossless.begin(self.file_ids.next(), &self.config, out);
         self.load_saved(now, out);
         if let Some((host, port)) = self.config.replicaof.clone().rsplit_once(' ') {
             let target = Target { host: host.into(), port: port.parse().unwrap_or(0) };
@@ -267,6 +284,7 @@ impl Node {
 
     fn turn_end(&mut self, units: u32, now: Now, out: &mut Out) {
         self.current_client = 0;
+        self.advance_lossless(now, out);
         self.finish_migrations(now, out);
         if self.advance_script(now, out) {
             return self.busy_turn_end(units, now, out);
@@ -299,17 +317,24 @@ impl Node {
         }
         self.send_push_messages(out);
         self.write_aof(now, out);
+        self.release_replies(now, out);
         self.emit_stream(now, out);
         self.check_failover(now, out);
         self.check_shutdown(now, out);
         if self.config.repl.min_replicas > 0 {
-            self.replica_links.count_good(&self.config.repl, now.mono);
+            self.count_good_replicas(now);
         }
         self.replica_links.log_shortage(!self.primary_link.is_replica(), &self.config.repl, out);
         if self.clustering.as_mut().is_some_and(ClusterState::take_report_due) {
             self.report_replication_state(now, out);
         }
         self.memory.free(&mut self.data.keyspace, out);
+    }
+
+    /// Recounts the replicas for `min-replicas-to-write`. In lossless mode only in-sync ones count.
+    pub(crate) fn count_good_replicas(&mut self, now: Now) {
+        let in_sync = self.lossless.tenure().map(|tenure| tenure.responsive_replicas(now.mono));
+        self.replica_links.count_good(&self.config.repl, in_sync, now.mono);
     }
 
     /// Runs the timers that are due.
@@ -334,7 +359,7 @@ impl Node {
         if self.migrations.owns(conn) {
             return self.migrations.closed(conn, &self.data.keyspace, now, out);
         }
-        self.client_closed(conn, now, out);
+        self.client_closed(conn, why, now, out);
     }
 
     /// Recomputes the active admission checks from the node's state, so code that changes the state
@@ -350,6 +375,7 @@ impl Node {
             (false, true) => gate::WRITE,
             (false, false) => 0,
         };
+        let unleased = self.update_lossless_gate();
         let paused = self.pause.is_on();
         let special = paused || self.migrations.may_delay() || !self.monitors.is_empty();
         let special = special
@@ -362,12 +388,13 @@ impl Node {
         self.active_gates = protected
             | self.loading_gates()
             | unsound
+            | unleased
             | self.role_gates()
             | self.memory_gate()
             | special;
         if replica {
             // Only for the AOF: a replica's own writes are not in the replication stream.
-            self.data.effects.record(!self.config.replica_read_only && self.config.aof.on);
+            self.data.effects.record(!self.config.replica.read_only && self.config.aof.on);
         }
         let hides = self.pause.stops_stream() || replica || self.is_importing();
         self.data.expired = if hides { Expired::Hide } else { Expired::Delete };
@@ -402,8 +429,8 @@ impl Node {
         if !self.primary_link.is_replica() || self.recovery.is_copying() {
             return 0;
         }
-        let readonly = if self.config.replica_read_only { gate::WRITE } else { 0 };
-        let stale = !self.primary_link.is_up() && !self.config.replica_serve_stale_data;
+        let readonly = if self.config.replica.read_only { gate::WRITE } else { 0 };
+        let stale = !self.primary_link.is_up() && !self.config.replica.serve_stale_data;
         let stale = stale || self.stream.has_diverged();
         readonly | if stale { gate::FRESH } else { 0 }
     }
@@ -425,6 +452,8 @@ impl Node {
         self.blocking.mark_timed();
         self.shrink_tables();
         self.replica_links.check(&self.config, &self.sessions, now.mono, out);
+        self.count_good_replicas(now);
+        self.time_out_held_replies(now, out);
         self.check_backlog(now, out);
         self.heartbeat(now);
         self.recovery.allow_retry();
@@ -462,6 +491,8 @@ impl Node {
             FileOwner::Aof => self.on_aof_file_done(ticket, result, now, out),
             FileOwner::Recovery => self.recovery_step(ticket, result, now, out),
             FileOwner::EventLog => self.event_log.file_done(ticket, result, now.mono, out),
+            FileOwner::Lossless => self.state_file_done((ticket, result), now, out),
+            FileOwner::Witness => self.witness_file_done((ticket, result), now, out),
             FileOwner::Rescue => self.rescue.step(ticket, result, out),
             FileOwner::EmptyDump => self.on_empty_dump_done(ticket, result, now, out),
             FileOwner::Snapshot => self.save_step(ticket, result, now, out),
@@ -504,6 +535,7 @@ impl Machine for Node {
                 return self.received(conn, bytes, now, out);
             }
             Event::TurnEnd { units } => self.turn_end(units, now, out),
+            event if self.is_witness_event(&event) => self.on_witness_event(event, now, out),
             Event::Body { conn, body } => self.body(conn, body),
             Event::Accepted { conn, peer, listener } => {
                 self.accepted(conn, peer, listener, now, out)

@@ -112,9 +112,9 @@ impl ReplicaLinks {
         repl.min_replicas > 0 && repl.max_lag > 0 && (self.good as u64) < repl.min_replicas
     }
 
-    /// Recounts the replicas within `min-replicas-max-lag`.
-    pub(crate) fn count_good(&mut self, repl: &Repl, now: Instant) {
-        self.good = self.replicas.count_good(repl.max_lag, now);
+    /// Recounts the replicas within `min-replicas-max-lag`, or takes lossless mode's count.
+    pub(crate) fn count_good(&mut self, repl: &Repl, in_sync: Option<usize>, now: Instant) {
+        self.good = in_sync.unwrap_or_else(|| self.replicas.count_good(repl.max_lag, now));
     }
 
     /// Logs when `min-replicas-to-write` starts or stops rejecting writes.
@@ -280,7 +280,6 @@ impl ReplicaLinks {
             );
             out.close(conn);
         }
-        self.count_good(&config.repl, now);
     }
 
     /// Returns a replica's `host:port` for the log.

@@ -167,15 +167,17 @@ impl Recovery {
         restart::classify(self.mode, self.disk.shutdown(self.loaded), files)
     }
 
-    fn is_unchanged(&self) -> bool {
+    /// Whether the loaded file is as the previous process left it.
+    pub(crate) fn is_unchanged(&self) -> bool {
         self.loaded.is_some_and(|file| self.disk.was_unchanged(file))
     }
 
-    /// The data is loaded, on a primary: decides whether it needs a recovery.
+    /// The data is loaded, on a primary: decides whether it needs a recovery. In lossless mode the
+    /// witnesses decide whose data is current.
     pub(crate) fn classify(
         &mut self,
         stream: &ReplicationStream,
-        has_keys: bool,
+        (has_keys, is_lossless): (bool, bool),
         now: Instant,
         out: &mut Out,
     ) {
@@ -183,6 +185,7 @@ impl Recovery {
         self.roster.update(self.disk.record.replicas.clone(), 0, now);
         self.stage = Stage::Recording;
         match self.start {
+            _ if is_lossless => self.make_authoritative(),
             StartupData::Clean if self.disk.record.monitored && self.mode == Mode::Standalone => {
                 self.candidates = self.disk.record.replica_count;
             }
@@ -249,6 +252,17 @@ impl Recovery {
         }
     }
 
+    /// Ends the recovery because the node is in a lossless shard, and keeps a restart record from
+    /// now on. Returns whether that has changed anything.
+    pub(crate) fn yield_to_witnesses(&mut self) -> bool {
+        let is_active = matches!(self.stage, Stage::Waiting(_) | Stage::Copying(_));
+        if is_active {
+            self.stage = Stage::Recording;
+        }
+        self.make_authoritative();
+        !std::mem::replace(&mut self.disk.wanted, true) || is_active
+    }
+
     /// The operator has determined the data, so no replica holds anything that is missing.
     pub(crate) fn make_authoritative(&mut self) {
         (self.attempt, self.window, self.unrecorded) = (None, None, None);
@@ -293,6 +307,16 @@ impl Recovery {
     /// Whether the previous process was shut down cleanly; unknown without a restart record.
     pub(crate) fn was_shut_down(&self) -> Option<bool> {
         self.disk.was_found().then(|| self.disk.shutdown(None) != Shutdown::Crash)
+    }
+
+    /// What the data was at startup.
+    pub(crate) fn startup_data(&self) -> StartupData {
+        self.start
+    }
+
+    /// The data file that was loaded at startup.
+    pub(crate) fn loaded(&self) -> Option<DataFile> {
+        self.loaded
     }
 
     /// Whether the node keeps a restart record.

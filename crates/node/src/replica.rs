@@ -14,7 +14,9 @@ use crate::config::Config;
 use core::net::IpAddr;
 use divergence::Backoff;
 use machine::{Action, CloseReason, ConnId, Instant, NetError, Out, Span, Token};
-use replication::{AckOffsets, Claim, Link, LinkEvent, LinkOptions, ReplicationId, Target};
+use replication::{
+    AckOffsets, Claim, CopyReport, Link, LinkEvent, LinkOptions, ReplicationId, Target,
+};
 use restart::{Loss, Relation};
 use std::sync::Arc;
 
@@ -108,7 +110,7 @@ impl PrimaryLink {
 
     /// How this replica is related to its primary.
     pub(crate) fn relation(&self, config: &Config) -> Relation {
-        if config.replica_accept_empty_primary {
+        if config.replica.accept_empty_primary {
             Relation::Accepting
         } else if self.link.as_ref().is_some_and(Link::has_synced) {
             Relation::Live
@@ -381,9 +383,9 @@ impl PrimaryLink {
 /// restarted primary is copying lost writes from its replica.
 pub(crate) fn link_options(
     config: &Config,
-    asks: bool,
-    returned: bool,
+    (asks, returned): (bool, bool),
     claim: Option<Claim>,
+    copy: Option<CopyReport>,
 ) -> LinkOptions {
     let some = |bytes: &Vec<u8>| (!bytes.is_empty()).then(|| bytes.clone());
     let announced = config.repl.announce_port;
@@ -393,13 +395,15 @@ pub(crate) fn link_options(
         source: config.repl.source.parse().ok(),
         announce_ip: Some(config.repl.announce_ip.clone()).filter(|ip| !ip.is_empty()),
         user: some(&config.primary_login.user),
-        // A primary often has no `masterauth`. Its replica has just logged in with this password,
-        // and most likely requires the same.
-        password: some(&config.primary_login.password)
-            .or_else(|| some(&config.admission.acl.requirepass().into()).filter(|_| returned)),
+        // A primary often has no `masterauth`, but may have to replicate from its replica after a
+        // restart or in lossless mode. That replica most likely requires the same password.
+        password: some(&config.primary_login.password).or_else(|| {
+            some(&config.admission.acl.requirepass().into()).filter(|_| returned || copy.is_some())
+        }),
         timeout: Span::secs(config.repl_timeout),
         failover: asks,
         recovering: returned,
         claim,
+        copy,
     }
 }

@@ -1,5 +1,6 @@
 //! The offsets that a replica reports with `REPLCONF ACK`.
 
+use crate::copy_report::CopyReport;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use wire::request::encode;
@@ -11,20 +12,24 @@ pub struct AckOffsets {
     pub applied: u64,
     /// The offset fsynced to the AOF, or `None` if there is no valid AOF yet.
     pub fsynced: Option<u64>,
+    /// In lossless mode, the replica's copy.
+    pub copy: Option<CopyReport>,
 }
 
 impl AckOffsets {
     /// Encodes `REPLCONF ACK`. Redis 7.0 and older ignore everything after the first number.
     pub(crate) fn acknowledgement(self) -> Vec<u8> {
         let applied = self.applied.to_string();
-        let mut request = Vec::new();
-        match self.fsynced {
-            None => encode(&["REPLCONF", "ACK", &applied], &mut request),
-            Some(synced) => {
-                let synced = synced.to_string();
-                encode(&["REPLCONF", "ACK", &applied, "FACK", &synced], &mut request);
+        let fsynced = self.fsynced.map(|offset| offset.to_string());
+        let copy = self.copy.map(|copy| copy.to_string());
+        let (mut words, mut count) = (["REPLCONF", "ACK", &applied, "", "", "", ""], 3);
+        for (name, value) in [("FACK", &fsynced), ("COPY", &copy)] {
+            if let Some(value) = value {
+                (words[count], words[count + 1], count) = (name, value, count + 2);
             }
         }
+        let mut request = Vec::new();
+        encode(&words[..count], &mut request);
         request
     }
 }
@@ -39,6 +44,8 @@ pub(crate) struct PendingFack {
     until: Option<u64>,
     /// The fsynced offset last reported.
     last_sent: Option<u64>,
+    /// The copy last reported. The primary's replies wait for each change.
+    last_copy: Option<CopyReport>,
 }
 
 impl PendingFack {
@@ -50,7 +57,9 @@ impl PendingFack {
     /// Whether GETACK is unanswered, or the primary is waiting for fsync progress and there is
     /// some.
     pub(crate) fn is_due(&self, reached: AckOffsets) -> bool {
-        self.asked || self.until.is_some() && reached.fsynced > self.last_sent
+        self.asked
+            || self.until.is_some() && reached.fsynced > self.last_sent
+            || reached.copy != self.last_copy
     }
 
     /// Records that an ACK was sent.
@@ -58,7 +67,7 @@ impl PendingFack {
         if core::mem::take(&mut self.asked) {
             self.until = Some(reached.applied);
         }
-        self.last_sent = reached.fsynced;
+        (self.last_sent, self.last_copy) = (reached.fsynced, reached.copy);
         self.until = self.until.filter(|until| reached.fsynced < Some(*until));
     }
 }
@@ -68,12 +77,12 @@ mod tests {
     use super::*;
 
     fn at(applied: u64, synced: u64) -> AckOffsets {
-        AckOffsets { applied, fsynced: Some(synced) }
+        AckOffsets { applied, fsynced: Some(synced), copy: None }
     }
 
     #[test]
     fn an_ack_has_no_fack_without_an_aof() {
-        let bytes = AckOffsets { applied: 12, fsynced: None }.acknowledgement();
+        let bytes = AckOffsets { applied: 12, ..AckOffsets::default() }.acknowledgement();
         assert_eq!(bytes, b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$2\r\n12\r\n");
         let bytes = at(12, 7).acknowledgement();
         assert!(bytes.ends_with(b"$2\r\n12\r\n$4\r\nFACK\r\n$1\r\n7\r\n"), "{bytes:?}");

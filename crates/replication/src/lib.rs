@@ -15,6 +15,7 @@ extern crate std;
 
 mod ack;
 mod backlog;
+mod copy_report;
 mod data_report;
 mod link;
 mod rdb_framing;
@@ -24,8 +25,9 @@ mod replication_id;
 pub use ack::AckOffsets;
 pub use backlog::{Backlog, BacklogSlice};
 pub use client::Target;
+pub use copy_report::{COPY_LOST, CopyReport};
 pub use data_report::{Claim, loss_error};
-pub use link::{FullResync, Link, LinkEvent, LinkOptions, TransferProgress};
+pub use link::{FullResync, Link, LinkEvent, LinkOptions, ShardReport, TransferProgress};
 pub use replicas::{Handshake, PsyncDecision, ReplconfReply, Replica, ReplicaState, Replicas};
 pub use replication_id::{ReplicationId, ReplicationIds};
 

@@ -11,6 +11,7 @@
 //! the replication stream itself.
 
 use crate::ack::{AckOffsets, PendingFack};
+use crate::copy_report::{COPY_LOST, CopyReport};
 use crate::data_report::{Claim, parse_loss};
 use crate::rdb_framing::{RdbFraming, RdbPart};
 use crate::replication_id::ReplicationId;
@@ -46,6 +47,17 @@ pub struct LinkOptions {
     pub recovering: bool,
     /// What the replica reports about its data.
     pub claim: Option<Claim>,
+    /// Its copy, if it is in lossless mode or configured for it.
+    pub copy: Option<CopyReport>,
+}
+
+/// What the primary has reported about its lossless shard in the last handshake.
+#[derive(Clone, Debug, Default)]
+pub struct ShardReport {
+    /// The reply to `REPLCONF COPY`: its record, or `OK`.
+    pub record: Vec<u8>,
+    /// It has rejected PSYNC with [`COPY_LOST`].
+    pub is_copy_lost: bool,
 }
 
 /// The result of processing input, which the caller must act on.
@@ -126,6 +138,7 @@ pub struct Link {
     retry_delay: Span,
     /// The primary has answered `-LOADING` since it last refused a connection.
     loading: bool,
+    shard: ShardReport,
 }
 
 #[derive(Debug)]
@@ -145,6 +158,7 @@ enum State {
 enum PendingReply {
     Auth,
     Replconf,
+    Copy,
 }
 
 /// The delay between connection attempts.
@@ -167,7 +181,7 @@ const HOLDFAST_MARKER: &[u8] = b"holdfast";
 /// Prefix of the capability that reports the replica's replication ID and offset before PSYNC.
 const OFFSET_CAPA_PREFIX: &str = "at:";
 /// The length limit of a handshake line.
-const LINE_MAX: usize = 1024;
+const LINE_MAX: usize = 16 << 10;
 
 impl Link {
     /// Creates a link to `target` that connects on the next tick. Connect tokens start at `tokens`.
@@ -188,6 +202,7 @@ impl Link {
             decline_delay: RETRY,
             retry_delay: RETRY,
             loading: false,
+            shard: ShardReport::default(),
         }
     }
 
@@ -199,6 +214,11 @@ impl Link {
     /// Returns the primary's address.
     pub fn target(&self) -> &Target {
         &self.target
+    }
+
+    /// What the primary has reported about its lossless shard.
+    pub fn shard(&self) -> &ShardReport {
+        &self.shard
     }
 
     /// The connection, if there is one.
@@ -355,7 +375,7 @@ impl Link {
     pub fn connect_failed(&mut self, token: Token, why: NetError, now: Instant, out: &mut Out) {
         if self.reaching(token).is_some() {
             out.log(Level::Warning, format_args!("Error condition on socket for SYNC: {why}"));
-            self.loading = false;
+            (self.loading, self.shard.is_copy_lost) = (false, false);
             self.schedule_retry(now);
         }
     }
@@ -421,7 +441,7 @@ impl Link {
             self.start_streaming(conn, now);
             self.unseen = Some(now).filter(|_| !self.holdfast);
             // The AOF does not contain this dataset yet.
-            self.acknowledge(AckOffsets { applied: position, fsynced: None }, now, out);
+            self.acknowledge(AckOffsets { applied: position, ..AckOffsets::default() }, now, out);
             out.act(Action::ResumeReads { conn });
         }
     }
@@ -531,6 +551,7 @@ impl Link {
                     format_args!("Master replied to PING, replication can continue..."),
                 );
                 let awaited = send_handshake(conn, options, at, out);
+                self.shard.record.clear();
                 self.state = State::AwaitReplconf { conn, awaited };
                 LinkEvent::Again
             }
@@ -548,7 +569,9 @@ impl Link {
                     out.log(Level::Warning, text);
                 }
                 // An old primary may not know a REPLCONF; it still can replicate.
-                awaited.remove(0);
+                if awaited.remove(0) == PendingReply::Copy {
+                    self.shard.record = line.strip_prefix(b"+").unwrap_or_default().into();
+                }
                 if awaited.is_empty() {
                     send_psync(conn, at, options.failover, out);
                     self.state = State::AwaitPsync(conn);
@@ -572,6 +595,7 @@ impl Link {
         now: Instant,
         out: &mut Out,
     ) -> LinkEvent<'b> {
+        self.shard.is_copy_lost = line.strip_prefix(b"-") == Some(COPY_LOST.as_bytes());
         if let Some(loss) = parse_loss(line) {
             return LinkEvent::Lost(loss);
         }
@@ -671,6 +695,10 @@ fn send_handshake(
     if let Some(claim) = options.claim {
         encode(&["REPLCONF", "capa", &claim.encode()], &mut request);
         awaited.push(PendingReply::Replconf);
+    }
+    if let Some(copy) = options.copy {
+        encode(&["REPLCONF", "copy", &copy.to_string()], &mut request);
+        awaited.push(PendingReply::Copy);
     }
     // Servers ignore capabilities that they do not know.
     let mut words = Vec::from(["REPLCONF", "capa", "eof", "capa", "psync2", "capa", "holdfast"]);

@@ -2,6 +2,7 @@
 //! replication stream to them.
 
 use crate::backlog::{Backlog, BacklogSlice};
+use crate::copy_report::CopyReport;
 use crate::data_report::Claim;
 use crate::replication_id::{ReplicationId, ReplicationIds};
 use alloc::collections::BTreeMap;
@@ -74,6 +75,8 @@ pub struct Handshake {
     pub has_version: bool,
     /// What a Holdfast replica reports about its data; older versions report only `place`.
     pub claim: Option<Claim>,
+    /// Its copy, in lossless mode. Each acknowledgement updates this.
+    pub copy: Option<CopyReport>,
 }
 
 /// The synchronization state of a replica.
@@ -213,6 +216,10 @@ impl Replicas {
                     return Err(format!("ERR Unsupported rdb-filter-only option: {word}"));
                 }
             }
+            b"copy" => {
+                let copy = CopyReport::parse(value).ok_or("ERR syntax error")?;
+                replica.handshake.copy = Some(CopyReport { offset: None, ..copy });
+            }
             b"version" => replica.handshake.has_version = true,
             word => {
                 let word = String::from_utf8_lossy(word);
@@ -222,7 +229,7 @@ impl Replicas {
         Ok(())
     }
 
-    /// Handles `REPLCONF ACK <offset> [FACK <fsynced offset>]`; `words` starts at the first offset.
+    /// Handles `REPLCONF ACK <offset> [FACK <offset>] [COPY <report>]`, from the first offset on.
     fn acknowledge(&mut self, conn: ConnId, words: &[&[u8]], now: Instant) {
         let (Some(replica), Some(position)) =
             (self.by_conn.get_mut(&conn), number::parse_u64(words[0]))
@@ -241,6 +248,13 @@ impl Replicas {
         if replica.stage == ReplicaState::Loading {
             replica.stage = ReplicaState::Online;
             self.joined |= replica.holdfast;
+        }
+        if let [.., b"COPY", report] = words
+            && let Some(copy) = CopyReport::parse(report)
+            && replica.stage == ReplicaState::Online
+        {
+            let known = replica.handshake.copy.and_then(|known| known.node_id);
+            replica.handshake.copy = Some(CopyReport { node_id: copy.node_id.or(known), ..copy });
         }
     }
 

@@ -6,7 +6,7 @@ use front::{
     Awaited, ClientFilter, ClientStats, ClientType, Handled, Mode, Replies, ServerContext, Session,
     Topic, admission, describe, exists,
 };
-use machine::{Action, ConnId, Instant, Now, Out, Peer};
+use machine::{Action, CloseReason, ConnId, Instant, Now, Out, Peer};
 use wire::command::{Command, CommandId};
 use wire::reply::Reply;
 use wire::request::{Batch, Limits, Progress};
@@ -46,7 +46,10 @@ impl Sentinel {
     pub(crate) fn half_closed(&mut self, conn: ConnId, out: &mut Out) {
         match self.sessions.get_mut(conn) {
             Some(session) if session.waiting.is_on() => {}
-            Some(_) => out.close_after_flush(conn),
+            Some(_) => {
+                self.state.witness.closed(conn, CloseReason::Remote);
+                out.close_after_flush(conn);
+            }
             None => out.close(conn),
         }
     }
@@ -165,8 +168,11 @@ impl Sentinel {
     /// The command of a request that the session may run, or the error reply.
     fn admit(&self, args: &[&[u8]], session: &Session) -> Result<&'static Command, String> {
         let admission = &self.server_config.admission;
-        let is_supported =
-            |spec: &Command| exists(spec, Mode::Sentinel) || spec.id == CommandId::Quit;
+        let is_supported = |spec: &Command| match spec.id {
+            CommandId::Quit => true,
+            CommandId::Replconf => lossless::is_witness_request(args),
+            _ => exists(spec, Mode::Sentinel),
+        };
         let spec = admission::resolve(admission.renames.find(args[0]), args, is_supported)?;
         admission.authorize(spec, args, session).map(|()| spec)
     }
@@ -213,6 +219,7 @@ impl Sentinel {
                 self.acl_command(id, args, session, cx)
             }
             CommandId::EventlogGet => self.state.history.log.get(&args[2..], &mut reply),
+            CommandId::Replconf => self.witness_request(args, session, cx),
             CommandId::Role => {
                 reply.array(2);
                 reply.bulk(b"sentinel");
@@ -312,7 +319,7 @@ impl Sentinel {
 
     fn send_to(&mut self, own: Option<(u64, &mut Vec<u8>)>, out: &mut Out) {
         let limit = MAX_OUTPUT as u64;
-        for conn in self.subscriptions.send(&self.sessions, own, (None, limit), out) {
+        for conn in self.subscriptions.send(&self.sessions, own, (&[], limit), out) {
             self.sessions.disconnect(conn, out);
         }
     }

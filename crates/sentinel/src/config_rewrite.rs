@@ -9,6 +9,7 @@ use crate::history::History;
 use crate::sentinel::Sentinel;
 use front::acl::Acl;
 use front::{Awaited, Sessions};
+use lossless::WitnessService;
 use machine::{
     ConnId, FileError, FileErrorKind, FileId, FileOp, FileOutput, Instant, Level, OpenMode, Out,
     Span, Ticket,
@@ -59,10 +60,12 @@ pub(crate) struct StateFile {
     pending_replies: Vec<PendingReply>,
     /// The other state that survives a restart. It has its own file, which no reply waits for.
     pub(crate) history: History,
+    /// The witness of lossless mode, which also has its own file.
+    pub(crate) witness: WitnessService,
 }
 
 impl StateFile {
-    pub(crate) fn new(path: String) -> Self {
+    pub(crate) fn new(path: String, witness: WitnessService) -> Self {
         StateFile {
             path,
             changes: 0,
@@ -75,6 +78,7 @@ impl StateFile {
             retry_at: None,
             pending_replies: Vec::new(),
             history: History::default(),
+            witness,
         }
     }
 

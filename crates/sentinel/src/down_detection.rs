@@ -63,6 +63,8 @@ impl Sentinel {
         }
         let apart = *member != Member::Primary
             && (server.info.link_down > Span(0) || server.role == Role::Primary);
+        // A lossless server may change its own role.
+        let apart = apart || server.info.lossless.is_some();
         let info = match urgent || apart || server.info.dataset.loading {
             true => self.periods.info.min(Span::secs(1)),
             false => self.periods.info,
@@ -107,7 +109,7 @@ impl Sentinel {
         let is_replica = server.role == Role::Replica && !server.info.dataset.loading;
         let strayed = is_replica && now.since(server.role_since) > timeout;
         let rebooted = server.rebooted.is_some_and(|since| now.since(since) > reboot);
-        let is_lost = is_refused || strayed || rebooted;
+        let is_lost = is_refused || strayed || rebooted || server.has_lost_lossless_role(now);
         let is_down = server.link.silence(now) > after || has_ended || is_primary && is_lost;
         if is_down == server.sdown.now.is_some() {
             return;

@@ -126,7 +126,7 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
             && now.since(server.link.last_ok_reply) <= Span(periods.ping.0 * 5)
             && server.info.priority != 0
             && server.refreshed.is_some_and(|at| now.since(at) <= Span(fresh))
-            && server.info.link_down <= cut_off
+            && server.info.lossless.map_or(server.info.link_down <= cut_off, |it| it.is_in_sync)
     };
     // While the primary is up, only a connected replica qualifies.
     let is_good = |server: &Server| is_good(server) && (down.is_some() || server.info.link_up);
@@ -134,7 +134,8 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
     let most = group.replicas.values().filter(|server| is_good(server));
     let most = most.map(|server| server.info.offset).max();
     let is_good = |server: &Server| {
-        is_good(server) && (!server.info.never_synced || Some(server.info.offset) == most)
+        let is_doubtful = server.info.never_synced && server.info.lossless.is_none();
+        is_good(server) && (!is_doubtful || Some(server.info.offset) == most)
     };
     let good = group.replicas.iter().filter(|(_, server)| is_good(server));
     let best = good.min_by_key(|(_, server)| {
@@ -143,6 +144,8 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
         let strayed = server.role == Role::Primary;
         let last_resort = (info.diverged, strayed);
         (
+            // One that the witnesses have already elected, or at least one that they can elect.
+            Reverse(info.lossless.map(|it| it.is_serving)),
             last_resort,
             info.priority,
             Reverse(info.offset),
@@ -216,6 +219,7 @@ impl Sentinel {
             FailoverStage::Promote => self.promote(group, now, out),
             FailoverStage::WaitPromotion => {
                 self.wait_for_manual_failover(group, now, out);
+                self.retry_lossless_promotion(group, now, out);
                 self.abort_on_timeout(group, now, out);
             }
             FailoverStage::Verify => self.verify_promotion(group, now, out),
@@ -261,6 +265,7 @@ impl Sentinel {
             if let Some(attempt) = &mut group.attempt {
                 attempt.lacked_replica = true;
             }
+            group.reinstate_primary(out);
             return self.abort_failover(group, "-failover-abort-no-good-slave", out);
         };
         if let Some(failover) = &mut group.failover {

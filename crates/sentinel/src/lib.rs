@@ -11,6 +11,7 @@
 //! | Monitoring | `link`, `watch` (SDOWN, ODOWN), `learn` (replies), `hello` |
 //! | Failover | `vote`, `failover`, `handover`, `pause`, `old_primary`, `backoff` |
 //! | Clients | `serve`, `commands`, `acl`, `routes` (proxy ports) |
+//! | Lossless mode | `witness`, `lossless_failover` |
 //!
 //! The crate does no I/O and reads no clock: see `machine`.
 #![forbid(unsafe_code)]
@@ -33,6 +34,7 @@ mod identity;
 mod info_command;
 mod instance_fields;
 mod link;
+mod lossless_failover;
 mod manual_failover;
 mod monitor;
 mod old_primary;
@@ -50,6 +52,7 @@ mod status;
 mod timer;
 mod tls;
 mod vote;
+mod witness;
 
 pub use front::event_log::file_name as history_file_name;
 pub use sentinel::{Sentinel, ServerConfig, Setup};

@@ -57,6 +57,10 @@ impl Sentinel {
 
     /// The chosen replica reports that it is a primary.
     pub(crate) fn replica_took_over(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
+        // The witnesses have fenced the old primary, so there is nothing to verify or undo.
+        if group.promoted().is_some_and(|server| server.info.lossless.is_some()) {
+            return self.promoted(group, now, out);
+        }
         let Some(failover) = &mut group.failover else { return };
         if failover.manual == ManualFailover::Drained && pause::may_have_ended(failover.since, now)
         {

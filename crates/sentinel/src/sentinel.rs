@@ -12,6 +12,7 @@ use crate::proxy_routes::Routes;
 use crate::scripts::Scripts;
 use crate::settings::Settings;
 use crate::timer::{TiltChange, Timer};
+use crate::witness::new_witness;
 use core::net::IpAddr;
 use front::acl::AclState;
 use front::{Sessions, Subscriptions};
@@ -96,7 +97,10 @@ impl Sentinel {
     /// Creates a Sentinel. It does nothing until it is started.
     pub fn new(setup: Setup) -> Self {
         Sentinel {
-            state: StateFile::new(setup.server.path.clone()),
+            state: StateFile::new(
+                setup.server.path.clone(),
+                new_witness(&setup.server, setup.seed),
+            ),
             server_config: setup.server,
             settings: setup.settings,
             periods: Periods::default(),
@@ -365,6 +369,7 @@ impl Sentinel {
         } else if let Some(mut session) = self.sessions.close(conn) {
             self.subscriptions.forget(&mut session);
             self.state.forget(conn);
+            self.state.witness.closed(conn, why);
             self.checks.forget(conn);
             self.acl.files.forget(conn);
         }
@@ -413,6 +418,7 @@ impl Machine for Sentinel {
             Event::FileDone { ticket, result } => {
                 self.acl.files.file_done(ticket, &result, out);
                 self.state.history.log.file_done(ticket, &result, mono, out);
+                self.witness_file_done((ticket, &result), mono, out);
                 self.file_done(ticket, result, mono, out);
             }
             Event::Program { ticket, course } => {

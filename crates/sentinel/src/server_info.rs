@@ -30,6 +30,17 @@ pub(crate) struct ServerInfo {
     pub(crate) priority: u32,
     pub(crate) offset: u64,
     pub(crate) announced: bool,
+    /// Present if its shard is in lossless mode.
+    pub(crate) lossless: Option<LosslessInfo>,
+}
+
+/// A server's standing in lossless mode, in which the witnesses decide who may be promoted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct LosslessInfo {
+    /// It has every acknowledged write.
+    pub(crate) is_in_sync: bool,
+    /// The witnesses confirm it as the primary.
+    pub(crate) is_serving: bool,
 }
 
 /// Which data a server has.
@@ -68,6 +79,7 @@ impl Default for ServerInfo {
             priority: 100,
             offset: 0,
             announced: true,
+            lossless: None,
         }
     }
 }
@@ -99,6 +111,8 @@ pub(crate) fn read(text: &str) -> ServerInfo {
                 let began = uptime.is_some_and(|up| report.link_down.0 + Span::secs(1).0 >= up.0);
                 report.never_synced = value.starts_with('-') || began;
             }
+            "lossless_in_sync" => report.lossless.get_or_insert_default().is_in_sync = value == "1",
+            "lossless_serving" => report.lossless.get_or_insert_default().is_serving = value == "1",
             "master_refused" => report.refuses = true,
             "master_failover_state" => report.failing_over = value != "no-failover",
             "loading" => report.dataset.loading = value == "1",

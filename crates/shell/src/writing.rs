@@ -128,11 +128,7 @@ impl<M: Machine> Driver<M> {
         if conn.broken.is_some() {
             output.clear(pool);
         }
-        let is_open = |gate| match gate {
-            OutputBarrier::Ticket(ticket) => !unfinished.contains(&ticket),
-            OutputBarrier::Offset(offset) => offset <= opened.offset,
-            OutputBarrier::Replicated(number) => number <= opened.replicated,
-        };
+        let is_open = |gate| opened.include(gate, |ticket| !unfinished.contains(&ticket));
         let (written, n) = write_out(&mut conn.stream, output, pool, is_open);
         self.metrics.net_output += n as u64;
         match written {

@@ -3,7 +3,7 @@
 use crate::core::Core;
 use crate::network::Packet;
 use crate::process::{Incoming, Process};
-use machine::{CloseReason, ConnId, OutputBarrier};
+use machine::{CloseReason, ConnId};
 
 impl Process {
     /// Writes all new output, marked connections first.
@@ -56,11 +56,7 @@ impl Process {
         if end.failed.is_some() {
             output.clear(pool);
         }
-        output.open_gates(|gate| match gate {
-            OutputBarrier::Ticket(ticket) => !unfinished.contains(&ticket),
-            OutputBarrier::Offset(offset) => offset <= opened.offset,
-            OutputBarrier::Replicated(number) => number <= opened.replicated,
-        });
+        output.open_gates(|gate| opened.include(gate, |ticket| !unfinished.contains(&ticket)));
         let mut bytes = Vec::new();
         for piece in output.writable() {
             let room = end.space - bytes.len();

@@ -86,7 +86,7 @@ pub mod own_flag {
     pub const RECOVERING: u16 = 2;
     /// The sender's data plane is in a long event-loop iteration.
     pub const BUSY: u16 = 4;
-    /// Replies wait for replicas.
+    /// The sender's shard is in lossless mode: its witnesses, not votes, decide a failover.
     pub const LOSSLESS: u16 = 8;
     /// This PONG does not renew a lease: the sender has voted for, or knows of, a newer claim.
     pub const WITHHELD: u16 = 16;

@@ -67,6 +67,7 @@ pub(super) fn is_secret(command: &[Vec<u8>]) -> bool {
         [b"config", b"set"] => lower.iter().skip(2).step_by(2).any(|name| {
             [&b"masterauth"[..], b"masteruser", b"requirepass"].contains(&&name[..])
                 || name.ends_with(b"-pass")
+                || name.ends_with(b"-password")
         }),
         [b"hello", _] => has(&["auth"]),
         [b"migrate", _] => has(&["auth", "auth2"]),

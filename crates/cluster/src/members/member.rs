@@ -98,6 +98,8 @@ pub(crate) struct FailoverState {
     pub(crate) has_conceded: bool,
     /// It says [`HANDOFF`](wire::bus::own_flag::HANDOFF).
     pub(crate) supports_handoff: bool,
+    /// Its shard is in lossless mode, so no replica gets a vote to replace it.
+    pub(crate) is_lossless: bool,
     /// It has announced that it is a replica of this node, and when: see [`crate::stepdown`].
     pub(crate) stepping_down: Option<(NodeId, Instant)>,
 }

@@ -89,7 +89,8 @@ impl Stub {
         }
         let offset = seen.offset;
         let (linked, loading, data_age_ms) = (true, false, seen.endless.or(Some(0)));
-        let state = ToCluster::State { offset, linked, data_age_ms, loading };
+        let state =
+            ToCluster::State { offset, linked, data_age_ms, loading, lossless: Default::default() };
         out.send_message(self.cluster, Box::new(state));
         // It has no replication handshakes to wait for, and nothing to copy.
         out.send_message(
@@ -187,6 +188,7 @@ impl Stub {
             ToNode::ResumeWrites => self.paused = false,
             ToNode::ReportState | ToNode::CopyFromReplica | ToNode::RetryCopies => {}
             ToNode::Forwarded { .. } | ToNode::FailoverAborted { .. } => {}
+            ToNode::AskWitnesses { .. } => panic!("the stub is never in lossless mode"),
             ToNode::Message(message) => seen.messages.push(message),
             ToNode::Note { number, text } => {
                 self.note(&text, &seen);

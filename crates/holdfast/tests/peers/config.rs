@@ -8,10 +8,14 @@ use testkit::{Program, Server, TestDir, holdfast, ports, until};
 use wire::value::Value;
 
 /// The directives that only Holdfast has.
-const OWN: [&str; 6] = [
+const OWN: [&str; 10] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
+    "lossless",
+    "lossless-witness-password",
+    "lossless-witness-user",
+    "lossless-witnesses",
     "metrics-port",
     "rdb-format",
     "replica-accept-empty-primary",

@@ -34,6 +34,8 @@ pub(crate) mod hold {
     pub(crate) const RECONNECT: u8 = 16;
     /// A running script has yielded to the event loop.
     pub(crate) const SCRIPT: u8 = 32;
+    /// This lossless primary is waiting for its lease. Reads wait too.
+    pub(crate) const LOSSLESS: u8 = 64;
 }
 
 impl Pause {
@@ -64,7 +66,7 @@ impl Pause {
 
     /// Whether a yielded script is the only reason for the pause.
     pub(crate) fn is_for_script(&self) -> bool {
-        self.until.is_none() && self.held == hold::SCRIPT
+        self.until.is_none() && self.held & !hold::LOSSLESS == hold::SCRIPT
     }
 
     /// Whether the replication offset must not move, because a failover may be waiting for a
@@ -76,6 +78,11 @@ impl Pause {
     /// Whether a request must wait. `writes` is whether it may write.
     pub(crate) fn delays(&self, writes: bool) -> bool {
         self.is_on() && (writes || self.all || self.held & hold::SCRIPT != 0)
+    }
+
+    /// Whether requests that read data must wait too.
+    pub(crate) fn delays_reads(&self) -> bool {
+        self.held & hold::LOSSLESS != 0
     }
 
     /// Sets or clears an internal reason to pause writes.

@@ -3,7 +3,9 @@
 use wire::command::CommandId;
 
 /// Directives whose values are hidden.
-const SECRET: [&str; 7] = [
+const SECRET: [&str; 9] = [
+    "lossless-witness-password",
+    "lossless-witness-user",
     "masterauth",
     "masteruser",
     "primaryauth",

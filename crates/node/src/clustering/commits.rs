@@ -65,6 +65,16 @@ pub(crate) struct Shard<'n> {
     pub(crate) is_primary: bool,
     pub(crate) lease: Lease,
     pub(crate) node_timeout: Span,
+    /// In lossless mode, this alone decides.
+    pub(crate) in_sync_set: Option<InSyncSet>,
+}
+
+/// The progress of a lossless shard.
+#[derive(Clone, Copy)]
+pub(crate) struct InSyncSet {
+    /// The committed offset, while this node holds the witnesses' lease.
+    pub(crate) committed: Option<u64>,
+    pub(crate) has_replicas: bool,
 }
 
 impl Commits {
@@ -102,6 +112,9 @@ impl Commits {
         let committed = Outcome::Committed { replicated: copies > 0 };
         let outcome = if !shard.is_primary {
             Outcome::Failed
+        } else if let Some(set) = shard.in_sync_set {
+            set.committed.filter(|committed| *committed >= offset)?;
+            Outcome::Committed { replicated: set.has_replicas }
         } else if missing <= self.left_behind && awaited.all(|acked| *acked >= offset) {
             committed
         } else if waited < MIN_WAIT {
@@ -144,7 +157,14 @@ mod tests {
     fn shard(acknowledged: &[u64], lease_until: u64) -> Shard<'_> {
         let lease = Lease(Some(at(lease_until)));
         let node_timeout = Span::secs(15);
-        Shard { acknowledged, expected: acknowledged.len(), is_primary: true, lease, node_timeout }
+        Shard {
+            acknowledged,
+            expected: acknowledged.len(),
+            is_primary: true,
+            lease,
+            node_timeout,
+            in_sync_set: None,
+        }
     }
 
     fn started(commits: &mut Commits, offset: u64, seconds: u64) -> u64 {

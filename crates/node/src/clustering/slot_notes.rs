@@ -4,7 +4,7 @@
 //! A replica that comes online is sent all open slots, because it may have missed earlier notes.
 
 use super::ClusterState;
-use super::commits::{Outcome, Shard};
+use super::commits::{InSyncSet, Outcome, Shard};
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
 use cluster::message::ToCluster;
@@ -33,6 +33,8 @@ pub(crate) struct ReplicationContext<'n> {
     /// A pause is on, during which the replication offset must not move.
     pub(crate) paused: bool,
     pub(crate) node_timeout: Span,
+    /// Present in lossless mode.
+    pub(crate) in_sync_set: Option<InSyncSet>,
 }
 
 impl ReplicationContext<'_> {
@@ -88,6 +90,7 @@ impl ClusterState {
             is_primary: !to.replica,
             lease: self.lease,
             node_timeout: to.node_timeout,
+            in_sync_set: to.in_sync_set,
         };
         let left_behind = self.commits.left_behind();
         while let Some((commit, outcome)) = self.commits.next_outcome(&shard, now) {

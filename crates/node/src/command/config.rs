@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use wire::reply::Reply;
 
 /// The directives that cannot change while loading.
-const FIXED_WHILE_LOADING: [&str; 3] = ["appendonly", "dir", "repl-diskless-load"];
+const FIXED_WHILE_LOADING: [&str; 5] =
+    ["appendonly", "dir", "lossless", "lossless-witnesses", "repl-diskless-load"];
 
 const FAILED: &str = "ERR CONFIG SET failed (possibly related to argument";
 /// The prefix of the error for `dir`. The cause is appended.
@@ -67,7 +68,13 @@ impl Node {
             let name = changes[0].0.name;
             return reply.error(&format!("{FAILED} '{name}') - {why}"));
         }
-        self.start_config_set(config, changes, session, cx);
+        let is_mode = |name: &&str| matches!(*name, "lossless" | "lossless-witnesses");
+        let Some(name) = changes.iter().map(|(directive, _)| directive.name).find(is_mode) else {
+            return self.start_config_set(config, changes, session, cx);
+        };
+        if let Err(why) = self.set_lossless((config, &changes), session, cx) {
+            Reply::new(cx.buffer, session.protocol).error(&format!("{FAILED} '{name}') - {why}"));
+        }
     }
 
     /// Applies validated changes, or starts the first step that they must wait for.

@@ -115,7 +115,8 @@ impl Node {
         let batch =
             if self.files.aof().is_on() { self.files.aof_mut().record_write(None) } else { 0 };
         let commit = self.clustering.as_mut().map_or(0, ClusterState::keys_migrated);
-        let written = LastWrite { offset: Some(self.stream.end()), batch, commit };
+        let lossless = self.held.record_change();
+        let written = LastWrite { offset: Some(self.stream.end()), batch, commit, lossless };
         if let Some(session) = requester.and_then(|requester| self.sessions.get_mut(requester)) {
             session.written = written;
             if let Some(clustering) = &mut self.clustering {

@@ -76,10 +76,11 @@ impl Node {
     #[cold]
     pub(crate) fn send_messages(&mut self, own: Option<(&Session, &mut Vec<u8>)>, out: &mut Out) {
         let limit = self.config.clients.output.pubsub.hard;
-        // Keyspace notifications wait until the write is on disk.
-        let gate = self.files.aof().unsynced_batch(&self.stream).map(OutputBarrier::Offset);
+        // Keyspace notifications wait until the write is on disk, and committed.
+        let synced = self.files.aof().unsynced_batch(&self.stream).map(OutputBarrier::Offset);
+        let barriers = [synced, self.held.barrier()];
         let own = own.map(|(session, buffer)| (session.id, buffer));
-        for conn in self.subscriptions.send(&self.sessions, own, (gate, limit), out) {
+        for conn in self.subscriptions.send(&self.sessions, own, (&barriers, limit), out) {
             self.check_output(conn, out);
         }
     }

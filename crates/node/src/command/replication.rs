@@ -1,13 +1,17 @@
 //! REPLICAOF, FAILOVER, REPLCONF, PSYNC, SYNC, ROLE and the replication section of INFO.
 
+use crate::blocked::DelayedRequest;
+use crate::lossless_mode::{Answer, Goal};
 use crate::node::Node;
 use crate::recovery::REFUSAL_HINT;
 use crate::request::RequestContext;
 use cluster::message::FailoverCause;
-use front::Session;
+use front::{Awaited, Requests, Session};
+use lossless::Motive;
 use machine::{Action, Level, Now};
 use replication::{Link, PsyncDecision, ReplconfReply, ReplicationId, Target};
 use std::fmt::{Display, Write};
+use wire::command::{self, CommandId};
 use wire::number;
 use wire::reply::Reply;
 
@@ -17,7 +21,7 @@ impl Node {
     pub(super) fn replicaof(
         &mut self,
         args: &[&[u8]],
-        session: &Session,
+        session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
@@ -28,7 +32,11 @@ impl Node {
             return reply.error("ERR REPLICAOF not allowed while failing over.");
         }
         if args[1].eq_ignore_ascii_case(b"no") && args[2].eq_ignore_ascii_case(b"one") {
+            if self.needs_election() {
+                return self.request_election(session, cx);
+            }
             reply.ok();
+            self.lossless.upstream_mut().return_to.clear();
             self.record_requested_promotion(FailoverCause::Replicaof, cx.now);
             return self.promote("user request", cx.now, cx.out);
         }
@@ -46,6 +54,15 @@ impl Node {
                 ),
             );
             return reply.simple("OK Already connected to specified master");
+        }
+        if self.is_acting_primary() && self.lossless.tenure().is_some() && !self.is_sole_and_empty()
+        {
+            let result = self.fail_over_to(&target, cx);
+            let mut reply = Reply::new(cx.buffer, session.protocol);
+            return match result {
+                Ok(()) => reply.ok(),
+                Err(why) => reply.error(why),
+            };
         }
         reply.ok();
         self.replicate_from(target, cx.now, cx.out);
@@ -69,11 +86,11 @@ impl Node {
     /// PSYNC FAILOVER: promotes this replica at its primary's request.
     fn psync_failover(
         &mut self,
-        id: &[u8],
-        session: &Session,
+        args: &[&[u8]],
+        session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) -> Result<(), &'static str> {
-        let id = String::from_utf8_lossy(id).into_owned();
+        let id = String::from_utf8_lossy(args[1]).into_owned();
         cx.out.log(Level::Warning, format_args!("Failover request received for replid {id}."));
         if self.clustering.is_some() {
             return Err("ERR PSYNC FAILOVER not allowed in cluster mode.");
@@ -84,6 +101,17 @@ impl Node {
         let own_id = self.stream.identity().id;
         if !self.stream.is_synced() || !id.eq_ignore_ascii_case(own_id.as_str()) {
             return Err("ERR PSYNC FAILOVER replid must match my replid.");
+        }
+        if self.needs_election() {
+            // The PSYNC runs again when the witnesses have elected this node.
+            let mut requests = Requests::default();
+            requests.push(command::get(CommandId::Psync), &args[..3], &[]);
+            let answer = Answer::Run(DelayedRequest { conn: session.conn, requests, waited: None });
+            let goal = Goal::Promotion(FailoverCause::Manual);
+            self.lossless.stand(Motive::Requested, cx.now.mono);
+            self.lossless.add_request((session.conn, goal, answer), cx.now.mono);
+            session.waiting.begin(Awaited::Witnesses);
+            return Ok(());
         }
         let remote = session.remote();
         self.record_requested_promotion(FailoverCause::Manual, cx.now);
@@ -104,7 +132,12 @@ impl Node {
         let answer = self.replica_links.replconf(session.conn, &args[1..], cx.now.mono);
         let mut reply = Reply::new(cx.buffer, session.protocol);
         match answer {
-            ReplconfReply::Ok => reply.ok(),
+            ReplconfReply::Ok => match self.lossless.protocol().record() {
+                Some(record) if args.get(1) == Some(&&b"copy"[..]) => {
+                    reply.simple(&record.to_string())
+                }
+                _ => reply.ok(),
+            },
             ReplconfReply::Error(text) => reply.error(&text),
             // Only this node's primary may send GETACK, which is handled where its stream is
             // applied.
@@ -126,9 +159,12 @@ impl Node {
         }
         let word = args.get(3).filter(|word| word.eq_ignore_ascii_case(b"failover"));
         if word.is_some()
-            && let Err(why) = self.psync_failover(args[1], session, cx)
+            && let Err(why) = self.psync_failover(args, session, cx)
         {
             return Reply::new(cx.buffer, session.protocol).error(why);
+        }
+        if session.waiting.is_for(Awaited::Witnesses) {
+            return;
         }
         if let Some(why) = self.sync_rejection(session, cx) {
             return Reply::new(cx.buffer, session.protocol).error(why);
@@ -191,7 +227,11 @@ impl Node {
     /// Returns the error reply if this node cannot serve a sync now.
     fn sync_rejection(&self, session: &Session, cx: &RequestContext<'_>) -> Option<&'static str> {
         let recovering = self.clustering.as_ref().is_some_and(|it| it.is_recovering());
-        if recovering || self.recovery.is_undecided() {
+        let is_unelected = self.is_guarded() && self.lossless.tenure().is_none();
+        if is_unelected && self.invites_replicas() {
+            return Some(replication::COPY_LOST);
+        }
+        if recovering || self.recovery.is_undecided() || is_unelected {
             return Some("LOADING this primary does not know yet whether its data is current");
         }
         if self.failover.is_on() {
@@ -221,6 +261,9 @@ impl Node {
             cx.out.act(Action::SetNagle { conn: session.conn, on: true });
         }
         cx.out.hold_writes(true);
+        if self.lossless.is_enrolled() {
+            self.lossless.wake();
+        }
         self.stream.mark_synced()
     }
 }
@@ -266,6 +309,7 @@ impl Node {
             }
         }
         self.recovery.info(&mut line);
+        self.lossless.info(&self.lossless_context(now.mono), &mut line);
         line("master_failover_state", &self.failover.name());
         line("master_replid", &self.stream.identity().id);
         match self.stream.identity().previous {
@@ -328,8 +372,9 @@ impl Node {
         if self.stream.has_diverged() {
             line("master_diverged", &1);
         }
-        line("slave_priority", &self.config.repl.priority);
-        line("slave_read_only", &u8::from(self.config.replica_read_only));
+        let is_out_of_sync = self.lossless.is_enrolled() && !self.lossless.is_in_sync();
+        line("slave_priority", &if is_out_of_sync { 0 } else { self.config.repl.priority });
+        line("slave_read_only", &u8::from(self.config.replica.read_only));
         line("replica_announced", &u8::from(self.config.repl.announced));
     }
 }

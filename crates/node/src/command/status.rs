@@ -41,7 +41,7 @@ impl Node {
         let topology = self.clustering.as_ref().and_then(ClusterState::topology);
         let link = &self.primary_link;
         // Once it has been in sync, a replica stays ready while its primary is down or replaced.
-        let may_serve_stale = self.config.replica_serve_stale_data
+        let may_serve_stale = self.config.replica.serve_stale_data
             && self.stream.is_synced()
             && link.last_primary_contact().is_some();
         let is_syncing = link.link().is_some_and(Link::is_syncing);
@@ -59,6 +59,7 @@ impl Node {
             (is_syncing || self.is_loading(), "syncing"),
             (link.is_replica() && !link.is_up() && !may_serve_stale, "primary link down"),
             (is_down, "cluster down"),
+            (self.lossless.has_timed_out(), "no lossless lease"),
             (self.scripting.is_slow(), "busy script"),
         ];
         reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))

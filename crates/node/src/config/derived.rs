@@ -40,6 +40,14 @@ impl Config {
         format!("temp-{when}{pid}.{}", name.unwrap_or("rdb"))
     }
 
+    /// The path of a file in the current `dir`, which a later CONFIG SET of `dir` does not move.
+    pub(crate) fn pinned_path(&self, name: &str) -> String {
+        match str::from_utf8(&self.process.dir) {
+            Ok(dir) if dir.starts_with('/') => format!("{}/{name}", dir.trim_end_matches('/')),
+            _ => name.into(),
+        }
+    }
+
     /// Whether RDB files are deleted after a full sync.
     pub(crate) fn keeps_no_files(&self) -> bool {
         self.repl.delete_files && !self.is_persistent()

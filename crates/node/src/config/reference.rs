@@ -6,10 +6,14 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 6] = [
+const HOLDFAST_ONLY: [&str; 10] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
+    "lossless",
+    "lossless-witness-password",
+    "lossless-witness-user",
+    "lossless-witnesses",
     "metrics-port",
     "rdb-format",
     "replica-accept-empty-primary",

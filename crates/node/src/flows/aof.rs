@@ -8,9 +8,8 @@ use crate::recovery::DataFile;
 use crate::replica::translate;
 use machine::{Action, FileError, FileOutput, Level, Now, Out, Span, Ticket};
 use std::sync::Arc;
-use store::command::Request;
 use store::effects::EffectsSummary;
-use wire::command::{self, Command, CommandId};
+use wire::command::CommandId;
 use wire::number;
 use wire::request::encode;
 
@@ -249,19 +248,5 @@ impl Node {
             .filter(|conn| out.is_gated(*conn))
             .collect();
         waiting.into_iter().for_each(|conn| self.sessions.disconnect(conn, out));
-    }
-
-    /// Returns the AOF batch that a read's reply must wait for, because the values it saw may not
-    /// be on disk yet.
-    #[cold]
-    pub(crate) fn batch_read(&self, spec: &Command, request: &Request<'_>) -> u64 {
-        if spec.one_key {
-            return self.files.aof().read(Some(request.hash));
-        }
-        let keys = command::key_positions(spec, request.args);
-        let keys = keys.into_iter().filter_map(|key| request.args.get(key.index));
-        let batches = keys.map(|key| self.files.aof().read(Some(self.data.keyspace.hash(key))));
-        // A command without key arguments may have seen any key.
-        batches.max().unwrap_or_else(|| self.files.aof().read(None))
     }
 }

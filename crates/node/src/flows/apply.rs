@@ -50,6 +50,9 @@ impl Node {
         if let (CommandId::Ping, Some(clustering)) = (spec.id, &self.clustering) {
             clustering.apply_takeover_request(args, out);
         }
+        if spec.id == CommandId::Ping {
+            self.apply_lossless_note(args, now, out);
+        }
         let began = out.ticks();
         let flushes = spec.id == CommandId::Cluster && is_flushslot(args);
         self.stream
@@ -58,7 +61,7 @@ impl Node {
             Ok(()) => {}
             // As in Redis, a writable replica keeps its clients' writes even if they make a command
             // of the primary fail.
-            Err(ApplyError::Failed) if !self.config.replica_read_only => {
+            Err(ApplyError::Failed) if !self.config.replica.read_only => {
                 self.report_failed_command(args, out);
             }
             Err(_) => self.cannot_apply(args, out),
@@ -192,6 +195,7 @@ impl Node {
     /// Marks this replica as diverged and logs the command. Later offsets do not count for WAIT.
     fn cannot_apply(&mut self, args: &[&[u8]], out: &mut Out) {
         self.stream.diverge();
+        self.lossless.taint();
         self.report_failed_command(args, out);
     }
 

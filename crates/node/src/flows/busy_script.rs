@@ -14,6 +14,7 @@ impl Node {
             // Shows replicas and the control plane that this node is busy, not stuck.
             self.next_cron = now.mono + Span::millis(100);
             self.replica_links.check(&self.config, &self.sessions, now.mono, out);
+            self.count_good_replicas(now);
             self.heartbeat(now);
             self.report_replication_state(now, out);
         }
@@ -22,6 +23,7 @@ impl Node {
             self.advance_snapshot(units, now, out);
         }
         self.write_aof(now, out);
+        self.release_replies(now, out);
         self.emit_stream(now, out);
         // A shutdown that saves was requested before the script began, so the script only reads.
         self.check_shutdown(now, out);

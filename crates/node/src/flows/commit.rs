@@ -77,6 +77,7 @@ impl Node {
             || self.pause.is_on()
             || self.switches.lazy_expiry_only
             || self.is_importing()
+            || self.is_guarded() && !self.lossless.is_serving()
         {
             return;
         }
@@ -175,7 +176,7 @@ impl Node {
     /// Frees the backlog when it has been unused for `repl-backlog-ttl`.
     pub(crate) fn check_backlog(&mut self, now: Now, out: &mut Out) {
         let read = !self.replica_links.replicas().is_empty() || self.files.aof().is_enabled();
-        let wanted = self.primary_link.is_replica() || read;
+        let wanted = self.primary_link.is_replica() || read || self.lossless.is_enrolled();
         let ttl = self.config.repl.backlog_ttl;
         if self.stream.is_backlog_expired(wanted || self.files.is_loading(), ttl, now.mono) {
             self.stream.free_backlog(crate::replication_stream::new_id(&mut self.random));

@@ -4,12 +4,14 @@ use crate::blocked::hold;
 use crate::clustering::{ClusterState, ReplicationContext, common_slot};
 use crate::config;
 use crate::node::Node;
-use cluster::Topology;
-use cluster::message::{PacketFilter, Promotion, ToCluster, ToNode};
+use cluster::message::{Lossless, PacketFilter, Promotion, ToCluster, ToNode};
 use cluster::topology::Lease;
+use cluster::{NodeId, Topology};
 use front::Topic;
+use lossless::Motive;
 use machine::{AnyMessage, Now, Out, Span};
 use replication::{Link, Target};
+use restart::StartupData;
 use std::sync::Arc;
 use store::events::Event;
 use wire::slot::slot;
@@ -41,6 +43,7 @@ impl Node {
                     self.freeze(epoch, now, out);
                 }
             }
+            ToNode::AskWitnesses { is_manual } => self.ask_witnesses(is_manual, now),
             ToNode::Thaw => self.thaw(out),
             ToNode::PauseWrites => {
                 self.pause.hold(hold::MANUAL, true);
@@ -55,8 +58,8 @@ impl Node {
                 self.pause.hold(hold::MANUAL, false);
             }
             ToNode::ReportState => self.report_replication_state(now, out),
-            ToNode::ReplicateFrom { ip, port, .. } => {
-                self.set_primary(Target { host: ip, port }, now, out)
+            ToNode::ReplicateFrom { id, ip, port } => {
+                self.set_primary(id, Target { host: ip, port }, now, out)
             }
             ToNode::CopyFromReplica => self.copy_from_replica(now, out),
             ToNode::RetryCopies => self.recovery.retry_copies(),
@@ -77,6 +80,14 @@ impl Node {
         }
     }
 
+    fn ask_witnesses(&mut self, is_manual: bool, now: Now) {
+        // With a tenure, the control plane is about to learn that this node has been elected.
+        if self.primary_link.is_replica() && self.lossless.tenure().is_none() {
+            let motive = if is_manual { Motive::Requested } else { Motive::PrimaryFailed };
+            self.lossless.stand(motive, now.mono);
+        }
+    }
+
     fn replace_primary(&mut self, promotion: &Promotion, now: Now, out: &mut Out) {
         self.record_cluster_promotion(promotion, now);
         self.await_lease(now);
@@ -86,6 +97,12 @@ impl Node {
 
     /// Becomes an empty primary. Like FLUSHALL, this also empties the replicas.
     fn leave_cluster(&mut self, now: Now, out: &mut Out) {
+        if self.lossless.is_enrolled() {
+            self.lossless.forget();
+            self.lossless.upstream_mut().is_leaving = true;
+            self.end_lossless(now, out);
+        }
+        self.lossless.renew_copy();
         self.become_primary("CLUSTER RESET or REPLICATE NO ONE", now, out);
         self.data.clear();
         self.data.effects.notify(Event::FLUSHED, 0, b"");
@@ -94,7 +111,10 @@ impl Node {
         self.report_replication_state(now, out);
     }
 
-    fn set_primary(&mut self, target: Target, now: Now, out: &mut Out) {
+    fn set_primary(&mut self, id: NodeId, target: Target, now: Now, out: &mut Out) {
+        if self.lossless.upstream().name != id.as_str() {
+            self.follow_in_lossless(&target, Some(id.as_str()));
+        }
         self.pause.lease_settled();
         self.thaw(out);
         if self.primary_link.target() != Some(&target) {
@@ -126,6 +146,9 @@ impl Node {
         let (served, serves) = clustering.set_topology(topology);
         clustering.send_to_control_plane(ToCluster::Applied { generation }, out);
         clustering.send_proxy_slots(&self.config, out);
+        if self.needs_shard() && !self.lossless.is_enrolled() {
+            self.lossless.wake();
+        }
         if serves && !served {
             self.await_lease(now);
         } else if served && !serves {
@@ -242,18 +265,25 @@ impl Node {
         let data_age_ms = self.data_age(now);
         // A replica with data only from a file is no candidate, so others must not wait for it.
         let replica = self.primary_link.is_replica();
-        let offset = if replica && data_age_ms.is_none() { 0 } else { self.stream.confirmed() };
+        let lossless = self.lossless.standing();
+        let is_candidate = data_age_ms.is_some() && lossless != Lossless::OutOfSync;
+        let offset = if replica && !is_candidate { 0 } else { self.stream.confirmed() };
         let aside = self.primary_link.diskless_load_state() == Some(false);
         let state = ToCluster::State {
             offset,
             linked: self.primary_link.is_up(),
             data_age_ms,
             loading: replica && (!self.stream.can_partial_resync() || aside),
+            lossless,
         };
         clustering.send_to_control_plane(state, out);
-        if clustering.is_recovering()
-            && let Some(report) = self.recovery.report(self.config.is_persistent())
-        {
+        let mut report = self.recovery.report(self.config.is_persistent());
+        if lossless != Lossless::Off {
+            // The data is complete exactly if the witnesses have elected this node.
+            report = report.filter(|_| self.lossless.tenure().is_some());
+            report.iter_mut().for_each(|report| report.start = StartupData::Clean);
+        }
+        if let Some(report) = report.filter(|_| clustering.is_recovering()) {
             clustering.send_to_control_plane(ToCluster::Recovery(report), out);
         }
     }
@@ -277,6 +307,7 @@ impl Node {
     /// Replicates notes for the replicas' control planes, and releases replies that waited for
     /// them.
     pub(crate) fn advance_notes(&mut self, now: Now, out: &mut Out) {
+        let in_sync_set = self.in_sync_set(now);
         let Some(clustering) = &mut self.clustering else { return };
         let to = ReplicationContext {
             stream: &mut self.stream,
@@ -284,6 +315,7 @@ impl Node {
             replica: self.primary_link.is_replica(),
             paused: self.pause.is_on(),
             node_timeout: Span::millis(self.config.cluster.node_timeout),
+            in_sync_set,
         };
         clustering.advance_notes(to, &self.sessions, now.mono, out);
     }

@@ -149,6 +149,11 @@ impl Node {
             self.log_local_removal(db, &key);
             self.commit(db, &[], &[]);
         }
+        if evicted.keys > 0 && self.primary_link.is_replica() {
+            self.lossless.taint();
+        } else if evicted.keys > 0 {
+            self.held.record_change();
+        }
         let room = match (evicted.bytes as u64 >= excess, evicted.exhausted) {
             (true, _) => EvictionResult::WithinLimit,
             (false, true) if self.data.keyspace.shrink(PAIRS, true) == 0 => {

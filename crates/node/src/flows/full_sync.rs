@@ -31,6 +31,9 @@ impl Node {
         if self.is_behind(offer) && self.protects(Loss::Behind) {
             return self.keep_lost_writes(Loss::Behind, now, out);
         }
+        if !self.discard_copy(out) {
+            return self.reject_full_sync(None, now, out);
+        }
         let aside = match self.config.repl.diskless_load.as_str() {
             "swapdb" => true,
             "flushdb" | "flush-before-load" => {
@@ -240,6 +243,7 @@ impl Node {
         self.data.effects.record(false);
         self.primary_link.loaded(offer.offset, now.mono, out);
         out.log(Level::Notice, format_args!("MASTER <-> REPLICA sync: Finished with success"));
+        self.on_synced();
         self.restart_aof(out);
     }
 }
@@ -363,7 +367,8 @@ impl Node {
             self.primary_link.retry_now(now.mono);
         }
         let Some(gone) = self.replica_links.remove(conn, out) else { return };
-        if gone.last && self.clustering.is_none() {
+        self.lossless.replica_closed(conn);
+        if gone.last && self.clustering.is_none() && !self.held.is_on() {
             out.hold_writes(false);
         }
         if gone.rdb_unused {

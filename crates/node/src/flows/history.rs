@@ -51,6 +51,9 @@ impl Node {
 
     fn promotion(&self, cause: FailoverCause, now: Now) -> Entry {
         let entry = Entry::new("promoted", now).with_some("old-primary", self.primary_address());
+        let is_in_sync =
+            self.lossless.tenure().is_some() && cause != FailoverCause::LosslessTakeover;
+        let entry = entry.with_some("in-sync", is_in_sync.then_some("yes"));
         with_position(entry.with("cause", cause.name()), self.stream.position())
     }
 
@@ -73,7 +76,7 @@ impl Node {
     }
 
     /// This replica has failed to replace its primary.
-    pub(super) fn record_aborted_failover(&mut self, reason: &str, now: Now, out: &mut Out) {
+    pub(crate) fn record_aborted_failover(&mut self, reason: &str, now: Now, out: &mut Out) {
         let entry = Entry::new("failover-aborted", now);
         let entry = entry.with_some("old-primary", self.primary_address());
         self.event_log.record(entry.with("reason", reason));

@@ -5,11 +5,17 @@
 #![deny(unused_variables)]
 
 use crate::node::Node;
-use machine::{ConnId, Instant, Now, Out};
+use machine::{CloseReason, ConnId, Instant, Now, Out};
 
 impl Node {
     /// A client has disconnected. The next one gets its ID, and must not get its replies.
-    pub(crate) fn client_closed(&mut self, conn: ConnId, now: Now, out: &mut Out) {
+    pub(crate) fn client_closed(
+        &mut self,
+        conn: ConnId,
+        why: CloseReason,
+        now: Now,
+        out: &mut Out,
+    ) {
         let mut session = self.sessions.close(conn);
         if let Some(session) = &mut session {
             self.replica_links.log_loss(session, out);
@@ -19,7 +25,7 @@ impl Node {
         let Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
-            acl, certificates,
+            acl, certificates, lossless, held, witness,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
@@ -55,6 +61,9 @@ impl Node {
             *client = ConnId(u32::MAX);
         }
         oom.forget(conn);
+        lossless.forget_client(conn);
+        held.forget(conn);
+        witness.closed(conn, why);
         snapshot.forget_slowed(conn);
         if let Some(clustering) = clustering {
             clustering.forget(conn);
@@ -67,16 +76,16 @@ impl Node {
         #[rustfmt::skip]
         let Node {
             config, primary_link, waits, snapshot, files, recovery, pause, scripting, migrations,
-            blocking, failover, shutdown, switches, next_cron,
+            blocking, failover, shutdown, switches, next_cron, lossless,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
-            statistics: _, certificates: _, event_log: _,
+            statistics: _, certificates: _, event_log: _, held: _,
             // These have no timeout.
             run_id: _, random: _, started: _, metrics: _, turn_began: _, stages: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
             rewriting: _, oom: _, file_ids: _, rescue: _, has_redirect_clients: _, slot_stats: _,
-            acl: _,
+            acl: _, witness: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [
@@ -92,6 +101,7 @@ impl Node {
             blocking.deadline(),
             failover.deadline(),
             shutdown.deadline(),
+            lossless.deadline(),
             runs_cron.then_some(*next_cron),
         ];
         deadlines.into_iter().flatten().min()

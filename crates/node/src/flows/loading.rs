@@ -157,6 +157,9 @@ impl Node {
 
     /// Finishes startup. The link to the primary has been waiting for the data and its offset.
     pub(super) fn finish_startup(&mut self, now: Now, out: &mut Out) {
+        if self.lossless.delays_startup() {
+            return;
+        }
         self.begin_recovery(now, out);
         self.tick_link(now, out);
         self.announce_if_ready(out);

@@ -11,12 +11,9 @@ use wire::request::Batch;
 /// The link.
 impl Node {
     fn link_options(&self) -> LinkOptions {
-        link_options(
-            &self.config,
-            self.failover.requests_promotion(),
-            self.recovery.is_copying(),
-            self.claim(),
-        )
+        let (asks, returned) = (self.failover.requests_promotion(), self.recovery.is_copying());
+        let copy = self.needs_election().then(|| self.lossless.copy_report());
+        link_options(&self.config, (asks, returned), self.claim(), copy)
     }
 
     /// What this replica reports about its data in a handshake.
@@ -35,7 +32,11 @@ impl Node {
 
     /// Whether the link must not connect yet: the data is not loaded, or is being saved first.
     pub(crate) fn holds_link(&self) -> bool {
-        self.files.is_starting() || self.rescue.is_pending()
+        self.files.is_starting()
+            || self.rescue.is_pending()
+            || self.lossless.is_reading()
+            || self.lossless.is_enrolled()
+                && (self.shutdown.is_saving() || self.recovery.is_closing())
     }
 
     /// Returns the applied and fsynced offsets, for REPLCONF ACK.
@@ -44,6 +45,7 @@ impl Node {
         AckOffsets {
             applied,
             fsynced: self.files.aof().fsynced_offset().map(|synced| synced.min(applied)),
+            copy: self.lossless.is_enrolled().then(|| self.lossless.copy_report()),
         }
     }
 
@@ -134,6 +136,7 @@ impl Node {
     /// Handles a partial resync. The ID is new if the primary was promoted meanwhile.
     fn continued(&mut self, id: Option<ReplicationId>, out: &mut Out) {
         self.primary_link.continued();
+        self.on_synced();
         if let Some(id) = id.filter(|id| *id != self.stream.identity().id) {
             self.stream.shift_id(id);
             out.log(Level::Notice, format_args!("Master replication ID changed to {id}"));

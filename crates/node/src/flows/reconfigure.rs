@@ -2,6 +2,7 @@
 
 use crate::config::{self, Config, SizeLog};
 use crate::listeners::{ListenOutcome, RebindResult};
+use crate::lossless_mode::Goal;
 use crate::memory::ScoreResult;
 use crate::node::Node;
 use crate::statistics::LogType;
@@ -16,7 +17,9 @@ impl Node {
     pub(crate) fn settings(&self) -> Config {
         let mut config = self.config.clone();
         if self.clustering.is_none() {
-            let target = self.primary_link.target();
+            // A Sentinel sends CONFIG REWRITE before the witnesses have elected its replica.
+            let is_promoted = self.lossless.goals().any(|goal| matches!(goal, Goal::Promotion(_)));
+            let target = self.primary_link.target().filter(|_| !is_promoted);
             config.replicaof =
                 target.map_or_else(String::new, |to| format!("{} {}", to.host, to.port));
         }
@@ -52,6 +55,7 @@ impl Node {
             title: retitled.then(|| config::title(&self.config)),
         });
         self.stream.set_limit(self.config.repl_backlog_size);
+        self.lossless.configure(&self.config);
         self.send_settings(out);
         if let Some(clustering) = &mut self.clustering {
             clustering.send_proxy_slots(&self.config, out);

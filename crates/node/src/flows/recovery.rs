@@ -30,8 +30,10 @@ impl Node {
             self.recovery.skip(&self.stream, !self.data.keyspace.is_empty());
             self.defer_to_primary(now, out);
         } else {
-            self.recovery.classify(&self.stream, !self.data.keyspace.is_empty(), now.mono, out);
+            let data = (!self.data.keyspace.is_empty(), self.lossless.is_enrolled());
+            self.recovery.classify(&self.stream, data, now.mono, out);
         }
+        self.start_lossless(now, out);
         self.update_record(now, out);
         self.advance_recovery(now, out);
         // A clean or restored primary must end its recovery before a replica is elected for it.
@@ -160,9 +162,7 @@ impl Node {
             self.recovery.aof_failed();
         }
         self.update_record(now, out);
-        if self.recovery.is_closed() {
-            self.exit(out);
-        }
+        self.exit_if_recorded(now, out);
     }
 }
 

@@ -13,6 +13,9 @@ impl Node {
     pub(crate) fn replicate_from(&mut self, target: Target, now: Now, out: &mut Out) {
         let was_primary = self.recovery.is_copying()
             || !self.primary_link.is_replica() && !self.recovery.starts_as_replica();
+        if self.clustering.is_none() {
+            self.follow_in_lossless(&target, None);
+        }
         self.prepare_link(target, now, out);
         // While loading the offset is not known yet, and FAILOVER may still be aborted.
         if was_primary && !self.recovery.is_loading() && !self.failover.is_on() {
@@ -70,6 +73,7 @@ impl Node {
         let id = new_id(&mut self.random);
         self.stream.branch(id);
         self.data.effects.record(self.stream.has_backlog());
+        self.begin_holding(out);
         out.log(
             Level::Notice,
             format_args!("MASTER MODE enabled ({reason}). New replication ID is {id}"),
@@ -99,12 +103,18 @@ impl Node {
             self.abort_failover("Failover manually aborted", now, out);
             return Ok(());
         }
-        let request = FailoverOptions::parse(words)?;
+        let mut request = FailoverOptions::parse(words)?;
         if self.failover.is_on() {
             return Err("ERR FAILOVER already in progress.");
         }
         if self.primary_link.is_replica() {
             return Err("ERR FAILOVER is not valid when server is a replica.");
+        }
+        if self.is_guarded() {
+            let address = self.lossless.find_replica(|it| request.allows(it.host(), it.port()));
+            let address =
+                address.ok_or("ERR FAILOVER target replica is not in the in-sync set.")?;
+            request.set_target(address.host(), address.port());
         }
         self.failover.begin(&request, (&self.replica_links, &self.sessions), now.mono, out)?;
         self.pause.hold(hold::FAILOVER, true);
@@ -114,7 +124,9 @@ impl Node {
     /// Advances a manual failover at the end of an event-loop iteration.
     pub(crate) fn check_failover(&mut self, now: Now, out: &mut Out) {
         let replicas = (&self.replica_links, &self.sessions);
-        let step = self.failover.check(self.stream.end(), replicas, now.mono, out);
+        // No replica counts as caught up while replies are held, which a demotion would drop.
+        let end = if self.held.is_waiting() { u64::MAX } else { self.stream.end() };
+        let step = self.failover.check(end, replicas, now.mono, out);
         self.apply_failover_step(step, now, out);
     }
 
@@ -139,6 +151,14 @@ impl Node {
         self.pause.hold(hold::FAILOVER, false);
         if handed {
             self.promote("FAILOVER was aborted", now, out);
+        }
+    }
+
+    /// Ends a manual failover, if there is one, and leaves the role as it is.
+    pub(crate) fn cancel_failover(&mut self, why: &str, out: &mut Out) {
+        if self.failover.is_on() {
+            self.failover.abort(why, out);
+            self.pause.hold(hold::FAILOVER, false);
         }
     }
 

@@ -162,6 +162,10 @@ impl Node {
 
     /// Ends the process, after a save if `exit` says so or save points are set.
     fn save_and_exit(&mut self, exit: ShutdownOptions, now: Now, out: &mut Out) -> ExitTiming {
+        if self.lossless.is_enrolled() && self.primary_link.is_replica() {
+            // Its copy ID stays valid only if the files have everything that it has acknowledged.
+            self.drop_link(now, out);
+        }
         // Before a recovery has ended there is nothing worth saving.
         let whole = !self.files.is_loading() && !self.recovery.is_undecided();
         let saves = exit.save.unwrap_or(!self.config.save_points().is_empty());
@@ -188,16 +192,28 @@ impl Node {
         self.pause.hold(hold::SHUTDOWN, true);
         // A dump that appeared after the record would look like the operator's.
         self.abandon_snapshot(out);
-        // A replica keeps applying writes, and a paused script has more to come.
-        let last = !self.primary_link.is_replica()
+        // An asynchronous replica keeps applying writes, and a paused script has more to come.
+        let last = (!self.primary_link.is_replica() || self.lossless.is_enrolled())
+            && !self.files.is_loading()
             && !self.recovery.is_undecided()
             && self.scripting.paused().is_none();
         let aof_sync = last.then(|| self.files.aof_mut().sync_all(&self.stream, out)).flatten();
         let complete = [(last && saved).then_some(DataFile::Rdb), aof_sync.map(|_| DataFile::Aof)];
         self.recovery.close(complete.into_iter().flatten().collect(), aof_sync);
+        self.lossless.shut_down(self.stream.identity().id, now.mono, out);
         self.update_record(now, out);
         self.announce_shutdown(out);
         ExitTiming::Later
+    }
+
+    /// Ends the process once the restart record and the state of lossless mode are written.
+    pub(super) fn exit_if_recorded(&mut self, now: Now, out: &mut Out) {
+        if self.recovery.is_closed() {
+            self.lossless.shut_down(self.stream.identity().id, now.mono, out);
+            if !self.lossless.is_writing() {
+                self.exit(out);
+            }
+        }
     }
 
     /// Tells Sentinels and cluster nodes, while the record is being written, that the coming exit

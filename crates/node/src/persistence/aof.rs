@@ -15,13 +15,13 @@ mod discovery;
 mod info;
 pub(crate) mod offset_annotation;
 mod op_sequence;
-mod recent_writes;
 mod rewrite;
 mod writer;
 
 use super::{FileIds, Sizes, TruncatedFile};
 use crate::config;
 use crate::file_owner::FileOwner;
+use crate::recent_writes::RecentWrites;
 use crate::replication_stream::ReplicationStream;
 use backpressure::Pressure;
 pub(crate) use dir_check::{DirCheckResult, DirChecks};
@@ -30,7 +30,6 @@ use machine::{
     FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, Now, OpenMode, Out, Ticket,
 };
 use op_sequence::{OpSequence, Step};
-use recent_writes::RecentWrites;
 pub(crate) use rewrite::RewriteStatus;
 use rewrite::{Rewrite, RewriteStats};
 use store::aof::Manifest;
@@ -420,10 +419,9 @@ impl Aof {
         (last > self.released_batch).then_some(last)
     }
 
-    /// Returns the batch that a reply must wait for after reading one key, or any (`None`).
-    #[inline]
-    pub(crate) fn read(&self, key: Option<Hash>) -> u64 {
-        self.recent.batch(key)
+    /// The batches of the last writes.
+    pub(crate) fn recent(&self) -> &RecentWrites {
+        &self.recent
     }
 
     /// Returns the last batch whose replies may be sent.

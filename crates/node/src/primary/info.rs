@@ -24,6 +24,11 @@ impl ReplicaLinks {
         self.good
     }
 
+    /// Returns a replica's announced address, or else its peer address.
+    pub(crate) fn host(&self, conn: ConnId, sessions: &Sessions) -> String {
+        self.replicas.get(conn).map(|replica| host_of(conn, replica, sessions)).unwrap_or_default()
+    }
+
     /// Returns the `slaveN` lines of INFO.
     pub(crate) fn info_lines(&self, sessions: &Sessions, now: Instant) -> String {
         let mut text = String::new();

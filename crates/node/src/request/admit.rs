@@ -122,7 +122,7 @@ impl Node {
                 && self.replica_links.lacks_replicas(&self.config.repl),
             diverged: self.stream.has_diverged(),
             readonly: self.primary_link.is_replica()
-                && self.config.replica_read_only
+                && self.config.replica.read_only
                 && !self.pause.hides_role(),
         }
     }
@@ -142,9 +142,12 @@ const MISCONF: &str = "MISCONF Redis is configured to save RDB snapshots, but it
 /// The prefix of the error for a failed AOF write. The cause is appended.
 pub(crate) const AOF_WRITE_ERROR: &str = "MISCONF Errors writing to the AOF file: ";
 
+/// Stands for the error of lossless mode, which names its cause.
+pub(crate) const NO_LEASE: &str = "MASTERDOWN Lossless mode";
+
 /// Gates and their errors, in the order in which Redis checks them after
 /// [`Admission::check`](front::Admission::check).
-const GATES: [Gate; 14] = [
+const GATES: [Gate; 15] = [
     (gate::SINGLE, |_| true, "ERR Command not allowed inside a transaction"),
     (gate::MEMORY, |_| true, "OOM command not allowed when used memory > 'maxmemory'."),
     (gate::WRITE, |reasons| reasons.misconf, MISCONF),
@@ -175,5 +178,6 @@ const GATES: [Gate; 14] = [
     ),
     (gate::LOADED, |_| true, LOADING),
     (gate::SETTLED, |_| true, LOADING),
+    (gate::DATA, |_| true, NO_LEASE),
     (gate::KEYSPACE, |_| true, "ERR Replica can't interact with the keyspace"),
 ];

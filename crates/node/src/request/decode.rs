@@ -4,8 +4,8 @@ use super::prefetch::Lookahead;
 use super::{Call, RequestContext};
 use crate::clustering::continues_setslot_run;
 use crate::node::Node;
-use front::{Awaited, LastWrite, Replies, Session};
-use machine::{Action, ConnId, Now, Out, OutputBarrier};
+use front::{Awaited, Replies, Session};
+use machine::{Action, ConnId, Event, Now, Out};
 use std::sync::Arc;
 use store::command::Request;
 use wire::ProtocolError;
@@ -23,6 +23,9 @@ impl Node {
         let Some(mut session) = self.sessions.take(conn) else {
             if self.migrations.owns(conn) {
                 return self.migrations.received(conn, bytes, &self.data.keyspace, now, out);
+            }
+            if self.lossless.owns(conn) {
+                return self.on_witness_event(Event::Received { conn, bytes }, now, out);
             }
             // The connection is being rejected, so its input is discarded.
             return out.consumed(bytes.len());
@@ -56,19 +59,19 @@ impl Node {
     #[inline(always)]
     pub(crate) fn finish_requests(
         &mut self,
-        session: Box<Session>,
+        mut session: Box<Session>,
         mut buffer: Vec<u8>,
         mut before: usize,
         out: &mut Out,
     ) {
         let conn = session.conn;
         self.statistics.traffic.writes += u64::from(buffer.len() > before);
-        let LastWrite { batch, commit, .. } = session.written;
-        let gates = [
-            (batch > self.files.aof().released_batch()).then_some(OutputBarrier::Offset(batch)),
-            (commit > out.opened().replicated).then_some(OutputBarrier::Replicated(commit)),
-        ];
-        if gates != [None; 2] && buffer.len() > before {
+        let gates = session.written.barriers(self.files.aof().released_batch(), out.opened());
+        if session.written.lossless > out.opened().committed {
+            let shared: usize = self.data.splices.iter().map(|splice| splice.range.len()).sum();
+            self.held.add_replies(buffer.len() - before + shared, &mut session, out);
+        }
+        if gates != [None; 3] && buffer.len() > before {
             for gate in gates.into_iter().flatten() {
                 buffer = out.gate_reply(conn, buffer, before, gate);
                 self.data.splices.iter_mut().for_each(|splice| splice.at -= before);

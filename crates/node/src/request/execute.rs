@@ -1,6 +1,6 @@
 //! Executes one command: admission, the handler, propagation and statistics.
 
-use super::admit::{self, AOF_WRITE_ERROR, CommandRejection};
+use super::admit::{self, AOF_WRITE_ERROR, CommandRejection, NO_LEASE};
 use crate::clustering::RouteContext;
 use crate::command::is_subscription;
 use crate::node::Node;
@@ -30,7 +30,8 @@ pub(crate) fn specs() -> Vec<CommandDispatch> {
     command::all()
         .iter()
         .map(|spec| CommandDispatch {
-            demands: gate::demands(spec),
+            demands: gate::demands(spec)
+                | store::command::handler(spec.id).map_or(0, |_| gate::DATA),
             handler: store::command::handler(spec.id),
             brief: spec.flags.has(command::flag::FAST) || spec.complexity.starts_with("O(1)"),
         })
@@ -109,6 +110,10 @@ impl Node {
                 let key = spec.one_key.then_some(call.request.hash);
                 session.written.batch = self.files.aof_mut().record_write(key);
             }
+            if self.held.is_on() {
+                session.written.lossless =
+                    self.held.record_write(spec.one_key.then_some(call.request.hash));
+            }
             if self.primary_link.is_replica() {
                 self.wrote_locally(spec, session.db, taken, call.request.args);
             }
@@ -132,6 +137,9 @@ impl Node {
             if self.files.aof().reads_may_wait() && self.specs[spec.id as usize].handler.is_some() {
                 self.guard_read(spec, session, call, start, cx);
             }
+            if self.held.is_on() && self.specs[spec.id as usize].demands & gate::DATA != 0 {
+                self.guard_lossless_read(spec, session, (call, start), cx);
+            }
         }
         if self.data.block.is_some() && self.block(spec, session, call, start, cx) {
             return;
@@ -153,6 +161,7 @@ impl Node {
         taken: EffectsSummary,
         args: &[&[u8]],
     ) {
+        self.lossless.taint();
         self.data.local_keys.remember(spec, db, args, &self.data.keyspace);
         if !self.stream.is_muted() {
             self.log_local_write(db, taken, args);
@@ -242,6 +251,7 @@ impl Node {
                 let why = self.files.aof().write_error().unwrap_or_default();
                 Err(CommandRejection::Error(format!("{AOF_WRITE_ERROR}{why}")))
             }
+            Some(NO_LEASE) => Err(CommandRejection::Error(self.lossless_error(self.turn_began))),
             Some(error) => Err(CommandRejection::Error(error.into())),
             None => Ok(()),
         }
@@ -421,7 +431,8 @@ impl Node {
         start: usize,
         cx: &mut RequestContext<'_>,
     ) {
-        let (batch, aof) = (self.batch_read(spec, &call.request), self.files.aof());
+        let aof = self.files.aof();
+        let batch = aof.recent().batch_read(spec, &call.request, &self.data.keyspace);
         match aof
             .write_error()
             .filter(|_| batch > aof.released_batch() && self.data.block.is_none())
@@ -435,7 +446,7 @@ impl Node {
         }
     }
 
-    fn discard_reply(&mut self, start: usize, cx: &mut RequestContext<'_>) {
+    pub(crate) fn discard_reply(&mut self, start: usize, cx: &mut RequestContext<'_>) {
         cx.buffer.truncate(start);
         self.data.splices.retain(|splice| splice.at <= start);
     }
@@ -519,7 +530,10 @@ impl Node {
         }
         if self.subscriptions.has_pending() && session.transaction.running.is_none() {
             // Deliver earlier messages first, before this command can change the protocol or
-            // subscriptions.
+            // subscriptions. They may be notifications of uncommitted writes.
+            if session.push.subscribed.is_some() {
+                session.written.lossless = self.held.recent().batch(None);
+            }
             self.send_messages(Some((session, cx.buffer)), cx.out);
         }
         let previous_protocol = session.protocol;

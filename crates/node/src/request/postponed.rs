@@ -4,7 +4,7 @@ use super::{Call, RequestContext};
 use crate::blocked::DelayedRequest;
 use crate::node::Node;
 use crate::shutdown::ShutdownOptions;
-use front::{Awaited, Requests, Session};
+use front::{Awaited, Requests, Session, gate};
 use machine::{Now, Out};
 use wire::command::{Command, CommandId, flag};
 
@@ -25,6 +25,10 @@ impl Node {
         if !self.pause.is_on() || self.replica_links.is_attached(session.conn) {
             return false;
         }
+        // Other shards depend on this node as their witness.
+        if spec.id == CommandId::Replconf && lossless::is_witness_request(call.request.args) {
+            return false;
+        }
         if self.pause.is_for_script() && is_allowed_during_script(spec, call.request.args, session)
         {
             return false;
@@ -35,7 +39,8 @@ impl Node {
                 let requests = (0..queue.requests.len()).map(|index| queue.requests.get(index));
                 requests.into_iter().any(|(spec, args, _)| self.may_write(spec, &args))
             });
-        if !self.pause.delays(writes) {
+        let demands = self.specs[spec.id as usize].demands | queue.map_or(0, |it| it.demands);
+        if !self.pause.delays(writes || self.pause.delays_reads() && demands & gate::DATA != 0) {
             return false;
         }
         let held = self.keep(spec, session, call, Awaited::Pause);

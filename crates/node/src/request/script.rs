@@ -243,6 +243,13 @@ impl Node {
             // The AOF batches of the iterations in which it wrote did not contain its effects.
             session.written.batch = self.files.aof_mut().record_write(None);
         }
+        if self.held.is_on() {
+            // The same holds for commits, and the lease may have expired since the script began.
+            session.written.lossless = match self.stream.end() == position {
+                true => self.held.record_change(),
+                false => self.held.record_write(None),
+            };
+        }
         self.mute(&mut session, before, &mut cx);
         if gone {
             self.leave_orphan(session);

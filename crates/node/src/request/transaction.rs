@@ -101,6 +101,8 @@ impl Node {
             return reply.error("EXECABORT Transaction discarded because of previous errors.");
         }
         if changed {
+            // The reply reveals a write to a watched key.
+            session.written.lossless = self.held.recent().batch(None);
             return reply.null_array();
         }
         let count = queue.requests.len();

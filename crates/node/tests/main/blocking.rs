@@ -92,7 +92,7 @@ fn a_blocked_request_counts_toward_client_memory() {
 
 #[test]
 fn a_client_of_a_writable_replica_is_served_by_what_the_primary_writes() {
-    let mut d = Deployment::with(54, 2, |config| config.replica_read_only = false);
+    let mut d = Deployment::with(54, 2, |config| config.replica.read_only = false);
     d.attach(1, 0);
     let desk = d.client(1);
     desk.borrow_mut().outgoing.push_back(line("BLPOP k 0"));

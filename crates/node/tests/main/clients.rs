@@ -79,7 +79,7 @@ fn client_no_touch_leaves_the_idle_time_unchanged() {
 
 #[test]
 fn a_writable_replica_expires_its_own_keys_and_no_others() {
-    let mut d = Deployment::with(44, 2, |config| config.replica_read_only = false);
+    let mut d = Deployment::with(44, 2, |config| config.replica.read_only = false);
     d.attach(1, 0);
     d.ask(0, "SET theirs 1 PX 300");
     assert_eq!(d.ask(0, "WAIT 1 1000"), ":1");

@@ -313,7 +313,7 @@ fn a_new_replica_gives_an_empty_primary_nothing() {
 #[test]
 fn a_replica_that_accepts_an_empty_primary_is_no_source() {
     for wipe in [false, true] {
-        let mut d = deployment(2, |config| config.replica_accept_empty_primary = true);
+        let mut d = deployment(2, |config| config.replica.accept_empty_primary = true);
         if wipe {
             kill_and_wipe(&mut d);
         }
@@ -428,7 +428,7 @@ fn a_diverged_replica_reports_it_rejects_reads_and_resyncs_with_backoff() {
 
 #[test]
 fn a_writable_replica_keeps_a_write_that_makes_a_command_of_its_primary_fail() {
-    let mut d = deployment(2, |config| config.replica_read_only = false);
+    let mut d = deployment(2, |config| config.replica.read_only = false);
     assert_eq!(d.ask(1, "SET clash text"), "OK");
     assert_eq!(d.ask(0, "INCR clash"), ":1");
     d.world.run_for(Span::secs(10));

@@ -172,6 +172,7 @@ pub(super) fn unsupported_error(spec: &Command) -> Option<String> {
         | CommandId::Shutdown
         | CommandId::Debug
         | CommandId::Eventlog
+        | CommandId::Lossless
         | CommandId::Save
         | CommandId::Bgsave
         | CommandId::Bgrewriteaof

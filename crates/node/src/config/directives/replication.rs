@@ -2,10 +2,32 @@
 
 use super::super::directive::{Access, Directive, INT, MEMORY, not_applicable, supported};
 use super::super::kind::Kind;
-use super::super::validators;
+use super::super::{lossless, validators};
 
 /// Replication.
 pub(super) const ROWS: &[Directive] = &[
+    supported("lossless", Kind::Bool, "no", Access::Mutable, slot!(lossless.on)),
+    supported(
+        "lossless-witness-password",
+        Kind::Bytes,
+        "",
+        Access::Mutable,
+        slot!(lossless.login.password),
+    ),
+    supported(
+        "lossless-witness-user",
+        Kind::Bytes,
+        "",
+        Access::Mutable,
+        slot!(lossless.login.user),
+    ),
+    supported(
+        "lossless-witnesses",
+        Kind::Special(lossless::witnesses),
+        "",
+        Access::Mutable,
+        slot!(lossless.witnesses),
+    ),
     supported("masterauth", Kind::Bytes, "", Access::Mutable, slot!(primary_login.password)),
     supported("masteruser", Kind::Bytes, "", Access::Mutable, slot!(primary_login.user)),
     supported(
@@ -88,7 +110,7 @@ pub(super) const ROWS: &[Directive] = &[
         Kind::Bool,
         "no",
         Access::Mutable,
-        slot!(replica_accept_empty_primary),
+        slot!(replica.accept_empty_primary),
     ),
     supported("replica-announce-ip", Kind::Text, "", Access::Mutable, slot!(repl.announce_ip))
         .or("slave-announce-ip"),
@@ -126,14 +148,14 @@ pub(super) const ROWS: &[Directive] = &[
     .or("slave-lazy-flush"),
     supported("replica-priority", Kind::Int(0, INT), "100", Access::Mutable, slot!(repl.priority))
         .or("slave-priority"),
-    supported("replica-read-only", Kind::Bool, "yes", Access::Mutable, slot!(replica_read_only))
+    supported("replica-read-only", Kind::Bool, "yes", Access::Mutable, slot!(replica.read_only))
         .or("slave-read-only"),
     supported(
         "replica-serve-stale-data",
         Kind::Bool,
         "yes",
         Access::Mutable,
-        slot!(replica_serve_stale_data),
+        slot!(replica.serve_stale_data),
     )
     .or("slave-serve-stale-data"),
     supported(

@@ -11,7 +11,7 @@ use crate::command::flag::{
 use crate::command::keys::uses::{OW, RO, UPDATE};
 use crate::command::keys::{Begin, Find, KeySpec};
 
-pub(super) const ROWS: [Command; 84] = [
+pub(super) const ROWS: [Command; 88] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE)
         .about("6.0.0", "", "Commands about access rules.")
         .subcommands(&[
@@ -291,6 +291,22 @@ pub(super) const ROWS: [Command; 84] = [
     command(Id::Lolwut, "lolwut", -1, READONLY | FAST, NONE)
         .about("5.0.0", "", "Displays art and the version.")
         .implemented(),
+    command(Id::Lossless, "lossless", -2, NONE, NONE)
+        .about("7.2.4", "", "Commands that repair a shard in lossless mode.")
+        .implemented()
+        .subcommands(&[Id::LosslessForget, Id::LosslessHelp, Id::LosslessTakeover]),
+    command(Id::LosslessForget, "forget", 2, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
+        .about("7.2.4", "O(1)", "Leaves lossless mode without asking the witnesses.")
+        .implemented()
+        .within(Id::Lossless),
+    command(Id::LosslessHelp, "help", 2, LOADING | STALE, NONE)
+        .about("7.2.4", "O(1)", "Describes the subcommands.")
+        .implemented()
+        .within(Id::Lossless),
+    command(Id::LosslessTakeover, "takeover", 2, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
+        .about("7.2.4", "O(1)", "Becomes the primary, discarding what other copies have.")
+        .implemented()
+        .within(Id::Lossless),
     command(Id::Memory, "memory", -2, NONE, NONE)
         .about("4.0.0", "", "Commands about memory.")
         .implemented()

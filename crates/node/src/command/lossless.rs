@@ -1,0 +1,167 @@
+//! LOSSLESS, REPLCONF WITNESS, and what CONFIG SET and REPLICAOF do in lossless mode.
+
+use crate::config::{Change, Config};
+use crate::lossless_mode::{Answer, Goal};
+use crate::node::Node;
+use crate::request::RequestContext;
+use cluster::message::FailoverCause;
+use front::{Awaited, Session};
+use lossless::{Address, Motive};
+use machine::Level;
+use replication::Target;
+use wire::reply::Reply;
+
+const NOT_IN_SYNC: &str = "ERR Cannot promote this node: this node is not in the shard's in-sync \
+    set. LOSSLESS TAKEOVER promotes it and discards the writes that it lacks";
+const NOT_SERVING: &str = "only the shard's serving primary can change this. If it cannot be \
+    recovered, see LOSSLESS HELP";
+
+impl Node {
+    /// REPLCONF WITNESS.
+    pub(super) fn witness_request(
+        &mut self,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        if session.transaction.running.is_some() || session.modes.replica {
+            let error = "ERR Command not allowed inside a transaction";
+            return Reply::new(cx.buffer, session.protocol).error(error);
+        }
+        match self.witness.request((session.conn, args), cx.now.mono, cx.out) {
+            Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
+            None => session.waiting.begin(Awaited::WitnessFile),
+        }
+    }
+
+    /// LOSSLESS TAKEOVER.
+    pub(super) fn lossless_takeover(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        if !self.lossless.is_enrolled() && !self.config.lossless.on {
+            return reply.error("ERR This node is not in lossless mode");
+        }
+        if self.is_acting_primary() && (self.lossless.is_serving() || !self.is_guarded()) {
+            return reply.ok();
+        }
+        let text = "LOSSLESS TAKEOVER: this node's data replaces that of all other copies";
+        cx.out.log(Level::Warning, format_args!("{text}"));
+        self.lossless.stand(Motive::Takeover, cx.now.mono);
+        self.await_witnesses(Goal::Promotion(FailoverCause::LosslessTakeover), session, cx);
+    }
+
+    /// LOSSLESS FORGET.
+    pub(super) fn lossless_forget(&mut self, session: &Session, cx: &mut RequestContext<'_>) {
+        self.disconnect_held("LOSSLESS FORGET", cx.out);
+        self.lossless.forget();
+        self.lossless.upstream_mut().is_leaving = false;
+        self.end_lossless(cx.now, cx.out);
+        self.primary_link.retry_now(cx.now.mono);
+        Reply::new(cx.buffer, session.protocol).ok();
+    }
+
+    /// Makes the client wait for the witnesses. In a transaction, only its later commands wait.
+    fn await_witnesses(&mut self, goal: Goal, session: &mut Session, cx: &mut RequestContext<'_>) {
+        let mut answer = Answer::Status;
+        if session.transaction.running.is_some() {
+            Reply::new(cx.buffer, session.protocol).ok();
+            answer = Answer::None;
+        }
+        session.waiting.begin(Awaited::Witnesses);
+        self.lossless.add_request((session.conn, goal, answer), cx.now.mono);
+    }
+
+    /// Whether this is a replica that only the witnesses can promote.
+    pub(crate) fn needs_election(&self) -> bool {
+        !self.is_acting_primary() && (self.lossless.is_enrolled() || self.config.lossless.on)
+    }
+
+    /// REPLICAOF NO ONE on such a replica.
+    pub(super) fn request_election(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
+        let is_out = self.lossless.is_enrolled() && !self.lossless.is_in_sync();
+        // Only the witnesses know for sure, but a transaction cannot wait for them.
+        if is_out && session.transaction.running.is_some() {
+            return Reply::new(cx.buffer, session.protocol).error(NOT_IN_SYNC);
+        }
+        self.lossless.stand(Motive::Requested, cx.now.mono);
+        self.await_witnesses(Goal::Promotion(FailoverCause::Replicaof), session, cx);
+    }
+
+    /// REPLICAOF on a shard's primary, which must not abandon acknowledged writes.
+    pub(super) fn fail_over_to(
+        &mut self,
+        target: &Target,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(), &'static str> {
+        let address = Address::new(&target.host, target.port);
+        if self.lossless.find_replica(|it| Some(it) == address.as_ref()).is_none() {
+            return Err(
+                "ERR In lossless mode a primary can only replicate from one of its in-sync \
+                        replicas. To discard its data, first send CONFIG SET lossless no",
+            );
+        }
+        let port = target.port.to_string();
+        let words = [b"TO", target.host.as_bytes(), port.as_bytes(), b"TIMEOUT", b"5000"];
+        self.begin_failover(&words, cx.now, cx.out)
+    }
+
+    /// CONFIG SET of `lossless` or `lossless-witnesses`. `config` has the changes applied.
+    ///
+    /// # Errors
+    /// Why they are rejected.
+    pub(super) fn set_lossless(
+        &mut self,
+        (mut config, changes): (Config, &[Change]),
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(), &'static str> {
+        if changes.iter().any(|(directive, _)| !directive.name.starts_with("lossless")) {
+            return Err("cannot be set together with unrelated directives");
+        }
+        config.lossless.check()?;
+        let goal = self.lossless_goal(&config)?;
+        if goal.is_some() && session.transaction.running.is_some() {
+            return Err("not possible inside a transaction");
+        }
+        if self.lossless.is_enrolled() {
+            // These follow the record.
+            config.lossless.on = true;
+            config.lossless.witnesses.clone_from(&self.config.lossless.witnesses);
+        } else if self.is_acting_primary() {
+            self.lossless.step_down();
+        }
+        self.apply_config(config, cx.out);
+        match (&goal, self.lossless.tenure_mut()) {
+            (Some(Goal::Disable), Some(tenure)) => tenure.disable(),
+            (Some(Goal::Witnesses(new)), Some(tenure)) => {
+                tenure.change_witnesses(new.clone(), cx.now.mono)
+            }
+            (Some(_), _) => self.lossless.stand(Motive::Vacancy, cx.now.mono),
+            (None, _) => {}
+        }
+        match goal {
+            Some(goal) => self.await_witnesses(goal, session, cx),
+            None => Reply::new(cx.buffer, session.protocol).ok(),
+        }
+        Ok(())
+    }
+
+    /// What the witnesses have to store before `config` applies, if anything.
+    fn lossless_goal(&self, config: &Config) -> Result<Option<Goal>, &'static str> {
+        let (old, new) = (&self.config.lossless, &config.lossless);
+        if self.lossless.goals().next().is_some() {
+            return Err("another change of lossless mode is in progress");
+        }
+        if !self.lossless.is_enrolled() {
+            let has_slots = self.clustering.as_ref().is_none_or(|it| it.holds_slots());
+            let founds = new.on && !old.on && has_slots && self.is_acting_primary();
+            return Ok(founds.then(|| Goal::Enable { previous_witnesses: old.witnesses.clone() }));
+        }
+        let goal = match new.on {
+            true if new.witnesses == old.witnesses => return Ok(None),
+            true => Goal::Witnesses(new.addresses()),
+            false => Goal::Disable,
+        };
+        let is_serving = self.is_acting_primary() && self.lossless.is_serving();
+        if is_serving { Ok(Some(goal)) } else { Err(NOT_SERVING) }
+    }
+}

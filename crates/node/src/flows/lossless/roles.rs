@@ -1,0 +1,286 @@
+//! Role changes in lossless mode, and the commands that wait for them.
+
+use crate::lossless_mode::{Answer, Goal, LosslessMode, Request, Upstream};
+use crate::node::Node;
+use cluster::message::{FailoverCause, ToCluster};
+use front::Awaited;
+use lossless::{Address, Event, Failure, Member, Motive, Record};
+use machine::{Level, Now, Out};
+use replication::Target;
+
+/// How long the FAILOVER that returns the role to a restarted primary may pause writes.
+const RETURN_TIMEOUT_MS: &[u8] = b"2000";
+
+/// Events of the protocol.
+impl Node {
+    pub(super) fn on_lossless_event(&mut self, event: Event, now: Now, out: &mut Out) {
+        match event {
+            Event::Elected(motive) => self.on_elected(motive, now, out),
+            Event::NotElected(motive, failure) => self.on_not_elected((motive, &failure), now, out),
+            Event::WitnessesUnchanged(failure) => {
+                let requests = self.lossless.take_requests(|it| matches!(it, Goal::Witnesses(_)));
+                self.fail_requests(requests, &failure.to_string(), out);
+            }
+            Event::Replaced(primary) => self.on_replaced(&primary, now, out),
+            Event::Disabled => self.end_lossless(now, out),
+        }
+    }
+
+    fn on_elected(&mut self, motive: Motive, now: Now, out: &mut Out) {
+        let requested = self.lossless.goals().find_map(|goal| match goal {
+            Goal::Promotion(cause) => Some(*cause),
+            _ => None,
+        });
+        let cause = requested.or((motive == Motive::Vacancy).then_some(FailoverCause::Restart));
+        if let Some(clustering) =
+            self.clustering.as_ref().filter(|_| self.primary_link.is_replica())
+        {
+            // The control plane answers with the promotion.
+            if let Some(primary) = cluster::NodeId::parse(self.lossless.upstream().name.as_bytes())
+            {
+                clustering.send_to_control_plane(ToCluster::Elected { primary, cause }, out);
+            }
+        } else if let Some(link) = self.primary_link.link() {
+            let invited_by = link.shard().is_copy_lost.then(|| link.target().clone());
+            self.cancel_failover("this node was elected again", out);
+            self.record_requested_promotion(cause.unwrap_or(FailoverCause::Replicaof), now);
+            self.promote("elected by the witnesses", now, out);
+            if let Some(Target { host, port }) = invited_by.filter(|_| motive == Motive::Vacancy) {
+                let former = self.lossless.protocol().record().and_then(|it| it.former.first());
+                let names = [Address::new(&host, port), former.and_then(|it| Address::parse(it))];
+                let is_its = |address: &Address| address.port() == port;
+                self.lossless.upstream_mut().return_to =
+                    names.into_iter().flatten().filter(is_its).collect();
+            }
+        } else {
+            self.begin_holding(out);
+            self.report_replication_state(now, out);
+        }
+        self.recovery.make_authoritative();
+        let is_met = |goal: &Goal| matches!(goal, Goal::Promotion(_) | Goal::Enable { .. });
+        let requests = self.lossless.take_requests(is_met);
+        self.complete_requests(requests, now, out);
+    }
+
+    /// This node is a primary in a shard: from now on its replies wait for commits.
+    pub(crate) fn begin_holding(&mut self, out: &mut Out) {
+        *self.lossless.upstream_mut() = Upstream::default();
+        if self.lossless.is_enrolled() {
+            self.ensure_backlog();
+            self.stream.mark_synced();
+            self.held.begin(self.stream.end());
+            out.hold_writes(true);
+            self.lossless.wake();
+        }
+    }
+
+    fn on_not_elected(&mut self, (motive, failure): (Motive, &Failure), now: Now, out: &mut Out) {
+        let reason = self.lossless.explain(&failure.to_string());
+        let waits = |goal: &Goal| matches!(goal, Goal::Promotion(_) | Goal::Enable { .. });
+        let requests = self.lossless.take_requests(waits);
+        let is_requested = !requests.is_empty();
+        self.fail_requests(requests, &failure.to_string(), out);
+        match &self.clustering {
+            _ if motive == Motive::Vacancy && !is_requested => {
+                out.log(Level::Verbose, format_args!("Not elected by the witnesses: {reason}"));
+            }
+            Some(clustering) if !is_requested => {
+                clustering.send_to_control_plane(ToCluster::NotElected { reason }, out);
+            }
+            _ if self.primary_link.is_replica() => self.record_aborted_failover(&reason, now, out),
+            _ => {}
+        }
+    }
+
+    /// Replicates from the copy that has replaced this primary. In a cluster the control plane
+    /// does that when the new primary claims the slots.
+    fn on_replaced(&mut self, primary: &Member, now: Now, out: &mut Out) {
+        if self.clustering.is_some() || self.recovery.is_closing() {
+            return;
+        }
+        let address = &primary.identity.address;
+        let text = "is the shard's primary according to the witnesses: replicating from it";
+        out.log(Level::Warning, format_args!("{address} {text}"));
+        self.cancel_failover("another node has become the primary", out);
+        self.replicate_from(address.target(), now, out);
+    }
+
+    /// The node has left its shard, and replicates asynchronously.
+    pub(crate) fn end_lossless(&mut self, now: Now, out: &mut Out) {
+        let upstream = self.lossless.upstream_mut();
+        // A node that joins another shard keeps its configuration.
+        self.config.lossless.on &= std::mem::take(&mut upstream.is_leaving);
+        (upstream.has_stale_data, upstream.is_asynchronous) = (false, false);
+        if !self.primary_link.is_replica() {
+            self.held.end(&mut self.sessions, out);
+        }
+        let requests = self.lossless.take_requests(|goal| *goal == Goal::Disable);
+        self.complete_requests(requests, now, out);
+        self.report_replication_state(now, out);
+    }
+
+    /// Gives the role back to the restarted primary that this node has replaced.
+    pub(super) fn return_role(&mut self, now: Now, out: &mut Out) {
+        let return_to = &self.lossless.upstream().return_to;
+        let Some(address) = self.lossless.find_replica(|it| return_to.contains(it)) else { return };
+        let (host, port) = (address.host().to_owned(), address.port().to_string());
+        let words = [b"TO", host.as_bytes(), port.as_bytes(), b"TIMEOUT", RETURN_TIMEOUT_MS];
+        if self.begin_failover(&words, now, out).is_ok() {
+            self.lossless.upstream_mut().return_to.clear();
+        }
+    }
+}
+
+/// The replica's side.
+impl Node {
+    /// This node is about to replicate from `target`, whose node ID is `node_id` in a cluster.
+    pub(crate) fn follow_in_lossless(&mut self, target: &Target, node_id: Option<&str>) {
+        let address = Address::new(&target.host, target.port).map(|it| it.to_string());
+        let name = node_id.map(String::from).or(address).unwrap_or_default();
+        let was_primary = self.is_acting_primary() && !self.recovery.starts_as_replica();
+        let is_deposed = was_primary && self.lossless.is_enrolled() && !self.lossless.is_serving();
+        let has_stale_data =
+            is_deposed && !self.failover.is_on() || self.lossless.upstream().has_stale_data;
+        // A primary leaves for another shard only when it has no slots, or no keys and no replicas.
+        let is_leaving = self.lossless.tenure().is_some_and(|tenure| match node_id {
+            Some(id) => !tenure.record().names(id),
+            None => was_primary && !self.failover.is_on() && self.is_sole_and_empty(),
+        });
+        match self.lossless.tenure_mut().filter(|_| is_leaving) {
+            Some(tenure) => tenure.disable(),
+            None => self.lossless.step_down(),
+        }
+        self.lossless.stop_announcing();
+        *self.lossless.upstream_mut() =
+            Upstream { name, has_stale_data, is_leaving, ..Upstream::default() };
+    }
+
+    /// Whether this primary has no keys and is its shard's only copy.
+    pub(crate) fn is_sole_and_empty(&self) -> bool {
+        let is_sole = self.lossless.tenure().is_some_and(|it| it.record().members.len() == 1);
+        is_sole && self.data.keyspace.is_empty()
+    }
+
+    /// The link is up: takes the record that the primary has sent in the handshake.
+    pub(crate) fn on_synced(&mut self) {
+        self.lossless.upstream_mut().has_stale_data = false;
+        let Some(link) = self.primary_link.link().filter(|_| !self.recovery.is_copying()) else {
+            return;
+        };
+        match str::from_utf8(&link.shard().record).ok().and_then(Record::parse) {
+            Some(record) => self.lossless.learn(record),
+            None => self.lossless.upstream_mut().is_asynchronous = self.lossless.is_enrolled(),
+        }
+    }
+
+    /// Handles a replicated PING, which may announce the record.
+    pub(crate) fn apply_lossless_note(&mut self, ping: &[&[u8]], now: Now, out: &mut Out) {
+        match LosslessMode::parse_note(ping).filter(|_| !self.recovery.is_copying()) {
+            Some(Some(record)) => self.lossless.learn(record),
+            Some(None) if self.lossless.is_enrolled() => {
+                self.lossless.forget();
+                self.end_lossless(now, out);
+            }
+            _ => {}
+        }
+    }
+
+    /// Leaves a shard that does not need this replica of an asynchronous primary, and repeats a
+    /// declined full resync once the witnesses allow it.
+    pub(super) fn check_primary_shard(&mut self, now: Now, out: &mut Out) {
+        let Upstream { is_asynchronous, awaits_removal, .. } = *self.lossless.upstream();
+        if is_asynchronous && self.primary_link.is_up() && !self.lossless.is_in_sync() {
+            self.lossless.forget();
+            self.lossless.upstream_mut().is_leaving = true;
+            self.end_lossless(now, out);
+        }
+        if awaits_removal && self.may_discard_copy() {
+            self.lossless.upstream_mut().awaits_removal = false;
+            self.primary_link.retry_now(now.mono);
+        }
+    }
+
+    fn may_discard_copy(&self) -> bool {
+        let since = self.primary_link.link().and_then(|link| link.down_since());
+        since.is_some_and(|since| self.lossless.may_discard(self.clustering.is_some(), since))
+    }
+
+    /// Gives up this node's copy for a full resync. Returns false if the shard may need it.
+    pub(crate) fn discard_copy(&mut self, out: &mut Out) -> bool {
+        let is_needed =
+            self.lossless.is_enrolled() || self.lossless.protocol().electing().is_some();
+        if is_needed && !self.recovery.is_copying() && !self.may_discard_copy() {
+            self.lossless.upstream_mut().awaits_removal = true;
+            let text = "Delaying the full resync until the witnesses confirm that this copy is not \
+                        in the in-sync set. If the shard no longer exists, send LOSSLESS FORGET";
+            out.log(Level::Warning, format_args!("{text}"));
+            return false;
+        }
+        self.lossless.renew_copy();
+        true
+    }
+}
+
+/// Commands that wait for the witnesses.
+impl Node {
+    /// Answers the commands whose witness change is over, or that can no longer succeed.
+    pub(super) fn check_requests(&mut self, now: Now, out: &mut Out) {
+        let tenure = self.lossless.tenure().filter(|tenure| !tenure.is_changing_witnesses());
+        let current = tenure.map(|it| it.record().witnesses().iter().map(|it| it.address.clone()));
+        if let Some(goal) = current.map(|addresses| Goal::Witnesses(addresses.collect())) {
+            let requests = self.lossless.take_requests(|other| *other == goal);
+            self.complete_requests(requests, now, out);
+        }
+        if self.lossless.protocol().electing().is_none() {
+            let waits = |goal: &Goal| matches!(goal, Goal::Promotion(_) | Goal::Enable { .. });
+            let requests = self.lossless.take_requests(waits);
+            self.fail_requests(requests, "the election was interrupted", out);
+        }
+        let requests = self.lossless.take_expired_requests(now.mono);
+        let why = "the witnesses did not confirm the change in time. It may still take effect";
+        self.fail_requests(requests, why, out);
+    }
+
+    fn complete_requests(&mut self, requests: Vec<Request>, now: Now, out: &mut Out) {
+        self.lossless.check_lease(now.mono);
+        for Request { conn, answer, .. } in requests {
+            let Some(conn) = conn else { continue };
+            match answer {
+                Answer::Status => {
+                    self.sessions.reply_deferred(conn, Awaited::Witnesses, b"+OK\r\n", out)
+                }
+                Answer::None => self.sessions.end_wait(conn, Awaited::Witnesses, out),
+                Answer::Run(request) => self.run_held(&request, Awaited::Witnesses, now, out),
+            }
+        }
+    }
+
+    fn fail_requests(&mut self, requests: Vec<Request>, why: &str, out: &mut Out) {
+        for Request { conn, goal, answer, .. } in requests {
+            let what = match goal {
+                Goal::Promotion(_) => "Cannot promote this node:",
+                Goal::Witnesses(_) => {
+                    "CONFIG SET failed (possibly related to argument 'lossless-witnesses') -"
+                }
+                _ => "CONFIG SET failed (possibly related to argument 'lossless') -",
+            };
+            let text = self.lossless.explain(&format!("{what} {why}"));
+            out.log(Level::Warning, format_args!("{text}"));
+            if let Goal::Enable { previous_witnesses } = goal
+                && !self.lossless.is_enrolled()
+            {
+                (self.config.lossless.on, self.config.lossless.witnesses) =
+                    (false, previous_witnesses);
+                self.lossless.step_down();
+            }
+            let Some(conn) = conn else { continue };
+            match answer {
+                Answer::None => self.sessions.end_wait(conn, Awaited::Witnesses, out),
+                Answer::Status | Answer::Run(_) => {
+                    let reply = format!("-ERR {text}\r\n");
+                    self.sessions.reply_deferred(conn, Awaited::Witnesses, reply.as_bytes(), out);
+                }
+            }
+        }
+    }
+}

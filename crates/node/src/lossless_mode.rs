@@ -1,0 +1,509 @@
+//! This node's part in [lossless mode](lossless): its copy, its shard and its witness connections.
+
+mod held_replies;
+mod info;
+mod replicas;
+mod requests;
+
+pub(crate) use held_replies::HeldReplies;
+pub(crate) use info::InfoContext;
+pub(crate) use requests::{Answer, Goal, Request};
+
+use crate::config::Config;
+use crate::file_owner::FileOwner;
+use cluster::message::Lossless;
+use lossless::{
+    Address, CopyId, DataOffsets, Event, Facts, Identity, Links, LoadedData, LocalCopy, Member,
+    Motive, Protocol, Record, Role, State, StateFile, Tenure,
+};
+use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
+use replicas::Followers;
+use replication::{CopyReport, ReplicationId};
+use requests::Requests;
+
+/// How long data commands wait for the lease before they are rejected.
+const MAX_DELAY: Span = Span::secs(2);
+
+/// The state of lossless mode. It does nothing on a node that is in no shard and needs none.
+pub(crate) struct LosslessMode {
+    protocol: Protocol,
+    copy: LocalCopy,
+    links: Links,
+    /// `None` until the node has started.
+    file: Option<StateFile>,
+    stage: Stage,
+    rng: Rng,
+    identity: Option<Identity>,
+    followers: Followers,
+    requests: Requests,
+    lease: Lease,
+    /// The offset that the copy acknowledges.
+    acknowledged: Option<u64>,
+    /// The dataset may differ from the primary's, until a full resync.
+    is_tainted: bool,
+    /// When the protocol has to be advanced; `None` while it has nothing to do.
+    due: Option<Instant>,
+    upstream: Upstream,
+    /// The record and the problem that the log last reported.
+    logged: (Option<Record>, Option<String>),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// The state file is being read. `is_loaded`: the startup waits only for that.
+    Reading {
+        is_loaded: bool,
+    },
+    /// The data is being loaded, so the stored copy ID cannot be checked yet.
+    Loading,
+    Running,
+}
+
+/// The primary's lease, as of the last event that could change it.
+#[derive(Default)]
+struct Lease {
+    is_held: bool,
+    /// The end of the lease under which commands were last admitted.
+    until: Instant,
+    /// Since when it has been needed and missing.
+    missing_since: Option<Instant>,
+    /// It has been missing for too long for commands to wait.
+    has_timed_out: bool,
+}
+
+/// What the node knows about its primary, or about the one that it has replaced.
+#[derive(Default)]
+pub(crate) struct Upstream {
+    /// The primary's [name](Identity::name).
+    pub(crate) name: String,
+    /// It is in no shard.
+    pub(crate) is_asynchronous: bool,
+    /// This node was the primary and may have writes that were never committed.
+    pub(crate) has_stale_data: bool,
+    /// A full resync was declined until the witnesses allow it.
+    pub(crate) awaits_removal: bool,
+    /// This node is disabling its shard in order to join the primary's.
+    pub(crate) is_leaving: bool,
+    /// The addresses of the restarted primary that gets its role back once it is in sync.
+    pub(crate) return_to: Vec<Address>,
+}
+
+/// The state of the node that the protocol depends on.
+#[derive(Clone, Copy)]
+pub(crate) struct Situation {
+    /// On a replica: whether its link is up, and whether its primary has invited it to take over.
+    pub(crate) link: Option<(bool, bool)>,
+    pub(crate) data: DataOffsets,
+    pub(crate) end: u64,
+    pub(crate) min_replicas: usize,
+    pub(crate) has_held_replies: bool,
+    pub(crate) needs_shard: bool,
+    pub(crate) may_found: bool,
+    pub(crate) is_paused: bool,
+}
+
+/// Startup.
+impl LosslessMode {
+    pub(crate) fn new(seed: u64) -> Self {
+        let mut rng = Rng::new(seed);
+        LosslessMode {
+            protocol: Protocol::new(None, Vec::new(), rng.next_u64()),
+            copy: LocalCopy::new(CopyId(rng.next_u64())),
+            links: Links::default(),
+            file: None,
+            stage: Stage::Reading { is_loaded: false },
+            rng,
+            identity: None,
+            followers: Followers::default(),
+            requests: Requests::default(),
+            lease: Lease::default(),
+            acknowledged: None,
+            is_tainted: false,
+            due: None,
+            upstream: Upstream::default(),
+            logged: (None, None),
+        }
+    }
+
+    /// Starts reading the state file.
+    pub(crate) fn begin(&mut self, file: FileId, config: &Config, out: &mut Out) {
+        let path = config.pinned_path(&StateFile::file_name(config.main_port()));
+        let submit = |op, out: &mut Out| FileOwner::Lossless.submit(op, out);
+        self.file = Some(StateFile::open(path, (file, submit), out));
+    }
+
+    /// Handles a completed operation on the state file. Returns whether the startup has been
+    /// waiting for it.
+    ///
+    /// # Errors
+    /// Why the node must not start.
+    pub(crate) fn file_done(
+        &mut self,
+        done: (Ticket, &Result<FileOutput, FileError>),
+        now: Instant,
+        out: &mut Out,
+    ) -> Result<bool, String> {
+        let Some(file) = &mut self.file else { return Ok(false) };
+        let Some(result) = file.file_done(done, now, out) else {
+            self.wake();
+            return Ok(false);
+        };
+        result.map_err(|why| format!("Cannot use '{}': {why}", file.path()))?;
+        let State { record, forgotten, .. } = file.state().clone();
+        self.protocol = Protocol::new(record, forgotten, self.rng.next_u64());
+        Ok(std::mem::replace(&mut self.stage, Stage::Loading) == Stage::Reading { is_loaded: true })
+    }
+
+    /// Whether the state file has not been read yet.
+    pub(crate) fn is_reading(&self) -> bool {
+        matches!(self.stage, Stage::Reading { .. })
+    }
+
+    /// The data is loaded. Returns whether the startup has to wait for the state file.
+    pub(crate) fn delays_startup(&mut self) -> bool {
+        if self.is_reading() {
+            self.stage = Stage::Reading { is_loaded: true };
+        }
+        self.is_reading()
+    }
+
+    /// Whether a durable copy was stored with this replication ID.
+    pub(crate) fn was_stored_with(&self, id: ReplicationId) -> bool {
+        self.file
+            .as_ref()
+            .is_some_and(|it| it.state().replication_id.as_deref() == Some(id.as_str()))
+    }
+
+    /// Resumes the stored copy if it is the one that was loaded.
+    pub(crate) fn start(&mut self, data: LoadedData, out: &mut Out) {
+        let stored = self.file.as_ref().and_then(|file| file.state().copy);
+        let is_resumed = stored.is_some_and(|stored| self.copy.resume(stored, data));
+        self.stage = Stage::Running;
+        if self.is_enrolled() && !is_resumed {
+            let text = "Lossless mode: the loaded data may lack acknowledged writes, so this node \
+                        is out of sync until it has replicated from an in-sync copy";
+            out.log(Level::Notice, format_args!("{text}"));
+        }
+        if self.is_enrolled() || stored.is_some() {
+            self.wake();
+        }
+    }
+
+    /// Applies the configuration.
+    pub(crate) fn configure(&mut self, config: &Config) {
+        self.protocol.configure(config.lossless.addresses());
+        self.links.configure(config.witness_link_options());
+        if config.lossless.on || self.is_enrolled() {
+            self.wake();
+        }
+    }
+}
+
+/// State queries.
+impl LosslessMode {
+    /// Whether the node is in a shard.
+    #[inline]
+    pub(crate) fn is_enrolled(&self) -> bool {
+        self.protocol.record().is_some()
+    }
+
+    pub(crate) fn protocol(&self) -> &Protocol {
+        &self.protocol
+    }
+
+    pub(crate) fn tenure(&self) -> Option<&Tenure> {
+        self.protocol.tenure()
+    }
+
+    /// Whether this node's copy is in the in-sync set, as far as it knows.
+    pub(crate) fn is_in_sync(&self) -> bool {
+        self.protocol.is_listed(self.copy.id())
+    }
+
+    /// The same for the cluster's control plane.
+    pub(crate) fn standing(&self) -> Lossless {
+        match self.is_enrolled() {
+            false => Lossless::Off,
+            true if self.is_in_sync() => Lossless::InSync,
+            true => Lossless::OutOfSync,
+        }
+    }
+
+    /// Whether the node holds the lease.
+    #[inline]
+    pub(crate) fn is_serving(&self) -> bool {
+        self.lease.is_held
+    }
+
+    /// Whether the lease has been missing for so long that commands are rejected, not delayed.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.lease.has_timed_out
+    }
+
+    /// Whether the lease under which commands were last admitted is still valid.
+    pub(crate) fn covers(&self, now: Instant) -> bool {
+        now < self.lease.until
+    }
+
+    pub(crate) fn upstream(&self) -> &Upstream {
+        &self.upstream
+    }
+
+    pub(crate) fn upstream_mut(&mut self) -> &mut Upstream {
+        &mut self.upstream
+    }
+
+    /// When [`LosslessMode::advance`] has to be called.
+    #[inline]
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.due.filter(|_| self.stage == Stage::Running)
+    }
+
+    /// Has the protocol advanced at the end of this event-loop iteration.
+    pub(crate) fn wake(&mut self) {
+        self.due = Some(Instant(0));
+    }
+
+    /// What a replica reports to its primary.
+    pub(crate) fn copy_report(&self) -> CopyReport {
+        let is_known = self.protocol.record().is_some_and(|it| it.lists(self.copy.id()));
+        let node_id =
+            self.identity.as_ref().and_then(|it| it.node_id.as_ref()).filter(|_| !is_known);
+        CopyReport {
+            id: self.copy.id().0,
+            offset: self.acknowledged.filter(|_| self.protocol.may_acknowledge()),
+            node_id: node_id.and_then(|id| id.as_bytes().try_into().ok()),
+        }
+    }
+
+    /// Whether a replica whose link has been down since `since` may accept a full resync.
+    pub(crate) fn may_discard(&self, is_clustered: bool, since: Instant) -> bool {
+        let primary = is_clustered.then_some(self.upstream.name.as_str());
+        let is_idle = self.protocol.electing().is_none() && self.tenure().is_none();
+        is_idle && !self.copy.may_be_listed()
+            || self.protocol.may_discard(self.copy.id(), primary, since)
+    }
+
+    /// The first replica in the set that `accepts` accepts.
+    pub(crate) fn find_replica(&self, accepts: impl Fn(&Address) -> bool) -> Option<&Address> {
+        let replicas = self.tenure()?.record().members[1..].iter();
+        let connected = replicas.filter(|member| self.followers.is_connected(member.copy));
+        connected.map(|member: &Member| &member.identity.address).find(|address| accepts(address))
+    }
+
+    /// This host's address as the witnesses see it.
+    pub(crate) fn local_ip(&self) -> Option<std::net::IpAddr> {
+        self.links.local_ip()
+    }
+}
+
+/// Changes of the copy and of the role.
+impl LosslessMode {
+    /// Sets how the other members know this node.
+    pub(crate) fn set_identity(&mut self, identity: Option<Identity>) {
+        self.identity = identity;
+    }
+
+    /// The dataset is about to be replaced: it is no longer the copy that a record may list.
+    pub(crate) fn renew_copy(&mut self) {
+        self.copy.renew(CopyId(self.rng.next_u64()));
+        (self.acknowledged, self.is_tainted) = (None, false);
+        self.step_down();
+    }
+
+    /// A replica's dataset has changed other than by replication.
+    #[cold]
+    pub(crate) fn taint(&mut self) {
+        if !self.is_tainted {
+            self.renew_copy();
+            self.is_tainted = true;
+        }
+    }
+
+    /// Ends this node's tenure or election.
+    pub(crate) fn step_down(&mut self) {
+        self.protocol.step_down();
+        self.lease.is_held = false;
+        if self.due.is_some() {
+            self.wake();
+        }
+    }
+
+    /// Starts an election, unless one is running for the same reason.
+    pub(crate) fn stand(&mut self, motive: Motive, now: Instant) {
+        self.is_tainted &= motive != Motive::Takeover;
+        if self.protocol.electing() != Some(motive) {
+            self.protocol.stand(motive, now);
+        }
+        self.lease.is_held = false;
+        self.wake();
+    }
+
+    /// The tenure, to request a change.
+    pub(crate) fn tenure_mut(&mut self) -> Option<&mut Tenure> {
+        if self.is_enrolled() {
+            self.wake();
+        }
+        self.protocol.tenure_mut()
+    }
+
+    /// Takes the record of the primary whose replication stream this node is applying.
+    pub(crate) fn learn(&mut self, record: Record) {
+        self.upstream.is_asynchronous = false;
+        if self.protocol.learn(record) {
+            let is_tainted = self.is_tainted;
+            self.renew_copy();
+            self.is_tainted = is_tainted;
+        }
+        self.wake();
+    }
+
+    /// Leaves the shard without asking the witnesses.
+    pub(crate) fn forget(&mut self) {
+        self.protocol.forget();
+        self.lease.is_held = false;
+        self.wake();
+    }
+
+    /// Stores the copy ID for the next process. The restart record must be written after this.
+    pub(crate) fn shut_down(&mut self, replication_id: ReplicationId, now: Instant, out: &mut Out) {
+        if self.is_enrolled() && self.stage == Stage::Running && !self.is_tainted {
+            self.copy.shut_down();
+            self.save(replication_id, now, out);
+        }
+    }
+
+    /// Whether the state file is being written.
+    pub(crate) fn is_writing(&self) -> bool {
+        self.file.as_ref().is_some_and(StateFile::is_busy)
+    }
+}
+
+/// Driving the protocol.
+impl LosslessMode {
+    /// Passes an event of a witness connection to its handler.
+    pub(crate) fn with_links(
+        &mut self,
+        handle: impl FnOnce(&mut Links, &mut Protocol),
+        now: Instant,
+    ) {
+        handle(&mut self.links, &mut self.protocol);
+        self.check_lease(now);
+        self.wake();
+    }
+
+    /// Whether a connection leads to a witness.
+    pub(crate) fn owns(&self, conn: machine::ConnId) -> bool {
+        self.links.owns(conn)
+    }
+
+    /// Takes the next step of the protocol.
+    pub(crate) fn advance(&mut self, situation: &Situation, now: Instant) -> Option<Event> {
+        self.acknowledge(situation);
+        let (protocol, facts) = self.facts(situation);
+        let event = protocol.advance(&facts, now);
+        // The step after an event is taken in the next iteration.
+        let is_repeated = matches!(event, Some(Event::Replaced(_)) | None);
+        self.due = Some(if is_repeated { now + self.period(situation) } else { now });
+        self.check_lease(now);
+        event
+    }
+
+    /// Skips a step of the protocol.
+    pub(crate) fn postpone(&mut self, now: Instant) {
+        self.due = Some(now + Span::millis(10));
+    }
+
+    /// Advances the committed offset.
+    pub(crate) fn commit(&mut self, situation: &Situation, now: Instant) {
+        self.acknowledge(situation);
+        let (protocol, facts) = self.facts(situation);
+        protocol.commit(&facts, now);
+        self.due = self.due.map(|due| due.min(now + self.period(situation)));
+    }
+
+    /// Updates the offset that the copy acknowledges.
+    pub(crate) fn acknowledge(&mut self, situation: &Situation) {
+        let is_electing = self.protocol.electing().is_some();
+        // A new replica would otherwise need the witnesses' consent for its first full resync.
+        let has_copy = situation.link.is_none_or(|(is_up, _)| is_up) || self.copy.may_be_listed();
+        let is_needed = is_electing || self.is_enrolled() && has_copy;
+        let applied = situation.data.applied.filter(|_| is_needed && !self.is_tainted);
+        self.acknowledged = self.copy.acknowledge(DataOffsets { applied, ..situation.data });
+    }
+
+    fn facts(&mut self, situation: &Situation) -> (&mut Protocol, Facts<'_>) {
+        let primary = &self.upstream.name;
+        let facts = Facts {
+            identity: self.identity.as_ref(),
+            copy: self.copy.id(),
+            role: match situation.link {
+                Some((is_linked, is_invited)) => Role::Replica { primary, is_linked, is_invited },
+                None => Role::Primary,
+            },
+            acknowledged: self.acknowledged,
+            end: situation.end,
+            replicas: self.followers.progress(),
+            min_replicas: situation.min_replicas,
+            has_held_replies: situation.has_held_replies,
+            needs_shard: situation.needs_shard,
+            may_found: situation.may_found,
+            is_paused: situation.is_paused,
+        };
+        (&mut self.protocol, facts)
+    }
+
+    /// Recomputes whether the lease is held.
+    pub(crate) fn check_lease(&mut self, now: Instant) {
+        let until = self.protocol.lease_until().filter(|until| now < *until);
+        self.lease.is_held = until.is_some();
+        self.lease.until = until.unwrap_or(self.lease.until);
+    }
+
+    /// Tracks how long a primary that needs the lease has been without it.
+    pub(crate) fn time_missing_lease(&mut self, is_needed: bool, now: Instant) {
+        let lease = &mut self.lease;
+        lease.missing_since =
+            (is_needed && !lease.is_held).then(|| lease.missing_since.unwrap_or(now));
+        lease.has_timed_out =
+            lease.missing_since.is_some_and(|since| now.since(since) >= MAX_DELAY);
+    }
+
+    /// Saves the state and sends the requests that are due. `is_wanted`: `lossless yes`.
+    pub(crate) fn flush(
+        &mut self,
+        (id, is_wanted): (ReplicationId, bool),
+        now: Instant,
+        out: &mut Out,
+    ) {
+        self.links.advance(&mut self.protocol, now, out);
+        let is_engaged = self.is_enrolled() || self.protocol.electing().is_some();
+        if is_engaged || self.file.as_ref().is_some_and(|it| *it.state() != State::default()) {
+            self.save(id, now, out);
+        }
+        let is_saved = self.file.as_ref().is_some_and(StateFile::is_saved);
+        if !is_engaged && !is_wanted && is_saved && self.requests.is_empty() && !self.owes_note() {
+            self.due = None;
+        }
+    }
+
+    fn save(&mut self, replication_id: ReplicationId, now: Instant, out: &mut Out) {
+        let Some(file) = &mut self.file else { return };
+        let is_engaged = self.protocol.record().is_some() || self.protocol.electing().is_some();
+        let copy = self.copy.to_store().filter(|_| is_engaged);
+        let state = State {
+            record: self.protocol.record().cloned(),
+            copy,
+            replication_id: copy.filter(|it| it.is_durable).map(|_| replication_id.to_string()),
+            forgotten: self.protocol.forgotten().to_vec(),
+        };
+        file.save(state, now, out);
+        if file.is_saved() && is_engaged {
+            self.copy.on_saved();
+        }
+    }
+
+    fn period(&self, situation: &Situation) -> Span {
+        self.protocol.poll_period(situation.is_paused || situation.has_held_replies)
+    }
+}

@@ -1,0 +1,203 @@
+//! Reports the state of lossless mode in INFO, in error replies and in the log.
+
+use super::{HeldReplies, LosslessMode};
+use lossless::{Member, Record, Tenure, WitnessState};
+use machine::{Instant, Level, Out};
+use std::fmt::Display;
+
+/// The state of the node that the report depends on.
+#[derive(Clone, Copy)]
+pub(crate) struct InfoContext<'n> {
+    pub(crate) held: &'n HeldReplies,
+    pub(crate) is_primary: bool,
+    /// It is a primary that needs the lease to serve.
+    pub(crate) is_guarded: bool,
+    /// `lossless yes`.
+    pub(crate) is_configured: bool,
+    /// A replica that knows nothing of lossless mode could be promoted automatically.
+    pub(crate) has_foreign_replica: bool,
+    pub(crate) min_replicas: usize,
+    pub(crate) end: u64,
+    pub(crate) now: Instant,
+}
+
+const TAKEOVER: &str = "Start an in-sync node, or send LOSSLESS TAKEOVER to the node whose data \
+                        the shard should keep";
+
+impl LosslessMode {
+    /// Writes the INFO fields.
+    pub(crate) fn info(&self, cx: &InfoContext<'_>, line: &mut dyn FnMut(&str, &dyn Display)) {
+        let (state, reason) = self.state(cx);
+        line("lossless", &state);
+        reason.iter().for_each(|reason| line("lossless_reason", reason));
+        if state == "off" {
+            return;
+        }
+        let record = self.protocol.record();
+        if let Some(record) = record {
+            line("lossless_shard", &record.shard);
+            line("lossless_term", &record.term.number);
+        }
+        line("lossless_copy", &self.copy.id());
+        line("lossless_in_sync", &u8::from(self.is_in_sync()));
+        line("lossless_serving", &u8::from(cx.is_primary && self.is_serving()));
+        line("lossless_durable", &u8::from(self.copy.is_durable()));
+        let members = record.map_or(&[][..], |record| &record.members);
+        line("lossless_copies", &members.len());
+        for (index, Member { copy, identity }) in members.iter().enumerate() {
+            let (host, port) = (identity.address.host(), identity.address.port());
+            line(
+                &format!("lossless_copy{index}"),
+                &format_args!("id={copy},ip={host},port={port}"),
+            );
+        }
+        self.witness_lines(cx.now, line);
+        let committed = self.tenure().and_then(Tenure::committed).filter(|_| cx.held.is_waiting());
+        line("lossless_uncommitted_bytes", &committed.map_or(0, |it| cx.end.saturating_sub(it)));
+        line("lossless_wait_ms", &cx.held.wait(cx.now).as_millis());
+    }
+
+    fn witness_lines(&self, now: Instant, line: &mut dyn FnMut(&str, &dyn Display)) {
+        let record = self.protocol.record();
+        let witnesses = record.map_or(&[][..], Record::witnesses);
+        let states: Vec<_> =
+            witnesses.iter().map(|it| self.protocol.witness_state(it, now)).collect();
+        line("lossless_witnesses", &witnesses.len());
+        let reachable = states.iter().filter(|state| **state == WitnessState::Ok).count();
+        line("lossless_witnesses_reachable", &reachable);
+        for (index, (witness, state)) in witnesses.iter().zip(states).enumerate() {
+            let (host, port) = (witness.address.host(), witness.address.port());
+            let state = match state {
+                WitnessState::Ok => "ok",
+                WitnessState::Down => "down",
+                WitnessState::Replaced => "replaced",
+            };
+            let fields = format_args!("ip={host},port={port},state={state}");
+            line(&format!("lossless_witness{index}"), &fields);
+        }
+        let is_changing = self.tenure().is_some_and(Tenure::is_changing_witnesses)
+            || record.is_some_and(|record| record.witness_sets.len() > 1);
+        line("lossless_witness_change", &u8::from(is_changing));
+    }
+
+    /// The value of `lossless` in INFO, and the reason unless all is well.
+    pub(crate) fn state(&self, cx: &InfoContext<'_>) -> (&'static str, Option<String>) {
+        let Some(record) = self.protocol.record() else {
+            return match (cx.is_guarded, cx.is_configured && !cx.is_primary) {
+                (true, _) => {
+                    ("blocked", Some(self.explain("Founding the shard needs all witnesses")))
+                }
+                (false, true) => ("off", Some("The primary has not reported lossless mode".into())),
+                (false, false) => ("off", None),
+            };
+        };
+        let (state, reason) = if let Some(problem) = self.role_problem(cx) {
+            problem
+        } else if let Some(reason) =
+            self.tenure().and_then(|tenure| self.commit_problem(tenure, cx))
+        {
+            ("blocked", reason)
+        } else if cx.has_foreign_replica {
+            ("unguarded", "A replica without lossless mode could be promoted".into())
+        } else if record.members.len() == 1 {
+            ("degraded", "Only the primary has every acknowledged write".into())
+        } else {
+            return ("ok", None);
+        };
+        (state, Some(reason))
+    }
+
+    /// Why the shard has no serving primary, as far as this node can tell.
+    fn role_problem(&self, cx: &InfoContext<'_>) -> Option<(&'static str, String)> {
+        let blocked = |reason: &str| Some(("blocked", self.explain(reason)));
+        if cx.is_primary && self.is_serving() {
+            None
+        } else if !self.protocol.has_witness_majority(cx.now) {
+            blocked("No majority of the witnesses answers")
+        } else if self.protocol.is_vacant() && !self.is_in_sync() {
+            let record = self.protocol.record()?;
+            let members = addresses(&record.members);
+            Some(("lost", format!("No copy of the in-sync set ({members}) is serving. {TAKEOVER}")))
+        } else if cx.is_primary {
+            blocked("The witnesses have not confirmed this node as the primary")
+        } else if self.upstream.is_asynchronous {
+            blocked("The primary is not in lossless mode. Promote an in-sync replica")
+        } else if self.protocol.is_vacant() {
+            blocked("No primary is serving")
+        } else {
+            None
+        }
+    }
+
+    /// Why a serving primary cannot commit writes.
+    fn commit_problem(&self, tenure: &Tenure, cx: &InfoContext<'_>) -> Option<String> {
+        let (responsive, needed) = (tenure.responsive_replicas(cx.now), cx.min_replicas);
+        if responsive < needed {
+            return Some(format!(
+                "{responsive} in-sync replicas respond, and min-replicas-to-write is {needed}"
+            ));
+        }
+        let offset = cx.held.awaited_offset().filter(|_| cx.held.is_stuck())?;
+        let lagging: Vec<Member> = tenure.lagging(offset).cloned().collect();
+        Some(self.explain(&match lagging[..] {
+            [] => "Writes wait for this node's disk".into(),
+            _ => format!("Writes wait for {} or for its removal from the set", addresses(&lagging)),
+        }))
+    }
+
+    /// Appends the errors of the witness connections and of the state file.
+    pub(crate) fn explain(&self, reason: &str) -> String {
+        let mut text = String::from(reason);
+        for (address, why) in self.links.errors() {
+            text += &format!("; witness {address}: {why}");
+        }
+        if let Some((file, why)) = self.file.as_ref().and_then(|it| Some((it, it.error()?))) {
+            text += &format!("; cannot write '{}': {why}", file.path());
+        }
+        wire::words::one_line(&text).to_string()
+    }
+
+    /// Logs changes of the record, and of the problem for which commands are rejected.
+    pub(crate) fn log_changes(&mut self, problem: Option<String>, out: &mut Out) {
+        let record = self.protocol.record();
+        if record != self.logged.0.as_ref() {
+            log_record((self.logged.0.as_ref(), record), out);
+            self.logged.0 = record.cloned();
+        }
+        match (&problem, &self.logged.1) {
+            (Some(reason), logged) if Some(reason) != logged.as_ref() => {
+                out.log(Level::Warning, format_args!("Lossless mode has stopped writes: {reason}"));
+            }
+            (None, Some(_)) => {
+                out.log(Level::Notice, format_args!("Lossless mode no longer stops writes"))
+            }
+            _ => {}
+        }
+        self.logged.1 = problem;
+    }
+}
+
+fn log_record((old, new): (Option<&Record>, Option<&Record>), out: &mut Out) {
+    let Some(new) = new else {
+        return out.log(
+            Level::Warning,
+            format_args!("Lossless mode is off: this node has left its shard"),
+        );
+    };
+    let has_shrunk = old.is_some_and(|old| old.members.len() > new.members.len());
+    let witnesses: Vec<String> = new.witnesses().iter().map(|it| it.address.to_string()).collect();
+    out.log(
+        if has_shrunk { Level::Warning } else { Level::Notice },
+        format_args!(
+            "Lossless shard {}, term {}: in sync are {}; the witnesses are {}",
+            new.shard,
+            new.term.number,
+            addresses(&new.members),
+            witnesses.join(", ")
+        ),
+    );
+}
+
+fn addresses(members: &[Member]) -> String {
+    members.iter().map(|it| it.identity.address.to_string()).collect::<Vec<_>>().join(", ")
+}

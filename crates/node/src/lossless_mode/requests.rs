@@ -1,0 +1,91 @@
+//! Commands whose replies wait for the witnesses.
+
+use super::LosslessMode;
+use crate::blocked::DelayedRequest;
+use cluster::message::FailoverCause;
+use lossless::Address;
+use machine::{ConnId, Instant, Span};
+
+/// How long a command waits.
+const TIMEOUT: Span = Span::secs(5);
+
+/// The waiting commands.
+#[derive(Default)]
+pub(super) struct Requests(Vec<Request>);
+
+/// A command that waits.
+pub(crate) struct Request {
+    /// `None` once the client has disconnected. The change goes on.
+    pub(crate) conn: Option<ConnId>,
+    pub(crate) goal: Goal,
+    pub(crate) answer: Answer,
+    deadline: Instant,
+}
+
+/// What a command waits for.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Goal {
+    /// CONFIG SET `lossless yes`, with the witnesses to return to if it fails.
+    Enable { previous_witnesses: String },
+    /// CONFIG SET `lossless no`.
+    Disable,
+    /// CONFIG SET `lossless-witnesses`.
+    Witnesses(Vec<Address>),
+    /// REPLICAOF NO ONE, PSYNC FAILOVER or LOSSLESS TAKEOVER.
+    Promotion(FailoverCause),
+}
+
+/// How a command is answered.
+pub(crate) enum Answer {
+    /// With OK or an error.
+    Status,
+    /// It ran in a transaction and has had its reply. Only later commands wait.
+    None,
+    /// By running this request, or with an error.
+    Run(DelayedRequest),
+}
+
+impl Requests {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl LosslessMode {
+    /// Makes a command wait.
+    pub(crate) fn add_request(
+        &mut self,
+        (conn, goal, answer): (ConnId, Goal, Answer),
+        now: Instant,
+    ) {
+        self.requests.0.push(Request { conn: Some(conn), goal, answer, deadline: now + TIMEOUT });
+        self.wake();
+    }
+
+    /// What the waiting commands wait for.
+    pub(crate) fn goals(&self) -> impl Iterator<Item = &Goal> {
+        self.requests.0.iter().map(|request| &request.goal)
+    }
+
+    /// Whether CONFIG SET is enabling lossless mode. Until it succeeds, the node serves as before.
+    pub(crate) fn is_enabling(&self) -> bool {
+        self.goals().any(|goal| matches!(goal, Goal::Enable { .. }))
+    }
+
+    /// Removes the commands with such a goal.
+    pub(crate) fn take_requests(&mut self, matches: impl Fn(&Goal) -> bool) -> Vec<Request> {
+        self.requests.0.extract_if(.., |request| matches(&request.goal)).collect()
+    }
+
+    /// Removes the commands that have timed out.
+    pub(crate) fn take_expired_requests(&mut self, now: Instant) -> Vec<Request> {
+        self.requests.0.extract_if(.., |request| request.deadline <= now).collect()
+    }
+
+    /// A client has disconnected.
+    pub(crate) fn forget_client(&mut self, conn: ConnId) {
+        for request in &mut self.requests.0 {
+            request.conn.take_if(|waiting| *waiting == conn);
+        }
+    }
+}

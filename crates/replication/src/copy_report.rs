@@ -1,0 +1,41 @@
+//! What a replica tells its primary in lossless mode: `ID:OFFSET[:NODE-ID]`.
+//!
+//! It follows `REPLCONF COPY` in the handshake, and `COPY` at the end of each `REPLCONF ACK`.
+
+use core::fmt;
+
+/// A replica's copy of the data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CopyReport {
+    /// The copy ID.
+    pub id: u64,
+    /// The offset that the copy acknowledges, which may be below the applied one; `-` if none.
+    pub offset: Option<u64>,
+    /// The cluster node ID. It is left out once the primary has it in its record.
+    pub node_id: Option<[u8; 40]>,
+}
+
+impl CopyReport {
+    pub(crate) fn parse(word: &[u8]) -> Option<Self> {
+        let mut parts = core::str::from_utf8(word).ok()?.split(':');
+        Some(CopyReport {
+            id: u64::from_str_radix(parts.next()?, 16).ok()?,
+            offset: parts.next()?.parse().ok(),
+            node_id: parts.next().and_then(|id| id.as_bytes().try_into().ok()),
+        })
+    }
+}
+
+impl fmt::Display for CopyReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.offset {
+            Some(offset) => write!(f, "{:x}:{offset}", self.id)?,
+            None => write!(f, "{:x}:-", self.id)?,
+        }
+        let node_id = self.node_id.as_ref().and_then(|id| core::str::from_utf8(id).ok());
+        node_id.into_iter().try_for_each(|id| write!(f, ":{id}"))
+    }
+}
+
+/// The reply to PSYNC of a primary that has lost its copy. An in-sync replica then replaces it.
+pub const COPY_LOST: &str = "LOADING this primary is not in its shard's in-sync set";
