@@ -2,7 +2,7 @@
 
 use super::arguments::{WRONG_COUNT, address};
 use super::session::{Session, resolved};
-use super::{Context, inspect};
+use super::{Context, inspect, roles};
 use crate::error::{Error, Result};
 use admin::create::Plan;
 use admin::{Address, Member, Slots, Topology, text};
@@ -152,9 +152,11 @@ fn assemble(session: &mut Session, plan: &Plan, report: &mut dyn FnMut(&str)) ->
         let words = ["CLUSTER", "ADDSLOTS"].into_iter().chain(slots.iter().map(String::as_str));
         session.query_text(node, &words.collect::<Vec<_>>())?;
     }
+    let mut replicas = Vec::new();
     for (node, index) in &plan.replicas {
         let id = session.query_text(&plan.primaries[*index].0, &["CLUSTER", "MYID"])?;
         session.query_text(node, &["CLUSTER", "REPLICATE", &id])?;
+        replicas.push((session.query_text(node, &["CLUSTER", "MYID"])?, id));
     }
     report(">>> Nodes configuration updated");
     let mut last = String::new();
@@ -163,12 +165,14 @@ fn assemble(session: &mut Session, plan: &Plan, report: &mut dyn FnMut(&str)) ->
         last = ready.as_ref().err().map(Error::to_string).unwrap_or_default();
         matches!(ready, Ok(true))
     });
-    match agreed {
-        true => Ok(()),
-        false => {
-            Err(Error::Finding(format!("[ERR] The nodes do not agree on slot ownership. {last}")))
-        }
+    if !agreed {
+        let message = format!("[ERR] The nodes do not agree on slot ownership. {last}");
+        return Err(Error::Finding(message));
     }
+    if let Some(warning) = roles::wait_until_known(session, &all, &replicas) {
+        report(&warning);
+    }
+    Ok(())
 }
 
 /// Whether all nodes agree on slot ownership and report `cluster_state:ok`.

@@ -20,6 +20,7 @@ mod numbers;
 mod operation;
 mod rebalance;
 mod reshard;
+mod roles;
 mod session;
 mod slot_mover;
 
@@ -171,6 +172,17 @@ pub fn check_empty(plan: &Plan, connector: &Connector) -> Result<()> {
 /// Creates a cluster from empty nodes, reporting progress to `report`.
 pub fn form(plan: &Plan, connector: &Connector, report: impl FnMut(&str)) -> Result<()> {
     create::form(&mut Session::new(connector), plan, report)
+}
+
+/// Waits until the reachable `nodes` know that `replica` replicates from `primary`, both given by
+/// their IDs. Returns a warning if some of them still do not.
+pub fn wait_for_role(
+    nodes: &[Address],
+    (replica, primary): (&str, &str),
+    connector: &Connector,
+) -> Option<String> {
+    let replicas = [(replica.into(), primary.into())];
+    roles::wait_until_known(&mut Session::new(connector), nodes, &replicas)
 }
 
 /// The options, console and connections that every subcommand uses.

@@ -3,7 +3,7 @@
 use super::arguments::address;
 use super::create::{JOIN_TIMEOUT, wait_joined};
 use super::session::resolved;
-use super::{Context, SETTLE_TIMEOUT, fix, inspect};
+use super::{Context, SETTLE_TIMEOUT, fix, inspect, roles};
 use crate::error::{Error, Result};
 use admin::members::{self, Role};
 use admin::{Address, Node, Topology, text};
@@ -140,6 +140,10 @@ fn join(
         let at = text(&primary.address());
         cx.console.line(format!(">>> Configure node as replica of {at}."));
         cx.session.query_text(new, &["CLUSTER", "REPLICATE", &primary.id])?;
+        let replicas = [(cx.session.member(new)?.node.id, primary.id.clone())];
+        if let Some(warning) = roles::wait_until_known(&mut cx.session, &nodes, &replicas) {
+            cx.console.line(warning);
+        }
     }
     Ok(())
 }

@@ -22,6 +22,14 @@ pub(crate) struct Promotion {
     recipient: Address,
     command: Vec<String>,
     candidates: Vec<Address>,
+    election: Option<Election>,
+}
+
+/// The nodes of a cluster that must know a replica's role before it can be elected.
+struct Election {
+    replica_id: String,
+    primary_id: String,
+    voters: Vec<Address>,
 }
 
 /// The promotion of a replica, with its title and description.
@@ -68,7 +76,18 @@ pub(crate) fn plan(
     };
     let first = format!("Send {} to {}.", command.join(" "), recipient.name());
     let lines = std::iter::once(first).chain(words(effects)).collect();
-    Ok((Promotion { recipient: recipient.address.clone(), command, candidates }, title, lines))
+    let (recipient, election) = (recipient.address.clone(), election(deployment, replica));
+    Ok((Promotion { recipient, command, candidates, election }, title, lines))
+}
+
+/// `None` outside a cluster.
+fn election(deployment: &Deployment, replica: &Node) -> Option<Election> {
+    let primaries = deployment.shards.iter().map(|shard| &deployment.nodes[shard.primary]);
+    Some(Election {
+        replica_id: replica.id.clone()?,
+        primary_id: deployment.nodes[replica.primary?].id.clone()?,
+        voters: primaries.filter(|it| it.error.is_none()).map(|it| it.address.clone()).collect(),
+    })
 }
 
 /// FAILOVER must name the replica as the primary does.
@@ -90,6 +109,13 @@ fn failover_command(primary: &Node, replica: &Node) -> Result<Vec<String>, Actio
 
 impl Promotion {
     pub(crate) fn run(&self, access: &Access, output: &Output) -> Result<(), ActionError> {
+        let warning = self.election.as_ref().and_then(|it| {
+            let ids = (it.replica_id.as_str(), it.primary_id.as_str());
+            cluster_manager::wait_for_role(&it.voters, ids, &access.servers)
+        });
+        if let Some(warning) = warning {
+            output.output(&format!("{warning}\n"));
+        }
         output.output(&format!(
             "Sending {} to {}\n",
             self.command.join(" "),

@@ -122,10 +122,10 @@ impl Reading {
         Ok(reading)
     }
 
-    /// Sends a command, and notes an error reply.
+    /// Sends a command, and notes an error reply. LOADING is none: it passes, and INFO shows it.
     fn ask(&mut self, connection: &mut Connection, words: &[&str]) -> Result<Value> {
         let reply = connection.request(words)?;
-        if let Some(error) = ErrorReply::of(&reply) {
+        if let Some(error) = ErrorReply::of(&reply).filter(|error| error.code() != Code::Loading) {
             let mut text = error.to_string();
             text.truncate(text.find(", with args beginning with").unwrap_or(text.len()));
             self.failed.push((words[..2].join(" "), text));

@@ -30,6 +30,18 @@ fn a_cluster_of_a_peer_is_resharded_and_its_failover_is_observed() {
     }
 }
 
+/// Redis 6.2 spreads a new role only with its heartbeats.
+#[test]
+fn add_node_returns_once_the_replica_can_be_elected() {
+    let nodes = Nodes::cluster(Program::Redis62, 4);
+    let add = format!("add-node {} {} --master-id {}", nodes.at(3), nodes.at(0), nodes.id(0));
+    nodes.expect(0, &add, "New node added correctly");
+    for index in 0..3 {
+        let replicas = nodes.query(index, &format!("CLUSTER REPLICAS {}", nodes.id(0)));
+        assert!(replicas.contains(&nodes.id(3)), "node {index}: {replicas}");
+    }
+}
+
 #[test]
 fn sentinels_of_every_vendor_are_compared() {
     let group = SentinelGroup::start([Program::Valkey, Program::Redis, Program::Holdfast], 60_000);
