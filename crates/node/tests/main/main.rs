@@ -13,6 +13,7 @@ mod failover;
 mod faults;
 mod full_sync;
 mod functions;
+mod lossless;
 mod migrate;
 mod pubsub_and_tracking;
 mod random_faults;

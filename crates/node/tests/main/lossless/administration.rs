@@ -1,0 +1,90 @@
+//! Enabling and disabling lossless mode, and changing the witnesses.
+
+use super::{WITNESSES, addresses, assert_error, enable, shard, with_replica};
+use crate::deployment::{Deployment, ip};
+
+#[test]
+fn enabling_with_an_unusable_witness_changes_nothing() {
+    let mut d = Deployment::new(1, 5);
+    (0..5).for_each(|server| d.wait(server, "loading", "0"));
+    assert_error(&mut d, 0, "CONFIG SET lossless yes", "requires three or five");
+    assert_eq!(d.ask(4, "CONFIG SET requirepass secret"), "OK");
+    assert_error(&mut d, 0, &enable(&WITNESSES), "10.0.0.5:6379: authentication failed");
+    assert_eq!(d.ask(0, "CONFIG GET lossless"), "lossless no");
+    assert_eq!((d.ask(0, "SET a 1"), d.info(0, "lossless")), ("OK".into(), "off".into()));
+    assert_eq!(d.ask(0, "CONFIG SET lossless-witness-password secret"), "OK");
+    assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+    assert_eq!(d.info(0, "lossless"), "degraded");
+}
+
+#[test]
+fn only_the_primary_disables_the_mode_and_an_absent_replica_learns_of_it() {
+    let mut d = shard(with_replica);
+    assert_eq!(d.ask(1, "CONFIG GET lossless"), "lossless yes");
+    assert_error(&mut d, 1, "CONFIG SET lossless no", "serving primary");
+    d.world.kill(d.machines[1]);
+    assert_eq!(d.ask(0, "CONFIG SET lossless no"), "OK");
+    d.world.kill(d.machines[0]);
+    d.restart(1);
+    d.wait(1, "lossless", "off");
+    assert_eq!(d.ask(1, "REPLICAOF NO ONE"), "OK");
+}
+
+#[test]
+fn the_mode_can_be_enabled_again() {
+    let mut d = shard(with_replica);
+    let first = d.info(0, "lossless_shard");
+    assert_eq!(d.ask(0, "CONFIG SET lossless no"), "OK");
+    d.wait(1, "lossless", "off");
+    assert_eq!(d.ask(0, "CONFIG SET lossless yes"), "OK");
+    d.wait(1, "lossless", "ok");
+    assert_ne!(d.info(1, "lossless_shard"), first);
+}
+
+#[test]
+fn a_failover_uses_the_new_witnesses() {
+    let mut d = shard(with_replica);
+    let change = |to: &[usize]| format!("CONFIG SET lossless-witnesses {}", addresses(to));
+    assert_error(&mut d, 0, &change(&[2, 3, 9]), "too few witnesses");
+    assert_eq!(d.ask(0, &change(&[0, 1, 5])), "OK");
+    assert_eq!(d.ask(0, "INCR old"), ":2");
+    [0, 2, 3, 4].into_iter().for_each(|server| d.world.kill(d.machines[server]));
+    assert_eq!(d.ask(1, "REPLICAOF NO ONE"), "OK");
+    assert_eq!(d.ask(1, "GET old"), "2");
+}
+
+#[test]
+fn a_witness_that_lost_its_file_is_enrolled_again() {
+    let mut d = shard(with_replica);
+    for witness in WITNESSES {
+        d.world.kill(d.machines[witness]);
+        d.world.remove_file(d.hosts[witness], "witness-6379.conf");
+        d.restart(witness);
+        d.wait(0, "lossless_witnesses_reachable", "3");
+        d.wait(0, "lossless_witness_change", "0");
+    }
+    assert_eq!(d.ask(0, "INCR old"), ":2");
+}
+
+#[test]
+fn an_empty_primary_can_become_a_replica_of_another_shard() {
+    let mut d = shard(with_replica);
+    assert_eq!(d.ask(5, &enable(&WITNESSES)), "OK");
+    d.attach(5, 0);
+    d.wait(0, "lossless_copies", "3");
+    assert_eq!(d.info(5, "lossless_shard"), d.info(0, "lossless_shard"));
+    assert_eq!(d.ask(5, &format!("REPLICAOF {} 6379", ip(2))), "OK");
+    d.wait(5, "master_link_status", "up");
+    d.wait(5, "lossless", "off");
+}
+
+#[test]
+fn a_damaged_state_file_stops_the_start() {
+    let mut d = shard(with_replica);
+    d.world.kill(d.machines[0]);
+    d.world.write_file(d.hosts[0], "lossless-6379.conf", b"record 12\n");
+    d.world.restart(d.machines[0]);
+    d.world.run_for(machine::Span::secs(1));
+    assert_eq!(d.world.exit_status(d.machines[0]), Some(1));
+    assert_eq!(d.logged(0, "Cannot use 'lossless-6379.conf': line 1 is invalid"), 1);
+}

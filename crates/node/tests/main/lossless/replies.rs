@@ -1,0 +1,128 @@
+//! What waits for a commit, and for how long.
+
+use super::{WITNESSES, assert_error, cut, replies, send, shard, with_replica};
+use crate::deployment::{line, request};
+use machine::Span;
+
+#[test]
+fn nothing_reveals_a_write_before_the_replica_has_it() {
+    let mut d = shard(with_replica);
+    assert_eq!(d.ask(0, "CONFIG SET notify-keyspace-events KA min-replicas-to-write 1"), "OK");
+    let subscriber = send(&mut d, 0, &["SUBSCRIBE __keyspace@0__:list"]);
+    let blocked = send(&mut d, 0, &["BLPOP queue 0"]);
+    let watcher = send(&mut d, 0, &["WATCH list", "MULTI"]);
+    [&subscriber, &watcher].iter().for_each(|client| client.borrow_mut().replies.clear());
+    d.world.pause(d.machines[1]);
+    let writer = send(&mut d, 0, &["RPUSH list a", "RPUSH queue b"]);
+    watcher.borrow_mut().outgoing.push_back(line("EXEC"));
+    let readers =
+        ["LLEN list", "DBSIZE", "EXISTS old list", "EVAL return(redis.call('llen','list')) 0"]
+            .map(|command| send(&mut d, 0, &[command]));
+    let clients: Vec<_> =
+        [&writer, &subscriber, &blocked, &watcher].into_iter().chain(&readers).collect();
+    assert!(clients.iter().all(|client| replies(client).is_empty()));
+    assert_eq!(d.ask(0, "PING"), "PONG");
+    d.world.resume(d.machines[1]);
+    d.world.run_for(Span::millis(100));
+    let all: Vec<String> = clients.iter().map(|client| replies(client).join(",")).collect();
+    let notification = "message __keyspace@0__:list rpush";
+    assert_eq!(all, [":1,:1", notification, "queue b", "(null)", ":1", ":2", ":2", ":1"]);
+}
+
+#[test]
+fn a_read_of_a_committed_key_does_not_wait() {
+    let mut d = shard(with_replica);
+    d.world.pause(d.machines[1]);
+    let writer = send(&mut d, 0, &["SET new 1"]);
+    assert_eq!(replies(&send(&mut d, 0, &["GET old"])), ["1"]);
+    assert!(replies(&writer).is_empty());
+}
+
+#[test]
+fn a_hung_replica_is_removed_after_a_second_and_joins_again() {
+    let mut d = shard(with_replica);
+    d.world.pause(d.machines[1]);
+    let writer = send(&mut d, 0, &["SET new 1"]);
+    d.world.run_for(Span::millis(700));
+    assert!(replies(&writer).is_empty());
+    d.world.run_for(Span::millis(400));
+    assert_eq!(replies(&writer), ["OK"]);
+    assert_eq!(d.info(0, "lossless"), "degraded");
+    d.world.resume(d.machines[1]);
+    d.wait(0, "lossless", "ok");
+    assert_eq!(d.count(0, "sync_full"), 1);
+}
+
+#[test]
+fn a_dead_replica_delays_no_write_for_long() {
+    let mut d = shard(with_replica);
+    d.world.kill(d.machines[1]);
+    assert_eq!(replies(&send(&mut d, 0, &["SET new 1"])), ["OK"]);
+}
+
+#[test]
+fn with_a_minimum_a_write_waits_until_the_timeout_and_its_key_cannot_be_read() {
+    let mut d = shard(with_replica);
+    assert_eq!(d.ask(0, "CONFIG SET min-replicas-to-write 1"), "OK");
+    d.world.pause(d.machines[1]);
+    let writer = send(&mut d, 0, &["SET new 1"]);
+    d.world.run_for(Span::millis(2500));
+    assert_eq!((d.info(0, "lossless"), d.count(0, "lossless_copies")), ("blocked".into(), 2));
+    assert_error(&mut d, 0, "SET other 1", "NOREPLICAS");
+    assert_error(&mut d, 0, "GET new", "min-replicas-to-write is 1");
+    assert_eq!(d.ask(0, "GET old"), "1");
+    assert_eq!(writer.borrow().connections, 1);
+    d.world.run_for(Span::secs(4));
+    assert!(replies(&writer).is_empty() && writer.borrow().connections > 1);
+}
+
+#[test]
+fn held_replies_have_a_memory_bound() {
+    let mut d = shard(with_replica);
+    assert_eq!(d.ask(0, "CONFIG SET min-replicas-to-write 1"), "OK");
+    d.try_ask(0, request(&[b"SET", b"large", &[7; 1 << 20]])).expect("a reply");
+    d.world.pause(d.machines[1]);
+    let client = send(&mut d, 0, &["SET new 1"]);
+    for _ in 0..60 {
+        client.borrow_mut().outgoing.push_back(line("GET large"));
+        d.world.run_for(Span::millis(10));
+    }
+    assert!(d.info(0, "cmdstat_get").starts_with("calls=33,"), "{}", d.info(0, "cmdstat_get"));
+    d.world.resume(d.machines[1]);
+    assert!(d.world.run_until(Span::secs(20), |_| client.borrow().replies.len() == 61));
+}
+
+#[test]
+fn without_a_witness_majority_commands_wait_and_are_then_rejected() {
+    let mut d = shard(with_replica);
+    cut(&mut d, 0, &WITNESSES[..1]);
+    d.world.run_for(Span::secs(3));
+    assert_eq!((d.ask(0, "GET old"), d.count(0, "lossless_witnesses_reachable")), ("1".into(), 2));
+    cut(&mut d, 0, &WITNESSES);
+    d.world.run_for(Span::secs(1));
+    let early = send(&mut d, 0, &["GET old"]);
+    assert!(replies(&early).is_empty());
+    d.world.run_for(Span::secs(2));
+    assert!(replies(&early)[0].starts_with("-MASTERDOWN Lossless mode: No majority"));
+    assert_error(&mut d, 0, "SET new 1", "MASTERDOWN");
+    assert!(d.logged(0, "Lossless mode has stopped writes") > 0);
+    d.world.heal_all();
+    d.wait(0, "lossless", "ok");
+    assert_eq!(d.ask(0, "MGET old new"), "1 (null)");
+}
+
+#[test]
+fn a_slow_command_and_a_paused_witness_fail_no_request() {
+    let mut d = shard(|config| {
+        with_replica(config);
+        config.admission.debug_command = node::config::Allowed::Yes;
+    });
+    for witness in WITNESSES {
+        assert_eq!(d.ask(witness, "CLIENT PAUSE 20000 ALL"), "OK");
+    }
+    let client = send(&mut d, 0, &["GET old", "DEBUG SLEEP 4", "INCR old"]);
+    let other = send(&mut d, 0, &["GET old"]);
+    d.world.run_for(Span::secs(5));
+    assert_eq!(replies(&client), ["1", "OK", ":2"]);
+    assert_eq!((replies(&other), d.info(0, "lossless")), (vec!["2".into()], "ok".into()));
+}

@@ -1,0 +1,157 @@
+//! Failovers and restarts.
+
+use super::{WITNESSES, assert_error, cut, durable, replies, send, shard, with_replica};
+use crate::deployment::{Deployment, ip, line};
+use machine::Span;
+
+fn assert_serves(d: &mut Deployment, server: usize, command: &str, reply: &str) {
+    d.wait(server, "lossless_serving", "1");
+    assert_eq!(d.ask(server, command), reply);
+}
+
+#[test]
+fn a_replaced_primary_acknowledges_nothing_and_follows_its_successor() {
+    let mut d = shard(with_replica);
+    cut(&mut d, 0, &[1, 2, 3, 4]);
+    let writer = send(&mut d, 0, &["SET lost 1"]);
+    assert_eq!(d.ask(1, "REPLICAOF NO ONE"), "OK");
+    assert_eq!(d.ask(1, "SET old 2"), "OK");
+    assert_error(&mut d, 0, "GET old", "MASTERDOWN");
+    d.world.heal_all();
+    d.wait(1, "lossless", "ok");
+    assert!(replies(&writer).is_empty() && writer.borrow().connections > 1);
+    assert_eq!(d.ask(0, "MGET old lost"), "2 (null)");
+}
+
+#[test]
+fn a_frozen_primary_serves_no_stale_read() {
+    let mut d = shard(with_replica);
+    let reader = send(&mut d, 0, &[]);
+    d.world.pause(d.machines[0]);
+    assert_eq!(d.ask(1, "REPLICAOF NO ONE"), "OK");
+    assert_eq!(d.ask(1, "SET old 2"), "OK");
+    reader.borrow_mut().outgoing.push_back(line("GET old"));
+    d.world.run_for(Span::millis(50));
+    d.world.resume(d.machines[0]);
+    d.wait(1, "lossless", "ok");
+    assert!(!replies(&reader).contains(&"1".into()));
+}
+
+#[test]
+fn the_lease_of_a_killed_primary_is_not_waited_for() {
+    let mut d = shard(with_replica);
+    d.world.kill(d.machines[0]);
+    assert_eq!(replies(&send(&mut d, 1, &["REPLICAOF NO ONE", "INCR old"])), ["OK", ":2"]);
+}
+
+#[test]
+fn an_out_of_sync_replica_is_promoted_only_by_a_takeover() {
+    let mut d = shard(with_replica);
+    cut(&mut d, 0, &[1]);
+    assert_eq!(d.ask(0, "SET new 1"), "OK");
+    d.world.kill(d.machines[0]);
+    assert_error(&mut d, 1, "REPLICAOF NO ONE", "not in the shard's in-sync set");
+    d.wait(1, "lossless", "lost");
+    assert_eq!(d.info(1, "slave_priority"), "0");
+    assert_eq!(d.ask(1, "LOSSLESS TAKEOVER"), "OK");
+    assert_eq!(d.ask(1, "MGET old new"), "1 (null)");
+}
+
+#[test]
+fn a_restarted_primary_gets_its_data_and_role_back() {
+    for loses_files in [false, true] {
+        let mut d = shard(|config| {
+            with_replica(config);
+            config.lossless.witnesses = super::addresses(&WITNESSES);
+            config.lossless.on = config.bind == ip(0).to_string();
+        });
+        d.world.kill(d.machines[0]);
+        for file in ["lossless-6379.conf", "replicas-6379.conf"].iter().filter(|_| loses_files) {
+            d.world.remove_file(d.hosts[0], file);
+        }
+        d.restart(0);
+        assert_ne!(d.ask(0, "GET old"), "(null)");
+        assert_serves(&mut d, 0, "GET old", "1");
+        d.wait(0, "lossless", "ok");
+        assert_eq!(d.info(1, "role"), "slave");
+    }
+}
+
+#[test]
+fn failover_and_replicaof_swap_the_roles_without_a_resync() {
+    let mut d = shard(with_replica);
+    assert_error(&mut d, 0, &format!("REPLICAOF {} 6379", ip(5)), "in-sync replicas");
+    assert_eq!(d.ask(0, "FAILOVER"), "OK");
+    assert_eq!(replies(&send(&mut d, 0, &["INCR old"]))[0][..9], *"-READONLY");
+    assert_serves(&mut d, 1, "INCR old", ":2");
+    d.wait(1, "lossless", "ok");
+    assert_eq!(d.ask(1, &format!("REPLICAOF {} 6379", ip(0))), "OK");
+    assert_serves(&mut d, 0, "INCR old", ":3");
+    assert_eq!([0, 1].map(|server| d.count(server, "sync_full")), [1, 0]);
+}
+
+#[test]
+fn a_shard_with_appendfsync_always_survives_a_total_power_failure() {
+    for survivor in [0, 1] {
+        let mut d = shard(durable);
+        assert_eq!(d.ask(survivor, "BGREWRITEAOF")[..10], *"Background");
+        assert_eq!(d.ask(0, "INCR old"), ":2");
+        (0..5).for_each(|server| d.world.crash(d.hosts[server]));
+        for server in WITNESSES.into_iter().chain([survivor]) {
+            d.world.power_on(d.hosts[server]);
+            d.restart(server);
+        }
+        assert_eq!(d.ask(survivor, "REPLICAOF NO ONE"), "OK");
+        assert_serves(&mut d, survivor, "GET old", "2");
+    }
+}
+
+#[test]
+fn a_weaker_fsync_policy_gives_up_the_copy_id_across_a_crash() {
+    let mut d = shard(durable);
+    assert_eq!(d.ask(1, "CONFIG SET appendfsync no"), "OK");
+    d.wait(1, "lossless_durable", "0");
+    d.world.kill(d.machines[0]);
+    d.crash(1);
+    assert_error(&mut d, 1, "REPLICAOF NO ONE", "not in the shard's in-sync set");
+}
+
+#[test]
+fn a_clean_shutdown_keeps_the_copy_id_once() {
+    let mut d = shard(with_replica);
+    let copies = [0, 1].map(|server| d.info(server, "lossless_copy"));
+    d.shut_down(0, "SHUTDOWN SAVE");
+    d.shut_down(1, "SHUTDOWN SAVE");
+    [1, 0].into_iter().for_each(|server| d.restart(server));
+    assert_serves(&mut d, 0, "INCR old", ":2");
+    assert_eq!([0, 1].map(|server| d.info(server, "lossless_copy")), copies);
+    [0, 1].into_iter().for_each(|server| d.world.kill(d.machines[server]));
+    [1, 0].into_iter().for_each(|server| d.restart(server));
+    d.wait(0, "lossless", "lost");
+    assert_error(&mut d, 0, "GET old", "LOSSLESS TAKEOVER");
+    assert_eq!(d.ask(0, "LOSSLESS TAKEOVER"), "OK");
+    d.wait(0, "lossless", "ok");
+}
+
+#[test]
+fn the_last_copy_is_not_overwritten_by_a_full_resync() {
+    let mut d = shard(with_replica);
+    d.world.kill(d.machines[0]);
+    d.follow(1, 5);
+    d.world.run_for(Span::secs(5));
+    assert!(d.logged(1, "Delaying the full resync") > 0);
+    assert_eq!(d.ask(1, "GET old"), "1");
+    assert_eq!(d.ask(1, "LOSSLESS FORGET"), "OK");
+    d.wait(1, "master_link_status", "up");
+    assert_eq!((d.ask(1, "GET old"), d.info(1, "lossless")), ("(null)".into(), "off".into()));
+}
+
+#[test]
+fn a_replica_with_a_local_write_leaves_the_set() {
+    let mut d = shard(with_replica);
+    assert_eq!(d.ask(1, "CONFIG SET replica-read-only no"), "OK");
+    assert_eq!(d.ask(1, "DEL old"), ":1");
+    d.wait(0, "lossless", "degraded");
+    d.world.run_for(Span::secs(3));
+    assert_eq!(d.count(0, "lossless_copies"), 1);
+}
