@@ -2,7 +2,7 @@
 
 use crate::options::Options;
 use crate::soak::{aof_kill, aof_load, aof_rewrite, applications, collections, disk_faults};
-use crate::soak::{full_sync, layouts, many_clients, mixed, new_seeds, primary_restart};
+use crate::soak::{full_sync, layouts, lossless, many_clients, mixed, new_seeds, primary_restart};
 use crate::soak::{proxy_load, replication_chains, sentinels, twemproxy, upgrade};
 use crate::tutorials;
 use anyhow::{Result, bail};
@@ -46,6 +46,8 @@ const LONG_RUNS: &[Row] = &[
         "the source or target of a slot migration is killed"),
     ("durability/cluster-fix", 3, mixed::cluster_fix::run,
         "`cluster fix` completes interrupted migrations"),
+    ("durability/lossless", 200, lossless::run,
+        "lossless mode through kills, pauses, partitions and restarts (needs root, 10 min)"),
     ("failover/cluster", 3, mixed::failovers,
         "downtime when a cluster loses primaries or a host"),
     ("failover/sentinel", 20, sentinels::run,

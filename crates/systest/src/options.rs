@@ -32,9 +32,12 @@ pub(crate) struct Options {
     /// latency/full-sync: the server that has a core to itself, and must meet the target
     #[arg(long, value_enum, default_value = "primary")]
     pub(crate) measured: Measured,
-    /// failover/cluster: use TLS on every link, and ACL users
+    /// durability/lossless: use TLS on every link; failover/cluster: also ACL users
     #[arg(long)]
     pub(crate) tls: bool,
+    /// failover/cluster, failover/sentinel: run Holdfast in lossless mode
+    #[arg(long)]
+    pub(crate) lossless: bool,
     /// interop: full syncs use an RDB file instead of diskless replication
     #[arg(long)]
     pub(crate) by_file: bool,

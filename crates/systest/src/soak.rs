@@ -12,6 +12,7 @@ pub(crate) mod disk_faults;
 pub(crate) mod full_sync;
 pub(crate) mod layouts;
 mod ledger;
+pub(crate) mod lossless;
 pub(crate) mod many_clients;
 pub(crate) mod mixed;
 pub(crate) mod new_seeds;

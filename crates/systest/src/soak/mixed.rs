@@ -24,7 +24,8 @@ use testkit::Program;
 
 /// Clusters of Holdfast nodes alone.
 pub(crate) fn failovers(options: &Options) -> Result<()> {
-    let rows = (0..options.rounds).flat_map(|_| failovers::rows(options.tls)).collect();
+    let mode = failovers::Mode { tls: options.tls, lossless: options.lossless };
+    let rows = (0..options.rounds).flat_map(|_| failovers::rows(mode)).collect();
     run(options, FullSync::Diskless, rows)
 }
 

@@ -5,7 +5,7 @@
 //! A killed server restarts with its old configuration, as under a service manager, and the
 //! Sentinels make it a replica. Holdfast must stay within [`Fault::target`].
 
-mod group;
+pub(super) mod group;
 mod writers;
 
 use super::Options;
@@ -52,8 +52,11 @@ impl Fault {
     }
 
     /// The maximum write outage in seconds, and the maximum number of lost writes.
-    fn target(self) -> (f64, Option<usize>) {
+    fn target(self, lossless: bool) -> (f64, Option<usize>) {
         match self {
+            Fault::Kill if lossless => (0.3, Some(0)),
+            // The successor also waits for the read lease to expire.
+            Fault::Stop if lossless => (4.6, Some(0)),
             Fault::Kill => (1.0, None),
             Fault::Stop => (3.6, None),
             Fault::HandOver => (0.3, Some(0)),
@@ -83,8 +86,8 @@ impl Metrics {
     }
 
     /// What is over the target, if anything is.
-    fn miss(&self, fault: Fault) -> Option<String> {
-        let (longest, most) = fault.target();
+    fn miss(&self, fault: Fault, lossless: bool) -> Option<String> {
+        let (longest, most) = fault.target(lossless);
         let slow = self.worst() > longest;
         let lossy = most.is_some_and(|most| self.lost > most);
         let lost = most.map_or(String::new(), |most| format!(", and {most} lost"));
@@ -108,10 +111,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let rounds = fault.rounds(options.rounds);
         let mut row = format!("{:<17}{rounds:>7}", fault.name());
         for (program, _) in PROGRAMS {
-            let metrics = play(program, fault, rounds)
+            let lossless = options.lossless && program == Program::Holdfast;
+            let metrics = play(program, lossless, fault, rounds)
                 .with_context(|| format!("{} under {}", fault.name(), program.name()))?;
             row += &metrics.cells();
-            misses.extend(metrics.miss(fault).filter(|_| program == Program::Holdfast));
+            misses.extend(metrics.miss(fault, lossless).filter(|_| program == Program::Holdfast));
         }
         println!("{row}");
     }
@@ -121,8 +125,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// One fault, again and again, on a group of its own.
-fn play(program: Program, fault: Fault, rounds: u32) -> Result<Metrics> {
-    let mut group = Group::start(program)?;
+fn play(program: Program, lossless: bool, fault: Fault, rounds: u32) -> Result<Metrics> {
+    let mut group = Group::start(program, lossless)?;
     let mut metrics = Metrics { gaps: Vec::new(), lost: 0 };
     for round in 1..=rounds {
         let (gap, lost) = once(&mut group, fault).with_context(|| format!("round {round}"))?;

@@ -1,6 +1,7 @@
 //! A local cluster that can mix Holdfast, Redis and Valkey nodes.
 
 use super::super::compare;
+use super::super::lossless::mode;
 use super::super::servers::FullSync;
 use super::security::Security;
 use crate::lan::{Host, Lan};
@@ -42,6 +43,7 @@ pub(in super::super) struct Cluster {
     pub(super) shards: usize,
     /// Set if the nodes use TLS and ACL users.
     pub(super) security: Option<Arc<Security>>,
+    is_lossless: bool,
 }
 
 /// The fields on which all nodes must agree: a node's primary and its slots.
@@ -137,7 +139,18 @@ impl Cluster {
         hosts: Hosts,
     ) -> Result<Self> {
         let next = ports::reserve_range(nodes as u16 + 6);
-        Ok(Self { sync, nodes: Vec::new(), next, timeout, hosts, shards, security: None })
+        let nodes = Vec::new();
+        Ok(Self { sync, nodes, next, timeout, hosts, shards, security: None, is_lossless: false })
+    }
+
+    /// Enables lossless mode on every shard, with the last three nodes as witnesses.
+    pub(super) fn enable_lossless(&mut self) -> Result<()> {
+        let witnesses = self.addresses().split_off(self.nodes.len() - 3);
+        for primary in &self.nodes[..self.shards] {
+            mode::enable(&mut primary.server.connect()?, &witnesses)?;
+        }
+        self.is_lossless = true;
+        self.settle()
     }
 
     /// Starts a node that has not joined the cluster, and returns its index.
@@ -242,6 +255,9 @@ impl Cluster {
             let info = self.ask(index, "INFO replication")?;
             if info.contains("master_link_status:down") {
                 return Ok(Some(format!("{port} has no link to its primary")));
+            }
+            if self.is_lossless {
+                mode::check_complete(&info).with_context(|| format!("port {port}"))?;
             }
             let served = seen.values().any(|seen| !seen.slots.is_empty());
             if served && !self.ask(index, "CLUSTER INFO")?.contains("cluster_state:ok") {

@@ -22,22 +22,36 @@ const HANDOVERS: usize = 50;
 /// How soon a supervisor starts a process again.
 const AT_ONCE: Duration = Duration::from_millis(100);
 
-/// All rows; with `tls`, their clusters use TLS and ACL users.
-pub(super) fn rows(tls: bool) -> Vec<Row> {
-    vec![
-        Row::of_ours("kill -9 (15 s)", 1.0, move |sync| died(sync, tls, Life::Over)),
+/// The settings of a cluster.
+#[derive(Clone, Copy)]
+pub(super) struct Mode {
+    /// It uses TLS and ACL users.
+    pub(super) tls: bool,
+    pub(super) lossless: bool,
+}
+
+/// All rows.
+pub(super) fn rows(mode: Mode) -> Vec<Row> {
+    // In lossless mode, the successor of a hung primary also waits for its read lease to expire.
+    let (after_kill, after_hang) = if mode.lossless { (0.3, 4.0) } else { (1.0, 3.0) };
+    let mut rows = vec![
+        Row::of_ours("kill -9 (15 s)", after_kill, move |sync| died(sync, mode, Life::Over)),
         Row::of_ours("kill -9, back without data after 100 ms (15 s)", 1.0, move |sync| {
-            died(sync, tls, Life::Again)
+            died(sync, mode, Life::Again)
         }),
-        Row::of_ours("SIGSTOP, then SIGCONT (2 s)", 3.0, move |sync| hung(sync, tls)),
-        Row::of_ours("host cut off in network namespaces (2 s)", 3.5, move |sync| {
-            cut_off(sync, tls)
-        }),
-        Row::of_ours("4 of 10 primaries killed at once (15 s)", 3.0, move |sync| four(sync, tls)),
+        Row::of_ours("SIGSTOP, then SIGCONT (2 s)", after_hang, move |sync| hung(sync, mode)),
+        Row::of_ours("4 of 10 primaries killed at once (15 s)", 3.0, move |sync| four(sync, mode)),
         Row::of_ours("50 handovers, slowest write (15 s)", 0.05, move |sync| {
-            handed_over(sync, tls)
+            handed_over(sync, mode)
         }),
-    ]
+    ];
+    // This row measures how long a partitioned primary acknowledges writes. A lossless one does
+    // not, as durability/lossless checks.
+    if !mode.lossless {
+        let title = "host cut off in network namespaces (2 s)";
+        rows.insert(3, Row::of_ours(title, 3.5, move |sync| cut_off(sync, mode.tls)));
+    }
+    rows
 }
 
 /// What becomes of a killed process before it has been replaced.
@@ -48,9 +62,15 @@ enum Life {
 }
 
 /// So many primaries, each with a replica.
-fn start(sync: FullSync, tls: bool, timeout: u16, shards: usize) -> Result<Cluster> {
+fn start(sync: FullSync, mode: Mode, timeout: u16, shards: usize) -> Result<Cluster> {
     let replicas: Vec<_> = (0..shards).map(|primary| (Program::Holdfast, primary)).collect();
-    Cluster::start_on(sync, timeout, &vec![Program::Holdfast; shards], &replicas, Hosts::This, tls)
+    let primaries = vec![Program::Holdfast; shards];
+    let mut cluster =
+        Cluster::start_on(sync, timeout, &primaries, &replicas, Hosts::This, mode.tls)?;
+    if mode.lossless {
+        cluster.enable_lossless()?;
+    }
+    Ok(cluster)
 }
 
 /// Nothing is lost where a replica was left, whatever the load counted.
@@ -65,8 +85,8 @@ fn ended(cluster: &Cluster, load: super::load::Load, former: &[usize]) -> Result
     Ok(metrics)
 }
 
-fn died(sync: FullSync, tls: bool, life: Life) -> Result<Metrics> {
-    let mut cluster = start(sync, tls, USUAL, 3)?;
+fn died(sync: FullSync, mode: Mode, life: Life) -> Result<Metrics> {
+    let mut cluster = start(sync, mode, USUAL, 3)?;
     let load = load(&cluster)?;
     cluster.nodes[0].server.process.kill();
     if life == Life::Again {
@@ -80,8 +100,8 @@ fn died(sync: FullSync, tls: bool, life: Life) -> Result<Metrics> {
     ended(&cluster, load, &[0])
 }
 
-fn hung(sync: FullSync, tls: bool) -> Result<Metrics> {
-    let cluster = start(sync, tls, SHORT, 3)?;
+fn hung(sync: FullSync, mode: Mode) -> Result<Metrics> {
+    let cluster = start(sync, mode, SHORT, 3)?;
     let load = load(&cluster)?;
     cluster.nodes[0].server.process.signal(Signal::STOP);
     cluster.promoted(3)?;
@@ -89,8 +109,8 @@ fn hung(sync: FullSync, tls: bool) -> Result<Metrics> {
     ended(&cluster, load, &[0])
 }
 
-fn four(sync: FullSync, tls: bool) -> Result<Metrics> {
-    let mut cluster = start(sync, tls, USUAL, 10)?;
+fn four(sync: FullSync, mode: Mode) -> Result<Metrics> {
+    let mut cluster = start(sync, mode, USUAL, 10)?;
     let load = load(&cluster)?;
     for node in 0..4 {
         cluster.nodes[node].server.process.signal(Signal::KILL);
@@ -104,8 +124,8 @@ fn four(sync: FullSync, tls: bool) -> Result<Metrics> {
 }
 
 /// Manual failovers pause writes instead of rejecting them, so this measures latency.
-fn handed_over(sync: FullSync, tls: bool) -> Result<Metrics> {
-    let cluster = start(sync, tls, USUAL, 3)?;
+fn handed_over(sync: FullSync, mode: Mode) -> Result<Metrics> {
+    let cluster = start(sync, mode, USUAL, 3)?;
     let load = load(&cluster)?;
     for successor in [3, 0].into_iter().cycle().take(HANDOVERS) {
         cluster.must(successor, "CLUSTER FAILOVER")?;

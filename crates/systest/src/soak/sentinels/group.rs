@@ -1,5 +1,6 @@
 //! A primary with two replicas, and the Sentinels that monitor them.
 
+use super::super::lossless::mode;
 use super::super::servers::server;
 use anyhow::{Context, Result};
 use testkit::connection::{Connection, text};
@@ -9,7 +10,7 @@ use wire::value::Value;
 /// Servers, and as many Sentinels.
 const COUNT: usize = 3;
 /// What the Sentinels call the primary.
-pub(super) const NAME: &str = "mymaster";
+pub(in super::super) const NAME: &str = "mymaster";
 /// Re-enables replication PINGs, which the shared options disable, to keep idle links alive.
 const PINGS: [&str; 2] = ["--repl-ping-replica-period", "10"];
 
@@ -17,14 +18,15 @@ const PINGS: [&str; 2] = ["--repl-ping-replica-period", "10"];
 pub(super) struct Group {
     servers: Vec<Server>,
     sentinels: Vec<Server>,
+    is_lossless: bool,
 }
 
 impl Group {
-    /// Starts a group without data.
-    pub(super) fn start(program: Program) -> Result<Self> {
+    /// Starts a group without data. In lossless mode, the Sentinels are the witnesses.
+    pub(super) fn start(program: Program, is_lossless: bool) -> Result<Self> {
         let primary = server(program).args(&PINGS).try_start()?;
         let port = primary.port;
-        let mut group = Group { servers: vec![primary], sentinels: Vec::new() };
+        let mut group = Group { servers: vec![primary], sentinels: Vec::new(), is_lossless };
         for _ in 1..COUNT {
             let replicaof = ["--replicaof", "127.0.0.1", &port.to_string()];
             group.servers.push(server(program).args(&PINGS).args(&replicaof).try_start()?);
@@ -38,6 +40,10 @@ impl Group {
         );
         for _ in 0..COUNT {
             group.sentinels.push(ServerOptions::new(program).sentinel(&config).try_start()?);
+        }
+        if is_lossless {
+            let witnesses: Vec<_> = group.sentinels.iter().map(Server::address).collect();
+            mode::enable(&mut group.servers[0].connect()?, &witnesses)?;
         }
         Ok(group)
     }
@@ -72,10 +78,22 @@ impl Group {
     pub(super) fn settle(&self) -> Result<u16> {
         try_until("all follow the same primary", || {
             let Some(port) = self.named()? else { return Ok(None) };
-            let content = |sentinel| is_healthy(sentinel).unwrap_or(false);
-            let well = self.sentinels.iter().all(content) && self.follow(port);
+            let content = |sentinel: &Server| {
+                let healthy = sentinel.connect().and_then(|mut to| is_healthy(&mut to, COUNT - 1));
+                healthy.unwrap_or(false)
+            };
+            let well = self.sentinels.iter().all(content)
+                && self.follow(port)
+                && (!self.is_lossless || self.check_in_sync().is_ok());
             Ok(well.then_some(port))
         })
+    }
+
+    fn check_in_sync(&self) -> Result<()> {
+        for server in &self.servers {
+            mode::check_complete(&server.connect()?.query("INFO replication")?)?;
+        }
+        Ok(())
     }
 
     /// The primary that all Sentinels name, if it is the same.
@@ -105,19 +123,18 @@ pub(super) fn primary(sentinel: u16) -> Result<Option<u16>> {
 }
 
 /// The same over a connection.
-pub(super) fn ask_for_primary(connection: &mut Connection) -> Result<Option<u16>> {
+pub(in super::super) fn ask_for_primary(connection: &mut Connection) -> Result<Option<u16>> {
     let answer = connection.pipeline(&[format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}")])?.pop();
     let Some(Value::Array(words)) = answer else { return Ok(None) };
     Ok(words.get(1).and_then(|port| text(port).parse().ok()))
 }
 
 /// Whether a Sentinel knows all servers and Sentinels, and considers none of them down.
-fn is_healthy(sentinel: &Server) -> Result<bool> {
-    let mut connection = sentinel.connect()?;
+pub(in super::super) fn is_healthy(connection: &mut Connection, replicas: usize) -> Result<bool> {
     let lines = ["MASTERS".into(), format!("REPLICAS {NAME}"), format!("SENTINELS {NAME}")]
         .map(|what: String| format!("SENTINEL {what}"));
     let answers = connection.pipeline(&lines)?;
-    let counts = [(1, "master"), (COUNT - 1, "slave"), (COUNT - 1, "sentinel")];
+    let counts = [(1, "master"), (replicas, "slave"), (COUNT - 1, "sentinel")];
     Ok(answers.iter().zip(counts).all(|(answer, (count, flags))| {
         let Value::Array(all) = answer else { return false };
         all.len() == count && all.iter().all(|one| field(one, "flags") == Some(flags.into()))

@@ -1,0 +1,227 @@
+//! The clients of a round, and the check of their history.
+//!
+//! Each server has a writer and two readers on its own host. They never look for another server,
+//! so they use theirs whenever it acts as a primary, rightly or not. Every write creates a new key.
+
+use super::deployment::{HASH_TAG, HOSTS, PASSWORD, query};
+use crate::lan::Lan;
+use anyhow::{Result, anyhow};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
+use testkit::connection::{Address, Connection, text};
+use testkit::{Server, try_until};
+use wire::value::Value;
+
+/// The pause after a request that a primary has served, and after any other.
+const PAUSE: Duration = Duration::from_millis(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// The number of keys in one EXISTS.
+const BATCH: usize = 1000;
+
+/// The result of a round.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Outcome {
+    /// The acknowledged writes, and how many of them are missing.
+    pub(super) writes: usize,
+    pub(super) lost: usize,
+    /// Keys that a primary returned, and that are missing.
+    pub(super) read_then_lost: usize,
+    /// Reads on a primary that missed a key which had already been acknowledged or read.
+    pub(super) stale_reads: usize,
+    /// The longest time between two acknowledged writes.
+    pub(super) outage: Duration,
+}
+
+impl Outcome {
+    /// Whether the guarantee held.
+    pub(super) fn is_clean(self) -> bool {
+        self.lost + self.read_then_lost + self.stale_reads == 0
+    }
+}
+
+/// What the clients of a round have seen.
+#[derive(Default)]
+pub(super) struct History {
+    acknowledged: Vec<(Instant, String)>,
+    read: BTreeSet<String>,
+    stale_reads: usize,
+    /// The key that was last acknowledged or read.
+    newest: Option<String>,
+    /// By server, the key that its writer sent last.
+    pending: [Option<String>; 3],
+}
+
+impl History {
+    /// Looks for every key on the primary.
+    pub(super) fn check(&self, primary: &Server) -> Result<Outcome> {
+        let gaps = self.acknowledged.windows(2).map(|pair| pair[1].0 - pair[0].0);
+        let written = self.acknowledged.iter().map(|(_, key)| key.as_str());
+        Ok(Outcome {
+            writes: self.acknowledged.len(),
+            lost: count_missing(primary, written)?,
+            read_then_lost: count_missing(primary, self.read.iter().map(String::as_str))?,
+            stale_reads: self.stale_reads,
+            outage: gaps.max().unwrap_or_default(),
+        })
+    }
+}
+
+fn count_missing<'a>(primary: &Server, keys: impl Iterator<Item = &'a str>) -> Result<usize> {
+    let keys: Vec<&str> = keys.collect();
+    let mut found = 0;
+    for batch in keys.chunks(BATCH) {
+        found += query(primary, &format!("EXISTS {}", batch.join(" ")))?.parse::<usize>()?;
+    }
+    Ok(keys.len() - found)
+}
+
+/// Runs the clients of these servers for as long as `action` takes.
+pub(super) fn during(
+    lan: &Lan,
+    servers: &[Address],
+    round: u32,
+    action: impl FnOnce(&Clients) -> Result<()>,
+) -> Result<History> {
+    let clients = Clients { round, history: Mutex::default(), has_ended: AtomicBool::new(false) };
+    thread::scope(|scope| {
+        let (clients, mut threads) = (&clients, Vec::new());
+        for (server, address) in servers.iter().copied().enumerate() {
+            for job in [Job::Write, Job::ReadPending, Job::ReadNewest] {
+                let run = move || {
+                    clients.run(job, server, address);
+                    Ok(())
+                };
+                threads.push(scope.spawn(move || lan.inside(HOSTS[server], run)));
+            }
+        }
+        let mut result = action(clients);
+        clients.has_ended.store(true, Relaxed);
+        for thread in threads {
+            let ended = thread.join().unwrap_or_else(|_| Err(anyhow!("a client panicked")));
+            result = result.and(ended);
+        }
+        result
+    })?;
+    Ok(clients.history.into_inner().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// The state that the running clients share.
+pub(super) struct Clients {
+    round: u32,
+    history: Mutex<History>,
+    has_ended: AtomicBool,
+}
+
+/// What a client does repeatedly.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Job {
+    Write,
+    /// Reads the key that is being written, which must survive if the server returns it.
+    ReadPending,
+    /// Reads the newest key that any client has seen, which the server must have.
+    ReadNewest,
+}
+
+impl Job {
+    fn timeout(self) -> Duration {
+        match self {
+            // Outlasts the fault, in case a deposed primary releases the replies that it held.
+            Job::Write | Job::ReadPending => Duration::from_secs(10),
+            // Leaves a deposed primary a request that is newer than its successor's first write.
+            Job::ReadNewest => Duration::from_millis(200),
+        }
+    }
+}
+
+impl Clients {
+    /// Waits until so many more writes are acknowledged.
+    pub(super) fn wait_for_writes(&self, more: usize) -> Result<()> {
+        let target = self.history().acknowledged.len() + more;
+        try_until("writes are acknowledged", || {
+            Ok((self.history().acknowledged.len() >= target).then_some(()))
+        })
+    }
+
+    fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn run(&self, job: Job, server: usize, address: Address) {
+        let mut link = Link { address, timeout: job.timeout(), connection: None };
+        for count in (0_u64..).take_while(|_| !self.has_ended.load(Relaxed)) {
+            let served = match job {
+                Job::Write => self.write(&mut link, server, count),
+                Job::ReadPending | Job::ReadNewest => self.read(&mut link, job, server),
+            };
+            sleep(if served.is_some() { PAUSE } else { RETRY_PAUSE });
+        }
+    }
+
+    fn write(&self, link: &mut Link, server: usize, count: u64) -> Option<()> {
+        let key = format!("{HASH_TAG}{}:{server}:{count}", self.round);
+        self.history().pending[server] = Some(key.clone());
+        let [reply] = link.pipeline([&format!("SET {key} 1")])?;
+        (text(&reply) == "OK").then(|| {
+            let mut history = self.history();
+            history.newest = Some(key.clone());
+            history.acknowledged.push((Instant::now(), key));
+        })
+    }
+
+    fn read(&self, link: &mut Link, job: Job, server: usize) -> Option<()> {
+        let key = match job {
+            Job::ReadNewest => self.history().newest.clone(),
+            _ => self.history().pending[server].clone(),
+        }?;
+        // A replica may return stale data, so only reads on a primary count.
+        let [before, value, after] = link.pipeline(["ROLE", &format!("GET {key}"), "ROLE"])?;
+        if !is_primary(&before) || !is_primary(&after) {
+            return None;
+        }
+        let mut history = self.history();
+        match value {
+            Value::Null => history.stale_reads += usize::from(job == Job::ReadNewest),
+            Value::Bulk(_) => {
+                if job == Job::ReadPending {
+                    history.newest = Some(key.clone());
+                }
+                history.read.insert(key);
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+}
+
+fn is_primary(role: &Value) -> bool {
+    matches!(role, Value::Array(words) if words.first().is_some_and(|word| text(word) == "master"))
+}
+
+/// A connection that is reopened after a failure.
+struct Link {
+    address: Address,
+    timeout: Duration,
+    connection: Option<Connection>,
+}
+
+impl Link {
+    /// Returns the replies, unless the connection fails. AUTH is part of the first pipeline, so
+    /// that a paused server has the requests when it resumes.
+    fn pipeline<const N: usize>(&mut self, lines: [&str; N]) -> Option<[Value; N]> {
+        let auth = format!("AUTH {PASSWORD}");
+        let mut lines = lines.to_vec();
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => {
+                lines.insert(0, &auth);
+                Connection::with_timeout(self.timeout, self.address).ok()?
+            }
+        };
+        let mut replies = connection.pipeline(&lines).ok()?;
+        self.connection = Some(connection);
+        replies.split_off(lines.len() - N).try_into().ok()
+    }
+}

@@ -1,0 +1,331 @@
+//! The processes of one topology on their hosts.
+//!
+//! Except for [`Deployment::start`], everything runs on [`TEST_HOST`], which no fault isolates.
+
+use super::super::sentinels::group::{NAME, ask_for_primary, is_healthy};
+use super::mode::{self, expect};
+use crate::lan::{Host, Lan};
+use anyhow::{Context, Result, ensure};
+use std::fs;
+use std::thread::sleep;
+use std::time::Duration;
+use testkit::connection::{Address, Connection, field};
+use testkit::{Program, Server, ServerOptions, ports, try_until};
+
+/// Server `n` of the tested shard runs on host `n`.
+pub(super) const HOSTS: [Host; 4] = [Host::A, Host::B, Host::C, Host::D];
+pub(super) const TEST_HOST: Host = Host::D;
+/// The password of all servers and Sentinels.
+pub(super) const PASSWORD: &str = "secret";
+/// The prefix of all keys. It hashes to slot 3300, which the tested shard of a cluster owns.
+pub(super) const HASH_TAG: &str = "{b}";
+/// `cluster-node-timeout` and `down-after-milliseconds`.
+const TIMEOUT_MS: u32 = 1000;
+/// Longer than CONFIG SET waits for the witnesses.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How a shard is deployed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Topology {
+    /// Two servers, and two more primaries on the other hosts. The first three are the witnesses.
+    Cluster,
+    /// Three servers, and three Sentinels that are the witnesses.
+    Sentinel,
+    /// The same with two servers.
+    SentinelPair,
+    /// Three servers that are their own witnesses, without automatic failover.
+    Replication,
+}
+
+impl Topology {
+    pub(super) const ALL: [Self; 4] =
+        [Self::Cluster, Self::Sentinel, Self::SentinelPair, Self::Replication];
+
+    /// The number of servers in the tested shard.
+    pub(super) fn copies(self) -> usize {
+        match self {
+            Self::Cluster | Self::SentinelPair => 2,
+            Self::Sentinel | Self::Replication => 3,
+        }
+    }
+
+    /// Whether a primary that stays down is replaced.
+    pub(super) fn has_failover(self) -> bool {
+        self != Self::Replication
+    }
+
+    fn has_sentinels(self) -> bool {
+        matches!(self, Self::Sentinel | Self::SentinelPair)
+    }
+}
+
+/// A topology and its settings.
+#[derive(Clone, Copy)]
+pub(super) struct Layout {
+    pub(super) topology: Topology,
+    pub(super) lossless: bool,
+    pub(super) tls: bool,
+}
+
+impl Layout {
+    /// The name in tables and in `--only`.
+    pub(super) fn name(self) -> String {
+        let topology = match self.topology {
+            Topology::Cluster => "cluster",
+            Topology::Sentinel => "sentinel",
+            Topology::SentinelPair => "sentinel pair",
+            Topology::Replication => "replication",
+        };
+        if self.lossless { topology.into() } else { format!("control, {topology}") }
+    }
+}
+
+/// See the module's documentation. Dropping it ends its processes.
+pub(super) struct Deployment<'a> {
+    pub(super) lan: &'a Lan,
+    pub(super) layout: Layout,
+    /// The tested shard.
+    pub(super) servers: Vec<Server>,
+    /// The Sentinels, or the primaries of the other shards.
+    others: Vec<Server>,
+    /// Reserved ports for `others`.
+    spare_ports: Vec<u16>,
+}
+
+impl<'a> Deployment<'a> {
+    /// Starts the servers. Ports can only be reserved outside the namespaces.
+    pub(super) fn start(lan: &'a Lan, layout: Layout) -> Result<Self> {
+        let spare_ports = (0..3).map(|_| ports::reserve()).collect();
+        let mut deployment =
+            Deployment { lan, layout, servers: Vec::new(), others: Vec::new(), spare_ports };
+        for host in HOSTS.into_iter().take(layout.topology.copies()) {
+            let server = deployment.spawn(host, ports::reserve(), deployment.server_options())?;
+            deployment.servers.push(server);
+        }
+        Ok(deployment)
+    }
+
+    /// Every directive is in the file, since arguments would override what CONFIG REWRITE saves.
+    fn server_options(&self) -> ServerOptions {
+        let mut config = format!(
+            "requirepass {PASSWORD}\nmasterauth {PASSWORD}\nsave \"\"\nrepl-diskless-sync-delay 0\n"
+        );
+        if self.layout.topology == Topology::Cluster {
+            config += &format!("cluster-enabled yes\ncluster-node-timeout {TIMEOUT_MS}\n");
+        }
+        ServerOptions::new(Program::Holdfast).config(&config)
+    }
+
+    fn spawn(&self, host: Host, port: u16, options: ServerOptions) -> Result<Server> {
+        let options = options.port(port).bind(self.lan.address(host).parse()?);
+        let options = if self.layout.tls { options.tls() } else { options };
+        self.lan.inside(host, || options.try_start())
+    }
+
+    /// Connects the servers to each other, starts the other processes, and enables the mode.
+    pub(super) fn form(&mut self) -> Result<()> {
+        if self.layout.topology == Topology::Cluster {
+            self.form_cluster()?;
+        } else {
+            let Address(primary) = self.servers[0].address();
+            for replica in &self.servers[1..] {
+                query(replica, &format!("REPLICAOF {} {}", primary.ip(), primary.port()))?;
+            }
+        }
+        // A Sentinel asks for a primary's replicas only every ten seconds.
+        eventually("the replicas are connected", || self.check_replication())?;
+        if self.layout.topology.has_sentinels() {
+            self.start_sentinels()?;
+        }
+        if self.layout.lossless {
+            self.enable_lossless()?;
+        }
+        self.settle().map(drop)
+    }
+
+    fn form_cluster(&mut self) -> Result<()> {
+        for (index, host) in [Host::C, Host::D].into_iter().enumerate() {
+            let server = self.spawn(host, self.spare_ports[index], self.server_options())?;
+            self.others.push(server);
+        }
+        let primaries = [&self.servers[0], &self.others[0], &self.others[1]];
+        for (index, slots) in ["0 5460", "5461 10922", "10923 16383"].into_iter().enumerate() {
+            query(primaries[index], &format!("CLUSTER ADDSLOTSRANGE {slots}"))?;
+            query(primaries[index], &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1))?;
+        }
+        for node in self.processes().skip(1) {
+            let Address(at) = node.address();
+            query(&self.servers[0], &format!("CLUSTER MEET {} {}", at.ip(), at.port()))?;
+        }
+        let replicate = format!("CLUSTER REPLICATE {}", query(&self.servers[0], "CLUSTER MYID")?);
+        eventually("the replica knows its primary", || query(&self.servers[1], &replicate))?;
+        eventually("the cluster has formed", || self.check_cluster(0))
+    }
+
+    fn start_sentinels(&mut self) -> Result<()> {
+        let Address(primary) = self.servers[0].address();
+        let (ip, port) = (primary.ip(), primary.port());
+        let config = format!(
+            "requirepass {PASSWORD}\n\
+             sentinel monitor {NAME} {ip} {port} 2\n\
+             sentinel auth-pass {NAME} {PASSWORD}\n\
+             sentinel down-after-milliseconds {NAME} {TIMEOUT_MS}\n\
+             sentinel failover-timeout {NAME} 3000"
+        );
+        for (host, port) in HOSTS.into_iter().zip(self.spare_ports.clone()) {
+            let options = ServerOptions::new(Program::Holdfast).sentinel(&config);
+            let sentinel = self.spawn(host, port, options)?;
+            self.others.push(sentinel);
+        }
+        Ok(())
+    }
+
+    fn enable_lossless(&self) -> Result<()> {
+        let topology = self.layout.topology;
+        let skipped = if topology.has_sentinels() { self.servers.len() } else { 0 };
+        let witnesses: Vec<Address> =
+            self.processes().skip(skipped).take(3).map(Server::address).collect();
+        let other_shards = self.others.iter().filter(|_| topology == Topology::Cluster);
+        for primary in self.servers.iter().take(1).chain(other_shards) {
+            mode::enable(&mut connect(primary)?, &witnesses)?;
+        }
+        Ok(())
+    }
+
+    fn processes(&self) -> impl Iterator<Item = &Server> {
+        self.servers.iter().chain(&self.others)
+    }
+
+    /// Waits until the deployment is complete and agrees on its primary, and returns its index.
+    pub(super) fn settle(&self) -> Result<usize> {
+        eventually("the deployment recovers", || {
+            let primary = self.check_replication()?;
+            for server in self.servers.iter().filter(|_| self.layout.lossless) {
+                let info = query(server, "INFO replication")?;
+                mode::check_complete(&info).with_context(|| format!("port {}", server.port))?;
+            }
+            match self.layout.topology {
+                Topology::Cluster => self.check_cluster(primary)?,
+                Topology::Sentinel | Topology::SentinelPair => self.check_sentinels(primary)?,
+                Topology::Replication => ensure!(primary == 0, "the role has not returned"),
+            }
+            Ok(primary)
+        })
+    }
+
+    /// Returns the index of the primary, if all other servers replicate from it.
+    fn check_replication(&self) -> Result<usize> {
+        let infos = self.servers.iter().map(|server| query(server, "INFO replication"));
+        let infos = infos.collect::<Result<Vec<String>>>()?;
+        let primary = infos.iter().position(|info| field(info, "role") == Some("master"));
+        let primary = primary.context("no server is the primary")?;
+        for (index, info) in infos.iter().enumerate() {
+            let result = if index == primary {
+                expect(info, "connected_slaves", &(infos.len() - 1).to_string())
+            } else {
+                expect(info, "master_port", &self.servers[primary].port.to_string())
+                    .and_then(|()| expect(info, "master_link_status", "up"))
+            };
+            result.with_context(|| format!("port {}", self.servers[index].port))?;
+        }
+        Ok(primary)
+    }
+
+    fn check_cluster(&self, primary: usize) -> Result<()> {
+        let address = format!(" {}@", self.servers[primary].address().0);
+        for node in self.processes() {
+            expect(&query(node, "CLUSTER INFO")?, "cluster_state", "ok")?;
+            let nodes = query(node, "CLUSTER NODES")?;
+            let is_complete = nodes.lines().count() == self.processes().count()
+                && nodes.matches("slave").count() == self.servers.len() - 1
+                && nodes.lines().any(|line| line.contains(&address) && line.contains("master"))
+                && !["fail", "handshake", "disconnected"].iter().any(|word| nodes.contains(word));
+            ensure!(is_complete, "port {} reports:\n{nodes}", node.port);
+        }
+        Ok(())
+    }
+
+    fn check_sentinels(&self, primary: usize) -> Result<()> {
+        for sentinel in &self.others {
+            let (mut connection, port) = (connect(sentinel)?, sentinel.port);
+            let named = ask_for_primary(&mut connection)?;
+            ensure!(named == Some(self.servers[primary].port), "Sentinel {port} names {named:?}");
+            let healthy = is_healthy(&mut connection, self.servers.len() - 1)?;
+            ensure!(healthy, "Sentinel {port} reports a missing or failed instance");
+        }
+        Ok(())
+    }
+
+    /// Whether a server reports that it is a primary.
+    pub(super) fn is_primary(&self, index: usize) -> Result<bool> {
+        Ok(field(&query(&self.servers[index], "INFO replication")?, "role") == Some("master"))
+    }
+
+    /// Waits until another server is a primary, without contacting the old one.
+    pub(super) fn wait_for_successor(&self, old: usize) -> Result<()> {
+        eventually("a replica is promoted", || {
+            let mut replicas = (0..self.servers.len()).filter(|index| *index != old);
+            let promoted = replicas.any(|index| self.is_primary(index).unwrap_or(false));
+            ensure!(promoted, "all other servers are replicas");
+            Ok(())
+        })
+    }
+
+    /// Deletes a stopped server's data and state files, except for its cluster membership.
+    pub(super) fn delete_files(&self, index: usize) -> Result<()> {
+        let dir = &self.servers[index].dir;
+        for name in dir.file_names().iter().filter(|name| *name != "nodes.conf") {
+            let path = dir.file(name);
+            if path.is_dir() {
+                fs::remove_dir_all(&path)?;
+            } else {
+                fs::remove_file(&path)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts a killed server.
+    pub(super) fn restart(&mut self, index: usize) -> Result<()> {
+        let server = &mut self.servers[index];
+        self.lan.inside(HOSTS[index], || server.try_restart())
+    }
+
+    /// The replication state and the end of the log of every process.
+    pub(super) fn diagnostics(&self) -> String {
+        let describe = |server: &Server| {
+            let info = query(server, "INFO replication").unwrap_or_else(|error| error.to_string());
+            let (name, log) = (self.layout.name(), server.process.log_tail());
+            format!("--- {name}, {}\n{info}\n{log}", server.address().0)
+        };
+        self.processes().map(describe).collect::<Vec<_>>().join("\n")
+    }
+}
+
+/// Opens an authenticated connection.
+fn connect(server: &Server) -> Result<Connection> {
+    let mut connection = Connection::with_timeout(REPLY_TIMEOUT, server.address())?;
+    connection.query(&format!("AUTH {PASSWORD}"))?;
+    Ok(connection)
+}
+
+/// Runs a command on a new connection, since a change of role closes the existing ones.
+pub(super) fn query(server: &Server, line: &str) -> Result<String> {
+    let reply = connect(server).and_then(|mut connection| connection.query(line));
+    reply.with_context(|| format!("port {}", server.port))
+}
+
+/// Retries until `check` succeeds. At the timeout, the error includes its last failure.
+pub(super) fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T>) -> Result<T> {
+    let mut last = String::new();
+    let result = try_until(what, || match check() {
+        Ok(value) => Ok(Some(value)),
+        Err(error) => {
+            last = format!("{error:#}");
+            sleep(POLL_INTERVAL);
+            Ok(None)
+        }
+    });
+    result.context(last)
+}

@@ -1,0 +1,229 @@
+//! One round: a fault on the primary, its repair, and the recovery of the deployment.
+
+use super::super::rng::Rng;
+use super::clients::{self, Clients, Outcome};
+use super::deployment::{Deployment, HOSTS, Layout, eventually, query};
+use super::mode::expect;
+use anyhow::{Result, ensure};
+use rustix::process::Signal;
+use std::thread::sleep;
+use std::time::Duration;
+use testkit::Server;
+
+/// Enough acknowledged writes to show that a primary is serving.
+const WRITES: usize = 50;
+/// Longer than a primary waits for a silent replica before it tries to remove it.
+const CUT: Duration = Duration::from_millis(1500);
+/// Long enough for the cluster or the Sentinels to attempt a failover.
+const FAILOVER_ATTEMPT: Duration = Duration::from_secs(3);
+
+/// What happens to the primary.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// It is killed, and restarted after the failover.
+    Kill,
+    /// It is paused until the failover.
+    Stop,
+    /// Its host is isolated until the failover.
+    Partition,
+    /// It loses the link to a replica and is killed. `min-replicas-to-write 1` keeps a second copy.
+    CutWithMinReplicas,
+    /// The same, but the replica leaves the in-sync set. `appendfsync always` preserves the copy.
+    CutWithFsync,
+    /// It is killed and restarted at once.
+    Restart,
+    /// The same, without its files.
+    RestartEmpty,
+}
+
+/// What the servers keep on disk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Persistence {
+    /// An RDB file from before the round.
+    Snapshot,
+    AofEverySecond,
+    AofAlways,
+}
+
+impl Fault {
+    pub(super) const ALL: [Self; 7] = [
+        Self::Kill,
+        Self::Stop,
+        Self::Partition,
+        Self::CutWithMinReplicas,
+        Self::CutWithFsync,
+        Self::Restart,
+        Self::RestartEmpty,
+    ];
+
+    /// The name in tables and in `--only`.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Kill => "kill -9",
+            Self::Stop => "SIGSTOP",
+            Self::Partition => "host partition",
+            Self::CutWithMinReplicas => "link cut and kill, min-replicas-to-write 1",
+            Self::CutWithFsync => "link cut and kill, appendfsync always",
+            Self::Restart => "restart with files",
+            Self::RestartEmpty => "restart without files",
+        }
+    }
+
+    /// Whether a layout is tested with this fault. The control has those that always lose writes
+    /// with asynchronous replication.
+    pub(super) fn applies_to(self, layout: Layout) -> bool {
+        let Layout { topology, lossless, .. } = layout;
+        match self {
+            Self::Kill | Self::Stop => lossless && topology.has_failover(),
+            Self::Partition => topology.has_failover(),
+            Self::CutWithMinReplicas | Self::CutWithFsync => lossless || topology.copies() == 2,
+            Self::Restart | Self::RestartEmpty => lossless,
+        }
+    }
+
+    fn persistence(self, rng: &mut Rng) -> Persistence {
+        let all = [Persistence::Snapshot, Persistence::AofEverySecond, Persistence::AofAlways];
+        match self {
+            Self::CutWithMinReplicas => Persistence::Snapshot,
+            Self::CutWithFsync => Persistence::AofAlways,
+            _ => all[rng.below(all.len())],
+        }
+    }
+}
+
+/// Injects and repairs a fault while the clients run, and checks their history on the primary.
+pub(super) fn run_round(
+    deployment: &mut Deployment<'_>,
+    fault: Fault,
+    round: u32,
+    rng: &mut Rng,
+) -> Result<Outcome> {
+    let primary = configure(deployment, fault, fault.persistence(rng))?;
+    let addresses: Vec<_> = deployment.servers.iter().map(Server::address).collect();
+    let lan = deployment.lan;
+    let history = clients::during(lan, &addresses, round, |clients| {
+        clients.wait_for_writes(WRITES)?;
+        sleep(Duration::from_micros(rng.below(200_000) as u64));
+        inject(deployment, fault, primary, clients, rng)?;
+        deployment.settle()?;
+        clients.wait_for_writes(WRITES)
+    })?;
+    let primary = &deployment.servers[deployment.settle()?];
+    eventually("the replicas have as many keys as the primary", || {
+        let expected = query(primary, "DBSIZE")?;
+        for server in &deployment.servers {
+            let keys = query(server, "DBSIZE")?;
+            ensure!(keys == expected, "port {} has {keys} of {expected} keys", server.port);
+        }
+        Ok(())
+    })?;
+    history.check(primary)
+}
+
+/// Applies and saves the round's directives on every server, and returns the primary's index.
+fn configure(deployment: &Deployment<'_>, fault: Fault, persistence: Persistence) -> Result<usize> {
+    let aof = match persistence {
+        Persistence::Snapshot => "appendonly no appendfsync everysec",
+        Persistence::AofEverySecond => "appendonly yes appendfsync everysec",
+        Persistence::AofAlways => "appendonly yes appendfsync always",
+    };
+    let min_replicas = u8::from(fault == Fault::CutWithMinReplicas);
+    for server in &deployment.servers {
+        query(server, &format!("CONFIG SET {aof} min-replicas-to-write {min_replicas}"))?;
+    }
+    for server in &deployment.servers {
+        eventually("the data is on disk", || {
+            if persistence == Persistence::Snapshot {
+                return query(server, "SAVE").map(drop);
+            }
+            let info = query(server, "INFO persistence replication")?;
+            if deployment.layout.lossless && persistence == Persistence::AofAlways {
+                expect(&info, "lossless_durable", "1")?;
+            }
+            expect(&info, "aof_rewrite_scheduled", "0")?;
+            expect(&info, "aof_rewrite_in_progress", "0")
+        })?;
+    }
+    let primary = deployment.settle()?;
+    for server in &deployment.servers {
+        query(server, "CONFIG REWRITE")?;
+    }
+    Ok(primary)
+}
+
+/// Injects a fault and repairs it. No step sends a command that would help the deployment.
+fn inject(
+    deployment: &mut Deployment<'_>,
+    fault: Fault,
+    primary: usize,
+    clients: &Clients,
+    rng: &mut Rng,
+) -> Result<()> {
+    let wait_for_failover = |deployment: &Deployment<'_>| {
+        deployment.wait_for_successor(primary)?;
+        clients.wait_for_writes(WRITES)
+    };
+    match fault {
+        Fault::Kill => {
+            deployment.servers[primary].process.kill();
+            wait_for_failover(deployment)?;
+            deployment.restart(primary)
+        }
+        Fault::Stop => {
+            deployment.servers[primary].process.signal(Signal::STOP);
+            let result = wait_for_failover(deployment);
+            deployment.servers[primary].process.signal(Signal::CONT);
+            result
+        }
+        Fault::Partition => {
+            deployment.lan.unplug(HOSTS[primary])?;
+            let result = wait_for_failover(deployment);
+            deployment.lan.plug(HOSTS[primary]).and(result)
+        }
+        Fault::CutWithMinReplicas | Fault::CutWithFsync => {
+            let copies = deployment.servers.len();
+            let replica = (primary + 1 + rng.below(copies - 1)) % copies;
+            let link = [HOSTS[primary], HOSTS[replica]];
+            deployment.lan.part(link)?;
+            let result = kill_behind_cut(deployment, fault, [primary, replica], clients);
+            deployment.lan.join(link).and(result)?;
+            deployment.restart(primary)
+        }
+        Fault::Restart | Fault::RestartEmpty => {
+            deployment.servers[primary].process.kill();
+            if fault == Fault::RestartEmpty {
+                deployment.delete_files(primary)?;
+            }
+            deployment.restart(primary)
+        }
+    }
+}
+
+/// Kills a primary that cannot reach a replica, and gives the deployment time to fail over.
+fn kill_behind_cut(
+    deployment: &mut Deployment<'_>,
+    fault: Fault,
+    [primary, replica]: [usize; 2],
+    clients: &Clients,
+) -> Result<()> {
+    let Layout { topology, lossless, .. } = deployment.layout;
+    // In lossless mode, writes resume only once the replica has left the in-sync set.
+    let falls_behind = fault == Fault::CutWithFsync || topology.copies() > 2;
+    sleep(CUT);
+    if falls_behind {
+        clients.wait_for_writes(WRITES)?;
+    }
+    deployment.servers[primary].process.kill();
+    if !topology.has_failover() {
+        return Ok(());
+    }
+    if lossless && fault == Fault::CutWithFsync && topology.copies() == 2 {
+        // The only in-sync copy is down, so the shard must wait for it.
+        sleep(FAILOVER_ATTEMPT);
+    } else {
+        deployment.wait_for_successor(primary)?;
+    }
+    let is_wrong = lossless && falls_behind && deployment.is_primary(replica)?;
+    ensure!(!is_wrong, "the out-of-sync replica was promoted");
+    Ok(())
+}
