@@ -9,6 +9,7 @@ mod collections;
 mod cpu;
 mod latency;
 mod load;
+mod lossless;
 mod measure;
 mod memory;
 mod messages;
@@ -64,6 +65,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.instead.proxies {
         warn_if_busy()?;
         return proxies::run(options, &cases);
+    }
+    if options.instead.lossless {
+        warn_if_busy()?;
+        return lossless::run(options, &cases);
     }
     let mut programs = peers::programs(options)?;
     warn_if_busy()?;

@@ -35,6 +35,11 @@ impl Batch {
         Self { bytes: command.repeat(depth), stride: command.len(), digits_at }
     }
 
+    /// Ends the pipeline with `WAIT 1 0`. That is shorter than a SET, so [`Self::draw`] skips it.
+    pub(crate) fn append_wait(&mut self) {
+        self.bytes.extend_from_slice(b"*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n");
+    }
+
     /// Gives every command its next key.
     pub(crate) fn draw(&mut self, keys: &mut Keys) {
         for command in self.bytes.chunks_exact_mut(self.stride) {
@@ -149,5 +154,13 @@ mod tests {
         batch.draw(&mut Keys::each(1));
         let one = "*3\r\n$3\r\nSET\r\n$16\r\nkey:000000000000\r\n$2\r\nxy\r\n";
         assert_eq!(batch.bytes(), one.repeat(2).as_bytes());
+    }
+
+    #[test]
+    fn drawing_keys_leaves_a_final_wait_intact() {
+        let mut batch = Batch::new(Operation::Set, 2, b"");
+        batch.append_wait();
+        batch.draw(&mut Keys::random(1_000_000, 1));
+        assert!(batch.bytes().ends_with(&testkit::client::requests(["WAIT 1 0"])));
     }
 }

@@ -15,7 +15,7 @@ use rustix::fd::OwnedFd;
 use testkit::client::requests;
 
 use super::batch::{Batch, Keys, expected_reply};
-use super::options::Case;
+use super::options::{Case, Operation};
 use super::transport::Transport;
 
 /// The reply timeout.
@@ -26,6 +26,8 @@ pub(crate) struct Load {
     epoll: OwnedFd,
     links: Vec<Link>,
     buffer: Vec<u8>,
+    /// Every pipeline of SETs ends with a WAIT for one replica, which is not counted as a command.
+    pub(crate) waits_for_replica: bool,
 }
 
 struct Link {
@@ -70,10 +72,10 @@ impl Load {
             let flags = epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::ET;
             epoll::add(&epoll, &stream, epoll::EventData::new_u64(index as u64), flags)?;
             let stream = Transport::new(stream, tls).context("TLS handshake")?;
-            let batch = Batch::new(super::options::Operation::Get, 0, b"");
+            let batch = Batch::new(Operation::Get, 0, b"");
             links.push(Link { stream, batch, written: 0, awaited: 0, sent_at: None });
         }
-        Ok(Self { epoll, links, buffer: vec![0; 256 << 10] })
+        Ok(Self { epoll, links, buffer: vec![0; 256 << 10], waits_for_replica: false })
     }
 
     /// Creates a typical application user, and authenticates every connection as it.
@@ -94,10 +96,13 @@ impl Load {
     /// for byte.
     pub(crate) fn verify(&mut self, work: &mut Work<'_>) -> Result<()> {
         let Case { operation, depth } = work.case;
-        let expected = expected_reply(operation, work.value).repeat(depth);
+        let (expected, waits) = (self.expected_replies(work), self.waits_after(operation));
         let mut replies = vec![0; expected.len()];
         for link in &mut self.links {
             link.batch = Batch::new(operation, depth, work.value);
+            if waits {
+                link.batch.append_wait();
+            }
             link.batch.draw(work.keys);
             link.stream.socket().set_nonblocking(false)?;
             link.stream.write_all(link.batch.bytes())?;
@@ -111,6 +116,19 @@ impl Load {
         Ok(())
     }
 
+    fn waits_after(&self, operation: Operation) -> bool {
+        self.waits_for_replica && operation == Operation::Set
+    }
+
+    /// The replies to one pipeline.
+    fn expected_replies(&self, work: &Work<'_>) -> Vec<u8> {
+        let mut replies = expected_reply(work.case.operation, work.value).repeat(work.case.depth);
+        if self.waits_after(work.case.operation) {
+            replies.extend_from_slice(b":1\r\n");
+        }
+        replies
+    }
+
     /// Sends `requests` commands (rounded up to full pipelines) and awaits their replies. Returns
     /// their number and the elapsed time. Call [`Self::verify`] first, to encode the pipelines.
     pub(crate) fn run(
@@ -119,9 +137,8 @@ impl Load {
         requests: u64,
         mut latency: Option<&mut Histogram<u64>>,
     ) -> Result<(u64, Duration)> {
-        let Case { operation, depth } = work.case;
-        let reply = expected_reply(operation, work.value);
-        let expect = Expect { bytes: reply.len() * depth, first: reply[0] };
+        let (depth, replies) = (work.case.depth, self.expected_replies(work));
+        let expect = Expect { bytes: replies.len(), first: replies[0] };
         let batches = requests.div_ceil(depth as u64);
         let mut to_send = batches;
         let mut to_finish = batches;

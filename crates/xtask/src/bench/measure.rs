@@ -46,27 +46,42 @@ pub(crate) fn rounds(
     cases: &[Case],
     servers: &mut [Server],
 ) -> Result<Vec<Figures>> {
+    rounds_with(options, cases, servers, |_, _| {}, |_, _| Ok(()))
+}
+
+/// Like [`rounds`]. `prepare` adjusts a server's load, and `settle` runs whenever that load has
+/// ended. Both get the server's index.
+pub(crate) fn rounds_with(
+    options: &Options,
+    cases: &[Case],
+    servers: &mut [Server],
+    prepare: impl Fn(usize, &mut Load),
+    settle: impl Fn(usize, &Server) -> Result<()>,
+) -> Result<Vec<Figures>> {
     let shape = &options.shape;
     let value = batch::value(shape.size);
     let mut loads = Vec::new();
-    let mut figures = Vec::new();
+    let mut figures: Vec<Figures> = Vec::new();
     let tls = shape.tls.then(|| Certificates::shared().client());
-    for server in &*servers {
+    for (index, server) in servers.iter().enumerate() {
         let mut load = Load::connect_with(server.port, shape.connections, tls.as_ref())
             .with_context(|| server.name.clone())?;
         if shape.acl {
             load.log_in_restricted().with_context(|| server.name.clone())?;
         }
+        prepare(index, &mut load);
         preload(&mut load, shape.keys, &value).with_context(|| server.name.clone())?;
+        settle(index, server).with_context(|| server.name.clone())?;
         loads.push(load);
         let samples = cases.iter().map(|_| Vec::new()).collect();
         figures.push(Figures { server: server.name.clone(), samples });
     }
     for round in 0..shape.rounds {
         eprintln!("round {} of {}", round + 1, shape.rounds);
-        for ((server, load), figures) in servers.iter().zip(&mut loads).zip(&mut figures) {
-            for (case, samples) in cases.iter().zip(&mut figures.samples) {
+        for (index, (server, load)) in servers.iter().zip(&mut loads).enumerate() {
+            for (case, samples) in cases.iter().zip(&mut figures[index].samples) {
                 let sample = sample(shape, *case, &value, server, load)
+                    .and_then(|sample| settle(index, server).map(|()| sample))
                     .with_context(|| format!("{} in {}", server.name, case.name()))?;
                 samples.push(sample);
             }

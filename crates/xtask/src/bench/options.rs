@@ -61,6 +61,10 @@ pub(crate) struct Instead {
     /// Measure latency without pipelining instead, with and without a running BGSAVE
     #[arg(long)]
     pub(crate) latency: bool,
+    /// Compare lossless mode with asynchronous replication, and with Valkey's SET and WAIT
+    #[arg(long, conflicts_with_all = ["acl", "tls", "stages", "cluster", "proxies", "messages"])]
+    #[arg(conflicts_with_all = ["latency", "collections", "memory", "floor", "peers_only"])]
+    pub(crate) lossless: bool,
 }
 
 /// The size of the workload.
@@ -79,7 +83,7 @@ pub(crate) struct Shape {
     #[arg(long, default_value_t = 5)]
     pub(crate) rounds: usize,
     /// Approximate duration of one case; every server gets the same number of requests
-    #[arg(long, default_value_t = 1.0)]
+    #[arg(long, default_value_t = 1.0, default_value_if("lossless", "true", "0.5"))]
     pub(crate) seconds: f64,
     /// Connect to every server as an ACL user that is restricted to some commands and keys
     #[arg(long, conflicts_with_all = ["proxies", "messages", "latency", "collections", "memory"])]
@@ -158,7 +162,8 @@ impl Options {
 
     fn all_cases(&self) -> Vec<Case> {
         let mut cases = Vec::new();
-        let depths: &[usize] = if self.shape.is_secured() { &[1, 16] } else { &[1, 16, 64] };
+        let is_shallow = self.shape.is_secured() || self.instead.lossless;
+        let depths: &[usize] = if is_shallow { &[1, 16] } else { &[1, 16, 64] };
         for &depth in depths {
             for operation in [Operation::Set, Operation::Get] {
                 cases.push(Case { operation, depth });

@@ -54,6 +54,13 @@ fn build_ours() -> Result<PathBuf> {
     Ok(testkit::tree::target_dir().join("release/holdfast"))
 }
 
+/// The Valkey of [`programs`], or conda-forge's if that has not been built.
+pub(crate) fn any_valkey(options: &Options) -> Result<CommandLine> {
+    let path = valkey(options)?.map_or_else(|| Program::Valkey.locate(), Ok)?;
+    eprintln!("comparing with {}", path.display());
+    Ok(CommandLine::server(Program::Valkey, path))
+}
+
 fn valkey(options: &Options) -> Result<Option<PathBuf>> {
     if let Some(path) = &options.valkey {
         return Ok(Some(path.canonicalize().with_context(|| format!("{}", path.display()))?));

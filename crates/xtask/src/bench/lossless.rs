@@ -1,0 +1,148 @@
+//! `--lossless`: the cost of lossless mode, compared with asynchronous replication and with WAIT.
+//!
+//! Every primary has one replica. The replicas and the third witness share the primaries' core,
+//! because the load generator never yields its own. Throughput therefore includes their work, and
+//! the CPU time is the primary's alone.
+
+use anyhow::{Context, Result, bail, ensure};
+
+use super::load::Load;
+use super::measure::{self, Figures, Sample};
+use super::options::{Case, Options};
+use super::{peers, report};
+use testkit::client::request;
+use testkit::connection::{field, text};
+use testkit::measured::{self, CommandLine};
+use testkit::{Server, try_until};
+
+/// The names of the primaries, and their indexes.
+const NAMES: [&str; 4] = ["holdfast", "holdfast lossless", "valkey", "valkey WAIT 1"];
+const ASYNCHRONOUS: usize = 0;
+const LOSSLESS: usize = 1;
+const VALKEY: usize = 2;
+const VALKEY_WAIT: usize = 3;
+
+/// What a target compares. More is better.
+#[derive(Clone, Copy)]
+enum Metric {
+    Throughput,
+    /// The load generator limits the throughput of reads, which could hide their cost.
+    CommandsPerCpuSecond,
+}
+
+/// The case, the metric, the other server, and the minimum ratio of lossless mode to it.
+const TARGETS: [(&str, Metric, usize, f64); 7] = [
+    ("set-1", Metric::Throughput, VALKEY_WAIT, 1.2),
+    ("set-16", Metric::Throughput, ASYNCHRONOUS, 0.8),
+    ("set-16", Metric::Throughput, VALKEY, 1.0),
+    ("get-1", Metric::Throughput, ASYNCHRONOUS, 0.95),
+    ("get-1", Metric::CommandsPerCpuSecond, ASYNCHRONOUS, 0.95),
+    ("get-16", Metric::Throughput, ASYNCHRONOUS, 0.95),
+    ("get-16", Metric::CommandsPerCpuSecond, ASYNCHRONOUS, 0.95),
+];
+
+/// Measures all four, prints them, and with `--gate` fails when a target is missed.
+pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
+    let (ours, valkey) = (peers::ours(options)?, peers::any_valkey(options)?);
+    let programs = [&ours, &ours, &valkey, &valkey].into_iter().zip(NAMES);
+    let programs: Vec<CommandLine> = programs.map(|(line, name)| replicating(line, name)).collect();
+    let mut primaries = measured::start_all(&programs)?;
+    let replicas = measured::start_all(&programs)?;
+    let witness = measured::start_all(&programs[..1])?;
+    for (primary, replica) in primaries.iter().zip(&replicas) {
+        replica.connect()?.query(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
+        wait_for_replica(primary, replica)?;
+    }
+    enable_lossless([&primaries[LOSSLESS], &replicas[LOSSLESS], &witness[0]])?;
+
+    let prepare = |index: usize, load: &mut Load| load.waits_for_replica = index == VALKEY_WAIT;
+    // A lagging replica would take CPU time from the next sample.
+    let settle = |index: usize, primary: &Server| {
+        ensure!(index != LOSSLESS || is_lossless(primary)?, "the replica has left the in-sync set");
+        wait_for_replica(primary, &replicas[index])
+    };
+    let figures = measure::rounds_with(options, cases, &mut primaries, prepare, settle)?;
+    print_results(cases, &figures);
+    if let Some(path) = &options.json {
+        std::fs::write(path, report::json(options, cases, &figures))?;
+    }
+    let missed = print_targets(cases, &figures);
+    if options.gate && missed > 0 {
+        bail!("{missed} targets missed");
+    }
+    Ok(())
+}
+
+/// The command line of a primary or replica whose link survives any lag.
+fn replicating(program: &CommandLine, name: &str) -> CommandLine {
+    let mut program = CommandLine { name: name.into(), ..program.clone() };
+    let more = "--repl-diskless-sync-delay 0 --client-output-buffer-limit replica 0 0 0";
+    program.command.extend(more.split(' ').map(String::from));
+    program
+}
+
+/// Waits until a replica has applied everything that its primary has written so far.
+fn wait_for_replica(primary: &Server, replica: &Server) -> Result<()> {
+    let offset = |info: &str| -> Result<u64> {
+        Ok(field(info, "master_repl_offset").context("INFO has no offset")?.parse()?)
+    };
+    let written = offset(&primary.connect()?.query("INFO replication")?)?;
+    let mut connection = replica.connect()?;
+    try_until("the replica catches up", || {
+        let info = connection.query("INFO replication")?;
+        let is_up = field(&info, "master_link_status") == Some("up");
+        Ok((is_up && offset(&info)? >= written).then_some(()))
+    })
+}
+
+/// Enables the mode on the first of the witnesses, and waits until its replica is in sync.
+fn enable_lossless(witnesses: [&Server; 3]) -> Result<()> {
+    let addresses = witnesses.map(|witness| witness.address().0.to_string()).join(" ");
+    let words = ["CONFIG", "SET", "lossless-witnesses", addresses.as_str(), "lossless", "yes"];
+    let mut connection = witnesses[0].connect()?;
+    connection.write_bytes(&request(&words))?;
+    let reply = text(&connection.reply()?);
+    ensure!(reply == "OK", "enabling lossless mode: {reply}");
+    try_until("the replica is in sync", || Ok(is_lossless(witnesses[0])?.then_some(())))
+}
+
+/// Whether a primary waits for a replica before it replies.
+fn is_lossless(primary: &Server) -> Result<bool> {
+    Ok(primary.connect()?.info_in("replication", "lossless")?.as_deref() == Some("ok"))
+}
+
+fn print_results(cases: &[Case], figures: &[Figures]) {
+    let head = ["case", "server", "commands/s", "primary CPU µs"];
+    let mut rows = vec![head.map(str::to_string).to_vec()];
+    for (index, case) in cases.iter().enumerate() {
+        for figure in figures {
+            let Sample { throughput, cpu } = figure.median(index);
+            let (throughput, cpu) = (format!("{throughput:.0}"), format!("{cpu:.3}"));
+            rows.push(vec![case.name(), figure.server.clone(), throughput, cpu]);
+        }
+    }
+    report::table(&rows);
+}
+
+/// Prints a line per target, and returns the number of missed ones.
+fn print_targets(cases: &[Case], figures: &[Figures]) -> usize {
+    let head = ["case", "metric", "lossless to", "ratio", "at least", "result"];
+    let mut rows = vec![head.map(str::to_string).to_vec()];
+    let mut missed = 0;
+    for (case, metric, other, minimum) in TARGETS {
+        let Some(index) = cases.iter().position(|run| run.name() == case) else { continue };
+        let [ours, theirs] = [LOSSLESS, other].map(|server| figures[server].median(index));
+        let (metric, ratio) = match metric {
+            Metric::Throughput => ("commands/s", ours.throughput / theirs.throughput),
+            Metric::CommandsPerCpuSecond => ("commands/CPU s", theirs.cpu / ours.cpu),
+        };
+        missed += usize::from(ratio < minimum);
+        let mut row = [case, metric, NAMES[other]].map(str::to_string).to_vec();
+        row.extend([ratio, minimum].map(|number| format!("{number:.2}")));
+        row.push(String::from(if ratio < minimum { "missed" } else { "met" }));
+        rows.push(row);
+    }
+    println!();
+    report::table(&rows);
+    missed
+}
