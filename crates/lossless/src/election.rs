@@ -204,6 +204,11 @@ impl Election {
             (*request, self.since) = (Some(Request::Find { names, except: except.clone() }), now);
         }
         if let Some(record) = views.records().next() {
+            // Its founder may yet abandon a first record, which would leave this server behind.
+            let is_foreign = record.version == 0 && !record.has_member(&me.name());
+            if is_foreign && self.motive != Motive::Takeover {
+                return Progress::Failed(Failure::NotInSync);
+            }
             (self.stage, self.since) = (Stage::Read(record.shard), now);
             return Progress::Found(record.clone());
         }

@@ -122,12 +122,15 @@ impl Witness {
     fn find(&self, names: &[String], except: &[ShardId]) -> Option<ShardId> {
         let rank = |shard: &Shard| {
             let record = shard.record.as_ref().filter(|it| it.is_enabled)?;
-            let is_match =
-                !except.contains(&record.shard) && names.iter().any(|it| record.names(it));
+            let is_match = names.iter().any(|it| record.names(it));
             let is_member = names.iter().any(|name| record.has_member(name));
-            is_match.then_some((is_member, shard.recency, record.shard))
+            is_match.then_some((is_member, shard.recency, record.version, record.shard))
         };
-        self.shards.values().filter_map(rank).max().map(|(_, _, id)| id)
+        let matches = self.shards.values().filter_map(rank);
+        let latest = matches.clone().map(|(_, recency, ..)| recency).max()?;
+        // A server that has moved on from a first record has abandoned it.
+        let current = matches.filter(|&(_, recency, version, _)| version > 0 || recency == latest);
+        current.filter(|(.., id)| !except.contains(id)).max().map(|(.., id)| id)
     }
 
     fn make_room(&mut self, id: ShardId) -> Option<()> {
@@ -201,5 +204,27 @@ impl fmt::Display for Witness {
             writeln!(f)?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_abandoned_first_record_is_not_found() {
+        let mut witness = Witness::new(WitnessId(5));
+        let mut found = |request: Request| {
+            let (reply, _) = witness.handle(ConnId(1), &request, Instant(0)).unwrap();
+            reply.record.map(|record| record.shard.0)
+        };
+        let store = |text| Request::Store(Record::parse(text).unwrap());
+        let find =
+            |except: &[ShardId]| Request::Find { names: vec!["h:1".into()], except: except.into() };
+        found(store("a 1.1 0 on 1@h:1 5@w:1 -"));
+        assert_eq!(found(find(&[])), Some(0xa));
+        found(store("b 2.1 1 on 2@h:2 5@w:1 h:1"));
+        assert_eq!(found(find(&[])), Some(0xb));
+        assert_eq!(found(find(&[ShardId(0xb)])), None);
     }
 }
