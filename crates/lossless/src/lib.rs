@@ -24,6 +24,8 @@ mod message;
 mod protocol;
 mod record;
 mod rule;
+#[cfg(test)]
+mod simulation;
 mod state_file;
 mod tenure;
 mod text_file;
