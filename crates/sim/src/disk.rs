@@ -290,6 +290,13 @@ impl Disk {
         self.names.sync(path);
     }
 
+    /// Removes the files of a directory durably.
+    pub(crate) fn remove_directory(&mut self, directory: &str) {
+        for path in self.names.within(directory) {
+            self.remove(&path);
+        }
+    }
+
     /// What a program would read at `path`.
     pub(crate) fn content(&self, path: &str) -> Option<&[u8]> {
         Some(self.files.get(&self.names.get(path)?)?.bytes())

@@ -128,7 +128,11 @@ pub fn take(bytes: &[u8]) -> Option<(Vec<Value>, usize)> {
 
 /// Encodes space-separated arguments as a RESP request.
 pub fn request(words: &str) -> Vec<u8> {
-    let words: Vec<&str> = words.split(' ').collect();
+    encode(&words.split(' ').collect::<Vec<_>>())
+}
+
+/// Encodes arguments as a RESP request.
+pub fn encode(words: &[&str]) -> Vec<u8> {
     let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
     for word in words {
         bytes.extend_from_slice(format!("${}\r\n{word}\r\n", word.len()).as_bytes());

@@ -287,6 +287,12 @@ impl World {
         self.core.hosts[host.0].disk.remove(path);
     }
 
+    /// Removes a directory of a host, if it is there.
+    pub fn remove_directory(&mut self, host: HostId, path: &str) {
+        self.core.record(Some(host), format!("{path} is removed"));
+        self.core.hosts[host.0].disk.remove_directory(path);
+    }
+
     /// Makes a host's disk so many times slower than usual; 1 is as usual.
     pub fn slow_disk(&mut self, host: HostId, times: u64) {
         self.core.record(Some(host), format!("the disk is {times} times slower"));

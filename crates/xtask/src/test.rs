@@ -97,7 +97,7 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
 
 /// Returns the simulation steps and their output file. They use virtual time, so they run at the
 /// lowest priority and do not disturb tests of real servers.
-fn simulations() -> Result<([Step; 6], PathBuf)> {
+fn simulations() -> Result<([Step; 10], PathBuf)> {
     let path = tree::target_dir().join("simulation.txt");
     let output = File::create(&path).with_context(|| format!("{}", path.display()))?;
     let seeds = |name, arguments: &[&str]| -> Result<Step> {
@@ -108,6 +108,9 @@ fn simulations() -> Result<([Step; 6], PathBuf)> {
         command.stdout(output.try_clone()?).stderr(output.try_clone()?);
         Ok(Step { name, command, limit: Duration::from_secs(1800) })
     };
+    let lossless = |name, mode: &[&str], count| {
+        seeds(name, &[mode, &["--lossless", "--seed", "1", "--count", count]].concat())
+    };
     let steps = [
         seeds("simulation", &["--seed", "1", "--count", "500"])?,
         seeds("subscribers", &["--listeners", "--seed", "1", "--count", "100"])?,
@@ -115,6 +118,10 @@ fn simulations() -> Result<([Step; 6], PathBuf)> {
         seeds("streams", &["--streams", "--seed", "1", "--count", "20"])?,
         seeds("outages", &["--outages", "--seed", "1", "--count", "60"])?,
         seeds("sentinels", &["--sentinels", "--seed", "1", "--count", "200"])?,
+        lossless("lossless clusters", &[], "20")?,
+        lossless("lossless outages", &["--outages"], "10")?,
+        lossless("lossless sentinels", &["--sentinels"], "30")?,
+        lossless("lossless replication", &["--replication"], "40")?,
     ];
     Ok((steps, path))
 }

@@ -24,6 +24,11 @@ impl DirEntries {
         self.visible.get(path).copied()
     }
 
+    /// The paths of the files in a directory.
+    pub(super) fn within(&self, directory: &str) -> Vec<String> {
+        self.visible.keys().filter(|path| folder(path) == directory).cloned().collect()
+    }
+
     /// Creates or replaces an entry.
     pub(super) fn put(&mut self, path: &str, file: u64) {
         self.visible.insert(path.into(), file);

@@ -15,18 +15,23 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         bail!("a property test failed; PROPTEST_RNG_SEED was {first}");
     }
     // The usual faults, with and without subscribers, streams and proxies; outages of servers with
-    // AOF; and servers that Sentinels monitor.
+    // AOF; servers that Sentinels monitor; and lossless mode.
     for (mode, share) in [
-        (None, 0.3),
-        (Some("--proxies"), 0.15),
-        (Some("--listeners"), 0.15),
-        (Some("--streams"), 0.1),
-        (Some("--outages"), 0.2),
-        (Some("--sentinels"), 0.1),
+        ("", 0.2),
+        ("--proxies", 0.1),
+        ("--listeners", 0.1),
+        ("--streams", 0.1),
+        ("--outages", 0.1),
+        ("--sentinels", 0.1),
+        ("--lossless", 0.15),
+        ("--lossless --outages", 0.05),
+        ("--lossless --sentinels", 0.05),
+        ("--lossless --replication", 0.05),
     ] {
         let seconds = (minutes * 60.0 * share).ceil();
         let mut command = Command::new("cargo");
-        command.args(["run", "--release", "-q", "-p", "sim", "--bin", "sim", "--"]).args(mode);
+        command.args(["run", "--release", "-q", "-p", "sim", "--bin", "sim", "--"]);
+        command.args(mode.split_whitespace());
         command.args(["--for", &format!("{seconds}s"), "--seed", &first.to_string()]);
         if !command.status()?.success() {
             bail!("a simulation failed");

@@ -2,6 +2,7 @@
 
 use crate::counter_client::{CounterClient, Journal, Workload};
 use crate::invariants::Invariants;
+use crate::lossless::{Directives, Lossless, Spec};
 use crate::pubsub::PubSubRecord;
 use crate::resharder::Resharder;
 use crate::server::{NodeView, PORT, Settings, ip, new_ip};
@@ -38,6 +39,8 @@ pub(crate) struct Server {
     pub(crate) info_client: Rc<RefCell<ClientQueue>>,
     /// The machines behind `desk` and `watch`.
     client_machines: [Address; 2],
+    /// The lossless directives with which it starts.
+    pub(crate) directives: Rc<RefCell<Directives>>,
 }
 
 /// The size, latencies and settings of a deployment.
@@ -60,6 +63,7 @@ pub(crate) struct DeploymentSpec {
     /// Clients also read each other's counters and send WAITAOF.
     pub(crate) reads: bool,
     pub(crate) settings: Settings,
+    pub(crate) lossless: Option<Spec>,
 }
 
 /// Servers and clients in a [`World`], with their invariant checkers.
@@ -78,6 +82,8 @@ pub(crate) struct Deployment {
     pub(crate) record: Option<Rc<RefCell<PubSubRecord>>>,
     /// One record per stream, if stream clients are enabled.
     pub(crate) streams: Vec<Rc<RefCell<StreamRecord>>>,
+    /// The clients and the operator of lossless mode, if enabled.
+    pub(crate) lossless: Option<Lossless>,
     checks: Checks,
     /// When it was formed: the zero of scenarios.
     pub(crate) formed: u64,
@@ -120,6 +126,7 @@ impl Deployment {
             resharder: None,
             record: None,
             streams: Vec::new(),
+            lossless: None,
             checks: Checks { told, looked: 0, asking: None, next_watch: 0, verdict: Ok(()) },
             formed: 0,
             members: count,
@@ -132,6 +139,7 @@ impl Deployment {
             deployment.clients.push(host);
         }
         deployment.draw_links();
+        deployment.start_lossless();
         deployment
     }
 
@@ -281,9 +289,12 @@ impl Server {
         let first = 4 * number as u32;
         let (node, bus) = (Address(first), Address(first + 1));
         let (settings, eye, told) = (shape.settings.clone(), Rc::clone(&view), Rc::clone(told));
-        world.start(host, move |seed| settings.node(seed, bus, &eye, &told));
-        let settings = shape.settings.clone();
-        world.start(host, move |seed| settings.bus(seed, node));
+        let directives = shape.lossless.as_ref().map(|spec| spec.directives(number));
+        let directives = Rc::new(RefCell::new(directives.unwrap_or_default()));
+        let saved = Rc::clone(&directives);
+        world.start(host, move |seed| settings.node((seed, &saved.borrow()), bus, &eye, &told));
+        let (settings, saved) = (shape.settings.clone(), Rc::clone(&directives));
+        world.start(host, move |seed| settings.bus((seed, &saved.borrow()), node));
         world.group_as_process(&[node, bus]);
         let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
         let desks: [Rc<RefCell<ClientQueue>>; 2] = [Rc::default(), Rc::default()];
@@ -301,6 +312,7 @@ impl Server {
             client: desk,
             info_client: watch,
             client_machines: clerks,
+            directives,
         }
     }
 
@@ -428,7 +440,7 @@ impl Deployment {
                 return Err(format!("server {number} ended by itself"));
             }
         }
-        Ok(())
+        self.lossless.as_mut().map_or(Ok(()), |lossless| lossless.poll(&mut self.world))
     }
 }
 
@@ -449,6 +461,9 @@ impl Deployment {
     /// Whether all nodes report `cluster_state:ok`, each shard has a writable primary, and every
     /// other node replicates from one over a live link. Replicas may have migrated.
     pub(crate) fn is_healthy(&self) -> bool {
+        if self.lossless.as_ref().is_some_and(|lossless| lossless.check_steady().is_err()) {
+            return false;
+        }
         let ok = |(number, server): (usize, &Server)| {
             let view = server.view.borrow();
             let well = |t: &Arc<Topology>| t.ok && t.nodes.iter().all(|n| !n.fail);
@@ -517,8 +532,23 @@ impl Deployment {
         // Unread replies belong to the previous process.
         server.info_client.borrow_mut().replies.clear();
         self.invariants.offsets.on_exit(number);
+        if let Some(lossless) = &mut self.lossless {
+            lossless.before_restart(&mut self.world, number);
+        }
         self.world.restart(server.node);
         self.world.restart(server.bus);
+    }
+
+    /// Removes the RDB file and the AOF of a dead server.
+    pub(crate) fn lose_data(&mut self, number: usize) {
+        let host = self.servers[number].host;
+        self.world.remove_file(host, "dump.rdb");
+        if self.shape.settings.aof.on {
+            self.world.remove_directory(host, &self.shape.settings.aof.dirname);
+        }
+        if let Some(lossless) = &mut self.lossless {
+            lossless.on_files_lost(number);
+        }
     }
 
     /// Gives the host of a dead server another address.

@@ -50,6 +50,7 @@ pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
         message_delay: Span::micros(50),
         think_time: Span::millis(50),
         reads: false,
+        lossless: None,
         settings,
     };
     let mut deployment = Deployment::new(1, shape);

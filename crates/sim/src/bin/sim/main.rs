@@ -8,6 +8,7 @@ mod counter_client;
 mod deployment;
 mod gossip_cost;
 mod invariants;
+mod lossless;
 #[cfg(test)]
 mod migration_tests;
 mod operator;

@@ -4,6 +4,7 @@
 //! state through all later faults: recovery must not undo what an operator did.
 
 use crate::deployment::{Deployment, Outcome};
+use crate::lossless::Lossless;
 use machine::Span;
 use sim::local_client::show;
 use std::collections::BTreeMap;
@@ -34,6 +35,8 @@ impl Operator {
     ) -> Outcome<()> {
         self.perform(d, slot, ABSENT, |d, primary| {
             d.expect_ok(primary, &format!("SET {} flushed", marker(slot)))?;
+            let tags = d.tags_at_risk(primary);
+            d.if_lossless(|lossless, now| lossless.begin_replacing(tags, now));
             let away = d.replicas(primary).first().copied().filter(|_| replica_away);
             let Some(replica) = away else { return d.expect_ok(primary, "FLUSHALL") };
             d.run(Span::millis(100))?;
@@ -60,9 +63,13 @@ impl Operator {
             let restored = set_no_failover(d, &replicas, true).and_then(|()| {
                 let stopped = d.terminate(primary);
                 d.kill(primary);
+                if d.lossless.is_some() {
+                    d.lose_data(primary);
+                }
                 d.world.write_file(host, DUMP, &backup);
                 d.run(downtime)?;
                 d.restart(primary);
+                d.if_lossless(|lossless, now| lossless.confirm_restore(primary, now));
                 stopped?;
                 d.wait("the restored primary serves", RESYNC, |d| d.writer(slot) == Some(primary))?;
                 d.wait("its replicas have resynchronized", RESYNC, Deployment::is_healthy)
@@ -86,6 +93,7 @@ impl Operator {
         let primary = d.writer(slot).ok_or_else(|| format!("slot {slot} has no writer"));
         let done = primary.and_then(|primary| procedure(d, primary));
         d.invariants.acknowledged.forget();
+        d.if_lossless(Lossless::end_replacing);
         if d.invariants.acknowledged.strict {
             done?;
             d.run(DRAIN)?;

@@ -15,6 +15,8 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --proxies        clusters with clients behind proxies
   --streams        clusters with stream producers and blocking readers
   --sentinels      a primary and its replicas, monitored by Sentinels, under faults
+  --lossless       with lossless mode, checking linearizability; combines with the above
+  --replication    with --lossless: a primary and its replicas, without Sentinels
   --transcript     print what happened, with virtual times
   --keep-going     do not stop at a seed that fails
   --threads N      1 or 2 (the default)
@@ -33,6 +35,8 @@ pub(crate) enum Mode {
     Outages,
     /// Clusters under faults, with clients behind proxies.
     Proxies,
+    /// A primary with replicas and witnesses, and nothing else.
+    Replication,
     /// A primary with replicas that Sentinels watch.
     Sentinels,
     /// Clusters under faults, with producers and readers of streams.
@@ -47,6 +51,7 @@ impl Mode {
             Mode::Listeners => " --listeners",
             Mode::Outages => " --outages",
             Mode::Proxies => " --proxies",
+            Mode::Replication => " --replication",
             Mode::Sentinels => " --sentinels",
             Mode::Streams => " --streams",
         }
@@ -60,6 +65,7 @@ pub(crate) struct Options {
     pub(crate) count: Option<u64>,
     pub(crate) time: Option<Duration>,
     pub(crate) mode: Mode,
+    pub(crate) lossless: bool,
     pub(crate) transcript: bool,
     pub(crate) keep_going: bool,
     pub(crate) threads: u64,
@@ -76,6 +82,7 @@ impl Options {
             count: None,
             time: None,
             mode: Mode::Usual,
+            lossless: false,
             transcript: false,
             keep_going: false,
             threads: 2,
@@ -92,6 +99,8 @@ impl Options {
                 "--outages" => options.mode = Mode::Outages,
                 "--listeners" => options.mode = Mode::Listeners,
                 "--proxies" => options.mode = Mode::Proxies,
+                "--replication" => options.mode = Mode::Replication,
+                "--lossless" => options.lossless = true,
                 "--sentinels" => options.mode = Mode::Sentinels,
                 "--streams" => options.mode = Mode::Streams,
                 "--transcript" => options.transcript = true,
@@ -106,6 +115,9 @@ impl Options {
                 "--for" => options.time = Some(duration(value()?)?),
                 _ => return Err(format!("what is '{name}'?")),
             }
+        }
+        if options.mode == Mode::Replication && !options.lossless {
+            return Err(String::from("--replication needs --lossless"));
         }
         if options.count.is_none() && options.time.is_none() {
             match alone {
@@ -151,6 +163,7 @@ mod tests {
         let many = parse("--for 2m --seed-from ff0123456789").unwrap().unwrap();
         assert_eq!(many.first, 0xff01_2345 * 100_000);
         assert_eq!((many.time, many.count), (Some(Duration::from_secs(120)), None));
+        assert!(parse("--replication").is_err() && parse("--replication --lossless").is_ok());
         assert_eq!(parse("--help"), Ok(None));
         assert!(parse("--seed").is_err() && parse("--seed x").is_err() && parse("what").is_err());
     }

@@ -1,6 +1,7 @@
 //! Generates a cluster run from a seed: the deployment and its faults.
 
 use crate::deployment::DeploymentSpec;
+use crate::lossless::Spec;
 use crate::server::{Settings, Tuning};
 use machine::Span;
 use node::config::Aof;
@@ -106,6 +107,21 @@ impl Plan {
         plan
     }
 
+    /// Adds lossless mode, and an AOF in half of the seeds.
+    pub(crate) fn with_lossless(mut self) -> Self {
+        let rng = &mut Spec::rng(self.seed);
+        self.shape.settings.aof = Spec::aof(rng);
+        // The lossless clients provide the load.
+        self.shape.think_time = Span::millis(50);
+        let mut spec = Spec::new(rng, &self.shape.layout(self.single, self.faults.len()));
+        let tuning = &mut self.shape.settings.tuning;
+        spec.manual_failover_only = tuning.replica_no_failover;
+        // A primary whose last replica has migrated could never satisfy `min-replicas-to-write`.
+        tuning.migration_barrier = tuning.migration_barrier.max(spec.min_replicas as u64);
+        self.shape.lossless = Some(spec);
+        self
+    }
+
     /// Adds what operators do: other settings, a new shard, restarts, FLUSHALL and restores.
     fn add_operations(&mut self, chance: &mut SimRng) {
         if chance.one_in(4) {
@@ -164,6 +180,7 @@ fn shape(chance: &mut SimRng) -> DeploymentSpec {
         message_delay: pick(chance, &[Span::micros(50), Span::millis(2), Span::millis(20)]),
         think_time: pick(chance, &[Span::millis(10), Span::millis(50)]),
         reads: false,
+        lossless: None,
         settings,
     }
 }
@@ -255,6 +272,7 @@ impl fmt::Display for Plan {
         if self.streams {
             writeln!(f, "clients add to streams and read them")?;
         }
+        shape.lossless.iter().try_for_each(|spec| write!(f, "{spec}"))?;
         if self.single {
             writeln!(f, "single faults, each into a whole cluster:")?;
         }

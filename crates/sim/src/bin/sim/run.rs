@@ -5,6 +5,7 @@ use crate::invariants::{
     check_caches, check_message_delivery, every_slot_is_served, promotions_are_recorded,
     readers_are_served, replicas_are_equal, streams_are_equal,
 };
+use crate::lossless::{Change, Lossless, LosslessStats};
 use crate::operator::Operator;
 use crate::plan::{Fault, FaultKind, Plan};
 use crate::pubsub::PubSubStats;
@@ -27,6 +28,7 @@ pub(crate) struct RunStats {
     pub(crate) tally: PubSubStats,
     /// Entries that readers of streams were given.
     pub(crate) delivered: u64,
+    pub(crate) lossless: LosslessStats,
 }
 
 impl RunStats {
@@ -46,6 +48,7 @@ impl RunStats {
                 .as_ref()
                 .map_or_else(PubSubStats::default, |r| r.borrow().tally),
             delivered: deployment.streams.iter().map(|s| s.borrow().deliveries.count).sum(),
+            lossless: LosslessStats::default(),
         }
     }
 }
@@ -82,6 +85,11 @@ impl Run {
 
     /// Runs the plan and checks the invariants.
     pub(crate) fn execute(&mut self, plan: &Plan) -> Outcome<RunStats> {
+        let outcome = self.run_faults(plan);
+        self.deployment.finish(outcome)
+    }
+
+    fn run_faults(&mut self, plan: &Plan) -> Outcome<RunStats> {
         self.deployment.invariants.acknowledged.strict = plan.single;
         self.deployment.form()?;
         if plan.shape.joiners > 0 {
@@ -99,17 +107,25 @@ impl Run {
         if plan.streams {
             self.deployment.start_stream_clients(plan.seed);
         }
+        self.deployment.enable_lossless()?;
         self.deployment.run(Span::secs(2))?;
-        for fault in &plan.faults {
+        for (number, fault) in plan.faults.iter().enumerate() {
             self.pass(fault.pause)?;
+            if let Some(lead) =
+                self.deployment.change_before(number, self.active_faults.is_empty())?
+            {
+                self.pass(lead)?;
+            }
             self.begin(fault)?;
             if plan.single {
                 self.pass(Span(fault.lasts.0 + 1))?;
+                self.deployment.if_lossless(Lossless::disturb);
                 self.deployment.wait("it is whole again", bound(plan), Deployment::is_healthy)?;
             }
         }
         self.deployment.world.note("all faults end");
         self.end_all();
+        self.deployment.change_lossless(&Change::Enable)?;
         if plan.resharding {
             self.deployment.wait("it is whole again", bound(plan), Deployment::is_healthy)?;
             self.deployment.finish_resharding()?;
@@ -178,7 +194,8 @@ impl Run {
                 }
                 d.kill(server);
                 if !dump {
-                    d.world.remove_file(host, "dump.rdb");
+                    d.lose_data(server);
+                    d.lossless.iter().for_each(|it| it.on_disk_lost(&mut d.world, server));
                 }
             }
             FaultKind::Pause => d.pause(server),

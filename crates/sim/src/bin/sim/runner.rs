@@ -1,6 +1,7 @@
 //! Runs many seeds on up to two threads, and prints progress and a summary.
 
 use crate::deployment::Outcome;
+use crate::lossless::LosslessStats;
 use crate::options::{Mode, Options};
 use crate::outage;
 use crate::plan::Plan;
@@ -43,11 +44,12 @@ struct Total {
     virtual_secs: u64,
     tally: PubSubStats,
     delivered: u64,
+    lossless: LosslessStats,
 }
 
 /// Runs the seeds that the options select.
 pub(crate) fn run(options: &Options) -> ExitCode {
-    let mode = options.mode;
+    let mode = (options.mode, options.lossless);
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
         usual(info);
@@ -81,6 +83,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
 
 /// One thread: a seed after the other.
 fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
+    let mode = (options.mode, options.lossless);
     loop {
         let seed = {
             let mut swarm = lock(swarm);
@@ -92,7 +95,7 @@ fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
             swarm.next - 1
         };
         CURRENT_SEED.set(Some(seed));
-        let (plan, world, outcome) = run_seed(seed, options.mode);
+        let (plan, world, outcome) = run_seed(seed, mode);
         CURRENT_SEED.set(None);
         let mut swarm = lock(swarm);
         if options.transcript {
@@ -109,7 +112,7 @@ fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
                 swarm.failed = true;
                 println!(
                     "\n{plan}{}",
-                    failure_message(seed, options.mode, &format!("at {at:.3} s: {why}"))
+                    failure_message(seed, mode, &format!("at {at:.3} s: {why}"))
                 );
             }
         }
@@ -117,15 +120,17 @@ fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
 }
 
 /// Runs one seed and returns its plan as text, its world and its outcome.
-fn run_seed(seed: u64, mode: Mode) -> (String, World, Outcome<RunStats>) {
+fn run_seed(seed: u64, (mode, lossless): (Mode, bool)) -> (String, World, Outcome<RunStats>) {
     if mode == Mode::Outages {
         let plan = outage::Plan::new(seed);
+        let plan = if lossless { plan.with_lossless() } else { plan };
         let mut story = outage::Run::new(&plan);
         let outcome = story.execute(&plan);
         return (plan.to_string(), story.deployment.world, outcome);
     }
-    if mode == Mode::Sentinels {
+    if matches!(mode, Mode::Sentinels | Mode::Replication) {
         let plan = sentinels::Plan::new(seed);
+        let plan = if lossless { plan.with_lossless(mode == Mode::Replication) } else { plan };
         let mut story = sentinels::Run::new(&plan);
         let outcome = story.execute(&plan);
         return (plan.to_string(), story.into_world(), outcome);
@@ -133,6 +138,7 @@ fn run_seed(seed: u64, mode: Mode) -> (String, World, Outcome<RunStats>) {
     let (audience, proxies) = (mode == Mode::Listeners, mode == Mode::Proxies);
     let plan =
         Plan { pubsub: audience, proxies, streams: mode == Mode::Streams, ..Plan::new(seed) };
+    let plan = if lossless { plan.with_lossless() } else { plan };
     let mut story = Run::new(&plan);
     let outcome = story.execute(&plan);
     (plan.to_string(), story.deployment.world, outcome)
@@ -142,8 +148,8 @@ fn lock(swarm: &Mutex<Runner>) -> std::sync::MutexGuard<'_, Runner> {
     swarm.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-fn failure_message(seed: u64, mode: Mode, why: &str) -> String {
-    let argument = mode.argument();
+fn failure_message(seed: u64, (mode, lossless): (Mode, bool), why: &str) -> String {
+    let argument = format!("{}{}", if lossless { " --lossless" } else { "" }, mode.argument());
     format!(
         "FAILED: seed {seed} {why}\nto play it again:\n  \
          cargo run --release -p sim --bin sim --{argument} --seed {seed} --transcript"
@@ -188,6 +194,7 @@ impl Total {
         self.virtual_secs += figures.lasted.0 / 1_000_000_000;
         self.tally.add(&figures.tally);
         self.delivered += figures.delivered;
+        self.lossless.add(&figures.lossless);
     }
 
     fn line(&self) -> String {
@@ -210,6 +217,9 @@ impl Total {
         if self.delivered > 0 {
             line.push_str(&format!(", {} entries delivered", self.delivered));
         }
+        if self.lossless.operations > 0 {
+            line.push_str(&format!(", {}", self.lossless));
+        }
         line
     }
 }
@@ -220,26 +230,26 @@ mod tests {
 
     /// What a seed does changes with the code, so these say less over time. The cause of each
     /// failure has a test of its own where it can be staged.
-    fn replay(mode: Mode) -> Vec<RunStats> {
+    fn replay(mode: Mode, lossless: bool) -> Vec<RunStats> {
         let lines = include_str!("../../../regressions.txt").lines();
         let lines = lines.filter_map(|line| line.split('#').next()).filter(|line| !line.is_empty());
         let seeds = lines.filter_map(|line| {
             let words: Vec<String> = line.split_whitespace().map(String::from).collect();
             let options = Options::parse(&words).expect("valid arguments").expect("a seed");
-            (options.mode == mode).then_some(options.first)
+            ((options.mode, options.lossless) == (mode, lossless)).then_some(options.first)
         });
-        seeds.map(|seed| pass(seed, mode)).collect()
+        seeds.map(|seed| pass(seed, (mode, lossless))).collect()
     }
 
     #[test]
     fn seeds_that_once_failed_pass() {
-        assert!(replay(Mode::Usual).len() >= 10);
+        assert!(replay(Mode::Usual, false).len() >= 10);
     }
 
     #[test]
     fn seeds_with_subscribers_that_once_failed_pass() {
         let mut all = PubSubStats::default();
-        replay(Mode::Listeners).iter().for_each(|figures| all.add(&figures.tally));
+        replay(Mode::Listeners, false).iter().for_each(|figures| all.add(&figures.tally));
         let PubSubStats { heard, redirected, invalidated } = all;
         assert!(heard > 1000 && redirected > 5 && invalidated > 100, "little happened: {all}");
     }
@@ -247,17 +257,25 @@ mod tests {
     #[test]
     fn seeds_of_the_other_modes_that_once_failed_pass() {
         let modes = [Mode::Streams, Mode::Proxies, Mode::Outages, Mode::Sentinels];
-        assert!(modes.into_iter().flat_map(replay).count() > 0);
+        assert!(modes.into_iter().flat_map(|mode| replay(mode, false)).count() > 0);
+    }
+
+    #[test]
+    fn lossless_seeds_that_once_failed_pass() {
+        let modes = [Mode::Usual, Mode::Outages, Mode::Sentinels, Mode::Replication];
+        let mut all = LosslessStats::default();
+        modes.into_iter().flat_map(|mode| replay(mode, true)).for_each(|it| all.add(&it.lossless));
+        assert!(all.checked > 1000 && all.failovers > 0, "little happened: {all}");
     }
 
     /// What once failed has tests of its own in crate `sentinel`.
     #[test]
     fn sentinel_invariants_hold() {
-        let written = (1..=12).map(|seed| pass(seed, Mode::Sentinels).acknowledged);
+        let written = (1..=12).map(|seed| pass(seed, (Mode::Sentinels, false)).acknowledged);
         assert!(written.sum::<u64>() > 1000, "little happened");
     }
 
-    fn pass(seed: u64, mode: Mode) -> RunStats {
+    fn pass(seed: u64, mode: (Mode, bool)) -> RunStats {
         let (_, _, outcome) = run_seed(seed, mode);
         outcome.unwrap_or_else(|why| panic!("{}", failure_message(seed, mode, &why)))
     }

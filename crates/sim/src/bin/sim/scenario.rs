@@ -56,6 +56,7 @@ pub(crate) fn deployment(line: &str) -> Outcome<(u64, DeploymentSpec)> {
         message_delay: Span::micros(50),
         think_time: Span::millis(50),
         reads: false,
+        lossless: None,
         settings: Settings {
             node_timeout: 2000,
             save: String::new(),

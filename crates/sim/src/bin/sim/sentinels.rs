@@ -5,6 +5,7 @@ mod counter_client;
 mod deployment;
 mod faults;
 mod invariants;
+mod lossless;
 mod operations;
 mod partitions;
 mod plan;

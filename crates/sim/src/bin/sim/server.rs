@@ -1,5 +1,6 @@
 //! A simulated server: the real node and control plane, with an observer on their messages.
 
+use crate::lossless::Directives;
 use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
 use cluster::{Cluster, NodeId};
@@ -130,7 +131,15 @@ impl Default for Tuning {
 }
 
 impl Settings {
-    fn config(&self) -> Config {
+    fn config(&self, lossless: &Directives) -> Config {
+        let mut config = self.plain_config();
+        for (name, value) in lossless.lines() {
+            config.apply(name, &[&value]).expect("a valid directive");
+        }
+        config
+    }
+
+    fn plain_config(&self) -> Config {
         Config {
             // Whatever address its host has.
             bind: String::from("0.0.0.0"),
@@ -161,14 +170,14 @@ impl Settings {
     /// Builds a server's data plane, which mirrors control plane messages into `view`.
     pub(crate) fn node(
         &self,
-        seed: u64,
+        (seed, lossless): (u64, &Directives),
         control: Address,
         view: &Rc<RefCell<NodeView>>,
         told: &Rc<Cell<u64>>,
     ) -> Box<dyn Machine> {
         let node = Node::new(node::Setup {
             proxy: None,
-            config: self.config(),
+            config: self.config(lossless),
             secret: u128::from(seed).to_le_bytes(),
             run_id: format!("{seed:040x}"),
             control,
@@ -180,11 +189,15 @@ impl Settings {
     }
 
     /// The control plane of a server.
-    pub(crate) fn bus(&self, seed: u64, node: Address) -> Box<dyn Machine> {
+    pub(crate) fn bus(
+        &self,
+        (seed, lossless): (u64, &Directives),
+        node: Address,
+    ) -> Box<dyn Machine> {
         if self.standalone {
             return Box::new(NoControlPlane);
         }
-        let config = node::config::cluster::control(&self.config());
+        let config = node::config::cluster::control(&self.config(lossless));
         Box::new(Cluster::new(cluster::Setup { config, seed, node }))
     }
 }

@@ -15,10 +15,11 @@ const WRITE_TIME: Span = Span::secs(1);
 const RETRY_TIME: Span = Span::secs(10);
 
 /// The log lines that must have an event, each with the name of that event.
-const LOGGED: [(&str, &str); 4] = [
+const LOGGED: [(&str, &str); 5] = [
     ("MASTER MODE enabled (cluster failover)", "promoted"),
     ("MASTER MODE enabled (user request)", "promoted"),
     ("MASTER MODE enabled (failover request", "promoted"),
+    ("MASTER MODE enabled (elected by the witnesses)", "promoted"),
     ("+promoted-slave ", "failover"),
 ];
 

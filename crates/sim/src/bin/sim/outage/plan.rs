@@ -1,6 +1,7 @@
 //! Generates an outage run from a seed: standalone servers or a cluster, AOF settings and faults.
 
 use crate::deployment::DeploymentSpec;
+use crate::lossless::{Change, Spec};
 use crate::server::{Settings, Tuning};
 use machine::Span;
 use node::config::Aof;
@@ -60,6 +61,21 @@ impl Plan {
         Plan { seed, shape, outages }
     }
 
+    /// Adds lossless mode, with enough standalone servers to be each other's witnesses.
+    pub(crate) fn with_lossless(mut self) -> Self {
+        self.shape.primaries = 3;
+        // The lossless clients provide the load.
+        (self.shape.clients, self.shape.think_time) = (2, Span::millis(20));
+        let layout = self.shape.layout(false, self.outages.len());
+        let mut spec = Spec::new(&mut Spec::rng(self.seed), &layout);
+        // The outages include power failures, and know what those may lose.
+        for change in &mut spec.changes {
+            change.take_if(|(change, _)| *change == Change::PowerFailure);
+        }
+        self.shape.lossless = Some(spec);
+        self
+    }
+
     /// Whether replies wait for the disk, also during a save.
     pub(crate) fn is_strict(&self) -> bool {
         let aof = &self.shape.settings.aof;
@@ -104,6 +120,7 @@ fn deployment(chance: &mut SimRng) -> DeploymentSpec {
         message_delay: pick(chance, &[Span::micros(50), Span::millis(2)]),
         think_time: pick(chance, &[Span::millis(1), Span::millis(10)]),
         reads: true,
+        lossless: None,
         settings,
     }
 }
@@ -150,6 +167,7 @@ impl fmt::Display for Plan {
             shape.settings.save,
             shape.clients
         )?;
+        shape.lossless.iter().try_for_each(|spec| write!(f, "{spec}"))?;
         self.outages.iter().try_for_each(|outage| writeln!(f, "  {outage}"))
     }
 }

@@ -5,6 +5,7 @@ use super::plan::{Kind, Outage, Plan};
 use crate::counter_client::{TAGS, key, slot_of};
 use crate::deployment::{Deployment, Outcome};
 use crate::invariants::{every_slot_is_served, files_are_closed, replicas_are_equal};
+use crate::lossless::Lossless;
 use crate::run::RunStats;
 use machine::Span;
 use sim::HostId;
@@ -33,16 +34,26 @@ impl Run {
 
     /// Runs the plan and checks the invariants.
     pub(crate) fn execute(&mut self, plan: &Plan) -> Outcome<RunStats> {
+        let outcome = self.run_outages(plan);
+        self.deployment.finish(outcome)
+    }
+
+    fn run_outages(&mut self, plan: &Plan) -> Outcome<RunStats> {
         self.deployment.invariants.seen.strict = plan.is_strict();
         self.deployment.form()?;
+        self.deployment.enable_lossless()?;
         let mut healing = Span(0);
-        for outage in &plan.outages {
+        for (number, outage) in plan.outages.iter().enumerate() {
             self.deployment.run(outage.pause)?;
+            if let Some(lead) = self.deployment.change_before(number, true)? {
+                self.deployment.run(lead)?;
+            }
             self.deployment.world.note(&outage.to_string());
             let power = matches!(outage.kind, Kind::Power { .. } | Kind::Switch);
             self.deployment.invariants.acknowledged.strict = plan.is_strict() || !power;
             self.prepare(outage);
             self.inject(outage)?;
+            self.deployment.if_lossless(Lossless::disturb);
             healing = healing.max(every_slot_is_served(&mut self.deployment, BOUND)?);
             self.check_counters()?;
         }

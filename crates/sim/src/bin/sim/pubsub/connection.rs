@@ -2,7 +2,7 @@
 
 use crate::server::{PORT, ip};
 use machine::{Action, ConnId, Event, Instant, Now, Out, Span, Token};
-use sim::local_client::{request, take};
+use sim::local_client::{encode, take};
 use std::net::SocketAddr;
 use wire::value::Value;
 
@@ -86,8 +86,12 @@ impl Connection {
     }
 
     pub(crate) fn send(&mut self, now: Now, words: &str, out: &mut Out) {
+        self.send_arguments(now, &words.split(' ').collect::<Vec<_>>(), out);
+    }
+
+    pub(crate) fn send_arguments(&mut self, now: Now, arguments: &[&str], out: &mut Out) {
         if let State::Up(conn) = self.state {
-            out.queue(conn, &request(words));
+            out.queue(conn, &encode(arguments));
             self.pending += 1;
             self.due = now.mono + REPLY_TIMEOUT;
         }

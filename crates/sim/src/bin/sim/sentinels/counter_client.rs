@@ -1,5 +1,6 @@
 //! A Sentinel-aware client. Like client libraries, it asks a Sentinel for the primary and verifies
 //! it with ROLE. It increments its counter there until an error, then asks the next Sentinel.
+//! Without Sentinels it tries the servers in turn.
 
 use super::programs::{GROUP, server_at};
 use crate::counter_client::{Ack, Journal, key};
@@ -31,6 +32,7 @@ pub(super) struct CounterClient {
     rng: SimRng,
     rest: Span,
     sentinels: Vec<SocketAddr>,
+    servers: usize,
     /// The one to ask next.
     next_sentinel: usize,
     connection: Connection,
@@ -43,7 +45,7 @@ impl CounterClient {
     pub(super) fn new(
         (number, seed): (usize, u64),
         rest: Span,
-        sentinels: Vec<SocketAddr>,
+        (sentinels, servers): (Vec<SocketAddr>, usize),
         journal: Rc<RefCell<Journal>>,
     ) -> Self {
         CounterClient {
@@ -52,6 +54,7 @@ impl CounterClient {
             rng: SimRng::new(seed),
             rest,
             sentinels,
+            servers,
             next_sentinel: number,
             connection: Connection::new(),
             step: Step::Where,
@@ -65,8 +68,12 @@ impl CounterClient {
         if self.connection.is_timed_out(now) {
             self.fail(now, out);
         } else if self.connection.is_down() {
-            self.step = Step::Where;
             self.next_sentinel += 1;
+            if self.sentinels.is_empty() {
+                self.step = Step::Role;
+                return self.connection.connect(now, self.next_sentinel % self.servers, out);
+            }
+            self.step = Step::Where;
             let place = self.sentinels[self.next_sentinel % self.sentinels.len()];
             self.connection.connect_to(now, place, out);
         } else if !self.connection.is_busy() && !self.journal.borrow().writes_paused {

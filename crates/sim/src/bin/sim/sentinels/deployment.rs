@@ -1,10 +1,11 @@
 //! A simulated Sentinel deployment: servers, Sentinels and clients, polled with INFO.
 
 use super::counter_client::CounterClient;
-use super::plan::{CLIENTS, DeploymentSpec, SERVERS};
+use super::plan::{CLIENTS, DeploymentSpec};
 use super::programs::{self, SENTINEL_FILE, SENTINEL_PORT, SERVER_FILE};
 use crate::counter_client::Journal;
 use crate::deployment::{Health, Outcome};
+use crate::lossless::{Directives, Lossless};
 use crate::server::{PORT, ip};
 use machine::{Address, Machine, Span};
 use sim::local_client::{ClientQueue, LocalClient, request, show};
@@ -29,6 +30,8 @@ pub(super) struct Program {
     /// Its settings file, and what that says when it starts.
     file: &'static str,
     text: Rc<RefCell<Vec<u8>>>,
+    /// In a lossless run, they replace those of the file.
+    pub(super) directives: Rc<RefCell<Directives>>,
     desk: Rc<RefCell<ClientQueue>>,
     /// Its last INFO, and when that came.
     last_info: Option<(u64, String)>,
@@ -61,6 +64,7 @@ pub(super) struct Deployment {
     pub(super) programs: Vec<Program>,
     pub(super) clients: Vec<HostId>,
     pub(super) journal: Rc<RefCell<Journal>>,
+    pub(super) lossless: Option<Lossless>,
     next_look: u64,
 }
 
@@ -73,10 +77,11 @@ impl Deployment {
             programs: Vec::new(),
             clients: Vec::new(),
             journal: Rc::default(),
+            lossless: None,
             next_look: 0,
         };
         let mut hosts: Vec<HostId> =
-            (0..SERVERS).map(|n| site.world.host(&format!("s{n}"), ip(n))).collect();
+            (0..shape.servers).map(|n| site.world.host(&format!("s{n}"), ip(n))).collect();
         for (number, host) in hosts.clone().into_iter().enumerate() {
             site.add_server(number, host);
         }
@@ -84,25 +89,29 @@ impl Deployment {
         site.world.run_for(Span::secs(1));
         let mut sentinels = Vec::new();
         for number in 0..shape.sentinels {
-            let place = if shape.colocated { number } else { SERVERS + number };
+            let place = programs::host_of(shape, shape.servers + number);
             if place >= hosts.len() {
                 hosts.push(site.world.host(&format!("v{number}"), ip(place)));
             }
             site.add_sentinel(hosts[place]);
             sentinels.push(SocketAddr::new(ip(place), SENTINEL_PORT));
         }
+        if shape.is_plain() {
+            sentinels.clear();
+        }
         for number in 0..CLIENTS {
             let address: IpAddr = Ipv4Addr::new(10, 0, 1, number as u8 + 1).into();
             let host = site.world.host(&format!("c{number}"), address);
             let (journal, rest) = (Rc::clone(&site.journal), shape.think_time);
-            let sentinels = sentinels.clone();
+            let (sentinels, servers) = (sentinels.clone(), shape.servers);
             site.world.start(host, move |seed| {
                 let (sentinels, journal) = (sentinels.clone(), Rc::clone(&journal));
-                Box::new(CounterClient::new((number, seed), rest, sentinels, journal))
+                Box::new(CounterClient::new((number, seed), rest, (sentinels, servers), journal))
             });
             site.clients.push(host);
         }
         site.draw_links();
+        site.start_lossless();
         site
     }
 
@@ -119,11 +128,21 @@ impl Deployment {
     fn add_server(&mut self, number: usize, host: HostId) {
         let primary = (number > 0).then_some(0);
         let (text, keeps) = (programs::server_text(&self.shape, primary), self.shape.files);
-        let make = move |text: &[u8], seed| programs::server(text, keeps, seed);
+        let directives = self.shape.lossless.as_ref().map(|spec| spec.directives(number));
+        let directives = Rc::new(RefCell::new(directives.unwrap_or_default()));
+        let saved = Rc::clone(&directives);
+        let make = move |text: &[u8], seed| {
+            programs::server(&programs::with_directives(text, &saved.borrow()), keeps, seed)
+        };
         self.add(host, PORT, (SERVER_FILE, text), make);
+        self.programs[number].directives = directives;
     }
 
     fn add_sentinel(&mut self, host: HostId) {
+        if self.shape.is_plain() {
+            let make = |text: &[u8], seed| programs::server(text, false, seed);
+            return self.add(host, SENTINEL_PORT, (SENTINEL_FILE, programs::witness_text()), make);
+        }
         let text = programs::sentinel_text(&self.shape);
         self.add(host, SENTINEL_PORT, (SENTINEL_FILE, text), programs::sentinel);
     }
@@ -146,8 +165,9 @@ impl Deployment {
             Box::new(LocalClient::on_demand(target, Rc::clone(&shared))) as Box<dyn Machine>
         };
         let clerk = self.world.start(host, make);
-        let health = Health::Running;
-        let program = Program { host, health, process, clerk, file, text, desk, last_info: None };
+        let (health, directives, last_info) = (Health::Running, Rc::default(), None);
+        let program =
+            Program { host, health, process, clerk, file, text, directives, desk, last_info };
         self.programs.push(program);
     }
 
@@ -203,12 +223,12 @@ impl Deployment {
                 }
             }
             if running && desk.connected && desk.outgoing.is_empty() {
-                let section = if number < SERVERS { "replication" } else { "sentinel" };
+                let section = if number < self.shape.servers { "replication" } else { "sentinel" };
                 desk.outgoing.push_back(request(&format!("INFO {section}")));
                 self.world.wake(program.clerk);
             }
         }
-        Ok(())
+        self.lossless.as_mut().map_or(Ok(()), |lossless| lossless.poll(&mut self.world))
     }
 
     /// Sends a command without waiting for the reply.
@@ -255,6 +275,10 @@ impl Deployment {
         for file in ["dump.rdb", "replicas-7000.conf"] {
             self.world.remove_file(self.programs[number].host, file);
         }
+        if self.shape.aof.on {
+            self.world.remove_directory(self.programs[number].host, &self.shape.aof.dirname);
+        }
+        self.if_lossless(|lossless, _| lossless.on_files_lost(number));
     }
 
     /// Restarts a dead process. A server without a configuration file replicates from the primary
@@ -273,10 +297,13 @@ impl Deployment {
         // Unread replies belong to the previous process.
         program.desk.borrow_mut().replies.clear();
         program.last_info = None;
-        if number < SERVERS && !self.shape.files {
+        if number < self.shape.servers && !self.shape.files {
             *program.text.borrow_mut() = programs::server_text(&self.shape, primary).into_bytes();
         } else if let Some(text) = self.world.file(program.host, program.file) {
             *program.text.borrow_mut() = text.into();
+        }
+        if let Some(lossless) = &mut self.lossless {
+            lossless.before_restart(&mut self.world, number);
         }
         self.world.restart(program.process);
     }
@@ -326,12 +353,13 @@ impl Deployment {
 
     /// The server that a running Sentinel has named last, if it is none that has just begun.
     fn named(&self) -> Option<usize> {
-        let sentinels = self.programs[SERVERS..].iter();
+        let sentinels = self.programs[self.sentinels()].iter();
         sentinels.filter(|one| one.health == Health::Running).find_map(Program::reported_primary)
     }
 
     /// The Sentinels' numbers among the programs.
     pub(super) fn sentinels(&self) -> std::ops::Range<usize> {
-        SERVERS..self.programs.len()
+        let servers = self.shape.servers;
+        servers..if self.shape.is_plain() { servers } else { self.programs.len() }
     }
 }

@@ -3,13 +3,17 @@
 use super::deployment::Deployment;
 use super::invariants::{DISKS_ARE_LOST, KEPT, all_agree};
 use super::partitions::{Cut, Partitions, between};
-use super::plan::{Fault, FaultKind, SERVERS, Target};
+use super::plan::{Fault, FaultKind, Target};
 use super::programs::GROUP;
 use crate::deployment::Health;
+use crate::invariants::Tags;
+use machine::Span;
 use sim::HostId;
 
 /// How many times longer packets of a slow host take.
 const SLOWER: u64 = 50;
+/// How long a lossless primary may delay a command before it runs or is rejected.
+const FLUSH_DELAY: Span = Span::secs(3);
 
 /// The active faults and the partitions that they cause.
 #[derive(Default)]
@@ -17,6 +21,8 @@ pub(super) struct Faults {
     pub(super) reach: Partitions,
     /// A server has died while others may not have had its data.
     pub(super) orphaned: bool,
+    /// How many faults there have been.
+    pub(super) begun: usize,
     all: Vec<ActiveFault>,
 }
 
@@ -56,7 +62,7 @@ impl Faults {
         let program = match fault.target {
             Target::Primary => site.last_written_server().unwrap_or(0),
             Target::Server(number) => number,
-            Target::Sentinel(number) => SERVERS + number,
+            Target::Sentinel(number) => site.shape.servers + number,
         };
         let host = site.programs[program].host;
         // Between two slow hosts packets would take a minute, and arrive after the end.
@@ -66,11 +72,12 @@ impl Faults {
             return site.world.note(&format!("nobody for: {fault}"));
         }
         site.world.note(&format!("program {program}: {fault}"));
+        self.begun += 1;
         let dies =
             matches!(fault.kind, FaultKind::Kill { .. } | FaultKind::Restart | FaultKind::Power);
         // Nobody may have noticed a cut yet.
         let is_whole = self.is_idle() && all_agree(site).is_ok();
-        self.orphaned |= dies && !is_whole && site.on(host).iter().any(|n| *n < SERVERS);
+        self.orphaned |= dies && !is_whole && site.on(host).iter().any(|n| *n < site.shape.servers);
         let hosts = site.hosts();
         let mut cuts = Vec::new();
         match fault.kind {
@@ -80,6 +87,7 @@ impl Faults {
                 site.kill(program);
                 if wiped {
                     site.lose_data(program);
+                    site.lossless.iter().for_each(|it| it.on_disk_lost(&mut site.world, program));
                 }
             }
             FaultKind::Restart => site.kill(program),
@@ -103,13 +111,8 @@ impl Faults {
                 let others = hosts.iter().filter(|other| **other != host);
                 others.for_each(|other| site.world.reset(host, *other));
             }
-            FaultKind::Failover => site.send(program, &format!("SENTINEL FAILOVER {GROUP}")),
-            // Amid other faults, a failover may lose FLUSHALL like any other write.
-            FaultKind::Flush { .. } => {
-                let set = format!("SET {KEPT} 1");
-                let lines = ["MULTI", "FLUSHALL", &set, "EXEC"];
-                lines.iter().for_each(|line| site.send(program, line));
-            }
+            FaultKind::Failover => request_failover(site, program),
+            FaultKind::Flush { .. } => flush(site, program),
             FaultKind::Restore => site.world.note("no restore: another fault is active"),
         }
         let until = site.world.time() + fault.lasts.0;
@@ -167,4 +170,27 @@ impl Faults {
             FaultKind::Flush { .. } | FaultKind::Restore => {}
         }
     }
+}
+
+fn request_failover(site: &mut Deployment, program: usize) {
+    if !site.shape.is_plain() {
+        return site.send(program, &format!("SENTINEL FAILOVER {GROUP}"));
+    }
+    site.if_lossless(|lossless, _| lossless.on_manual_failover());
+    if site.programs[program].field("role") == Some("master") {
+        site.send(program, "FAILOVER TIMEOUT 3000");
+    } else if site.programs[program].field("lossless_shard").is_some() {
+        // The witnesses decide whether it replaces the primary.
+        site.send(program, "REPLICAOF NO ONE");
+    }
+}
+
+/// Amid other faults, a failover may lose FLUSHALL like any other write.
+fn flush(site: &mut Deployment, primary: usize) {
+    site.if_lossless(|lossless, now| {
+        lossless.begin_replacing(Tags::MAX, now);
+        lossless.end_replacing(now + FLUSH_DELAY.0);
+    });
+    let set = format!("SET {KEPT} 1");
+    ["MULTI", "FLUSHALL", &set, "EXEC"].iter().for_each(|line| site.send(primary, line));
 }

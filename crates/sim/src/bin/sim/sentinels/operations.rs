@@ -3,8 +3,9 @@
 
 use super::deployment::Deployment;
 use super::invariants::{KEPT, write_marker};
-use super::plan::SERVERS;
 use crate::deployment::Outcome;
+use crate::invariants::Tags;
+use crate::lossless::Lossless;
 use crate::server::{PORT, ip};
 use machine::Span;
 use sim::local_client::show;
@@ -43,7 +44,9 @@ pub(super) fn flush(site: &mut Deployment, primary: usize, away: Option<usize>) 
         let filler = format!("SET {DOOMED} {}", "x".repeat(100_000));
         (0..3).for_each(|_| site.send(primary, &filler));
     }
+    site.if_lossless(|lossless, now| lossless.begin_replacing(Tags::MAX, now));
     site.request(primary, "FLUSHALL")?;
+    site.if_lossless(Lossless::end_replacing);
     if let Some((a, b)) = hosts {
         site.world.heal(a, b);
         site.run(DRAINING)?;
@@ -55,20 +58,42 @@ pub(super) fn flush(site: &mut Deployment, primary: usize, away: Option<usize>) 
 /// Stops the Sentinels, replaces the primary's files, and starts the Sentinels when the replicas
 /// have resynced.
 pub(super) fn restore(site: &mut Deployment, primary: usize, backup: &[u8]) -> Outcome<()> {
+    if site.is_lossless() {
+        return restore_lossless(site, primary, backup);
+    }
     site.sentinels().for_each(|sentinel| site.kill(sentinel));
-    site.shut_down(primary, "NOSAVE")?;
-    site.lose_data(primary);
-    site.world.write_file(site.programs[primary].host, "dump.rdb", backup);
-    site.restart_as(primary, None);
+    replace_data(site, primary, backup)?;
     site.run(DRAINING)?;
     wait_for_replicas(site, primary)?;
     site.sentinels().for_each(|sentinel| site.restart(sentinel));
     Ok(())
 }
 
+/// The Sentinels may be witnesses, so they keep running, and the replicas must not be promoted.
+fn restore_lossless(site: &mut Deployment, primary: usize, backup: &[u8]) -> Outcome<()> {
+    let set_priority = |site: &mut Deployment, priority: u32| {
+        let words = format!("CONFIG SET replica-priority {priority}");
+        let mut replicas = (0..site.shape.servers).filter(|server| *server != primary);
+        replicas.try_for_each(|replica| site.request(replica, &words).map(|_| ()))
+    };
+    set_priority(site, 0)?;
+    replace_data(site, primary, backup)?;
+    site.if_lossless(|lossless, now| lossless.confirm_restore(primary, now));
+    site.until(RESYNC, |site| site.lossless.iter().all(|it| it.check_steady().is_ok()))?;
+    set_priority(site, 100)
+}
+
+fn replace_data(site: &mut Deployment, primary: usize, backup: &[u8]) -> Outcome<()> {
+    site.shut_down(primary, "NOSAVE")?;
+    site.lose_data(primary);
+    site.world.write_file(site.programs[primary].host, "dump.rdb", backup);
+    site.restart_as(primary, None);
+    Ok(())
+}
+
 fn wait_for_replicas(site: &mut Deployment, primary: usize) -> Outcome<()> {
     let are_linked = |site: &Deployment| {
-        let mut replicas = (0..SERVERS).filter(|number| *number != primary);
+        let mut replicas = (0..site.shape.servers).filter(|number| *number != primary);
         replicas.all(|number| site.programs[number].field("master_link_status") == Some("up"))
     };
     match site.until(RESYNC, are_linked)? {
@@ -82,7 +107,7 @@ pub(super) fn verify(site: &mut Deployment, primary: usize) -> Outcome<()> {
     if site.last_written_server() != Some(primary) {
         return Err(format!("server {primary} was replaced after an operation on its data"));
     }
-    for server in 0..SERVERS {
+    for server in 0..site.shape.servers {
         let found = [DOOMED, KEPT].map(|key| site.request(server, &format!("EXISTS {key}")));
         let found = found.into_iter().map(|reply| Ok(show(&reply?)));
         let found = found.collect::<Outcome<Vec<String>>>()?;
@@ -97,12 +122,12 @@ pub(super) fn verify(site: &mut Deployment, primary: usize) -> Outcome<()> {
 /// report it. This is the one state that waits for an operator.
 pub(super) fn reported_refusal(site: &Deployment) -> Option<(usize, usize)> {
     let field = |server: usize, name| site.programs[server].field(name);
-    let primary = (0..SERVERS).find(|server| {
+    let primary = (0..site.shape.servers).find(|server| {
         let is_refused = field(*server, "refusing_replicas_hint").is_some();
         is_refused && field(*server, "startup_recovery") == Some("done")
     })?;
     let host = ip(primary).to_string();
-    let replica = (0..SERVERS).find(|server| {
+    let replica = (0..site.shape.servers).find(|server| {
         let refuses = field(*server, "master_refused_hint").is_some();
         refuses && field(*server, "master_host") == Some(&host)
     })?;

@@ -1,12 +1,14 @@
 //! Generates a Sentinel run from a seed: the deployment and its faults.
 
 use super::bounds;
+use crate::lossless::Spec;
 use machine::Span;
+use node::config::Aof;
 use sim::SimRng;
 use std::fmt;
 
-/// How many servers there are: a primary and its replicas.
-pub(super) const SERVERS: usize = 3;
+/// The most servers: a primary and its replicas.
+const SERVERS: usize = 3;
 /// How many clients write. The first one is never cut off alone.
 pub(super) const CLIENTS: usize = 3;
 
@@ -14,7 +16,7 @@ pub(super) const CLIENTS: usize = 3;
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(super) seed: u64,
-    pub(super) shape: DeploymentSpec,
+    pub(crate) shape: DeploymentSpec,
     /// Faults come one at a time into a healthy group, and are of those that must lose nothing.
     pub(super) single: bool,
     pub(super) faults: Vec<Fault>,
@@ -22,7 +24,9 @@ pub(crate) struct Plan {
 
 /// The size, latencies and settings of a Sentinel deployment.
 #[derive(Clone, Debug)]
-pub(super) struct DeploymentSpec {
+pub(crate) struct DeploymentSpec {
+    pub(super) servers: usize,
+    /// In plain replication, standalone servers take their place, and are only witnesses.
     pub(super) sentinels: usize,
     pub(super) quorum: usize,
     /// Sentinels run on the servers' hosts, as far as there are any.
@@ -37,6 +41,15 @@ pub(super) struct DeploymentSpec {
     pub(super) latency: Span,
     /// The longest rest of a client between two writes.
     pub(super) think_time: Span,
+    pub(super) aof: Aof,
+    pub(crate) lossless: Option<Spec>,
+}
+
+impl DeploymentSpec {
+    /// Whether this is plain replication, without Sentinels.
+    pub(super) fn is_plain(&self) -> bool {
+        self.lossless.as_ref().is_some_and(|spec| spec.is_plain)
+    }
 }
 
 /// A fault, how long after the one before it begins, and how long it lasts.
@@ -76,7 +89,7 @@ pub(super) enum FaultKind {
     Slow,
     /// All its connections are reset.
     Reset,
-    /// An operator types SENTINEL FAILOVER at a Sentinel.
+    /// An operator types SENTINEL FAILOVER at a Sentinel, or else promotes a server.
     Failover,
     /// An operator runs FLUSHALL, perhaps while a replica is disconnected.
     Flush { replica_away: bool },
@@ -112,6 +125,7 @@ fn shape(chance: &mut SimRng) -> DeploymentSpec {
     let sentinels = pick(chance, &[3, 3, 5]);
     let majority = sentinels / 2 + 1;
     DeploymentSpec {
+        servers: SERVERS,
         sentinels,
         quorum: if chance.one_in(4) { chance.between(1, 4) as usize } else { 2 }.min(majority),
         colocated: chance.one_in(2),
@@ -121,6 +135,8 @@ fn shape(chance: &mut SimRng) -> DeploymentSpec {
         failover_timeout: Span::millis(pick(chance, &[3000, 3000, 5000])),
         latency: pick(chance, &[Span::micros(200), Span::millis(2), Span::millis(20)]),
         think_time: pick(chance, &[Span::millis(300), Span::millis(800)]),
+        aof: Aof::default(),
+        lossless: None,
     }
 }
 
@@ -171,11 +187,13 @@ impl fmt::Display for Plan {
         let shape = &self.shape;
         writeln!(
             f,
-            "{SERVERS} servers{}, save '{}', {} Sentinels{}, quorum {}, down after {} ms, \
+            "{} servers{}, save '{}', {} {}{}, quorum {}, down after {} ms, \
              failover-timeout {} ms,\nlinks up to {} us, {CLIENTS} clients resting up to {} ms",
+            shape.servers,
             if shape.files { " with files" } else { "" },
             shape.save,
             shape.sentinels,
+            if shape.is_plain() { "witness servers" } else { "Sentinels" },
             if shape.colocated { " beside them" } else { "" },
             shape.quorum,
             shape.down_after.as_millis(),
@@ -183,6 +201,7 @@ impl fmt::Display for Plan {
             shape.latency.as_micros(),
             shape.think_time.as_millis()
         )?;
+        shape.lossless.iter().try_for_each(|spec| write!(f, "{spec}"))?;
         if self.single {
             writeln!(f, "one at a time, and nothing may be lost:")?;
         }

@@ -1,6 +1,7 @@
 //! Builds the server and Sentinel state machines from their configuration files.
 
-use super::plan::{DeploymentSpec, SERVERS};
+use super::plan::DeploymentSpec;
+use crate::lossless::Directives;
 use crate::server::{PORT, ip};
 use machine::{Address, ListenOn, Machine};
 use node::config::{self, Config};
@@ -23,10 +24,40 @@ pub(super) fn server_text(shape: &DeploymentSpec, primary: Option<usize>) -> Str
          repl-backlog-size 16kb\n",
         shape.save
     );
+    if shape.aof.on {
+        text.push_str(&format!("appendonly yes\nappendfsync {}\n", shape.aof.fsync));
+    }
     if let Some(primary) = primary {
         text.push_str(&format!("replicaof {} {PORT}\n", ip(primary)));
     }
     text
+}
+
+/// Replaces the lossless directives in a server's configuration.
+pub(super) fn with_directives(text: &[u8], directives: &Directives) -> Vec<u8> {
+    let kept =
+        text.split_inclusive(|byte| *byte == b'\n').filter(|it| !it.starts_with(b"lossless"));
+    let added: String = directives.lines().map(|(name, it)| format!("{name} \"{it}\"\n")).collect();
+    kept.flatten().copied().chain(added.into_bytes()).collect()
+}
+
+/// Returns the configuration of a server that takes the place of a Sentinel as a witness.
+pub(super) fn witness_text() -> String {
+    format!(
+        "port {SENTINEL_PORT}\nbind 0.0.0.0\nprotected-mode no\nsave \"\"\ndbfilename none.rdb\n"
+    )
+}
+
+/// The number of the host of a server or Sentinel.
+pub(super) fn host_of(shape: &DeploymentSpec, program: usize) -> usize {
+    let is_shared = shape.colocated && program >= shape.servers;
+    if is_shared { program - shape.servers } else { program }
+}
+
+/// The address of a server or Sentinel.
+pub(super) fn address(shape: &DeploymentSpec, program: usize) -> SocketAddr {
+    let port = if program < shape.servers { PORT } else { SENTINEL_PORT };
+    SocketAddr::new(ip(host_of(shape, program)), port)
 }
 
 /// Returns a Sentinel's configuration.
@@ -93,6 +124,5 @@ fn nothing_included(_: &[u8]) -> Result<Vec<Vec<u8>>, String> {
 /// The number of the server at this address.
 pub(super) fn server_at(place: &str) -> Option<usize> {
     let (host, port) = place.rsplit_once(':')?;
-    let is_it = |number: &usize| ip(*number).to_string() == host;
-    (0..SERVERS).find(is_it).filter(|_| port == PORT.to_string())
+    crate::server::server_at(host).filter(|_| port == PORT.to_string())
 }

@@ -7,10 +7,11 @@ use super::invariants::{
     Availability, all_agree, check_data_survives, check_one_leader_per_epoch, write_marker,
 };
 use super::operations;
-use super::plan::{CLIENTS, Fault, FaultKind, Plan, SERVERS};
+use super::plan::{CLIENTS, DeploymentSpec, Fault, FaultKind, Plan};
 use crate::counter_client::key;
 use crate::deployment::Outcome;
 use crate::invariants::{Acknowledged, check_history};
+use crate::lossless::{Change, Lossless};
 use crate::run::RunStats;
 use machine::Span;
 use sim::World;
@@ -56,19 +57,27 @@ impl Run {
         let outcome = self.run_faults(plan);
         // Whatever else went wrong may have come from that.
         check_one_leader_per_epoch(self.site.world.transcript(), plan.shape.sentinels)?;
-        outcome
+        match &self.site.lossless {
+            Some(lossless) => lossless.finish(outcome),
+            None => outcome,
+        }
     }
 
     fn run_faults(&mut self, plan: &Plan) -> Outcome<RunStats> {
         self.settle(MEETING)?;
+        if self.site.lossless.as_ref().is_some_and(|lossless| !lossless.is_on()) {
+            self.site.change_lossless(&Change::Enable)?;
+            self.settle(MEETING)?;
+        }
         write_marker(&mut self.site)?;
         // Only where it is needed: a file changes what a killed server starts with.
         let restores = plan.faults.iter().any(|fault| fault.kind == FaultKind::Restore);
         let backup = if restores { operations::back_up(&mut self.site)? } else { Vec::new() };
         // Manual failovers and killed processes lose no write, if nothing else is wrong.
         self.acknowledged.strict = plan.single;
-        for fault in &plan.faults {
+        for (number, fault) in plan.faults.iter().enumerate() {
             self.pass(fault.pause)?;
+            self.change_before(number, plan)?;
             let is_operation = matches!(fault.kind, FaultKind::Flush { .. } | FaultKind::Restore);
             if is_operation && self.faults.is_idle() {
                 self.operate(fault, &backup, plan)?;
@@ -77,9 +86,12 @@ impl Run {
             self.faults.begin(fault, &mut self.site);
             self.served.changed(&self.site, &self.faults);
             if plan.single {
-                self.expect_writes()?;
+                if can_fail_over(&plan.shape) {
+                    self.expect_writes()?;
+                }
                 let end = self.faults.last_end().unwrap_or(0);
                 self.pass(Span(end.saturating_sub(self.site.world.time())))?;
+                self.site.if_lossless(Lossless::disturb);
                 self.settle(bounds::convergence(&plan.shape))?;
             }
         }
@@ -89,6 +101,7 @@ impl Run {
         }
         self.faults.end_all(&mut self.site);
         self.site.world.note("all faults end");
+        self.site.change_lossless(&Change::Enable)?;
         let healing = self.settle(bounds::convergence(&plan.shape))?;
         self.compare()?;
         for program in 0..self.site.programs.len() {
@@ -105,6 +118,20 @@ impl Run {
         })
     }
 
+    /// Makes the change of lossless mode that the plan has before this fault, if any.
+    fn change_before(&mut self, fault: usize, plan: &Plan) -> Outcome<()> {
+        match plan.shape.lossless.as_ref().and_then(|spec| spec.changes[fault].as_ref()) {
+            Some((Change::PowerFailure, _)) if !self.faults.is_idle() => Ok(()),
+            Some((change, lead)) => {
+                let kills = matches!(change, Change::PowerFailure | Change::LoseWitnessFiles(_));
+                self.faults.orphaned |= kills;
+                self.site.change_lossless(change)?;
+                self.pass(*lead)
+            }
+            None => Ok(()),
+        }
+    }
+
     /// Runs FLUSHALL or a restore once the group has settled, and checks that it holds.
     fn operate(&mut self, fault: &Fault, backup: &[u8], plan: &Plan) -> Outcome<()> {
         self.settle(bounds::convergence(&plan.shape))?;
@@ -113,7 +140,7 @@ impl Run {
         self.read_answers()?;
         match fault.kind {
             FaultKind::Flush { replica_away } => {
-                let away = replica_away.then_some((primary + 1) % SERVERS);
+                let away = replica_away.then_some((primary + 1) % plan.shape.servers);
                 operations::flush(&mut self.site, primary, away)?;
             }
             _ => operations::restore(&mut self.site, primary, backup)?,
@@ -168,7 +195,7 @@ impl Run {
             let left = Span(end.saturating_sub(self.site.world.time()));
             if !self.site.until(left, |site| all_agree(site).is_ok())? {
                 // A replica can be late only if its primary died while something else was wrong.
-                let is_allowed = self.faults.orphaned && refusals < SERVERS - 1;
+                let is_allowed = self.faults.orphaned && refusals < self.site.shape.servers - 1;
                 if let Some(pair) = operations::reported_refusal(&self.site).filter(|_| is_allowed)
                 {
                     operations::end_refusal(&mut self.site, pair)?;
@@ -214,7 +241,7 @@ impl Run {
         let keys: Vec<String> = (0..CLIENTS).map(|client| key(client, 0)).collect();
         let words = format!("MGET {}", keys.join(" "));
         let mut values = Vec::new();
-        for server in 0..SERVERS {
+        for server in 0..self.site.shape.servers {
             values.push(self.site.request(server, &words)?);
         }
         if values.iter().any(|other| *other != values[0]) {
@@ -228,6 +255,11 @@ impl Run {
         }
         if self.faults.orphaned { Ok(()) } else { check_data_survives(&mut self.site) }
     }
+}
+
+/// Whether writes can resume while a killed primary is down.
+fn can_fail_over(shape: &DeploymentSpec) -> bool {
+    shape.lossless.as_ref().is_none_or(|it| !it.is_plain && shape.servers > it.min_replicas + 1)
 }
 
 #[cfg(test)]
@@ -273,7 +305,8 @@ mod tests {
             let site = &mut after_shutdown(seed).site;
             let almost = Span(Plan::new(seed).shape.down_after.0 * 3 / 4);
             let is_promoted = |site: &Deployment| {
-                (1..SERVERS).any(|server| site.programs[server].field("role") == Some("master"))
+                (1..site.shape.servers)
+                    .any(|server| site.programs[server].field("role") == Some("master"))
             };
             assert_eq!(site.until(almost, is_promoted), Ok(false), "seed {seed}");
             assert_eq!(site.until(FINDING, is_promoted), Ok(true), "seed {seed}");

@@ -3,7 +3,6 @@
 
 use crate::deployment::Outcome;
 use crate::sentinels::deployment::Deployment;
-use crate::sentinels::plan::SERVERS;
 use crate::server::{PORT, ip};
 use machine::Span;
 
@@ -19,9 +18,10 @@ pub(in crate::sentinels) fn all_agree(site: &Deployment) -> Outcome<()> {
     if let Some(number) = site.programs.iter().position(|one| one.last_info_time() + NEWS.0 < now) {
         return Err(format!("program {number} has said nothing lately"));
     }
-    let servers = &site.programs[..SERVERS];
+    site.lossless.iter().try_for_each(|lossless| lossless.check_steady())?;
+    let servers = &site.programs[..site.shape.servers];
     let is_primary = |n: &usize| servers[*n].field("role") == Some("master");
-    let primaries: Vec<usize> = (0..SERVERS).filter(is_primary).collect();
+    let primaries: Vec<usize> = (0..site.shape.servers).filter(is_primary).collect();
     let [primary] = primaries[..] else {
         return Err(format!("these take themselves for primaries: {primaries:?}"));
     };
@@ -36,7 +36,7 @@ pub(in crate::sentinels) fn all_agree(site: &Deployment) -> Outcome<()> {
             return Err(format!("server {number} has no link to server {primary}: {why}"));
         }
     }
-    let known = format!("slaves={},sentinels={}", SERVERS - 1, site.shape.sentinels);
+    let known = format!("slaves={},sentinels={}", site.shape.servers - 1, site.shape.sentinels);
     for number in site.sentinels() {
         let sentinel = &site.programs[number];
         let group = sentinel.field("master0").unwrap_or_default();

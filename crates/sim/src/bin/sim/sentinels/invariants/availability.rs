@@ -5,6 +5,7 @@ use crate::deployment::{Health, Outcome};
 use crate::sentinels::bounds;
 use crate::sentinels::deployment::Deployment;
 use crate::sentinels::faults::Faults;
+use crate::sentinels::programs;
 use machine::Span;
 
 /// A client that finds no primary notices so within this time, and one that does has written.
@@ -19,7 +20,7 @@ pub(in crate::sentinels) struct Availability {
 impl Availability {
     /// A fault has begun or ended.
     pub(in crate::sentinels) fn changed(&mut self, site: &Deployment, faults: &Faults) {
-        let can = faults.are_plain() && can_be_served(site, faults);
+        let can = faults.are_plain() && can_be_served(site, faults) && is_permitted(site, faults);
         self.since = can.then(|| site.world.time());
     }
 
@@ -47,11 +48,7 @@ impl Availability {
 /// Whether a majority of Sentinels, a good replica and the first client are connected. Partitions
 /// are transitive, so it is enough to test the links to that client.
 fn can_be_served(site: &Deployment, faults: &Faults) -> bool {
-    let client = site.clients[0];
-    let is_here = |number: &usize| {
-        let program = &site.programs[*number];
-        program.health == Health::Running && faults.reach.are_connected(program.host, client)
-    };
+    let is_here = |number: &usize| is_with_first_client(site, faults, *number);
     let sentinels = site.sentinels();
     let majority = sentinels.len() / 2 + 1;
     let most = Span(site.shape.down_after.0 * 5).as_millis() / 1000;
@@ -63,4 +60,26 @@ fn can_be_served(site: &Deployment, faults: &Faults) -> bool {
     };
     sentinels.filter(is_here).count() >= majority
         && (0..site.sentinels().start).filter(is_here).any(|number| is_good(&number))
+}
+
+/// Whether lossless mode is sure to allow writes on the first client's side: the servers there were
+/// in sync when the only fault began, and are enough, as are the witnesses.
+fn is_permitted(site: &Deployment, faults: &Faults) -> bool {
+    let Some(spec) = &site.shape.lossless else { return true };
+    let is_here = |number: &usize| is_with_first_client(site, faults, *number);
+    let witnesses = spec.witnesses[0].split(' ');
+    let is_witness = |number: &usize| {
+        let address = programs::address(&site.shape, *number).to_string();
+        witnesses.clone().any(|witness| witness == address)
+    };
+    let present = (0..site.programs.len()).filter(is_here).filter(is_witness).count();
+    faults.begun == 1
+        && spec.changes.iter().all(Option::is_none)
+        && 2 * present > witnesses.clone().count()
+        && (0..site.shape.servers).filter(is_here).count() > spec.min_replicas
+}
+
+fn is_with_first_client(site: &Deployment, faults: &Faults, number: usize) -> bool {
+    let program = &site.programs[number];
+    program.health == Health::Running && faults.reach.are_connected(program.host, site.clients[0])
 }

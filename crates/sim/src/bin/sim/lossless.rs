@@ -1,0 +1,226 @@
+//! `--lossless`: synchronous replication in the deployments of the other modes.
+//!
+//! It adds clients whose history must be linearizable, and an operator. The operator changes the
+//! witnesses and the mode when the plan says so, and may restore a shard's service only after
+//! [`guarantee`] has shown that the shard cannot recover by itself.
+
+mod client;
+mod cluster;
+mod guarantee;
+mod operator;
+mod plan;
+mod probe;
+mod servers;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use guarantee::{Persistence, witness_file};
+pub(crate) use plan::{Change, Layout, Spec};
+pub(crate) use probe::Directives;
+pub(crate) use servers::Process;
+
+use crate::counter_client::Journal;
+use crate::deployment::Outcome;
+use crate::invariants::{History, Tags};
+use crate::run::RunStats;
+use client::Client;
+use machine::{Address, Span};
+use operator::Operator;
+use servers::Servers;
+use sim::{HostId, World};
+use std::cell::RefCell;
+use std::fmt;
+use std::rc::Rc;
+
+/// How long a restored primary runs before the operator's command, and must not serve its backup.
+const RESTORE_DELAY: Span = Span::secs(1);
+
+/// The clients, the operator and the checks of a lossless run.
+pub(crate) struct Lossless {
+    spec: Spec,
+    servers: Servers,
+    operator: Operator,
+    history: Rc<RefCell<History>>,
+    /// The clients and probes, which have to be restarted after a power failure.
+    machines: Vec<(HostId, Address)>,
+    /// Reports that were requested before this time say nothing about the present.
+    disturbed_at: u64,
+    /// Why the deployment was not in the state that the operator wants, at the last poll.
+    unsteady: Option<String>,
+    /// A procedure is replacing data, so the history cannot restart yet.
+    is_replacing_data: bool,
+}
+
+/// What the lossless runs have exercised.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct LosslessStats {
+    /// Answered reads and writes, and those of them that were checked for linearizability.
+    pub(crate) operations: u64,
+    pub(crate) checked: u64,
+    pub(crate) failovers: u64,
+    /// Runs that were outside the guarantee.
+    pub(crate) needed_operator: u64,
+}
+
+impl Lossless {
+    /// Starts the probes and clients. `processes` are the servers, followed by other witnesses.
+    pub(crate) fn start(
+        world: &mut World,
+        spec: &Spec,
+        processes: Vec<Process>,
+        client_hosts: &[HostId],
+        journal: &Rc<RefCell<Journal>>,
+    ) -> Self {
+        let (servers, mut machines) = Servers::start(world, spec, processes);
+        let history = Rc::new(RefCell::new(History::default()));
+        if spec.from_start {
+            history.borrow_mut().restart(0);
+        }
+        for (number, process) in servers.processes().iter().take(servers.count()).enumerate() {
+            // The reader stays on its server's side of every partition.
+            let remote = client_hosts[number % client_hosts.len()];
+            let writer_host = if spec.remote_writers { remote } else { process.host };
+            for (host, writes) in [(process.host, false), (writer_host, true)] {
+                let shared = (Rc::clone(&history), Rc::clone(journal), process.view.clone());
+                let make = move |seed| {
+                    Box::new(Client::new(number, writes, seed, shared.clone())) as Box<_>
+                };
+                machines.push((host, world.start(host, make)));
+            }
+        }
+        Lossless {
+            spec: spec.clone(),
+            operator: Operator::new(spec),
+            servers,
+            history,
+            machines,
+            disturbed_at: 0,
+            unsteady: Some(String::from("no server has reported yet")),
+            is_replacing_data: false,
+        }
+    }
+
+    /// Reads the servers' reports and lets the operator act on them.
+    pub(crate) fn poll(&mut self, world: &mut World) -> Outcome<()> {
+        let now = world.time();
+        self.servers.observe(now);
+        let discarded = self.operator.act(world, &self.servers)?;
+        self.history.borrow_mut().suspend(discarded, now);
+        self.unsteady = self.operator.check_steady(&self.servers, self.disturbed_at).err();
+        if self.unsteady.is_none() && self.is_on() && !self.is_replacing_data {
+            self.operator.on_steady();
+            self.history.borrow_mut().restart(now);
+        }
+        Ok(())
+    }
+
+    /// Succeeds if the mode and the witnesses are as the operator wants them, every primary
+    /// serves, and every replica is in sync.
+    pub(crate) fn check_steady(&self) -> Result<(), &str> {
+        self.unsteady.as_deref().map_or(Ok(()), Err)
+    }
+
+    /// Whether the operator wants the mode to be enabled.
+    pub(crate) fn is_on(&self) -> bool {
+        self.operator.wants_mode()
+    }
+
+    /// Something has happened that the last reports cannot show.
+    pub(crate) fn disturb(&mut self, now: u64) {
+        self.disturbed_at = self.disturbed_at.max(now);
+        self.unsteady = Some(String::from("the servers have not reported since the last fault"));
+    }
+
+    /// Starts a change of the mode or the witnesses. The operator repeats it until it succeeds.
+    pub(crate) fn configure(&mut self, world: &mut World, change: &Change) -> Outcome<()> {
+        if *change == Change::Disable {
+            self.history.borrow_mut().suspend(Tags::MAX, world.time());
+        }
+        self.operator.want(change);
+        self.disturb(world.time());
+        self.poll(world)
+    }
+
+    /// A procedure begins that discards these counters on purpose.
+    pub(crate) fn begin_replacing(&mut self, tags: Tags, now: u64) {
+        self.is_replacing_data = true;
+        self.history.borrow_mut().suspend(tags, now);
+    }
+
+    /// The procedure has ended; the history restarts once the deployment is steady.
+    pub(crate) fn end_replacing(&mut self, now: u64) {
+        self.is_replacing_data = false;
+        self.disturb(now);
+    }
+
+    /// Has the operator send LOSSLESS TAKEOVER to a server that was started from a backup.
+    pub(crate) fn confirm_restore(&mut self, server: usize, now: u64) {
+        self.operator.confirm_restore(server, now + RESTORE_DELAY.0);
+        self.disturb(now);
+    }
+
+    /// The operator has asked for a failover in plain replication.
+    pub(crate) fn on_manual_failover(&mut self) {
+        self.operator.has_moved_role = true;
+    }
+
+    /// The data files of a dead server were removed or replaced.
+    pub(crate) fn on_files_lost(&mut self, server: usize) {
+        self.servers.on_files_lost(server);
+    }
+
+    /// A dead server has lost its disk. Some seeds spare `lossless-PORT.conf`.
+    pub(crate) fn on_disk_lost(&self, world: &mut World, server: usize) {
+        let process = &self.servers.processes()[server];
+        if self.spec.loses_state_file {
+            world.remove_file(process.host, &guarantee::state_file(process.address.port()));
+        }
+    }
+
+    /// Must be called just before a dead process is restarted.
+    pub(crate) fn before_restart(&mut self, world: &mut World, process: usize) {
+        self.servers.before_restart(world, process);
+        self.disturb(world.time());
+        for (host, machine) in &self.machines {
+            if world.is_up(*host) && !world.is_alive(*machine) {
+                world.restart(*machine);
+            }
+        }
+    }
+
+    /// Checks the history, and completes the outcome of the run. A violation in the history is the
+    /// likely cause of any other failure.
+    pub(crate) fn finish(&self, outcome: Outcome<RunStats>) -> Outcome<RunStats> {
+        let history = self.history.borrow();
+        let lossless = LosslessStats {
+            checked: history.check()?,
+            operations: history.answered(),
+            failovers: self.servers.failovers,
+            needed_operator: u64::from(self.operator.was_needed),
+        };
+        match (outcome, &self.unsteady) {
+            (Err(why), Some(defect)) => Err(format!("{why} ({defect})")),
+            (outcome, _) => Ok(RunStats { lossless, ..outcome? }),
+        }
+    }
+}
+
+impl LosslessStats {
+    pub(crate) fn add(&mut self, other: &LosslessStats) {
+        self.operations += other.operations;
+        self.checked += other.checked;
+        self.failovers += other.failovers;
+        self.needed_operator += other.needed_operator;
+    }
+}
+
+impl fmt::Display for LosslessStats {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let LosslessStats { operations, checked, failovers, needed_operator } = self;
+        write!(
+            f,
+            "{checked} of {operations} operations checked for linearizability, {failovers} \
+             failovers, {needed_operator} seeds outside the guarantee needed the operator"
+        )
+    }
+}

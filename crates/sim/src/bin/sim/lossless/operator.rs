@@ -1,0 +1,290 @@
+//! The operator of a lossless run, who compares the servers' reports with the wanted state and
+//! repeats commands until they agree.
+
+use super::guarantee::{self, Verdict};
+use super::probe::Report;
+use super::servers::Servers;
+use super::{Change, Spec};
+use crate::deployment::Outcome;
+use crate::invariants::Tags;
+use crate::server::{PORT, ip};
+use machine::Span;
+use sim::World;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How long a shard is down before the operator looks at it. Clients keep trying meanwhile.
+const OUTAGE: Span = Span::secs(5);
+/// How long after a failed command the operator sends the next one to that server.
+const RETRY: Span = Span::secs(1);
+
+pub(super) struct Operator {
+    spec: Spec,
+    wants_mode: bool,
+    /// Replaces the initial witnesses.
+    witnesses: Option<String>,
+    /// All servers have had the mode, so none may be a primary without it.
+    is_enabled: bool,
+    /// The server that was started from a backup, and when to send it LOSSLESS TAKEOVER.
+    restore: Option<(usize, u64)>,
+    /// The shards that have lost a majority of their witnesses.
+    abandoned: BTreeSet<String>,
+    /// When each server may be sent another command.
+    retry_at: BTreeMap<usize, u64>,
+    /// When plain replication last had one primary, from which all others replicated.
+    roles_agreed_at: u64,
+    /// The operator has moved the primary role, and so has to redirect the other replicas.
+    pub(super) has_moved_role: bool,
+    /// The run has left the guarantee.
+    pub(super) was_needed: bool,
+}
+
+impl Operator {
+    pub(super) fn new(spec: &Spec) -> Self {
+        Operator {
+            spec: spec.clone(),
+            wants_mode: spec.from_start,
+            witnesses: None,
+            is_enabled: spec.from_start,
+            restore: None,
+            abandoned: BTreeSet::new(),
+            retry_at: BTreeMap::new(),
+            roles_agreed_at: 0,
+            has_moved_role: false,
+            was_needed: false,
+        }
+    }
+
+    pub(super) fn wants_mode(&self) -> bool {
+        self.wants_mode
+    }
+
+    pub(super) fn want(&mut self, change: &Change) {
+        match change {
+            Change::Enable => self.wants_mode = true,
+            Change::Disable => (self.wants_mode, self.is_enabled) = (false, false),
+            Change::Witnesses(list) => self.witnesses = Some(list.clone()),
+            Change::LoseWitnessFiles(_) | Change::PowerFailure => {}
+        }
+    }
+
+    pub(super) fn confirm_restore(&mut self, server: usize, at: u64) {
+        self.restore = Some((server, at));
+    }
+
+    pub(super) fn on_steady(&mut self) {
+        self.is_enabled = true;
+    }
+
+    /// Sends the commands that are due, and returns the counters whose writes they may discard.
+    pub(super) fn act(&mut self, world: &mut World, servers: &Servers) -> Outcome<Tags> {
+        if self.spec.is_control {
+            return Ok(0);
+        }
+        self.read_replies(world, servers);
+        let mut discarded = self.take_over_restored(world, servers);
+        for (id, shard) in &servers.shards {
+            if world.time() > shard.served_at + OUTAGE.0 {
+                discarded |= self.inspect(world, servers, id)?;
+            }
+        }
+        for (server, report) in servers.reporting() {
+            if self.is_enabled && !report.directives.on && report.primary().is_none() {
+                return Err(format!("server {server} is a primary that has left lossless mode"));
+            }
+            if report.shard().is_some_and(|id| self.abandoned.contains(id)) {
+                self.send(world, servers, server, &["LOSSLESS", "FORGET"]);
+            } else {
+                self.configure(world, servers, server, report);
+            }
+        }
+        if self.spec.is_plain {
+            self.assign_roles(world, servers);
+        }
+        Ok(discarded)
+    }
+
+    fn read_replies(&mut self, world: &mut World, servers: &Servers) {
+        for server in 0..servers.count() {
+            let Some(reply) = servers.take_reply(server) else { continue };
+            world.note(&format!("operator at {server}: the reply is {reply}"));
+            if reply != "OK" {
+                self.retry_at.insert(server, world.time() + RETRY.0);
+            } else if self.restore == Some((server, 0)) {
+                self.restore = None;
+            }
+        }
+    }
+
+    /// Sends a command unless the server is not ready for one, and returns whether it did.
+    fn send(&self, world: &mut World, servers: &Servers, server: usize, command: &[&str]) -> bool {
+        let is_due = self.retry_at.get(&server).is_none_or(|at| *at <= world.time());
+        let is_ready = is_due && !servers.is_busy(server);
+        if is_ready {
+            servers.send(world, server, command);
+        }
+        is_ready
+    }
+
+    fn take_over_restored(&mut self, world: &mut World, servers: &Servers) -> Tags {
+        let Some((server, _)) = self.restore.filter(|(_, at)| *at <= world.time()) else {
+            return 0;
+        };
+        let Some(report) = &servers.reports[server] else { return 0 };
+        if !report.directives.on {
+            self.restore = None;
+        } else if self.send(world, servers, server, &["LOSSLESS", "TAKEOVER"]) {
+            // The next OK from this server completes the restore.
+            self.restore = Some((server, 0));
+        }
+        let shard = report.shard().and_then(|id| servers.shards.get(id));
+        servers.tags(server) | shard.map_or(0, |shard| shard.tags)
+    }
+
+    /// Helps a shard that is down, but only if it is not bound to recover by itself.
+    fn inspect(&mut self, world: &mut World, servers: &Servers, id: &str) -> Outcome<Tags> {
+        let members = servers.reporting().filter(|(_, report)| report.shard() == Some(id));
+        let members: Vec<usize> = members.map(|(server, _)| server).collect();
+        if members.is_empty() || self.abandoned.contains(id) {
+            return Ok(0);
+        }
+        let verdict = guarantee::judge(world, servers, id)?;
+        match verdict {
+            Verdict::Recovers => return Ok(0),
+            Verdict::NeedsFailover { to } => {
+                let is_needed = self.spec.manual_failover_only && self.restore.is_none();
+                if is_needed && self.send(world, servers, to, &["CLUSTER", "FAILOVER", "FORCE"]) {
+                    self.retry_at.insert(to, world.time() + OUTAGE.0);
+                }
+                return Ok(0);
+            }
+            Verdict::CopiesLost { primary } => {
+                if !self.send(world, servers, primary, &["LOSSLESS", "TAKEOVER"]) {
+                    return Ok(0);
+                }
+            }
+            Verdict::WitnessesLost => {
+                self.abandoned.insert(id.into());
+                self.is_enabled = false;
+            }
+        }
+        world.note(&format!("shard {id} is outside the guarantee: {verdict:?}"));
+        if self.spec.single {
+            return Err(format!("a single fault has left shard {id} to the operator: {verdict:?}"));
+        }
+        self.was_needed = true;
+        let held = members.iter().fold(servers.shards[id].tags, |all, it| all | servers.tags(*it));
+        // A shard without the mode can import any slot, and lose it.
+        Ok(if verdict == Verdict::WitnessesLost { Tags::MAX } else { held })
+    }
+
+    /// Sends the CONFIG SET that a server lacks. The replicas in a shard follow their primary.
+    fn configure(&self, world: &mut World, servers: &Servers, server: usize, report: &Report) {
+        let is_serving = report.is_set("lossless_serving");
+        let witnesses = self.witnesses.as_ref().unwrap_or(&self.spec.witnesses[server]);
+        let set_witnesses = ["CONFIG", "SET", "lossless-witnesses", witnesses];
+        let command: &[&str] = match (self.wants_mode, report.directives.on) {
+            (false, true) if is_serving || report.shard().is_none() => {
+                &["CONFIG", "SET", "lossless", "no"]
+            }
+            (true, false) if may_enable(servers, server, report) => {
+                &[&set_witnesses[..], &["lossless", "yes"]].concat()
+            }
+            (true, true) if is_serving && !self.has_wanted_witnesses(report) => &set_witnesses,
+            _ => return,
+        };
+        self.send(world, servers, server, command);
+    }
+
+    fn has_wanted_witnesses(&self, report: &Report) -> bool {
+        let set = |list| str::split(list, ' ').collect::<BTreeSet<_>>();
+        self.witnesses.as_ref().is_none_or(|list| set(list) == set(&report.directives.witnesses))
+    }
+
+    /// Does what Sentinels would, for servers that are not in a lossless shard, and for replicas
+    /// whose primary the operator has replaced.
+    fn assign_roles(&mut self, world: &mut World, servers: &Servers) {
+        if only_primary(servers).is_some() || servers.reporting().count() < servers.count() {
+            self.roles_agreed_at = world.time();
+        }
+        if world.time() < self.roles_agreed_at + OUTAGE.0 {
+            return;
+        }
+        self.roles_agreed_at = world.time();
+        let rank = |(_, report): &(usize, &Report)| {
+            (!report.is_set("lossless_serving"), report.primary().is_some())
+        };
+        let Some((primary, chosen)) = servers.reporting().min_by_key(rank) else { return };
+        if chosen.shard().is_some() && !chosen.is_set("lossless_serving") {
+            return;
+        }
+        let (host, port) = (ip(primary).to_string(), PORT.to_string());
+        for (server, report) in servers.reporting() {
+            let wanted = (server != primary).then_some(primary);
+            let is_chained = report.primary().is_some() && (self.has_moved_role || self.was_needed);
+            if (report.shard().is_none() || is_chained) && report.primary() != wanted {
+                let [host, port] = if server == primary { ["NO", "ONE"] } else { [&*host, &port] };
+                self.send(world, servers, server, &["REPLICAOF", host, port]);
+            }
+        }
+    }
+
+    /// Compares the reports that were requested after `since` with the wanted state.
+    pub(super) fn check_steady(&self, servers: &Servers, since: u64) -> Outcome<()> {
+        if let Some((server, _)) = self.restore {
+            return Err(format!("the restore of server {server} is not confirmed"));
+        }
+        for (server, report) in servers.reports.iter().enumerate() {
+            let is_current = |it: &&Report| it.requested >= since && !servers.is_busy(server);
+            let Some(report) = report.as_ref().filter(is_current) else {
+                return Err(format!("server {server} has no current report"));
+            };
+            if let Some(defect) = self.defect(servers, server, report) {
+                let reason = report.field("lossless_reason").unwrap_or("it gives no reason");
+                return Err(format!("server {server} {defect}: {reason}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn defect(&self, servers: &Servers, server: usize, report: &Report) -> Option<&'static str> {
+        if report.directives.on != (self.wants_mode && !self.spec.is_control) {
+            return Some("has the wrong value of 'lossless'");
+        }
+        let primary = report.primary().unwrap_or(server);
+        if !report.directives.on || servers.is_empty_primary(primary) {
+            return None;
+        }
+        if primary != server {
+            let shard = servers.reports[primary].as_ref().and_then(Report::shard);
+            let is_in_sync = report.is_set("lossless_in_sync") && report.shard() == shard;
+            return (!is_in_sync).then_some("is not in sync");
+        }
+        let replicas = servers.reporting().filter(|(_, it)| it.primary() == Some(server)).count();
+        let is_changing = report.is_set("lossless_witness_change") || report.has_replaced_witness();
+        if !report.is_set("lossless_serving") {
+            Some("does not serve")
+        } else if report.field("lossless_copies") != Some(&(1 + replicas).to_string()) {
+            Some("has another in-sync set than its replicas")
+        } else if is_changing || !self.has_wanted_witnesses(report) {
+            Some("has not finished changing its witnesses")
+        } else {
+            None
+        }
+    }
+}
+
+/// Outside a cluster, enabling the mode on two primaries would found two shards.
+fn may_enable(servers: &Servers, server: usize, report: &Report) -> bool {
+    match (&servers.processes()[server].view, report.primary()) {
+        (Some(_), None) => true,
+        (Some(_), Some(primary)) => servers.is_empty_primary(primary),
+        (None, _) => only_primary(servers) == Some(server),
+    }
+}
+
+/// The primary, if all servers report and all others replicate from it.
+fn only_primary(servers: &Servers) -> Option<usize> {
+    let (primary, _) = servers.reporting().find(|(_, report)| report.primary().is_none())?;
+    let replicas = servers.reporting().filter(|(_, report)| report.primary() == Some(primary));
+    (replicas.count() + 1 == servers.count()).then_some(primary)
+}
