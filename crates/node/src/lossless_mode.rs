@@ -220,7 +220,13 @@ impl LosslessMode {
         self.protocol.is_listed(self.copy.id())
     }
 
-    /// The same for the cluster's control plane.
+    /// Whether the record's primary has this node's name, though perhaps another copy.
+    pub(crate) fn is_named_primary(&self) -> bool {
+        let primary = self.protocol.record().map(|record| record.primary().identity.name());
+        primary.is_some() && primary == self.identity.as_ref().map(Identity::name)
+    }
+
+    /// The node's standing, for the cluster's control plane.
     pub(crate) fn standing(&self) -> Lossless {
         match self.is_enrolled() {
             false => Lossless::Off,

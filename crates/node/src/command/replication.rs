@@ -228,7 +228,7 @@ impl Node {
     fn sync_rejection(&self, session: &Session, cx: &RequestContext<'_>) -> Option<&'static str> {
         let recovering = self.clustering.as_ref().is_some_and(|it| it.is_recovering());
         let is_unelected = self.is_guarded() && self.lossless.tenure().is_none();
-        if is_unelected && self.invites_replicas() {
+        if (is_unelected || self.has_outdated_role()) && self.invites_replicas() {
             return Some(replication::COPY_LOST);
         }
         if recovering || self.recovery.is_undecided() || is_unelected {

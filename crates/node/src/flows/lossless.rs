@@ -259,6 +259,12 @@ impl Node {
             && self.recovery.startup_data() != StartupData::Restored
     }
 
+    /// Whether the shard's last primary has restarted with a `replicaof` from before its promotion.
+    /// The servers then replicate from each other, and none has a link.
+    pub(crate) fn has_outdated_role(&self) -> bool {
+        self.clustering.is_none() && !self.primary_link.is_up() && self.lossless.is_named_primary()
+    }
+
     /// How the other members of the shard know this node.
     fn identity(&self) -> Option<Identity> {
         let me = match &self.clustering {
