@@ -55,7 +55,9 @@ impl Server {
     pub(crate) fn has_lost_lossless_role(&self, now: Instant) -> bool {
         self.info.lossless.is_some_and(|lossless| match self.role {
             Role::Replica => now.since(self.role_since) > ROLE_TIMEOUT,
-            Role::Primary => !lossless.is_in_sync && !self.info.dataset.loading,
+            Role::Primary => {
+                lossless.has_shard && !lossless.is_in_sync && !self.info.dataset.loading
+            }
         })
     }
 }
