@@ -67,6 +67,8 @@ pub struct Protocol {
     activity: Activity,
     /// Since when no copy has held a lease.
     vacant_since: Option<Instant>,
+    /// Since when this replica's primary has invited it to take over.
+    invited_since: Option<Instant>,
     /// Since when a primary has seen a higher term, or has not had its role.
     contested_since: Option<Instant>,
     /// No automatic election starts before this time.
@@ -93,6 +95,7 @@ impl Protocol {
             views: Views::default(),
             activity: Activity::Watching,
             vacant_since: None,
+            invited_since: None,
             contested_since: None,
             quiet_until: Instant(0),
             poll: FAST_POLL,
@@ -285,6 +288,8 @@ impl Protocol {
         self.commit(facts, now);
         let is_linked = matches!(facts.role, Role::Replica { is_linked: true, .. });
         self.poll = if is_linked { SLOW_POLL } else { FAST_POLL };
+        let is_invited = matches!(facts.role, Role::Replica { is_invited: true, .. });
+        self.invited_since = is_invited.then(|| self.invited_since.unwrap_or(now));
         let event = match self.activity {
             Activity::Watching => self.watch(facts, now),
             Activity::Leading(_) => self.lead(facts, now),
@@ -424,8 +429,9 @@ impl Protocol {
             (Some(0), Role::Replica { .. }) | (Some(_), Role::Primary) => {
                 is_vacant_for(ELECTION_TIME)
             }
-            (Some(rank), Role::Replica { is_invited, .. }) => {
-                is_invited && is_vacant_for(Span(RANK_DELAY.0 * (rank as u64 - 1)))
+            (Some(rank), Role::Replica { .. }) => {
+                let delay = Span(RANK_DELAY.0 * (rank as u64 - 1));
+                is_vacant_for(delay) && self.invited_since.is_some_and(|it| now.since(it) >= delay)
             }
         }
     }
