@@ -37,7 +37,8 @@ impl Operator {
             d.expect_ok(primary, &format!("SET {} flushed", marker(slot)))?;
             let tags = d.tags_at_risk(primary);
             d.if_lossless(|lossless, now| lossless.begin_replacing(tags, now));
-            let away = d.replicas(primary).first().copied().filter(|_| replica_away);
+            let needed = d.shape.lossless.as_ref().map_or(0, |spec| spec.min_replicas);
+            let away = d.replicas(primary).get(needed).copied().filter(|_| replica_away);
             let Some(replica) = away else { return d.expect_ok(primary, "FLUSHALL") };
             d.run(Span::millis(100))?;
             d.pause(replica);

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const OUTAGE: Span = Span::secs(5);
 /// How long after a failed command the operator sends the next one to that server.
 const RETRY: Span = Span::secs(1);
+const DISABLE: &[&str] = &["CONFIG", "SET", "lossless", "no"];
 
 pub(super) struct Operator {
     spec: Spec,
@@ -93,6 +94,8 @@ impl Operator {
             }
             if report.shard().is_some_and(|id| self.abandoned.contains(id)) {
                 self.send(world, servers, server, &["LOSSLESS", "FORGET"]);
+            } else if !self.is_enabled && has_rival(servers, server, report) {
+                self.was_needed |= self.send(world, servers, server, DISABLE);
             } else {
                 self.configure(world, servers, server, report);
             }
@@ -183,9 +186,7 @@ impl Operator {
         let witnesses = self.witnesses.as_ref().unwrap_or(&self.spec.witnesses[server]);
         let set_witnesses = ["CONFIG", "SET", "lossless-witnesses", witnesses];
         let command: &[&str] = match (self.wants_mode, report.directives.on) {
-            (false, true) if is_serving || report.shard().is_none() => {
-                &["CONFIG", "SET", "lossless", "no"]
-            }
+            (false, true) if is_serving || report.shard().is_none() => DISABLE,
             (true, false) if may_enable(servers, server, report) => {
                 &[&set_witnesses[..], &["lossless", "yes"]].concat()
             }
@@ -280,6 +281,15 @@ fn may_enable(servers: &Servers, server: usize, report: &Report) -> bool {
         (Some(_), Some(primary)) => servers.is_empty_primary(primary),
         (None, _) => only_primary(servers) == Some(server),
     }
+}
+
+/// Whether Sentinels have promoted a replica before it learned that this primary had enabled the
+/// mode. The primary then refuses to discard its data until the operator disables the mode.
+fn has_rival(servers: &Servers, server: usize, report: &Report) -> bool {
+    let is_rival = |(_, other): (usize, &Report)| other.primary().is_none() && !other.directives.on;
+    servers.processes()[server].view.is_none()
+        && report.is_set("lossless_serving")
+        && servers.reporting().any(is_rival)
 }
 
 /// The primary, if all servers report and all others replicate from it.

@@ -140,7 +140,9 @@ impl Run {
         self.read_answers()?;
         match fault.kind {
             FaultKind::Flush { replica_away } => {
-                let away = replica_away.then_some((primary + 1) % plan.shape.servers);
+                let needed = plan.shape.lossless.as_ref().map_or(0, |spec| spec.min_replicas);
+                let is_spare = plan.shape.servers > needed + 1;
+                let away = (replica_away && is_spare).then_some((primary + 1) % plan.shape.servers);
                 operations::flush(&mut self.site, primary, away)?;
             }
             _ => operations::restore(&mut self.site, primary, backup)?,
