@@ -12,8 +12,9 @@ use wire::value::Value;
 /// The longest rest between two requests; producers rest longer, so that readers mostly wait.
 const REST: Span = Span::millis(30);
 const PRODUCERS_REST: Span = Span::millis(150);
-/// Errors that are expected during faults.
-const TRANSIENT_ERRORS: [&str; 5] = ["CLUSTERDOWN", "LOADING", "MISCONF", "TRYAGAIN", "UNBLOCKED"];
+/// Errors that are expected during faults. Only lossless runs set `min-replicas-to-write`.
+const TRANSIENT_ERRORS: [&str; 6] =
+    ["CLUSTERDOWN", "LOADING", "MISCONF", "NOREPLICAS", "TRYAGAIN", "UNBLOCKED"];
 
 /// The connection and redirect state of one stream client.
 pub(super) struct Client {
