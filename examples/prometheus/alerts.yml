@@ -101,6 +101,51 @@ groups:
           summary: "{{ $labels.instance }} has diverged, refuses to resync or cannot load a snapshot"
           description: "INFO replication gives the cause: see docs/operate/troubleshooting.md."
 
+  - name: Holdfast lossless mode
+    rules:
+      - alert: HoldfastLosslessUnavailable
+        expr: holdfast_lossless_info{state=~"blocked|lost"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The shard of {{ $labels.instance }} is {{ $labels.state }} and rejects commands"
+          description: "lossless_reason in INFO gives the cause: see docs/deploy/lossless.md."
+      - alert: HoldfastLosslessUnguarded
+        expr: holdfast_lossless_info{state="unguarded"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A failover of {{ $labels.instance }} could bypass the witnesses"
+          description: "A replica has no lossless mode. holdfast doctor names it."
+      - alert: HoldfastLosslessSingleCopy
+        expr: holdfast_lossless_copies == 1 and holdfast_lossless_serving == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Only {{ $labels.instance }} has the latest writes of its shard"
+          description: "No replica can be promoted. Restart or add one."
+      - alert: HoldfastLosslessReplicaOutOfSync
+        expr: holdfast_lossless_copies <= redis_connected_slaves and holdfast_lossless_serving == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A replica of {{ $labels.instance }} is connected but not in the in-sync set"
+          description: "holdfast lossless status names it. Check its link, CPU and disk."
+      - alert: HoldfastLosslessWitnessDown
+        expr: holdfast_lossless_witness_up == 0 and on (job, instance) holdfast_lossless_serving == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the witness {{ $labels.witness_ip }}:{{ $labels.witness_port }}"
+          description: "Restart or replace it. The shard stops without a majority of its witnesses."
+      - alert: HoldfastLosslessRepliesHeld
+        expr: holdfast_lossless_wait_seconds > 0.5
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps holding replies for over 0.5 seconds"
+          description: "An in-sync replica or a disk is slow."
+
   - name: Holdfast cluster
     rules:
       - alert: HoldfastClusterDown

@@ -182,6 +182,92 @@ tests:
             exp_annotations:
               summary: "bad has diverged, refuses to resync or cannot load a snapshot"
               description: "INFO replication gives the cause: see docs/operate/troubleshooting.md."
+  - name: HoldfastLosslessUnavailable
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lossless_info{job="holdfast", instance="bad", state="lost"}', values: 1x30}
+      - {series: 'holdfast_lossless_info{job="holdfast", instance="good", state="ok"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastLosslessUnavailable
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical, state: lost}
+            exp_annotations:
+              summary: "The shard of bad is lost and rejects commands"
+              description: "lossless_reason in INFO gives the cause: see docs/deploy/lossless.md."
+  - name: HoldfastLosslessUnguarded
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lossless_info{job="holdfast", instance="bad", state="unguarded"}', values: 1x30}
+      - {series: 'holdfast_lossless_info{job="holdfast", instance="good", state="off"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastLosslessUnguarded
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical, state: unguarded}
+            exp_annotations:
+              summary: "A failover of bad could bypass the witnesses"
+              description: "A replica has no lossless mode. holdfast doctor names it."
+  - name: HoldfastLosslessSingleCopy
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lossless_copies{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_lossless_serving{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_lossless_copies{job="holdfast", instance="good"}', values: 2x30}
+      - {series: 'holdfast_lossless_serving{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastLosslessSingleCopy
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "Only bad has the latest writes of its shard"
+              description: "No replica can be promoted. Restart or add one."
+  - name: HoldfastLosslessReplicaOutOfSync
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lossless_copies{job="holdfast", instance="bad"}', values: 2x30}
+      - {series: 'redis_connected_slaves{job="holdfast", instance="bad"}', values: 2x30}
+      - {series: 'holdfast_lossless_serving{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_lossless_copies{job="holdfast", instance="good"}', values: 3x30}
+      - {series: 'redis_connected_slaves{job="holdfast", instance="good"}', values: 2x30}
+      - {series: 'holdfast_lossless_serving{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastLosslessReplicaOutOfSync
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "A replica of bad is connected but not in the in-sync set"
+              description: "holdfast lossless status names it. Check its link, CPU and disk."
+  - name: HoldfastLosslessWitnessDown
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lossless_witness_up{job="holdfast", instance="bad", witness_ip="a", witness_port="1"}', values: 0x30}
+      - {series: 'holdfast_lossless_serving{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_lossless_witness_up{job="holdfast", instance="good", witness_ip="a", witness_port="1"}', values: 1x30}
+      - {series: 'holdfast_lossless_serving{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastLosslessWitnessDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning, witness_ip: a, witness_port: "1"}
+            exp_annotations:
+              summary: "bad cannot use the witness a:1"
+              description: "Restart or replace it. The shard stops without a majority of its witnesses."
+  - name: HoldfastLosslessRepliesHeld
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lossless_wait_seconds{job="holdfast", instance="bad"}', values: 0.8x30}
+      - {series: 'holdfast_lossless_wait_seconds{job="holdfast", instance="good"}', values: 0.002x30}
+    alert_rule_test:
+      - alertname: HoldfastLosslessRepliesHeld
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad keeps holding replies for over 0.5 seconds"
+              description: "An in-sync replica or a disk is slow."
   - name: HoldfastClusterDown
     interval: 1m
     input_series:

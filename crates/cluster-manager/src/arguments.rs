@@ -22,6 +22,9 @@ pub(crate) struct CommandLine {
 #[derive(Debug, Default)]
 pub(crate) struct Options {
     pub(super) replicas: usize,
+    /// A new cluster is in lossless mode.
+    pub(super) lossless: bool,
+    pub(super) witnesses: Option<Vec<Address>>,
     /// A node joins as a replica.
     pub(super) slave: bool,
     pub(super) master_id: Option<String>,
@@ -185,6 +188,12 @@ impl CommandLine {
                 false => order.words.push(word.clone()),
             }
         }
+        if order.options.lossless && order.subcommand != "create" {
+            return Err("Only create takes --lossless. Run holdfast lossless enable.".into());
+        }
+        if order.options.witnesses.is_some() && !order.options.lossless {
+            return Err("--witnesses needs --lossless".into());
+        }
         order.options.access.complete().map_err(|error| error.to_string())?;
         if order.options.from_input {
             let last = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
@@ -246,6 +255,8 @@ fn option(
     let (access, manner) = (&mut options.access, &mut options.output);
     match name {
         "replicas" => options.replicas = count(word, &value()?)?,
+        "lossless" => options.lossless = true,
+        "witnesses" => options.witnesses = Some(lossless_manager::witnesses::parse(&value()?)?),
         "slave" | "replica" => options.slave = true,
         "master-id" | "primary-id" => options.master_id = Some(value()?),
         "search-multiple-owners" => options.search_owners = true,

@@ -2,7 +2,7 @@
 
 use super::arguments::{WRONG_COUNT, address};
 use super::session::{Session, resolved};
-use super::{Context, inspect, roles};
+use super::{Context, inspect, lossless, roles};
 use crate::error::{Error, Result};
 use admin::create::Plan;
 use admin::{Address, Member, Slots, Topology, text};
@@ -28,6 +28,9 @@ pub(super) fn run(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
     for node in &nodes {
         let mut member = cx.session.seed_member(node)?;
         must_be_empty(&mut cx.session, node, &member)?;
+        if cx.options.lossless {
+            lossless::must_support(&mut cx.session, node)?;
+        }
         // Keep the address that the operator gave.
         (member.node.host, member.node.port) = node.clone();
         topology.members.push(member);
@@ -42,6 +45,9 @@ pub(super) fn run(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
     }
     let console = &cx.console;
     form(&mut cx.session, &plan, |line| console.line(line))?;
+    if cx.options.lossless {
+        lossless::enable(cx, &plan.primaries[0].0)?;
+    }
     let topology = cx.session.settled_topology(&plan.primaries[0].0, AGREE_TIMEOUT)?;
     let problems = inspect::examine(cx, &topology, false);
     cx.result(|| admin::json::topology(&topology, &problems));

@@ -14,6 +14,7 @@ mod fix;
 mod import;
 mod inspect;
 mod live_import;
+mod lossless;
 mod members;
 mod nodes;
 mod numbers;
@@ -45,6 +46,8 @@ const USAGE: &str = "\
 Cluster Manager Commands:
   create         host1:port1 ... hostN:portN
                  --cluster-replicas <arg>
+                 --cluster-lossless - lose no acknowledged write in a failover
+                 --cluster-witnesses <host1:port1,...> - for lossless mode; three or five
   check          <host:port> or <host> <port> - separated by either colon or space
                  --cluster-search-multiple-owners
   info           <host:port> or <host> <port> - separated by either colon or space

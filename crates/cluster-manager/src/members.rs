@@ -3,7 +3,7 @@
 use super::arguments::address;
 use super::create::{JOIN_TIMEOUT, wait_joined};
 use super::session::resolved;
-use super::{Context, SETTLE_TIMEOUT, fix, inspect, roles};
+use super::{Context, SETTLE_TIMEOUT, fix, inspect, lossless, roles};
 use crate::error::{Error, Result};
 use admin::members::{self, Role};
 use admin::{Address, Node, Topology, text};
@@ -44,6 +44,7 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
         _ => error,
     })?;
     super::create::must_be_empty(&mut cx.session, &new, &member)?;
+    let directives = lossless::directives_for(&mut cx.session, &topology, (&new, primary))?;
     if cx.options.output.dry_run {
         cx.result(|| added(&member.node, primary));
         return Ok(true);
@@ -51,6 +52,7 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
     if primary.is_none() {
         functions(cx, &seed, &new)?;
     }
+    lossless::configure(cx, &new, &directives)?;
     cx.console
         .line(format!(">>> Send CLUSTER MEET to node {new_text} to make it join the cluster."));
     let result = join(cx, &topology, &new, primary);
@@ -180,10 +182,14 @@ pub(super) fn remove(cx: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool
     let topology = cx.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
     inspect::show_unreachable(cx, &topology);
     let steps = members::remove(&topology, id).map_err(Error::Finding)?;
+    let is_lossless = lossless::replace_witness(cx, &topology, id)?;
     if cx.options.output.dry_run {
         steps.iter().for_each(|step| cx.console.line(fix::described(step)));
     } else {
         cx.executor().run(&steps)?;
+        if let Some(node) = topology.find(id).filter(|_| is_lossless) {
+            lossless::release(&mut cx.session, &node.address())?;
+        }
     }
     cx.result(|| json!({ "removed": id.to_ascii_lowercase() }));
     Ok(true)

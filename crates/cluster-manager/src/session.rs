@@ -34,6 +34,10 @@ impl Session {
         Session { connector, links: BTreeMap::new(), announced: BTreeMap::new() }
     }
 
+    pub(super) fn connector(&self) -> &Connector {
+        &self.connector
+    }
+
     /// A new connection to a node, which the session does not keep.
     pub(super) fn connect(&self, node: &Address) -> Result<Connection> {
         Ok(self.connector.connect(node)?)

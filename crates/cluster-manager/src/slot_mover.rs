@@ -2,6 +2,7 @@
 
 use super::console::Console;
 use super::executor::{Executor, Progress};
+use super::lossless;
 use crate::error::Result;
 use admin::reshard::Move;
 use admin::{KeyConflict, MAX_BATCH_SLOTS, Node, Slots, Step, merge_plans, move_slot};
@@ -31,6 +32,9 @@ impl Mover<'_> {
         progress: &mut Progress,
         moves: &[Move<'_>],
     ) -> Result<()> {
+        for some in moves.chunk_by(|one, next| one.1.id == next.1.id) {
+            lossless::check_migration(executor.session, some[0].1, self.to)?;
+        }
         let counts = counts(executor, moves)?;
         let mut rest = moves;
         while !rest.is_empty() {

@@ -7,7 +7,7 @@ import { emptyState, heading, icon, scrollArea } from "./widgets.js";
 /** @typedef {import("./types.js").Failover} Failover */
 
 /** The causes that mean an operator or a Sentinel asked for the promotion. */
-const REQUESTED = new Set(["manual", "force", "takeover", "replicaof"]);
+const REQUESTED = new Set(["manual", "force", "takeover", "replicaof", "lossless-takeover"]);
 
 /** @param {import("./types.js").State} state */
 export function failoversView({ failovers, time }) {
@@ -46,7 +46,9 @@ function failoverView(failover, now) {
         fact("Votes", votes == null ? null : `${votes}${quorumNote}`),
         fact("Epoch", epoch == null ? null : String(epoch)),
         to && fact("Downtime", known(downtime_ms, format.milliseconds)),
-        to && fact("Discarded", discarded, Boolean(discarded_bytes)))));
+        to && (failover.lossless
+          ? fact("Acknowledged writes lost", "none")
+          : fact("Discarded", discarded, Boolean(discarded_bytes))))));
 }
 
 /**

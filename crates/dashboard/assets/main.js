@@ -9,6 +9,7 @@ import { plural } from "./format.js";
 import { bannerView, deploymentView, toolbarView } from "./header.js";
 import { hostsView } from "./hosts.js";
 import { renderJob, revealJob } from "./job.js";
+import { losslessView } from "./lossless.js";
 import { nodesView } from "./nodes.js";
 import { risksView } from "./risks.js";
 import { slotsView } from "./slots.js";
@@ -84,12 +85,14 @@ function renderPage(state, topology) {
   document.body.classList.toggle("no-nodes", state.nodes.length === 0);
   byId("content").hidden = false;
   byId("slots").hidden = state.kind !== "cluster";
+  byId("lossless").hidden = !topology.shards.some((shard) => shard.lossless);
 
   render(byId("deployment"), deploymentView(state));
   render(byId("toolbar"), toolbarView(state, failure === null, { enterToken, open }));
   render(byId("summary"), summaryView(health, topology));
   render(byId("risks"), risksView(state));
   render(byId("failovers"), failoversView(state));
+  render(byId("lossless"), losslessView(topology.shards));
   render(byId("slots"), slotsView(topology.shards, state.migrations));
   render(byId("slowlog"), slowlogView(state));
   renderTopology(topology);

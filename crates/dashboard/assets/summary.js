@@ -75,6 +75,9 @@ export function summaryView(health, { shards, members }) {
  * @param {Topology} topology
  */
 function describeOutage(state, { shards }) {
+  const isStopped = (/** @type {string} */ name) => ["blocked", "lost"].includes(name);
+  const stopped = shards.filter((shard) => isStopped(shard.lossless?.state ?? "")).length;
+  if (stopped > 0) return `${format.plural(stopped, "shard")} without enough copies or witnesses`;
   const served = shards.filter((shard) => shard.isServed);
   if (state.kind === "cluster") {
     const missing = served.reduce((rest, shard) => rest - shard.slotCount, SLOTS);

@@ -12,6 +12,7 @@
  * @property {Member[]} members The primary first.
  * @property {?Member} primary
  * @property {boolean} isServed Whether its primary is reachable.
+ * @property {?import("./types.js").Lossless} lossless
  */
 
 /**
@@ -45,14 +46,14 @@ let colorNumbers = new Map();
 export function buildTopology(state) {
   const byAddress = new Map(state.nodes.map((node) => [node.address, toMember(node)]));
   const colors = assignColors(state.shards);
-  const shards = state.shards.map(({ name, slots, nodes }, index) => {
+  const shards = state.shards.map(({ name, slots, nodes, lossless }, index) => {
     const members = nodes.flatMap((address) => byAddress.get(address) ?? []);
     const primary = members[0] && members[0].role !== "replica" ? members[0] : null;
     const slotCount = slots.reduce((sum, [first, last]) => sum + last - first + 1, 0);
     const isServed = primary !== null && !primary.error;
     const isEmpty = state.kind === "cluster" && slotCount === 0;
     const label = isEmpty ? EMPTY_SHARD : { name, color: colors[index] };
-    const shard = { ...label, slots, slotCount, members, primary, isServed };
+    const shard = { ...label, slots, slotCount, members, primary, isServed, lossless };
     for (const member of members) {
       member.shard = shard;
       member.sharesHost = member !== primary && member.host === primary?.host;
@@ -92,10 +93,11 @@ function toMember(node) {
  * @param {import("./types.js").Node} node
  * @returns {Placement["status"]}
  */
-function statusOf({ error, role, link }) {
+function statusOf({ error, role, link, in_sync }) {
   if (error) return { level: "critical", label: "Unreachable" };
   if (role === "replica" && link === "down") return { level: "warning", label: "Link down" };
   if (role === "replica" && link === "syncing") return { level: "warning", label: "Syncing" };
+  if (role === "replica" && in_sync === false) return { level: "warning", label: "Out of sync" };
   return { level: "ok", label: "Online" };
 }
 

@@ -22,6 +22,19 @@
  * @property {string} name
  * @property {[number, number][]} slots Inclusive ranges.
  * @property {string[]} nodes Addresses, the primary first.
+ * @property {?Lossless} lossless Null if replication is asynchronous.
+ */
+
+/**
+ * @typedef {object} Lossless
+ * @property {"ok" | "degraded" | "blocked" | "lost" | "unguarded"} state
+ * @property {?string} reason Why the state is not "ok".
+ * @property {?number} term
+ * @property {string[]} in_sync Addresses, the primary first.
+ * @property {string[]} out_of_sync
+ * @property {{address: string, state: "ok" | "down" | "replaced"}[]} witnesses
+ * @property {number} uncommitted_bytes
+ * @property {number} wait_ms The age of the oldest held reply.
  */
 
 /**
@@ -35,6 +48,7 @@
  * @property {?string} error Why the node is unreachable.
  * @property {?("up" | "down" | "syncing")} link
  * @property {?number} lag_bytes
+ * @property {?boolean} in_sync Null outside lossless mode.
  * @property {?number} keys
  * @property {?number} used_memory
  * @property {?number} maxmemory Zero means no limit.
@@ -65,6 +79,7 @@
  * @property {?number} votes
  * @property {?number} quorum
  * @property {?number} downtime_ms
+ * @property {boolean} lossless Whether the new primary had every acknowledged write.
  * @property {?number} discarded_bytes
  * @property {?boolean} discarded_is_minimum
  */

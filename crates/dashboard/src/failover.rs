@@ -16,6 +16,7 @@ const PAUSE_MS: &str = "5000";
 const NO_LOSS: &str = "The primary pauses writes until the replica has all of them. None is lost.";
 const CHOICE: &str = "The Sentinel chooses the replica.";
 const LOSS: &str = "Writes that the replica has not received are lost.";
+const IN_SYNC: &str = "Only an in-sync replica is promoted, so no acknowledged write is lost.";
 
 /// A command, and the servers of which it should promote one.
 pub(crate) struct Promotion {
@@ -41,13 +42,18 @@ pub(crate) fn plan(
     let shard = deployment.shard_of(index).filter(|_| is_replica(replica));
     let shard = shard.ok_or_else(|| refused(replica, "is not a replica that can be reached"))?;
     let primary = &deployment.nodes[shard.primary];
+    let lossless = deployment.lossless(shard);
+    if lossless.as_ref().is_some_and(|status| !deployment.is_in_sync(replica, status)) {
+        return Err(refused(replica, "is not in the in-sync set, and cannot be promoted"));
+    }
+    let loss = if lossless.is_some() { IN_SYNC } else { LOSS };
     let mut title = format!("Fail over from {} to {}", primary.name(), replica.name());
     let mut candidates = vec![replica.address.clone()];
     let (recipient, command, effects): (&Node, Vec<String>, &[&str]) = match deployment.kind {
         Kind::Cluster if primary.is_down() => (
             replica,
             words(&["CLUSTER", "FAILOVER", "FORCE"]),
-            &["The primary cannot be reached.", LOSS],
+            &["The primary cannot be reached.", loss],
         ),
         Kind::Cluster => (replica, words(&["CLUSTER", "FAILOVER"]), &[NO_LOSS]),
         Kind::Sentinel => {
@@ -65,7 +71,7 @@ pub(crate) fn plan(
                 command.push("COORDINATED".into());
                 (sentinel, command, &[CHOICE, NO_LOSS])
             } else {
-                (sentinel, command, &[CHOICE, LOSS])
+                (sentinel, command, &[CHOICE, loss])
             }
         }
         Kind::Replication => {

@@ -21,8 +21,12 @@ pub(crate) fn survey(
 ) -> Value {
     let name = |node: usize| deployment.nodes[node].name();
     let shard = |shard: &Shard| {
-        let nodes = Value::from_iter(shard.servers().map(name));
-        json!({"name": shard.name, "slots": shard.slots.runs(), "nodes": nodes})
+        json!({
+            "name": shard.name,
+            "slots": shard.slots.runs(),
+            "nodes": Value::from_iter(shard.servers().map(name)),
+            "lossless": doctor::lossless_json(deployment, shard),
+        })
     };
     let migration =
         |it: &OpenSlot| json!({"slot": it.slot, "from": it.from.map(name), "to": it.to.map(name)});

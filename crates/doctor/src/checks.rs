@@ -2,11 +2,13 @@
 
 mod configuration;
 mod health;
+mod lossless;
 mod placement;
 
 pub(crate) use configuration::{SECRETS, directives};
+pub(crate) use placement::NO_FAILOVER;
 
-use crate::deployment::{Deployment, Kind, Shard};
+use crate::deployment::{Deployment, Shard};
 
 /// How urgent a risk is.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -48,6 +50,7 @@ impl Severity {
 pub fn risks(deployment: &Deployment) -> Vec<Risk> {
     let mut report = Report { deployment, risks: Vec::new() };
     health::check(&mut report);
+    lossless::check(&mut report);
     placement::check(&mut report);
     configuration::check(&mut report);
     report.risks.sort_by_key(|risk| risk.severity);
@@ -67,8 +70,7 @@ impl<'d> Report<'d> {
 
     /// The shards that serve keys.
     fn serving(&self) -> impl Iterator<Item = &'d Shard> + use<'d> {
-        let in_cluster = self.deployment.kind == Kind::Cluster;
-        self.deployment.shards.iter().filter(move |shard| !in_cluster || !shard.slots.is_empty())
+        self.deployment.serving()
     }
 
     fn name(&self, node: usize) -> String {

@@ -2,6 +2,7 @@
 
 use crate::reading::Reading;
 use admin::Slots;
+use std::net::IpAddr;
 use std::sync::Arc;
 use tool_client::Address;
 
@@ -131,10 +132,14 @@ impl Node {
         self.error.is_some() && !self.is_rejecting
     }
 
+    /// Its address, followed by the others by which nodes name it.
+    pub fn addresses(&self) -> impl Iterator<Item = &Address> {
+        std::iter::once(&self.address).chain(&self.aliases)
+    }
+
     /// Whether this is one of its addresses.
     pub fn is_at(&self, address: &Address) -> bool {
-        self.address == *address
-            || self.aliases.contains(address)
+        self.addresses().any(|own| own == address)
             || (self.host == address.0 && self.address.1 == address.1)
     }
 }
@@ -150,6 +155,22 @@ impl Deployment {
     /// The index of the node with this address.
     pub fn find(&self, address: &Address) -> Option<usize> {
         self.nodes.iter().position(|node| node.is_at(address))
+    }
+
+    /// The IP address of a host, or its name if no node has resolved that.
+    pub fn host_of<'d>(&'d self, address: &'d Address) -> &'d str {
+        let node = self.find(address).filter(|_| address.0.parse::<IpAddr>().is_err());
+        node.map_or(&address.0, |index| &self.nodes[index].host)
+    }
+
+    /// Whether a shard serves keys. In a cluster, that takes slots.
+    pub fn has_keyspace(&self, shard: &Shard) -> bool {
+        self.kind != Kind::Cluster || !shard.slots.is_empty()
+    }
+
+    /// The shards that serve keys.
+    pub fn serving(&self) -> impl Iterator<Item = &Shard> {
+        self.shards.iter().filter(|shard| self.has_keyspace(shard))
     }
 
     /// The shard of a server.

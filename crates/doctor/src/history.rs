@@ -36,7 +36,10 @@ pub struct Failover {
     pub quorum: Option<u64>,
     /// From the last contact with the old primary to the promotion.
     pub downtime_ms: Option<u64>,
-    /// How much of the old primary's replication stream the new one lacked.
+    /// Whether the witnesses confirmed that the new primary had every acknowledged write.
+    pub is_lossless: bool,
+    /// How much of the old primary's replication stream the new one lacked. It is left out for a
+    /// lossless failover, where no client was told of those writes.
     pub discarded: Option<Loss>,
 }
 
@@ -63,7 +66,7 @@ pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
     for (_, led) in newest("failover") {
         let mut failover = read(deployment, led);
         if let Some(promotion) = take_promotion(deployment, &mut promotions, &failover) {
-            failover.discarded = loss::of(deployment, promotion.0, promotion.1);
+            failover.set_loss(deployment, promotion);
         }
         failovers.push(failover);
     }
@@ -71,7 +74,7 @@ pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
         let mut failover = read(deployment, event);
         failover.new_primary = Some(deployment.nodes[node].address.clone());
         failover.shard = deployment.shard_of(node).map(|shard| shard.name.clone());
-        failover.discarded = loss::of(deployment, promotion.0, promotion.1);
+        failover.set_loss(deployment, promotion);
         failovers.push(failover);
     }
     // Repeated attempts must not displace the completed failovers.
@@ -105,6 +108,7 @@ fn read(deployment: &Deployment, event: &Record) -> Failover {
         votes: event.number("votes").filter(|_| event.text("cause") != Some("takeover")),
         quorum: event.number("quorum"),
         downtime_ms: last_contact.map(|contact| time.saturating_sub(contact)),
+        is_lossless: false,
         discarded: None,
         old_primary,
     }
@@ -135,6 +139,11 @@ fn take_promotion<'d>(
 }
 
 impl Failover {
+    fn set_loss(&mut self, deployment: &Deployment, (node, promotion): Event<'_>) {
+        self.is_lossless = promotion.text("in-sync") == Some("yes");
+        self.discarded = loss::of(deployment, node, promotion).filter(|_| !self.is_lossless);
+    }
+
     /// Why it happened, as a sentence.
     pub fn explanation(&self) -> String {
         let text = match (self.cause.as_deref(), &self.new_primary) {
@@ -152,6 +161,9 @@ impl Failover {
                 "An operator forced the failover, without waiting for the primary."
             }
             (Some("takeover"), _) => "An operator requested a takeover, which needs no votes.",
+            (Some("lossless-takeover"), _) => {
+                "An operator sent LOSSLESS TAKEOVER, which discards the data of the other servers."
+            }
             (Some("replicaof"), _) => "An operator or a Sentinel sent REPLICAOF NO ONE.",
             (Some(other), _) => return format!("The recorded cause is '{other}'."),
             (None, _) => "The cause is unknown, because this server keeps no event history.",
@@ -167,6 +179,7 @@ impl Failover {
         });
         let downtime = self.downtime_ms.map(|ms| format!("Downtime: at most {}.", duration(ms)));
         let discarded = self.new_primary.as_ref().map(|_| match self.discarded {
+            _ if self.is_lossless => String::from("No acknowledged write was lost."),
             Some(Loss { bytes: 0, .. }) => String::from("No writes were discarded."),
             Some(Loss { bytes, is_minimum }) => {
                 let bound = if is_minimum { "at least " } else { "" };
@@ -200,6 +213,16 @@ mod tests {
             failovers(&fixture.assemble("b:1")).remove(0).cause.unwrap()
         };
         assert_eq!([cause("crash"), cause("shutdown")], ["crash", "shutdown"]);
+    }
+
+    #[test]
+    fn writes_that_a_lossless_failover_discards_are_no_loss() {
+        let fixture = pair()
+            .event("b:1", &format!("{PROMOTED} in-sync=yes"))
+            .event("a:1", "event=demoted replid=r offset=600");
+        let failover = failovers(&fixture.assemble("b:1")).remove(0);
+        assert_eq!(failover.discarded, None);
+        assert_eq!(failover.consequences(), "No acknowledged write was lost.");
     }
 
     #[test]

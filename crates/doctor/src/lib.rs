@@ -13,6 +13,7 @@ mod deployment;
 mod fixtures;
 mod history;
 mod loss;
+pub mod lossless;
 mod output;
 mod probe;
 mod reading;
@@ -25,7 +26,9 @@ pub use checks::{Risk, Severity, risks};
 pub use deployment::{Deployment, Kind, Node, OpenSlot, Role, Shard};
 pub use history::{Failover, failovers};
 pub use loss::Loss;
-pub use output::{failover_json, node_json, risk_json};
+pub use output::{
+    failover_json, lossless_json, lossless_table, node_json, risk_json, risk_lines, shards_json,
+};
 pub use probe::Access;
 pub use reading::{Load, Reading, SlowCommand};
 pub use surveyor::Surveyor;
@@ -97,6 +100,11 @@ pub struct Options {
     json: bool,
     #[command(flatten)]
     target: Target,
+}
+
+/// Reads a deployment once.
+pub fn survey(seed: &Address, access: &Access) -> Deployment {
+    Surveyor::new(seed.clone(), access.clone()).survey(SURVEY_TIMEOUT)
 }
 
 /// Prints the report, and returns whether it has no critical risk.

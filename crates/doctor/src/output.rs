@@ -1,5 +1,9 @@
 //! Formats a report as text or JSON.
 
+mod lossless;
+
+pub use lossless::{lossless_json, lossless_table, shards_json};
+
 use crate::checks::{Risk, Severity};
 use crate::deployment::{Deployment, Node, Role};
 use crate::history::Failover;
@@ -15,6 +19,7 @@ pub(crate) fn json(deployment: &Deployment, risks: &[Risk], failovers: &[Failove
     json!({
         "kind": deployment.kind.name(),
         "nodes": Value::from_iter(deployment.nodes.iter().map(|node| node_json(deployment, node))),
+        "shards": shards_json(deployment),
         "risks": Value::from_iter(risks.iter().map(risk_json)),
         "failovers": Value::from_iter(failovers.iter().map(failover_json)),
     })
@@ -35,6 +40,7 @@ pub fn node_json(deployment: &Deployment, node: &Node) -> Value {
         "error": node.error,
         "link": reading.and_then(|reading| reading.link()),
         "lag_bytes": deployment.lag(node),
+        "in_sync": in_sync(deployment, node),
         "keys": server.map(|it| it.info.databases().map(|it| it.keys).fold(0, u64::saturating_add)),
         "used_memory": number("used_memory"),
         "maxmemory": number("maxmemory"),
@@ -43,6 +49,16 @@ pub fn node_json(deployment: &Deployment, node: &Node) -> Value {
         "ping_us": reading.map(|reading| reading.ping.as_micros() as u64),
         "uptime_s": number("uptime_in_seconds"),
     })
+}
+
+/// Whether a server is in its shard's in-sync set; `None` if it never can be.
+fn in_sync(deployment: &Deployment, node: &Node) -> Option<bool> {
+    let index = deployment.find(&node.address)?;
+    let shard = deployment.shard_of(index)?;
+    let status = deployment.lossless(shard)?;
+    let is_eligible =
+        index == shard.primary || deployment.lossless_replicas(shard).contains(&index);
+    is_eligible.then(|| deployment.is_in_sync(node, &status))
 }
 
 /// A risk of `doctor --json`.
@@ -64,6 +80,7 @@ pub fn failover_json(failover: &Failover) -> Value {
         "votes": failover.votes,
         "quorum": failover.quorum,
         "downtime_ms": failover.downtime_ms,
+        "lossless": failover.is_lossless,
         "discarded_bytes": failover.discarded.map(|loss| loss.bytes),
         "discarded_is_minimum": failover.discarded.map(|loss| loss.is_minimum),
     })
@@ -75,8 +92,10 @@ fn product(node: &Node) -> Option<String> {
 }
 
 pub(crate) fn text(deployment: &Deployment, risks: &[Risk], failovers: &[Failover]) -> String {
+    let is_lossless = deployment.serving().any(|shard| deployment.lossless(shard).is_some());
     let sections = [
         ("Nodes", node_table(deployment)),
+        ("Lossless mode", if is_lossless { lossless_table(deployment) } else { Vec::new() }),
         ("Recent failovers", failover_lines(deployment, failovers)),
         ("Risks", risk_lines(risks)),
     ];
@@ -149,8 +168,8 @@ fn failover_lines(deployment: &Deployment, failovers: &[Failover]) -> Vec<String
     lines
 }
 
-/// Adjacent risks share the line for their remedy.
-fn risk_lines(risks: &[Risk]) -> Vec<String> {
+/// Risks as text. Adjacent ones share the line for their remedy.
+pub fn risk_lines(risks: &[Risk]) -> Vec<String> {
     let mut lines = Vec::new();
     for group in risks.chunk_by(|a, b| a.remedy == b.remedy) {
         lines.extend(group.iter().map(|it| format!("{:<8}  {}", it.severity.name(), it.message)));

@@ -95,3 +95,20 @@ fn histograms_and_databases_have_no_gaps() {
         assert!(samples.iter().any(|line| line == expected), "{expected}: {samples:#?}");
     }
 }
+
+#[test]
+fn each_witness_has_a_sample() {
+    let samples = samples(
+        "lossless:degraded\nlossless_witnesses:2\nlossless_witness0:ip=a,port=1,state=ok\n\
+         lossless_witness1:ip=b,port=2,state=replaced\nlossless_wait_ms:1500\n",
+    );
+    for expected in [
+        r#"holdfast_lossless_info{state="degraded"} 1"#,
+        "holdfast_lossless_witnesses 2",
+        r#"holdfast_lossless_witness_up{witness_ip="a",witness_port="1"} 1"#,
+        r#"holdfast_lossless_witness_up{witness_ip="b",witness_port="2"} 0"#,
+        "holdfast_lossless_wait_seconds 1.5",
+    ] {
+        assert!(samples.iter().any(|line| line == expected), "{expected}: {samples:#?}");
+    }
+}

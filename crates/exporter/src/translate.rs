@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 /// The prefixes of fields such as `db0:keys=1,expires=0`. For the table, that is the field `db`
 /// with the value `db0`, followed by the fields `db.keys` and `db.expires`. The flag says whether
 /// the name is a prefix and a number; otherwise the value omits the prefix.
-const RECORDS: [(&str, bool); 5] = [
+const RECORDS: [(&str, bool); 6] = [
     ("db", true),
     ("slave", true),
+    ("lossless_witness", true),
     ("cmdstat_", false),
     ("spike_", false),
     ("output_limit_", false),
@@ -195,7 +196,7 @@ fn pairs(text: &str) -> impl Iterator<Item = (&str, &str)> {
 fn number(value: &str) -> Option<f64> {
     match value {
         "ok" | "up" => Some(1.0),
-        "err" | "fail" | "down" => Some(0.0),
+        "err" | "fail" | "down" | "replaced" => Some(0.0),
         _ => value.parse().ok(),
     }
 }

@@ -3,6 +3,7 @@
 //! Redis's messages go to standard output. Additional hints about files damaged by an editor go to
 //! standard error.
 
+mod copy_id;
 mod kind;
 mod messages;
 mod part;

@@ -98,6 +98,8 @@ enum Tool {
     Dashboard(dashboard::Options),
     /// Report the risks of a deployment, with their remedies, and explain recent failovers
     Doctor(doctor::Options),
+    /// Enable, disable or show lossless mode, in which a failover loses no acknowledged write
+    Lossless(lossless_manager::Options),
     /// Report what would block a migration from a running Redis or Valkey server or cluster
     Preflight(preflight::Options),
     /// Install the binary, symlinks with Redis's and Valkey's names, and sample configuration files
@@ -167,6 +169,7 @@ fn run_tool(tool: Tool, args: &[String]) -> ExitCode {
         Tool::Check(options) => check::run(&options),
         Tool::Dashboard(options) => dashboard::run(&options).map(|()| true),
         Tool::Doctor(options) => doctor::run(&options),
+        Tool::Lossless(options) => lossless_manager::run(&options),
         Tool::Preflight(options) => preflight::run(&options),
         Tool::Proxy(options) => proxy::run(&options).map_err(Box::from),
         Tool::Example(options) => example::run(&options).map(|()| true),

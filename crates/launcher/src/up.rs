@@ -3,6 +3,7 @@
 
 mod access;
 mod data_dir;
+mod lossless;
 mod process;
 mod sentinel_group;
 
@@ -47,6 +48,9 @@ pub struct Options {
     /// Run one primary, two replicas and three Sentinels instead of a cluster
     #[arg(long)]
     sentinel: bool,
+    /// Lose no acknowledged write in a failover. It also sets appendfsync always
+    #[arg(long)]
+    lossless: bool,
     /// Number of primaries
     #[arg(long, default_value_t = 3, conflicts_with = "sentinel")]
     primaries: u16,
@@ -90,6 +94,9 @@ pub fn run(options: &Options) -> Result<(), String> {
         later.find(|word| !is_directive(word) && ConnectionOptions::is_option(word))
     {
         return Err(format!("put {option} before the server directives"));
+    }
+    if options.lossless && options.directives.first().is_some_and(|word| !word.starts_with('-')) {
+        return Err(String::from("--lossless takes no value"));
     }
     if options.sentinel {
         return sentinel_group::run(options);
@@ -260,6 +267,7 @@ impl Cluster {
                     (port + PROXY_PORT_OFFSET).to_string(),
                 ]);
             }
+            args.extend(lossless::directives(options).iter().map(|word| word.to_string()));
             args.extend(options.directives.iter().cloned());
             let mut process = Process::new("node", (port, dir), args, FIRST_PAUSE)?
                 .with_password(PASSWORD_DIRECTIVES, &cluster.access.connector);
@@ -313,7 +321,7 @@ impl Cluster {
             ));
         }
         self.unfinished = false;
-        Ok(())
+        lossless::enable(options, options.port, &self.access)
     }
 
     /// Discards the configuration of a partly created cluster so that the next start creates it
@@ -417,6 +425,7 @@ impl Cluster {
                 "Acknowledged writes are in the append-only files: you can kill any or all nodes."
             );
         }
+        lossless::show(self.nodes[0].port, &self.access);
         print_dashboard(dashboard);
         self.access.print_password_hint();
         println!("Ctrl-C stops all nodes.");

@@ -44,6 +44,10 @@ pub enum Code {
     SlotUnassigned,
     /// The key does not exist.
     NoSuchKey,
+    /// The server has no configuration file to rewrite.
+    NoConfigFile,
+    /// A witness of lossless mode has rejected the server's credentials.
+    WitnessAuth,
     /// The server is a Holdfast proxy, which does not forward the command.
     NotThroughProxy,
     /// Any other.
@@ -65,8 +69,8 @@ const CODES: [(&str, Code); 10] = [
 ];
 
 /// Errors that only their text identifies. Released servers send these texts: Redis all but the
-/// last, Holdfast's proxy the last.
-const TEXTS: [(&str, Code); 9] = [
+/// last two, which are Holdfast's.
+const TEXTS: [(&str, Code); 11] = [
     ("unknown command", Code::UnknownCommand),
     ("invalid password", Code::WrongPass),
     ("without any password configured", Code::NoPasswordSet),
@@ -75,6 +79,8 @@ const TEXTS: [(&str, Code); 9] = [
     ("Unknown node", Code::UnknownNode),
     ("already unassigned", Code::SlotUnassigned),
     ("no such key", Code::NoSuchKey),
+    ("running without a config file", Code::NoConfigFile),
+    ("set lossless-witness-password", Code::WitnessAuth),
     ("not possible through a proxy", Code::NotThroughProxy),
 ];
 

@@ -149,6 +149,7 @@ fn steps() -> Result<Vec<Step>> {
         Step::cargo("peers", 30, &["test", "--no-fail-fast", "--test", "peers"]),
         Step::cargo("runbooks", 30, &["test", "--test", "runbooks"]),
         secured_runbooks(),
+        lossless_runbooks(),
         conformance,
     ])
 }
@@ -163,6 +164,18 @@ fn secured_runbooks() -> Step {
         "scaling::a_shard_with_a_broken_replica_gives_slots_away",
         "replace_node::sentinel",
         "backup_restore::cluster",
+    ]);
+    step
+}
+
+/// A sample of the runbooks in lossless mode, also with TLS and ACL users: a restore under
+/// Sentinels, the loss of a cluster primary that is a witness, and the loss of all copies.
+fn lossless_runbooks() -> Step {
+    let mut step = Step::cargo("lossless runbooks", 15, &["test", "--test", "runbooks", "--"]);
+    step.command.env("RUNBOOK_LOSSLESS", "yes").env("RUNBOOK_SECURITY", "tls").args([
+        "backup_restore::sentinel",
+        "replace_node::cluster",
+        "cache_restart::standalone",
     ]);
     step
 }

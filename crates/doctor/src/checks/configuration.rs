@@ -32,7 +32,8 @@ const GOOD_BACKLOG_SECONDS: f64 = 60.0;
 
 /// All directives that the checks read.
 pub(crate) fn directives() -> Vec<&'static str> {
-    [&SECRETS[..], &PER_SHARD, &PER_CLUSTER, &[super::placement::NO_FAILOVER]].concat()
+    let others = [super::NO_FAILOVER, "lossless", "lossless-witnesses"];
+    [&SECRETS[..], &PER_SHARD, &PER_CLUSTER, &others].concat()
 }
 
 pub(super) fn check(report: &mut Report<'_>) {

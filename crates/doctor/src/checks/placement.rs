@@ -5,7 +5,7 @@ use crate::deployment::{Kind, Role, Shard};
 use crate::reading::Reading;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) const NO_FAILOVER: &str = "cluster-replica-no-failover";
+pub(crate) const NO_FAILOVER: &str = "cluster-replica-no-failover";
 
 pub(super) fn check(report: &mut Report<'_>) {
     let deployment = report.deployment;
@@ -58,11 +58,13 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
         let remedy = "Unless a failover is in progress, promote the server with the latest data.";
         return report.add("no-primary", Severity::Critical, message, remedy);
     }
+    let lossless = report.deployment.lossless(shard);
     let is_usable = |index: &usize| {
         let replica = &nodes[*index];
         // While the primary is down, so is every link.
         let is_linked = |reading: &Reading| reading.link() == Some("up") || primary.is_down();
         replica.role == Role::Replica
+            && lossless.as_ref().is_none_or(|it| report.deployment.is_in_sync(replica, it))
             && (replica.is_rejecting || replica.reading().is_some_and(is_linked))
     };
     let usable: Vec<usize> = shard.replicas.iter().copied().filter(is_usable).collect();

@@ -182,3 +182,48 @@ fn a_server_with_two_addresses_counts_once_and_a_cycle_is_one_shard() {
     let cycle = Fixture::default().server("a:1", Some("b:1")).server("b:1", Some("a:1"));
     expect(&cycle, "a:1", &["critical no-primary: Shard a:1 has no primary"]);
 }
+
+/// Puts the shard of `a:1` into lossless mode. `replica` is in sync if `state` is `ok`.
+fn lossless(fixture: Fixture, state: &str, replica: &str, witnesses: [&str; 3]) -> Fixture {
+    let is_ok = state == "ok";
+    let mut lines = format!("lossless:{state}\nlossless_reason:Why.\nlossless_copy:1f");
+    for (index, copy) in ["a:1", replica].iter().take(1 + usize::from(is_ok)).enumerate() {
+        lines += &format!("\nlossless_copy{index}:id=1,ip={}", copy.replace(':', ",port="));
+    }
+    for (index, witness) in witnesses.iter().enumerate() {
+        let witness = witness.replace(':', ",port=").replace(' ', ",state=");
+        lines += &format!("\nlossless_witness{index}:ip={witness},state=ok");
+    }
+    let with = |is_in_sync| format!("{lines}\nlossless_in_sync:{}", u8::from(is_in_sync));
+    fixture.info("a:1", &with(true)).info(replica, &with(is_ok))
+}
+
+#[test]
+fn the_state_and_the_witnesses_of_a_lossless_shard_are_checked() {
+    let all = ["a:9", "b:9", "c:9"];
+    let with = |state, witnesses| lossless(group(&all, 2), state, "b:1", witnesses);
+    expect(&with("ok", all), "a:9", &[]);
+    let expected = [
+        "critical lossless-state: Shard db is blocked: Why.",
+        "critical no-replica: Primary a:1 has no replica that is in sync.",
+        "warning lossless-replica: The in-sync set of shard db lacks b:1,",
+        "warning lossless-witness: Witness b:9 is down",
+        "warning lossless-witness: Witness c:9 has lost its file",
+    ];
+    expect(&with("blocked", ["a:9", "b:9 down", "c:9 replaced"]), "a:9", &expected);
+    let expected = ["critical lossless-witness: 2 of the 3 witnesses are on a,"];
+    expect(&with("ok", ["a:1", "a:9", "c:9"]), "a:9", &expected);
+    let lost = risks(&with("lost", all).down("a:1").assemble("a:9"));
+    assert!(lost.iter().any(|risk| risk.remedy.contains("LOSSLESS TAKEOVER")), "{lost:#?}");
+}
+
+#[test]
+fn servers_without_lossless_mode_void_the_guarantee() {
+    let witnesses = ["a:1", "b:1", "c:1"];
+    let expected = ["warning lossless-mode: Lossless mode is off on b:1, c:1,"];
+    expect(&lossless(good_cluster(), "ok", "b:2", witnesses), "a:1", &expected);
+    let mixed = lossless(group(&[], 0), "ok", "b:1", witnesses).server("c:1", Some("a:1"));
+    let expected = ["critical lossless-replica: Shard a:1 can lose writes in a failover to c:1,"];
+    expect(&mixed, "a:1", &expected);
+    expect(&mixed.info("c:1", "slave_priority:0"), "a:1", &[]);
+}

@@ -1,12 +1,13 @@
 //! Checks one file of an AOF in a single streaming pass, and truncates it on request.
 
 use super::messages::{hint, named, reason, why};
-use super::{Failure, Task, print_line};
+use super::{Failure, Task, copy_id, print_line};
 use crate::rdb;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use store::aof::check::{Checker, Reason, Stop};
 
 /// How much is read at a time, in bytes.
@@ -125,6 +126,7 @@ impl Part<'_> {
                 ),
             );
         }
+        self.delete_copy_id()?;
         match file.set_len(valid_len) {
             Ok(()) => Ok(Verdict::EndsAt(time)),
             Err(_) => about(failed, &format!(" to timestamp {time}")),
@@ -149,8 +151,13 @@ impl Part<'_> {
         if self.size(file)? != size {
             return Err(named("AOF ", self.name, " has changed: a server is writing to it"));
         }
+        self.delete_copy_id()?;
         file.set_len(valid_len).map_err(|_| named(failed, self.name, ""))?;
         Ok(Verdict::Shortened)
+    }
+
+    fn delete_copy_id(&self) -> Result<(), Failure> {
+        Ok(copy_id::delete_stored(Path::new(OsStr::from_bytes(self.path)))?)
     }
 }
 

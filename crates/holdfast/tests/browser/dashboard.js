@@ -23,6 +23,7 @@ withBrowser(chromium, async (browser) => {
     movesSlots,
     addsAndRemovesANode,
     rebalances,
+    showsLosslessMode,
   ];
   for (const check of checks) {
     // Each line restarts the timeout of dashboard.rs.
@@ -180,6 +181,19 @@ async function rebalances(page) {
   await confirmPlan(page, nodes[3], nodes[2]);
   await jobSucceeds(page);
   for (const index of [2, 3, 4]) await shows(legend(page, index), /5,46[12] slots/);
+}
+
+async function showsLosslessMode(page) {
+  const shard = page.locator("#lossless tbody", { has: page.getByText(nodes[5], { exact: true }) });
+  assert.ok(await page.locator("#lossless").isHidden());
+  await step("enable lossless mode");
+  await shows(page.locator("#lossless"), "on in 3 of 3 shards");
+  await shows(shard, "OK", nodes[2]);
+  await step("kill node 5");
+  await shows(shard, "Degraded");
+  await shard.locator(".status.warning", { hasText: nodes[5] }).waitFor();
+  await shard.locator(".reason").waitFor();
+  await saveScreenshots(page, "lossless");
 }
 
 async function showsALostConnection(page) {

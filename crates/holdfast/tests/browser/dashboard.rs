@@ -6,6 +6,7 @@
 use crate::applications::modules;
 use crate::support::admin::Nodes;
 use crate::support::dashboard::Page;
+use crate::support::lossless_tools::lossless;
 use std::process::Command;
 use testkit::client::Client;
 use testkit::peers::on_path;
@@ -45,6 +46,10 @@ fn the_dashboard_shows_failovers_and_runs_actions() {
         assert_eq!(nodes.keys(&[2, 3, 4]), KEYS + 1);
     });
     step(&mut browser, "wait for node 6", || wait_until_synced(&nodes, 6));
+    step(&mut browser, "enable lossless mode", || {
+        lossless("enable", nodes.port, (0, "Lossless mode is on."));
+    });
+    step(&mut browser, "kill node 5", || nodes.nodes[5].process.kill());
     step(&mut browser, "kill the dashboard", || dashboard.kill());
     assert!(browser.process.wait().success());
 }

@@ -4,7 +4,7 @@ use crate::support::check_aof::{Files, commands, ours, run};
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Write};
 use std::process::Stdio;
-use testkit::TestDir;
+use testkit::{TestDir, run_with_input};
 
 /// On these files Redis's tool crashes, or corrupts or rejects valid data.
 #[test]
@@ -51,4 +51,28 @@ fn an_aof_in_use_by_a_server_is_not_truncated() {
     child.stdin.take().expect("a pipe").write_all(b"y\n").expect("it reads");
     assert_eq!(child.wait().expect("it ends").code(), Some(1));
     assert_eq!(fs::read(&path).expect("a file"), b"*1\r\n$4\r\nPING\r\n");
+}
+
+#[test]
+fn a_truncation_deletes_the_lossless_copy_id() {
+    const STATE: &str = "record 1 2\ncopy 00ff synced\nforgotten 3\n";
+    let broken = [commands(&["SET a b", "#TS:2", "SET a c"]), b"*1\r\n$4\r\nPI".to_vec()].concat();
+    for (args, answer, is_truncated) in [
+        (&["--fix"][..], "y\n", true),
+        (&["--truncate-to-timestamp", "1"], "", true),
+        (&["--fix"], "n\n", false),
+        (&[], "", false),
+    ] {
+        let dir = TestDir::new();
+        fs::create_dir(dir.file("appendonlydir")).expect("a directory");
+        fs::write(dir.file("appendonlydir/a.aof"), &broken).expect("a file");
+        let names = ["lossless-6379.conf", "lossless-6380.conf", "witness-6379.conf"];
+        names.iter().for_each(|name| fs::write(dir.file(name), STATE).expect("a file"));
+        let mut command = ours();
+        command.args(args).arg("a.aof").current_dir(dir.file("appendonlydir"));
+        assert_eq!(run_with_input(&mut command, answer).status.success(), is_truncated, "{args:?}");
+        let expected = if is_truncated { "record 1 2\nforgotten 3\n" } else { STATE };
+        let found = names.map(|name| fs::read_to_string(dir.file(name)).expect("a file"));
+        assert_eq!(found, [expected, expected, STATE], "{args:?}");
+    }
 }

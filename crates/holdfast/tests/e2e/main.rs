@@ -31,6 +31,7 @@ mod install;
 mod introspection;
 mod large_values;
 mod local;
+mod lossless_tools;
 mod manual;
 mod many_clients;
 mod memory;

@@ -60,6 +60,13 @@ fn a_running_cluster_is_secured_and_restarts() {
 }
 
 #[test]
+fn lossless_mode_is_enabled_changed_and_disabled() {
+    let mut hosts = Hosts::new();
+    hosts.run_page("docs/deploy/cluster.md");
+    hosts.run_page("docs/deploy/lossless.md");
+}
+
+#[test]
 fn the_proxy_setup_works() {
     assert_eq!(run_page("docs/deploy/proxy.md"), 4);
 }

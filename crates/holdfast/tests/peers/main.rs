@@ -30,6 +30,7 @@ mod failover;
 mod file_compatibility;
 mod full_sync;
 mod introspection;
+mod lossless_tools;
 mod lua_programs;
 mod manual_failover;
 mod memory;

@@ -1,5 +1,6 @@
 //! The metrics and the files in examples/prometheus, with the real Prometheus.
 
+use crate::support::dashboard::local;
 use crate::support::metrics::{Monitored, get};
 use anyhow::ensure;
 use std::collections::BTreeSet;
@@ -41,13 +42,16 @@ fn every_alert_rule_passes_its_unit_test() {
     }
 }
 
-/// A primary, its replica, a cluster node, a Sentinel and a proxy.
+/// A lossless primary, its replica, a cluster node, a Sentinel and a proxy.
 fn processes() -> [Monitored; 5] {
     let primary = Monitored::with(&[]);
     let port = primary.server.port;
     let replica = Monitored::with(&["--replicaof", "127.0.0.1", &port.to_string()]);
     let node = Monitored::start(ServerOptions::new(Program::Holdfast).cluster_node(15_000));
     let sentinel = Monitored::sentinel(&primary.server, 1);
+    let witnesses = [&primary, &replica, &sentinel].map(|it| local(it.server.port)).join(" ");
+    let enable = ["CONFIG", "SET", "lossless-witnesses", &witnesses, "lossless", "yes"];
+    assert_eq!(primary.server.client().call(&enable), "+OK");
     let proxy = Monitored::run(|arguments| {
         Server::run(TestDir::new(), |dir, own| {
             let servers = format!("redis: true\n  servers:\n   - 127.0.0.1:{port}:1");

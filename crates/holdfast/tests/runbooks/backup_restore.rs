@@ -1,6 +1,6 @@
 //! BGSAVE on every primary, more writes, and then the documented restore of those files.
 
-use crate::harness::{Deployment, Topology, wait_for};
+use crate::harness::{Deployment, Topology, is_lossless, wait_for};
 use std::fs;
 
 fn back_up_and_restore(topology: Topology) {
@@ -14,13 +14,22 @@ fn back_up_and_restore(topology: Topology) {
     deployment.writer.wait_for_writes();
 
     deployment.writer.pause();
-    deployment.sentinels.iter_mut().for_each(|sentinel| sentinel.stop());
+    // In lossless mode, they are the witnesses.
+    if !is_lossless() {
+        deployment.sentinels.iter_mut().for_each(|sentinel| sentinel.stop());
+    }
     let allow_failover = |deployment: &Deployment, allowed: bool| {
-        let value = if allowed { "no" } else { "yes" };
-        let replicas = shards.iter().flat_map(|shard| &shard.replicas);
-        for replica in replicas.filter(|_| topology == Topology::Cluster) {
-            let node = &deployment.servers[*replica];
-            node.run(&format!("CONFIG SET cluster-replica-no-failover {value}"));
+        let (directive, value) = match topology {
+            Topology::Cluster => {
+                ("cluster-replica-no-failover", if allowed { "no" } else { "yes" })
+            }
+            Topology::Sentinel if is_lossless() => {
+                ("replica-priority", if allowed { "100" } else { "0" })
+            }
+            _ => return,
+        };
+        for replica in shards.iter().flat_map(|shard| &shard.replicas) {
+            deployment.servers[*replica].run(&format!("CONFIG SET {directive} {value}"));
         }
     };
     allow_failover(&deployment, false);
@@ -32,6 +41,9 @@ fn back_up_and_restore(topology: Topology) {
         fs::write(primary.server.dir.file("dump.rdb"), backup).expect("the backup");
     }
     shards.iter().for_each(|shard| deployment.servers[shard.primary].start());
+    if is_lossless() {
+        deployment.take_over(&shards);
+    }
     deployment.quiesce();
     allow_failover(&deployment, true);
     deployment.start_all(None);

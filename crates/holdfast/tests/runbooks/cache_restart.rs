@@ -1,6 +1,6 @@
 //! Servers without persistence are restarted: first one primary, then everything.
 
-use crate::harness::{Deployment, Topology, program};
+use crate::harness::{Deployment, Topology, is_lossless, program};
 use std::fs;
 use testkit::Program;
 
@@ -16,13 +16,18 @@ fn restart_cache(topology: Topology) {
     }
 
     let shards = deployment.stop_all();
-    if shards.iter().all(|now| now.primary != shard.primary) {
+    // In lossless mode, the restarted primary has been a replica in any case.
+    if is_lossless() || shards.iter().all(|now| now.primary != shard.primary) {
         // As in Redis, a promoted replica has the dump of its last full sync and would load it.
         let files =
             shards.iter().map(|it| deployment.servers[it.primary].server.dir.file("dump.rdb"));
         files.for_each(|file| drop(fs::remove_file(file)));
     }
     deployment.start_all(Some(shards[0].replicas[0]));
+    if is_lossless() {
+        // Every copy is lost, which only an operator may accept.
+        deployment.take_over(&shards);
+    }
     let gone = deployment.writer.split_off(0);
     deployment.has_dataset = false;
     deployment.verify();

@@ -1,6 +1,6 @@
 //! Everything is stopped, and one server does not start again until later.
 
-use crate::harness::{Deployment, Topology, wait_for};
+use crate::harness::{Deployment, Topology, is_lossless, wait_for};
 
 fn with_a_replica_missing(topology: Topology) {
     let mut deployment = Deployment::start(topology);
@@ -43,10 +43,10 @@ fn cluster_with_a_primary_missing() {
     deployment.start_all(Some(shard.primary));
     // A replica that has not seen its primary since it started does not take over by itself.
     let replica = &deployment.servers[shard.replicas[0]];
+    // In lossless mode, it has also left the in-sync set by stopping first.
+    let command = if is_lossless() { "LOSSLESS TAKEOVER" } else { "CLUSTER FAILOVER FORCE" };
     wait_for("the replica to take over", || {
-        replica
-            .check("role", "master")
-            .inspect_err(|_| drop(replica.text("CLUSTER FAILOVER FORCE")))
+        replica.check("role", "master").inspect_err(|_| drop(replica.text(command)))
     });
     deployment.verify();
     deployment.start_all(None);

@@ -4,6 +4,7 @@ mod cluster;
 mod connection;
 mod dataset;
 mod deployment;
+mod lossless;
 mod node;
 mod security;
 mod sentinel;
@@ -13,8 +14,10 @@ pub(crate) use cluster::Tool;
 pub(crate) use connection::{NEW_PASSWORD, PASSWORD, connect};
 pub(crate) use dataset::tag;
 pub(crate) use deployment::{Deployment, Topology};
+pub(crate) use lossless::is_lossless;
 pub(crate) use security::{SERVER_USERS, Security};
 
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use testkit::{Program, retry};
 
@@ -28,6 +31,16 @@ pub(crate) fn program() -> Program {
         Ok("redis") => Program::Redis,
         Ok(other) => panic!("RUNBOOK_SERVER is 'holdfast' or 'redis', not '{other}'"),
     }
+}
+
+/// Runs a tool with the connection options of the deployment. It must succeed.
+#[track_caller]
+fn run_tool(command: &mut Command) {
+    command.args(Security::selected().tool_args());
+    let output = command.stdin(Stdio::null()).output().expect("the tool runs");
+    let printed = [output.stdout, output.stderr].concat();
+    let tail = String::from_utf8_lossy(&printed[printed.len().saturating_sub(2000)..]);
+    assert!(output.status.success(), "{command:?}: {}\n{tail}", output.status);
 }
 
 /// Waits until `check` succeeds. Its last error explains a failure.

@@ -1,12 +1,19 @@
 //! A server is lost for good, and a new, empty one takes its place.
 
-use crate::harness::{Deployment, Tool, Topology};
+use crate::harness::{Deployment, Tool, Topology, is_lossless};
 
 #[test]
 fn standalone() {
     let mut deployment = Deployment::start(Topology::Standalone);
     deployment.servers[1].server.process.kill();
     deployment.add_server(&format!("replicaof 127.0.0.1 {}", deployment.servers[0].port));
+    if is_lossless() {
+        // The lost server was a witness. Afterwards, the shard survives the loss of another.
+        deployment.settle();
+        let witnesses: Vec<String> = deployment.running().map(|(_, node)| node.address()).collect();
+        deployment.enable_lossless(&["--witnesses", &witnesses.join(",")]);
+        deployment.servers[2].server.process.kill();
+    }
     deployment.verify();
 }
 
@@ -35,6 +42,10 @@ fn cluster() {
     deployment.settle();
     // The replacement joins while the lost node is still a member.
     deployment.add_node(Tool::native(), Some(shard.replicas[0]));
+    if is_lossless() {
+        // Unlike CLUSTER FORGET, it replaces the node as a witness.
+        Tool::Holdfast.run(&format!("del-node {} {lost}", deployment.entry_point()));
+    }
     for (_, node) in deployment.running() {
         // Gossip may have spread the ban already.
         let reply = node.text(&format!("CLUSTER FORGET {lost}")).expect("a reply");

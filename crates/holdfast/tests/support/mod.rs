@@ -12,6 +12,7 @@ pub(crate) mod dashboard;
 pub(crate) mod debug;
 pub(crate) mod failover;
 pub(crate) mod full_sync;
+pub(crate) mod lossless_tools;
 pub(crate) mod metrics;
 pub(crate) mod proxy;
 pub(crate) mod replication;

@@ -17,6 +17,13 @@ fn node_dirs(dir: &Path) -> Vec<(u16, PathBuf)> {
     found
 }
 
+/// Whether a server in the directory has been in lossless mode.
+pub(super) fn has_lossless_state(dir: &Path) -> bool {
+    node_dirs(dir)
+        .iter()
+        .any(|(port, folder)| folder.join(format!("lossless-{port}.conf")).exists())
+}
+
 /// Fails if nodes of a killed `up` are still running in the directory.
 pub(super) fn check_left_over(dir: &Path) -> Result<(), String> {
     let dirs: Vec<PathBuf> =

@@ -5,7 +5,7 @@
 
 use super::access::Access;
 use super::process::{self, Process};
-use super::{HOST, Options, PASSWORD_DIRECTIVES, START, data_dir};
+use super::{HOST, Options, PASSWORD_DIRECTIVES, START, data_dir, lossless};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
@@ -64,7 +64,7 @@ pub(super) fn run(options: &Options) -> Result<(), String> {
     check_ports(options.port)?;
     let mut group = Group::prepare(options, access)?;
     let stop = super::stop_at_signals()?;
-    let result = group.form(&stop).map(|()| {
+    let result = group.form(options, &stop).map(|()| {
         let dashboard = super::start_dashboard(options, &group.sentinels, &group.access);
         group.show(&dashboard);
         group.watch(!options.no_restart, &stop);
@@ -117,6 +117,7 @@ impl Group {
                 ("--enable-debug-command", "local"),
             ];
             let more = more.iter().flat_map(|(name, value)| [*name, *value]);
+            let more = more.chain(lossless::directives(options).iter().copied());
             let more = more.chain(options.directives.iter().map(String::as_str));
             let server =
                 node("server", (options, port, tls), data_dir::SERVER, more, SERVER_PAUSE)?;
@@ -156,13 +157,17 @@ impl Group {
     }
 
     /// Starts the servers, then the Sentinels, and waits until they know each other.
-    fn form(&mut self, stop: &AtomicBool) -> Result<(), String> {
+    fn form(&mut self, options: &Options, stop: &AtomicBool) -> Result<(), String> {
         println!("Starting a primary and its replicas...");
         start(&mut self.servers)?;
-        self.wait(stop, "the replicas have not synchronized", Group::is_linked)?;
+        // A lossless primary accepts replicas only once it has reached its witnesses.
+        if !data_dir::has_lossless_state(&options.dir) {
+            self.wait(stop, "the replicas have not synchronized", Group::is_linked)?;
+        }
         println!("Starting the Sentinels...");
         start(&mut self.sentinels)?;
-        self.wait(stop, "the Sentinels do not agree", Group::is_monitored)
+        self.wait(stop, "the Sentinels do not agree", Group::is_monitored)?;
+        lossless::enable(options, self.sentinels[0].port, &self.access)
     }
 
     fn wait(
@@ -270,6 +275,7 @@ impl Group {
         let check = self.access.command_with_password("holdfast check");
         println!("Check for lost writes:  {check} --sentinel {}", all.join(","));
         println!();
+        lossless::show(self.servers[0].port, &self.access);
         super::print_dashboard(dashboard);
         self.access.print_password_hint();
         println!("Killed processes are restarted. Ctrl-C stops all.");

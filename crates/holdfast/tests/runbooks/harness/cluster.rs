@@ -4,9 +4,9 @@ use super::connection::field;
 use super::dataset::SLOTS;
 use super::deployment::{Deployment, Shard};
 use super::node::Node;
-use super::{Security, program, wait_for};
+use super::{is_lossless, program, run_tool, wait_for};
 use anyhow::{Context, Result, ensure};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use testkit::{Program, holdfast};
 
 const ENABLED: &str = "cluster-enabled yes";
@@ -32,13 +32,7 @@ impl Tool {
             Tool::Holdfast => (holdfast(), "cluster"),
             Tool::RedisCli => ("redis-cli", "--cluster"),
         };
-        let mut command = Command::new(path);
-        command.arg(first).args(line.split(' ')).arg("--cluster-yes");
-        command.args(Security::selected().tool_args());
-        let output = command.stdin(Stdio::null()).output().expect("the tool runs");
-        let printed = [output.stdout, output.stderr].concat();
-        let tail = String::from_utf8_lossy(&printed[printed.len().saturating_sub(2000)..]);
-        assert!(output.status.success(), "{self:?} {line}: {}\n{tail}", output.status);
+        run_tool(Command::new(path).arg(first).args(line.split(' ')).arg("--cluster-yes"));
     }
 }
 
@@ -47,7 +41,8 @@ pub(super) fn create(directives: &str) -> Vec<Node> {
     let nodes: Vec<Node> =
         (0..6).map(|_| Node::server(&format!("{ENABLED}\n{directives}"))).collect();
     let addresses: Vec<String> = nodes.iter().map(Node::address).collect();
-    Tool::native().run(&format!("create {} --cluster-replicas 1", addresses.join(" ")));
+    let lossless = if is_lossless() { " --cluster-lossless" } else { "" };
+    Tool::native().run(&format!("create {} --cluster-replicas 1{lossless}", addresses.join(" ")));
     nodes
 }
 
@@ -98,7 +93,12 @@ impl Deployment {
 
     /// Starts a node and adds it as an empty primary, or as a replica of `primary`; its index.
     pub(crate) fn add_node(&mut self, tool: Tool, primary: Option<usize>) -> usize {
-        let new = self.add_server(ENABLED);
+        let new = match tool {
+            Tool::RedisCli if is_lossless() => {
+                self.add_server(&format!("{ENABLED}\n{}", self.lossless_directives()))
+            }
+            _ => self.add_server(ENABLED),
+        };
         let role =
             primary.map(|of| format!(" --cluster-slave --cluster-master-id {}", self.node_id(of)));
         let (address, role) = (self.servers[new].address(), role.unwrap_or_default());

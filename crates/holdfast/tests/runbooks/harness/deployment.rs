@@ -4,7 +4,7 @@ use super::connection::{connect, field};
 use super::dataset::{self, SLOTS};
 use super::node::Node;
 use super::writer::Writer;
-use super::{cluster, sentinel, wait_for};
+use super::{cluster, is_lossless, lossless, sentinel, wait_for};
 use anyhow::{Context, Result, ensure};
 use testkit::client::show;
 use testkit::connection::Connection;
@@ -46,6 +46,7 @@ impl Deployment {
         let servers = match topology {
             Topology::Cluster => cluster::create(server),
             _ => {
+                let server = &with_credentials(topology, server);
                 let primary = Node::server(server);
                 let replica = format!("{server}\nreplicaof {host} {}", primary.port);
                 vec![primary, Node::server(&replica), Node::server(&replica)]
@@ -62,6 +63,10 @@ impl Deployment {
         };
         let writer = Writer::start(topology, seeds.iter().map(|node| node.port).collect());
         let deployment = Deployment { topology, writer, servers, sentinels, has_dataset: true };
+        if is_lossless() && topology != Topology::Cluster {
+            wait_for("the deployment to form", || deployment.agreed_shards());
+            deployment.enable_lossless(&[]);
+        }
         for shard in deployment.settle() {
             let mut connection = deployment.connect(shard.primary);
             dataset::populate(&mut connection, &shard.slots);
@@ -83,16 +88,25 @@ impl Deployment {
     #[track_caller]
     pub(crate) fn settle(&self) -> Vec<Shard> {
         wait_for("the deployment to settle", || {
-            let shards = self.shards()?;
-            match self.topology {
-                Topology::Cluster => cluster::check(self, &shards)?,
-                _ => ensure!(shards.len() == 1, "there are {} primaries", shards.len()),
-            }
-            if self.topology == Topology::Sentinel {
-                sentinel::check(self, &shards[0])?;
+            let shards = self.agreed_shards()?;
+            if is_lossless() {
+                lossless::check(self, &shards)?;
             }
             Ok(shards)
         })
+    }
+
+    /// The shards, if all running processes agree on them.
+    fn agreed_shards(&self) -> Result<Vec<Shard>> {
+        let shards = self.shards()?;
+        match self.topology {
+            Topology::Cluster => cluster::check(self, &shards)?,
+            _ => ensure!(shards.len() == 1, "there are {} primaries", shards.len()),
+        }
+        if self.topology == Topology::Sentinel {
+            sentinel::check(self, &shards[0])?;
+        }
+        Ok(shards)
     }
 
     /// The shards, if every replica is in sync with a running primary.
@@ -207,8 +221,18 @@ impl Deployment {
 
     /// Starts a further server; its index.
     pub(crate) fn add_server(&mut self, directives: &str) -> usize {
-        self.servers.push(Node::server(directives));
+        self.servers.push(Node::server(&with_credentials(self.topology, directives)));
         self.servers.len() - 1
+    }
+}
+
+/// Adds to a server's directives what it needs to authenticate to its witnesses.
+fn with_credentials(topology: Topology, directives: &str) -> String {
+    match topology {
+        Topology::Sentinel if is_lossless() => {
+            format!("{directives}\n{}", lossless::sentinel_credentials())
+        }
+        _ => directives.into(),
     }
 }
 

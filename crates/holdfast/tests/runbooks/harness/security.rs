@@ -19,8 +19,9 @@ pub(crate) const SERVER_USERS: [(&str, &str); 4] = [
 ];
 
 /// The users of a Sentinel, with their rules.
-const SENTINEL_USERS: [(&str, &str); 3] = [
+const SENTINEL_USERS: [(&str, &str); 4] = [
     ADMIN,
+    ("witness", "+replconf"),
     ("app", "+sentinel|get-master-addr-by-name"),
     ("peer", "&__sentinel__:hello +ping +publish +client|setname +sentinel|is-master-down-by-addr"),
 ];

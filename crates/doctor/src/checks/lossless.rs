@@ -1,0 +1,127 @@
+//! Whether the shards in lossless mode serve, keep their guarantee, and survive the loss of a host.
+
+use super::{Report, Severity};
+use crate::deployment::Shard;
+use crate::lossless::{State, Status};
+use crate::units::name;
+use std::collections::BTreeSet;
+use tool_client::Address;
+
+const CHANGE_WITNESSES: &str = "holdfast lossless enable --witnesses";
+const UPGRADE: &str = "Replace that replica with this version of Holdfast, or set replica-priority \
+                       0 on it (in a cluster, cluster-replica-no-failover yes).";
+
+pub(super) fn check(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    let status = |shard| Some((shard, deployment.lossless(shard)?));
+    let shards: Vec<(&Shard, Status)> = deployment.serving().filter_map(status).collect();
+    if shards.is_empty() {
+        return;
+    }
+    for (shard, status) in &shards {
+        state(report, shard, status);
+        replicas(report, shard, status);
+    }
+    modes(report);
+    failed_witnesses(report, &shards);
+    let sets: BTreeSet<_> = shards.iter().map(|(_, status)| status.witness_addresses()).collect();
+    sets.iter().for_each(|witnesses| witness_hosts(report, witnesses));
+}
+
+fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
+    let (severity, remedy) = match status.state {
+        State::Off | State::Ok => return,
+        State::Degraded => (Severity::Warning, "Restore a replica, or add one."),
+        State::Blocked => (Severity::Critical, "Restore the unreachable witnesses or replicas."),
+        State::Lost => (
+            Severity::Critical,
+            "Start a server of the in-sync set. If all are lost, send LOSSLESS TAKEOVER to the \
+             server with the best data.",
+        ),
+        State::Unguarded => (Severity::Critical, UPGRADE),
+    };
+    let reason = status.reason.as_deref().map(|it| format!(": {}", it.trim_end_matches('.')));
+    let (state, reason) = (status.state.name(), reason.unwrap_or_default());
+    let message = format!("Shard {} is {state}{reason}.", shard.name);
+    report.add("lossless-state", severity, message, remedy);
+}
+
+fn replicas(report: &mut Report<'_>, shard: &Shard, status: &Status) {
+    let deployment = report.deployment;
+    // Other checks report the replicas that are unreachable or disconnected.
+    let mut behind = deployment.out_of_sync(shard, status);
+    behind.retain(|it| deployment.nodes[*it].reading().is_some_and(|it| it.link() != Some("down")));
+    if !behind.is_empty() {
+        let message = format!(
+            "The in-sync set of shard {} lacks {}, which cannot be promoted.",
+            shard.name,
+            report.names(&behind)
+        );
+        let remedy = "A replica joins once it has caught up. Check its link, CPU and disk.";
+        report.add("lossless-replica", Severity::Warning, message, remedy);
+    }
+    let candidates = deployment.asynchronous_candidates(shard);
+    if !candidates.is_empty() {
+        let message = format!(
+            "Shard {} can lose writes in a failover to {}, which has no lossless mode.",
+            shard.name,
+            report.names(&candidates)
+        );
+        report.add("lossless-replica", Severity::Critical, message, UPGRADE);
+    }
+}
+
+/// Keys that move to an asynchronous shard lose the guarantee, so one without slots counts too.
+fn modes(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    if deployment.kind != crate::Kind::Cluster {
+        return;
+    }
+    let is_off = |shard: &&Shard| {
+        deployment.nodes[shard.primary].reading().is_some_and(|reading| {
+            match deployment.has_keyspace(shard) {
+                true => deployment.lossless(shard).is_none(),
+                false => !reading.config.0.is_empty() && reading.lossless_directive().is_none(),
+            }
+        })
+    };
+    let off: Vec<usize> = deployment.shards.iter().filter(is_off).map(|it| it.primary).collect();
+    if !off.is_empty() {
+        let message =
+            format!("Lossless mode is off on {}, but on in other shards.", report.names(&off));
+        let remedy = "Run holdfast lossless enable, or disable.";
+        report.add("lossless-mode", Severity::Warning, message, remedy);
+    }
+}
+
+fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
+    let witnesses = shards.iter().flat_map(|(_, status)| &status.witnesses);
+    let failed: BTreeSet<_> =
+        witnesses.filter(|it| !it.is_ok()).map(|it| (&it.address, it.state.as_str())).collect();
+    for (address, state) in failed {
+        let (problem, remedy) = match state {
+            "replaced" => (
+                "has lost its file, and does not count yet",
+                String::from("The primary adds it again once the other witnesses are reachable."),
+            ),
+            _ => (
+                "is down, or rejects the servers' credentials",
+                format!("Restart it, or replace it with {CHANGE_WITNESSES}."),
+            ),
+        };
+        let message = format!("Witness {} {problem}.", name(address));
+        report.add("lossless-witness", Severity::Warning, message, &remedy);
+    }
+}
+
+fn witness_hosts(report: &mut Report<'_>, witnesses: &[Address]) {
+    let Some((host, count)) = report.deployment.witness_majority_host(witnesses) else { return };
+    let message = format!(
+        "{count} of the {} witnesses are on {host}, so its loss stops their shards.",
+        witnesses.len()
+    );
+    // A deployment on one host is for trying things out.
+    let is_spread = report.deployment.nodes.iter().any(|node| node.host != host);
+    let remedy = format!("Name witnesses on different hosts with {CHANGE_WITNESSES}.");
+    report.add("lossless-witness", Severity::critical_if(is_spread), message, &remedy);
+}

@@ -1,0 +1,137 @@
+//! `holdfast lossless`, and lossless mode in `cluster`, `up` and `doctor`.
+
+use crate::support::admin::Nodes;
+use crate::support::cluster::{NODES, Up, cli};
+use crate::support::dashboard::{column, doctor, local};
+use crate::support::lossless_tools::{lossless, primary, replica};
+use rustix::process::{Signal, kill_process};
+use serde_json::{Value, json};
+use std::fs;
+use testkit::client::Client;
+use testkit::{Program, Server, ServerOptions, TestDir, ports, until};
+
+const ON: (i32, &str) = (0, "Lossless mode is on.");
+
+/// The lossless mode of each shard with keys.
+fn shards(port: u16) -> Vec<Value> {
+    let report: Value = serde_json::from_str(&lossless("status --json", port, (0, ""))).unwrap();
+    report["shards"].as_array().unwrap().iter().map(|shard| shard["lossless"].clone()).collect()
+}
+
+fn is_saved(server: &Server, line: &str) -> bool {
+    fs::read_to_string(server.config_file()).unwrap().lines().any(|other| other == line)
+}
+
+#[test]
+fn a_primary_and_its_replica_are_enabled_changed_and_disabled() {
+    let primary = primary();
+    let mut replica = replica(Program::Holdfast, &primary);
+    let (third, fourth) = (Server::start(), Server::start());
+    let (port, pair) = (primary.port, [primary.port, replica.port].map(local));
+    let enable = |last| format!("enable --witnesses {},{}", pair.join(","), local(last));
+    lossless("enable", port, (1, "Name three with --witnesses."));
+    let closed = ports::reserve();
+    lossless(&enable(closed), port, (1, &local(closed)));
+    lossless("status", port, (0, "Lossless mode is off."));
+
+    lossless(&enable(third.port), replica.port, (0, "3 of the 3 witnesses are on 127.0.0.1"));
+    assert_eq!(shards(port)[0]["in_sync"], json!(pair));
+    assert!(is_saved(&primary, "lossless yes") && is_saved(&replica, "lossless yes"));
+    assert!(!lossless("enable", port, ON).contains("Setting"));
+    lossless(&enable(fourth.port), port, ON);
+    assert_eq!(column(&shards(port)[0]["witnesses"], "address")[2], local(fourth.port));
+
+    replica.process.kill();
+    until("the replica and its witness are missed", || {
+        let (_, report) = doctor(port, &[]);
+        let messages = column(&report["risks"], "message").join("\n");
+        let witness = format!("Witness {} is down", pair[1]);
+        (messages.contains("is degraded") && messages.contains(&witness)).then_some(())
+    });
+    replica.restart();
+    until("it connects", || (replica.client().info("master_link_status") == "up").then_some(()));
+    for _ in 0..2 {
+        lossless("disable", port, (0, "Lossless mode is off."));
+    }
+    assert_eq!(replica.client().info("lossless"), "off");
+    assert!(!is_saved(&primary, "lossless yes") && !is_saved(&replica, "lossless yes"));
+}
+
+#[test]
+fn sentinels_with_a_password_of_their_own_become_the_witnesses() {
+    let (server, other) = (primary(), Server::start());
+    let _replica = replica(Program::Holdfast, &server);
+    let monitor = |name, port| format!("sentinel monitor {name} 127.0.0.1 {port} 2\n");
+    let config = monitor("db", server.port) + &monitor("other", other.port) + "requirepass own";
+    let sentinels =
+        [(); 3].map(|()| ServerOptions::new(Program::Holdfast).sentinel(&config).start());
+    let port = sentinels[0].port;
+    until("they know each other", || {
+        let (_, report) = doctor(port, &["--sentinel-pass", "own"]);
+        (column(&report["nodes"], "server").len() == 6).then_some(())
+    });
+    lossless("enable --sentinel-pass own", port, (1, "Choose one with --master."));
+    let enable = "enable --sentinel-pass own --master db";
+    lossless(enable, port, (1, "--witness-pass"));
+    let printed = lossless(&format!("{enable} --witness-pass own"), port, ON);
+    assert!(sentinels.iter().all(|it| printed.contains(&local(it.port))), "{printed}");
+    assert_eq!([&server, &other].map(|it| it.client().info("lossless")), ["ok", "off"]);
+}
+
+#[test]
+fn a_cluster_stays_lossless_while_nodes_come_and_go() {
+    let nodes = Nodes::start(Program::Holdfast, 5);
+    let (seed, first) = (nodes.at(0), [0, 1, 2].map(|it| nodes.at(it)).join(" "));
+    nodes.expect(0, &format!("create --yes --lossless {first}"), "All 16384 slots covered");
+    nodes.fill(200);
+    nodes.expect(0, &format!("add-node {} {seed}", nodes.at(3)), "Enabling lossless mode");
+    let reshard = |count| {
+        format!("reshard {seed} --from {} --to {} --slots {count} --yes", nodes.id(0), nodes.id(3))
+    };
+    assert_eq!(nodes.query(3, "CONFIG SET lossless no"), "+OK");
+    nodes.expect(1, &reshard(20), "is in lossless mode, but the target");
+    lossless("enable", nodes.port, ON);
+    nodes.expect(0, &reshard(20), "Moving slot 19");
+
+    let add = format!("add-node {} {seed} --master-id {}", nodes.at(4), nodes.id(3));
+    nodes.expect(0, &add, "New node added correctly");
+    let witnesses = [0, 1, 4].map(|it| nodes.at(it)).join(",");
+    lossless(&format!("enable --witnesses {witnesses}"), nodes.port, ON);
+    let remove = format!("del-node {seed} {}", nodes.id(4));
+    let replacing = format!("Replacing the witness {} with {}", nodes.at(4), nodes.at(2));
+    nodes.expect(0, &format!("{remove} --dry-run"), &replacing);
+    assert_eq!(column(&shards(nodes.port)[0]["witnesses"], "address")[2], nodes.at(4));
+    nodes.expect(0, &remove, &replacing);
+    let found: Vec<String> =
+        shards(nodes.port).iter().map(|it| column(&it["witnesses"], "address").join(" ")).collect();
+    assert_eq!(found, [(); 4].map(|()| first.clone()));
+    assert_eq!(Client::connect(nodes.port + 4).info("lossless"), "off");
+    assert_eq!(nodes.keys(&[0, 1, 2, 3]), 200);
+}
+
+#[test]
+fn a_cluster_of_up_survives_the_death_of_all_nodes() {
+    let up = Up::with(&["--lossless"]);
+    assert!(up.process.log().contains("Lossless mode is on"), "{}", up.process.log());
+    assert!(shards(up.port).iter().all(|shard| shard["state"] == "ok"));
+    assert_eq!(up.query(0, &["-c", "set", "key", "kept"]), "OK\n");
+    let pids: Vec<_> = (0..NODES).map(|node| up.pid(node)).collect();
+    pids.iter().for_each(|pid| kill_process(*pid, Signal::KILL).unwrap());
+    up.wait("new processes serve the key", |up| {
+        (0..NODES).all(|node| !pids.contains(&up.pid(node)))
+            && up.query(0, &["-c", "get", "key"]) == "kept\n"
+    });
+}
+
+#[test]
+fn a_sentinel_group_of_up_keeps_the_mode_in_its_directory() {
+    let port = ports::reserve_range(10);
+    let mut up = Up::spawn(TestDir::new(), port, &["--sentinel", "--lossless"]).ready();
+    assert_eq!(cli(port, &["set", "key", "kept"]), "OK\n");
+    up.process.signal(Signal::TERM);
+    assert!(up.process.wait().success());
+    let up = Up::spawn(up.dir, port, &["--sentinel"]).ready();
+    let witnesses = format!("with the witnesses {}", local(port + 20_000));
+    assert!(up.process.log().contains(&witnesses), "{}", up.process.log());
+    assert_eq!(cli(port, &["get", "key"]), "kept\n");
+}
