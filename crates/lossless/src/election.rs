@@ -141,8 +141,8 @@ impl Election {
             Stage::Read(shard) => is_due(REPEAT).then_some(Request::Get(*shard)),
             Stage::Promise(shard, term) => {
                 let answer = view.answer.as_ref().filter(|it| it.promise == Some(*term));
-                let is_due =
-                    answer.is_none_or(|it| it.reply.lease_left > Span(0) && is_due(LEASE_POLL));
+                let is_over = answer.is_some_and(|it| it.reply.lease_left == Span(0));
+                let is_due = !is_over && is_due(LEASE_POLL);
                 is_due.then_some(Request::Promise(*shard, *term))
             }
             Stage::Store(record) => {

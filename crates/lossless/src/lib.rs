@@ -17,6 +17,8 @@
 mod address;
 mod election;
 mod facts;
+#[cfg(test)]
+mod fixtures;
 mod id;
 mod links;
 mod local_copy;

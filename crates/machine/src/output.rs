@@ -139,8 +139,10 @@ impl Output {
 
     /// Whether output waits for an [`OutputBarrier::Committed`] above `committed`.
     pub(crate) fn awaits_commit(&self, committed: u64) -> bool {
-        let is_closed = |segment: &Segment| matches!(segment, Segment::Gate(OutputBarrier::Committed(number)) if *number > committed);
-        self.segments.iter().any(is_closed)
+        self.segments.iter().any(|segment| match segment {
+            Segment::Gate(OutputBarrier::Committed(number)) => *number > committed,
+            _ => false,
+        })
     }
 
     fn close_tail(&mut self) {

@@ -132,13 +132,19 @@ pub struct Link {
     progress: TransferProgress,
     /// The snapshot comes from a Holdfast primary.
     holdfast: bool,
-    /// The retry delay after declining a full resync.
-    decline_delay: Span,
-    /// The retry delay after a failure.
-    retry_delay: Span,
+    delays: RetryDelays,
     /// The primary has answered `-LOADING` since it last refused a connection.
     loading: bool,
     shard: ShardReport,
+}
+
+/// The delays before the next attempt.
+#[derive(Debug)]
+struct RetryDelays {
+    /// After declining a full resync.
+    declined: Span,
+    /// After a failure.
+    failed: Span,
 }
 
 #[derive(Debug)]
@@ -199,8 +205,7 @@ impl Link {
             has_synced: false,
             progress: TransferProgress::default(),
             holdfast: false,
-            decline_delay: RETRY,
-            retry_delay: RETRY,
+            delays: RetryDelays { declined: RETRY, failed: RETRY },
             loading: false,
             shard: ShardReport::default(),
         }
@@ -411,8 +416,8 @@ impl Link {
     /// Like [`Link::drop_link`], after declining a full resync. Backs off exponentially, because a
     /// retry is unlikely to differ and each one is costly for the primary.
     pub fn decline(&mut self, now: Instant, out: &mut Out) {
-        self.drop_for(self.decline_delay, now, out);
-        self.decline_delay = Span(self.decline_delay.0 * 2).min(MAX_DECLINE_DELAY);
+        self.drop_for(self.delays.declined, now, out);
+        self.delays.declined = Span(self.delays.declined.0 * 2).min(MAX_DECLINE_DELAY);
     }
 
     /// As [`Link::drop_link`], with the next attempt after `pause`.
@@ -423,13 +428,13 @@ impl Link {
 
     fn schedule_retry(&mut self, now: Instant) {
         self.down_since.get_or_insert(now);
-        self.state = State::Backoff { until: now + self.retry_delay };
-        self.retry_delay = Span(self.retry_delay.0 * 2).min(RETRY);
+        self.state = State::Backoff { until: now + self.delays.failed };
+        self.delays.failed = Span(self.delays.failed.0 * 2).min(RETRY);
     }
 
     /// Retries immediately and resets the backoff, in case that attempt is slightly too early.
     pub fn retry_now(&mut self, now: Instant) {
-        self.retry_delay = FIRST_RETRY;
+        self.delays.failed = FIRST_RETRY;
         if let State::Backoff { until } = &mut self.state {
             *until = now;
         }
@@ -451,8 +456,8 @@ impl Link {
         self.down_since = None;
         self.has_synced = true;
         self.loading = false;
-        self.decline_delay = RETRY;
-        self.retry_delay = FIRST_RETRY;
+        self.delays.declined = RETRY;
+        self.delays.failed = FIRST_RETRY;
         self.owed = PendingFack::default();
         self.state = State::Streaming(conn);
     }
@@ -637,7 +642,7 @@ impl Link {
                 // A restarted primary may have waited only for this handshake, and holds back its
                 // writes until a replica has reconnected.
                 if line.starts_with(b"-LOADING") && !core::mem::replace(&mut self.loading, true) {
-                    self.retry_delay = FIRST_RETRY;
+                    self.delays.failed = FIRST_RETRY;
                 }
                 let primary = line.starts_with(b"-ERR PSYNC FAILOVER can't be sent to a master");
                 self.refused("Master is currently unable to PSYNC", line, now, out);

@@ -466,7 +466,7 @@ impl Sentinel {
         // Remember which servers had keys: they may become unreachable before their next INFO.
         let filled = group.replicas.values().chain([&group.primary]);
         let filled: Vec<Address> = filled
-            .filter(|server| server.info.has_keys)
+            .filter(|server| server.info.dataset.has_keys)
             .map(|server| server.address.clone())
             .collect();
         self.forget_servers(group, out);
@@ -478,7 +478,8 @@ impl Sentinel {
             }
         }
         for server in group.replicas.values_mut().chain([&mut group.primary]) {
-            server.info.has_keys = filled.iter().any(|address| address.is_same(&server.address));
+            server.info.dataset.has_keys =
+                filled.iter().any(|address| address.is_same(&server.address));
         }
         self.state.save();
     }

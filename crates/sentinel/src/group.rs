@@ -295,9 +295,9 @@ impl Group {
     pub(crate) fn is_emptied(&self, info: &ServerInfo) -> bool {
         let strayed = info.role == Some(Role::Primary);
         // Writes that it has accepted since do not justify discarding the others' data.
-        let emptied = (info.never_synced || strayed) && !info.has_keys
+        let emptied = (info.never_synced || strayed) && !info.dataset.has_keys
             || strayed && info.dataset.previous.is_none();
-        emptied && self.servers().any(|server| server.info.has_keys)
+        emptied && self.servers().any(|server| server.info.dataset.has_keys)
     }
 
     /// Whether this is the promoted replica of a failover that has not ended yet.
@@ -335,7 +335,7 @@ mod tests {
         let back = ServerInfo { role: Some(Role::Primary), ..ServerInfo::default() };
         assert!(!group.is_emptied(&started) && !group.is_emptied(&back));
         let other = word.and_then(|word| group.replicas.get_mut(&word)).expect("a replica");
-        other.info.has_keys = true;
+        other.info.dataset.has_keys = true;
         assert!(group.is_emptied(&started) && group.is_emptied(&back));
         // Who has had a link has what its primary had, or what its file has.
         assert!(!group.is_emptied(&ServerInfo::default()));

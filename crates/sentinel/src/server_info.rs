@@ -22,8 +22,6 @@ pub(crate) struct ServerInfo {
     pub(crate) refuses: bool,
     /// It has failed to apply a command of the replication stream.
     pub(crate) diverged: bool,
-    /// It has keys.
-    pub(crate) has_keys: bool,
     pub(crate) dataset: Dataset,
     /// Of a primary: it is running FAILOVER.
     pub(crate) failing_over: bool,
@@ -57,6 +55,8 @@ pub(crate) struct Dataset {
     pub(crate) previous: Option<(String, u64)>,
     /// In all databases.
     pub(crate) keys: u64,
+    /// It has keys, or had some before a failover.
+    pub(crate) has_keys: bool,
     pub(crate) loading: bool,
     /// `startup_recovery` is reported and has not failed: a replica that refuses this data is out
     /// of date, or is about to be copied from.
@@ -75,7 +75,6 @@ impl Default for ServerInfo {
             never_synced: false,
             refuses: false,
             diverged: false,
-            has_keys: false,
             dataset: Dataset::default(),
             failing_over: false,
             priority: 100,
@@ -131,7 +130,7 @@ pub(crate) fn read(text: &str) -> ServerInfo {
             _ if name.starts_with("db") && value.starts_with("keys=") => {
                 let keys = value.split(['=', ',']).nth(1).and_then(|keys| keys.parse().ok());
                 report.dataset.keys = report.dataset.keys.saturating_add(keys.unwrap_or(0));
-                report.has_keys = true;
+                report.dataset.has_keys = true;
             }
             _ if name.strip_prefix("slave").is_some_and(|n| n.parse::<u32>().is_ok()) => {
                 report.replicas.extend(replica(value));
@@ -181,7 +180,7 @@ mod tests {
         assert_eq!(report.primary, Some(Address::new("db", 7000)));
         assert_eq!((report.link_up, report.link_down), (false, Span::secs(3)));
         assert_eq!((report.offset, report.priority, report.announced), (77, 9, false));
-        assert!(report.has_keys);
+        assert!(report.dataset.has_keys);
         let fresh = read("role:slave\r\nmaster_link_down_since_seconds:-1\r\n");
         assert_eq!((fresh.link_down, fresh.has_keys), (Span(0), false));
         for (up, unlinked) in [(8, true), (9, true), (10, false)] {

@@ -55,7 +55,7 @@ impl Node {
             );
             return reply.simple("OK Already connected to specified master");
         }
-        if self.is_acting_primary() && self.lossless.tenure().is_some() && !self.is_sole_and_empty()
+        if self.is_acting_primary() && self.lossless.tenure().is_some() && !self.may_abandon_shard()
         {
             let result = self.fail_over_to(&target, cx);
             let mut reply = Reply::new(cx.buffer, session.protocol);

@@ -65,7 +65,7 @@ impl Node {
     pub(crate) fn start_lossless(&mut self, now: Now, out: &mut Out) {
         let start = self.recovery.startup_data();
         let is_complete = self.statistics.unexpected == 0;
-        // The restart record lags behind a rewrite of the AOF, and the state file behind a failover.
+        // The restart record lags behind an AOF rewrite, and the state file behind a failover.
         let loaded_id = self.stream.restored_position().map(|(id, _)| id);
         let is_own = self.recovery.is_unchanged()
             || loaded_id.is_some_and(|id| self.lossless.was_stored_with(id));

@@ -141,10 +141,10 @@ impl Node {
         let is_deposed = was_primary && self.lossless.is_enrolled() && !self.lossless.is_serving();
         let has_stale_data =
             is_deposed && !self.failover.is_on() || self.lossless.upstream().has_stale_data;
-        // A primary leaves for another shard only when it has no slots, or no keys and no replicas.
+        // In a cluster, a primary leaves for another shard when it has no slots left.
         let is_leaving = self.lossless.tenure().is_some_and(|tenure| match node_id {
             Some(id) => !tenure.record().names(id),
-            None => was_primary && !self.failover.is_on() && self.is_sole_and_empty(),
+            None => was_primary && !self.failover.is_on() && self.may_abandon_shard(),
         });
         match self.lossless.tenure_mut().filter(|_| is_leaving) {
             Some(tenure) => tenure.disable(),
@@ -155,10 +155,12 @@ impl Node {
             Upstream { name, has_stale_data, is_leaving, ..Upstream::default() };
     }
 
-    /// Whether this primary has no keys and is its shard's only copy.
-    pub(crate) fn is_sole_and_empty(&self) -> bool {
-        let is_sole = self.lossless.tenure().is_some_and(|it| it.record().members.len() == 1);
-        is_sole && self.data.keyspace.is_empty()
+    /// Whether this primary is its shard's only copy and has no keys, or no replica has ever
+    /// joined. Sentinels may have promoted one that had not learnt of lossless mode yet.
+    pub(crate) fn may_abandon_shard(&self) -> bool {
+        let record = self.lossless.tenure().map(|tenure| tenure.record());
+        let sole = record.filter(|record| record.members.len() == 1);
+        sole.is_some_and(|record| record.version == 0 || self.data.keyspace.is_empty())
     }
 
     /// The link is up: takes the record that the primary has sent in the handshake.

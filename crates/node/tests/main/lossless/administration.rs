@@ -79,6 +79,18 @@ fn an_empty_primary_can_become_a_replica_of_another_shard() {
 }
 
 #[test]
+fn a_primary_that_no_replica_has_joined_yields_to_one_that_was_promoted() {
+    let mut d = Deployment::with(1, 5, with_replica);
+    d.wait(1, "master_link_status", "up");
+    d.world.cut(d.hosts[0], d.hosts[1]);
+    assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+    assert_eq!((d.ask(0, "SET a 1"), d.ask(1, "REPLICAOF NO ONE")), ("OK".into(), "OK".into()));
+    d.world.heal_all();
+    d.attach(0, 1);
+    d.wait(0, "lossless", "off");
+}
+
+#[test]
 fn a_damaged_state_file_stops_the_start() {
     let mut d = shard(with_replica);
     d.world.kill(d.machines[0]);

@@ -1,0 +1,45 @@
+//! The first version of both files, as commit 3ea3d283 writes them. Later releases must read them.
+
+use crate::{CopyId, Request, ShardId, State, Witness, WitnessId};
+use machine::{ConnId, Instant};
+
+const RECORD: &str = "00000000000000aa 3.f 7 on \
+    0000000000000001@10.0.0.1:6379,0000000000000002@[::1]:6380 \
+    0000000000000005@a:26379,0000000000000006@b:26379,0000000000000007@c:26379 10.0.0.2:6379";
+
+/// The file as it was written, and as an editor may have saved it.
+fn variants(text: &str) -> [String; 3] {
+    let upper = text.replace("\nrecord", "\nRECORD").replace("\nshard", "\nSHARD");
+    [text.into(), format!("\u{feff}{}", text.replace('\n', "\r\n")), upper.replace(' ', " \t")]
+}
+
+#[test]
+fn the_first_state_file_is_read() {
+    let text = format!(
+        "# State of lossless mode. Never restore it from a backup.\nrecord {RECORD}\n\
+         copy 0000000000000001 durable shutdown\nreplid abc\nforgotten 00000000000000bb\n"
+    );
+    for variant in variants(&text) {
+        let state = State::parse(&variant).unwrap();
+        assert_eq!(state.to_string(), text);
+        assert!(state.record.unwrap().lists(CopyId(2)) && state.copy.unwrap().is_durable);
+    }
+    assert_eq!(State::parse("\ncopy x"), Err("line 2 is invalid".into()));
+}
+
+#[test]
+fn the_first_witness_file_is_read() {
+    let text = format!(
+        "# Witness state for lossless mode. Never edit it or restore it from a backup.\n\
+         id 0000000000000005\nshard 00000000000000aa 4.1 {RECORD}\nshard 00000000000000bb 2.1\n"
+    );
+    for variant in variants(&text) {
+        let mut witness = Witness::parse(&variant, Instant(0)).unwrap();
+        assert_eq!(witness.to_string(), text);
+        let get = Request::Get(ShardId(0xaa));
+        let (reply, _) = witness.handle(ConnId(0), &get, Instant(0)).unwrap();
+        assert_eq!((reply.witness, reply.promised.number), (WitnessId(5), 4));
+        assert_eq!(reply.record.unwrap().to_string(), RECORD);
+    }
+    assert_eq!(Witness::parse("", Instant(0)).unwrap_err(), "it has no 'id' line");
+}
