@@ -339,6 +339,8 @@ mod tests {
         assert!(group.is_emptied(&started) && group.is_emptied(&back));
         // Who has had a link has what its primary had, or what its file has.
         assert!(!group.is_emptied(&ServerInfo::default()));
-        assert!(!group.is_emptied(&ServerInfo { has_keys: true, ..started }));
+        let mut filled = started;
+        filled.dataset.has_keys = true;
+        assert!(!group.is_emptied(&filled));
     }
 }

@@ -182,7 +182,7 @@ mod tests {
         assert_eq!((report.offset, report.priority, report.announced), (77, 9, false));
         assert!(report.dataset.has_keys);
         let fresh = read("role:slave\r\nmaster_link_down_since_seconds:-1\r\n");
-        assert_eq!((fresh.link_down, fresh.has_keys), (Span(0), false));
+        assert_eq!((fresh.link_down, fresh.dataset.has_keys), (Span(0), false));
         for (up, unlinked) in [(8, true), (9, true), (10, false)] {
             let text = format!("uptime_in_seconds:{up}\r\nmaster_link_down_since_seconds:8\r\n");
             assert_eq!(read(&text).never_synced, unlinked, "{up}");
