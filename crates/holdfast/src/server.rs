@@ -214,6 +214,11 @@ pub(crate) fn enter_dir(config: &Config) -> Result<(), String> {
         .map_err(|error| format!("can't change to directory '{}': {error}", dir.display()))
 }
 
+/// Checks the directives that depend on each other.
+fn check(config: &Config) -> Result<(), &'static str> {
+    config::cluster::check_ports(config).and(config.lossless.check())
+}
+
 fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     enter_dir(&config)?;
     if let Ok(dir) = std::env::current_dir() {
@@ -228,8 +233,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         log()?(Level::Notice, &notice);
     }
     acl_file::load(&mut config).inspect_err(warn)?;
-    config::cluster::check_ports(&config).map_err(String::from).inspect_err(warn)?;
-    config.lossless.check().map_err(String::from).inspect_err(warn)?;
+    check(&config).map_err(String::from).inspect_err(warn)?;
     let (tls, certificates) = tls::load(&config).inspect_err(warn)?;
     let mut data = DataFiles::hold(&mut config, &mut log()?).inspect_err(warn)?;
     let _pid_file = PidFile::write(&config).inspect_err(warn);

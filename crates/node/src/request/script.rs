@@ -193,6 +193,18 @@ impl Node {
         }
     }
 
+    /// Makes the reply of a script that has yielded wait. The batches of the iterations in which it
+    /// wrote did not contain its effects, and the lease may have expired since it began.
+    fn hold_script_reply(&mut self, session: &mut Session, wrote: bool) {
+        if wrote && self.files.aof().is_on() {
+            session.written.batch = self.files.aof_mut().record_write(None);
+        }
+        if self.held.is_on() {
+            session.written.lossless =
+                if wrote { self.held.record_write(None) } else { self.held.record_change() };
+        }
+    }
+
     /// Resumes the yielded script, if any. Returns whether it has yielded again.
     pub(crate) fn advance_script(&mut self, now: Now, out: &mut Out) -> bool {
         let Some(mut run) = self.scripting.take_paused() else { return false };
@@ -239,17 +251,7 @@ impl Node {
             let rest = PendingTransaction { orphaned: gone, ..rest };
             self.resume_transaction(rest, &mut session, &mut cx);
         }
-        if self.stream.end() != position && self.files.aof().is_on() {
-            // The AOF batches of the iterations in which it wrote did not contain its effects.
-            session.written.batch = self.files.aof_mut().record_write(None);
-        }
-        if self.held.is_on() {
-            // The same holds for commits, and the lease may have expired since the script began.
-            session.written.lossless = match self.stream.end() == position {
-                true => self.held.record_change(),
-                false => self.held.record_write(None),
-            };
-        }
+        self.hold_script_reply(&mut session, self.stream.end() != position);
         self.mute(&mut session, before, &mut cx);
         if gone {
             self.leave_orphan(session);
