@@ -53,6 +53,8 @@ pub(crate) struct RouteContext<'n> {
     pub(crate) config: &'n Cluster,
     /// A failover is in progress, so the lease may be missing briefly.
     pub(crate) in_failover: bool,
+    /// This lossless primary lacks the witnesses' lease, so its data may lack acknowledged writes.
+    pub(crate) may_be_stale: bool,
     pub(crate) scripting: &'n Scripting,
     pub(crate) migrations: &'n Migrations,
     pub(crate) now: Now,
@@ -197,6 +199,10 @@ impl ClusterState {
             return if unleased { Err(RouteError::Down) } else { Ok(()) };
         }
         if let Some(to) = giving.filter(|_| presence.missing) {
+            // ASK would have the target report or create a key that an in-sync copy may still have.
+            if here.may_be_stale {
+                return Err(RouteError::TryAgain);
+            }
             let prefer = &here.config.announce.endpoint;
             let to = topology.node(*to).filter(|_| !presence.present);
             return Err(

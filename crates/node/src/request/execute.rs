@@ -30,12 +30,18 @@ pub(crate) fn specs() -> Vec<CommandDispatch> {
     command::all()
         .iter()
         .map(|spec| CommandDispatch {
-            demands: gate::demands(spec)
-                | store::command::handler(spec.id).map_or(0, |_| gate::DATA),
+            demands: gate::demands(spec) | if accesses_data(spec) { gate::DATA } else { 0 },
             handler: store::command::handler(spec.id),
             brief: spec.flags.has(command::flag::FAST) || spec.complexity.starts_with("O(1)"),
         })
         .collect()
+}
+
+/// A resharding tool gives a slot away when it lists no keys, so that answer must be current too.
+fn accesses_data(spec: &Command) -> bool {
+    use command::CommandId::{ClusterCountkeysinslot, ClusterGetkeysinslot};
+    store::command::handler(spec.id).is_some()
+        || matches!(spec.id, ClusterCountkeysinslot | ClusterGetkeysinslot)
 }
 
 /// The context shared by consecutive requests of one connection.
@@ -229,6 +235,7 @@ impl Node {
             keyspace: &self.data.keyspace,
             config: &self.config.cluster,
             in_failover: self.pause.is_failover(),
+            may_be_stale: self.active_gates & gate::DATA != 0 || self.pause.delays_reads(),
             scripting: &self.scripting,
             migrations: &self.migrations,
             now,
