@@ -118,10 +118,10 @@ fn simulations() -> Result<([Step; 10], PathBuf)> {
         seeds("streams", &["--streams", "--seed", "1", "--count", "20"])?,
         seeds("outages", &["--outages", "--seed", "1", "--count", "60"])?,
         seeds("sentinels", &["--sentinels", "--seed", "1", "--count", "200"])?,
-        lossless("lossless clusters", &[], "12")?,
+        lossless("lossless clusters", &[], "6")?,
         lossless("lossless outages", &["--outages"], "8")?,
         lossless("lossless sentinels", &["--sentinels"], "30")?,
-        lossless("lossless replication", &["--replication"], "50")?,
+        lossless("lossless replication", &["--replication"], "56")?,
     ];
     Ok((steps, path))
 }
