@@ -45,13 +45,17 @@ pub(super) fn flush(site: &mut Deployment, primary: usize, away: Option<usize>) 
         (0..3).for_each(|_| site.send(primary, &filler));
     }
     site.if_lossless(|lossless, now| lossless.begin_replacing(Tags::MAX, now));
-    site.request(primary, "FLUSHALL")?;
-    site.if_lossless(Lossless::end_replacing);
+    let reply = show(&site.request(primary, "FLUSHALL")?);
     if let Some((a, b)) = hosts {
         site.world.heal(a, b);
         site.run(DRAINING)?;
         wait_for_replicas(site, primary)?;
+        // The replica's host may also have had a majority of the witnesses.
+        if reply.starts_with("-MASTERDOWN Lossless") {
+            site.request(primary, "FLUSHALL")?;
+        }
     }
+    site.if_lossless(Lossless::end_replacing);
     write_marker(site)
 }
 
