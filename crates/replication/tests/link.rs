@@ -190,7 +190,7 @@ fn an_invalid_handshake_reply_closes_the_link() {
     let answers: [(&[&[u8]], &str); 4] = [
         (&[b"-ERR no\r\n"], "Error reply to PING from master: -ERR no"),
         (&[b"+PONG\r\n", b"-WRONGPASS no\r\n"], "Unable to AUTH to MASTER: -WRONGPASS no"),
-        (&[&[b'+'; 1025]], "MASTER sent an overlong handshake line"),
+        (&[&[b'+'; 16 * 1024 + 1]], "MASTER sent an overlong handshake line"),
         (
             &[b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n", b"-NOMASTERLINK no\r\n"],
             "Master is currently unable to PSYNC: -NOMASTERLINK no",
