@@ -30,10 +30,12 @@ fn a_replica_takes_over_when_its_primary_shuts_down() {
         let voters = ["10000 12999", "13000 16383"].map(|slots| node(program, slots, &[]));
         let replica = add_replica(&primary, program, &[]);
         meet(&voters[0], &voters[1]);
+        // A voter can list the replica before it knows whose it is, and then denies its vote.
+        let replicas = format!("CLUSTER REPLICAS {}", primary.client().line("CLUSTER MYID"));
         for voter in &voters {
             meet(voter, &primary);
             meet(voter, &replica);
-            wait_for_reply(voter, "CLUSTER NODES", "slave");
+            wait_for_reply(voter, &replicas, " connected");
         }
         for server in voters.iter().chain([&primary, &replica]) {
             wait_for_reply(server, "CLUSTER INFO", "cluster_state:ok");
