@@ -392,10 +392,13 @@ impl Replicas {
         self.online().filter(has).count()
     }
 
-    /// Counts the online replicas whose last ACK is at most `lag` seconds old.
+    /// Counts the replicas that INFO shows as online and whose last ACK is at most `lag` seconds
+    /// old. As in Redis, that includes one that is loading the snapshot it has just been sent.
     pub fn count_good(&self, lag: u64, now: Instant) -> usize {
         let seconds = |replica: &Replica| now.since(replica.last_seen).as_millis() / 1000;
-        self.online().filter(|replica| seconds(replica) <= lag).count()
+        let is_online =
+            |it: &&Replica| matches!(it.stage, ReplicaState::Loading | ReplicaState::Online);
+        self.by_conn.values().filter(is_online).filter(|replica| seconds(replica) <= lag).count()
     }
 
     fn online(&self) -> impl Iterator<Item = &Replica> {
