@@ -163,8 +163,12 @@ impl Election {
     ) -> Progress {
         let identity = facts.identity.filter(|_| facts.acknowledged.is_some());
         if now.since(self.began) > TIMEOUT {
-            let why = if identity.is_some() { Failure::NoWitnesses } else { Failure::NotReady };
-            return Progress::Failed(why);
+            let omits_copy = |record: &Record| !self.is_eligible(record, facts);
+            return Progress::Failed(match views.newest(facts.copy, |_| true) {
+                _ if identity.is_none() => Failure::NotReady,
+                Some(record) if omits_copy(record) => Failure::NotInSync,
+                _ => Failure::NoWitnesses,
+            });
         }
         let step = match (&self.stage, identity) {
             (Stage::Find { .. }, _) => return self.find((views, facts), rng, now),
@@ -271,15 +275,19 @@ impl Election {
         {
             return Err(Failure::ForeignPrimary);
         }
-        // Any copy may complete the disabling of a shard.
-        let is_exempt = self.motive == Motive::Takeover || !record.is_enabled;
-        if is_exempt || record.lists(facts.copy) || !Rule::Listed.applies() {
+        if self.is_eligible(record, facts) {
             return Ok(true);
         }
         let is_agreed = record.has_quorum(|witness| {
             views.has_stored(witness, record) && views.of(witness).is_some_and(&counts)
         });
         if is_agreed { Err(Failure::NotInSync) } else { Ok(false) }
+    }
+
+    fn is_eligible(&self, record: &Record, facts: &Facts<'_>) -> bool {
+        // Any copy may complete the disabling of a shard.
+        let is_exempt = self.motive == Motive::Takeover || !record.is_enabled;
+        is_exempt || record.lists(facts.copy) || !Rule::Listed.applies()
     }
 
     fn collect_promises(

@@ -76,6 +76,8 @@ struct Lease {
 pub(crate) struct Upstream {
     /// The primary's [name](Identity::name).
     pub(crate) name: String,
+    /// The name of the record's primary, if this node is known to be its direct replica.
+    pub(crate) followed: Option<String>,
     /// It is in no shard.
     pub(crate) is_asynchronous: bool,
     /// This node was the primary and may have writes that were never committed.

@@ -39,3 +39,6 @@ impl fmt::Display for CopyReport {
 
 /// The reply to PSYNC of a primary that has lost its copy. An in-sync replica then replaces it.
 pub const COPY_LOST: &str = "LOADING this primary is not in its shard's in-sync set";
+
+/// The error with which a replica rejects PSYNC while its own link is down.
+pub const NO_PRIMARY_LINK: &str = "NOMASTERLINK Can't SYNC while not connected with my master";

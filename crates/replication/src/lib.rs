@@ -25,7 +25,7 @@ mod replication_id;
 pub use ack::AckOffsets;
 pub use backlog::{Backlog, BacklogSlice};
 pub use client::Target;
-pub use copy_report::{COPY_LOST, CopyReport};
+pub use copy_report::{COPY_LOST, CopyReport, NO_PRIMARY_LINK};
 pub use data_report::{Claim, loss_error};
 pub use link::{FullResync, Link, LinkEvent, LinkOptions, ShardReport, TransferProgress};
 pub use replicas::{Handshake, PsyncDecision, ReplconfReply, Replica, ReplicaState, Replicas};

@@ -11,7 +11,7 @@
 //! the replication stream itself.
 
 use crate::ack::{AckOffsets, PendingFack};
-use crate::copy_report::{COPY_LOST, CopyReport};
+use crate::copy_report::{COPY_LOST, CopyReport, NO_PRIMARY_LINK};
 use crate::data_report::{Claim, parse_loss};
 use crate::rdb_framing::{RdbFraming, RdbPart};
 use crate::replication_id::ReplicationId;
@@ -56,8 +56,17 @@ pub struct LinkOptions {
 pub struct ShardReport {
     /// The reply to `REPLCONF COPY`: its record, or `OK`.
     pub record: Vec<u8>,
-    /// It has rejected PSYNC with [`COPY_LOST`].
+    /// It has rejected PSYNC because it cannot be the shard's primary any more.
     pub is_copy_lost: bool,
+}
+
+impl ShardReport {
+    /// Takes the reply to PSYNC.
+    fn on_answer(&mut self, line: &[u8]) {
+        let is = |error: &str| line.strip_prefix(b"-") == Some(error.as_bytes());
+        // A promoted server that restarts without its files knows only its old `replicaof`.
+        self.is_copy_lost = is(COPY_LOST) || is(NO_PRIMARY_LINK) && self.record == b"OK";
+    }
 }
 
 /// The result of processing input, which the caller must act on.
@@ -600,7 +609,7 @@ impl Link {
         now: Instant,
         out: &mut Out,
     ) -> LinkEvent<'b> {
-        self.shard.is_copy_lost = line.strip_prefix(b"-") == Some(COPY_LOST.as_bytes());
+        self.shard.on_answer(line);
         if let Some(loss) = parse_loss(line) {
             return LinkEvent::Lost(loss);
         }

@@ -240,7 +240,7 @@ impl Node {
         let linked = !self.primary_link.is_replica() || self.primary_link.is_up();
         // A restarted primary copies back its lost writes while the link to it is down.
         if !linked && !self.replica_links.is_recovering_primary(session.conn) {
-            return Some("NOMASTERLINK Can't SYNC while not connected with my master");
+            return Some(replication::NO_PRIMARY_LINK);
         }
         // Pending replies would be mistaken for part of the snapshot.
         if !cx.buffer.is_empty() || cx.out.queued(session.conn) > 0 {

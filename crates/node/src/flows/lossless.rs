@@ -122,6 +122,7 @@ impl Node {
                 self.on_lossless_event(event, now, out);
             }
             self.check_requests(now, out);
+            self.follow_elected_primary(now, out);
             self.return_role(now, out);
         }
         self.follow_record(now, out);
@@ -265,6 +266,10 @@ impl Node {
         self.clustering.is_none() && !self.primary_link.is_up() && self.lossless.is_named_primary()
     }
 
+    fn is_monitored_by_sentinels(&self) -> bool {
+        self.subscriptions.subscriber_count(Topic::Channel, HELLO_CHANNEL.as_bytes()) > 0
+    }
+
     /// How the other members of the shard know this node.
     fn identity(&self) -> Option<Identity> {
         let me = match &self.clustering {
@@ -300,10 +305,9 @@ impl Node {
             let has_had_time = !it.holdfast || self.lossless.has_announced_for(COPY_TIMEOUT, now);
             is_server && it.handshake.copy.is_none() && has_had_time
         };
-        let hello = HELLO_CHANNEL.as_bytes();
         let has_voters = match &self.clustering {
             Some(clustering) => clustering.topology().is_some_and(|it| it.has_foreign_voters),
-            None => self.subscriptions.subscriber_count(Topic::Channel, hello) > 0,
+            None => self.is_monitored_by_sentinels(),
         };
         InfoContext {
             held: &self.held,

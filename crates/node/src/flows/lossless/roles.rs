@@ -6,7 +6,7 @@ use cluster::message::{FailoverCause, ToCluster};
 use front::Awaited;
 use lossless::{Address, Event, Failure, Member, Motive, Record};
 use machine::{Level, Now, Out};
-use replication::Target;
+use replication::{Link, Target};
 
 /// How long the FAILOVER that returns the role to a restarted primary may pause writes.
 const RETURN_TIMEOUT_MS: &[u8] = b"2000";
@@ -119,6 +119,35 @@ impl Node {
         self.report_replication_state(now, out);
     }
 
+    /// Moves a direct replica to the shard's new primary, if no cluster or Sentinel does that. It
+    /// would otherwise be chained or disconnected, and could not be in sync.
+    pub(super) fn follow_elected_primary(&mut self, now: Now, out: &mut Out) {
+        let is_idle = self.lossless.protocol().electing().is_none() && !self.failover.is_on();
+        if self.clustering.is_some() || self.is_acting_primary() || !is_idle {
+            return;
+        }
+        let Some(record) = self.lossless.protocol().record() else { return };
+        let (primary, is_own) = (record.primary().clone(), self.lossless.is_named_primary());
+        let name = primary.identity.name();
+        let is_replaced = self.lossless.upstream().followed.as_ref().is_some_and(|it| *it != name);
+        let is_direct = if is_replaced {
+            if is_own || self.is_monitored_by_sentinels() {
+                return;
+            }
+            if self.primary_link.target() != Some(&primary.identity.address.target()) {
+                self.on_replaced(&primary, now, out);
+            }
+            true
+        } else if self.primary_link.is_up() {
+            self.lossless.is_in_sync() && !is_own
+        } else if self.has_outdated_role() && !self.lossless.is_in_sync() {
+            true
+        } else {
+            return;
+        };
+        self.lossless.upstream_mut().followed = is_direct.then_some(name);
+    }
+
     /// Gives the role back to the restarted primary that this node has replaced.
     pub(super) fn return_role(&mut self, now: Now, out: &mut Out) {
         let return_to = &self.lossless.upstream().return_to;
@@ -169,7 +198,7 @@ impl Node {
         let Some(link) = self.primary_link.link().filter(|_| !self.recovery.is_copying()) else {
             return;
         };
-        match str::from_utf8(&link.shard().record).ok().and_then(Record::parse) {
+        match primary_record(link) {
             Some(record) => self.lossless.learn(record),
             None => self.lossless.upstream_mut().is_asynchronous = self.lossless.is_enrolled(),
         }
@@ -213,6 +242,12 @@ impl Node {
             self.lossless.is_enrolled() || self.lossless.protocol().electing().is_some();
         if is_needed && !self.recovery.is_copying() && !self.may_discard_copy() {
             self.lossless.upstream_mut().awaits_removal = true;
+            // The witnesses that this node knows may all have been replaced.
+            let own = self.lossless.protocol().record().map(|record| record.shard);
+            let record = self.primary_link.link().and_then(primary_record);
+            if let Some(record) = record.filter(|record| Some(record.shard) == own) {
+                self.lossless.learn(record);
+            }
             let text = "Delaying the full resync until the witnesses confirm that this copy is not \
                         in the in-sync set. If the shard no longer exists, send LOSSLESS FORGET";
             out.log(Level::Warning, format_args!("{text}"));
@@ -221,6 +256,11 @@ impl Node {
         self.lossless.renew_copy();
         true
     }
+}
+
+/// The record that the primary has sent in the handshake.
+fn primary_record(link: &Link) -> Option<Record> {
+    Record::parse(str::from_utf8(&link.shard().record).ok()?)
 }
 
 /// Commands that wait for the witnesses.

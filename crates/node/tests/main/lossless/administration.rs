@@ -54,6 +54,24 @@ fn a_failover_uses_the_new_witnesses() {
 }
 
 #[test]
+fn a_replica_that_missed_the_replacement_of_all_witnesses_resyncs() {
+    let mut d = shard(with_replica);
+    d.world.pause(d.machines[1]);
+    d.world.reset(d.hosts[0], d.hosts[1]);
+    assert_eq!(d.ask(0, "CONFIG SET repl-backlog-size 16384"), "OK");
+    let change = |to: &[usize]| format!("CONFIG SET lossless-witnesses {}", addresses(to));
+    assert_eq!(d.ask(0, &change(&[0, 4, 5])), "OK");
+    WITNESSES.into_iter().for_each(|server| d.world.kill(d.machines[server]));
+    assert_eq!(d.ask(0, "SETRANGE old 0 2"), ":1");
+    assert_eq!(d.ask(0, &format!("SET filler {}", "x".repeat(2_000_000))), "OK");
+    assert_eq!(d.ask(0, "DEL filler"), ":1");
+    d.world.resume(d.machines[1]);
+    d.wait(0, "lossless", "ok");
+    assert!(d.logged(1, "Delaying the full resync") > 0);
+    assert_eq!(d.ask(1, "GET old"), "2");
+}
+
+#[test]
 fn a_witness_that_lost_its_file_is_enrolled_again() {
     let mut d = shard(with_replica);
     for witness in WITNESSES {

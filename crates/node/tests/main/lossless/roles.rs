@@ -155,3 +155,49 @@ fn a_replica_with_a_local_write_leaves_the_set() {
     d.world.run_for(Span::secs(3));
     assert_eq!(d.count(0, "lossless_copies"), 1);
 }
+
+/// Adds server 5 as a second replica.
+fn with_two_replicas() -> Deployment {
+    let mut d = shard(with_replica);
+    d.attach(5, 0);
+    d.wait(5, "lossless_in_sync", "1");
+    d
+}
+
+#[test]
+fn the_other_replicas_follow_a_promoted_replica() {
+    let mut d = with_two_replicas();
+    assert_eq!(d.ask(0, &format!("FAILOVER TO {} 6379", ip(1))), "OK");
+    d.wait(5, "master_host", &ip(1).to_string());
+    d.wait(1, "lossless_copies", "3");
+    d.world.kill(d.machines[1]);
+    assert_eq!(d.ask(0, "REPLICAOF NO ONE"), "OK");
+    d.wait(5, "master_host", &ip(0).to_string());
+    d.wait(0, "lossless", "ok");
+}
+
+#[test]
+fn a_chained_replica_stays_chained_in_a_failover() {
+    let mut d = with_two_replicas();
+    d.attach(4, 5);
+    assert_eq!(d.ask(0, &format!("FAILOVER TO {} 6379", ip(1))), "OK");
+    assert_serves(&mut d, 1, "INCR old", ":2");
+    d.world.run_for(Span::secs(5));
+    assert_eq!((d.info(4, "master_host"), d.ask(4, "GET old")), (ip(5).to_string(), "2".into()));
+}
+
+#[test]
+fn a_promoted_server_that_restarts_with_its_old_replicaof_gets_its_role_back() {
+    for loses_state_file in [false, true] {
+        let mut d = shard(with_replica);
+        assert_eq!(d.ask(0, "FAILOVER"), "OK");
+        assert_serves(&mut d, 1, "INCR old", ":2");
+        d.wait(0, "lossless_in_sync", "1");
+        d.world.kill(d.machines[1]);
+        if loses_state_file {
+            d.world.remove_file(d.hosts[1], "lossless-6379.conf");
+        }
+        d.restart(1);
+        assert_serves(&mut d, 1, "INCR old", ":3");
+    }
+}

@@ -94,8 +94,6 @@ impl Operator {
             }
             if report.shard().is_some_and(|id| self.abandoned.contains(id)) {
                 self.send(world, servers, server, &["LOSSLESS", "FORGET"]);
-            } else if !self.is_enabled && has_rival(servers, server, report) {
-                self.was_needed |= self.send(world, servers, server, DISABLE);
             } else {
                 self.configure(world, servers, server, report);
             }
@@ -281,15 +279,6 @@ fn may_enable(servers: &Servers, server: usize, report: &Report) -> bool {
         (Some(_), Some(primary)) => servers.is_empty_primary(primary),
         (None, _) => only_primary(servers) == Some(server),
     }
-}
-
-/// Whether Sentinels have promoted a replica before it learned that this primary had enabled the
-/// mode. The primary then refuses to discard its data until the operator disables the mode.
-fn has_rival(servers: &Servers, server: usize, report: &Report) -> bool {
-    let is_rival = |(_, other): (usize, &Report)| other.primary().is_none() && !other.directives.on;
-    servers.processes()[server].view.is_none()
-        && report.is_set("lossless_serving")
-        && servers.reporting().any(is_rival)
 }
 
 /// The primary, if all servers report and all others replicate from it.

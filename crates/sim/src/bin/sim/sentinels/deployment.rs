@@ -279,11 +279,6 @@ impl Deployment {
             self.world.remove_directory(self.programs[number].host, &self.shape.aof.dirname);
         }
         self.if_lossless(|lossless, _| lossless.on_files_lost(number));
-        // No Sentinel has rewritten the file, so the operator who sets the server up again does.
-        if self.shape.is_plain() && self.programs[number].field("role") == Some("master") {
-            let text = programs::server_text(&self.shape, None);
-            self.world.write_file(self.programs[number].host, SERVER_FILE, text.as_bytes());
-        }
     }
 
     /// Restarts a dead process. A server without a configuration file replicates from the primary
