@@ -130,15 +130,17 @@ impl Node {
         let (primary, is_own) = (record.primary().clone(), self.lossless.is_named_primary());
         let name = primary.identity.name();
         let is_replaced = self.lossless.upstream().followed.as_ref().is_some_and(|it| *it != name);
-        let is_direct = if is_replaced {
+        let is_target = self.primary_link.target() == Some(&primary.identity.address.target());
+        let is_direct = if is_target {
+            true
+        } else if is_replaced {
             if is_own || self.is_monitored_by_sentinels() {
                 return;
             }
-            if self.primary_link.target() != Some(&primary.identity.address.target()) {
-                self.on_replaced(&primary, now, out);
-            }
+            self.on_replaced(&primary, now, out);
             true
         } else if self.primary_link.is_up() {
+            // The target may be another name of the primary.
             self.lossless.is_in_sync() && !is_own
         } else if self.has_outdated_role() && !self.lossless.is_in_sync() {
             true

@@ -66,6 +66,10 @@ pub(super) fn restore(site: &mut Deployment, primary: usize, backup: &[u8]) -> O
         return restore_lossless(site, primary, backup);
     }
     site.sentinels().for_each(|sentinel| site.kill(sentinel));
+    if site.shape.is_plain() {
+        // No Sentinel has done it, and the server must not restart as a replica.
+        site.request(primary, "CONFIG REWRITE")?;
+    }
     replace_data(site, primary, backup)?;
     site.run(DRAINING)?;
     wait_for_replicas(site, primary)?;
