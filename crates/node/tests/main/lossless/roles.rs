@@ -179,7 +179,11 @@ fn the_other_replicas_follow_a_promoted_replica() {
 #[test]
 fn a_chained_replica_stays_chained_in_a_failover() {
     let mut d = with_two_replicas();
+    // It has to know the old primary's record to notice the change.
+    d.attach(4, 0);
+    d.wait(4, "lossless_in_sync", "1");
     d.attach(4, 5);
+    d.wait(4, "lossless_in_sync", "0");
     assert_eq!(d.ask(0, &format!("FAILOVER TO {} 6379", ip(1))), "OK");
     assert_serves(&mut d, 1, "INCR old", ":2");
     d.world.run_for(Span::secs(5));
