@@ -9,7 +9,7 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use machine::{Instant, Level, Now, Out, Span};
+use machine::{ConnId, Instant, Level, Now, Out, Span};
 use wire::bus::{Body, Header, HeartbeatKind, flag, own_flag, packet_flag};
 
 /// Milliseconds for the FAIL message to propagate.
@@ -74,6 +74,14 @@ enum FailureBasis {
     DrainTimedOut,
 }
 
+/// The requests and votes of one epoch.
+#[derive(Debug, Default)]
+struct Ballot {
+    /// The links over which votes were requested.
+    asked: BTreeSet<ConnId>,
+    votes: BTreeSet<MemberKey>,
+}
+
 /// The state of this replica's election.
 #[derive(Debug, Default)]
 pub(crate) struct Election {
@@ -86,7 +94,7 @@ pub(crate) struct Election {
     shard_rank: u64,
     basis: FailureBasis,
     epoch: u64,
-    votes: BTreeSet<MemberKey>,
+    ballot: Ballot,
     /// Attempts that failed.
     failures: u64,
     /// When the present stage began.
@@ -187,8 +195,9 @@ impl Cluster {
             ElectionStage::Voting(asked) => {
                 let twice = Span(self.election.slowest.0 * 2);
                 let timeout = RETRY.max(twice).min(self.config.auth_timeout());
-                if now.mono.since(asked) > timeout {
-                    self.abandon_attempt(now, out);
+                match now.mono.since(asked) > timeout {
+                    true => self.abandon_attempt(now, out),
+                    false => self.send_vote_requests(now, out),
                 }
             }
         }
@@ -339,7 +348,7 @@ impl Cluster {
 
     fn freeze(&mut self, now: Now, out: &mut Out) {
         self.election.stage = ElectionStage::Freezing;
-        self.election.votes.clear();
+        self.election.ballot = Ballot::default();
         // Data received since the stream was resumed may still be unread.
         let to_the_end =
             self.election.basis == FailureBasis::Exited && self.primary_has_exited(now);
@@ -401,7 +410,21 @@ impl Cluster {
             return;
         }
         self.election.stage = ElectionStage::Voting(now.mono);
+        self.send_vote_requests(now, out);
+    }
+
+    /// Asks the nodes that have not been asked in this epoch. A voter whose link comes up late
+    /// cannot wait for the next epoch, in which Redis voters that have already voted refuse.
+    fn send_vote_requests(&mut self, now: Now, out: &mut Out) {
+        let known = self.members.others().filter(|(_, member)| !member.is(flag::HANDSHAKE));
+        let links = known.filter_map(|(_, member)| member.conn());
+        let links: Vec<ConnId> =
+            links.filter(|conn| self.election.ballot.asked.insert(*conn)).collect();
+        if links.is_empty() {
+            return;
+        }
         let mut packet = self.packet(Body::AuthRequest);
+        packet.header.current_epoch = self.election.epoch;
         let manual = self.manual.is_ready();
         if manual || self.primary_has_exited(now) {
             // With this flag Redis and Valkey vote without FAIL. Holdfast voters check their own
@@ -411,7 +434,7 @@ impl Cluster {
                 own.flags |= own_flag::GONE;
             }
         }
-        self.broadcast(&packet, out);
+        links.into_iter().for_each(|conn| self.send(conn, &packet, out));
     }
 
     /// Counts a received vote.
@@ -422,11 +445,16 @@ impl Cluster {
         if !voter || !in_time || header.current_epoch != self.election.epoch {
             return;
         }
-        self.election.votes.insert(from);
+        self.election.ballot.votes.insert(from);
         self.election.slowest = self.election.slowest.max(now.mono.since(asked));
-        if self.election.votes.len() >= self.quorum() && self.may_elect(now) {
+        if self.election.ballot.votes.len() >= self.quorum() && self.may_elect(now) {
             self.election.due = true;
-            self.win(now, self.election.epoch, self.failover_cause(), self.election.votes.len());
+            self.win(
+                now,
+                self.election.epoch,
+                self.failover_cause(),
+                self.election.ballot.votes.len(),
+            );
         }
     }
 
@@ -518,7 +546,7 @@ impl Cluster {
         }
         let stage = core::mem::take(&mut self.election.stage);
         if self.may_elect(now) {
-            let (votes, quorum) = (self.election.votes.len(), self.quorum());
+            let (votes, quorum) = (self.election.ballot.votes.len(), self.quorum());
             let reason = match stage {
                 ElectionStage::Voting(_) => format!("{votes} of {quorum} required votes arrived"),
                 ElectionStage::Saving => "the new epoch was not saved in time".into(),

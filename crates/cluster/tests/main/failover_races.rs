@@ -135,6 +135,20 @@ fn a_replica_accepts_a_manual_failover_before_its_first_cron_run() {
     rig.wait("it takes over", Span::secs(2), |rig| rig.writer(0) == Some(3));
 }
 
+/// Redis voters would refuse to vote again in a second epoch.
+#[test]
+fn a_voter_that_connects_during_an_election_is_asked_in_the_same_epoch() {
+    let mut rig = Rig::formed(5);
+    let [replica, voters @ ..] = [3, 1, 2].map(|server| rig.servers[server].host);
+    voters.iter().for_each(|voter| rig.world.cut(replica, *voter));
+    voters.iter().for_each(|voter| rig.world.reset(replica, *voter));
+    rig.command(3, &["FAILOVER"]);
+    rig.wait("it stands", Span::secs(1), |rig| rig.logged(0, "Failover auth granted") == 1);
+    rig.world.heal_all();
+    rig.wait("it wins", Span::secs(3), |rig| rig.logged(3, "Failover election won") == 1);
+    assert_eq!(rig.logged(3, "Starting a failover election"), 1);
+}
+
 /// The replica reports newer data and then dies permanently.
 #[test]
 fn a_recovering_primary_does_not_wait_for_a_dead_replica() {

@@ -58,6 +58,7 @@ fn a_mixed_cluster_redirects_migrates_and_fails_over() {
             let line = format!("slave {their_id}");
             until("it is known", || client.line("CLUSTER NODES").contains(&line).then_some(()));
         }
+        until("it knows us", || (replica.line("GET d") == moved(11298, &nodes[1])).then_some(()));
         assert_eq!(replica.line("CLUSTER FAILOVER"), "+OK");
         until("it is a replica", || (nodes[0].client().info("role") == "slave").then_some(()));
         replicate(&nodes[2], &nodes[0], "b");
