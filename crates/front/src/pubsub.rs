@@ -101,8 +101,8 @@ struct MessageBatch {
     name: Arc<[u8]>,
     /// The encoded messages, per RESP version.
     texts: [Vec<u8>; 2],
-    /// These are keyspace notifications, whose writes may not be on disk yet.
-    is_notification: bool,
+    /// These may reveal writes that are not on disk or committed yet.
+    of_data: bool,
 }
 
 /// The size limit of a batch in bytes. A slow subscriber keeps the whole batch in memory.
@@ -284,8 +284,8 @@ fn confirm(word: &[u8], name: Option<&[u8]>, count: i64, reply: &mut Reply<'_>) 
 
 /// Messages.
 impl Subscriptions {
-    /// Queues a message and returns the number of receivers. `of_data`: it is a keyspace
-    /// notification.
+    /// Queues a message and returns the number of receivers. `of_data`: it may reveal a write, as
+    /// a keyspace notification does.
     pub fn publish(
         &mut self,
         topic: Topic,
@@ -318,8 +318,8 @@ impl Subscriptions {
     }
 
     /// Delivers all batches to the current subscribers. Messages for the calling session go into
-    /// its borrowed buffer, `own`. Keyspace notifications wait for `gate`. Returns the connections
-    /// with at least `limit` bytes of output, unless `limit` is 0.
+    /// its borrowed buffer, `own`. Those that reveal writes wait for `barriers`. Returns the
+    /// connections with at least `limit` bytes of output, unless `limit` is 0.
     #[cold]
     pub fn send(
         &mut self,
@@ -329,9 +329,7 @@ impl Subscriptions {
         out: &mut Out,
     ) -> Vec<ConnId> {
         let mut full = Vec::new();
-        for MessageBatch { topic, name, texts, is_notification: of_data } in
-            std::mem::take(&mut self.pending)
-        {
+        for MessageBatch { topic, name, texts, of_data } in std::mem::take(&mut self.pending) {
             let Some(listeners) = self.topics[topic as usize].get(&name) else { continue };
             for (text, ids) in texts.into_iter().zip(&listeners.0) {
                 if text.is_empty() {
@@ -372,7 +370,7 @@ fn write(
     let continues = |last: &MessageBatch| {
         Arc::ptr_eq(&last.name, name)
             && last.topic == topic
-            && last.is_notification == of_data
+            && last.of_data == of_data
             && last.texts.iter().all(|text| text.len() < MAX_BATCH_BYTES)
     };
     if !batches.last().is_some_and(continues) {
@@ -380,7 +378,7 @@ fn write(
             topic,
             name: Arc::clone(name),
             texts: Default::default(),
-            is_notification: of_data,
+            of_data,
         });
     }
     let Some(batch) = batches.last_mut() else { return };

@@ -207,7 +207,10 @@ impl Election {
             }
             (*request, self.since) = (Some(Request::Find { names, except: except.clone() }), now);
         }
-        if let Some(record) = views.records().next() {
+        // An interrupted enabling has left it, and the server has been asynchronous since.
+        let is_abandoned =
+            |it: &Record| facts.is_enabling && it.version == 0 && it.has_member(&me.name());
+        if let Some(record) = views.records().find(|record| !is_abandoned(record)) {
             // Its founder may yet abandon a first record, which would leave this server behind.
             let is_foreign = record.version == 0 && !record.has_member(&me.name());
             if is_foreign && self.motive != Motive::Takeover {

@@ -26,6 +26,8 @@ pub struct Facts<'f> {
     pub needs_shard: bool,
     /// Its data is settled, so it may found a shard if the witnesses know none.
     pub may_found: bool,
+    /// It serves asynchronously while the operator enables the mode.
+    pub is_enabling: bool,
     /// Writes are paused, perhaps for a failover that will wait for the end of the lease.
     pub is_paused: bool,
 }

@@ -40,7 +40,10 @@ pub enum Event {
     /// This primary has been replaced by that member, which is serving.
     Replaced(Member),
     /// Lossless mode has been disabled for the shard.
-    Disabled,
+    Disabled {
+        /// The copy was in the in-sync set until then.
+        was_in_sync: bool,
+    },
 }
 
 /// A witness of the record, as this server sees it.
@@ -69,7 +72,7 @@ pub struct Protocol {
     vacant_since: Option<Instant>,
     /// Since when this replica's primary has invited it to take over.
     invited_since: Option<Instant>,
-    /// Since when a primary has seen a higher term, or has not had its role.
+    /// Since when a primary has had a reason for a new election.
     contested_since: Option<Instant>,
     /// No automatic election starts before this time.
     quiet_until: Instant,
@@ -324,7 +327,7 @@ impl Protocol {
                 }
                 None
             }
-            Progress::Won { record, .. } if !record.is_enabled => Some(self.end_shard()),
+            Progress::Won { record, .. } if !record.is_enabled => Some(self.end_shard(false)),
             Progress::Won { record, resumed } => {
                 self.record = Some(record.clone());
                 self.activity = Activity::Leading(Box::new(Tenure::new(record, resumed, now)));
@@ -340,16 +343,16 @@ impl Protocol {
         }
     }
 
-    fn end_shard(&mut self) -> Event {
+    fn end_shard(&mut self, was_in_sync: bool) -> Event {
         self.forget();
-        Event::Disabled
+        Event::Disabled { was_in_sync }
     }
 
     fn lead(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
         let Activity::Leading(tenure) = &mut self.activity else { return None };
         if tenure.complete_change(&self.views) {
             if !tenure.record().is_enabled {
-                return Some(self.end_shard());
+                return Some(self.end_shard(true));
             }
             self.record = Some(tenure.record().clone());
             tenure.commit(facts, now);
@@ -357,7 +360,9 @@ impl Protocol {
         let term = tenure.record().term;
         let is_primary = matches!(facts.role, Role::Primary);
         let is_outbid = self.views.answers().any(|answer| answer.reply.promised > term);
-        let is_contested = is_outbid || !is_primary && !tenure.is_disabling();
+        let is_contested = is_outbid
+            || !is_primary && !tenure.is_disabling()
+            || tenure.awaits_old_witnesses(&self.views);
         self.contested_since = is_contested.then(|| self.contested_since.unwrap_or(now));
         if self.views.records().any(|record| record.term > term)
             || self.contested_since.is_some_and(|since| now.since(since) >= ELECTION_TIME)
@@ -381,10 +386,16 @@ impl Protocol {
         let is_fresh = |answer: &Answer| now.since(answer.asked) <= MAX_AGE;
         let Some(record) = self.views.newest(facts.copy, is_fresh).cloned() else {
             self.vacant_since = None;
+            // A first record that reached all witnesses would be found by any majority.
+            let has_none = |answer: &Answer| is_fresh(answer) && answer.reply.record.is_none();
+            let is_void = |own: &Record| own.version == 0 && self.views.has_quorum(own, has_none);
+            if self.record.as_ref().is_some_and(is_void) {
+                self.forget();
+            }
             return None;
         };
         if !record.is_enabled && record.has_quorum(|it| self.views.has_stored(it, &record)) {
-            return Some(self.end_shard());
+            return Some(self.end_shard(record.members.iter().any(|it| it.copy == facts.copy)));
         }
         if self.was_never_founded(&record, facts) {
             self.forget();

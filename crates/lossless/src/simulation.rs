@@ -115,6 +115,11 @@ fn failovers_lose_no_write_serve_no_stale_read_and_recover() {
     println!("{failovers} failovers and {replies} replies in seeds {first}..{seed}: no violation");
 }
 
+#[test]
+fn a_first_record_that_no_witness_has_kept_is_abandoned() {
+    assert_eq!(World::run(35_883, &Fault::ALL, false).checker.violation, None);
+}
+
 /// Removes a rule, and returns the first seed in which these faults then cause the violation.
 fn seed_without(rule: Rule, faults: &[Fault], expected: Violation) -> Option<u64> {
     REMOVED.set(Some(rule));

@@ -14,6 +14,8 @@ pub struct State {
     pub record: Option<Record>,
     /// The copy ID, if it may outlive the process.
     pub copy: Option<StoredCopy>,
+    /// The [name](crate::Identity::name) of the server that stored it.
+    pub server: Option<String>,
     /// The replication ID of a durable copy, by which its AOF is recognised during a rewrite.
     pub replication_id: Option<String>,
     /// Shards that the server has left although their records may name it.
@@ -103,6 +105,7 @@ impl State {
     fn parse_line(&mut self, keyword: &str, rest: &str) -> Option<()> {
         match keyword {
             "record" => self.record = Some(Record::parse(rest)?),
+            "server" => self.server = Some(rest.into()),
             "replid" => self.replication_id = Some(rest.into()),
             "forgotten" => self.forgotten.push(ShardId::parse(rest)?),
             "copy" => {
@@ -127,6 +130,7 @@ impl fmt::Display for State {
             let durable = if is_durable { " durable" } else { "" };
             writeln!(f, "copy {id}{durable}{}", if was_shut_down { " shutdown" } else { "" })?;
         }
+        self.server.iter().try_for_each(|name| writeln!(f, "server {name}"))?;
         self.replication_id.iter().try_for_each(|id| writeln!(f, "replid {id}"))?;
         self.forgotten.iter().try_for_each(|shard| writeln!(f, "forgotten {shard}"))
     }

@@ -203,6 +203,12 @@ impl Tenure {
         stored.map(|record| self.agreed = record).is_some()
     }
 
+    /// Whether the pending change lacks only witnesses that it drops. They may be gone for good,
+    /// and an election does not need them.
+    pub(crate) fn awaits_old_witnesses(&self, views: &Views) -> bool {
+        self.proposed.as_ref().is_some_and(|next| next.has_quorum(|it| views.has_stored(it, next)))
+    }
+
     /// Proposes the next change, if one is due and none is pending.
     ///
     /// # Errors

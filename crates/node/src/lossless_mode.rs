@@ -1,5 +1,6 @@
 //! This node's part in [lossless mode](lossless): its copy, its shard and its witness connections.
 
+mod copy;
 mod held_replies;
 mod info;
 mod replicas;
@@ -12,9 +13,10 @@ pub(crate) use requests::{Answer, Goal, Request};
 use crate::config::Config;
 use crate::file_owner::FileOwner;
 use cluster::message::Lossless;
+use copy::Provenance;
 use lossless::{
     Address, CopyId, DataOffsets, Event, Facts, Identity, Links, LoadedData, LocalCopy, Member,
-    Motive, Protocol, Record, Role, State, StateFile, Tenure,
+    Motive, Origin, Protocol, Record, Role, State, StateFile, Tenure,
 };
 use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
 use replicas::Followers;
@@ -39,8 +41,7 @@ pub(crate) struct LosslessMode {
     lease: Lease,
     /// The offset that the copy acknowledges.
     acknowledged: Option<u64>,
-    /// The dataset may differ from the primary's, until a full resync.
-    is_tainted: bool,
+    provenance: Provenance,
     /// When the protocol has to be advanced; `None` while it has nothing to do.
     due: Option<Instant>,
     upstream: Upstream,
@@ -88,6 +89,16 @@ pub(crate) struct Upstream {
     pub(crate) is_leaving: bool,
     /// The addresses of the restarted primary that gets its role back once it is in sync.
     pub(crate) return_to: Vec<Address>,
+    /// Its record, while LOSSLESS FORGET keeps this node out of its shard.
+    pub(crate) declined: Option<Record>,
+    /// This node may return to a shard that it has left, because no LOSSLESS FORGET keeps it out.
+    pub(crate) may_rejoin: bool,
+    /// This node was out of sync when the mode was disabled, and has not replicated since.
+    pub(crate) lacks_writes: bool,
+    /// This node started without a record, so its `replicaof` may predate its own promotion.
+    pub(crate) may_be_outdated: bool,
+    /// Since when such a node has been linked without joining the in-sync set.
+    pub(crate) excluded_since: Option<Instant>,
 }
 
 /// The state of the node that the protocol depends on.
@@ -120,7 +131,7 @@ impl LosslessMode {
             requests: Requests::default(),
             lease: Lease::default(),
             acknowledged: None,
-            is_tainted: false,
+            provenance: Provenance::default(),
             due: None,
             upstream: Upstream::default(),
             logged: (None, None),
@@ -180,7 +191,11 @@ impl LosslessMode {
     pub(crate) fn start(&mut self, data: LoadedData, out: &mut Out) {
         let stored = self.file.as_ref().and_then(|file| file.state().copy);
         let is_resumed = stored.is_some_and(|stored| self.copy.resume(stored, data));
-        self.stage = Stage::Running;
+        if is_resumed {
+            let stored_by = self.file.as_ref().and_then(|file| file.state().server.clone());
+            self.provenance.origin = Origin::new(stored_by);
+        }
+        (self.stage, self.upstream.may_be_outdated) = (Stage::Running, !self.is_enrolled());
         if self.is_enrolled() && !is_resumed {
             let text = "Lossless mode: the loaded data may lack acknowledged writes, so this node \
                         is out of sync until it has replicated from an in-sync copy";
@@ -195,6 +210,9 @@ impl LosslessMode {
     pub(crate) fn configure(&mut self, config: &Config) {
         self.protocol.configure(config.lossless.addresses());
         self.links.configure(config.witness_link_options());
+        if let Some(record) = self.upstream.declined.take_if(|_| config.lossless.on) {
+            self.learn(record);
+        }
         if config.lossless.on || self.is_enrolled() {
             self.wake();
         }
@@ -207,6 +225,11 @@ impl LosslessMode {
     #[inline]
     pub(crate) fn is_enrolled(&self) -> bool {
         self.protocol.record().is_some()
+    }
+
+    /// Whether it is in one, or is looking for one.
+    pub(crate) fn is_engaged(&self) -> bool {
+        self.is_enrolled() || self.protocol.electing().is_some()
     }
 
     pub(crate) fn protocol(&self) -> &Protocol {
@@ -222,6 +245,20 @@ impl LosslessMode {
         self.protocol.is_listed(self.copy.id())
     }
 
+    /// Whether this replica may lack writes that lossless mode has acknowledged.
+    pub(crate) fn is_out_of_sync(&self) -> bool {
+        match self.is_enrolled() {
+            true => !self.is_in_sync(),
+            false => self.upstream.declined.is_some() || self.upstream.lacks_writes,
+        }
+    }
+
+    /// Whether the record names this node as the primary before the current one.
+    pub(crate) fn is_predecessor(&self) -> bool {
+        let former = self.protocol.record().and_then(|record| record.former.first().cloned());
+        former.is_some() && former == self.identity.as_ref().map(Identity::name)
+    }
+
     /// Whether the record's primary has this node's name, though perhaps another copy.
     pub(crate) fn is_named_primary(&self) -> bool {
         let primary = self.protocol.record().map(|record| record.primary().identity.name());
@@ -231,6 +268,7 @@ impl LosslessMode {
     /// The node's standing, for the cluster's control plane.
     pub(crate) fn standing(&self) -> Lossless {
         match self.is_enrolled() {
+            false if self.upstream.declined.is_some() => Lossless::OutOfSync,
             false => Lossless::Off,
             true if self.is_in_sync() => Lossless::InSync,
             true => Lossless::OutOfSync,
@@ -312,22 +350,6 @@ impl LosslessMode {
         self.identity = identity;
     }
 
-    /// The dataset is about to be replaced: it is no longer the copy that a record may list.
-    pub(crate) fn renew_copy(&mut self) {
-        self.copy.renew(CopyId(self.rng.next_u64()));
-        (self.acknowledged, self.is_tainted) = (None, false);
-        self.step_down();
-    }
-
-    /// A replica's dataset has changed other than by replication.
-    #[cold]
-    pub(crate) fn taint(&mut self) {
-        if !self.is_tainted {
-            self.renew_copy();
-            self.is_tainted = true;
-        }
-    }
-
     /// Ends this node's tenure or election.
     pub(crate) fn step_down(&mut self) {
         self.protocol.step_down();
@@ -339,7 +361,9 @@ impl LosslessMode {
 
     /// Starts an election, unless one is running for the same reason.
     pub(crate) fn stand(&mut self, motive: Motive, now: Instant) {
-        self.is_tainted &= motive != Motive::Takeover;
+        if motive == Motive::Takeover && (self.is_tainted() || self.may_be_cloned()) {
+            self.renew_copy();
+        }
         if self.protocol.electing() != Some(motive) {
             self.protocol.stand(motive, now);
         }
@@ -357,13 +381,21 @@ impl LosslessMode {
 
     /// Takes the record of the primary whose replication stream this node is applying.
     pub(crate) fn learn(&mut self, record: Record) {
-        self.upstream.is_asynchronous = false;
+        (self.upstream.is_asynchronous, self.upstream.declined) = (false, None);
         if self.protocol.learn(record) {
-            let is_tainted = self.is_tainted;
-            self.renew_copy();
-            self.is_tainted = is_tainted;
+            self.renew_id();
         }
         self.wake();
+    }
+
+    /// Takes a record from the replication stream, unless this node has left that shard and has
+    /// not been told to return. `is_wanted`: `lossless yes`.
+    pub(crate) fn offer(&mut self, record: Record, is_wanted: bool) {
+        let has_left = self.protocol.forgotten().contains(&record.shard) && !self.is_enrolled();
+        match has_left && !is_wanted && !self.upstream.may_rejoin {
+            true => self.upstream.declined = Some(record),
+            false => self.learn(record),
+        }
     }
 
     /// Leaves the shard without asking the witnesses.
@@ -375,7 +407,7 @@ impl LosslessMode {
 
     /// Stores the copy ID for the next process. The restart record must be written after this.
     pub(crate) fn shut_down(&mut self, replication_id: ReplicationId, now: Instant, out: &mut Out) {
-        if self.is_enrolled() && self.stage == Stage::Running && !self.is_tainted {
+        if self.is_engaged() && self.stage == Stage::Running && !self.is_tainted() {
             self.copy.shut_down();
             self.save(replication_id, now, out);
         }
@@ -436,12 +468,13 @@ impl LosslessMode {
         // A new replica would otherwise need the witnesses' consent for its first full resync.
         let has_copy = situation.link.is_none_or(|(is_up, _)| is_up) || self.copy.may_be_listed();
         let is_needed = is_electing || self.is_enrolled() && has_copy;
-        let applied = situation.data.applied.filter(|_| is_needed && !self.is_tainted);
+        let is_valid = self.provenance.is_valid(situation.link.is_some_and(|(is_up, _)| is_up));
+        let applied = situation.data.applied.filter(|_| is_needed && is_valid);
         self.acknowledged = self.copy.acknowledge(DataOffsets { applied, ..situation.data });
     }
 
     fn facts(&mut self, situation: &Situation) -> (&mut Protocol, Facts<'_>) {
-        let primary = &self.upstream.name;
+        let (primary, is_enabling) = (&self.upstream.name, self.is_enabling());
         let facts = Facts {
             identity: self.identity.as_ref(),
             copy: self.copy.id(),
@@ -456,6 +489,7 @@ impl LosslessMode {
             has_held_replies: situation.has_held_replies,
             needs_shard: situation.needs_shard,
             may_found: situation.may_found,
+            is_enabling,
             is_paused: situation.is_paused,
         };
         (&mut self.protocol, facts)
@@ -485,7 +519,7 @@ impl LosslessMode {
         out: &mut Out,
     ) {
         self.links.advance(&mut self.protocol, now, out);
-        let is_engaged = self.is_enrolled() || self.protocol.electing().is_some();
+        let is_engaged = self.is_engaged();
         if is_engaged || self.file.as_ref().is_some_and(|it| *it.state() != State::default()) {
             self.save(id, now, out);
         }
@@ -496,12 +530,15 @@ impl LosslessMode {
     }
 
     fn save(&mut self, replication_id: ReplicationId, now: Instant, out: &mut Out) {
+        let is_engaged = self.is_engaged();
         let Some(file) = &mut self.file else { return };
-        let is_engaged = self.protocol.record().is_some() || self.protocol.electing().is_some();
+        let stored_by = self.provenance.origin.stored_by().map(String::from);
+        let server = stored_by.or_else(|| self.identity.as_ref().map(Identity::name));
         let copy = self.copy.to_store().filter(|_| is_engaged);
         let state = State {
             record: self.protocol.record().cloned(),
             copy,
+            server: server.filter(|_| copy.is_some()),
             replication_id: copy.filter(|it| it.is_durable).map(|_| replication_id.to_string()),
             forgotten: self.protocol.forgotten().to_vec(),
         };

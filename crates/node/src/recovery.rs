@@ -57,6 +57,8 @@ pub(crate) struct Recovery {
     start: StartupData,
     /// None after a start that needs no recovery, and once the operator has overridden it.
     attempt: Option<Attempt>,
+    /// The attempt while the witnesses of a lossless shard decide instead.
+    suspended: Option<Attempt>,
     /// Until when a primary that started without files still recovers from a replica.
     window: Option<Instant>,
     /// While the node has this replication ID, any other ID may be that of its previous process.
@@ -134,6 +136,7 @@ impl Recovery {
             loaded: None,
             start: StartupData::Missing,
             attempt: None,
+            suspended: None,
             window: None,
             unrecorded: None,
             started_as_replica: false,
@@ -185,7 +188,7 @@ impl Recovery {
         self.roster.update(self.disk.record.replicas.clone(), 0, now);
         self.stage = Stage::Recording;
         match self.start {
-            _ if is_lossless => self.make_authoritative(),
+            StartupData::Clean | StartupData::Restored if is_lossless => self.make_authoritative(),
             StartupData::Clean if self.disk.record.monitored && self.mode == Mode::Standalone => {
                 self.candidates = self.disk.record.replica_count;
             }
@@ -203,7 +206,10 @@ impl Recovery {
                 let retained = self.retained_by_files(stream);
                 let (history, own) = (self.disk.record.history, stream.identity().id);
                 self.attempt = Some(Attempt::new(history, retained, own));
-                self.begin_wait(now, out);
+                match is_lossless {
+                    true => self.suspend(),
+                    false => self.begin_wait(now, out),
+                }
             }
         }
     }
@@ -252,20 +258,44 @@ impl Recovery {
         }
     }
 
-    /// Ends the recovery because the node is in a lossless shard, and keeps a restart record from
-    /// now on. Returns whether that has changed anything.
+    /// Keeps a restart record from now on. Returns whether that is new.
+    pub(crate) fn keep_record(&mut self) -> bool {
+        !std::mem::replace(&mut self.disk.wanted, true)
+    }
+
+    /// Stops the recovery because the node is in a lossless shard. Returns whether it was active.
     pub(crate) fn yield_to_witnesses(&mut self) -> bool {
         let is_active = matches!(self.stage, Stage::Waiting(_) | Stage::Copying(_));
         if is_active {
-            self.stage = Stage::Recording;
+            self.suspend();
+        } else if !self.is_suspended() {
+            self.make_authoritative();
         }
+        is_active
+    }
+
+    fn suspend(&mut self) {
+        let attempt = self.attempt.take();
         self.make_authoritative();
-        !std::mem::replace(&mut self.disk.wanted, true) || is_active
+        (self.stage, self.suspended) = (Stage::Recording, attempt);
+    }
+
+    /// Whether the node has restarted in a lossless shard, and has not been elected or replaced.
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.suspended.is_some()
+    }
+
+    /// Such a node has left its shard, so its replicas may have writes that it lacks.
+    pub(crate) fn resume(&mut self, now: Instant, out: &mut Out) {
+        if let Some(attempt) = self.suspended.take() {
+            self.attempt = Some(attempt);
+            self.begin_wait(now, out);
+        }
     }
 
     /// The operator has determined the data, so no replica holds anything that is missing.
     pub(crate) fn make_authoritative(&mut self) {
-        (self.attempt, self.window, self.unrecorded) = (None, None, None);
+        (self.attempt, self.suspended, self.window, self.unrecorded) = (None, None, None, None);
         self.disk.record.gaps.clear();
         self.roster.clear_refusals();
     }

@@ -284,6 +284,12 @@ impl Disk {
         self.files.retain(|node, _| names.is_linked(*node));
     }
 
+    /// Replaces all files with those of another disk.
+    pub(crate) fn copy_from(&mut self, other: &Disk) {
+        (self.names, self.files, self.next) =
+            (other.names.clone(), other.files.clone(), other.next);
+    }
+
     /// Removes a file durably, if it exists.
     pub(crate) fn remove(&mut self, path: &str) {
         self.names.take(path);

@@ -281,6 +281,13 @@ impl World {
         assert!(done.is_ok(), "the disk takes no file");
     }
 
+    /// Gives a host whose processes are down a snapshot of another host's disk.
+    pub fn copy_disk(&mut self, from: HostId, to: HostId) {
+        self.core.record(Some(to), "the disk is replaced with a snapshot".into());
+        let [from, to] = self.core.hosts.get_disjoint_mut([from.0, to.0]).expect("two hosts");
+        to.disk.copy_from(&from.disk);
+    }
+
     /// Removes a file of a host, if it is there.
     pub fn remove_file(&mut self, host: HostId, path: &str) {
         self.core.record(Some(host), format!("{path} is removed"));

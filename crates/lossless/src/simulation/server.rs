@@ -106,7 +106,7 @@ impl Process {
     pub(super) fn state(&self) -> (State, u64) {
         let (record, forgotten) = (self.protocol.record().cloned(), self.protocol.forgotten());
         let (copy, forgotten) = (self.copy.to_store(), forgotten.to_vec());
-        (State { record, copy, replication_id: None, forgotten }, self.base)
+        (State { record, copy, forgotten, ..State::default() }, self.base)
     }
 
     fn is_saved_in(&self, (state, base): &(State, u64)) -> bool {
@@ -241,6 +241,7 @@ impl World {
             needs_shard: is_founder,
             // A shard that follows a disabled one is correct, but a run checks only one.
             may_found: is_founder && !self.checker.is_disabling,
+            is_enabling: false,
             is_paused: false,
         };
         if let Some(event) = process.protocol.advance(&facts, self.net.now) {
@@ -270,7 +271,7 @@ impl World {
                 let primary = self.servers.iter().position(|it| it.identity == member.identity);
                 self.follow(server, process, primary.unwrap());
             }
-            Event::Disabled => self.checker.on_disabled(),
+            Event::Disabled { .. } => self.checker.on_disabled(),
             Event::NotElected(..) | Event::WitnessesUnchanged(_) => {}
         }
     }

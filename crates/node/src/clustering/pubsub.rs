@@ -5,6 +5,7 @@ use crate::backpressure::Backpressure;
 use cluster::message::{Message, REPORT_STEP, ToCluster};
 use front::{Awaited, Session, Sessions};
 use machine::Out;
+use std::collections::VecDeque;
 
 /// Publishers wait while the control plane is behind by more bytes than this.
 const MAX_IN_FLIGHT: u64 = 4 << 20;
@@ -12,6 +13,8 @@ const MAX_IN_FLIGHT: u64 = 4 << 20;
 pub(super) struct BusMessages {
     /// Published in this event-loop iteration.
     published: Vec<Message>,
+    /// In lossless mode, those that wait for the commit of a batch.
+    held: VecDeque<(u64, Message)>,
     /// Bytes that the control plane has not reported as forwarded.
     in_flight: u64,
     /// Bytes queued on the links of the bus, as last reported.
@@ -25,6 +28,7 @@ impl Default for BusMessages {
     fn default() -> Self {
         BusMessages {
             published: Vec::new(),
+            held: VecDeque::new(),
             in_flight: 0,
             on_links: 0,
             delivered: 0,
@@ -38,16 +42,41 @@ impl Default for BusMessages {
 }
 
 impl ClusterState {
-    /// A client has published a message, which the other nodes get too.
-    pub(crate) fn publish(&mut self, message: Message, session: &mut Session, out: &mut Out) {
+    /// A client has published a message, which the other nodes get once `batch` is committed.
+    pub(crate) fn publish(
+        &mut self,
+        (message, batch): (Message, Option<u64>),
+        session: &mut Session,
+        out: &mut Out,
+    ) {
         self.messages.in_flight += message.size();
-        self.messages.published.push(message);
+        match batch {
+            Some(batch) => self.messages.held.push_back((batch, message)),
+            None => self.messages.published.push(message),
+        }
         self.messages.publishers.apply(session, out);
+    }
+
+    /// Passes on the messages whose batches are committed.
+    pub(crate) fn release_messages(&mut self, out: &mut Out) {
+        let held = &mut self.messages.held;
+        let count = held.partition_point(|(batch, _)| *batch <= out.opened().committed);
+        if count > 0 {
+            let messages = held.drain(..count).map(|(_, message)| message).collect();
+            self.send_to_control_plane(ToCluster::Messages(messages), out);
+        }
+    }
+
+    /// Discards the messages that wait for a commit.
+    pub(crate) fn discard_held_messages(&mut self) {
+        let bytes: u64 = self.messages.held.drain(..).map(|(_, message)| message.size()).sum();
+        self.messages.in_flight = self.messages.in_flight.saturating_sub(bytes);
     }
 
     /// Passes the messages of an event-loop iteration to the control plane.
     pub(crate) fn send_messages(&mut self, sessions: &mut Sessions, out: &mut Out) {
         self.messages.publishers.update(self.messages.in_flight, sessions, out);
+        self.release_messages(out);
         if !self.messages.published.is_empty() {
             let published = std::mem::take(&mut self.messages.published);
             self.send_to_control_plane(ToCluster::Messages(published), out);

@@ -52,8 +52,12 @@ impl Node {
     /// LOSSLESS FORGET.
     pub(super) fn lossless_forget(&mut self, session: &Session, cx: &mut RequestContext<'_>) {
         self.disconnect_held("LOSSLESS FORGET", cx.out);
+        let record = self.lossless.protocol().record().cloned();
         self.lossless.forget();
-        self.lossless.upstream_mut().is_leaving = false;
+        self.lossless.renew_id();
+        let upstream = self.lossless.upstream_mut();
+        upstream.declined = record.filter(|_| self.primary_link.is_up());
+        (upstream.is_leaving, upstream.may_rejoin, upstream.lacks_writes) = (false, false, false);
         self.end_lossless(cx.now, cx.out);
         self.primary_link.retry_now(cx.now.mono);
         Reply::new(cx.buffer, session.protocol).ok();
@@ -78,8 +82,9 @@ impl Node {
     /// REPLICAOF NO ONE on such a replica.
     pub(super) fn request_election(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
         let is_out = self.lossless.is_enrolled() && !self.lossless.is_in_sync();
+        let is_tainted = self.lossless.is_enrolled() && self.lossless.is_tainted();
         // Only the witnesses know for sure, but a transaction cannot wait for them.
-        if is_out && session.transaction.running.is_some() {
+        if is_out && session.transaction.running.is_some() || is_tainted {
             return Reply::new(cx.buffer, session.protocol).error(NOT_IN_SYNC);
         }
         self.lossless.stand(Motive::Requested, cx.now.mono);

@@ -38,12 +38,13 @@ impl Node {
     ) {
         let topic = if id == CommandId::Spublish { Topic::Shard } else { Topic::Channel };
         let (channel, message) = (args[1], args[2]);
-        let reached = self.subscriptions.publish(topic, channel, message, false);
+        let batch = self.held.record_message(session);
+        let reached = self.subscriptions.publish(topic, channel, message, batch.is_some());
         match &mut self.clustering {
             Some(clustering) => {
                 let (channel, message) = (channel.into(), message.into());
                 let message = Message { sharded: topic == Topic::Shard, channel, message };
-                clustering.publish(message, session, cx.out);
+                clustering.publish((message, batch), session, cx.out);
             }
             // A message published on a replica reaches only that replica's subscribers.
             None if self.primary_link.is_replica() || self.replica_links.replicas().is_empty() => {}
@@ -76,7 +77,7 @@ impl Node {
     #[cold]
     pub(crate) fn send_messages(&mut self, own: Option<(&Session, &mut Vec<u8>)>, out: &mut Out) {
         let limit = self.config.clients.output.pubsub.hard;
-        // Keyspace notifications wait until the write is on disk, and committed.
+        // Messages that reveal a write wait until it is on disk, and committed.
         let synced = self.files.aof().unsynced_batch(&self.stream).map(OutputBarrier::Offset);
         let barriers = [synced, self.held.barrier()];
         let own = own.map(|(session, buffer)| (session.id, buffer));

@@ -113,6 +113,9 @@ impl Node {
             session.waiting.begin(Awaited::Witnesses);
             return Ok(());
         }
+        if self.replica_links.handshake(session).is_some_and(|(_, it)| it.copy.is_some()) {
+            return Err("ERR PSYNC FAILOVER from a lossless shard that this node is not in.");
+        }
         let remote = session.remote();
         self.record_requested_promotion(FailoverCause::Manual, cx.now);
         self.promote(&format!("failover request from '{remote}'"), cx.now, cx.out);
@@ -372,7 +375,7 @@ impl Node {
         if self.stream.has_diverged() {
             line("master_diverged", &1);
         }
-        let is_out_of_sync = self.lossless.is_enrolled() && !self.lossless.is_in_sync();
+        let is_out_of_sync = self.lossless.is_out_of_sync();
         line("slave_priority", &if is_out_of_sync { 0 } else { self.config.repl.priority });
         line("slave_read_only", &u8::from(self.config.replica.read_only));
         line("replica_announced", &u8::from(self.config.repl.announced));

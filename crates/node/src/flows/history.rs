@@ -45,8 +45,11 @@ impl Node {
             _ => promotion.last_contact.max(self.primary_link.last_alive()),
         };
         let entry = self.promotion(promotion.cause, now).with_last_contact(contact, now);
-        let entry = entry.with("epoch", promotion.epoch).with("votes", promotion.votes);
-        self.event_log.record(entry.with("quorum", promotion.quorum));
+        // In lossless mode the witnesses replace the votes.
+        let votes = self.lossless.tenure().is_none().then_some((promotion.votes, promotion.quorum));
+        let (votes, quorum) = votes.unzip();
+        let entry = entry.with("epoch", promotion.epoch).with_some("votes", votes);
+        self.event_log.record(entry.with_some("quorum", quorum));
     }
 
     fn promotion(&self, cause: FailoverCause, now: Now) -> Entry {

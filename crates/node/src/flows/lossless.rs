@@ -117,6 +117,8 @@ impl Node {
             self.lossless.postpone(now.mono);
         } else {
             self.check_primary_shard(now, out);
+            self.resync_if_tainted(now, out);
+            self.lossless.check_origin(self.primary_link.is_up(), now.mono, out);
             let event = self.lossless.advance(&self.situation(), now.mono);
             if let Some(event) = event {
                 self.on_lossless_event(event, now, out);
@@ -148,6 +150,10 @@ impl Node {
 
     /// Keeps the directives in line with the record, so that CONFIG REWRITE saves them.
     fn follow_record(&mut self, now: Now, out: &mut Out) {
+        // A first record lists this copy before the election ends, so a shutdown must keep it.
+        if self.lossless.is_engaged() && self.recovery.keep_record() {
+            self.update_record(now, out);
+        }
         let Some(record) = self.lossless.protocol().record() else { return };
         self.config.lossless.on = true;
         self.config.lossless.set_addresses(record.witnesses().iter().map(|it| &it.address));
@@ -193,6 +199,7 @@ impl Node {
             self.held.release(tenure.committed(), may_write, out);
         }
         self.held.update(&mut self.sessions, now.mono, out);
+        self.clustering.iter_mut().for_each(|clustering| clustering.release_messages(out));
     }
 
     /// Disconnects the clients whose replies have been held for `repl-timeout`. Called from cron.
@@ -203,6 +210,7 @@ impl Node {
     }
 
     pub(crate) fn disconnect_held(&mut self, why: &str, out: &mut Out) {
+        self.clustering.iter_mut().for_each(ClusterState::discard_held_messages);
         let count = self.held.is_waiting().then(|| self.held.disconnect(&mut self.sessions, out));
         if let Some(count) = count.filter(|count| *count > 0) {
             let text = format_args!("Disconnecting {count} clients without their replies: {why}");

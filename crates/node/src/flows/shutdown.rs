@@ -196,6 +196,7 @@ impl Node {
         let last = (!self.primary_link.is_replica() || self.lossless.is_enrolled())
             && !self.files.is_loading()
             && !self.recovery.is_undecided()
+            && (!self.recovery.is_suspended() || self.lossless.is_in_sync())
             && self.scripting.paused().is_none();
         let aof_sync = last.then(|| self.files.aof_mut().sync_all(&self.stream, out)).flatten();
         let complete = [(last && saved).then_some(DataFile::Rdb), aof_sync.map(|_| DataFile::Aof)];

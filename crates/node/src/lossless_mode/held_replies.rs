@@ -106,6 +106,16 @@ impl HeldReplies {
         self.started
     }
 
+    /// If a message that this client publishes now may reveal an uncommitted write, returns the
+    /// batch that it waits for. A transaction or script may have yet to make that write.
+    pub(crate) fn record_message(&mut self, session: &mut Session) -> Option<u64> {
+        let follows_write = session.written.lossless > self.released;
+        (self.is_on && (follows_write || session.transaction.running.is_some())).then(|| {
+            session.written.lossless = self.open_batch().number;
+            session.written.lossless
+        })
+    }
+
     /// The batches of the last writes.
     #[inline]
     pub(crate) fn recent(&self) -> &RecentWrites {

@@ -21,8 +21,8 @@ pub(crate) struct InfoContext<'n> {
     pub(crate) now: Instant,
 }
 
-const TAKEOVER: &str = "Start an in-sync node, or send LOSSLESS TAKEOVER to the node whose data \
-                        the shard should keep";
+const TAKEOVER: &str = "If none can be started with its data, send LOSSLESS TAKEOVER to the node \
+                        whose data the shard should keep";
 
 impl LosslessMode {
     /// Writes the INFO fields.
@@ -30,6 +30,9 @@ impl LosslessMode {
         let (state, reason) = self.state(cx);
         line("lossless", &state);
         reason.iter().for_each(|reason| line("lossless_reason", reason));
+        if let Some(why) = self.exclusion() {
+            line("lossless_excluded", &why);
+        }
         if state == "off" {
             return;
         }
@@ -55,6 +58,17 @@ impl LosslessMode {
         let committed = self.tenure().and_then(Tenure::committed).filter(|_| cx.held.is_waiting());
         line("lossless_uncommitted_bytes", &committed.map_or(0, |it| cx.end.saturating_sub(it)));
         line("lossless_wait_ms", &cx.held.wait(cx.now).as_millis());
+    }
+
+    /// Why this replica does not join the in-sync set, however well it keeps up.
+    fn exclusion(&self) -> Option<&'static str> {
+        let tainted = "It has local writes or evictions. With replica-read-only yes and \
+                       replica-ignore-maxmemory yes, it resyncs and joins";
+        let declined = "It has received LOSSLESS FORGET. With CONFIG SET lossless yes, it joins";
+        match self.is_enrolled() {
+            true => self.is_tainted().then_some(tainted),
+            false => self.upstream.declined.is_some().then_some(declined),
+        }
     }
 
     fn witness_lines(&self, now: Instant, line: &mut dyn FnMut(&str, &dyn Display)) {

@@ -31,7 +31,7 @@ impl Recovery {
         if self.is_loading() {
             return;
         }
-        if !self.is_undecided() {
+        if !self.is_undecided() && !self.is_suspended() {
             // `start_offset` is not in the file, and must not make it look outdated.
             self.disk.record.history = Some(ReplicationIds { start_offset: 0, ..history });
             self.update_role(role, config.repl.backlog_ttl, now);

@@ -37,11 +37,13 @@ pub(crate) fn specs() -> Vec<CommandDispatch> {
         .collect()
 }
 
-/// A resharding tool gives a slot away when it lists no keys, so that answer must be current too.
+/// Function libraries are data too. A resharding tool gives a slot away when it lists no keys, so
+/// that answer must be current as well.
 fn accesses_data(spec: &Command) -> bool {
-    use command::CommandId::{ClusterCountkeysinslot, ClusterGetkeysinslot};
+    use command::CommandId as Id;
     store::command::handler(spec.id).is_some()
-        || matches!(spec.id, ClusterCountkeysinslot | ClusterGetkeysinslot)
+        || matches!(spec.id, Id::ClusterCountkeysinslot | Id::ClusterGetkeysinslot)
+        || matches!(spec.id, Id::FunctionList | Id::FunctionDump | Id::Fcall | Id::FcallRo)
 }
 
 /// The context shared by consecutive requests of one connection.

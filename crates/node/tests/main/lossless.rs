@@ -2,6 +2,7 @@
 //! to 4 are the witnesses.
 
 mod administration;
+mod copies;
 mod replies;
 mod roles;
 
@@ -46,6 +47,19 @@ fn shard(adjust: fn(&mut Config)) -> Deployment {
     d.wait(1, "lossless_in_sync", "1");
     assert_eq!(d.ask(0, "SET old 1"), "OK");
     d
+}
+
+/// Adds server 5 as a second replica.
+fn with_two_replicas() -> Deployment {
+    let mut d = shard(with_replica);
+    d.attach(5, 0);
+    d.wait(5, "lossless_in_sync", "1");
+    d
+}
+
+fn assert_serves(d: &mut Deployment, server: usize, command: &str, reply: &str) {
+    d.wait(server, "lossless_serving", "1");
+    assert_eq!(d.ask(server, command), reply);
 }
 
 /// Sends commands on a new connection, and lets a few round trips pass.

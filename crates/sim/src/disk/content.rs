@@ -4,7 +4,7 @@ use crate::rng::SimRng;
 use std::ops::Range;
 
 /// The visible and the persisted bytes of one file.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Content {
     visible: Vec<u8>,
     /// The bytes known to be on stable storage.

@@ -8,7 +8,7 @@ use crate::rng::SimRng;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maps paths to inode numbers.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct DirEntries {
     visible: BTreeMap<String, u64>,
     persisted: BTreeMap<String, u64>,

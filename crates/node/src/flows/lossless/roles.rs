@@ -5,11 +5,13 @@ use crate::node::Node;
 use cluster::message::{FailoverCause, ToCluster};
 use front::Awaited;
 use lossless::{Address, Event, Failure, Member, Motive, Record};
-use machine::{Level, Now, Out};
+use machine::{Level, Now, Out, Span};
 use replication::{Link, Target};
 
 /// How long the FAILOVER that returns the role to a restarted primary may pause writes.
 const RETURN_TIMEOUT_MS: &[u8] = b"2000";
+/// A linked replica that has not joined the in-sync set after this long is probably chained.
+const JOIN_TIMEOUT: Span = Span::secs(3);
 
 /// Events of the protocol.
 impl Node {
@@ -22,7 +24,11 @@ impl Node {
                 self.fail_requests(requests, &failure.to_string(), out);
             }
             Event::Replaced(primary) => self.on_replaced(&primary, now, out),
-            Event::Disabled => self.end_lossless(now, out),
+            Event::Disabled { was_in_sync } => {
+                let is_unlinked = !self.is_acting_primary() && !self.primary_link.is_up();
+                self.lossless.upstream_mut().lacks_writes = is_unlinked && !was_in_sync;
+                self.end_lossless(now, out);
+            }
         }
     }
 
@@ -57,6 +63,7 @@ impl Node {
             self.report_replication_state(now, out);
         }
         self.recovery.make_authoritative();
+        self.update_record(now, out);
         let is_met = |goal: &Goal| matches!(goal, Goal::Promotion(_) | Goal::Enable { .. });
         let requests = self.lossless.take_requests(is_met);
         self.complete_requests(requests, now, out);
@@ -113,6 +120,8 @@ impl Node {
         (upstream.has_stale_data, upstream.is_asynchronous) = (false, false);
         if !self.primary_link.is_replica() {
             self.held.end(&mut self.sessions, out);
+            self.recovery.resume(now.mono, out);
+            self.advance_recovery(now, out);
         }
         let requests = self.lossless.take_requests(|goal| *goal == Goal::Disable);
         self.complete_requests(requests, now, out);
@@ -129,7 +138,8 @@ impl Node {
         let Some(record) = self.lossless.protocol().record() else { return };
         let (primary, is_own) = (record.primary().clone(), self.lossless.is_named_primary());
         let name = primary.identity.name();
-        let is_replaced = self.lossless.upstream().followed.as_ref().is_some_and(|it| *it != name);
+        let is_replaced = self.lossless.upstream().followed.as_ref().is_some_and(|it| *it != name)
+            || self.is_chained_by_accident(now);
         let is_target = self.primary_link.target() == Some(&primary.identity.address.target());
         let is_direct = if is_target {
             true
@@ -148,6 +158,18 @@ impl Node {
             return;
         };
         self.lossless.upstream_mut().followed = is_direct.then_some(name);
+    }
+
+    /// Whether the previous primary has restarted without files, and its old `replicaof` has made
+    /// it the replica of a replica.
+    fn is_chained_by_accident(&mut self, now: Now) -> bool {
+        let is_in_sync = self.lossless.is_in_sync();
+        let is_excluded = self.primary_link.is_up() && self.lossless.is_predecessor();
+        let upstream = self.lossless.upstream_mut();
+        upstream.may_be_outdated &= !is_in_sync;
+        upstream.excluded_since = (is_excluded && upstream.may_be_outdated)
+            .then(|| upstream.excluded_since.unwrap_or(now.mono));
+        upstream.excluded_since.is_some_and(|since| now.mono.since(since) >= JOIN_TIMEOUT)
     }
 
     /// Gives the role back to the restarted primary that this node has replaced.
@@ -182,8 +204,15 @@ impl Node {
             None => self.lossless.step_down(),
         }
         self.lossless.stop_announcing();
-        *self.lossless.upstream_mut() =
-            Upstream { name, has_stale_data, is_leaving, ..Upstream::default() };
+        let upstream = self.lossless.upstream_mut();
+        *upstream = Upstream {
+            name,
+            has_stale_data,
+            is_leaving,
+            may_rejoin: !self.recovery.starts_as_replica(),
+            lacks_writes: upstream.lacks_writes,
+            ..Upstream::default()
+        };
     }
 
     /// Whether this primary is its shard's only copy and has no keys, or no replica has ever
@@ -196,12 +225,13 @@ impl Node {
 
     /// The link is up: takes the record that the primary has sent in the handshake.
     pub(crate) fn on_synced(&mut self) {
-        self.lossless.upstream_mut().has_stale_data = false;
+        let upstream = self.lossless.upstream_mut();
+        (upstream.has_stale_data, upstream.lacks_writes, upstream.declined) = (false, false, None);
         let Some(link) = self.primary_link.link().filter(|_| !self.recovery.is_copying()) else {
             return;
         };
         match primary_record(link) {
-            Some(record) => self.lossless.learn(record),
+            Some(record) => self.lossless.offer(record, self.config.lossless.on),
             None => self.lossless.upstream_mut().is_asynchronous = self.lossless.is_enrolled(),
         }
     }
@@ -209,12 +239,15 @@ impl Node {
     /// Handles a replicated PING, which may announce the record.
     pub(crate) fn apply_lossless_note(&mut self, ping: &[&[u8]], now: Now, out: &mut Out) {
         match LosslessMode::parse_note(ping).filter(|_| !self.recovery.is_copying()) {
-            Some(Some(record)) => self.lossless.learn(record),
+            Some(Some(record)) => self.lossless.offer(record, self.config.lossless.on),
             Some(None) if self.lossless.is_enrolled() => {
+                // A note from the backlog may be older than the record from the handshake.
+                self.lossless.upstream_mut().may_rejoin = true;
                 self.lossless.forget();
                 self.end_lossless(now, out);
             }
-            _ => {}
+            Some(None) => self.lossless.upstream_mut().declined = None,
+            None => {}
         }
     }
 
@@ -233,6 +266,18 @@ impl Node {
         }
     }
 
+    /// Replaces the data of a replica that has had local writes, once it can get no further ones.
+    pub(super) fn resync_if_tainted(&mut self, now: Now, out: &mut Out) {
+        let is_read_only = self.config.replica.read_only && self.config.memory.replica_ignores;
+        let is_tainted = self.lossless.is_enrolled() && self.lossless.is_tainted();
+        if is_tainted && is_read_only && self.primary_link.is_up() {
+            let text = "Requesting a full resync, because this replica has had local writes";
+            out.log(Level::Notice, format_args!("{text} and cannot join the in-sync set"));
+            self.drop_link(now, out);
+            self.stream.mark_unsynced();
+        }
+    }
+
     fn may_discard_copy(&self) -> bool {
         let since = self.primary_link.link().and_then(|link| link.down_since());
         since.is_some_and(|since| self.lossless.may_discard(self.clustering.is_some(), since))
@@ -240,9 +285,7 @@ impl Node {
 
     /// Gives up this node's copy for a full resync. Returns false if the shard may need it.
     pub(crate) fn discard_copy(&mut self, out: &mut Out) -> bool {
-        let is_needed =
-            self.lossless.is_enrolled() || self.lossless.protocol().electing().is_some();
-        if is_needed && !self.recovery.is_copying() && !self.may_discard_copy() {
+        if self.lossless.is_engaged() && !self.recovery.is_copying() && !self.may_discard_copy() {
             self.lossless.upstream_mut().awaits_removal = true;
             // The witnesses that this node knows may all have been replaced.
             let own = self.lossless.protocol().record().map(|record| record.shard);
@@ -278,7 +321,11 @@ impl Node {
         if self.lossless.protocol().electing().is_none() {
             let waits = |goal: &Goal| matches!(goal, Goal::Promotion(_) | Goal::Enable { .. });
             let requests = self.lossless.take_requests(waits);
-            self.fail_requests(requests, "the election was interrupted", out);
+            let why = match self.lossless.is_enrolled() && self.is_acting_primary() {
+                true => "the witnesses already have a shard with this node. See INFO replication",
+                false => "the election was interrupted",
+            };
+            self.fail_requests(requests, why, out);
         }
         let requests = self.lossless.take_expired_requests(now.mono);
         let why = "the witnesses did not confirm the change in time. It may still take effect";

@@ -118,3 +118,17 @@ fn a_damaged_state_file_stops_the_start() {
     assert_eq!(d.world.exit_status(d.machines[0]), Some(1));
     assert_eq!(d.logged(0, "Cannot use 'lossless-6379.conf': line 1 is invalid"), 1);
 }
+
+#[test]
+fn an_interrupted_enabling_can_be_repeated() {
+    let mut d = Deployment::new(1, 5);
+    (0..5).for_each(|server| d.wait(server, "loading", "0"));
+    d.world.kill(d.machines[1]);
+    assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+    // The witnesses have the first record, and the server has not saved it.
+    d.world.kill(d.machines[0]);
+    d.world.remove_file(d.hosts[0], "lossless-6379.conf");
+    d.restart(0);
+    assert_eq!((d.ask(0, "SET a 1"), d.ask(0, &enable(&WITNESSES))), ("OK".into(), "OK".into()));
+    assert_eq!(d.ask(0, "GET a"), "1");
+}

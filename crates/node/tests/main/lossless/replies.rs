@@ -126,3 +126,34 @@ fn a_slow_command_and_a_paused_witness_fail_no_request() {
     assert_eq!(replies(&client), ["1", "OK", ":2"]);
     assert_eq!((replies(&other), d.info(0, "lossless")), (vec!["2".into()], "ok".into()));
 }
+
+#[test]
+fn a_message_waits_only_for_the_writes_of_its_publisher() {
+    let mut d = shard(with_replica);
+    let subscribers = ["a", "b", "c", "d"].map(|it| send(&mut d, 0, &[&format!("SUBSCRIBE {it}")]));
+    let received = || subscribers.each_ref().map(|client| replies(client).len() - 1);
+    d.world.pause(d.machines[1]);
+    send(&mut d, 0, &["MULTI", "PUBLISH a 1", "SET new 1", "EXEC"]);
+    send(&mut d, 0, &["SET new 2", "PUBLISH b 1"]);
+    send(&mut d, 0, &["EVAL redis.call('publish','c',1);redis.call('set','new',3) 0"]);
+    send(&mut d, 0, &["PUBLISH d 1"]);
+    assert_eq!(received(), [0, 0, 0, 1]);
+    d.world.resume(d.machines[1]);
+    d.world.run_for(Span::millis(100));
+    assert_eq!(received(), [1; 4]);
+}
+
+#[test]
+fn an_uncommitted_library_is_not_revealed() {
+    let mut d = shard(with_replica);
+    d.world.pause(d.machines[1]);
+    let code = b"#!lua name=l\nredis.register_function('f', function() return 7 end)";
+    let loader = send(&mut d, 0, &[]);
+    loader.borrow_mut().outgoing.push_back(request(&[b"FUNCTION", b"LOAD", code]));
+    d.world.run_for(Span::millis(100));
+    let clients = ["FUNCTION LIST", "FUNCTION DUMP", "FCALL f 0"].map(|it| send(&mut d, 0, &[it]));
+    assert!(clients.iter().all(|client| replies(client).is_empty()));
+    d.world.resume(d.machines[1]);
+    d.world.run_for(Span::millis(100));
+    assert_eq!(replies(&clients[2]), [":7"]);
+}

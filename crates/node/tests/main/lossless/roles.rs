@@ -1,13 +1,9 @@
 //! Failovers and restarts.
 
-use super::{WITNESSES, assert_error, cut, durable, replies, send, shard, with_replica};
-use crate::deployment::{Deployment, ip, line};
+use super::{WITNESSES, assert_error, assert_serves, cut, durable, replies, send, shard};
+use super::{with_replica, with_two_replicas};
+use crate::deployment::{ip, line};
 use machine::Span;
-
-fn assert_serves(d: &mut Deployment, server: usize, command: &str, reply: &str) {
-    d.wait(server, "lossless_serving", "1");
-    assert_eq!(d.ask(server, command), reply);
-}
 
 #[test]
 fn a_replaced_primary_acknowledges_nothing_and_follows_its_successor() {
@@ -111,6 +107,7 @@ fn a_weaker_fsync_policy_gives_up_the_copy_id_across_a_crash() {
     let mut d = shard(durable);
     assert_eq!(d.ask(1, "CONFIG SET appendfsync no"), "OK");
     d.wait(1, "lossless_durable", "0");
+    d.world.run_for(Span::millis(100));
     d.world.kill(d.machines[0]);
     d.crash(1);
     assert_error(&mut d, 1, "REPLICAOF NO ONE", "not in the shard's in-sync set");
@@ -144,24 +141,6 @@ fn the_last_copy_is_not_overwritten_by_a_full_resync() {
     assert_eq!(d.ask(1, "LOSSLESS FORGET"), "OK");
     d.wait(1, "master_link_status", "up");
     assert_eq!((d.ask(1, "GET old"), d.info(1, "lossless")), ("(null)".into(), "off".into()));
-}
-
-#[test]
-fn a_replica_with_a_local_write_leaves_the_set() {
-    let mut d = shard(with_replica);
-    assert_eq!(d.ask(1, "CONFIG SET replica-read-only no"), "OK");
-    assert_eq!(d.ask(1, "DEL old"), ":1");
-    d.wait(0, "lossless", "degraded");
-    d.world.run_for(Span::secs(3));
-    assert_eq!(d.count(0, "lossless_copies"), 1);
-}
-
-/// Adds server 5 as a second replica.
-fn with_two_replicas() -> Deployment {
-    let mut d = shard(with_replica);
-    d.attach(5, 0);
-    d.wait(5, "lossless_in_sync", "1");
-    d
 }
 
 #[test]
@@ -204,4 +183,40 @@ fn a_promoted_server_that_restarts_with_its_old_replicaof_gets_its_role_back() {
         d.restart(1);
         assert_serves(&mut d, 1, "INCR old", ":3");
     }
+}
+
+#[test]
+fn a_promoted_server_that_restarts_without_files_does_not_stay_chained() {
+    let mut d = with_two_replicas();
+    assert_eq!(d.ask(0, &format!("FAILOVER TO {} 6379", ip(1))), "OK");
+    assert_serves(&mut d, 1, "INCR old", ":2");
+    [0, 5].into_iter().for_each(|server| d.wait(server, "master_host", &ip(1).to_string()));
+    d.world.run_for(Span::secs(2));
+    d.world.kill(d.machines[1]);
+    d.world.remove_file(d.hosts[1], "lossless-6379.conf");
+    assert_eq!(d.ask(5, "REPLICAOF NO ONE"), "OK");
+    d.wait(5, "lossless_copies", "2");
+    d.restart(1);
+    d.wait(1, "master_link_status", "up");
+    // A chained replica hears of the record when that changes.
+    d.attach(4, 5);
+    d.wait(1, "lossless_in_sync", "1");
+    assert_eq!(d.info(1, "master_host"), ip(5).to_string());
+}
+
+#[test]
+fn failover_does_not_promote_a_replica_that_has_left_the_shard() {
+    let mut d = shard(with_replica);
+    d.world.run_for(Span::secs(1));
+    let forget = send(&mut d, 1, &[]);
+    let failover = send(&mut d, 0, &[]);
+    forget.borrow_mut().outgoing.push_back(line("LOSSLESS FORGET"));
+    failover.borrow_mut().outgoing.push_back(line("FAILOVER"));
+    d.world.run_for(Span::secs(3));
+    assert_eq!(
+        (replies(&failover), d.logged(1, "Failover request received")),
+        (vec!["OK".into()], 1)
+    );
+    assert_eq!(d.info(1, "role"), "slave");
+    assert_serves(&mut d, 0, "INCR old", ":2");
 }

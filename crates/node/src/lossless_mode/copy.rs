@@ -1,0 +1,73 @@
+//! When this node's dataset stops being the copy that a record may list.
+
+use super::LosslessMode;
+use lossless::{CopyId, Identity, Origin, Service};
+use machine::{Instant, Level, Out};
+
+/// What is known against the copy ID.
+#[derive(Default)]
+pub(super) struct Provenance {
+    /// The dataset may differ from the primary's, until a full resync.
+    is_tainted: bool,
+    pub(super) origin: Origin,
+}
+
+impl Provenance {
+    /// Whether offsets may be acknowledged under the copy ID.
+    pub(super) fn is_valid(&self, is_linked: bool) -> bool {
+        !self.is_tainted && self.origin.is_trusted(is_linked)
+    }
+}
+
+impl LosslessMode {
+    /// The dataset is about to be replaced: it is no longer the copy that a record may list.
+    pub(crate) fn renew_copy(&mut self) {
+        self.renew_id();
+        self.provenance.is_tainted = false;
+    }
+
+    /// Gives the same dataset a new copy ID.
+    pub(crate) fn renew_id(&mut self) {
+        self.copy.renew(CopyId(self.rng.next_u64()));
+        (self.acknowledged, self.provenance.origin) = (None, Origin::default());
+        self.step_down();
+    }
+
+    /// A replica's dataset has changed other than by replication.
+    #[cold]
+    pub(crate) fn taint(&mut self) {
+        if !std::mem::replace(&mut self.provenance.is_tainted, true) {
+            self.renew_id();
+        }
+    }
+
+    /// Whether only a full resync can bring this replica into the in-sync set.
+    pub(crate) fn is_tainted(&self) -> bool {
+        self.provenance.is_tainted
+    }
+
+    /// Whether the copy ID may be that of another server.
+    pub(super) fn may_be_cloned(&self) -> bool {
+        self.provenance.origin.stored_by().is_some()
+    }
+
+    /// Gives up a copy ID that another server has stored, once the shard is served without it.
+    pub(crate) fn check_origin(&mut self, is_linked: bool, now: Instant, out: &mut Out) {
+        let name = self.identity.as_ref().filter(|_| self.may_be_cloned()).map(Identity::name);
+        let Some(name) = name else { return };
+        let service = match &self.protocol {
+            _ if is_linked => Service::Linked,
+            protocol if protocol.tenure().is_some() => Service::Own,
+            protocol if protocol.electing().is_some() => Service::Candidate,
+            protocol if protocol.is_vacant() => Service::Vacant,
+            protocol if protocol.has_witness_majority(now) => Service::Other,
+            _ => Service::Unknown,
+        };
+        if self.provenance.origin.observe(&name, service, now) {
+            let other = self.provenance.origin.stored_by().unwrap_or_default();
+            let text = "so this node joins the in-sync set as a new copy";
+            out.log(Level::Notice, format_args!("The data files were written by {other}, {text}"));
+            self.renew_id();
+        }
+    }
+}

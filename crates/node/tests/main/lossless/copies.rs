@@ -1,0 +1,132 @@
+//! Servers whose data is not, or no longer, a copy of the in-sync set.
+
+use super::{WITNESSES, assert_error, assert_serves, durable, shard, with_replica};
+use super::{cut, with_two_replicas};
+use crate::deployment::{Deployment, ip};
+use machine::Span;
+
+#[test]
+fn a_replica_with_a_local_write_is_out_of_sync_until_it_is_read_only_again() {
+    let mut d = shard(with_replica);
+    assert_eq!(d.ask(1, "CONFIG SET replica-read-only no"), "OK");
+    assert_eq!(d.ask(1, "DEL old"), ":1");
+    d.wait(0, "lossless", "degraded");
+    d.world.run_for(Span::secs(3));
+    assert_eq!(d.count(0, "lossless_copies"), 1);
+    assert!(d.info(1, "lossless_excluded").contains("replica-read-only yes"));
+    assert_error(&mut d, 1, "REPLICAOF NO ONE", "not in the shard's in-sync set");
+    assert_eq!(d.ask(1, "CONFIG SET replica-read-only yes"), "OK");
+    d.wait(0, "lossless", "ok");
+    assert_eq!(d.ask(1, "GET old"), "1");
+}
+
+#[test]
+fn a_replica_that_has_forgotten_its_shard_can_be_detached_at_any_later_time() {
+    let mut d = with_two_replicas();
+    assert_eq!(d.ask(5, "LOSSLESS FORGET"), "OK");
+    assert_eq!(
+        (d.ask(0, "INCR old"), d.ask(0, "CLIENT KILL TYPE replica")),
+        (":2".into(), ":2".into())
+    );
+    d.world.run_for(Span::secs(5));
+    assert_eq!((d.info(5, "lossless"), d.info(5, "slave_priority")), ("off".into(), "0".into()));
+    assert_eq!((d.ask(5, "REPLICAOF NO ONE"), d.ask(5, "FLUSHALL")), ("OK".into(), "OK".into()));
+    d.world.run_for(Span::secs(3));
+    assert_serves(&mut d, 0, "GET old", "2");
+}
+
+#[test]
+fn such_a_replica_joins_again_on_request() {
+    let mut d = shard(with_replica);
+    let replicaof = format!("REPLICAOF {} 6379", ip(0));
+    for commands in [&["CONFIG SET lossless yes"][..], &["REPLICAOF NO ONE", &replicaof]] {
+        assert_eq!(d.ask(1, "LOSSLESS FORGET"), "OK");
+        assert_eq!(d.ask(0, "SET a 1"), "OK");
+        assert_eq!(d.info(0, "lossless"), "degraded");
+        commands.iter().for_each(|command| assert_eq!(d.ask(1, command), "OK"));
+        d.wait(0, "lossless", "ok");
+        d.wait(1, "lossless_in_sync", "1");
+    }
+}
+
+#[test]
+fn a_restarted_primary_that_forgets_its_shard_recovers_from_its_replica() {
+    for restarts in [1, 2] {
+        let mut d = shard(with_replica);
+        d.world.run_for(Span::secs(2));
+        WITNESSES.into_iter().for_each(|server| d.world.kill(d.machines[server]));
+        for _ in 0..restarts {
+            d.world.kill(d.machines[0]);
+            d.restart(0);
+            d.wait(0, "lossless", "blocked");
+            d.world.run_for(Span::secs(2));
+        }
+        [1, 0].into_iter().for_each(|server| assert_eq!(d.ask(server, "LOSSLESS FORGET"), "OK"));
+        d.wait(1, "master_link_status", "up");
+        assert_eq!([0, 1].map(|server| d.ask(server, "GET old")), ["1", "1"]);
+    }
+}
+
+#[test]
+fn a_replica_that_was_out_of_sync_when_the_mode_was_disabled_has_priority_zero_until_it_syncs() {
+    let mut d = shard(with_replica);
+    cut(&mut d, 0, &[1]);
+    d.world.reset(d.hosts[0], d.hosts[1]);
+    assert_eq!(d.ask(0, "SET new 1"), "OK");
+    assert_eq!(d.ask(0, "CONFIG SET lossless no"), "OK");
+    d.wait(1, "lossless", "off");
+    assert_eq!(d.info(1, "slave_priority"), "0");
+    d.world.heal_all();
+    d.wait(1, "slave_priority", "100");
+}
+
+/// A shard in which server 5 is down, and has the files of `original` from before `INCR old`.
+fn with_clone(original: usize, adjust: fn(&mut node::config::Config)) -> Deployment {
+    let mut d = shard(adjust);
+    d.world.kill(d.machines[5]);
+    d.shut_down(original, "SHUTDOWN SAVE");
+    d.world.copy_disk(d.hosts[original], d.hosts[5]);
+    d.restart(original);
+    d.wait(1, "master_link_status", "up");
+    assert_serves(&mut d, 0, "INCR old", ":2");
+    d.wait(0, "lossless", "ok");
+    d
+}
+
+#[test]
+fn a_replica_seeded_from_the_directory_of_another_server_is_a_new_copy() {
+    for original in [0, 1] {
+        let mut d = with_clone(original, |config| {
+            durable(config);
+            if config.bind == ip(5).to_string() {
+                config.replicaof = format!("{} 6379", ip(0));
+            }
+        });
+        d.restart(5);
+        d.wait(0, "lossless_copies", "3");
+        assert_eq!(d.logged(5, &format!("The data files were written by {}", ip(original))), 1);
+        d.shut_down(5, "SHUTDOWN");
+        assert_eq!(d.ask(0, "INCR old"), ":3");
+        d.world.kill(d.machines[0]);
+        d.restart(5);
+        assert_error(&mut d, 5, "REPLICAOF NO ONE", "not in the shard's in-sync set");
+    }
+}
+
+#[test]
+fn a_clone_of_the_primary_does_not_depose_it() {
+    let mut d = with_clone(0, durable);
+    let term = d.info(0, "lossless_term");
+    d.restart(5);
+    d.wait(5, "master_link_status", "up");
+    assert_eq!((d.info(0, "lossless_term"), d.ask(5, "GET old")), (term, "2".into()));
+}
+
+#[test]
+fn a_primary_that_has_moved_to_another_address_is_elected() {
+    let mut d = shard(durable);
+    [0, 1, 5].into_iter().for_each(|server| d.world.kill(d.machines[server]));
+    d.world.copy_disk(d.hosts[0], d.hosts[5]);
+    d.restart(5);
+    assert_serves(&mut d, 5, "INCR old", ":2");
+}
