@@ -66,6 +66,10 @@ pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
     for (_, led) in newest("failover") {
         let mut failover = read(deployment, led);
         if let Some(promotion) = take_promotion(deployment, &mut promotions, &failover) {
+            // The Sentinels have only followed the operator's decision.
+            if let cause @ Some("lossless-takeover") = promotion.1.text("cause") {
+                (failover.cause, failover.votes) = (cause.map(String::from), None);
+            }
             failover.set_loss(deployment, promotion);
         }
         failovers.push(failover);
@@ -223,6 +227,17 @@ mod tests {
         let failover = failovers(&fixture.assemble("b:1")).remove(0);
         assert_eq!(failover.discarded, None);
         assert_eq!(failover.consequences(), "No acknowledged write was lost.");
+    }
+
+    #[test]
+    fn a_sentinel_gets_no_credit_for_a_lossless_takeover() {
+        let led = "event=failover time=9100 new-primary=b:1 cause=crash votes=2 quorum=2";
+        let fixture = pair()
+            .sentinel("s:1", "b:1", &["a:1", "c:1"], &[], 1)
+            .event("b:1", &format!("{PROMOTED} cause=lossless-takeover"))
+            .event("s:1", led);
+        let failover = failovers(&fixture.assemble("s:1")).remove(0);
+        assert!(failover.explanation().contains("LOSSLESS TAKEOVER") && failover.votes.is_none());
     }
 
     #[test]

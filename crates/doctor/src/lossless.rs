@@ -30,6 +30,8 @@ pub struct Status {
     pub state: State,
     /// Why the state is not `ok`.
     pub reason: Option<String>,
+    /// Why this replica cannot join the in-sync set.
+    pub exclusion: Option<String>,
     /// The term of the newest record; `None` before the first.
     pub term: Option<u64>,
     /// Whether this server's copy is in the in-sync set.
@@ -86,6 +88,7 @@ impl Status {
         Some(Status {
             state: State::ALL.into_iter().find(|state| state.name() == name)?,
             reason: info.field("lossless_reason").map(String::from),
+            exclusion: info.field("lossless_excluded").map(String::from),
             term: info.number("lossless_term"),
             is_in_sync: flag("lossless_in_sync"),
             is_serving: flag("lossless_serving"),
@@ -130,6 +133,12 @@ impl Reading {
             .text("lossless-witnesses")
             .filter(|_| self.config.text("lossless") == Some("yes"))
     }
+
+    /// Whether the server authenticates to witnesses with the password that its clients use.
+    pub fn lacks_witness_password(&self) -> bool {
+        self.config.text("lossless-witness-password") == Some("")
+            && self.config.text("requirepass") == Some("set")
+    }
 }
 
 impl Node {
@@ -145,7 +154,16 @@ impl Deployment {
     pub fn lossless(&self, shard: &Shard) -> Option<Status> {
         let replicas = || shard.replicas.iter().filter_map(|it| self.nodes[*it].lossless());
         let primary = self.nodes[shard.primary].lossless();
-        let status = primary.or_else(|| replicas().max_by_key(|status| status.term))?;
+        let mut status = primary.or_else(|| replicas().max_by_key(|status| status.term))?;
+        // A primary cannot see whether its Redis replicas are barred from promotion.
+        let is_read = shard.servers().all(|it| self.nodes[it].reading().is_some());
+        if status.state == State::Unguarded
+            && is_read
+            && self.asynchronous_candidates(shard).is_empty()
+        {
+            status.state = if status.copies.len() > 1 { State::Ok } else { State::Degraded };
+            status.reason = None;
+        }
         (status.is_on() && self.has_keyspace(shard)).then_some(status)
     }
 

@@ -3,7 +3,7 @@
 use crate::error::{Error, Result};
 use crate::{server, witnesses};
 use doctor::lossless::Status;
-use doctor::{Access, Deployment, Kind, Node, Reading, Shard, name};
+use doctor::{Access, Deployment, Kind, Node, Reading, Role, Shard, name};
 use std::time::{Duration, Instant};
 use tool_client::{Address, Code, Credentials};
 
@@ -57,7 +57,7 @@ impl<'r> Manager<'r> {
         let common = common.or_else(|| witnesses::choose(deployment));
         let common = common.ok_or_else(|| self.too_few_witnesses())?;
         self.warn_of_shared_host(&common);
-        if let Some(credentials) = &settings.credentials {
+        if let Some(credentials) = settings.credentials.as_ref().or(self.shared_password(&common)) {
             self.set_credentials(credentials)?;
         }
         let change = |shard| {
@@ -165,6 +165,9 @@ impl<'r> Manager<'r> {
                 let advice = "Give the witnesses' credentials with --witness-pass";
                 Error::Refused(format!("{error}. {advice}."))
             }
+            tool_client::Error::Reply(_, reply) if reply.code() == Code::InvalidWitness => {
+                Error::Refused(format!("{error}. Name other witnesses with --witnesses."))
+            }
             _ => error.into(),
         })
     }
@@ -209,6 +212,17 @@ impl<'r> Manager<'r> {
             ));
         }
         failure.map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// The servers' password, if they rely on it for witnesses that are Sentinels. A change of that
+    /// password leaves out the Sentinels, which would reject the next connection.
+    fn shared_password(&self, witnesses: &[Address]) -> Option<&Credentials> {
+        let deployment = &self.deployment;
+        let mut known = witnesses.iter().filter_map(|witness| deployment.find(witness));
+        let mut servers = deployment.shards.iter().flat_map(|shard| self.configurable(shard));
+        let is_shared = known.any(|index| self.node(index).role == Role::Sentinel)
+            && servers.all(|node| node.reading().is_some_and(Reading::lacks_witness_password));
+        self.access.servers.credentials.as_ref().filter(|it| is_shared && it.user.is_none())
     }
 
     fn set_credentials(&self, Credentials { user, password }: &Credentials) -> Result<()> {

@@ -61,7 +61,7 @@ fn describe(info: &Info) -> Option<String> {
     let text = match info.field("master_link_status") {
         _ if info.field("master_sync_in_progress") == Some("1") => "it is in a full resync",
         Some("down") => "it is not connected to its primary",
-        _ => info.field("lossless_reason")?,
+        _ => info.field("lossless_excluded").or(info.field("lossless_reason"))?,
     };
     Some(text.into())
 }

@@ -90,7 +90,9 @@ fn candidates(deployment: &Deployment) -> Vec<Candidate> {
             Role::Primary => 1,
             Role::Replica => 2,
         };
-        let address = node.addresses().find(|it| !is_local(it)).unwrap_or(&node.address);
+        // The first address may be the one that the operator typed, which no peer needs to reach.
+        let by_peers = node.addresses().skip(1).chain([&node.address]);
+        let address = by_peers.min_by_key(|address| is_local(address))?;
         Some(Candidate { address: address.clone(), host: deployment.host_of(address).into(), rank })
     };
     let mut all: Vec<_> = deployment.nodes.iter().enumerate().filter_map(candidate).collect();

@@ -48,6 +48,8 @@ pub enum Code {
     NoConfigFile,
     /// A witness of lossless mode has rejected the server's credentials.
     WitnessAuth,
+    /// An address cannot be a witness of lossless mode.
+    InvalidWitness,
     /// The server is a Holdfast proxy, which does not forward the command.
     NotThroughProxy,
     /// Any other.
@@ -70,7 +72,7 @@ const CODES: [(&str, Code); 10] = [
 
 /// Errors that only their text identifies. Released servers send these texts: Redis all but the
 /// last two, which are Holdfast's.
-const TEXTS: [(&str, Code); 11] = [
+const TEXTS: [(&str, Code); 13] = [
     ("unknown command", Code::UnknownCommand),
     ("invalid password", Code::WrongPass),
     ("without any password configured", Code::NoPasswordSet),
@@ -81,6 +83,8 @@ const TEXTS: [(&str, Code); 11] = [
     ("no such key", Code::NoSuchKey),
     ("running without a config file", Code::NoConfigFile),
     ("set lossless-witness-password", Code::WitnessAuth),
+    ("are the same witness", Code::InvalidWitness),
+    ("that supports lossless mode", Code::InvalidWitness),
     ("not possible through a proxy", Code::NotThroughProxy),
 ];
 

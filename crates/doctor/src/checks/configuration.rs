@@ -6,7 +6,7 @@ use crate::units::size;
 use std::collections::BTreeMap;
 
 /// Directives whose values must not be kept.
-pub(crate) const SECRETS: [&str; 2] = ["requirepass", "masterauth"];
+pub(crate) const SECRETS: [&str; 3] = ["requirepass", "masterauth", "lossless-witness-password"];
 /// Directives that change what clients see when a replica with another value is promoted.
 const PER_SHARD: [&str; 12] = [
     "appendfsync",

@@ -29,10 +29,24 @@ pub(super) fn check(report: &mut Report<'_>) {
 }
 
 fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
+    let deployment = report.deployment;
+    let is_read =
+        |copy| deployment.find(copy).is_some_and(|it| deployment.nodes[it].lossless().is_some());
+    let is_manual = deployment.kind == crate::Kind::Replication;
     let (severity, remedy) = match status.state {
         State::Off | State::Ok => return,
         State::Degraded => (Severity::Warning, "Restore a replica, or add one."),
+        State::Blocked if is_manual && deployment.nodes[shard.primary].is_down() => (
+            Severity::Critical,
+            "Start the primary, or send REPLICAOF NO ONE to an in-sync replica. Both need a \
+             majority of the witnesses.",
+        ),
         State::Blocked => (Severity::Critical, "Restore the unreachable witnesses or replicas."),
+        State::Lost if status.copies.iter().all(is_read) => (
+            Severity::Critical,
+            "All servers of the in-sync set are running. If the shard stays lost, send LOSSLESS \
+             TAKEOVER to the one with the highest master_repl_offset.",
+        ),
         State::Lost => (
             Severity::Critical,
             "Start a server of the in-sync set. If all are lost, send LOSSLESS TAKEOVER to the \
@@ -51,6 +65,14 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, status: &Status) {
     // Other checks report the replicas that are unreachable or disconnected.
     let mut behind = deployment.out_of_sync(shard, status);
     behind.retain(|it| deployment.nodes[*it].reading().is_some_and(|it| it.link() != Some("down")));
+    behind.retain(|index| {
+        let node = &deployment.nodes[*index];
+        let Some(why) = node.lossless().and_then(|own| own.exclusion) else { return true };
+        let message =
+            format!("{} cannot join the in-sync set of shard {}.", node.name(), shard.name);
+        report.add("lossless-replica", Severity::Warning, message, &format!("{why}."));
+        false
+    });
     if !behind.is_empty() {
         let message = format!(
             "The in-sync set of shard {} lacks {}, which cannot be promoted.",

@@ -227,3 +227,26 @@ fn servers_without_lossless_mode_void_the_guarantee() {
     expect(&mixed, "a:1", &expected);
     expect(&mixed.info("c:1", "slave_priority:0"), "a:1", &[]);
 }
+
+#[test]
+fn a_shard_is_unguarded_only_while_its_foreign_replica_may_be_promoted() {
+    let shard = lossless(group(&[], 0), "ok", "b:1", ["a:1", "b:1", "c:1"]);
+    let mixed = shard.server("c:1", Some("a:1")).change("a:1", |reading| {
+        reading.info.0 = reading.info.0.replace("lossless:ok", "lossless:unguarded");
+    });
+    expect(&mixed, "a:1", &["critical lossless-state", "critical lossless-replica"]);
+    expect(&mixed.info("c:1", "slave_priority:0"), "a:1", &[]);
+}
+
+#[test]
+fn the_remedy_for_a_lossless_shard_depends_on_what_is_running() {
+    let with = |state| lossless(group(&[], 0), state, "b:1", ["a:1", "b:1", "c:1"]);
+    let has_remedy = |fixture: Fixture, start: &str| {
+        let risks = risks(&fixture.assemble("b:1"));
+        assert!(risks.iter().any(|risk| risk.remedy.starts_with(start)), "{risks:#?}");
+    };
+    has_remedy(with("lost"), "All servers of the in-sync set are running");
+    has_remedy(with("lost").down("a:1"), "Start a server of the in-sync set");
+    has_remedy(with("blocked").down("a:1"), "Start the primary, or send REPLICAOF NO ONE");
+    has_remedy(with("degraded").info("b:1", "lossless_excluded:It has writes"), "It has writes.");
+}

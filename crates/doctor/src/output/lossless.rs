@@ -68,10 +68,13 @@ fn witness_text(witness: &Witness) -> String {
     }
 }
 
-/// The in-sync set, by the names that the rest of the report uses.
+/// The in-sync set, by the names that the rest of the report uses, without the servers that have
+/// lost their copies.
 fn in_sync(deployment: &Deployment, status: &Status) -> Vec<String> {
     let known = |copy| deployment.find(copy).map(|index| deployment.nodes[index].name());
-    status.copies.iter().map(|copy| known(copy).unwrap_or_else(|| name(copy))).collect()
+    let has_lost = |node: usize| deployment.nodes[node].lossless().is_some_and(|it| !it.is_in_sync);
+    let copies = status.copies.iter().filter(|copy| !deployment.find(copy).is_some_and(has_lost));
+    copies.map(|copy| known(copy).unwrap_or_else(|| name(copy))).collect()
 }
 
 fn out_of_sync(deployment: &Deployment, shard: &Shard, status: &Status) -> Vec<String> {

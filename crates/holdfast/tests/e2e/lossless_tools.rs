@@ -3,11 +3,11 @@
 use crate::support::admin::Nodes;
 use crate::support::cluster::{NODES, Up, cli};
 use crate::support::dashboard::{column, doctor, local};
-use crate::support::lossless_tools::{lossless, primary, replica};
+use crate::support::lossless_tools::{lossless, lossless_at, primary, replica};
 use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 use std::fs;
-use testkit::client::Client;
+use testkit::client::{Client, show};
 use testkit::{Program, Server, ServerOptions, TestDir, ports, until};
 
 const ON: (i32, &str) = (0, "Lossless mode is on.");
@@ -32,6 +32,8 @@ fn a_primary_and_its_replica_are_enabled_changed_and_disabled() {
     lossless("enable", port, (1, "Name three with --witnesses."));
     let closed = ports::reserve();
     lossless(&enable(closed), port, (1, &local(closed)));
+    let twice = format!("enable --witnesses {},localhost:{port}", pair.join(","));
+    lossless(&twice, port, (1, "are the same witness. Name other witnesses"));
     lossless("status", port, (0, "Lossless mode is off."));
 
     lossless(&enable(third.port), replica.port, (0, "3 of the 3 witnesses are on 127.0.0.1"));
@@ -76,6 +78,60 @@ fn sentinels_with_a_password_of_their_own_become_the_witnesses() {
     let printed = lossless(&format!("{enable} --witness-pass own"), port, ON);
     assert!(sentinels.iter().all(|it| printed.contains(&local(it.port))), "{printed}");
     assert_eq!([&server, &other].map(|it| it.client().info("lossless")), ["ok", "off"]);
+}
+
+#[test]
+fn the_password_of_the_servers_can_change_without_that_of_the_sentinels() {
+    let start = |config: &str| ServerOptions::new(Program::Holdfast).config(config).start();
+    let server = start("requirepass old");
+    let config = format!(
+        "requirepass old\nsentinel monitor db 127.0.0.1 {} 2\nsentinel auth-pass db old",
+        server.port
+    );
+    let sentinels =
+        [(); 3].map(|()| ServerOptions::new(Program::Holdfast).sentinel(&config).start());
+    until("they know each other", || {
+        let (_, report) = doctor(sentinels[0].port, &["-a", "old"]);
+        (column(&report["nodes"], "server").len() == 4).then_some(())
+    });
+    lossless("enable -a old", sentinels[0].port, ON);
+    let mut client = server.client();
+    for line in ["AUTH old", "CONFIG SET requirepass new"] {
+        assert_eq!(client.line(line), "+OK");
+    }
+    for mut sentinel in sentinels.iter().map(Server::client) {
+        assert_eq!(sentinel.line("AUTH old"), "+OK");
+        assert_ne!(sentinel.line("CLIENT KILL TYPE normal"), ":0");
+    }
+    until("it writes", || (client.line("SET a 1") == "+OK").then_some(()));
+    until("it reconnects", || (client.info("lossless_witnesses_reachable") == "3").then_some(()));
+}
+
+#[test]
+fn witnesses_get_the_addresses_that_their_peers_use() {
+    let nodes = Nodes::cluster(Program::Holdfast, 3);
+    lossless_at("enable", &format!("localhost:{}", nodes.port), ON);
+    let mut witnesses = column(&shards(nodes.port)[0]["witnesses"], "address").join(" ");
+    (0..3).for_each(|node| witnesses = witnesses.replace(&nodes.at(node), ""));
+    assert_eq!(witnesses.trim(), "");
+}
+
+#[test]
+fn other_cluster_nodes_get_a_message_only_after_the_write_before_it_is_committed() {
+    let up = Up::with(&["--lossless"]);
+    let [mut writer, mut other, mut subscriber] = [0, 0, 1].map(|it| Client::connect(up.port + it));
+    assert_eq!(subscriber.line("SUBSCRIBE news"), "[subscribe news :1]");
+    assert_eq!(other.line("CONFIG SET min-replicas-to-write 1"), "+OK");
+    let replica: u16 = other.info("lossless_copy1").rsplit('=').next().unwrap().parse().unwrap();
+    let replica = up.pid(replica - up.port);
+    kill_process(replica, Signal::STOP).unwrap();
+    writer.send(b"SET b 1\r\nPUBLISH news first\r\n");
+    until("it waits", || (other.info("lossless_uncommitted_bytes") != "0").then_some(()));
+    other.line("PUBLISH news second");
+    let early = show(&subscriber.read());
+    kill_process(replica, Signal::CONT).unwrap();
+    let late = show(&subscriber.read());
+    assert_eq!([early, late], ["[message news second]", "[message news first]"]);
 }
 
 #[test]

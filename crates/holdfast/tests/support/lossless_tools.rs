@@ -7,9 +7,15 @@ use testkit::{Program, Server, ServerOptions, holdfast, until};
 /// Runs `holdfast lossless ACTION`, asserts its exit status and that it prints `text`, and returns
 /// its standard output.
 #[track_caller]
-pub(crate) fn lossless(line: &str, port: u16, (code, text): (i32, &str)) -> String {
+pub(crate) fn lossless(line: &str, port: u16, expected: (i32, &str)) -> String {
+    lossless_at(line, &local(port), expected)
+}
+
+/// The same with any address.
+#[track_caller]
+pub(crate) fn lossless_at(line: &str, address: &str, (code, text): (i32, &str)) -> String {
     let mut command = Command::new(holdfast());
-    command.arg("lossless").args(line.split(' ')).arg(local(port)).env_remove("REDISCLI_AUTH");
+    command.arg("lossless").args(line.split(' ')).arg(address).env_remove("REDISCLI_AUTH");
     let output = command.output().expect("it runs");
     let [out, err] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).expect("text"));
     assert_eq!(output.status.code(), Some(code), "{line}:\n{out}{err}");
