@@ -105,6 +105,11 @@ impl Status {
         self.state != State::Off
     }
 
+    /// Whether the server reaches a majority of the witnesses.
+    pub fn has_witness_majority(&self) -> bool {
+        2 * self.witnesses.iter().filter(|witness| witness.is_ok()).count() > self.witnesses.len()
+    }
+
     /// The addresses of the witnesses.
     pub fn witness_addresses(&self) -> Vec<Address> {
         self.witnesses.iter().map(|witness| witness.address.clone()).collect()
@@ -132,6 +137,13 @@ impl Reading {
         self.config
             .text("lossless-witnesses")
             .filter(|_| self.config.text("lossless") == Some("yes"))
+    }
+
+    /// The replicas that a primary's record lists while it does not serve, and so rejects them.
+    pub(crate) fn waiting_replicas(&self) -> Vec<Address> {
+        let status =
+            Status::read(&self.info).filter(|it| !it.is_serving && self.primary().is_none());
+        status.map_or(Vec::new(), |status| status.copies.into_iter().skip(1).collect())
     }
 
     /// Whether the server authenticates to witnesses with the password that its clients use.

@@ -1,8 +1,8 @@
 //! Whether a copy ID from the state file belongs to this server.
 //!
 //! A server that starts from a copy of another's directory finds the other's ID, and may lack
-//! writes that were acknowledged under it since. It differs from a server whose address has changed
-//! only in that the shard is served without it.
+//! writes that were acknowledged under it since. If the copy is a snapshot of the whole volume, it
+//! differs from a server whose address has changed only in that the shard is served without it.
 
 use machine::{Instant, Span};
 
@@ -15,6 +15,8 @@ const OBSERVATION: Span = Span::millis(1500);
 pub struct Origin {
     /// The name of the server that stored the ID, until that is known to be this server.
     stored_by: Option<String>,
+    /// The ID was stored in another directory.
+    is_copied: bool,
     /// The state of the shard, and since when.
     observed: Option<(Service, Instant)>,
     may_stand: bool,
@@ -39,8 +41,9 @@ pub enum Service {
 
 impl Origin {
     /// The ID was stored by the server with this [name](crate::Identity::name).
-    pub fn new(stored_by: Option<String>) -> Self {
-        Origin { stored_by, ..Origin::default() }
+    /// `is_copied`: in another directory.
+    pub fn new(stored_by: Option<String>, is_copied: bool) -> Self {
+        Origin { stored_by, is_copied, ..Origin::default() }
     }
 
     /// The name for the state file, if it is not known to be this server's.
@@ -56,8 +59,8 @@ impl Origin {
     /// Takes this server's name and the state of its shard. Returns whether it needs a new ID.
     pub fn observe(&mut self, name: &str, service: Service, now: Instant) -> bool {
         self.stored_by.take_if(|stored_by| stored_by == name || service == Service::Own);
-        if self.stored_by.is_none() || service == Service::Candidate {
-            return false;
+        if self.stored_by.is_none() || self.is_copied || service == Service::Candidate {
+            return self.stored_by.is_some() && self.is_copied;
         }
         self.observed.take_if(|(observed, _)| *observed != service);
         let is_steady = now.since(self.observed.get_or_insert((service, now)).1) >= OBSERVATION;

@@ -41,6 +41,7 @@ mod stages;
 mod statistics;
 
 pub use node::{Node, Setup};
+pub use recovery::restart_record_name;
 pub use stages::Stages;
 
 use wire::{REDIS_VERSION, VERSION};

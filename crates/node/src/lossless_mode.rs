@@ -16,7 +16,7 @@ use cluster::message::Lossless;
 use copy::Provenance;
 use lossless::{
     Address, CopyId, DataOffsets, Event, Facts, Identity, Links, LoadedData, LocalCopy, Member,
-    Motive, Origin, Protocol, Record, Role, State, StateFile, Tenure,
+    Motive, Protocol, Record, Role, State, StateFile, Tenure,
 };
 use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
 use replicas::Followers;
@@ -142,6 +142,7 @@ impl LosslessMode {
     pub(crate) fn begin(&mut self, file: FileId, config: &Config, out: &mut Out) {
         let path = config.pinned_path(&StateFile::file_name(config.main_port()));
         let submit = |op, out: &mut Out| FileOwner::Lossless.submit(op, out);
+        self.provenance.directory = config.lossless.directory;
         self.file = Some(StateFile::open(path, (file, submit), out));
     }
 
@@ -192,8 +193,7 @@ impl LosslessMode {
         let stored = self.file.as_ref().and_then(|file| file.state().copy);
         let is_resumed = stored.is_some_and(|stored| self.copy.resume(stored, data));
         if is_resumed {
-            let stored_by = self.file.as_ref().and_then(|file| file.state().server.clone());
-            self.provenance.origin = Origin::new(stored_by);
+            self.provenance.resume(self.file.as_ref().map(StateFile::state));
         }
         (self.stage, self.upstream.may_be_outdated) = (Stage::Running, !self.is_enrolled());
         if self.is_enrolled() && !is_resumed {
@@ -251,6 +251,13 @@ impl LosslessMode {
             true => !self.is_in_sync(),
             false => self.upstream.declined.is_some() || self.upstream.lacks_writes,
         }
+    }
+
+    /// The record, if this replica is in sync and its target is the record's primary.
+    pub(crate) fn record_of_primary(&self) -> Option<&Record> {
+        let record = self.protocol.record().filter(|_| self.is_in_sync())?;
+        let name = record.primary().identity.name();
+        (self.upstream.name == name || self.upstream.followed == Some(name)).then_some(record)
     }
 
     /// Whether the record names this node as the primary before the current one.
@@ -532,13 +539,17 @@ impl LosslessMode {
     fn save(&mut self, replication_id: ReplicationId, now: Instant, out: &mut Out) {
         let is_engaged = self.is_engaged();
         let Some(file) = &mut self.file else { return };
-        let stored_by = self.provenance.origin.stored_by().map(String::from);
-        let server = stored_by.or_else(|| self.identity.as_ref().map(Identity::name));
+        // Until the copy ID is known to be this node's, the file keeps naming who stored it.
+        let (server, directory) = match self.provenance.origin.stored_by() {
+            Some(_) => (file.state().server.clone(), file.state().directory),
+            None => (self.identity.as_ref().map(Identity::name), Some(self.provenance.directory)),
+        };
         let copy = self.copy.to_store().filter(|_| is_engaged);
         let state = State {
             record: self.protocol.record().cloned(),
             copy,
             server: server.filter(|_| copy.is_some()),
+            directory: directory.filter(|_| copy.is_some()),
             replication_id: copy.filter(|it| it.is_durable).map(|_| replication_id.to_string()),
             forgotten: self.protocol.forgotten().to_vec(),
         };

@@ -20,6 +20,7 @@ mod safety_copy;
 
 pub(crate) use known_replicas::REFUSAL_HINT;
 pub(crate) use record::DataFile;
+pub use record_file::restart_record_name;
 pub(crate) use record_updates::Role;
 pub(crate) use safety_copy::{Purpose, SafetyCopy};
 
@@ -264,12 +265,15 @@ impl Recovery {
     }
 
     /// Stops the recovery because the node is in a lossless shard. Returns whether it was active.
-    pub(crate) fn yield_to_witnesses(&mut self) -> bool {
-        let is_active = matches!(self.stage, Stage::Waiting(_) | Stage::Copying(_));
+    pub(crate) fn yield_to_witnesses(&mut self, now: Instant) -> bool {
+        let is_active =
+            matches!(self.stage, Stage::Waiting(_) | Stage::Copying(_)) || self.is_in_window(now);
+        if self.is_in_window(now) {
+            // After another crash, the replicas' data must not look unrelated.
+            self.disk.record.history = None;
+        }
         if is_active {
             self.suspend();
-        } else if !self.is_suspended() {
-            self.make_authoritative();
         }
         is_active
     }
@@ -289,7 +293,12 @@ impl Recovery {
     pub(crate) fn resume(&mut self, now: Instant, out: &mut Out) {
         if let Some(attempt) = self.suspended.take() {
             self.attempt = Some(attempt);
-            self.begin_wait(now, out);
+            if self.mode == Mode::Standalone && self.disk.record.replica_count == 0 {
+                // The restart record may have been lost with the data.
+                (self.stage, self.window) = (Stage::Waiting(Some(now + WAIT)), Some(now + WAIT));
+            } else {
+                self.begin_wait(now, out);
+            }
         }
     }
 
@@ -362,6 +371,11 @@ impl Recovery {
     /// Whether other data may still replace what was loaded.
     pub(crate) fn is_undecided(&self) -> bool {
         matches!(self.stage, Stage::Loading | Stage::Waiting(_) | Stage::Copying(_))
+    }
+
+    /// Whether a primary that started without files, and serves, still recovers from a replica.
+    pub(crate) fn is_in_window(&self, now: Instant) -> bool {
+        self.window.is_some_and(|until| now < until)
     }
 
     /// Whether clients get `-LOADING`. A waiting cluster primary answers `-CLUSTERDOWN` instead,
@@ -443,13 +457,10 @@ impl Recovery {
         now: Instant,
         out: &mut Out,
     ) -> bool {
-        let undecided = self.is_undecided();
+        let (undecided, is_in_window) = (self.is_undecided(), self.is_in_window(now));
         let Some(attempt) = &mut self.attempt else { return false };
         let has_keys = says.claim.is_none_or(|claim| claim.holding.has_keys);
-        let reopens = !undecided
-            && self.window.is_some_and(|until| now < until)
-            && has_keys
-            && attempt.usable_data(says).is_some();
+        let reopens = !undecided && is_in_window && has_keys && attempt.usable_data(says).is_some();
         if reopens {
             let Target { host, port } = &replica;
             out.log(

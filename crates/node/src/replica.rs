@@ -405,5 +405,6 @@ pub(crate) fn link_options(
         recovering: returned,
         claim,
         copy,
+        record: None,
     }
 }

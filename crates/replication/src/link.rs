@@ -49,6 +49,8 @@ pub struct LinkOptions {
     pub claim: Option<Claim>,
     /// Its copy, if it is in lossless mode or configured for it.
     pub copy: Option<CopyReport>,
+    /// The record of its lossless shard, if that names the peer as the primary.
+    pub record: Option<String>,
 }
 
 /// What the primary has reported about its lossless shard in the last handshake.
@@ -702,6 +704,10 @@ fn send_handshake(
     awaited.push(PendingReply::Replconf);
     if let Some(ip) = &options.announce_ip {
         encode(&["REPLCONF", "ip-address", ip], &mut request);
+        awaited.push(PendingReply::Replconf);
+    }
+    if let Some(record) = &options.record {
+        encode(&["REPLCONF", "shard", record], &mut request);
         awaited.push(PendingReply::Replconf);
     }
     // In a request of its own: a server closes the connection of an unauthenticated client that

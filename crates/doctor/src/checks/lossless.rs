@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use tool_client::Address;
 
 const CHANGE_WITNESSES: &str = "holdfast lossless enable --witnesses";
+const NO_MAJORITY: &str = "Start the witnesses with their files. If a majority is gone for good, \
+                           follow 'Witnesses lost' in docs/deploy/lossless.md.";
 const UPGRADE: &str = "Replace that replica with this version of Holdfast, or set replica-priority \
                        0 on it (in a cluster, cluster-replica-no-failover yes).";
 
@@ -15,6 +17,7 @@ pub(super) fn check(report: &mut Report<'_>) {
     let deployment = report.deployment;
     let status = |shard| Some((shard, deployment.lossless(shard)?));
     let shards: Vec<(&Shard, Status)> = deployment.serving().filter_map(status).collect();
+    deployment.serving().for_each(|shard| asynchronous_primary(report, shard));
     if shards.is_empty() {
         return;
     }
@@ -28,20 +31,42 @@ pub(super) fn check(report: &mut Report<'_>) {
     sets.iter().for_each(|witnesses| witness_hosts(report, witnesses));
 }
 
+/// A primary that has lost its state file and its directives has left the shard unnoticed.
+fn asynchronous_primary(report: &mut Report<'_>, shard: &Shard) {
+    let nodes = &report.deployment.nodes;
+    let is_blocked =
+        |it: &usize| nodes[*it].lossless().is_some_and(|it| it.state == State::Blocked);
+    let blocked: Vec<usize> = shard.replicas.iter().copied().filter(is_blocked).collect();
+    if !blocked.is_empty() && nodes[shard.primary].lossless().is_some_and(|it| !it.is_on()) {
+        let (primary, replicas) = (nodes[shard.primary].name(), report.names(&blocked));
+        let message =
+            format!("Lossless mode is off on the primary {primary}, but not on {replicas}.");
+        let remedy = "Run holdfast lossless enable, or send LOSSLESS FORGET to those replicas.";
+        report.add("lossless-mode", Severity::Critical, message, remedy);
+    }
+}
+
 fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
     let deployment = report.deployment;
     let is_read =
         |copy| deployment.find(copy).is_some_and(|it| deployment.nodes[it].lossless().is_some());
+    let primary = deployment.nodes[shard.primary].reading().filter(|_| !status.is_in_sync);
+    let is_restored = primary.is_some_and(|it| it.info.field("startup_data") == Some("restored"));
     let is_manual = deployment.kind == crate::Kind::Replication;
     let (severity, remedy) = match status.state {
         State::Off | State::Ok => return,
         State::Degraded => (Severity::Warning, "Restore a replica, or add one."),
+        State::Blocked if !status.has_witness_majority() => (Severity::Critical, NO_MAJORITY),
         State::Blocked if is_manual && deployment.nodes[shard.primary].is_down() => (
             Severity::Critical,
-            "Start the primary, or send REPLICAOF NO ONE to an in-sync replica. Both need a \
-             majority of the witnesses.",
+            "Start the primary, or send REPLICAOF NO ONE to an in-sync replica.",
         ),
-        State::Blocked => (Severity::Critical, "Restore the unreachable witnesses or replicas."),
+        State::Lost | State::Blocked if is_restored && status.has_witness_majority() => (
+            Severity::Critical,
+            "The primary has started from restored files. To keep them and discard the data of \
+             its replicas, send it LOSSLESS TAKEOVER.",
+        ),
+        State::Blocked => (Severity::Critical, "Restore the unreachable servers."),
         State::Lost if status.copies.iter().all(is_read) => (
             Severity::Critical,
             "All servers of the in-sync set are running. If the shard stays lost, send LOSSLESS \
@@ -120,11 +145,12 @@ fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
     let witnesses = shards.iter().flat_map(|(_, status)| &status.witnesses);
     let failed: BTreeSet<_> =
         witnesses.filter(|it| !it.is_ok()).map(|it| (&it.address, it.state.as_str())).collect();
+    let is_blocked = shards.iter().any(|(_, status)| !status.has_witness_majority());
     for (address, state) in failed {
         let (problem, remedy) = match state {
             "replaced" => (
                 "has lost its file, and does not count yet",
-                String::from("The primary adds it again once the other witnesses are reachable."),
+                String::from("The primary adds it again by itself."),
             ),
             _ => (
                 "is down, or rejects the servers' credentials",
@@ -132,6 +158,7 @@ fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
             ),
         };
         let message = format!("Witness {} {problem}.", name(address));
+        let remedy = if is_blocked { NO_MAJORITY.into() } else { remedy };
         report.add("lossless-witness", Severity::Warning, message, &remedy);
     }
 }

@@ -248,5 +248,17 @@ fn the_remedy_for_a_lossless_shard_depends_on_what_is_running() {
     has_remedy(with("lost"), "All servers of the in-sync set are running");
     has_remedy(with("lost").down("a:1"), "Start a server of the in-sync set");
     has_remedy(with("blocked").down("a:1"), "Start the primary, or send REPLICAOF NO ONE");
+    let restored = with("lost").info("a:1", "startup_data:restored").change("a:1", |reading| {
+        reading.info.0 = reading.info.0.replace("lossless_in_sync:1", "lossless_in_sync:0");
+    });
+    has_remedy(restored, "The primary has started from restored files");
+    let alone = lossless(group(&[], 0), "blocked", "b:1", ["a:1", "b:1 down", "c:1 down"]);
+    has_remedy(alone, "Start the witnesses with their files");
     has_remedy(with("degraded").info("b:1", "lossless_excluded:It has writes"), "It has writes.");
+}
+
+#[test]
+fn a_primary_that_has_left_its_lossless_shard_is_critical() {
+    let fixture = group(&[], 0).info("a:1", "lossless:off").info("b:1", "lossless:blocked");
+    expect(&fixture, "a:1", &["critical lossless-mode: Lossless mode is off on the primary a:1"]);
 }

@@ -9,7 +9,7 @@ use tool_client::Address;
 /// The addresses that a server or Sentinel names.
 pub(super) fn peers(reading: &Reading) -> Vec<Address> {
     let mut peers: Vec<Address> = reading.replicas().map(|(address, _)| address).collect();
-    peers.extend(reading.primary());
+    peers.extend(reading.primary().into_iter().chain(reading.waiting_replicas()));
     for group in &reading.groups {
         peers.extend(group.primary.ip_and_port());
         peers.extend(group.replicas.iter().chain(&group.sentinels).cloned());
@@ -65,7 +65,10 @@ fn relation(deployment: &Deployment, node: &Node) -> (Role, Option<usize>) {
             None => (Role::Primary, None),
         },
         None => {
-            let lists = |reading: &Reading| reading.replicas().any(|(it, _)| node.is_at(&it));
+            let lists = |reading: &Reading| {
+                let connected = reading.replicas().map(|(address, _)| address);
+                connected.chain(reading.waiting_replicas()).any(|it| node.is_at(&it))
+            };
             let mut others = deployment.nodes.iter();
             let primary = others.position(|other| other.latest.as_deref().is_some_and(lists));
             (if primary.is_some() { Role::Replica } else { Role::Primary }, primary)

@@ -108,6 +108,20 @@ fn the_password_of_the_servers_can_change_without_that_of_the_sentinels() {
 }
 
 #[test]
+fn a_primary_keeps_its_shard_on_another_port() {
+    let (server, witnesses) = (primary(), [(); 3].map(|()| Server::start()));
+    let list = witnesses.each_ref().map(|it| local(it.port)).join(",");
+    lossless(&format!("enable --witnesses {list}"), server.port, ON);
+    assert_eq!(server.client().line("SET a 1"), "+OK");
+    let shard = server.client().info("lossless_shard");
+    assert_eq!(server.client().call(&["CONFIG", "SET", "save", "60 1"]), "+OK");
+    let (_, dir) = server.stop(Signal::TERM);
+    let moved = ServerOptions::new(Program::Holdfast).try_start_in(dir).unwrap();
+    until("it is elected", || (moved.client().line("GET a") == "1").then_some(()));
+    assert_eq!(moved.client().info("lossless_shard"), shard);
+}
+
+#[test]
 fn witnesses_get_the_addresses_that_their_peers_use() {
     let nodes = Nodes::cluster(Program::Holdfast, 3);
     lossless_at("enable", &format!("localhost:{}", nodes.port), ON);

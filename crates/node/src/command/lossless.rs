@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::request::RequestContext;
 use cluster::message::FailoverCause;
 use front::{Awaited, Session};
-use lossless::{Address, Motive};
+use lossless::{Address, Motive, Record};
 use machine::Level;
 use replication::Target;
 use wire::reply::Reply;
@@ -31,6 +31,31 @@ impl Node {
         match self.witness.request((session.conn, args), cx.now.mono, cx.out) {
             Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
             None => session.waiting.begin(Awaited::WitnessFile),
+        }
+    }
+
+    /// REPLCONF SHARD, from an in-sync replica of this node. A primary that has just restarted
+    /// without its state file and the lossless directives would otherwise serve asynchronously.
+    pub(super) fn replconf_shard(
+        &mut self,
+        text: &[u8],
+        session: &Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let Some(record) = str::from_utf8(text).ok().and_then(Record::parse) else {
+            return reply.error("ERR syntax error");
+        };
+        reply.ok();
+        // Later, it has acknowledged writes that an election would discard.
+        let is_starting = self.recovery.is_undecided() || self.recovery.is_in_window(cx.now.mono);
+        let is_new = !self.lossless.is_enrolled()
+            && !self.lossless.protocol().forgotten().contains(&record.shard);
+        if is_starting && is_new && self.is_acting_primary() && !self.recovery.is_loading() {
+            let text = "A replica reports that this node is the primary of a lossless shard";
+            cx.out.log(Level::Warning, format_args!("{text}: enabling lossless mode"));
+            self.lossless.learn(record);
+            self.advance_lossless(cx.now, cx.out);
         }
     }
 

@@ -132,6 +132,9 @@ impl Node {
         session: &Session,
         cx: &mut RequestContext<'_>,
     ) {
+        if let [_, b"shard", record] = args {
+            return self.replconf_shard(record, session, cx);
+        }
         let answer = self.replica_links.replconf(session.conn, &args[1..], cx.now.mono);
         let mut reply = Reply::new(cx.buffer, session.protocol);
         match answer {

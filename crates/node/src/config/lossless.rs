@@ -13,6 +13,8 @@ pub struct Lossless {
     pub witnesses: String,
     /// `lossless-witness-user` and `lossless-witness-password`.
     pub login: PrimaryLogin,
+    /// Not a directive: tells the directory of the state file from a copy of it.
+    pub directory: u64,
 }
 
 impl Lossless {

@@ -150,15 +150,12 @@ impl Node {
 
     /// Keeps the directives in line with the record, so that CONFIG REWRITE saves them.
     fn follow_record(&mut self, now: Now, out: &mut Out) {
-        // A first record lists this copy before the election ends, so a shutdown must keep it.
-        if self.lossless.is_engaged() && self.recovery.keep_record() {
-            self.update_record(now, out);
-        }
         let Some(record) = self.lossless.protocol().record() else { return };
         self.config.lossless.on = true;
         self.config.lossless.set_addresses(record.witnesses().iter().map(|it| &it.address));
         let was_copying = self.recovery.is_copying();
-        if self.recovery.yield_to_witnesses() {
+        let is_new = self.recovery.keep_record();
+        if self.recovery.yield_to_witnesses(now.mono) || is_new {
             if was_copying {
                 self.promote("the shard is in lossless mode", now, out);
             }

@@ -13,7 +13,9 @@ impl Node {
     fn link_options(&self) -> LinkOptions {
         let (asks, returned) = (self.failover.requests_promotion(), self.recovery.is_copying());
         let copy = self.needs_election().then(|| self.lossless.copy_report());
-        link_options(&self.config, (asks, returned), self.claim(), copy)
+        let record = self.lossless.record_of_primary().filter(|_| !self.primary_link.is_up());
+        let options = link_options(&self.config, (asks, returned), self.claim(), copy);
+        LinkOptions { record: record.map(ToString::to_string), ..options }
     }
 
     /// What this replica reports about its data in a handshake.

@@ -185,6 +185,10 @@ impl Node {
     /// Ends the process once its restart record shows a clean shutdown. `saved`: the dump has just
     /// been written.
     pub(super) fn record_shutdown(&mut self, saved: bool, now: Now, out: &mut Out) -> ExitTiming {
+        // A first record lists this copy before the election ends.
+        if self.lossless.is_engaged() {
+            self.recovery.keep_record();
+        }
         if !self.recovery.needs_closing() {
             self.exit(out);
             return ExitTiming::Now;

@@ -1,7 +1,7 @@
 //! When this node's dataset stops being the copy that a record may list.
 
 use super::LosslessMode;
-use lossless::{CopyId, Identity, Origin, Service};
+use lossless::{CopyId, Identity, Origin, Service, State};
 use machine::{Instant, Level, Out};
 
 /// What is known against the copy ID.
@@ -10,9 +10,17 @@ pub(super) struct Provenance {
     /// The dataset may differ from the primary's, until a full resync.
     is_tainted: bool,
     pub(super) origin: Origin,
+    /// Identifies the directory of the state file.
+    pub(super) directory: u64,
 }
 
 impl Provenance {
+    /// The copy ID comes from this state file.
+    pub(super) fn resume(&mut self, state: Option<&State>) {
+        let Some(State { server, directory, .. }) = state else { return };
+        self.origin = Origin::new(server.clone(), *directory != Some(self.directory));
+    }
+
     /// Whether offsets may be acknowledged under the copy ID.
     pub(super) fn is_valid(&self, is_linked: bool) -> bool {
         !self.is_tainted && self.origin.is_trusted(is_linked)
@@ -51,7 +59,7 @@ impl LosslessMode {
         self.provenance.origin.stored_by().is_some()
     }
 
-    /// Gives up a copy ID that another server has stored, once the shard is served without it.
+    /// Gives up a copy ID once it turns out to be another server's.
     pub(crate) fn check_origin(&mut self, is_linked: bool, now: Instant, out: &mut Out) {
         let name = self.identity.as_ref().filter(|_| self.may_be_cloned()).map(Identity::name);
         let Some(name) = name else { return };

@@ -135,7 +135,7 @@ impl LosslessMode {
         } else if cx.is_primary {
             blocked("The witnesses have not confirmed this node as the primary")
         } else if self.upstream.is_asynchronous {
-            blocked("The primary is not in lossless mode. Promote an in-sync replica")
+            blocked("The primary is not in lossless mode. Run holdfast lossless enable")
         } else if self.protocol.is_vacant() {
             blocked("No primary is serving")
         } else {

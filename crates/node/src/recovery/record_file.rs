@@ -50,7 +50,8 @@ pub(super) struct RecordFile {
     retry_blocked: bool,
 }
 
-fn path(port: u16) -> String {
+/// The name of the restart record of the server that listens on `port`.
+pub fn restart_record_name(port: u16) -> String {
     format!("replicas-{port}.conf")
 }
 
@@ -65,7 +66,7 @@ fn stat(file: DataFile, config: &Config) -> FileOp {
 impl RecordFile {
     /// Requests everything that is needed at startup.
     pub(super) fn begin(&mut self, file: FileId, config: &Config, out: &mut Out) {
-        (self.path, self.file) = (path(config.main_port()), Some(file));
+        (self.path, self.file) = (restart_record_name(config.main_port()), Some(file));
         let open = FileOp::Open { file, path: self.path.clone(), mode: OpenMode::Read };
         self.request(open, Operation::Open, out);
         self.request(FileOp::Read { file, len: MAX_LEN }, Operation::Read, out);
@@ -139,7 +140,7 @@ impl RecordFile {
         if !self.wanted || self.retry_blocked || !self.pending.is_empty() {
             return;
         }
-        let old = std::mem::replace(&mut self.path, path(port));
+        let old = std::mem::replace(&mut self.path, restart_record_name(port));
         if old == self.path && self.written.as_ref() == Some(&self.record) {
             return;
         }

@@ -32,6 +32,13 @@ fn with_replica(config: &mut Config) {
     }
 }
 
+/// Server 0 has the lossless directives, so that it finds its shard without a state file.
+fn configured(config: &mut Config) {
+    with_replica(config);
+    config.lossless.witnesses = addresses(&WITNESSES);
+    config.lossless.on = config.bind == ip(0).to_string();
+}
+
 fn durable(config: &mut Config) {
     with_replica(config);
     (config.aof.on, config.aof.fsync) = (true, "always".into());

@@ -78,6 +78,9 @@ impl Node {
             self.held.begin(self.stream.end());
             out.hold_writes(true);
             self.lossless.wake();
+        } else if self.lossless.is_tainted() {
+            // The local writes of a former replica are now the primary's.
+            self.lossless.renew_copy();
         }
     }
 
@@ -257,7 +260,8 @@ impl Node {
         let Upstream { is_asynchronous, awaits_removal, .. } = *self.lossless.upstream();
         if is_asynchronous && self.primary_link.is_up() && !self.lossless.is_in_sync() {
             self.lossless.forget();
-            self.lossless.upstream_mut().is_leaving = true;
+            // In a cluster, the primary may have the directives and wait for its first slot.
+            self.lossless.upstream_mut().is_leaving = self.clustering.is_some();
             self.end_lossless(now, out);
         }
         if awaits_removal && self.may_discard_copy() {

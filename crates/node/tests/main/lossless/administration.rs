@@ -94,6 +94,7 @@ fn an_empty_primary_can_become_a_replica_of_another_shard() {
     assert_eq!(d.ask(5, &format!("REPLICAOF {} 6379", ip(2))), "OK");
     d.wait(5, "master_link_status", "up");
     d.wait(5, "lossless", "off");
+    assert_eq!((d.ask(5, "REPLICAOF NO ONE"), d.info(5, "lossless")), ("OK".into(), "off".into()));
 }
 
 #[test]

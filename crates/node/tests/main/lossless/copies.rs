@@ -1,7 +1,7 @@
 //! Servers whose data is not, or no longer, a copy of the in-sync set.
 
 use super::{WITNESSES, assert_error, assert_serves, durable, shard, with_replica};
-use super::{cut, with_two_replicas};
+use super::{configured, cut, enable, with_two_replicas};
 use crate::deployment::{Deployment, ip};
 use machine::Span;
 
@@ -18,6 +18,16 @@ fn a_replica_with_a_local_write_is_out_of_sync_until_it_is_read_only_again() {
     assert_eq!(d.ask(1, "CONFIG SET replica-read-only yes"), "OK");
     d.wait(0, "lossless", "ok");
     assert_eq!(d.ask(1, "GET old"), "1");
+}
+
+#[test]
+fn a_promoted_writable_replica_can_found_a_shard() {
+    let mut d = Deployment::with(1, 5, with_replica);
+    d.wait(1, "master_link_status", "up");
+    for command in ["CONFIG SET replica-read-only no", "SET a 1", "REPLICAOF NO ONE"] {
+        assert_eq!(d.ask(1, command), "OK");
+    }
+    assert_eq!((d.ask(1, &enable(&WITNESSES)), d.ask(1, "GET a")), ("OK".into(), "1".into()));
 }
 
 #[test]
@@ -51,16 +61,22 @@ fn such_a_replica_joins_again_on_request() {
 
 #[test]
 fn a_restarted_primary_that_forgets_its_shard_recovers_from_its_replica() {
-    for restarts in [1, 2] {
-        let mut d = shard(with_replica);
+    for (restarts, loses_files) in [(1, false), (2, false), (1, true), (2, true)] {
+        let mut d = shard(configured);
         d.world.run_for(Span::secs(2));
-        WITNESSES.into_iter().for_each(|server| d.world.kill(d.machines[server]));
-        for _ in 0..restarts {
+        WITNESSES[1..].iter().for_each(|server| d.world.kill(d.machines[*server]));
+        if loses_files {
+            d.world.kill(d.machines[0]);
+            d.world.copy_disk(d.hosts[5], d.hosts[0]);
+            d.restart(0);
+        }
+        for _ in u8::from(loses_files)..restarts {
             d.world.kill(d.machines[0]);
             d.restart(0);
-            d.wait(0, "lossless", "blocked");
-            d.world.run_for(Span::secs(2));
+            d.world.run_for(Span::secs(1));
         }
+        d.world.run_for(Span::secs(5));
+        assert_eq!(d.info(0, "lossless"), "blocked");
         [1, 0].into_iter().for_each(|server| assert_eq!(d.ask(server, "LOSSLESS FORGET"), "OK"));
         d.wait(1, "master_link_status", "up");
         assert_eq!([0, 1].map(|server| d.ask(server, "GET old")), ["1", "1"]);
@@ -129,4 +145,28 @@ fn a_primary_that_has_moved_to_another_address_is_elected() {
     d.world.copy_disk(d.hosts[0], d.hosts[5]);
     d.restart(5);
     assert_serves(&mut d, 5, "INCR old", ":2");
+}
+
+#[test]
+fn a_copied_directory_is_not_elected_even_if_the_shard_has_no_primary() {
+    let mut d = with_clone(1, |config| {
+        durable(config);
+        if config.bind == ip(5).to_string() {
+            (config.replicaof, config.lossless.directory) = (format!("{} 6379", ip(0)), 5);
+        }
+    });
+    d.world.kill(d.machines[0]);
+    d.restart(5);
+    d.world.run_for(Span::secs(3));
+    assert_error(&mut d, 5, "REPLICAOF NO ONE", "not in the shard's in-sync set");
+}
+
+#[test]
+fn a_primary_that_restarts_without_files_and_directives_learns_the_mode_from_its_replica() {
+    let mut d = shard(with_replica);
+    d.world.kill(d.machines[0]);
+    d.world.copy_disk(d.hosts[5], d.hosts[0]);
+    d.restart(0);
+    assert_serves(&mut d, 0, "GET old", "1");
+    d.wait(0, "lossless", "ok");
 }

@@ -1,7 +1,7 @@
 //! Failovers and restarts.
 
 use super::{WITNESSES, assert_error, assert_serves, cut, durable, replies, send, shard};
-use super::{with_replica, with_two_replicas};
+use super::{configured, with_replica, with_two_replicas};
 use crate::deployment::{ip, line};
 use machine::Span;
 
@@ -56,11 +56,7 @@ fn an_out_of_sync_replica_is_promoted_only_by_a_takeover() {
 #[test]
 fn a_restarted_primary_gets_its_data_and_role_back() {
     for loses_files in [false, true] {
-        let mut d = shard(|config| {
-            with_replica(config);
-            config.lossless.witnesses = super::addresses(&WITNESSES);
-            config.lossless.on = config.bind == ip(0).to_string();
-        });
+        let mut d = shard(configured);
         d.world.kill(d.machines[0]);
         for file in ["lossless-6379.conf", "replicas-6379.conf"].iter().filter(|_| loses_files) {
             d.world.remove_file(d.hosts[0], file);
