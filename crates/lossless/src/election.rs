@@ -284,7 +284,13 @@ impl Election {
         let is_agreed = record.has_quorum(|witness| {
             views.has_stored(witness, record) && views.of(witness).is_some_and(&counts)
         });
-        if is_agreed { Err(Failure::NotInSync) } else { Ok(false) }
+        // The witness with an interrupted change that lists this copy may be the slowest one.
+        let is_better = |it: &Record| it.position() > record.position() && it.lists(facts.copy);
+        if is_agreed && !views.records().any(is_better) {
+            Err(Failure::NotInSync)
+        } else {
+            Ok(false)
+        }
     }
 
     fn is_eligible(&self, record: &Record, facts: &Facts<'_>) -> bool {

@@ -120,6 +120,11 @@ fn a_first_record_that_no_witness_has_kept_is_abandoned() {
     assert_eq!(World::run(35_883, &Fault::ALL, false).checker.violation, None);
 }
 
+#[test]
+fn an_interrupted_takeover_that_only_a_slow_witness_has_is_completed() {
+    assert_eq!(World::run(38_922, &Fault::ALL, false).checker.violation, None);
+}
+
 /// Removes a rule, and returns the first seed in which these faults then cause the violation.
 fn seed_without(rule: Rule, faults: &[Fault], expected: Violation) -> Option<u64> {
     REMOVED.set(Some(rule));
