@@ -8,9 +8,10 @@ const RECORD: &str = "00000000000000aa 3.f 7 on \
     0000000000000005@a:26379,0000000000000006@b:26379,0000000000000007@c:26379 10.0.0.2:6379";
 
 /// The file as it was written, and as an editor may have saved it.
-fn variants(text: &str) -> [String; 3] {
+fn variants(text: &str) -> [String; 4] {
     let upper = text.replace("\nrecord", "\nRECORD").replace("\nshard", "\nSHARD");
-    [text.into(), format!("\u{feff}{}", text.replace('\n', "\r\n")), upper.replace(' ', " \t")]
+    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    [text.into(), windows, text.replace('\n', "\r"), upper.replace(' ', " \t")]
 }
 
 #[test]

@@ -118,7 +118,8 @@ impl TextFile {
 
 /// The number, lower-case keyword and rest of each line that is neither empty nor a comment.
 pub(crate) fn lines(text: &str) -> impl Iterator<Item = (usize, String, &str)> {
-    let numbered = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+    let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
+    let numbered = (1..).zip(lines.map(str::trim));
     numbered.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(|(number, line)| {
         let (keyword, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
         (number, keyword.to_ascii_lowercase(), rest.trim_start())
