@@ -226,9 +226,10 @@ impl Election {
         if let Some((a, b)) = duplicate(&set) {
             return Progress::Failed(Failure::SameWitness(a, b));
         }
+        // The last answers, which may be about an abandoned shard, must not look newer.
         self.stage = Stage::Store(Record {
             shard: ShardId(rng.next_u64()),
-            term: Term { number: 1, nonce: rng.next_u64() },
+            term: next_term(views, rng),
             version: 0,
             is_enabled: true,
             members: vec![Member { copy: facts.copy, identity: me.clone() }],
@@ -260,8 +261,7 @@ impl Election {
         if !may_depose && !views.has_quorum(record, is_vacant) {
             return Err(Failure::Superseded);
         }
-        let highest = views.answers().map(|it| it.reply.promised.number).max().unwrap_or(0);
-        Ok(Some(Stage::Promise(record.shard, Term { number: highest + 1, nonce: rng.next_u64() })))
+        Ok(Some(Stage::Promise(record.shard, next_term(views, rng))))
     }
 
     /// Whether the copy may succeed this record. `Ok(false)`: further answers may allow it.
@@ -279,7 +279,8 @@ impl Election {
             return Err(Failure::ForeignPrimary);
         }
         if self.is_eligible(record, facts) {
-            return Ok(true);
+            // Its founder abandons a first record that is incomplete.
+            return Ok(!views.is_incomplete(record));
         }
         let is_agreed = record.has_quorum(|witness| {
             views.has_stored(witness, record) && views.of(witness).is_some_and(&counts)
@@ -351,4 +352,10 @@ impl Election {
             Progress::Waiting
         }
     }
+}
+
+/// A term above all that the witnesses have reported.
+fn next_term(views: &Views, rng: &mut Rng) -> Term {
+    let highest = views.answers().map(|it| it.reply.promised.number).max().unwrap_or(0);
+    Term { number: highest + 1, nonce: rng.next_u64() }
 }

@@ -386,10 +386,8 @@ impl Protocol {
         let is_fresh = |answer: &Answer| now.since(answer.asked) <= MAX_AGE;
         let Some(record) = self.views.newest(facts.copy, is_fresh).cloned() else {
             self.vacant_since = None;
-            // A first record that reached all witnesses would be found by any majority.
-            let has_none = |answer: &Answer| is_fresh(answer) && answer.reply.record.is_none();
-            let is_void = |own: &Record| own.version == 0 && self.views.has_quorum(own, has_none);
-            if self.record.as_ref().is_some_and(is_void) {
+            let is_void = self.views.records().next().is_none();
+            if is_void && self.record.as_ref().is_some_and(|own| self.was_never_founded(own)) {
                 self.forget();
             }
             return None;
@@ -397,7 +395,9 @@ impl Protocol {
         if !record.is_enabled && record.has_quorum(|it| self.views.has_stored(it, &record)) {
             return Some(self.end_shard(record.members.iter().any(|it| it.copy == facts.copy)));
         }
-        if self.was_never_founded(&record, facts) {
+        let primary = record.primary();
+        let is_own = facts.identity.map(|me| me.name() == primary.identity.name());
+        if is_own == Some(true) && self.was_never_founded(&record) {
             self.forget();
             return None;
         }
@@ -408,9 +408,7 @@ impl Protocol {
             self.adopt(&record);
         }
         let is_primary = matches!(facts.role, Role::Primary);
-        let primary = record.primary();
-        let is_other = facts.identity.is_some_and(|me| me.name() != primary.identity.name());
-        if is_primary && !is_vacant && is_other && primary.copy != facts.copy {
+        if is_primary && !is_vacant && is_own == Some(false) && primary.copy != facts.copy {
             return Some(Event::Replaced(primary.clone()));
         }
         if now >= self.quiet_until && self.should_stand(&record, facts, now) {
@@ -419,13 +417,12 @@ impl Protocol {
         None
     }
 
-    /// Whether this is a first record of this server that did not reach all witnesses, so that no
-    /// write was acknowledged under it.
-    fn was_never_founded(&self, record: &Record, facts: &Facts<'_>) -> bool {
-        let is_own = facts.identity.is_some_and(|me| me.name() == record.primary().identity.name());
-        let lacks_it =
-            |it: &WitnessRef| self.views.of(it).is_some_and(|it| it.reply.record.is_none());
-        record.version == 0 && is_own && record.all_witnesses().any(lacks_it)
+    /// Whether this is a first record that did not reach all witnesses, so that no write was
+    /// acknowledged under it. Any witness could have a later record, with which the shard lives on.
+    fn was_never_founded(&self, record: &Record) -> bool {
+        self.views.is_incomplete(record)
+            && record.all_witnesses().all(|witness| self.views.at(&witness.address).is_some())
+            && self.views.records().all(|held| held.version == 0)
     }
 
     fn should_stand(&self, record: &Record, facts: &Facts<'_>, now: Instant) -> bool {

@@ -116,13 +116,17 @@ fn failovers_lose_no_write_serve_no_stale_read_and_recover() {
 }
 
 #[test]
-fn a_first_record_that_no_witness_has_kept_is_abandoned() {
-    assert_eq!(World::run(35_883, &Fault::ALL, false).checker.violation, None);
-}
-
-#[test]
-fn an_interrupted_takeover_that_only_a_slow_witness_has_is_completed() {
-    assert_eq!(World::run(38_922, &Fault::ALL, false).checker.violation, None);
+fn rare_schedules_recover() {
+    let cases = [
+        (3114, "all servers lose their files while the mode is being disabled"),
+        (35_883, "no witness has kept the first record"),
+        (38_922, "only a slow witness has the record of an interrupted takeover"),
+        (46_029, "one witness has a successor of an incomplete first record"),
+        (117_020, "the only witness of an incomplete first record loses its file"),
+    ];
+    for (seed, what) in cases {
+        assert_eq!(World::run(seed, &Fault::ALL, false).checker.violation, None, "{what}");
+    }
 }
 
 /// Removes a rule, and returns the first seed in which these faults then cause the violation.

@@ -120,6 +120,12 @@ impl Views {
         stored.is_some_and(|stored| stored.position() == record.position())
     }
 
+    /// Whether this is a shard's first record, and one of its witnesses has never stored it.
+    pub(crate) fn is_incomplete(&self, record: &Record) -> bool {
+        let lacks_it = |it: &WitnessRef| self.of(it).is_some_and(|it| it.reply.record.is_none());
+        record.version == 0 && record.all_witnesses().any(lacks_it)
+    }
+
     /// Until when the record's primary holds a lease from a majority of each witness set.
     pub(crate) fn lease_until(&self, record: &Record) -> Option<Instant> {
         let granted = |witness: &WitnessRef| {

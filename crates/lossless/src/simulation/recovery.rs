@@ -25,7 +25,10 @@ impl World {
     /// Whether a primary serves with all copies and witnesses, or every server has left the shard.
     fn is_complete(&self, processes: &[&Process]) -> bool {
         let Some(agreed) = &self.checker.agreed else { return false };
-        if !agreed.is_enabled {
+        // A disabling that no quorum has agreed on ends the shard if its servers lose their files.
+        let mut records = self.witnesses.iter().filter_map(|host| host.peek(agreed.shard)?.1);
+        let is_findable = records.any(|record| record.is_enabled);
+        if !agreed.is_enabled || !is_findable {
             return processes.iter().all(|process| process.protocol.record().is_none());
         }
         let serves = |process: &&Process| {
