@@ -2,7 +2,7 @@
 //! backup by the documented procedure. Sentinels and replicas must not undo either.
 
 use super::deployment::Deployment;
-use super::invariants::{KEPT, write_marker};
+use super::invariants::{KEPT, write_marker_on};
 use crate::deployment::Outcome;
 use crate::invariants::Tags;
 use crate::lossless::Lossless;
@@ -35,8 +35,12 @@ pub(super) fn prepare(site: &mut Deployment) -> Outcome<usize> {
 }
 
 /// Runs FLUSHALL. With `away`, that replica is disconnected meanwhile for longer than the backlog
-/// lasts, so it has to accept an empty snapshot.
-pub(super) fn flush(site: &mut Deployment, primary: usize, away: Option<usize>) -> Outcome<()> {
+/// lasts, so it has to accept an empty snapshot. Returns the primary that has run it.
+pub(super) fn flush(
+    site: &mut Deployment,
+    mut primary: usize,
+    away: Option<usize>,
+) -> Outcome<usize> {
     let hosts = away.map(|replica| (site.programs[primary].host, site.programs[replica].host));
     if let Some((a, b)) = hosts {
         site.world.reset(a, b);
@@ -45,18 +49,26 @@ pub(super) fn flush(site: &mut Deployment, primary: usize, away: Option<usize>) 
         (0..3).for_each(|_| site.send(primary, &filler));
     }
     site.if_lossless(|lossless, now| lossless.begin_replacing(Tags::MAX, now));
-    let reply = show(&site.request(primary, "FLUSHALL")?);
+    let mut reply = site.request(primary, "FLUSHALL").map(|reply| show(&reply));
     if let Some((a, b)) = hosts {
         site.world.heal(a, b);
         site.run(DRAINING)?;
+        // The replica's host may also have had a majority of the witnesses. The primary has then
+        // rejected the command, or has been replaced and has closed the connection.
+        let is_primary = |server: &usize| site.programs[*server].field("role") == Some("master");
+        let successor = (0..site.shape.servers).find(is_primary).filter(|_| !is_primary(&primary));
+        let successor = successor.filter(|_| site.is_lossless());
+        primary = successor.unwrap_or(primary);
         wait_for_replicas(site, primary)?;
-        // The replica's host may also have had a majority of the witnesses.
-        if reply.starts_with("-MASTERDOWN Lossless") {
-            site.request(primary, "FLUSHALL")?;
+        if successor.is_some()
+            || reply.as_ref().is_ok_and(|it| it.starts_with("-MASTERDOWN Lossless"))
+        {
+            reply = site.request(primary, "FLUSHALL").map(|reply| show(&reply));
         }
     }
+    reply?;
     site.if_lossless(Lossless::end_replacing);
-    write_marker(site)
+    write_marker_on(site, primary).map(|()| primary)
 }
 
 /// Stops the Sentinels, replaces the primary's files, and starts the Sentinels when the replicas

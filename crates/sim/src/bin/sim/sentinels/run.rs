@@ -136,14 +136,14 @@ impl Run {
     fn operate(&mut self, fault: &Fault, backup: &[u8], plan: &Plan) -> Outcome<()> {
         self.settle(bounds::convergence(&plan.shape))?;
         self.site.world.note(&fault.to_string());
-        let primary = operations::prepare(&mut self.site)?;
+        let mut primary = operations::prepare(&mut self.site)?;
         self.read_answers()?;
         match fault.kind {
             FaultKind::Flush { replica_away } => {
                 let needed = plan.shape.lossless.as_ref().map_or(0, |spec| spec.min_replicas);
                 let is_spare = plan.shape.servers > needed + 1;
                 let away = (replica_away && is_spare).then_some((primary + 1) % plan.shape.servers);
-                operations::flush(&mut self.site, primary, away)?;
+                primary = operations::flush(&mut self.site, primary, away)?;
             }
             _ => operations::restore(&mut self.site, primary, backup)?,
         }

@@ -16,6 +16,11 @@ const SPREADING: Span = Span::millis(500);
 /// Writes the marker key and waits for it to replicate.
 pub(in crate::sentinels) fn write_marker(site: &mut Deployment) -> Outcome<()> {
     let primary = site.last_written_server().ok_or("nobody has written")?;
+    write_marker_on(site, primary)
+}
+
+/// The same on a primary that no client has written to yet.
+pub(in crate::sentinels) fn write_marker_on(site: &mut Deployment, primary: usize) -> Outcome<()> {
     site.request(primary, &format!("SET {KEPT} 1"))?;
     site.run(SPREADING)
 }
