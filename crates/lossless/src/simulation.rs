@@ -122,6 +122,7 @@ fn rare_schedules_recover() {
         (35_883, "no witness has kept the first record"),
         (38_922, "only a slow witness has the record of an interrupted takeover"),
         (46_029, "one witness has a successor of an incomplete first record"),
+        (52_760, "an abandoned first record outlasts the shard that replaced it"),
         (117_020, "the only witness of an incomplete first record loses its file"),
     ];
     for (seed, what) in cases {

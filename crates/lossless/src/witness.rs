@@ -120,17 +120,16 @@ impl Witness {
 
     /// The enabled shard that names one of these servers, preferably as a member, and recently.
     fn find(&self, names: &[String], except: &[ShardId]) -> Option<ShardId> {
-        let rank = |shard: &Shard| {
-            let record = shard.record.as_ref().filter(|it| it.is_enabled)?;
-            let is_match = names.iter().any(|it| record.names(it));
-            let is_member = names.iter().any(|name| record.has_member(name));
-            is_match.then_some((is_member, shard.recency, record.version, record.shard))
-        };
-        let matches = self.shards.values().filter_map(rank);
-        let latest = matches.clone().map(|(_, recency, ..)| recency).max()?;
+        let matches = self.shards.values().filter_map(|shard| {
+            let record = shard.record.as_ref()?;
+            names.iter().any(|name| record.names(name)).then_some((shard.recency, record))
+        });
+        let latest = matches.clone().map(|(recency, _)| recency).max()?;
         // A server that has moved on from a first record has abandoned it.
-        let current = matches.filter(|&(_, recency, version, _)| version > 0 || recency == latest);
-        current.filter(|(.., id)| !except.contains(id)).max().map(|(.., id)| id)
+        let current = matches.filter(|(recency, record)| record.version > 0 || *recency == latest);
+        let usable = current.filter(|(_, it)| it.is_enabled && !except.contains(&it.shard));
+        let is_member = |record: &Record| names.iter().any(|name| record.has_member(name));
+        usable.max_by_key(|(recency, record)| (is_member(record), *recency)).map(|(_, it)| it.shard)
     }
 
     fn make_room(&mut self, id: ShardId) -> Option<()> {
@@ -226,5 +225,7 @@ mod tests {
         found(store("b 2.1 1 on 2@h:2 5@w:1 h:1"));
         assert_eq!(found(find(&[])), Some(0xb));
         assert_eq!(found(find(&[ShardId(0xb)])), None);
+        found(store("b 2.1 2 off 2@h:2 5@w:1 h:1"));
+        assert_eq!(found(find(&[])), None);
     }
 }
