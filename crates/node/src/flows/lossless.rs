@@ -161,7 +161,7 @@ impl Node {
             }
             self.update_record(now, out);
         }
-        if self.is_acting_primary() && self.invites_replicas() {
+        if (self.is_acting_primary() || self.has_outdated_role()) && self.invites_replicas() {
             // They learn of the invitation when they reconnect.
             self.replica_links.drop_all(out);
         }
@@ -266,9 +266,10 @@ impl Node {
     }
 
     /// Whether the shard's last primary has restarted with a `replicaof` from before its promotion.
-    /// The servers then replicate from each other, and none has a link.
+    /// The servers then replicate from each other, usually without a link.
     pub(crate) fn has_outdated_role(&self) -> bool {
-        self.clustering.is_none() && !self.primary_link.is_up() && self.lossless.is_named_primary()
+        let has_no_primary = !self.primary_link.is_up() || self.lossless.protocol().is_vacant();
+        self.clustering.is_none() && has_no_primary && self.lossless.is_named_primary()
     }
 
     fn is_monitored_by_sentinels(&self) -> bool {
