@@ -186,7 +186,8 @@ impl Node {
             self.disconnect_held("this node is no longer the primary", out);
             return self.held.end(&mut self.sessions, out);
         }
-        if !self.held.is_waiting() {
+        // A pause may be for a failover, whose candidate waits for this node to give up its lease.
+        if !self.held.is_waiting() && !self.pause.stops_stream() {
             return;
         }
         self.lossless.read_acknowledgements(self.replica_links.replicas());
