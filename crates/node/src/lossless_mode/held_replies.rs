@@ -116,6 +116,11 @@ impl HeldReplies {
         })
     }
 
+    /// Makes the client's next reply wait for every earlier write, and for its own held messages.
+    pub(crate) fn await_all_writes(&self, session: &mut Session) {
+        session.written.lossless = session.written.lossless.max(self.recent.batch(None));
+    }
+
     /// The batches of the last writes.
     #[inline]
     pub(crate) fn recent(&self) -> &RecentWrites {

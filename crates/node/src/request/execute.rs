@@ -541,7 +541,7 @@ impl Node {
             // Deliver earlier messages first, before this command can change the protocol or
             // subscriptions. They may be notifications of uncommitted writes.
             if session.push.subscribed.is_some() {
-                session.written.lossless = self.held.recent().batch(None);
+                self.held.await_all_writes(session);
             }
             self.send_messages(Some((session, cx.buffer)), cx.out);
         }

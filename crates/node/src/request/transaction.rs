@@ -102,7 +102,7 @@ impl Node {
         }
         if changed {
             // The reply reveals a write to a watched key.
-            session.written.lossless = self.held.recent().batch(None);
+            self.held.await_all_writes(session);
             return reply.null_array();
         }
         let count = queue.requests.len();
