@@ -28,7 +28,7 @@ impl World {
         // A disabling that no quorum has agreed on ends the shard if its servers lose their files.
         let mut records = self.witnesses.iter().filter_map(|host| host.peek(agreed.shard)?.1);
         let is_findable = records.any(|record| record.is_enabled);
-        if !agreed.is_enabled || !is_findable {
+        if !agreed.is_enabled || self.checker.is_disabling && !is_findable {
             return processes.iter().all(|process| process.protocol.record().is_none());
         }
         let serves = |process: &&Process| {
