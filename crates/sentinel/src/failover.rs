@@ -194,7 +194,7 @@ impl Sentinel {
         out: &mut Out,
     ) -> bool {
         let Some(lost) = group.odown.now.filter(|_| group.failover.is_none()) else { return false };
-        if now < lost.max(group.next_attempt(now, out)) + self.start_delay(group) {
+        if now < lost.max(group.next_attempt(now, out)) + self.start_delay(group, now) {
             return false;
         }
         self.start_failover(group, false, now, out);
@@ -203,11 +203,15 @@ impl Sentinel {
 
     /// The delay that lets peers with smaller IDs go first. All Sentinels see a process exit at the
     /// same moment, and simultaneous requests would split the vote.
-    fn start_delay(&self, group: &Group) -> Span {
+    ///
+    /// A Sentinel that sees no replica to promote lets all peers go first. It may be partitioned
+    /// from the replicas, and its failed attempt would delay everyone who has voted for it.
+    fn start_delay(&self, group: &Group, now: Instant) -> Span {
         let is_first = |(id, peer): &(&String, &PeerState)| {
             peer.sdown.now.is_none() && **id < self.settings.id
         };
-        Span::millis(200 * group.peers.iter().filter(is_first).count() as u64)
+        let unable = select_replica(group, &self.periods, now).map_or(2 * group.peers.len(), |_| 0);
+        Span::millis(200 * (unable + group.peers.iter().filter(is_first).count()) as u64)
     }
 
     /// Advances the failover in progress.

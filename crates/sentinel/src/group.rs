@@ -221,9 +221,12 @@ impl Group {
 
     /// Whether an outage or failover stage began recently enough to justify fast polling.
     pub(crate) fn is_urgent(&self, now: Instant) -> bool {
+        // A lossless primary may have crashed. Replacing it too soon could not lose a write.
+        let Server { link, info, sdown, .. } = &self.primary;
+        let closed = link.closed_by_peer.filter(|_| link.is_down() && info.lossless.is_some());
         let since = match &self.failover {
             Some(failover) => Some(failover.since),
-            None => self.primary.sdown.now,
+            None => sdown.now.or(closed),
         };
         since.is_some_and(|since| now.since(since) < Span::secs(3))
     }

@@ -366,6 +366,11 @@ impl Sentinel {
         if let Some((owner, channel)) = self.connections.ended(conn) {
             let period = self.periods.ping;
             self.link(&owner, |link, _| link.broke((channel, why), period, now));
+            if let Owner::Server(name, _) = &owner
+                && self.groups.get(name).is_some_and(|group| group.is_urgent(now))
+            {
+                self.timer.hurry(now);
+            }
         } else if let Some(mut session) = self.sessions.close(conn) {
             self.subscriptions.forget(&mut session);
             self.state.forget(conn);

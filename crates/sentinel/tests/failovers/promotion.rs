@@ -211,3 +211,27 @@ fn a_diverged_replica_is_the_last_choice() {
     world.pass(300);
     assert_eq!(world.primary(), OTHER);
 }
+
+#[test]
+fn a_sentinel_that_reaches_no_replica_lets_its_peers_lead() {
+    for is_reachable in [true, false] {
+        let mut world = World::new(&format!("\nknown-sentinel db 10.0.0.7 9 {}", "f".repeat(40)));
+        world.server(REPLICA).hangs = !is_reachable;
+        world.pass(4000);
+        world.kill(PRIMARY);
+        world.pass(300);
+        assert_eq!(world.has_logged("+try-failover"), is_reachable);
+        world.pass(400);
+        assert!(world.has_logged("+try-failover"));
+    }
+}
+
+#[test]
+fn the_crash_of_a_lossless_primary_is_noticed_before_the_next_regular_tick() {
+    let mut world = World::new("");
+    world.server(PRIMARY).says = "lossless_shard:1\r\nlossless_in_sync:1\r\n";
+    world.pass(12_000);
+    world.kill(PRIMARY);
+    world.pass(25);
+    assert!(world.has_logged("+sdown master"));
+}
