@@ -38,6 +38,8 @@ pub struct Status {
     pub is_in_sync: bool,
     /// Whether this server is the primary and holds the lease.
     pub is_serving: bool,
+    /// Whether it would restart as an asynchronous primary if it lost its directory.
+    pub is_unsaved: bool,
     /// The in-sync set, with the primary first.
     pub copies: Vec<Address>,
     /// The processes that store the in-sync set.
@@ -92,6 +94,7 @@ impl Status {
             term: info.number("lossless_term"),
             is_in_sync: flag("lossless_in_sync"),
             is_serving: flag("lossless_serving"),
+            is_unsaved: info.field("lossless_saved") == Some("0"),
             copies: addresses(info, "lossless_copy").map(|(address, _)| address).collect(),
             witnesses: addresses(info, "lossless_witness").map(witness).collect(),
             is_changing: flag("lossless_witness_change"),

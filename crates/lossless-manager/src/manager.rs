@@ -64,7 +64,27 @@ impl<'r> Manager<'r> {
             let kept = current(shard).filter(|_| settings.witnesses.is_none());
             Change { shard, witnesses: kept.or_else(|| Some(common.clone())) }
         };
-        self.apply(&deployment.shards.iter().map(change).collect::<Vec<_>>(), true)
+        self.apply(&deployment.shards.iter().map(change).collect::<Vec<_>>(), true)?;
+        self.check_saved(&common)
+    }
+
+    /// Fails if a server could restart as an empty primary that knows nothing of its shard.
+    fn check_saved(&self, witnesses: &[Address]) -> Result<()> {
+        let mut unsaved = Vec::new();
+        for node in self.deployment.shards.iter().flat_map(|shard| self.configurable(shard)) {
+            if server::status(&self.access.servers, &node.address)?.is_unsaved {
+                unsaved.push(node);
+            }
+        }
+        if unsaved.is_empty() {
+            return Ok(());
+        }
+        Err(Error::Incomplete(format!(
+            "Lossless mode is running, but {} cannot save it, and would leave it on losing its \
+             directory. Restart that server with --lossless yes --lossless-witnesses '{}'",
+            names(unsaved),
+            witnesses::text(witnesses)
+        )))
     }
 
     /// Returns all shards to asynchronous replication.

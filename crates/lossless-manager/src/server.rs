@@ -32,6 +32,12 @@ pub fn save_configuration(connector: &Connector, server: &Address) -> tool_clien
     }
 }
 
+/// Reads the status of a server that has a lossless mode.
+pub(crate) fn status(connector: &Connector, server: &Address) -> tool_client::Result<Status> {
+    let info = Info(connector.connect(server)?.query_text(&["INFO", "replication"])?);
+    Ok(Status::read(&info).unwrap_or_default())
+}
+
 /// Waits until a server's status satisfies `is_done`. `goal` completes "HOST:PORT is not".
 pub(crate) fn wait_for(
     connector: &Connector,

@@ -10,16 +10,16 @@
 use crate::address::Address;
 use crate::facts::{Facts, Identity, Role};
 use crate::id::{ShardId, Term};
-use crate::message::Request;
+use crate::message::{LEASE, Request};
 use crate::record::{MAX_FORMER, Member, Record};
 use crate::rule::Rule;
-use crate::views::{Answer, View, Views, duplicate};
+use crate::views::{Answer, View, Views, backoff, duplicate};
 use machine::{Instant, Rng, Span};
 use std::fmt;
 
 /// How long an election may take.
 const TIMEOUT: Span = Span::millis(4500);
-/// How often a candidate asks whether the old primary's lease has ended.
+/// The longest interval at which a candidate asks whether the old primary's lease has ended.
 const LEASE_POLL: Span = Span::millis(5);
 /// How often any other request is repeated.
 const REPEAT: Span = Span::millis(100);
@@ -31,8 +31,11 @@ pub enum Motive {
     Vacancy,
     /// The cluster considers this replica's primary as failed.
     PrimaryFailed,
-    /// An operator or a Sentinel has asked for it.
+    /// A Sentinel or a manual failover has asked for it.
     Requested,
+    /// REPLICAOF NO ONE from an operator. It may be meant to detach the replica, so it does not
+    /// replace a primary that is serving.
+    Operator,
     /// LOSSLESS TAKEOVER: the copy replaces the in-sync set, even if it is not in it.
     Takeover,
 }
@@ -44,6 +47,8 @@ pub enum Failure {
     NotInSync,
     /// Another copy has a higher term or is serving.
     Superseded,
+    /// The primary keeps renewing its lease.
+    PrimaryServing,
     /// The replica's primary is not of its shard.
     ForeignPrimary,
     /// Too few witnesses have answered.
@@ -59,6 +64,10 @@ impl fmt::Display for Failure {
         f.write_str(match self {
             Failure::NotInSync => "this node is not in the shard's in-sync set",
             Failure::Superseded => "another node is being promoted or has been",
+            Failure::PrimaryServing => {
+                "the shard's primary is serving. To swap the roles, send FAILOVER to the primary. \
+                 To detach this replica, send it LOSSLESS FORGET first"
+            }
             Failure::ForeignPrimary => "this node does not have the data of its primary's shard",
             Failure::NoWitnesses => "too few witnesses have answered",
             Failure::NotReady => "this node is still loading or writing its files",
@@ -133,6 +142,11 @@ impl Election {
         }
     }
 
+    /// The longest time between steps.
+    pub(crate) fn poll_period(&self, now: Instant) -> Span {
+        backoff(self.began, LEASE_POLL, now)
+    }
+
     /// The request that is due for an idle witness.
     pub(crate) fn request(&self, view: &View, now: Instant) -> Option<Request> {
         let is_due = |period| view.asked < Some(self.since) || view.is_due(period, now);
@@ -142,7 +156,7 @@ impl Election {
             Stage::Promise(shard, term) => {
                 let answer = view.answer.as_ref().filter(|it| it.promise == Some(*term));
                 let is_over = answer.is_some_and(|it| it.reply.lease_left == Span(0));
-                let is_due = !is_over && is_due(LEASE_POLL);
+                let is_due = !is_over && is_due(self.poll_period(now));
                 is_due.then_some(Request::Promise(*shard, *term))
             }
             Stage::Store(record) => {
@@ -258,10 +272,16 @@ impl Election {
                 (motive, _) => matches!(motive, Motive::Requested | Motive::Takeover),
             };
         let is_vacant = |answer: &Answer| is_fresh(answer) && answer.reply.lease_left == Span(0);
-        if !may_depose && !views.has_quorum(record, is_vacant) {
-            return Err(Failure::Superseded);
+        if may_depose || views.has_quorum(record, is_vacant) {
+            return Ok(Some(Stage::Promise(record.shard, next_term(views, rng))));
         }
-        Ok(Some(Stage::Promise(record.shard, next_term(views, rng))))
+        // Any lease from before the command has ended by then.
+        let is_late = |answer: &Answer| answer.asked > self.began + LEASE + REPEAT;
+        match self.motive {
+            Motive::Operator if views.has_quorum(record, is_late) => Err(Failure::PrimaryServing),
+            Motive::Operator => Ok(None),
+            _ => Err(Failure::Superseded),
+        }
     }
 
     /// Whether the copy may succeed this record. `Ok(false)`: further answers may allow it.
@@ -297,7 +317,8 @@ impl Election {
     fn is_eligible(&self, record: &Record, facts: &Facts<'_>) -> bool {
         // Any copy may complete the disabling of a shard.
         let is_exempt = self.motive == Motive::Takeover || !record.is_enabled;
-        is_exempt || record.lists(facts.copy) || !Rule::Listed.applies()
+        let is_current = facts.final_term.is_none_or(|term| term == record.term);
+        is_exempt || record.lists(facts.copy) && is_current || !Rule::Listed.applies()
     }
 
     fn collect_promises(

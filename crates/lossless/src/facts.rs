@@ -1,7 +1,7 @@
 //! What a server tells the [`Protocol`](crate::Protocol) about itself.
 
 use crate::address::Address;
-use crate::id::CopyId;
+use crate::id::{CopyId, Term};
 
 /// The current state of the server.
 #[derive(Clone, Copy, Debug)]
@@ -10,6 +10,8 @@ pub struct Facts<'f> {
     pub identity: Option<&'f Identity>,
     /// Its copy ID.
     pub copy: CopyId,
+    /// If the ID may be another server's: the last term whose writes this copy is known to have.
+    pub final_term: Option<Term>,
     /// Its replication role.
     pub role: Role<'f>,
     /// The offset that its copy acknowledges; `None` while the copy must not be elected.

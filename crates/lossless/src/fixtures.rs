@@ -31,8 +31,8 @@ fn the_first_state_file_is_read() {
 #[test]
 fn a_state_file_may_name_its_server_and_directory() {
     let text = "# State of lossless mode. Never restore it from a backup.\n\
-                copy 0000000000000001 durable\nserver 10.0.0.1:6379\ndirectory 1f\n";
-    for variant in variants(text) {
+                copy 0000000000000001 durable\nserver 10.0.0.1:6379\n";
+    for variant in variants(&format!("{text}directory 1f\n")) {
         let state = State::parse(&variant).unwrap();
         assert_eq!((state.server.as_deref(), &*state.to_string()), (Some("10.0.0.1:6379"), text));
     }

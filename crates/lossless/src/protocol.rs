@@ -162,8 +162,9 @@ impl Protocol {
 
     /// Whether the copy is in the in-sync set, as far as this server knows.
     pub fn is_listed(&self, copy: CopyId) -> bool {
-        let read = self.views.newest(copy, |_| true).filter(|_| self.tenure().is_none());
-        // Answers may be older than the record from the replication stream.
+        let read = self.views.newest(copy, |it| !it.is_outdated);
+        let read = read.filter(|_| self.tenure().is_none());
+        // An answer that was on its way may be older than the record from the replication stream.
         let is_current = |read: &&Record| {
             self.record.as_ref().is_some_and(|own| {
                 own.position() <= read.position()
@@ -245,6 +246,10 @@ impl Protocol {
             self.forget_answers();
             self.forgotten.retain(|shard| *shard != record.shard);
         }
+        for answer in self.views.0.values_mut().filter_map(|view| view.answer.as_mut()) {
+            let held = answer.reply.record.as_ref().map(Record::position);
+            answer.is_outdated |= held < Some(record.position());
+        }
         self.adopt(&record);
         has_moved
     }
@@ -303,13 +308,14 @@ impl Protocol {
         event
     }
 
-    /// The longest time that may pass between calls of [`Protocol::advance`]. `is_waiting`: writes
-    /// are paused, or replies are held.
-    pub fn poll_period(&self, is_waiting: bool) -> Span {
-        match self.activity {
-            Activity::Electing(_) => Span::millis(5),
-            Activity::Leading(_) if is_waiting => Span::millis(10),
-            Activity::Leading(_) => Span::millis(100),
+    /// The longest time that may pass between calls of [`Protocol::advance`].
+    pub fn poll_period(&self, has_held_replies: bool, now: Instant) -> Span {
+        match &self.activity {
+            Activity::Electing(election) => election.poll_period(now),
+            Activity::Leading(tenure) => {
+                let period = Span::millis(if has_held_replies { 10 } else { 100 });
+                period.min(tenure.renewal_period(now))
+            }
             Activity::Watching => self.poll.min(Span::millis(100)),
         }
     }

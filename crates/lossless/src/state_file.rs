@@ -16,8 +16,6 @@ pub struct State {
     pub copy: Option<StoredCopy>,
     /// The [name](crate::Identity::name) of the server that stored it.
     pub server: Option<String>,
-    /// Identifies the directory in which it was stored.
-    pub directory: Option<u64>,
     /// The replication ID of a durable copy, by which its AOF is recognised during a rewrite.
     pub replication_id: Option<String>,
     /// Shards that the server has left although their records may name it.
@@ -108,7 +106,8 @@ impl State {
         match keyword {
             "record" => self.record = Some(Record::parse(rest)?),
             "server" => self.server = Some(rest.into()),
-            "directory" => self.directory = Some(u64::from_str_radix(rest, 16).ok()?),
+            // No longer written.
+            "directory" => {}
             "replid" => self.replication_id = Some(rest.into()),
             "forgotten" => self.forgotten.push(ShardId::parse(rest)?),
             "copy" => {
@@ -134,7 +133,6 @@ impl fmt::Display for State {
             writeln!(f, "copy {id}{durable}{}", if was_shut_down { " shutdown" } else { "" })?;
         }
         self.server.iter().try_for_each(|name| writeln!(f, "server {name}"))?;
-        self.directory.iter().try_for_each(|id| writeln!(f, "directory {id:x}"))?;
         self.replication_id.iter().try_for_each(|id| writeln!(f, "replid {id}"))?;
         self.forgotten.iter().try_for_each(|shard| writeln!(f, "forgotten {shard}"))
     }

@@ -7,7 +7,7 @@ use crate::id::CopyId;
 use crate::message::Request;
 use crate::record::{MAX_MEMBERS, Member, Record, WitnessRef};
 use crate::rule::Rule;
-use crate::views::{View, Views, duplicate};
+use crate::views::{View, Views, backoff, duplicate};
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ const FAILOVER_GRACE: Span = Span::millis(100);
 const STALL: Span = Span::millis(500);
 /// The interval between lease requests.
 const RENEWAL: Span = Span::millis(200);
-/// The same while a successor may be waiting for the end of the lease.
+/// Its maximum while a successor may be waiting for the end of the lease.
 const FAST_RENEWAL: Span = Span::millis(10);
 /// How long new witnesses have to answer.
 const CHANGE_TIMEOUT: Span = Span::secs(4);
@@ -43,7 +43,8 @@ pub struct Tenure {
     /// The witnesses that the operator has asked for, and when.
     new_witnesses: Option<(Vec<Address>, Instant)>,
     is_disabling: bool,
-    is_paused: bool,
+    /// Since when writes have been paused.
+    paused_since: Option<Instant>,
 }
 
 /// A replica's progress.
@@ -78,7 +79,7 @@ impl Tenure {
             checked: now,
             new_witnesses: None,
             is_disabling: false,
-            is_paused: false,
+            paused_since: None,
         }
     }
 
@@ -143,6 +144,7 @@ impl Tenure {
     /// Takes the acknowledgements of all copies, and advances the committed offset.
     pub(crate) fn commit(&mut self, facts: &Facts<'_>, now: Instant) {
         self.base.get_or_insert(facts.end);
+        self.paused_since = facts.is_paused.then(|| self.paused_since.unwrap_or(now));
         self.track_replicas(facts, now);
         let members = match &self.proposed {
             Some(next) if !Rule::Strike.applies() => [&next.members[..], &[]],
@@ -218,7 +220,6 @@ impl Tenure {
         (views, facts): (&Views, &Facts<'_>),
         now: Instant,
     ) -> Result<(), Failure> {
-        self.is_paused = facts.is_paused;
         if self.proposed.is_some() {
             return Ok(());
         }
@@ -318,6 +319,11 @@ impl Tenure {
         named.chain(self.new_witnesses.iter().flat_map(|(addresses, _)| addresses))
     }
 
+    /// The interval between lease requests. A rejected one makes the primary give up its lease.
+    pub(crate) fn renewal_period(&self, now: Instant) -> Span {
+        self.paused_since.map_or(RENEWAL, |since| backoff(since, FAST_RENEWAL, now))
+    }
+
     /// The request that is due for an idle witness.
     pub(crate) fn request(
         &self,
@@ -325,7 +331,7 @@ impl Tenure {
         now: Instant,
     ) -> Option<Request> {
         let latest = self.proposed.as_ref().unwrap_or(&self.agreed);
-        let is_due = view.is_due(if self.is_paused { FAST_RENEWAL } else { RENEWAL }, now);
+        let is_due = view.is_due(self.renewal_period(now), now);
         let reply = view.answer.as_ref().map(|answer| &answer.reply);
         let is_named = |witness: &WitnessRef| {
             witness.address == *address && reply.is_none_or(|reply| reply.witness == witness.id)

@@ -37,6 +37,8 @@ pub(crate) struct Answer {
     pub(crate) asked: Instant,
     /// The term that the request asked it to promise, if it did so.
     pub(crate) promise: Option<Term>,
+    /// The primary has announced a newer record since.
+    pub(crate) is_outdated: bool,
 }
 
 impl View {
@@ -56,7 +58,7 @@ impl View {
             Request::Promise(_, term) if reply.is_accepted => Some(*term),
             _ => None,
         };
-        self.answer = Some(Answer { reply, asked, promise });
+        self.answer = Some(Answer { reply, asked, promise, is_outdated: false });
     }
 
     pub(crate) fn give_up_grant(&mut self) {
@@ -149,6 +151,12 @@ impl Views {
         };
         addresses.iter().map(identify).collect()
     }
+}
+
+/// A polling interval that grows from 1 ms to `max`, for a wait that began at `since`. Clients wait
+/// with it, and usually not for long.
+pub(crate) fn backoff(since: Instant, max: Span, now: Instant) -> Span {
+    Span(now.since(since).0 / 16).clamp(Span::millis(1), max)
 }
 
 /// Two addresses of the set that lead to the same witness, if there are any.

@@ -16,7 +16,7 @@ use cluster::message::Lossless;
 use copy::Provenance;
 use lossless::{
     Address, CopyId, DataOffsets, Event, Facts, Identity, Links, LoadedData, LocalCopy, Member,
-    Motive, Protocol, Record, Role, State, StateFile, Tenure,
+    Motive, Origin, Protocol, Record, Role, State, StateFile, Tenure,
 };
 use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
 use replicas::Followers;
@@ -45,8 +45,15 @@ pub(crate) struct LosslessMode {
     /// When the protocol has to be advanced; `None` while it has nothing to do.
     due: Option<Instant>,
     upstream: Upstream,
-    /// The record and the problem that the log last reported.
-    logged: (Option<Record>, Option<String>),
+    reported: Reported,
+}
+
+/// What the log and the cluster's control plane were last told.
+#[derive(Default)]
+struct Reported {
+    record: Option<Record>,
+    problem: Option<String>,
+    standing: Lossless,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -134,7 +141,7 @@ impl LosslessMode {
             provenance: Provenance::default(),
             due: None,
             upstream: Upstream::default(),
-            logged: (None, None),
+            reported: Reported::default(),
         }
     }
 
@@ -142,7 +149,6 @@ impl LosslessMode {
     pub(crate) fn begin(&mut self, file: FileId, config: &Config, out: &mut Out) {
         let path = config.pinned_path(&StateFile::file_name(config.main_port()));
         let submit = |op, out: &mut Out| FileOwner::Lossless.submit(op, out);
-        self.provenance.directory = config.lossless.directory;
         self.file = Some(StateFile::open(path, (file, submit), out));
     }
 
@@ -192,8 +198,8 @@ impl LosslessMode {
     pub(crate) fn start(&mut self, data: LoadedData, out: &mut Out) {
         let stored = self.file.as_ref().and_then(|file| file.state().copy);
         let is_resumed = stored.is_some_and(|stored| self.copy.resume(stored, data));
-        if is_resumed {
-            self.provenance.resume(self.file.as_ref().map(StateFile::state));
+        if let Some(file) = self.file.as_ref().filter(|_| is_resumed) {
+            self.provenance.origin = Origin::new(file.state());
         }
         (self.stage, self.upstream.may_be_outdated) = (Stage::Running, !self.is_enrolled());
         if self.is_enrolled() && !is_resumed {
@@ -280,6 +286,12 @@ impl LosslessMode {
             true if self.is_in_sync() => Lossless::InSync,
             true => Lossless::OutOfSync,
         }
+    }
+
+    /// Whether the standing has changed since the last call.
+    pub(crate) fn take_standing_change(&mut self) -> bool {
+        let standing = self.standing();
+        std::mem::replace(&mut self.reported.standing, standing) != standing
     }
 
     /// Whether the node holds the lease.
@@ -414,7 +426,9 @@ impl LosslessMode {
 
     /// Stores the copy ID for the next process. The restart record must be written after this.
     pub(crate) fn shut_down(&mut self, replication_id: ReplicationId, now: Instant, out: &mut Out) {
-        if self.is_engaged() && self.stage == Stage::Running && !self.is_tainted() {
+        let term = self.protocol.record().map(|record| record.term);
+        let is_valid = !self.is_tainted() && self.provenance.origin.may_record_shutdown(term);
+        if self.is_engaged() && self.stage == Stage::Running && is_valid {
             self.copy.shut_down();
             self.save(replication_id, now, out);
         }
@@ -451,7 +465,7 @@ impl LosslessMode {
         let event = protocol.advance(&facts, now);
         // The step after an event is taken in the next iteration.
         let is_repeated = matches!(event, Some(Event::Replaced(_)) | None);
-        self.due = Some(if is_repeated { now + self.period(situation) } else { now });
+        self.due = Some(if is_repeated { now + self.period(situation, now) } else { now });
         self.check_lease(now);
         event
     }
@@ -466,7 +480,7 @@ impl LosslessMode {
         self.acknowledge(situation);
         let (protocol, facts) = self.facts(situation);
         protocol.commit(&facts, now);
-        self.due = self.due.map(|due| due.min(now + self.period(situation)));
+        self.due = self.due.map(|due| due.min(now + self.period(situation, now)));
     }
 
     /// Updates the offset that the copy acknowledges.
@@ -485,6 +499,7 @@ impl LosslessMode {
         let facts = Facts {
             identity: self.identity.as_ref(),
             copy: self.copy.id(),
+            final_term: self.provenance.origin.final_term(),
             role: match situation.link {
                 Some((is_linked, is_invited)) => Role::Replica { primary, is_linked, is_invited },
                 None => Role::Primary,
@@ -540,16 +555,13 @@ impl LosslessMode {
         let is_engaged = self.is_engaged();
         let Some(file) = &mut self.file else { return };
         // Until the copy ID is known to be this node's, the file keeps naming who stored it.
-        let (server, directory) = match self.provenance.origin.stored_by() {
-            Some(_) => (file.state().server.clone(), file.state().directory),
-            None => (self.identity.as_ref().map(Identity::name), Some(self.provenance.directory)),
-        };
+        let stored_by = self.provenance.origin.stored_by().map(String::from);
+        let server = stored_by.or_else(|| self.identity.as_ref().map(Identity::name));
         let copy = self.copy.to_store().filter(|_| is_engaged);
         let state = State {
             record: self.protocol.record().cloned(),
             copy,
             server: server.filter(|_| copy.is_some()),
-            directory: directory.filter(|_| copy.is_some()),
             replication_id: copy.filter(|it| it.is_durable).map(|_| replication_id.to_string()),
             forgotten: self.protocol.forgotten().to_vec(),
         };
@@ -559,7 +571,7 @@ impl LosslessMode {
         }
     }
 
-    fn period(&self, situation: &Situation) -> Span {
-        self.protocol.poll_period(situation.is_paused || situation.has_held_replies)
+    fn period(&self, situation: &Situation, now: Instant) -> Span {
+        self.protocol.poll_period(situation.has_held_replies, now)
     }
 }

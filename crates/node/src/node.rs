@@ -152,6 +152,7 @@ impl Node {
         let stream = ReplicationStream::new(new_id(&mut random));
         let mut file_ids = FileIds::default();
         let witness = new_witness(&setup.config, file_ids.next(), seed);
+        let rewriting = ConfigRewriter::new(&setup.config);
         Node {
             config: setup.config,
             run_id: setup.run_id,
@@ -182,7 +183,7 @@ impl Node {
             current_client: 0,
             has_redirect_clients: false,
             switches: DebugSwitches::default(),
-            rewriting: ConfigRewriter::default(),
+            rewriting,
             scripting: Scripting::default(),
             data: Store::new(keyspace, frequency),
             memory: Memory::default(),

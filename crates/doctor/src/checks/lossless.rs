@@ -24,6 +24,7 @@ pub(super) fn check(report: &mut Report<'_>) {
     for (shard, status) in &shards {
         state(report, shard, status);
         replicas(report, shard, status);
+        unsaved_directives(report, shard);
     }
     modes(report);
     failed_witnesses(report, &shards);
@@ -115,6 +116,21 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, status: &Status) {
             report.names(&candidates)
         );
         report.add("lossless-replica", Severity::Critical, message, UPGRADE);
+    }
+}
+
+fn unsaved_directives(report: &mut Report<'_>, shard: &Shard) {
+    let nodes = &report.deployment.nodes;
+    let is_unsaved = |it: &usize| nodes[*it].lossless().is_some_and(|it| it.is_unsaved);
+    let unsaved: Vec<usize> = shard.servers().filter(is_unsaved).collect();
+    if !unsaved.is_empty() {
+        let message = format!(
+            "After a restart without its directory, {} would accept writes outside lossless mode.",
+            report.names(&unsaved)
+        );
+        let remedy = "Send it CONFIG REWRITE, or restart it with the directives lossless and \
+                      lossless-witnesses.";
+        report.add("lossless-mode", Severity::Critical, message, remedy);
     }
 }
 

@@ -258,6 +258,13 @@ fn the_remedy_for_a_lossless_shard_depends_on_what_is_running() {
 }
 
 #[test]
+fn lossless_directives_that_are_not_saved_are_critical() {
+    let shard = lossless(group(&[], 0), "ok", "b:1", ["a:1", "b:1", "c:1"]);
+    let expected = "critical lossless-mode: After a restart without its directory, a:1 would";
+    expect(&shard.info("a:1", "lossless_saved:0"), "a:1", &[expected]);
+}
+
+#[test]
 fn a_primary_that_has_left_its_lossless_shard_is_critical() {
     let fixture = group(&[], 0).info("a:1", "lossless:off").info("b:1", "lossless:blocked");
     expect(&fixture, "a:1", &["critical lossless-mode: Lossless mode is off on the primary a:1"]);

@@ -74,7 +74,6 @@ impl DataFiles {
         data.dir = dir;
         data.held.extend([dump, aof].into_iter().filter_map(|(claim, lock)| Some((claim, lock?))));
         data.clear(config, log);
-        config.lossless.directory = moves::directory_id(&data.dir);
         for old in data.held.iter().filter_map(|(_, lock)| lock.ports.get(1)) {
             moves::follow_port(&data.dir, [*old, config.main_port()], log)?;
         }

@@ -108,6 +108,20 @@ fn the_password_of_the_servers_can_change_without_that_of_the_sentinels() {
 }
 
 #[test]
+fn enabling_is_incomplete_until_the_primary_starts_with_the_directives() {
+    let (server, witnesses) = (Server::start(), [(); 3].map(|()| Server::start()));
+    let list = witnesses.each_ref().map(|it| local(it.port));
+    let (enable, list) = (format!("enable --witnesses {}", list.join(",")), list.join(" "));
+    lossless(&enable, server.port, (1, &format!("--lossless yes --lossless-witnesses '{list}'")));
+    assert_eq!(server.client().call(&["CONFIG", "SET", "save", "60 1"]), "+OK");
+    let (_, dir) = server.stop(Signal::TERM);
+    let arguments = ["--lossless", "yes", "--lossless-witnesses", &list];
+    let server = Server::of(Program::Holdfast, dir, &arguments);
+    until("it is elected", || (server.client().line("SET a 1") == "+OK").then_some(()));
+    lossless(&enable, server.port, ON);
+}
+
+#[test]
 fn a_primary_keeps_its_shard_on_another_port() {
     let (server, witnesses) = (primary(), [(); 3].map(|()| Server::start()));
     let list = witnesses.each_ref().map(|it| local(it.port)).join(",");

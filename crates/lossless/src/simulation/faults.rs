@@ -194,7 +194,10 @@ impl World {
             }
             (Fault::Disable, Some(tenure)) => tenure.disable(),
             (Fault::Takeover, None) => process.protocol.stand(Motive::Takeover, now),
-            (Fault::Promote, None) if is_replica => process.protocol.stand(Motive::Requested, now),
+            (Fault::Promote, None) if is_replica => {
+                let motive = if world.net.one_in(4) { Motive::Operator } else { Motive::Requested };
+                process.protocol.stand(motive, now);
+            }
             (Fault::Repoint, _) => {
                 let primary = (server + 1 + world.net.pick(count - 1)) % count;
                 world.follow(server, process, primary);

@@ -232,6 +232,7 @@ impl World {
         let facts = Facts {
             identity: Some(&own.identity),
             copy: process.copy.id(),
+            final_term: None,
             role,
             acknowledged,
             end: process.log.len() as u64,

@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::request::RequestContext;
 use cluster::message::FailoverCause;
 use front::{Awaited, Session};
-use lossless::{Address, Motive, Record};
+use lossless::{Address, Failure, Motive, Record};
 use machine::Level;
 use replication::Target;
 use wire::reply::Reply;
@@ -54,6 +54,9 @@ impl Node {
         if is_starting && is_new && self.is_acting_primary() && !self.recovery.is_loading() {
             let text = "A replica reports that this node is the primary of a lossless shard";
             cx.out.log(Level::Warning, format_args!("{text}: enabling lossless mode"));
+            if self.recovery.is_in_window(cx.now.mono) {
+                self.rescue_accepted_writes();
+            }
             self.lossless.learn(record);
             self.advance_lossless(cx.now, cx.out);
         }
@@ -108,11 +111,20 @@ impl Node {
     pub(super) fn request_election(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
         let is_out = self.lossless.is_enrolled() && !self.lossless.is_in_sync();
         let is_tainted = self.lossless.is_enrolled() && self.lossless.is_tainted();
+        let is_transaction = session.transaction.running.is_some();
+        let is_sentinel = is_transaction
+            && (session.label.name.starts_with("sentinel-") || self.is_monitored_by_sentinels());
+        let is_served = self.primary_link.is_up() && !self.lossless.protocol().is_vacant();
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         // Only the witnesses know for sure, but a transaction cannot wait for them.
-        if is_out && session.transaction.running.is_some() || is_tainted {
-            return Reply::new(cx.buffer, session.protocol).error(NOT_IN_SYNC);
+        if is_out && is_transaction || is_tainted {
+            return reply.error(NOT_IN_SYNC);
+        } else if is_served && is_transaction && !is_sentinel && self.lossless.is_enrolled() {
+            return reply
+                .error(&format!("ERR Cannot promote this node: {}", Failure::PrimaryServing));
         }
-        self.lossless.stand(Motive::Requested, cx.now.mono);
+        let motive = if is_sentinel { Motive::Requested } else { Motive::Operator };
+        self.lossless.stand(motive, cx.now.mono);
         self.await_witnesses(Goal::Promotion(FailoverCause::Replicaof), session, cx);
     }
 

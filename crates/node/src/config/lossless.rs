@@ -13,8 +13,6 @@ pub struct Lossless {
     pub witnesses: String,
     /// `lossless-witness-user` and `lossless-witness-password`.
     pub login: PrimaryLogin,
-    /// Not a directive: tells the directory of the state file from a copy of it.
-    pub directory: u64,
 }
 
 impl Lossless {
@@ -46,6 +44,12 @@ pub(super) fn witnesses(_: &str, words: &[&str]) -> Result<String, ConfigError> 
 }
 
 impl Config {
+    /// Whether a server with this configuration and no files accepts writes without any witness.
+    /// A cluster node would have no slots.
+    pub(crate) fn is_asynchronous_primary(&self) -> bool {
+        !self.lossless.on && self.replicaof.is_empty() && !self.cluster.enabled
+    }
+
     /// How to connect to witnesses.
     pub(crate) fn witness_link_options(&self) -> LinkOptions {
         let own =

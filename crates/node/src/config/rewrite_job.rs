@@ -11,6 +11,8 @@ use machine::{
 pub(crate) struct ConfigRewriter {
     step: Option<Step>,
     next: Option<RewriteRequest>,
+    /// [`Config::is_asynchronous_primary`], of the configuration that the next process reads.
+    starts_asynchronous_primary: bool,
 }
 
 /// A requested rewrite.
@@ -33,10 +35,21 @@ struct Step {
 enum Stage {
     Open,
     Read,
-    Replace,
+    Replace { is_asynchronous_primary: bool },
 }
 
 impl ConfigRewriter {
+    /// `config`: what the process has started with.
+    pub(crate) fn new(config: &Config) -> Self {
+        let starts_asynchronous_primary = config.is_asynchronous_primary();
+        ConfigRewriter { step: None, next: None, starts_asynchronous_primary }
+    }
+
+    /// Whether a restart in an empty directory would give a primary outside lossless mode.
+    pub(crate) fn starts_asynchronous_primary(&self) -> bool {
+        self.starts_asynchronous_primary
+    }
+
     /// Starts a rewrite. If one is in progress it may miss recent changes, so all new requests
     /// share one more rewrite after it.
     pub(crate) fn begin(
@@ -91,7 +104,10 @@ impl ConfigRewriter {
                 FileOwner::ConfigRewrite.submit(FileOp::Close { file }, out);
                 bytes.clone()
             }
-            (Stage::Replace, Ok(_)) => return Some(self.end(step, Ok(()), out)),
+            (Stage::Replace { is_asynchronous_primary }, Ok(_)) => {
+                self.starts_asynchronous_primary = is_asynchronous_primary;
+                return Some(self.end(step, Ok(()), out));
+            }
             (stage, Err(error)) => {
                 if stage == Stage::Read {
                     FileOwner::ConfigRewrite.submit(FileOp::Close { file }, out);
@@ -102,7 +118,7 @@ impl ConfigRewriter {
         };
         let settings = settings();
         let data = rewrite(&settings, &text, step.extent);
-        step.stage = Stage::Replace;
+        step.stage = Stage::Replace { is_asynchronous_primary: settings.is_asynchronous_primary() };
         step.ticket = FileOwner::ConfigRewrite
             .submit(FileOp::Replace { path: settings.process.source.path, data }, out);
         self.step = Some(step);

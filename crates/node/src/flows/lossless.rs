@@ -109,7 +109,6 @@ impl Node {
 
     #[cold]
     fn run_protocol(&mut self, now: Now, out: &mut Out) {
-        let standing = self.lossless.standing();
         self.lossless.set_identity(self.identity());
         self.lossless.list_replicas(&self.replica_links, &self.sessions);
         // A yielded script must end under the role with which it began.
@@ -140,10 +139,8 @@ impl Node {
         let problem = is_failing.then(|| self.lossless.state(&self.lossless_context(now.mono)).1);
         self.lossless.log_changes(problem.flatten(), out);
         self.lossless.flush((self.stream.identity().id, self.config.lossless.on), now.mono, out);
-        if let Some(clustering) =
-            self.clustering.as_mut().filter(|_| standing != self.lossless.standing())
-        {
-            clustering.request_report();
+        if self.lossless.take_standing_change() {
+            self.clustering.iter_mut().for_each(ClusterState::request_report);
         }
         self.update_gates();
     }
@@ -273,7 +270,7 @@ impl Node {
         self.clustering.is_none() && has_no_primary && self.lossless.is_named_primary()
     }
 
-    fn is_monitored_by_sentinels(&self) -> bool {
+    pub(crate) fn is_monitored_by_sentinels(&self) -> bool {
         self.subscriptions.subscriber_count(Topic::Channel, HELLO_CHANNEL.as_bytes()) > 0
     }
 
@@ -321,6 +318,7 @@ impl Node {
             is_primary: self.is_acting_primary(),
             is_guarded: self.is_guarded(),
             is_configured: self.config.lossless.on,
+            is_saved: !self.rewriting.starts_asynchronous_primary(),
             has_foreign_replica: has_voters
                 && self.replica_links.replicas().iter().any(|(_, it)| is_foreign(it)),
             min_replicas: self.min_replicas(),

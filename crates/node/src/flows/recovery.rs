@@ -58,10 +58,7 @@ impl Node {
         let Some((replica, handshake)) = self.replica_links.handshake(session) else { return };
         if self.recovery.handshake(replica, handshake, now.mono, out) {
             self.replica_links.drop_all(out);
-            let keyspace = &self.data.keyspace;
-            if !keyspace.is_empty() || !keyspace.functions.is_empty() {
-                self.rescue.request(Purpose::AcceptedWrites);
-            }
+            self.rescue_accepted_writes();
             self.update_record(now, out);
         }
         self.advance_recovery(now, out);
@@ -168,6 +165,14 @@ impl Node {
 
 /// Copies of data that is about to be replaced.
 impl Node {
+    /// A primary that started without data is about to get that of its replicas.
+    pub(crate) fn rescue_accepted_writes(&mut self) {
+        let keyspace = &self.data.keyspace;
+        if !keyspace.is_empty() || !keyspace.functions.is_empty() {
+            self.rescue.request(Purpose::AcceptedWrites);
+        }
+    }
+
     /// Replication would overwrite files that the operator has put in place.
     fn keep_operator_files(&mut self, now: Now, out: &mut Out) {
         let (dump, aof) = self.recovery.take_external();

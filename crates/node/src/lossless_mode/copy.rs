@@ -1,7 +1,7 @@
 //! When this node's dataset stops being the copy that a record may list.
 
 use super::LosslessMode;
-use lossless::{CopyId, Identity, Origin, Service, State};
+use lossless::{CopyId, Identity, Origin, Service};
 use machine::{Instant, Level, Out};
 
 /// What is known against the copy ID.
@@ -10,17 +10,9 @@ pub(super) struct Provenance {
     /// The dataset may differ from the primary's, until a full resync.
     is_tainted: bool,
     pub(super) origin: Origin,
-    /// Identifies the directory of the state file.
-    pub(super) directory: u64,
 }
 
 impl Provenance {
-    /// The copy ID comes from this state file.
-    pub(super) fn resume(&mut self, state: Option<&State>) {
-        let Some(State { server, directory, .. }) = state else { return };
-        self.origin = Origin::new(server.clone(), *directory != Some(self.directory));
-    }
-
     /// Whether offsets may be acknowledged under the copy ID.
     pub(super) fn is_valid(&self, is_linked: bool) -> bool {
         !self.is_tainted && self.origin.is_trusted(is_linked)
@@ -63,18 +55,23 @@ impl LosslessMode {
     pub(crate) fn check_origin(&mut self, is_linked: bool, now: Instant, out: &mut Out) {
         let name = self.identity.as_ref().filter(|_| self.may_be_cloned()).map(Identity::name);
         let Some(name) = name else { return };
+        let Some(term) = self.protocol.record().map(|record| record.term) else { return };
         let service = match &self.protocol {
             _ if is_linked => Service::Linked,
             protocol if protocol.tenure().is_some() => Service::Own,
             protocol if protocol.electing().is_some() => Service::Candidate,
-            protocol if protocol.is_vacant() => Service::Vacant,
+            protocol if protocol.is_vacant() => Service::Vacant(term),
             protocol if protocol.has_witness_majority(now) => Service::Other,
             _ => Service::Unknown,
         };
         if self.provenance.origin.observe(&name, service, now) {
             let other = self.provenance.origin.stored_by().unwrap_or_default();
-            let text = "so this node joins the in-sync set as a new copy";
-            out.log(Level::Notice, format_args!("The data files were written by {other}, {text}"));
+            let text = format_args!(
+                "The data files were written by {other}, and this node is {name}. They may be an \
+                 old snapshot, so it joins the in-sync set as a new copy. If its address changes \
+                 at restarts, set replica-announce-ip to a hostname"
+            );
+            out.log(Level::Warning, text);
             self.renew_id();
         }
     }

@@ -14,6 +14,8 @@ pub(crate) struct InfoContext<'n> {
     pub(crate) is_guarded: bool,
     /// `lossless yes`.
     pub(crate) is_configured: bool,
+    /// A restart without any files would not start an asynchronous primary.
+    pub(crate) is_saved: bool,
     /// A replica that knows nothing of lossless mode could be promoted automatically.
     pub(crate) has_foreign_replica: bool,
     pub(crate) min_replicas: usize,
@@ -45,6 +47,7 @@ impl LosslessMode {
         line("lossless_in_sync", &u8::from(self.is_in_sync()));
         line("lossless_serving", &u8::from(cx.is_primary && self.is_serving()));
         line("lossless_durable", &u8::from(self.copy.is_durable()));
+        line("lossless_saved", &u8::from(cx.is_saved));
         let members = record.map_or(&[][..], |record| &record.members);
         line("lossless_copies", &members.len());
         for (index, Member { copy, identity }) in members.iter().enumerate() {
@@ -174,11 +177,11 @@ impl LosslessMode {
     /// Logs changes of the record, and of the problem for which commands are rejected.
     pub(crate) fn log_changes(&mut self, problem: Option<String>, out: &mut Out) {
         let record = self.protocol.record();
-        if record != self.logged.0.as_ref() {
-            log_record((self.logged.0.as_ref(), record), out);
-            self.logged.0 = record.cloned();
+        if record != self.reported.record.as_ref() {
+            log_record((self.reported.record.as_ref(), record), out);
+            self.reported.record = record.cloned();
         }
-        match (&problem, &self.logged.1) {
+        match (&problem, &self.reported.problem) {
             (Some(reason), logged) if Some(reason) != logged.as_ref() => {
                 out.log(Level::Warning, format_args!("Lossless mode has stopped writes: {reason}"));
             }
@@ -187,7 +190,7 @@ impl LosslessMode {
             }
             _ => {}
         }
-        self.logged.1 = problem;
+        self.reported.problem = problem;
     }
 }
 

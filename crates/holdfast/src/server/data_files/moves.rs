@@ -1,11 +1,9 @@
-//! What lossless mode needs to know when a server or its directory has moved.
+//! Renames the files of lossless mode when a server has moved to another port.
 
 use lossless::{StateFile, WitnessService};
 use machine::Level;
 use shell::LogSink;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::time::UNIX_EPOCH;
 
 /// Gives the state of the server on port `old` to the one on port `new`, which has taken its data.
 /// Without it, a primary would found a second shard.
@@ -32,12 +30,4 @@ pub(super) fn follow_port(
         }
     }
     Ok(())
-}
-
-/// A number that differs between a directory and a copy of it. The root directories of two file
-/// systems have the same inode number, but were created at different times.
-pub(super) fn directory_id(dir: &Path) -> u64 {
-    let Ok(metadata) = dir.metadata() else { return 0 };
-    let created = metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    metadata.ino() ^ created.map_or(0, |since| since.as_nanos() as u64)
 }

@@ -139,12 +139,54 @@ fn a_clone_of_the_primary_does_not_depose_it() {
 }
 
 #[test]
-fn a_primary_that_has_moved_to_another_address_is_elected() {
+fn a_primary_that_was_shut_down_is_elected_at_another_address() {
     let mut d = shard(durable);
-    [0, 1, 5].into_iter().for_each(|server| d.world.kill(d.machines[server]));
+    d.shut_down(0, "SHUTDOWN");
+    [1, 5].into_iter().for_each(|server| d.world.kill(d.machines[server]));
     d.world.copy_disk(d.hosts[0], d.hosts[5]);
     d.restart(5);
     assert_serves(&mut d, 5, "INCR old", ":2");
+}
+
+#[test]
+fn an_old_snapshot_of_the_primary_is_not_elected_while_the_shard_is_down() {
+    for (was_running, clone_restarts) in
+        [(false, false), (false, true), (true, false), (true, true)]
+    {
+        let mut d = shard(durable);
+        d.world.kill(d.machines[5]);
+        if !was_running {
+            d.shut_down(0, "SHUTDOWN");
+        }
+        d.world.copy_disk(d.hosts[0], d.hosts[5]);
+        if !was_running {
+            d.restart(0);
+        }
+        assert_serves(&mut d, 0, "INCR old", ":2");
+        [0, 1].into_iter().for_each(|server| d.world.kill(d.machines[server]));
+        d.restart(5);
+        if clone_restarts {
+            d.wait(5, "lossless_witnesses_reachable", "3");
+            d.shut_down(5, "SHUTDOWN");
+            d.restart(5);
+        }
+        d.wait(5, "lossless", "lost");
+        d.restart(0);
+        assert_serves(&mut d, 0, "GET old", "2");
+        d.wait(5, "master_link_status", "up");
+    }
+}
+
+#[test]
+fn a_primary_keeps_its_copy_id_across_restarts_without_witnesses() {
+    let mut d = shard(with_replica);
+    d.shut_down(0, "SHUTDOWN SAVE");
+    (1..5).for_each(|server| d.world.kill(d.machines[server]));
+    d.restart(0);
+    d.wait(0, "lossless", "blocked");
+    d.shut_down(0, "SHUTDOWN SAVE");
+    [2, 3, 4, 0].into_iter().for_each(|server| d.restart(server));
+    assert_serves(&mut d, 0, "INCR old", ":2");
 }
 
 #[test]
@@ -152,7 +194,7 @@ fn a_copied_directory_is_not_elected_even_if_the_shard_has_no_primary() {
     let mut d = with_clone(1, |config| {
         durable(config);
         if config.bind == ip(5).to_string() {
-            (config.replicaof, config.lossless.directory) = (format!("{} 6379", ip(0)), 5);
+            config.replicaof = format!("{} 6379", ip(0));
         }
     });
     d.world.kill(d.machines[0]);
@@ -166,7 +208,12 @@ fn a_primary_that_restarts_without_files_and_directives_learns_the_mode_from_its
     let mut d = shard(with_replica);
     d.world.kill(d.machines[0]);
     d.world.copy_disk(d.hosts[5], d.hosts[0]);
+    cut(&mut d, 0, &[1]);
     d.restart(0);
+    d.wait(0, "loading", "0");
+    assert_eq!(d.ask(0, "SET early 1"), "OK");
+    d.world.heal_all();
     assert_serves(&mut d, 0, "GET old", "1");
     d.wait(0, "lossless", "ok");
+    assert_eq!(d.logged(0, "dump-discarded-1.rdb"), 1);
 }

@@ -34,6 +34,25 @@ fn a_frozen_primary_serves_no_stale_read() {
 }
 
 #[test]
+fn replicaof_no_one_does_not_replace_a_serving_primary() {
+    let mut d = shard(with_replica);
+    let term = d.info(0, "lossless_term");
+    assert_error(&mut d, 1, "REPLICAOF NO ONE", "the shard's primary is serving");
+    let transaction = send(&mut d, 1, &["MULTI", "REPLICAOF NO ONE", "EXEC"]);
+    assert!(replies(&transaction)[2].contains("the shard's primary is serving"));
+    assert_error(&mut d, 1, "FLUSHALL", "READONLY");
+    assert_eq!((d.ask(0, "INCR old"), d.info(0, "lossless_term")), (":2".into(), term));
+    assert_eq!(d.info(0, "lossless"), "ok");
+}
+
+#[test]
+fn a_sentinel_replaces_a_serving_primary() {
+    let mut d = shard(with_replica);
+    send(&mut d, 1, &["CLIENT SETNAME sentinel-1-cmd", "MULTI", "REPLICAOF NO ONE", "EXEC"]);
+    assert_serves(&mut d, 1, "INCR old", ":2");
+}
+
+#[test]
 fn the_lease_of_a_killed_primary_is_not_waited_for() {
     let mut d = shard(with_replica);
     d.world.kill(d.machines[0]);

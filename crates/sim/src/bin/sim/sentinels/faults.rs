@@ -180,8 +180,12 @@ fn request_failover(site: &mut Deployment, program: usize) {
     if site.programs[program].field("role") == Some("master") {
         site.send(program, "FAILOVER TIMEOUT 3000");
     } else if site.programs[program].field("lossless_shard").is_some() {
-        // The witnesses decide whether it replaces the primary.
-        site.send(program, "REPLICAOF NO ONE");
+        // The witnesses decide. Only a Sentinel's command replaces a primary that is serving.
+        let lines: &[&str] = match program % 2 {
+            0 => &["REPLICAOF NO ONE"],
+            _ => &["CLIENT SETNAME sentinel-0-cmd", "MULTI", "REPLICAOF NO ONE", "EXEC"],
+        };
+        lines.iter().for_each(|line| site.send(program, line));
     }
 }
 
