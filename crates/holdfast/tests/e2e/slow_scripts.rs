@@ -138,3 +138,13 @@ fn script_writes_during_an_aof_rewrite_are_persisted_once() {
         assert_eq!(client.line("GET n"), (20 * round).to_string());
     }
 }
+
+#[test]
+fn a_script_can_wait_for_time_while_its_keys_do_not_expire() {
+    let server = Server::start();
+    let script = "local function now() local t = redis.call('TIME') return t[1] * 1e6 + t[2] end \
+                  redis.call('SET', 'a', 'kept', 'PX', 1) \
+                  local stop = now() + 20000 while now() < stop do end \
+                  return redis.call('GET', 'a')";
+    assert_eq!(server.client().call(&["EVAL", script, "0"]), "kept");
+}

@@ -7,11 +7,11 @@ use crate::node::Node;
 use crate::scripting::ScriptRun;
 use front::acl::Context;
 use front::{Session, gate};
-use machine::{Level, Now, Out};
+use machine::{Level, Now, Out, UnixMicros};
 use script::{Host, Propagation};
 use store::access::AccessClock;
 use store::command::Request;
-use wire::command::{Command, flag};
+use wire::command::{Command, CommandId, flag};
 use wire::reply::{Protocol, Reply};
 
 /// The script engine's interface to the node, for one run of a client's script.
@@ -21,6 +21,8 @@ pub(super) struct ScriptHost<'c> {
     run: &'c mut ScriptRun,
     out: &'c mut Out,
     now: Now,
+    /// The wall clock at the start of this time slice.
+    wall: UnixMicros,
     stamp: AccessClock,
 }
 
@@ -32,8 +34,8 @@ impl<'c> ScriptHost<'c> {
         (out, (now, stamp)): (&'c mut Out, (Now, AccessClock)),
     ) -> Self {
         // Key expiry sees a frozen clock during a script, but leases still expire.
-        let now = Now { wall: run.began.wall, ..now };
-        ScriptHost { node, session, run, out, now, stamp }
+        let (wall, now) = (now.wall, Now { wall: run.began.wall, ..now });
+        ScriptHost { node, session, run, out, now, wall, stamp }
     }
 
     /// Checks whether a command may run, in Redis's order.
@@ -120,7 +122,9 @@ impl Host for ScriptHost<'_> {
             return self.node.statistics.rejected(Some(spec.id), reply);
         }
         let ticks = if self.node.stages.clock { self.out.ticks() } else { 0 };
-        let (now, stamp) = (self.now, self.stamp);
+        // A script may wait for TIME to advance.
+        let wall = if spec.id == CommandId::Time { self.wall } else { self.now.wall };
+        let (now, stamp) = (Now { wall, ..self.now }, self.stamp);
         let mut cx =
             RequestContext { now, out: self.out, buffer: reply, ticks, stamp, read_at: ticks };
         if renamed {
