@@ -9,6 +9,8 @@ use tool_client::{Address, Code, Credentials};
 
 /// How long replicas may take to follow a change, unless [`Manager::timeout`] is set.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+const TOO_FEW_WITNESSES: &str = "Lossless mode needs three Holdfast servers or Sentinels as \
+    witnesses, and this deployment has fewer. Name three with --witnesses.";
 
 /// Changes the lossless mode of one deployment.
 pub struct Manager<'r> {
@@ -51,11 +53,12 @@ impl<'r> Manager<'r> {
         let deployment = &self.deployment;
         self.check_readable(|shard| deployment.lossless(shard).is_none())?;
         self.check_supported()?;
+        self.check_complete()?;
         let current = |shard| Some(deployment.lossless(shard)?.witness_addresses());
         let current = |shard| current(shard).filter(|it| [3, 5].contains(&it.len()));
         let common = settings.witnesses.clone().or_else(|| deployment.serving().find_map(current));
         let common = common.or_else(|| witnesses::choose(deployment));
-        let common = common.ok_or_else(|| self.too_few_witnesses())?;
+        let common = common.ok_or_else(|| Error::Refused(TOO_FEW_WITNESSES.into()))?;
         self.warn_of_shared_host(&common);
         if let Some(credentials) = settings.credentials.as_ref().or(self.shared_password(&common)) {
             self.set_credentials(credentials)?;
@@ -221,6 +224,11 @@ impl<'r> Manager<'r> {
             match server::save_configuration(&self.access.servers, &node.address) {
                 Ok(true) => {}
                 Ok(false) => unsaved.push(node),
+                Err(error @ tool_client::Error::Reply(..)) => {
+                    self.warn(&format!(
+                        "{error}. Update lossless and lossless-witnesses in that file."
+                    ));
+                }
                 Err(error) => failure = failure.or(Some(error)),
             }
         }
@@ -301,17 +309,20 @@ impl<'r> Manager<'r> {
         )))
     }
 
-    fn too_few_witnesses(&self) -> Error {
+    /// Refuses to begin if Sentinels could promote a replica that the survey has not found.
+    fn check_complete(&self) -> Result<()> {
+        let deployment = &self.deployment;
         let is_monitored = |node: &Node| node.reading().is_some_and(|it| it.has_sentinels);
-        let has_sentinels = self.deployment.nodes.iter().any(is_monitored);
-        let sentinels = match self.deployment.kind {
-            Kind::Replication if has_sentinels => ", or give the address of a Sentinel",
-            _ => "",
-        };
-        Error::Refused(format!(
-            "Lossless mode needs three Holdfast servers or Sentinels as witnesses, and this \
-             deployment has fewer. Name three with --witnesses{sentinels}."
-        ))
+        let is_off = deployment.shards.iter().all(|shard| deployment.lossless(shard).is_none());
+        if deployment.kind == Kind::Replication
+            && is_off
+            && deployment.nodes.iter().any(is_monitored)
+        {
+            let text = "Sentinels monitor these servers, and may know replicas that are down. Give \
+                        the address of a Sentinel.";
+            return Err(Error::Refused(text.into()));
+        }
+        Ok(())
     }
 
     fn warn_of_shared_host(&self, witnesses: &[Address]) {

@@ -10,7 +10,7 @@
 use crate::address::Address;
 use crate::facts::{Facts, Identity, Role};
 use crate::id::{ShardId, Term};
-use crate::message::{LEASE, Request};
+use crate::message::{ANY_NAME, LEASE, Request};
 use crate::record::{MAX_FORMER, Member, Record};
 use crate::rule::Rule;
 use crate::views::{Answer, View, Views, backoff, duplicate};
@@ -51,6 +51,8 @@ pub enum Failure {
     PrimaryServing,
     /// The replica's primary is not of its shard.
     ForeignPrimary,
+    /// The witnesses have a shard that may be this server's, under an earlier address.
+    OtherShard,
     /// Too few witnesses have answered.
     NoWitnesses,
     /// The server's data or state file was not ready.
@@ -69,6 +71,7 @@ impl fmt::Display for Failure {
                  To detach this replica, send it LOSSLESS FORGET first"
             }
             Failure::ForeignPrimary => "this node does not have the data of its primary's shard",
+            Failure::OtherShard => "the witnesses have a shard that does not name this node",
             Failure::NoWitnesses => "too few witnesses have answered",
             Failure::NotReady => "this node is still loading or writing its files",
             Failure::SameWitness(a, b) => return write!(f, "{a} and {b} are the same witness"),
@@ -149,7 +152,8 @@ impl Election {
 
     /// The request that is due for an idle witness.
     pub(crate) fn request(&self, view: &View, now: Instant) -> Option<Request> {
-        let is_due = |period| view.asked < Some(self.since) || view.is_due(period, now);
+        let is_new = view.asked < Some(self.since) && self.since <= now;
+        let is_due = |period| is_new || view.is_due(period, now);
         match &self.stage {
             Stage::Find { request, .. } => request.clone().filter(|_| is_due(REPEAT)),
             Stage::Read(shard) => is_due(REPEAT).then_some(Request::Get(*shard)),
@@ -179,8 +183,8 @@ impl Election {
         if now.since(self.began) > TIMEOUT {
             let omits_copy = |record: &Record| !self.is_eligible(record, facts);
             return Progress::Failed(match views.newest(facts.copy, |_| true) {
-                _ if identity.is_none() => Failure::NotReady,
                 Some(record) if omits_copy(record) => Failure::NotInSync,
+                _ if identity.is_none() => Failure::NotReady,
                 _ => Failure::NoWitnesses,
             });
         }
@@ -224,11 +228,22 @@ impl Election {
         // An interrupted enabling has left it, and the server has been asynchronous since.
         let is_abandoned =
             |it: &Record| facts.is_enabling && it.version == 0 && it.has_member(&me.name());
-        if let Some(record) = views.records().find(|record| !is_abandoned(record)) {
-            // Its founder may yet abandon a first record, which would leave this server behind.
-            let is_foreign = record.version == 0 && !record.has_member(&me.name());
-            if is_foreign && self.motive != Motive::Takeover {
-                return Progress::Failed(Failure::NotInSync);
+        let is_any = matches!(request, Some(Request::Find { names, .. }) if names[0] == ANY_NAME);
+        // Its founder may yet abandon a first record, which would leave this server behind.
+        let is_foreign = |it: &Record| it.version == 0 && !it.has_member(&me.name());
+        let found = views.records().filter(|record| !is_abandoned(record));
+        if let Some(record) = found.min_by_key(|record| is_foreign(record)) {
+            if is_any {
+                return Progress::Failed(Failure::OtherShard);
+            }
+            if is_foreign(record) && self.motive != Motive::Takeover {
+                // The fastest witness may be the one that lacks a later record.
+                let is_final = 2 * views.answers().count() > witnesses.len();
+                return if is_final {
+                    Progress::Failed(Failure::NotInSync)
+                } else {
+                    Progress::Waiting
+                };
             }
             (self.stage, self.since) = (Stage::Read(record.shard), now);
             return Progress::Found(record.clone());
@@ -239,6 +254,13 @@ impl Election {
         };
         if let Some((a, b)) = duplicate(&set) {
             return Progress::Failed(Failure::SameWitness(a, b));
+        }
+        // A primary that has lost its files and its address must not serve next to its shard.
+        if self.motive == Motive::Vacancy && !facts.is_enabling && me.node_id.is_none() && !is_any {
+            let names = vec![ANY_NAME.into(), me.name()];
+            let any = Request::Find { names, except: except.clone() };
+            (*request, self.since) = (Some(any), now + Span(1));
+            return Progress::Waiting;
         }
         // The last answers, which may be about an abandoned shard, must not look newer.
         self.stage = Stage::Store(Record {

@@ -7,6 +7,8 @@ use std::fmt;
 
 /// How long a witness honours a lease that it has granted.
 pub(crate) const LEASE: Span = Span::secs(1);
+/// In a FIND request, matches every shard outside a cluster that does not have the other name.
+pub(crate) const ANY_NAME: &str = "*";
 
 /// `REPLCONF WITNESS shard ...`.
 #[derive(Clone, PartialEq, Eq, Debug)]

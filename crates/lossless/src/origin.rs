@@ -29,6 +29,8 @@ pub struct Origin {
 /// Who serves the shard, as far as a server can tell.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Service {
+    /// This server knows no shard.
+    NoShard,
     /// Too few witnesses answer.
     Unknown,
     /// No copy holds the lease of this term.
@@ -85,6 +87,7 @@ impl Origin {
         self.observed.take_if(|(observed, _)| *observed != service);
         let is_steady = now.since(self.observed.get_or_insert((service, now)).1) >= OBSERVATION;
         self.may_stand = is_steady && self.final_term().map(Service::Vacant) == Some(service);
-        service == Service::Linked || is_steady && !self.may_stand && service != Service::Unknown
+        matches!(service, Service::NoShard | Service::Linked)
+            || is_steady && !self.may_stand && service != Service::Unknown
     }
 }

@@ -77,6 +77,8 @@ pub struct Protocol {
     /// No automatic election starts before this time.
     quiet_until: Instant,
     poll: Span,
+    /// The last election failed with [`Failure::OtherShard`].
+    has_met_other_shard: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -102,6 +104,7 @@ impl Protocol {
             contested_since: None,
             quiet_until: Instant(0),
             poll: FAST_POLL,
+            has_met_other_shard: false,
         }
     }
 
@@ -146,6 +149,11 @@ impl Protocol {
     /// The motive of the election in progress.
     pub fn electing(&self) -> Option<Motive> {
         self.election().map(|election| election.motive)
+    }
+
+    /// Whether a server without a shard founds none, because it may belong to an existing one.
+    pub fn has_met_other_shard(&self) -> bool {
+        self.has_met_other_shard
     }
 
     /// Until when no other copy can be serving. Replies may be sent only before then.
@@ -341,6 +349,10 @@ impl Protocol {
             }
             Progress::Failed(failure) => {
                 self.step_down();
+                self.has_met_other_shard = failure == Failure::OtherShard;
+                if self.has_met_other_shard {
+                    self.forget_answers();
+                }
                 // Random, so that two candidates do not outbid each other forever.
                 let pause = if failure == Failure::Superseded { ELECTION_TIME } else { RANK_DELAY };
                 self.quiet_until = now + pause + Span(self.rng.below(pause.0));
@@ -520,5 +532,79 @@ impl Protocol {
         if let Some(view) = self.views.0.get_mut(address) {
             *view = View::default();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::facts::Identity;
+    use crate::id::WitnessId;
+
+    const WITNESSES: &str = "1@w:1,2@w:2,3@w:3";
+
+    fn record(position: &str, members: &str) -> Record {
+        Record::parse(&format!("a {position} on {members} {WITNESSES} -")).unwrap()
+    }
+
+    /// Advances copy 2, a replica at `h:2`.
+    fn advance(protocol: &mut Protocol) -> Option<Event> {
+        let identity = Identity::new(Address::parse("h:2").unwrap(), None);
+        let facts = Facts {
+            identity: identity.as_ref(),
+            copy: CopyId(2),
+            final_term: None,
+            role: Role::Replica { primary: "h:1", is_linked: false, is_invited: false },
+            acknowledged: Some(0),
+            end: 0,
+            replicas: &[],
+            min_replicas: 0,
+            has_held_replies: false,
+            needs_shard: false,
+            may_found: false,
+            is_enabling: false,
+            is_paused: false,
+        };
+        protocol.advance(&facts, Instant(1))
+    }
+
+    fn answer(protocol: &mut Protocol, witness: u16, record: Record) {
+        let address = Address::new("w", witness).unwrap();
+        assert!(protocol.next_request(&address, Instant(1)).is_some());
+        let reply = Reply {
+            witness: WitnessId(witness.into()),
+            is_accepted: true,
+            promised: record.term,
+            lease_left: Span::secs(1),
+            record: Some(record),
+        };
+        protocol.on_reply(&address, reply);
+    }
+
+    #[test]
+    fn a_replica_finds_its_shard_although_the_fastest_witness_has_only_the_first_record() {
+        let mut protocol = Protocol::new(None, Vec::new(), 1);
+        protocol.configure((1..=3).filter_map(|port| Address::new("w", port)).collect());
+        protocol.stand(Motive::PrimaryFailed, Instant(1));
+        for (witness, held) in [(1, record("1.1 0", "1@h:1")), (2, record("1.1 1", "1@h:1,2@h:2"))]
+        {
+            assert_eq!(advance(&mut protocol), None);
+            answer(&mut protocol, witness, held);
+        }
+        assert_eq!(advance(&mut protocol), None);
+        assert!(protocol.is_listed(CopyId(2)));
+    }
+
+    #[test]
+    fn a_record_from_the_primary_overrules_earlier_answers() {
+        let (old, new) = (record("1.1 1", "2@h:2,1@h:1"), record("2.1 1", "1@h:1"));
+        let mut protocol = Protocol::new(Some(old.clone()), Vec::new(), 1);
+        advance(&mut protocol);
+        for (witness, held) in [(1, &old), (2, &old), (3, &new)] {
+            answer(&mut protocol, witness, held.clone());
+        }
+        assert!(protocol.is_listed(CopyId(2)));
+        protocol.learn(new);
+        assert!(!protocol.is_listed(CopyId(2)));
     }
 }

@@ -1,7 +1,7 @@
 //! A witness's state: per shard, the highest promised term, the newest record and the leases.
 
 use crate::id::{ShardId, Term, WitnessId};
-use crate::message::{LEASE, Reply, Request};
+use crate::message::{ANY_NAME, LEASE, Reply, Request};
 use crate::record::Record;
 use crate::rule::Rule;
 use crate::text_file::lines;
@@ -120,13 +120,16 @@ impl Witness {
 
     /// The enabled shard that names one of these servers, preferably as a member, and recently.
     fn find(&self, names: &[String], except: &[ShardId]) -> Option<ShardId> {
+        let is_any = names.iter().any(|name| name == ANY_NAME);
         let matches = self.shards.values().filter_map(|shard| {
             let record = shard.record.as_ref()?;
-            names.iter().any(|name| record.names(name)).then_some((shard.recency, record))
+            let is_named = names.iter().any(|name| record.names(name));
+            let is_other = !is_named && record.primary().identity.node_id.is_none();
+            (if is_any { is_other } else { is_named }).then_some((shard.recency, record))
         });
         let latest = matches.clone().map(|(recency, _)| recency).max()?;
         // A server that has moved on from a first record has abandoned it.
-        let current = matches.filter(|(recency, record)| record.version > 0 || *recency == latest);
+        let current = matches.filter(|(at, record)| record.version > 0 || *at == latest || is_any);
         let usable = current.filter(|(_, it)| it.is_enabled && !except.contains(&it.shard));
         let is_member = |record: &Record| names.iter().any(|name| record.has_member(name));
         usable.max_by_key(|(recency, record)| (is_member(record), *recency)).map(|(_, it)| it.shard)

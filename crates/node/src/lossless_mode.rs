@@ -18,7 +18,7 @@ use lossless::{
     Address, CopyId, DataOffsets, Event, Facts, Identity, Links, LoadedData, LocalCopy, Member,
     Motive, Origin, Protocol, Record, Role, State, StateFile, Tenure,
 };
-use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
+use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Peer, Rng, Span, Ticket};
 use replicas::Followers;
 use replication::{CopyReport, ReplicationId};
 use requests::Requests;
@@ -86,6 +86,8 @@ pub(crate) struct Upstream {
     pub(crate) name: String,
     /// The name of the record's primary, if this node is known to be its direct replica.
     pub(crate) followed: Option<String>,
+    /// The IP address and port to which the link last connected.
+    pub(crate) peer: Option<Address>,
     /// It is in no shard.
     pub(crate) is_asynchronous: bool,
     /// This node was the primary and may have writes that were never committed.
@@ -106,6 +108,15 @@ pub(crate) struct Upstream {
     pub(crate) may_be_outdated: bool,
     /// Since when such a node has been linked without joining the in-sync set.
     pub(crate) excluded_since: Option<Instant>,
+}
+
+impl Upstream {
+    /// The replication link has connected.
+    pub(crate) fn note_peer(&mut self, peer: &Peer) {
+        if let Peer::Tcp { remote, .. } = peer {
+            self.peer = Address::new(&remote.ip().to_canonical().to_string(), remote.port());
+        }
+    }
 }
 
 /// The state of the node that the protocol depends on.

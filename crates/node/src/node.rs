@@ -152,8 +152,8 @@ impl Node {
         let stream = ReplicationStream::new(new_id(&mut random));
         let mut file_ids = FileIds::default();
         let witness = new_witness(&setup.config, file_ids.next(), seed);
-        let rewriting = ConfigRewriter::new(&setup.config);
         Node {
+            rewriting: ConfigRewriter::new(&setup.config),
             config: setup.config,
             run_id: setup.run_id,
             random,
@@ -183,7 +183,6 @@ impl Node {
             current_client: 0,
             has_redirect_clients: false,
             switches: DebugSwitches::default(),
-            rewriting,
             scripting: Scripting::default(),
             data: Store::new(keyspace, frequency),
             memory: Memory::default(),
@@ -569,7 +568,8 @@ impl Machine for Node {
                 let listened = self.listeners.resolved(token, addresses, &self.config, out);
                 self.handle_listen_outcome(listened, out);
             }
-            Event::Connected { conn, token, .. } => {
+            Event::Connected { conn, token, peer } => {
+                self.lossless.upstream_mut().note_peer(peer);
                 self.primary_link.connected(token, conn, now.mono, out);
             }
             Event::ConnectFailed { token, why } => {

@@ -128,6 +128,14 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
             && server.refreshed.is_some_and(|at| now.since(at) <= Span(fresh))
             && server.info.lossless.map_or(server.info.link_down <= cut_off, |it| it.is_in_sync)
     };
+    // A replica that was disconnected while lossless mode was enabled knows nothing of it.
+    let lossless_at = group.primary.refreshed.filter(|_| group.primary.info.lossless.is_some());
+    let has_missed_lossless = |server: &Server| {
+        let since_lossless = server.refreshed.zip(lossless_at).map(|(at, then)| at.since(then));
+        let was_away = |since| server.info.never_synced || server.info.link_down > since;
+        server.info.lossless.is_none() && since_lossless.is_some_and(was_away)
+    };
+    let is_good = |server: &Server| is_good(server) && !has_missed_lossless(server);
     // While the primary is up, only a connected replica qualifies.
     let is_good = |server: &Server| is_good(server) && (down.is_some() || server.info.link_up);
     // A replica that restarted with old or no data must not win over one that has more.

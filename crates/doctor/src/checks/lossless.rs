@@ -75,8 +75,8 @@ fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
         ),
         State::Lost => (
             Severity::Critical,
-            "Start a server of the in-sync set. If all are lost, send LOSSLESS TAKEOVER to the \
-             server with the best data.",
+            "Start a server of the in-sync set, or promote one that is running as a replica. Only \
+             if all are lost, send LOSSLESS TAKEOVER to the server with the best data.",
         ),
         State::Unguarded => (Severity::Critical, UPGRADE),
     };

@@ -72,6 +72,7 @@ fn sentinels_with_a_password_of_their_own_become_the_witnesses() {
         let (_, report) = doctor(port, &["--sentinel-pass", "own"]);
         (column(&report["nodes"], "server").len() == 6).then_some(())
     });
+    lossless("enable", server.port, (1, "Give the address of a Sentinel."));
     lossless("enable --sentinel-pass own", port, (1, "Choose one with --master."));
     let enable = "enable --sentinel-pass own --master db";
     lossless(enable, port, (1, "--witness-pass"));
@@ -114,9 +115,9 @@ fn enabling_is_incomplete_until_the_primary_starts_with_the_directives() {
     let (enable, list) = (format!("enable --witnesses {}", list.join(",")), list.join(" "));
     lossless(&enable, server.port, (1, &format!("--lossless yes --lossless-witnesses '{list}'")));
     assert_eq!(server.client().call(&["CONFIG", "SET", "save", "60 1"]), "+OK");
-    let (_, dir) = server.stop(Signal::TERM);
-    let arguments = ["--lossless", "yes", "--lossless-witnesses", &list];
-    let server = Server::of(Program::Holdfast, dir, &arguments);
+    let options = ServerOptions::new(Program::Holdfast).port(server.port);
+    let options = options.args(&["--lossless", "yes", "--lossless-witnesses", &list]);
+    let server = options.try_start_in(server.stop(Signal::TERM).1).unwrap();
     until("it is elected", || (server.client().line("SET a 1") == "+OK").then_some(()));
     lossless(&enable, server.port, ON);
 }

@@ -48,7 +48,9 @@ impl Node {
         };
         reply.ok();
         // Later, it has acknowledged writes that an election would discard.
-        let is_starting = self.recovery.is_undecided() || self.recovery.is_in_window(cx.now.mono);
+        let is_starting = self.recovery.is_undecided()
+            || self.recovery.is_in_window(cx.now.mono)
+            || self.is_guarded() && self.lossless.protocol().has_met_other_shard();
         let is_new = !self.lossless.is_enrolled()
             && !self.lossless.protocol().forgotten().contains(&record.shard);
         if is_starting && is_new && self.is_acting_primary() && !self.recovery.is_loading() {
@@ -112,8 +114,7 @@ impl Node {
         let is_out = self.lossless.is_enrolled() && !self.lossless.is_in_sync();
         let is_tainted = self.lossless.is_enrolled() && self.lossless.is_tainted();
         let is_transaction = session.transaction.running.is_some();
-        let is_sentinel = is_transaction
-            && (session.label.name.starts_with("sentinel-") || self.is_monitored_by_sentinels());
+        let is_sentinel = is_transaction && session.label.name.starts_with("sentinel-");
         let is_served = self.primary_link.is_up() && !self.lossless.protocol().is_vacant();
         let mut reply = Reply::new(cx.buffer, session.protocol);
         // Only the witnesses know for sure, but a transaction cannot wait for them.

@@ -270,7 +270,7 @@ impl Node {
         self.clustering.is_none() && has_no_primary && self.lossless.is_named_primary()
     }
 
-    pub(crate) fn is_monitored_by_sentinels(&self) -> bool {
+    fn is_monitored_by_sentinels(&self) -> bool {
         self.subscriptions.subscriber_count(Topic::Channel, HELLO_CHANNEL.as_bytes()) > 0
     }
 

@@ -55,14 +55,15 @@ impl LosslessMode {
     pub(crate) fn check_origin(&mut self, is_linked: bool, now: Instant, out: &mut Out) {
         let name = self.identity.as_ref().filter(|_| self.may_be_cloned()).map(Identity::name);
         let Some(name) = name else { return };
-        let Some(term) = self.protocol.record().map(|record| record.term) else { return };
-        let service = match &self.protocol {
-            _ if is_linked => Service::Linked,
-            protocol if protocol.tenure().is_some() => Service::Own,
-            protocol if protocol.electing().is_some() => Service::Candidate,
-            protocol if protocol.is_vacant() => Service::Vacant(term),
-            protocol if protocol.has_witness_majority(now) => Service::Other,
-            _ => Service::Unknown,
+        let protocol = &self.protocol;
+        let service = match protocol.record() {
+            None => Service::NoShard,
+            Some(_) if is_linked => Service::Linked,
+            Some(_) if protocol.tenure().is_some() => Service::Own,
+            Some(_) if protocol.electing().is_some() => Service::Candidate,
+            Some(record) if protocol.is_vacant() => Service::Vacant(record.term),
+            Some(_) if protocol.has_witness_majority(now) => Service::Other,
+            Some(_) => Service::Unknown,
         };
         if self.provenance.origin.observe(&name, service, now) {
             let other = self.provenance.origin.stored_by().unwrap_or_default();

@@ -23,8 +23,12 @@ pub(crate) struct InfoContext<'n> {
     pub(crate) now: Instant,
 }
 
-const TAKEOVER: &str = "If none can be started with its data, send LOSSLESS TAKEOVER to the node \
-                        whose data the shard should keep";
+const TAKEOVER: &str = "Start one, or promote one that is running as a replica. Only if none has \
+                        its data, send LOSSLESS TAKEOVER to the node whose data the shard should \
+                        keep";
+const OTHER_SHARD: &str = "The witnesses have a shard that does not name this node. If this node \
+                           was in it at another address, make it a replica of that shard's \
+                           primary. To start a new shard, send LOSSLESS TAKEOVER";
 
 impl LosslessMode {
     /// Writes the INFO fields.
@@ -101,6 +105,9 @@ impl LosslessMode {
     pub(crate) fn state(&self, cx: &InfoContext<'_>) -> (&'static str, Option<String>) {
         let Some(record) = self.protocol.record() else {
             return match (cx.is_guarded, cx.is_configured && !cx.is_primary) {
+                (true, _) if self.protocol.has_met_other_shard() => {
+                    ("blocked", Some(OTHER_SHARD.into()))
+                }
                 (true, _) => {
                     ("blocked", Some(self.explain("Founding the shard needs all witnesses")))
                 }

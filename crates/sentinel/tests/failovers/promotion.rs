@@ -235,3 +235,17 @@ fn the_crash_of_a_lossless_primary_is_noticed_before_the_next_regular_tick() {
     world.pass(25);
     assert!(world.has_logged("+sdown master"));
 }
+
+#[test]
+fn a_replica_that_has_missed_the_enabling_of_lossless_mode_is_not_promoted() {
+    let disconnected = "slave_repl_offset:100\r\nmaster_link_down_since_seconds:5\r\n";
+    for (says, primary) in [("", REPLICA), ("lossless_shard:1\r\nlossless_in_sync:1\r\n", PRIMARY)]
+    {
+        let mut world = World::new("");
+        (world.server(PRIMARY).says, world.server(REPLICA).says) = (says, disconnected);
+        world.pass(12_000);
+        world.kill(PRIMARY);
+        world.pass(2000);
+        assert_eq!(world.primary(), primary);
+    }
+}

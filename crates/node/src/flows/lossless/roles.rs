@@ -48,12 +48,15 @@ impl Node {
             }
         } else if let Some(link) = self.primary_link.link() {
             let invited_by = link.shard().is_copy_lost.then(|| link.target().clone());
+            // Its hostname may lead to another address than before its restart.
+            let peer = self.lossless.upstream().peer.clone();
             self.cancel_failover("this node was elected again", out);
             self.record_requested_promotion(cause.unwrap_or(FailoverCause::Replicaof), now);
             self.promote("elected by the witnesses", now, out);
             if let Some(Target { host, port }) = invited_by.filter(|_| motive == Motive::Vacancy) {
                 let former = self.lossless.protocol().record().and_then(|it| it.former.first());
-                let names = [Address::new(&host, port), former.and_then(|it| Address::parse(it))];
+                let names =
+                    [Address::new(&host, port), former.and_then(|it| Address::parse(it)), peer];
                 let is_its = |address: &Address| address.port() == port;
                 self.lossless.upstream_mut().return_to =
                     names.into_iter().flatten().filter(is_its).collect();

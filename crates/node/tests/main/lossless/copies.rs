@@ -178,6 +178,22 @@ fn an_old_snapshot_of_the_primary_is_not_elected_while_the_shard_is_down() {
 }
 
 #[test]
+fn a_new_primary_founds_a_second_shard_only_on_request() {
+    let mut d = Deployment::with(1, 6, |config| {
+        configured(config);
+        config.lossless.on |= config.bind == ip(5).to_string();
+    });
+    d.world.kill(d.machines[5]);
+    d.wait(1, "lossless_in_sync", "1");
+    d.world.kill(d.machines[0]);
+    d.restart(5);
+    d.world.run_for(Span::secs(5));
+    assert_error(&mut d, 5, "SET new 1", "a shard that does not name this node");
+    assert_eq!(d.ask(5, "LOSSLESS TAKEOVER"), "OK");
+    assert_ne!(d.info(5, "lossless_shard"), d.info(1, "lossless_shard"));
+}
+
+#[test]
 fn a_primary_keeps_its_copy_id_across_restarts_without_witnesses() {
     let mut d = shard(with_replica);
     d.shut_down(0, "SHUTDOWN SAVE");

@@ -16,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const OUTAGE: Span = Span::secs(5);
 /// How long after a failed command the operator sends the next one to that server.
 const RETRY: Span = Span::secs(1);
+/// A primary asks whether it is to found a shard next to another one on the same witnesses.
+const NEW_SHARD: &str = "To start a new shard, send LOSSLESS TAKEOVER";
 const DISABLE: &[&str] = &["CONFIG", "SET", "lossless", "no"];
 
 pub(super) struct Operator {
@@ -94,6 +96,9 @@ impl Operator {
             }
             if report.shard().is_some_and(|id| self.abandoned.contains(id)) {
                 self.send(world, servers, server, &["LOSSLESS", "FORGET"]);
+            } else if report.field("lossless_reason").is_some_and(|it| it.contains(NEW_SHARD)) {
+                // No server changes its address in a run, so it is not a member of that shard.
+                self.send(world, servers, server, &["LOSSLESS", "TAKEOVER"]);
             } else {
                 self.configure(world, servers, server, report);
             }
