@@ -19,6 +19,7 @@ mod proxies;
 mod report;
 mod stages;
 mod transport;
+mod workloads;
 
 pub(crate) use options::Options;
 
@@ -50,6 +51,11 @@ fn lock_benchmark() -> Result<File> {
 /// Runs the variant of the benchmark that the options ask for.
 pub(crate) fn run(options: &Options) -> Result<()> {
     cores::check()?;
+    if options.instead.workloads {
+        let _turn = lock_benchmark()?;
+        warn_if_busy()?;
+        return workloads::run(options);
+    }
     let cases = options.cases();
     if cases.is_empty() && !options.collections {
         bail!("--only matches no case; the cases are: {}", options.case_names());

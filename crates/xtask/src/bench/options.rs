@@ -61,6 +61,9 @@ pub(crate) struct Instead {
     /// Measure latency without pipelining instead, with and without a running BGSAVE
     #[arg(long)]
     pub(crate) latency: bool,
+    /// Measure defragmentation, list compression, large streams, KEYS and an idle cluster instead
+    #[arg(long)]
+    pub(crate) workloads: bool,
     /// Compare lossless mode with asynchronous replication, and with Valkey's SET and WAIT
     #[arg(long, conflicts_with_all = ["acl", "tls", "stages", "cluster", "proxies", "messages"])]
     #[arg(conflicts_with_all = ["latency", "collections", "memory", "floor", "peers_only"])]

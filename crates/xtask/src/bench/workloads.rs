@@ -1,0 +1,153 @@
+//! `--workloads`: memory and CPU time of workloads other than serving requests.
+//!
+//! Every row starts new servers, one program after the other. Lower is better in all of them.
+
+use super::options::Options;
+use super::{cpu, peers, report};
+use anyhow::{Result, ensure};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use testkit::connection::Connection;
+use testkit::measured::CommandLine;
+use testkit::{Server, try_until};
+use wire::value::Value;
+
+/// The names of a workload's rows, and how to measure them.
+type Workload = (&'static [&'static str], fn(&CommandLine) -> Result<Vec<f64>>);
+
+const WORKLOADS: [Workload; 6] = [
+    (&["defrag: RSS after 30 s, MB"], defragmented),
+    (&["compressed list: MB"], compressed_list),
+    (&["stream: BGSAVE, s", "stream: replica's CPU, s", "stream: replica's peak, MB"], stream),
+    (&["keys: CPU, s"], keys),
+    (&["groups: MB"], groups),
+    (&["idle cluster: % of a core"], idle_cluster),
+];
+
+/// Prints Holdfast's and Valkey's figure for each workload that `--only` selects.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let (ours, valkey) = (peers::ours(options)?, peers::any_valkey(options)?);
+    let mut rows = vec![["workload", "Holdfast", "Valkey", "ratio"].map(String::from).to_vec()];
+    let only = options.only.as_deref().unwrap_or_default();
+    for (names, measure) in WORKLOADS.iter().filter(|(names, _)| names[0].contains(only)) {
+        for (name, (own, peer)) in names.iter().zip(measure(&ours)?.iter().zip(measure(&valkey)?)) {
+            let figures = [*own, peer, own / peer].map(|figure| format!("{figure:.2}"));
+            rows.push([name.to_string()].into_iter().chain(figures).collect());
+        }
+    }
+    ensure!(rows.len() > 1, "--only matches no workload");
+    report::table(&rows);
+    Ok(())
+}
+
+fn start(program: &CommandLine, arguments: &str) -> Result<(Server, Connection)> {
+    let mut program = program.clone();
+    program.command.extend(arguments.split_whitespace().map(String::from));
+    let server = program.start()?;
+    let client = Connection::open(server.port)?;
+    Ok((server, client))
+}
+
+/// Sends one command for each number.
+fn load(
+    client: &mut Connection,
+    numbers: impl Iterator<Item = usize>,
+    line: impl Fn(usize) -> String,
+) -> Result<()> {
+    let mut lines = numbers.map(line).peekable();
+    while lines.peek().is_some() {
+        let replies = client.pipeline(&lines.by_ref().take(1000).collect::<Vec<_>>())?;
+        let error = replies.iter().find(|reply| matches!(reply, Value::Error(_)));
+        ensure!(error.is_none(), "a command failed: {error:?}");
+    }
+    Ok(())
+}
+
+fn wait_for(client: &mut Connection, field: &str, value: &str) -> Result<()> {
+    try_until(field, || Ok((client.info(field)? == value).then_some(())))
+}
+
+fn used_megabytes(client: &mut Connection) -> Result<f64> {
+    Ok(client.info("used_memory")?.parse::<f64>()? / 1e6)
+}
+
+/// 200,000 keys of 300 bytes, of which 90% are deleted.
+fn defragmented(program: &CommandLine) -> Result<Vec<f64>> {
+    let (server, mut client) =
+        start(program, "--activedefrag yes --active-defrag-ignore-bytes 1mb")?;
+    let value = "v".repeat(300);
+    load(&mut client, 0..200_000, |n| format!("SET key:{n} {value}"))?;
+    load(&mut client, (0..200_000).filter(|n| n % 10 != 0), |n| format!("DEL key:{n}"))?;
+    sleep(Duration::from_secs(30));
+    Ok(vec![cpu::resident_bytes(server.pid())? as f64 / 1e6])
+}
+
+/// 50,000 similar jobs with `list-compress-depth 1`.
+fn compressed_list(program: &CommandLine) -> Result<Vec<f64>> {
+    let (_server, mut client) = start(program, "--list-compress-depth 1")?;
+    load(&mut client, 0..50_000, |n| {
+        format!("RPUSH jobs id={n};class=Mailer;queue=default;retry=true;args=welcome")
+    })?;
+    Ok(vec![client.query("MEMORY USAGE jobs SAMPLES 0")?.parse::<f64>()? / 1e6])
+}
+
+/// A stream of 2 million entries is saved, and then sent to a new replica.
+fn stream(program: &CommandLine) -> Result<Vec<f64>> {
+    let (server, mut client) = start(program, "--repl-diskless-sync-delay 0")?;
+    let entry = |n| {
+        format!("XADD events * sensor s{} temperature {} note reading-{n:016}", n % 1000, n % 97)
+    };
+    load(&mut client, 0..2_000_000, entry)?;
+    let began = Instant::now();
+    client.query("BGSAVE")?;
+    wait_for(&mut client, "rdb_bgsave_in_progress", "0")?;
+    let saving = began.elapsed().as_secs_f64();
+    let (replica, mut client) = start(program, &format!("--replicaof 127.0.0.1 {}", server.port))?;
+    wait_for(&mut client, "master_link_status", "up")?;
+    let peak = (replica.peak_mebibytes() << 20) as f64 / 1e6;
+    Ok(vec![saving, cpu::used_by(replica.pid())?.as_secs_f64(), peak])
+}
+
+/// KEYS over 2 million keys, of which none matches.
+fn keys(program: &CommandLine) -> Result<Vec<f64>> {
+    let (server, mut client) = start(program, "")?;
+    load(&mut client, 0..2_000_000, |n| format!("SET key:{n} value"))?;
+    let before = cpu::used_by(server.pid())?;
+    client.call("KEYS other:*")?;
+    Ok(vec![(cpu::used_by(server.pid())? - before).as_secs_f64()])
+}
+
+/// 100,000 consumer groups with one consumer each.
+fn groups(program: &CommandLine) -> Result<Vec<f64>> {
+    let (_server, mut client) = start(program, "")?;
+    let before = used_megabytes(&mut client)?;
+    load(&mut client, 0..100_000, |n| format!("XGROUP CREATE events group:{n} $ MKSTREAM"))?;
+    load(&mut client, 0..100_000, |n| format!("XGROUP CREATECONSUMER events group:{n} worker"))?;
+    Ok(vec![used_megabytes(&mut client)? - before])
+}
+
+/// Three primaries and three replicas without clients, for 10 s.
+fn idle_cluster(program: &CommandLine) -> Result<Vec<f64>> {
+    const PERIOD: Duration = Duration::from_secs(10);
+    let start = |_| start(program, "--cluster-enabled yes --cluster-port {bus}");
+    let (servers, mut clients): (Vec<_>, Vec<_>) = (0..6).map(start).collect::<Result<_>>()?;
+    let bus = clients[0].query("CLUSTER NODES")?;
+    let bus: String =
+        bus.split('@').skip(1).flat_map(str::chars).take_while(char::is_ascii_digit).collect();
+    for (index, slots) in ["0 5460", "5461 10922", "10923 16383"].into_iter().enumerate() {
+        clients[index].query(&format!("CLUSTER ADDSLOTSRANGE {slots}"))?;
+    }
+    for client in &mut clients[1..] {
+        client.query(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", servers[0].port))?;
+    }
+    for primary in 0..3 {
+        let line = format!("CLUSTER REPLICATE {}", clients[primary].query("CLUSTER MYID")?);
+        try_until("the replica knows its primary", || Ok(clients[primary + 3].query(&line).ok()))?;
+    }
+    clients[3..].iter_mut().try_for_each(|it| wait_for(it, "master_link_status", "up"))?;
+    sleep(Duration::from_secs(3));
+    let used = || servers.iter().map(|it| cpu::used_by(it.pid())).sum::<Result<Duration>>();
+    let before = used()?;
+    sleep(PERIOD);
+    Ok(vec![(used()? - before).div_duration_f64(PERIOD) * 100.0])
+}
