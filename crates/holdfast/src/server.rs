@@ -15,8 +15,9 @@ use crate::process::{self, PidFile, path_of};
 use crate::proxy::embedded;
 use data_files::DataFiles;
 use machine::Level;
-use node::config::{self, Config};
+use node::config::{self, Config, CpuLists};
 use node::{Node, Setup, Stages};
+use shell::affinity::{self, Group};
 use shell::{Driver, LogSink, LogStyle, Mailboxes, Options, RedisLog, SPARE_FILES};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
@@ -245,8 +246,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let run_id = random_bytes::<20>()?.iter().map(|byte| format!("{byte:02x}")).collect();
     let (stages, post) = (stages()?, Mailboxes::new());
     let control = config.cluster.enabled.then(|| cluster_bus::setup(&config, seed));
-    // Otherwise page faults limit how fast the dataset can grow.
-    shell::allocator::start_prefaulting();
+    prepare_threads(&config, &mut log()?);
     if let Some(setup) = &control {
         cluster_bus::await_port(setup, &config, &mut log()?)?;
     }
@@ -283,6 +283,27 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     data.mark_exiting();
     shell::shutdown_sockets();
     Ok(status)
+}
+
+/// Applies the `*-cpulist` directives to this thread and to later ones, and starts the first.
+fn prepare_threads(config: &Config, log: &mut LogSink) {
+    let CpuLists { server, bio, bgsave, aof_rewrite } = &config.process.system.cpus;
+    let lists = [
+        (Group::Server, "server-cpulist", server),
+        (Group::Background, "bio-cpulist", bio),
+        (Group::Snapshot, "bgsave-cpulist", bgsave),
+        (Group::Snapshot, "aof-rewrite-cpulist", aof_rewrite),
+    ];
+    let mut plan = affinity::Plan::default();
+    for (group, name, list) in lists.into_iter().filter(|(.., list)| !list.is_empty()) {
+        if let Err(why) = plan.add(group, list) {
+            log(Level::Warning, &format!("Ignoring {name} {list:?}: {why}"));
+        }
+    }
+    plan.install();
+    affinity::join(Group::Server);
+    // Otherwise page faults limit how fast the dataset can grow.
+    shell::allocator::start_prefaulting();
 }
 
 fn random_bytes<const N: usize>() -> Result<[u8; N], getrandom::Error> {

@@ -149,7 +149,7 @@ impl Capacity {
     }
 }
 
-/// Process and host statistics, delivered at startup and ten times a second.
+/// Process and host statistics, delivered at startup and about ten times a second.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ProcessMetrics {
     /// Bytes the allocator has handed out.

@@ -59,6 +59,8 @@ struct Settings {
     half_open: bool,
     /// That of the connection that is being accepted.
     client_certificate: Option<Box<ClientCertificate>>,
+    /// Turns the allocator's cache for the calling thread on or off.
+    set_thread_cache: fn(bool),
 }
 
 /// Settings of the process that a machine may change while it runs. Drivers that have no such
@@ -300,6 +302,15 @@ impl Out {
         self.memory.map(|read| read()).filter(|bytes| *bytes > 0)
     }
 
+    /// Runs `work` without the allocator's thread cache, so that it allocates from the oldest slabs
+    /// that have room.
+    pub fn without_thread_cache<R>(&self, work: impl FnOnce() -> R) -> R {
+        (self.settings.set_thread_cache)(false);
+        let result = work();
+        (self.settings.set_thread_cache)(true);
+        result
+    }
+
     /// How many ticks make a second.
     pub fn ticks_per_second(&self) -> u64 {
         match self.stopwatch {
@@ -425,6 +436,7 @@ impl Out {
                 host: None,
                 half_open: false,
                 client_certificate: None,
+                set_thread_cache: |_| {},
             },
         }
     }
@@ -437,6 +449,11 @@ impl Out {
     /// Sets where [`Out::memory`] comes from.
     pub fn set_memory(&mut self, gauge: Option<MemoryGauge>) {
         self.memory = gauge;
+    }
+
+    /// Sets the switch that [`Out::without_thread_cache`] uses.
+    pub fn set_thread_cache_switch(&mut self, switch: fn(bool)) {
+        self.settings.set_thread_cache = switch;
     }
 
     /// What the last `Received` consumed; resets it.

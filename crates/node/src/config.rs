@@ -15,6 +15,7 @@ mod directive;
 mod directives;
 mod parser;
 mod reference;
+mod resources;
 mod rewrite;
 mod rewrite_job;
 mod secrets;
@@ -35,6 +36,7 @@ pub use kind::Kind;
 pub use notifications::KeyspaceEvents;
 pub use parser::{SentinelLine, lines_of_arguments, read, read_sentinel};
 pub use reference::reference_page;
+pub use resources::{CpuLists, Defrag};
 pub use rewrite::{Extent, rewrite};
 pub(crate) use rewrite_job::ConfigRewriter;
 pub use secrets::has_secret_argument;
@@ -274,6 +276,8 @@ pub struct Memory {
     pub lazy_eviction: bool,
     /// `replica-ignore-maxmemory`.
     pub replica_ignores: bool,
+    /// Active defragmentation.
+    pub defrag: Defrag,
     /// The size limits of compact encodings.
     pub thresholds: Thresholds,
 }
@@ -351,6 +355,8 @@ pub struct SystemIntegration {
     pub metrics_port: u16,
     /// `oom-score-adj` and its values.
     pub oom: OomRule,
+    /// The CPUs that threads may run on.
+    pub cpus: CpuLists,
     /// `syslog-enabled`.
     pub syslog: bool,
     /// `syslog-ident`.
@@ -391,6 +397,7 @@ impl Default for SystemIntegration {
             supervised: String::from("no"),
             metrics_port: 0,
             oom: OomRule::default(),
+            cpus: CpuLists::default(),
             syslog: false,
             syslog_ident: String::from("redis"),
             syslog_facility: String::from("local0"),
@@ -512,6 +519,7 @@ impl Default for Memory {
             lfu_decay: 1,
             lazy_eviction: false,
             replica_ignores: true,
+            defrag: Defrag::default(),
             thresholds: Thresholds::default(),
         }
     }
@@ -695,7 +703,7 @@ mod tests {
             ("dbfilename", "x.rdb"),
             ("slave-priority", "5"),
             ("slave-lazy-flush", "yes"),
-            ("activedefrag", "yes"),
+            ("io-threads", "4"),
             ("maxmemory-clients", "5%"),
             ("maxmemory-policy", "volatile-lfu"),
             ("maxmemory-policy", "allkeys-random"),
@@ -709,7 +717,7 @@ mod tests {
             assert_eq!(config.value(find(name).unwrap()), value.as_bytes());
         }
         let warnings = config.warnings(&Config::default());
-        assert!(matches!(&warnings[..], [only] if only.contains("'activedefrag'")));
+        assert!(matches!(&warnings[..], [only] if only.contains("'io-threads'")));
         config.apply("save", &[""]).unwrap();
         assert_eq!(config.save, "");
     }

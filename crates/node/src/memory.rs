@@ -5,10 +5,12 @@
 //! from the event-loop iteration's budget, and the rest at the end of this and later iterations.
 //! The node's eviction code performs the deletions.
 
+mod defrag;
 mod doctor;
 mod info;
 mod oom_score;
 
+use defrag::Defragmenter;
 pub(crate) use info::MemoryStats;
 pub(crate) use oom_score::{OomScore, ScoreResult};
 
@@ -52,6 +54,7 @@ pub(crate) struct Memory {
     freeing: Vec<(Ticket, u64)>,
     /// How many such jobs have ended: `lazyfreed_objects`.
     freed: u64,
+    defrag: Defragmenter,
 }
 
 /// The components other than the keyspace that use memory.
@@ -68,6 +71,17 @@ pub(crate) struct MemoryUsers<'n> {
 
 /// Memory usage.
 impl Memory {
+    /// The state of active defragmentation.
+    #[inline]
+    pub(crate) fn defrag(&self) -> &Defragmenter {
+        &self.defrag
+    }
+
+    /// The same, to advance it.
+    pub(crate) fn defrag_mut(&mut self) -> &mut Defragmenter {
+        &mut self.defrag
+    }
+
     /// Records `used_memory_startup`.
     pub(crate) fn start(&mut self, used: u64) {
         self.startup = used;
@@ -257,6 +271,7 @@ impl Memory {
     pub(crate) fn reset(&mut self) {
         (self.evicted, self.freed) = (0, 0);
         self.exceeded_before = Span::default();
+        self.defrag.reset_stats();
     }
 }
 

@@ -302,6 +302,7 @@ impl Node {
             self.expire(units.min(EXPIRE_UNITS), now, out);
         }
         self.enforce_maxmemory(units, now, out);
+        self.defragment(units, now, out);
         if self.blocking.is_ready() && !self.files.is_loading() {
             // Keys changed without a command: through expiry, MIGRATE or a full sync.
             self.serve_waiters(now, out);
@@ -451,6 +452,7 @@ impl Node {
         self.expire_local_keys(now);
         self.blocking.mark_timed();
         self.shrink_tables();
+        self.memory.defrag_mut().check(&self.config.memory.defrag, &self.metrics, now.mono, out);
         self.replica_links.check(&self.config, &self.sessions, now.mono, out);
         self.count_good_replicas(now);
         self.time_out_held_replies(now, out);

@@ -17,6 +17,8 @@ mod prefault;
 
 pub use prefault::{counted, excluded, start_prefaulting};
 
+pub(crate) use prefault::purge as purge_soon;
+
 use crate::options::Allocator;
 use std::alloc::{GlobalAlloc, Layout};
 use std::ptr::null_mut;
@@ -73,8 +75,12 @@ unsafe impl GlobalAlloc for Jemalloc {
 }
 
 /// The allocator interface for drivers.
-pub const ALLOCATOR: Allocator =
-    Allocator { report, allocated: prefault::allocated, purge: prefault::purge };
+pub const ALLOCATOR: Allocator = Allocator {
+    report,
+    allocated: prefault::allocated,
+    purge: prefault::purge_for_good,
+    set_thread_cache,
+};
 
 /// Allocated, active and resident bytes as of the previous call; zeros if unavailable.
 ///
@@ -93,6 +99,12 @@ fn measure() -> [u64; 3] {
         Ok([allocated, stats::active::read()?, stats::resident::read()?])
     };
     read().map_or([0; 3], |stats| stats.map(|value| value as u64))
+}
+
+fn set_thread_cache(mut is_on: bool) {
+    let (name, new) = (c"thread.tcache.enabled", (&raw mut is_on).cast());
+    // SAFETY: the name is terminated, and the new value is a `bool`, as it asks for.
+    unsafe { mallctl(name.as_ptr(), null_mut(), null_mut(), new, size_of::<bool>()) };
 }
 
 /// Returns unused pages to the OS.

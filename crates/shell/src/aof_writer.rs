@@ -3,6 +3,7 @@
 //! One thread appends in order. The other runs fsync, which can be slow and so does not block
 //! appends. Both share the descriptor table of the thread that opened the files.
 
+use crate::affinity::{self, Group};
 use crate::allocator::counted;
 use crate::files::describe;
 use crate::notifications::{Notification, Notifier};
@@ -38,6 +39,7 @@ pub(crate) fn start(asked: Receiver<(Ticket, FileOp)>, work: Work) -> io::Result
 fn run(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     thread::Builder::new().name(name.into()).spawn(move || {
         let _guard = AbortOnPanic;
+        affinity::join(Group::Background);
         counted(work);
     })?;
     Ok(())

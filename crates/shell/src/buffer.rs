@@ -20,7 +20,7 @@ pub(crate) fn fill(
         buffer.reserve_exact(most.max(buffer.len() / 4));
         if buffer.len() >= LARGE {
             // The outgrown buffers would stay resident for seconds: four times this one's length.
-            (crate::allocator::ALLOCATOR.purge)();
+            crate::allocator::purge_soon();
         }
     }
     let n = stream.read(&mut buffer.spare_capacity_mut()[..most])?;

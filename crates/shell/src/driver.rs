@@ -29,7 +29,9 @@ const WAKER: mio::Token = mio::Token(usize::MAX - 1);
 const SIGNALS: mio::Token = mio::Token(usize::MAX - 2);
 /// How many events one poll takes.
 const EVENTS: usize = 1024;
-const VITALS_EVERY: Span = Span::millis(100);
+/// Process metrics are due after the first span, and wake the driver after the second. A machine
+/// with a timer of 100 ms thus needs no further wake-up for them.
+const METRICS_PERIOD: [Span; 2] = [Span::millis(90), Span::millis(110)];
 /// An iteration ends after reading for this long, so that replies do not wait for all ready
 /// connections. The next iteration continues with them.
 const LONG_TURN: Span = Span::micros(500);
@@ -100,7 +102,7 @@ pub struct Driver<M: Machine> {
     signals: Option<Signals>,
     pub(crate) callbacks: Callbacks,
     pub(crate) metrics: ProcessMetrics,
-    next_vitals: Instant,
+    measured_at: Instant,
     background: WorkBudget,
     pub(crate) sockets: Sockets,
     pub(crate) linger: Duration,
@@ -120,6 +122,7 @@ impl<M: Machine> Driver<M> {
         options.mailboxes.open(options.address, notifier.clone());
         let mut out = Out::new(stopwatch());
         out.set_memory(options.memory.map(|allocator| allocator.allocated));
+        options.memory.iter().for_each(|it| out.set_thread_cache_switch(it.set_thread_cache));
         Ok(Driver {
             machine,
             out,
@@ -154,7 +157,7 @@ impl<M: Machine> Driver<M> {
                 memory: options.memory,
             },
             metrics: process_metrics::constants(),
-            next_vitals: Instant(0),
+            measured_at: Instant(0),
             background: WorkBudget::new(),
             sockets: Sockets {
                 keepalive: options.keepalive,
@@ -223,7 +226,7 @@ impl<M: Machine> Driver<M> {
         if at_once {
             return Some(Duration::ZERO);
         }
-        let mut until = self.next_vitals;
+        let mut until = self.measured_at + METRICS_PERIOD[1];
         if let Some(deadline) = self.machine.deadline() {
             until = until.min(deadline);
         }
@@ -369,7 +372,7 @@ impl<M: Machine> Driver<M> {
             busy = true;
             self.run_deferred_closes();
         }
-        if self.next_vitals <= self.now.mono {
+        if self.measured_at + METRICS_PERIOD[0] <= self.now.mono {
             self.send_process_metrics();
         }
         self.deliver_deferred();
@@ -438,7 +441,7 @@ impl<M: Machine> Driver<M> {
     }
 
     fn send_process_metrics(&mut self) {
-        self.next_vitals = self.now.mono + VITALS_EVERY;
+        self.measured_at = self.now.mono;
         process_metrics::measure(&mut self.metrics, self.callbacks.memory);
         self.offload.programs.reap_orphans();
         memory_keeper::keep(self.metrics.memory_resident);

@@ -3,6 +3,7 @@
 //! The state machine waits for its results, so it keeps normal priority and splits CPU-heavy work
 //! into small steps instead.
 
+use crate::affinity::{self, Group};
 use crate::allocator::counted;
 use crate::aof_writer;
 use crate::notifications::{Notification, Notifier};
@@ -49,6 +50,7 @@ impl Files {
         let (beginning, begun) = channel::<()>();
         thread::Builder::new().name("files".into()).spawn(move || {
             let _guard = AbortOnPanic;
+            affinity::join(Group::Background);
             // A thread blocked on disk cannot be killed. With its own descriptor table it holds no
             // sockets, so peers notice a killed process at once.
             unshare_fd_table();

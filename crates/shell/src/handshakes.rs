@@ -4,6 +4,7 @@
 //! limited in time, in number and in buffered input. At a limit the oldest or the largest one is
 //! dropped, so stalled peers cannot keep others out.
 
+use crate::affinity::{self, Group};
 use crate::allocator::counted;
 use crate::clock::monotonic;
 use crate::notifications::{Notification, Notifier};
@@ -77,6 +78,7 @@ impl Handshakes {
         };
         thread::Builder::new().name("tls-handshakes".into()).spawn(move || {
             let _guard = AbortOnPanic;
+            affinity::join(Group::Background);
             reduce_timer_slack();
             counted(move || worker.run(&receiver));
         })?;

@@ -13,6 +13,7 @@
 
 mod accept;
 mod actions;
+pub mod affinity;
 pub mod allocator;
 mod aof_writer;
 mod buffer;

@@ -1,5 +1,6 @@
 //! Worker threads for offloaded jobs, child processes and DNS lookups.
 
+use crate::affinity::{self, Group};
 use crate::allocator::counted;
 use crate::children::{self, ChildOptions, ChildProcesses, NOT_STARTED};
 use crate::notifications::{Notification, Notifier};
@@ -73,6 +74,7 @@ fn start(name: &str, courteous: bool, notifier: Notifier) -> io::Result<Jobs> {
     let (sender, receiver) = channel::<(Ticket, Job)>();
     thread::Builder::new().name(name.into()).spawn(move || {
         let _guard = AbortOnPanic;
+        affinity::join(Group::Snapshot);
         if courteous {
             lower_priority(10);
         }

@@ -22,6 +22,8 @@ pub struct Allocator {
     pub allocated: machine::MemoryGauge,
     /// Returns unused pages to the OS in the background.
     pub purge: fn(),
+    /// Turns the calling thread's cache on or off.
+    pub set_thread_cache: fn(bool),
 }
 
 /// The options for creating a driver.

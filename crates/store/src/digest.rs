@@ -6,6 +6,7 @@
 
 use crate::intset::Intset;
 use crate::keyspace::Keyspace;
+use crate::list::{Item, ListRef, Side};
 use crate::pack::{Element, Pack};
 use crate::stream::Id;
 use crate::table::EntryRef;
@@ -70,7 +71,8 @@ impl Digest {
     fn add_large(&mut self, large: &Large) {
         match large {
             Large::List(list) => {
-                list.items(0).for_each(|item| item.element().with(|text| self.chain(text)));
+                let chain = |item: Item<'_>| item.element().with(|text| self.chain(text));
+                ListRef::Large(list).each(0..list.len(), Side::Left, chain);
             }
             Large::Set(map) => map.each(|item| self.join(item.key)),
             Large::Zset(zset) => {

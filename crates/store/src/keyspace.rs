@@ -217,6 +217,11 @@ impl Keyspace {
         }
     }
 
+    /// The same, for changes that add and remove no key.
+    pub(crate) fn table_mut(&mut self, db_slot: DbSlot) -> Option<&mut Table> {
+        self.databases[db_slot.db() as usize].table_mut(db_slot.slot())
+    }
+
     /// The entry of a key, expired or not.
     #[inline]
     pub fn get(&self, db_slot: DbSlot, hash: Hash, key: &[u8]) -> Option<EntryRef<'_>> {
@@ -499,10 +504,7 @@ impl Keyspace {
                 self.shrinking = (crate::expire::next(last, slots, self.databases()), 0);
                 continue;
             }
-            let table = match &mut self.databases[db_slot.db() as usize] {
-                Database::Single(table) => Some(&mut **table),
-                Database::Slotted(slots) => slots.tables[db_slot.slot() as usize].as_deref_mut(),
-            };
+            let table = self.databases[db_slot.db() as usize].table_mut(db_slot.slot());
             let empty = table.as_ref().is_some_and(|table| table.is_empty());
             if empty && slots > 1 && !self.snapshot.is_running() {
                 bytes += self.drop_slot_table(db_slot);
@@ -619,12 +621,7 @@ impl Keyspace {
             };
             let table = match item {
                 SnapshotTable::Owned(table) => Some(&mut **table),
-                SnapshotTable::Live(db_slot) => match &mut self.databases[db_slot.db() as usize] {
-                    Database::Single(table) => Some(&mut **table),
-                    Database::Slotted(slots) => {
-                        slots.tables[db_slot.slot() as usize].as_deref_mut()
-                    }
-                },
+                SnapshotTable::Live(at) => self.databases[at.db() as usize].table_mut(at.slot()),
             };
             if let Some(table) = table {
                 (self.position, units) = table.walk(self.position, units, &mut self.snapshot);
@@ -688,6 +685,13 @@ impl Database {
             let mut table = Table::new(hasher);
             table.database = db;
             Database::Single(Box::new(table))
+        }
+    }
+
+    fn table_mut(&mut self, slot: u16) -> Option<&mut Table> {
+        match self {
+            Database::Single(table) => Some(table),
+            Database::Slotted(slots) => slots.tables[usize::from(slot)].as_deref_mut(),
         }
     }
 

@@ -8,6 +8,7 @@ pub mod access;
 pub mod aof;
 pub mod command;
 mod cow_accounting;
+pub mod defrag;
 pub mod digest;
 pub mod effects;
 pub mod events;

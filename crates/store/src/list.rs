@@ -5,17 +5,19 @@
 //! [`ListRef`] reads both encodings.
 
 mod chunk;
+mod compression;
 mod gap_buffer;
 mod iter;
 mod limit;
 
-pub use chunk::ListChunk;
+pub use chunk::{Content, ListChunk};
 pub use gap_buffer::GapBuffer;
-pub use iter::{Item, Items, ListRef};
+pub use iter::{Item, ListRef};
 pub use limit::ChunkLimit;
 
+use crate::defrag::DefragCounts;
 use crate::pack::{Needle, Pack};
-use crate::tree::{Change, Tree, Walk};
+use crate::tree::{Change, Chunk, Tree, Walk};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -56,10 +58,11 @@ pub struct List {
 
 impl std::fmt::Debug for List {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let texts = self.items(0).map(|item| item.element().to_vec());
-        f.debug_list()
-            .entries(texts.map(|text| String::from_utf8_lossy(&text).into_owned()))
-            .finish()
+        let mut list = f.debug_list();
+        ListRef::Large(self).each(0..self.len(), Side::Left, |item| {
+            list.entry(&String::from_utf8_lossy(&item.element().to_vec()));
+        });
+        list.finish()
     }
 }
 
@@ -98,6 +101,11 @@ impl List {
         self.tree.take_copied()
     }
 
+    /// Moves one chunk for defragmentation. Returns the rank at which to continue.
+    pub(crate) fn defrag(&mut self, rank: u64, counts: &mut DefragCounts) -> Option<u64> {
+        self.tree.defrag(rank, counts)
+    }
+
     /// The chunks in order.
     pub fn parts(&self) -> Walk<'_, ListChunk> {
         self.tree.chunks()
@@ -127,12 +135,18 @@ impl List {
     /// Adds an element at an end.
     #[inline]
     pub fn push(&mut self, side: Side, text: NewElement<'_>, limit: ChunkLimit) {
-        let pushed = match side {
-            Side::Left => self.tree.edit_first(|part| ((), part.push(side, text, limit))),
-            Side::Right => self.tree.edit_last(|part| ((), part.push(side, text, limit))),
+        let push = |part: &mut ListChunk| {
+            let change = part.push(side, text, limit);
+            (!matches!(change, Change::Kept), change)
         };
-        if pushed.is_none() {
-            self.tree.push_back(ListChunk::of(text, limit));
+        let has_split = match side {
+            Side::Left => self.tree.edit_first(push),
+            Side::Right => self.tree.edit_last(push),
+        };
+        match has_split {
+            None => self.tree.push_back(ListChunk::of(text, limit)),
+            Some(true) => self.compress_behind(side, limit.depth),
+            Some(false) => {}
         }
     }
 
@@ -150,7 +164,7 @@ impl List {
         if rank >= self.len() {
             return self.push(Side::Right, text, limit);
         }
-        self.tree.edit_at(rank, |part, index| ((), part.insert(index, text, limit)));
+        self.edit_at((rank, limit.depth), |part, index| ((), part.insert(index, text, limit)));
     }
 
     /// Replaces the element at index `rank`. Returns whether it exists.
@@ -165,7 +179,7 @@ impl List {
             }
             Some(_) => {}
         }
-        self.tree.edit_at(rank, |part, index| ((), part.replace(index, text, limit)));
+        self.edit_at((rank, limit.depth), |part, index| ((), part.replace(index, text, limit)));
         true
     }
 
@@ -177,63 +191,31 @@ impl List {
     /// The rank of the first element with this text from an end on.
     pub fn find(&self, text: &[u8], side: Side) -> Option<usize> {
         let needle = Needle::new(text);
-        let matches = |item: Item<'_>| needle.matches(item.element());
-        match side {
-            Side::Left => self.items(0).position(matches),
-            Side::Right => {
-                let last = self.len().checked_sub(1)?;
-                Some(last - self.items_back(last).position(matches)?)
-            }
-        }
+        ListRef::Large(self).find(0..self.len(), side, |item| needle.matches(item.element()))
     }
 
     /// Removes up to `most` elements equal to `text`, starting from `side` at the first match
     /// `rank`. Returns the number removed.
-    pub fn remove_matches(&mut self, text: &[u8], most: usize, side: Side, rank: usize) -> usize {
-        let needle = Needle::new(text);
-        match side {
-            Side::Left => self.remove_forward(&needle, most, rank),
-            Side::Right => self.remove_backward(&needle, most, rank + 1),
-        }
-    }
-
-    /// Chunk by chunk: one that changes may be joined with its neighbours, but no element moves
-    /// past `rank`, before which everything has been looked at.
-    fn remove_forward(&mut self, needle: &Needle<'_>, most: usize, mut rank: usize) -> usize {
+    pub fn remove_matches(
+        &mut self,
+        (text, most): (&[u8], usize),
+        (side, rank): (Side, usize),
+        limit: ChunkLimit,
+    ) -> usize {
+        let (needle, backwards) = (Needle::new(text), side == Side::Right);
+        // A chunk that changes may be joined with a neighbour, but the unseen ranks stay adjacent.
+        let mut unseen = if backwards { 0..rank + 1 } else { rank..self.len() };
         let mut removed = 0;
         while removed < most {
-            let Some(found) = self.items(rank).position(|item| needle.matches(item.element()))
-            else {
-                break;
-            };
-            rank += found;
-            let taken = self.tree.edit_at(rank, |part, index| {
-                let len = crate::tree::Chunk::len(part);
-                let taken = part.remove_matches(needle, index, most - removed, false);
-                ((taken, len - index - taken), Change::Kept)
+            let matches = |item: Item<'_>| needle.matches(item.element());
+            let Some(rank) = ListRef::Large(self).find(unseen, side, matches) else { break };
+            let edited = self.edit_at((rank, limit.depth), |part, index| {
+                let from = index + usize::from(backwards);
+                let taken = part.remove_matches(&needle, from, most - removed, backwards);
+                ((taken, rank - index..rank - index + part.len()), Change::Kept)
             });
-            let Some((taken @ 1.., kept)) = taken else { break };
-            rank += kept;
-            removed += taken;
-        }
-        removed
-    }
-
-    /// The same from the end: nothing of interest lies at `rank` or after it.
-    fn remove_backward(&mut self, needle: &Needle<'_>, most: usize, mut rank: usize) -> usize {
-        let mut removed = 0;
-        while let Some(last) = rank.checked_sub(1).filter(|_| removed < most) {
-            let Some(found) = self.items_back(last).position(|item| needle.matches(item.element()))
-            else {
-                break;
-            };
-            let last = last - found;
-            let taken = self.tree.edit_at(last, |part, index| {
-                let taken = part.remove_matches(needle, index + 1, most - removed, true);
-                ((taken, index), Change::Kept)
-            });
-            let Some((taken @ 1.., before)) = taken else { break };
-            rank = last - before;
+            let Some((taken @ 1.., seen)) = edited else { break };
+            unseen = if backwards { 0..seen.start } else { seen.end..self.len() };
             removed += taken;
         }
         removed

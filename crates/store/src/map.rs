@@ -13,6 +13,7 @@ mod leaf;
 pub(crate) use batch::BATCH;
 pub use leaf::Item;
 
+use crate::defrag::DefragCounts;
 use crate::table::{Hash, Hasher};
 use leaf::{Element, LANES, Leaf, Put};
 use std::sync::Arc as Shared;
@@ -104,6 +105,32 @@ impl Map {
     /// Bytes that were copied since the last call because a clone shared them.
     pub fn take_copied(&mut self) -> usize {
         std::mem::take(&mut self.copied)
+    }
+
+    /// Moves the leaf at a hash prefix, and the levels that begin with it, to new allocations.
+    /// Returns the position of the next leaf.
+    pub(crate) fn defrag(&mut self, position: u64, counts: &mut DefragCounts) -> Option<u64> {
+        let mut footprint = self.footprint();
+        let (mut node, mut level) = (&mut self.root, 0);
+        loop {
+            footprint -= node.footprint();
+            match node {
+                Node::Leaf(leaf) => leaf.defrag(counts),
+                Node::Inner(inner) => {
+                    if position << (BITS * level) == 0 && counts.count(inner.is_unique()) {
+                        *inner = Arc::new(Inner::clone(inner));
+                    }
+                }
+            }
+            footprint += node.footprint();
+            let Node::Inner(inner) = node else { break };
+            let Some(inner) = Arc::get_mut(inner) else { break };
+            node = &mut inner.children[usize::from(inner.index[child_slot(position, level)])];
+            level += 1;
+        }
+        self.footprint = footprint;
+        let below = 64 - self.leaf(position).1;
+        position.checked_shr(below).map(|prefix| (prefix + 1) << below).filter(|next| *next != 0)
     }
 
     /// The leaf of a hash, and the number of leading bits that its elements share.

@@ -11,6 +11,7 @@
 
 #![allow(unsafe_code)]
 
+mod defrag;
 mod edit;
 mod entry;
 mod extended;
@@ -336,9 +337,33 @@ impl Table {
                 break;
             }
         }
-        let below = 64 - (depth + bits);
+        self.next_position(position, segment)
+    }
+
+    /// The position of the bucket after the one at `position`, which is in `segment`.
+    fn next_position(&self, position: u64, segment: Segment) -> u64 {
+        let below = 64 - (segment.depth() + self.bits);
         // The shift drops the carry of the last bucket, which leaves the end mark.
         if below == 64 { 0 } else { ((position >> below) + 1) << below }
+    }
+
+    /// Visits all entries. Unlike [`Table::scan`], it need not hash their keys.
+    pub fn each<'t>(&'t self, mut visit: impl FnMut(EntryRef<'t>)) {
+        /// Buckets by which prefetching is ahead.
+        const AHEAD: usize = 4;
+        let mut slot = 0;
+        while let Some(&segment) = self.directory.get(slot) {
+            slot += 1 << (self.depth - segment.depth());
+            let buckets = (0..1 << self.bits).map(|index| self.bucket(segment, index));
+            let mut ahead = buckets.clone();
+            let fetch = |it: &Bucket| it.occupied().for_each(|lane| prefetch(it.address(lane)));
+            ahead.by_ref().take(AHEAD).for_each(fetch);
+            for bucket in buckets {
+                ahead.next().into_iter().for_each(fetch);
+                let entries = bucket.occupied().filter_map(|lane| bucket.entry(lane));
+                entries.map(EntryRef::new).for_each(&mut visit);
+            }
+        }
     }
 
     /// Returns a random entry. May call `random` several times.

@@ -9,8 +9,8 @@ use crate::stream::IdempotencyLimits;
 pub struct Thresholds {
     /// `list-max-listpack-size`: elements per node, or -1 to -5 for 4, 8, 16, 32 and 64 KiB.
     pub list_size: i64,
-    /// List elements of at least this length get a plain node; 0: only those too long for any node.
-    pub list_plain: u64,
+    /// Which list nodes are not ordinary listpacks.
+    pub list_nodes: ListNodes,
     /// `set-max-intset-entries`.
     pub intset_entries: u64,
     /// `set-max-listpack-entries`.
@@ -39,6 +39,15 @@ pub struct Thresholds {
     pub rdb: RdbSettings,
 }
 
+/// Settings of plain and compressed list nodes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ListNodes {
+    /// Elements of at least this length get a plain node; 0: only those too long for any node.
+    pub plain_bytes: u64,
+    /// `list-compress-depth`.
+    pub compress_depth: u32,
+}
+
 /// Settings of RDB files and payloads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RdbSettings {
@@ -52,7 +61,7 @@ impl Default for Thresholds {
     fn default() -> Self {
         Thresholds {
             list_size: -2,
-            list_plain: 0,
+            list_nodes: ListNodes::default(),
             intset_entries: 512,
             set_entries: 128,
             set_value: 64,

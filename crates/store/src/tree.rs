@@ -15,6 +15,7 @@ mod walk;
 
 pub use walk::Walk;
 
+use crate::defrag::DefragCounts;
 use node::{Child, MemoryDelta, Node};
 use std::cell::Cell;
 use std::ops::Range;
@@ -222,6 +223,16 @@ impl<C: Chunk> Tree<C> {
         let mut ledger = MemoryDelta::default();
         node::remove(&mut root, range, &mut ledger);
         self.put_root(root, ledger);
+    }
+
+    /// Moves the chunk that holds `rank`, and the inner nodes that begin with it, to new
+    /// allocations. Returns the rank of the next chunk.
+    pub(crate) fn defrag(&mut self, rank: u64, counts: &mut DefragCounts) -> Option<u64> {
+        let root = self.root.as_mut().filter(|root| rank < root.count as u64)?;
+        let mut ledger = MemoryDelta::default();
+        let next = rank + node::defrag(root, rank as usize, counts, &mut ledger) as u64;
+        self.bytes = self.bytes.saturating_add_signed(ledger.bytes);
+        (next < self.len() as u64).then_some(next)
     }
 
     /// Returns a cursor at the chunk that holds `rank` (or at the end) and the index within it.

@@ -96,6 +96,7 @@ pub(crate) fn start(
     };
     let mut driver = Driver::new(Cluster::new(setup), options)?;
     thread::Builder::new().name("cluster bus".into()).spawn(move || {
+        shell::affinity::join(shell::affinity::Group::Background);
         shell::allocator::counted(|| {
             let status = driver.run().unwrap_or_else(|error| {
                 eprintln!("holdfast: the cluster bus failed: {error}");

@@ -226,3 +226,36 @@ fn snapshot_data_queued_for_replicas_causes_no_eviction() {
     drop(replicas);
     until("it is let go", || (number(&mut client, "used_memory") < limit).then_some(()));
 }
+
+#[test]
+fn active_defragmentation_frees_the_pages_of_deleted_keys() {
+    let server = Server::with(&["--enable-debug-command", "yes"]);
+    let mut client = server.client();
+    fill(&mut client, 0..60_000, " EX 100000");
+    let thin = "for n=0,59999 do if n%10>0 then redis.call('DEL','key:'..n) end end";
+    client.call(&["EVAL", thin, "0"]);
+    let digest = client.line("DEBUG DIGEST");
+    let unused = |client: &mut Client| {
+        let [active, allocated] = numbers(client, ["allocator_active", "allocator_allocated"]);
+        active.saturating_sub(allocated)
+    };
+    until("the pages are sparse", || (unused(&mut client) > 16 * MIB).then_some(()));
+    assert_eq!(client.line("CONFIG SET activedefrag yes active-defrag-ignore-bytes 1mb"), "+OK");
+    until("they are freed", || (unused(&mut client) < 4 * MIB).then_some(()));
+    assert!(number(&mut client, "active_defrag_key_hits") > 4000);
+    assert_eq!(client.line("DEBUG DIGEST"), digest);
+}
+
+#[test]
+fn a_compressed_list_stays_compressed_when_it_is_loaded() {
+    let server = Server::with(&["--enable-debug-command", "yes", "--list-compress-depth", "1"]);
+    let mut client = server.client();
+    let push = "for n=1,50000 do redis.call('RPUSH','jobs','a job with the number '..n) end";
+    client.call(&["EVAL", push, "0"]);
+    for _ in 0..2 {
+        let bytes: u64 = client.line("MEMORY USAGE jobs")[1..].parse().expect("a number");
+        assert!(bytes < 50_000 * 8, "{bytes} bytes");
+        assert_eq!(client.line("LINDEX jobs 20000"), "a job with the number 20001");
+        assert_eq!(client.line("DEBUG RELOAD"), "+OK");
+    }
+}

@@ -132,3 +132,26 @@ fn tcp_keepalive_applies_to_new_connections() {
     assert_eq!(server.client().line("CONFIG SET tcp-keepalive 0"), "+OK");
     assert!(!is_probed(&connect()));
 }
+
+#[test]
+fn cpu_lists_apply_to_their_threads_and_an_unusable_one_is_reported() {
+    let cpus = |status: &str| -> String {
+        let list = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
+        list.expect("a list").trim().into()
+    };
+    let all = cpus(&fs::read_to_string("/proc/self/status").expect("a status"));
+    let first = all.split([',', '-']).next().expect("a CPU");
+    let last = all.rsplit([',', '-']).next().expect("a CPU");
+    let lists = ["--server-cpulist", first, "--bgsave-cpulist", last, "--bio-cpulist", "3-1"];
+    let mut server = Server::with(&lists);
+    server.process.wait_for_log("Ignoring bio-cpulist").expect("a warning");
+    assert_eq!(server.client().line("SAVE"), "+OK");
+    let of_thread = |name: &str| {
+        let tasks = fs::read_dir(format!("/proc/{}/task", server.pid())).expect("threads");
+        let mut all =
+            tasks.filter_map(|it| fs::read_to_string(it.ok()?.path().join("status")).ok());
+        cpus(&all.find(|it| it.starts_with(&format!("Name:\t{name}\n"))).expect("the thread"))
+    };
+    let found = [cpus(&server.proc("status")), of_thread("jobs"), of_thread("files")];
+    assert_eq!(found, [first, last, &all]);
+}

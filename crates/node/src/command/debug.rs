@@ -227,7 +227,7 @@ impl Node {
     fn debug_plain_elements(&mut self, size: &[u8], reply: &mut Reply<'_>) {
         match number::parse_memory(size) {
             Some(size) => {
-                self.config.memory.thresholds.list_plain = size;
+                self.config.memory.thresholds.list_nodes.plain_bytes = size;
                 reply.ok();
             }
             None => reply.error("ERR argument must be a memory value"),

@@ -269,6 +269,7 @@ impl Node {
         field("tracking_total_keys", &keys);
         field("tracking_total_items", &items);
         field("tracking_total_prefixes", &prefixes);
+        self.memory.defrag().info(now.mono, field);
         for name in ALWAYS_ZERO {
             field(name, &0);
         }
@@ -382,16 +383,10 @@ const BUILD: u64 = {
     hash
 };
 
-/// Fields that are always 0: there is no fork or defragmentation, and one thread serves clients.
+/// Fields that are always 0: there is no fork, and one thread serves clients.
 const ALWAYS_ZERO: &[&str] = &[
     "latest_fork_usec",
     "total_forks",
-    "active_defrag_hits",
-    "active_defrag_misses",
-    "active_defrag_key_hits",
-    "active_defrag_key_misses",
-    "total_active_defrag_time",
-    "current_active_defrag_time",
     "io_threaded_reads_processed",
     "io_threaded_writes_processed",
     "io_threaded_total_prefetch_batches",

@@ -94,6 +94,15 @@ impl Node {
         }
     }
 
+    /// Continues a pass of active defragmentation.
+    #[inline]
+    pub(crate) fn defragment(&mut self, units: u32, now: Now, out: &mut Out) {
+        // A snapshot shares the collections, which could then not be moved.
+        if self.memory.defrag().percent() > 0 && !self.snapshot.is_running() && !self.is_loading() {
+            self.memory.defrag_mut().advance(&mut self.data.keyspace, units, now.mono, out);
+        }
+    }
+
     /// Returns the components that use memory outside the dataset.
     pub(crate) fn memory_overhead(&self) -> MemoryUsers<'_> {
         MemoryUsers {

@@ -36,6 +36,7 @@ pub(crate) struct MemoryStats {
     backlog: (u64, u64),
     /// Pending and completed background free jobs.
     freeing: (usize, u64),
+    defrag_percent: u8,
     aof_buffer: u64,
     cluster_links: u64,
     scripts: ScriptSizes,
@@ -63,6 +64,7 @@ impl Memory {
             startup: self.startup,
             dataset: tables.map(|(_, table)| table.footprint() as u64).sum(),
             freeing: (self.freeing.len(), self.freed),
+            defrag_percent: self.defrag.percent(),
             aof_buffer: users.aof_buffer,
             cluster_links: users.cluster_links,
             scripts: users.scripting.sizes(),
@@ -137,7 +139,7 @@ impl MemoryStats {
         field("mem_aof_buffer", &self.aof_buffer);
         field("mem_allocator", &"jemalloc");
         field("mem_overhead_db_hashtable_rehashing", &REHASHING);
-        field("active_defrag_running", &0);
+        field("active_defrag_running", &self.defrag_percent);
         field("lazyfree_pending_objects", &self.freeing.0);
         field("lazyfreed_objects", &self.freeing.1);
     }

@@ -79,7 +79,8 @@ impl IncomingRdb {
     ) -> Self {
         let open = FileOp::Open { file, path: path.clone(), mode: OpenMode::Create };
         let pending = BTreeSet::from([FileOwner::IncomingSync.submit(open, out)]);
-        IncomingRdb::new(offer, settings, Sink::File { file, path, switched: false, pending })
+        let sink = Sink::File { file, path, switched: false, pending };
+        IncomingRdb::new(offer, settings.for_validation(), sink)
     }
 
     /// Receives the snapshot into a second keyspace. With `quiet`, the current one is served

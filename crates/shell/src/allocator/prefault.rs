@@ -10,6 +10,7 @@
 //! jemalloc holds a lock that allocation needs.
 
 use super::counters::{CounterList, Counters};
+use crate::affinity::{self, Group};
 use crate::scheduling::{EventLoopThread, Throttle, lower_priority};
 use std::cell::RefCell;
 use std::ffi::{c_uint, c_void};
@@ -39,6 +40,8 @@ static DEFAULT_HOOKS: OnceLock<extent_hooks_s> = OnceLock::new();
 static THREAD: OnceLock<Thread> = OnceLock::new();
 static MACHINE: OnceLock<EventLoopThread> = OnceLock::new();
 static REGION_IN_USE: Mutex<Region> = Mutex::new(Region { start: 0, end: 0, next: 0, ready: 0 });
+/// The starts of the first regions, followed by zeros.
+static REGION_STARTS: [AtomicUsize; 1024] = [const { AtomicUsize::new(0) }; 1024];
 /// The highest address in use in the current region.
 static USED: AtomicUsize = AtomicUsize::new(0);
 /// The end of that region.
@@ -73,24 +76,37 @@ pub(super) fn allocated() -> u64 {
     }
 }
 
-/// Requests a report from the memory thread. Returns whether that thread exists.
-fn want_report() -> bool {
+/// Requests a report from the memory thread.
+fn want_report() {
     WANTED.store(true, Relaxed);
-    THREAD.get().map(Thread::unpark).is_some()
+    THREAD.get().into_iter().for_each(Thread::unpark);
 }
 
 /// Returns the last report, brought up to date, and requests the next. `None` without the memory
 /// thread.
 pub(super) fn last_report() -> Option<[u64; 3]> {
-    if !want_report() {
-        return None;
+    /// A report is costly, so an idle server needs one only at this many calls.
+    const IDLE_CALLS: u64 = 10;
+    /// It is idle while it has allocated and freed fewer bytes than this.
+    const IDLE_BYTES: u64 = 1 << 20;
+    static CALLS: AtomicU64 = AtomicU64::new(0);
+    static REPORTED_AT: AtomicU64 = AtomicU64::new(0);
+    THREAD.get()?;
+    let turnover = COUNTERS.iter().flat_map(Counters::totals).fold(0, u64::wrapping_add);
+    if turnover.wrapping_sub(REPORTED_AT.load(Relaxed)) >= IDLE_BYTES {
+        REPORTED_AT.store(turnover, Relaxed);
+        CALLS.store(0, Relaxed);
+    }
+    let calls = CALLS.fetch_add(1, Relaxed);
+    if calls < IDLE_CALLS || calls.is_multiple_of(IDLE_CALLS) {
+        want_report();
     }
     let allocated = allocated();
     (allocated > 0).then(|| [allocated, REPORT[0].load(Relaxed), REPORT[1].load(Relaxed)])
 }
 
 /// Returns unused pages to the OS. This can be slow, so the memory thread does it if there is one.
-pub(super) fn purge() {
+pub(crate) fn purge() {
     match THREAD.get() {
         None => super::purge(),
         Some(thread) => {
@@ -98,6 +114,20 @@ pub(super) fn purge() {
             thread.unpark();
         }
     }
+}
+
+/// Like [`purge`], and keeps the kernel from filling the freed gaps again with huge pages. Existing
+/// huge pages stay, and so does their use for further growth.
+pub(super) fn purge_for_good() {
+    let current = REGION_IN_USE.lock().map_or(0, |region| region.start);
+    for start in REGION_STARTS.iter().map(|it| it.load(Relaxed)).take_while(|it| *it != 0) {
+        let used = USED.load(Relaxed).saturating_sub(start).next_multiple_of(PAGE);
+        let len = if start == current { used.min(REGION - PAGE) } else { REGION - PAGE };
+        let at = std::ptr::with_exposed_provenance_mut(start);
+        // SAFETY: the range lies in a region, which stays mapped. The advice changes no content.
+        unsafe { libc::madvise(at, len, libc::MADV_NOHUGEPAGE) };
+    }
+    purge();
 }
 
 /// Runs a thread's `work` and includes its allocations in `used_memory`, if the event-loop thread
@@ -222,6 +252,7 @@ pub fn start_prefaulting() -> bool {
     }
     let machine = *MACHINE.get_or_init(EventLoopThread::current);
     let work = move || {
+        affinity::join(Group::Background);
         lower_priority(0);
         purge_in_background();
         counted(|| run_memory_thread(machine))
@@ -418,6 +449,9 @@ impl Region {
         self.start = start.next_multiple_of(PAGE);
         self.end = start + REGION;
         self.ready = self.start;
+        if let Some(free) = REGION_STARTS.iter().find(|it| it.load(Relaxed) == 0) {
+            free.store(self.start, Relaxed);
+        }
         END.store(self.start, Relaxed);
         USED.store(self.start, Relaxed);
         END.store(self.end, Relaxed);

@@ -47,7 +47,8 @@ impl Machine for Patient {
 #[test]
 fn process_metrics_arrive_every_second_and_signals_are_delivered() {
     let _alone = crate::run_alone();
-    let allocator = Allocator { report: || [7, 8, 9], allocated: || 7, purge: || {} };
+    let allocator =
+        Allocator { report: || [7, 8, 9], allocated: || 7, purge: || {}, set_thread_cache: |_| {} };
     let options = Options { signals: true, memory: Some(allocator), ..Options::default() };
     let mut driver = Driver::new(Patient::default(), options).expect("a driver");
     assert_eq!(driver.run().expect("a run"), 3);

@@ -4,7 +4,7 @@
 use crate::functions::Functions;
 use crate::hash::ExpiringHash;
 use crate::intset::Intset;
-use crate::list::{List, ListChunk};
+use crate::list::{Content, List};
 use crate::map::Map;
 use crate::pack::Pack;
 use crate::rdb::{Cursor, Encoded, PIECE};
@@ -169,14 +169,14 @@ impl CommandBuilder {
     /// Encodes the list chunk that holds index `at`.
     fn part(&mut self, list: &List, at: u64, to: To<'_>, out: &mut Encoded) -> Option<u64> {
         let part = list.parts_from(at as usize).next()?;
-        match part {
-            ListChunk::Pack(bytes) => Pack::new(bytes).iter().for_each(|element| {
+        part.read(|content| match content {
+            Content::Pack(pack) => pack.iter().for_each(|element| {
                 element.with(|text| self.element(&[text], to, out));
             }),
-            ListChunk::Plain(text) => {
+            Content::Plain(text) => {
                 put_big(&[to.0, to.1], &BigString::Shared(Arc::clone(text)), out)
             }
-        }
+        });
         let next = at + part.len() as u64;
         (next < list.len() as u64).then_some(next)
     }

@@ -80,7 +80,7 @@ fn popped(side: Side) -> Event {
 
 /// The bounds of a chunk, by the settings.
 fn limit(cx: &Context<'_>) -> ChunkLimit {
-    ChunkLimit::new(cx.data.thresholds.list_size).with_plain(cx.data.thresholds.list_plain)
+    ChunkLimit::of(cx.data.thresholds)
 }
 
 /// An argument as an element.
@@ -108,7 +108,7 @@ fn clip(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
 
 /// Replaces a key with a list, or deletes it if `texts` is empty. Returns whether the key existed.
 pub(super) fn store(data: &mut Data<'_>, key: &[u8], texts: &[Vec<u8>]) -> bool {
-    let limit = ChunkLimit::new(data.thresholds.list_size).with_plain(data.thresholds.list_plain);
+    let limit = ChunkLimit::of(data.thresholds);
     let hash = data.keyspace.hash(key);
     if texts.is_empty() {
         return data.clear(hash, key);
@@ -149,7 +149,7 @@ fn linsert(cx: &mut Context<'_>, request: &Request<'_>) {
     let (len, rank) = match edit.entry().map(|entry| ListRef::of(entry.view())) {
         None => return cx.reply.integer(0),
         Some(None) => return cx.reply.error(text::WRONG_TYPE),
-        Some(Some(list)) => (list.len(), read::find(list.items(0), request.arg(3))),
+        Some(Some(list)) => (list.len(), read::find(list, request.arg(3))),
     };
     let Some(rank) = rank else { return cx.reply.integer(-1) };
     ListEditor::new(&mut edit, limit).insert(rank + after, element(request, 4));

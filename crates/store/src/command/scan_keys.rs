@@ -57,17 +57,11 @@ fn keys(cx: &mut Context<'_>, request: &Request<'_>) {
     }
     let every = pattern == b"*";
     for (_, table) in keyspace.tables(db) {
-        let mut position = 0;
-        loop {
-            position = table.scan(position, |entry| {
-                if (every || glob::matches(pattern, entry.key())) && !hidden(entry) {
-                    found.add(entry.key());
-                }
-            });
-            if position == 0 {
-                break;
+        table.each(|entry| {
+            if (every || glob::matches(pattern, entry.key())) && !hidden(entry) {
+                found.add(entry.key());
             }
-        }
+        });
     }
     found.reply(&mut cx.reply);
 }

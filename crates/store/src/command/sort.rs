@@ -4,7 +4,7 @@ use super::args::{is, text};
 use super::{Args, Context, Data, Handler, Request, list, reply_string};
 use crate::events::Event;
 use crate::hash::HashRef;
-use crate::list::ListRef;
+use crate::list::{ListRef, Side};
 use crate::set::SetRef;
 use crate::table::EntryRef;
 use crate::value::View;
@@ -171,17 +171,10 @@ fn elements(
 /// Returns elements in stored order; `None` for a set whose result is stored.
 fn in_place(view: View<'_>, options: &SortOptions<'_>) -> Option<Vec<Vec<u8>>> {
     if let Some(list) = ListRef::of(view) {
-        let range = options.range(list.len());
-        let text = |item: crate::list::Item<'_>| item.element().to_vec();
-        if range.is_empty() {
-            return Some(Vec::new());
-        }
+        let (range, len) = (options.range(list.len()), list.len());
         return Some(match options.descending {
-            false => list.items(range.start).take(range.len()).map(text).collect(),
-            true => {
-                let last = list.len() - 1 - range.start;
-                list.items_back(last).take(range.len()).map(text).collect()
-            }
+            false => texts(list, range, Side::Left),
+            true => texts(list, len - range.end..len - range.start, Side::Right),
         });
     }
     if let Some(sorted) = ZsetRef::of(view) {
@@ -198,10 +191,16 @@ fn in_place(view: View<'_>, options: &SortOptions<'_>) -> Option<Vec<Vec<u8>>> {
     Some(members[options.range(members.len())].iter().map(|member| member.to_vec()).collect())
 }
 
+fn texts(list: ListRef<'_>, ranks: Range<usize>, from: Side) -> Vec<Vec<u8>> {
+    let mut texts = Vec::with_capacity(ranks.len());
+    list.each(ranks, from, |item| texts.push(item.element().to_vec()));
+    texts
+}
+
 /// All elements, unless the value is of another type.
 fn all(view: View<'_>) -> Option<Vec<Vec<u8>>> {
     if let Some(list) = ListRef::of(view) {
-        return Some(list.items(0).map(|item| item.element().to_vec()).collect());
+        return Some(texts(list, 0..list.len(), Side::Left));
     }
     let mut members = Vec::new();
     if let Some(set) = SetRef::of(view) {

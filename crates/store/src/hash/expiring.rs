@@ -5,6 +5,7 @@
 
 use super::packed_expiring::PackedExpiring;
 use super::{NewValue, Value};
+use crate::defrag::{Cursor, DefragCounts};
 use crate::map::{Item, Map};
 use crate::pack::{Element, Pack};
 use crate::stream::OrderedMap;
@@ -34,6 +35,20 @@ pub struct ExpiringMap {
 }
 
 impl ExpiringHash {
+    /// Moves one node for defragmentation. Returns where to continue.
+    pub(crate) fn defrag(&mut self, from: Cursor, counts: &mut DefragCounts) -> Option<Cursor> {
+        let next = match (self, from.part) {
+            (ExpiringHash::Packed(packed), _) => {
+                counts.relocate(&mut packed.bytes);
+                return None;
+            }
+            (ExpiringHash::Map(map), 0) => map.fields.defrag(from.at, counts),
+            (ExpiringHash::Map(map), 1) => map.expiries.defrag(from.at, counts),
+            (ExpiringHash::Map(map), _) => map.order.defrag(from.at, counts),
+        };
+        from.after(next, 3)
+    }
+
     /// An empty hash in the compact encoding.
     pub fn new() -> Self {
         ExpiringHash::Packed(PackedExpiring::new())

@@ -15,7 +15,7 @@ const MAX_BYTES: usize = 8 << 10;
 /// A small hash with field expiries, shared with clones until it changes.
 #[derive(Clone, Debug)]
 pub struct PackedExpiring {
-    bytes: Arc<[u8]>,
+    pub(super) bytes: Arc<[u8]>,
     /// The earliest expiry, or 0.
     next: u64,
     copied: usize,

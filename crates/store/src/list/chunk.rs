@@ -1,5 +1,6 @@
 //! A chunk of a large list: a packed sequence, or one long element alone.
 
+use super::compression::CompressedChunk;
 use super::gap_buffer::GapBuffer;
 use super::limit::ChunkLimit;
 use super::{NewElement, Side};
@@ -18,9 +19,44 @@ pub enum ListChunk {
     Pack(GapBuffer),
     /// An element of its own allocation.
     Plain(Arc<[u8]>),
+    /// Either of them, compressed. It must be decompressed before it is edited.
+    Compressed(CompressedChunk),
+}
+
+/// The elements of a chunk.
+#[derive(Clone, Copy)]
+pub enum Content<'a> {
+    /// Packed elements.
+    Pack(Pack<'a>),
+    /// An element of its own allocation.
+    Plain(&'a Arc<[u8]>),
 }
 
 impl ListChunk {
+    /// Passes `read` the elements.
+    #[inline]
+    pub fn read<R>(&self, read: impl FnOnce(Content<'_>) -> R) -> R {
+        let mut copy = None;
+        let mut chunk = self;
+        if let ListChunk::Compressed(compressed) = self {
+            chunk = copy.insert(compressed.decompress());
+        }
+        read(match chunk {
+            ListChunk::Pack(bytes) => Content::Pack(Pack::new(bytes)),
+            ListChunk::Plain(text) => Content::Plain(text),
+            ListChunk::Compressed(_) => unreachable!("it has been decompressed"),
+        })
+    }
+
+    /// Decompresses the chunk in place.
+    #[inline]
+    pub(super) fn decompressed(&mut self) -> &mut Self {
+        if let ListChunk::Compressed(compressed) = self {
+            *self = compressed.decompress();
+        }
+        self
+    }
+
     /// A chunk of one element.
     pub(super) fn of(text: NewElement<'_>, limit: ChunkLimit) -> Self {
         if limit.is_plain(text.bytes) {
@@ -40,7 +76,7 @@ impl ListChunk {
         text: NewElement<'_>,
         limit: ChunkLimit,
     ) -> Change<Self> {
-        if let ListChunk::Pack(bytes) = self
+        if let ListChunk::Pack(bytes) = self.decompressed()
             && !limit.is_plain(text.bytes)
         {
             let entry = Entry::of(text.bytes);
@@ -138,13 +174,13 @@ impl ListChunk {
                 *self = ListChunk::Pack(EMPTY.to_vec().into());
                 1
             }
-            ListChunk::Plain(_) => 0,
+            _ => 0,
         }
     }
 
     /// Removes the element at an end.
     pub(super) fn pop(&mut self, side: Side) {
-        match self {
+        match self.decompressed() {
             ListChunk::Pack(bytes) => {
                 let mut pack = PackMut::new(bytes);
                 let at = match side {
@@ -156,7 +192,7 @@ impl ListChunk {
                 }
                 bytes.shrink_if_sparse();
             }
-            ListChunk::Plain(_) => *self = ListChunk::Pack(EMPTY.to_vec().into()),
+            _ => *self = ListChunk::Pack(EMPTY.to_vec().into()),
         }
     }
 
@@ -207,6 +243,7 @@ impl Chunk for ListChunk {
         match self {
             ListChunk::Pack(bytes) => Pack::new(bytes).len(),
             ListChunk::Plain(_) => 1,
+            ListChunk::Compressed(compressed) => compressed.count as usize,
         }
     }
 
@@ -216,11 +253,12 @@ impl Chunk for ListChunk {
         match self {
             ListChunk::Pack(bytes) => bytes.capacity(),
             ListChunk::Plain(text) => text.len() + 2 * size_of::<usize>(),
+            ListChunk::Compressed(compressed) => compressed.bytes.len(),
         }
     }
 
     fn remove(&mut self, range: Range<usize>) {
-        if let ListChunk::Pack(bytes) = self {
+        if let ListChunk::Pack(bytes) = self.decompressed() {
             remove(bytes, range);
         }
     }

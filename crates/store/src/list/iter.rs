@@ -1,10 +1,12 @@
-//! Read access and iteration for both list encodings.
+//! Read access to both list encodings. Elements are passed to callbacks, because those of a
+//! compressed chunk exist only while it is read.
 
-use super::chunk::ListChunk;
+use super::chunk::Content;
 use super::{List, Side};
-use crate::pack::{self, Element, Pack};
-use crate::tree::Walk;
+use crate::pack::{Element, Pack};
+use crate::tree::Chunk;
 use crate::value::{Large, Packing, View};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// A borrowed list element.
@@ -68,148 +70,114 @@ impl<'a> ListRef<'a> {
         (0..len).contains(&rank).then_some(rank as usize)
     }
 
-    /// The element at an end.
+    /// Passes `read` the element at an end, if there is one.
     #[inline]
-    pub fn end(self, side: Side) -> Option<Item<'a>> {
-        match self {
-            ListRef::Packed(pack) => end_of(pack, side),
-            ListRef::Large(list) => list.end(side),
+    pub fn with_end<R>(self, side: Side, read: impl FnOnce(Item<'_>) -> R) -> Option<R> {
+        let read = |content: Content<'_>| content.end(side).map(read);
+        match (self, side) {
+            (ListRef::Packed(pack), _) => read(Content::Pack(pack)),
+            (ListRef::Large(list), Side::Left) => list.tree.first()?.read(read),
+            (ListRef::Large(list), Side::Right) => list.tree.last()?.read(read),
         }
     }
 
-    /// The element of a rank.
+    /// Passes `read` the element of a rank, if there is one.
     #[inline]
-    pub fn get(self, rank: usize) -> Option<Item<'a>> {
+    pub fn with<R>(self, rank: usize, read: impl FnOnce(Item<'_>) -> R) -> Option<R> {
         match self {
-            ListRef::Packed(pack) => pack.nth(rank as i64).map(|at| Item::Packed(pack.get(at))),
-            ListRef::Large(list) => list.get(rank),
-        }
-    }
-
-    /// The elements from a rank on.
-    pub fn items(self, rank: usize) -> Items<'a> {
-        match self {
-            ListRef::Packed(pack) => {
-                let run = pack.nth(rank as i64).map(|at| pack.iter_from(at));
-                Items { run: run.map(Run::Pack), walk: None, back: false }
-            }
-            ListRef::Large(list) => list.items(rank),
-        }
-    }
-
-    /// The elements from a rank down to the first one.
-    pub fn items_back(self, rank: usize) -> Items<'a> {
-        match self {
-            ListRef::Packed(pack) => {
-                let run = pack.nth(rank as i64).map(|at| pack.iter_through(at));
-                Items { run: run.map(Run::Pack), walk: None, back: true }
-            }
-            ListRef::Large(list) => list.items_back(rank),
-        }
-    }
-}
-
-/// The element at an end of a pack.
-fn end_of(pack: Pack<'_>, side: Side) -> Option<Item<'_>> {
-    let at = match side {
-        Side::Left => pack.front(),
-        Side::Right => pack.back(),
-    };
-    at.map(|at| Item::Packed(pack.get(at)))
-}
-
-impl List {
-    /// The element at an end.
-    #[inline]
-    pub fn end(&self, side: Side) -> Option<Item<'_>> {
-        let part = match side {
-            Side::Left => self.tree.first(),
-            Side::Right => self.tree.last(),
-        };
-        match part? {
-            ListChunk::Plain(text) => Some(Item::Plain(text)),
-            ListChunk::Pack(bytes) => end_of(Pack::new(bytes), side),
-        }
-    }
-
-    /// The element of a rank.
-    pub fn get(&self, rank: usize) -> Option<Item<'_>> {
-        let (part, index) = self.tree.find_rank(rank)?;
-        match part {
-            ListChunk::Plain(text) => Some(Item::Plain(text)),
-            ListChunk::Pack(bytes) => {
-                let pack = Pack::new(bytes);
-                pack.nth(index as i64).map(|at| Item::Packed(pack.get(at)))
+            ListRef::Packed(pack) => Content::Pack(pack).get(rank).map(read),
+            ListRef::Large(list) => {
+                let (chunk, index) = list.tree.find_rank(rank)?;
+                chunk.read(|content| content.get(index).map(read))
             }
         }
     }
 
-    /// The elements from a rank on.
-    pub fn items(&self, rank: usize) -> Items<'_> {
-        let (mut walk, index) = self.tree.walk(rank);
-        let run = walk
-            .next()
-            .map(|part| Run::of(part, |pack| pack.nth(index as i64).map(|at| pack.iter_from(at))));
-        Items { run, walk: Some(walk), back: false }
-    }
-
-    /// The elements from a rank down to the first one.
-    pub fn items_back(&self, rank: usize) -> Items<'_> {
-        let (walk, index) = self.tree.walk(rank);
-        let run = walk.clone().next().map(|part| {
-            Run::of(part, |pack| pack.nth(index as i64).map(|at| pack.iter_through(at)))
+    /// Visits the elements of these ranks, starting from one side of the range.
+    #[inline]
+    pub fn each(self, ranks: Range<usize>, from: Side, mut visit: impl FnMut(Item<'_>)) {
+        self.find(ranks, from, |item| {
+            visit(item);
+            false
         });
-        Items { run, walk: Some(walk), back: true }
-    }
-}
-
-/// Elements in order, or backwards.
-pub struct Items<'a> {
-    run: Option<Run<'a>>,
-    /// The chunks after `run`.
-    walk: Option<Walk<'a, ListChunk>>,
-    back: bool,
-}
-
-/// What is left of a chunk.
-enum Run<'a> {
-    Pack(pack::Iter<'a>),
-    Plain(Option<&'a Arc<[u8]>>),
-}
-
-impl<'a> Run<'a> {
-    /// Starts reading a chunk; `of_pack` selects the range of a packed one.
-    fn of(part: &'a ListChunk, of_pack: impl Fn(Pack<'a>) -> Option<pack::Iter<'a>>) -> Self {
-        match part {
-            ListChunk::Plain(text) => Run::Plain(Some(text)),
-            ListChunk::Pack(bytes) => {
-                Run::Pack(of_pack(Pack::new(bytes)).unwrap_or(pack::iter_entries(&[])))
-            }
-        }
     }
 
+    /// Like [`ListRef::each`], but stops at the first element that `matches`, and returns its rank.
     #[inline]
-    fn next(&mut self, back: bool) -> Option<Item<'a>> {
-        match self {
-            Run::Pack(iter) if back => iter.next_back().map(Item::Packed),
-            Run::Pack(iter) => iter.next().map(Item::Packed),
-            Run::Plain(text) => text.take().map(Item::Plain),
+    pub fn find(
+        self,
+        ranks: Range<usize>,
+        from: Side,
+        mut matches: impl FnMut(Item<'_>) -> bool,
+    ) -> Option<usize> {
+        let ranks = ranks.start..ranks.end.min(self.len());
+        let last = ranks.clone().last()?;
+        let list = match self {
+            ListRef::Packed(pack) => return Content::Pack(pack).find(ranks, from, &mut matches),
+            ListRef::Large(list) => list,
+        };
+        let first = if from == Side::Left { ranks.start } else { last };
+        let (mut walk, index) = list.tree.walk(first);
+        let (mut start, mut chunk) = (first - index, walk.next()?);
+        if from == Side::Right {
+            walk.back();
         }
-    }
-}
-
-impl<'a> Iterator for Items<'a> {
-    type Item = Item<'a>;
-
-    #[inline]
-    fn next(&mut self) -> Option<Item<'a>> {
         loop {
-            if let Some(item) = self.run.as_mut()?.next(self.back) {
-                return Some(item);
+            let end = start + chunk.len();
+            let within = ranks.start.saturating_sub(start)..ranks.end.min(end) - start;
+            if let Some(index) = chunk.read(|content| content.find(within, from, &mut matches)) {
+                return Some(start + index);
             }
-            let walk = self.walk.as_mut()?;
-            let part = if self.back { walk.back() } else { walk.next() };
-            self.run = part.map(|part| Run::of(part, |pack| Some(pack.iter())));
+            (chunk, start) = match from {
+                Side::Left if end < ranks.end => (walk.next()?, end),
+                Side::Right if start > ranks.start => {
+                    walk.back().map(|it| (it, start - it.len()))?
+                }
+                _ => return None,
+            };
+        }
+    }
+}
+
+impl<'a> Content<'a> {
+    #[inline]
+    fn end(self, side: Side) -> Option<Item<'a>> {
+        let pack = match self {
+            Content::Pack(pack) => pack,
+            Content::Plain(text) => return Some(Item::Plain(text)),
+        };
+        let at = if side == Side::Left { pack.front() } else { pack.back() };
+        at.map(|at| Item::Packed(pack.get(at)))
+    }
+
+    #[inline]
+    fn get(self, index: usize) -> Option<Item<'a>> {
+        match self {
+            Content::Pack(pack) => pack.nth(index as i64).map(|at| Item::Packed(pack.get(at))),
+            Content::Plain(text) => Some(Item::Plain(text)),
+        }
+    }
+
+    /// `indexes` must not be empty.
+    #[inline]
+    fn find(
+        self,
+        indexes: Range<usize>,
+        from: Side,
+        matches: &mut impl FnMut(Item<'_>) -> bool,
+    ) -> Option<usize> {
+        let pack = match self {
+            Content::Pack(pack) => pack,
+            Content::Plain(text) => return matches(Item::Plain(text)).then_some(0),
+        };
+        let (count, last) = (indexes.len(), indexes.end - 1);
+        let matches = |element| matches(Item::Packed(element));
+        if from == Side::Left {
+            let elements = pack.iter_from(pack.nth(indexes.start as i64)?);
+            elements.take(count).position(matches).map(|steps| indexes.start + steps)
+        } else {
+            let elements = pack.iter_through(pack.nth(last as i64)?).rev();
+            elements.take(count).position(matches).map(|steps| last - steps)
         }
     }
 }

@@ -1,6 +1,7 @@
 //! How much one chunk of a list holds: `list-max-listpack-size`.
 
 use crate::pack::Pack;
+use crate::thresholds::Thresholds;
 use crate::value::PACKED_MAX;
 
 /// Per-chunk overhead that Redis counts, in bytes.
@@ -19,6 +20,8 @@ pub struct ChunkLimit {
     count: usize,
     /// Elements of at least this length get a plain chunk.
     plain: usize,
+    /// `list-compress-depth`.
+    pub(crate) depth: usize,
 }
 
 impl Default for ChunkLimit {
@@ -34,7 +37,20 @@ impl ChunkLimit {
             ..=-1 => (2048 << setting.unsigned_abs().min(5), usize::MAX),
             0.. => (SAFE, setting.clamp(1, i64::from(i16::MAX)) as usize),
         };
-        ChunkLimit { bytes, count, plain: bytes + 1 }
+        ChunkLimit { bytes, count, plain: bytes + 1, depth: 0 }
+    }
+
+    /// The limit that all list settings give.
+    #[inline]
+    pub fn of(thresholds: &Thresholds) -> Self {
+        let limit =
+            ChunkLimit::new(thresholds.list_size).with_plain(thresholds.list_nodes.plain_bytes);
+        limit.with_depth(thresholds.list_nodes.compress_depth)
+    }
+
+    /// Compresses all but `depth` chunks at each end of a list; 0 disables this.
+    pub fn with_depth(self, depth: u32) -> Self {
+        ChunkLimit { depth: depth as usize, ..self }
     }
 
     /// Forces elements of at least `len` bytes into plain chunks; 0 disables this.

@@ -10,6 +10,7 @@
 //! Tags and offsets belong to lanes, which are filled from the front; elements lie in the order in
 //! which they came, with gaps where some have gone.
 
+use crate::defrag::DefragCounts;
 use crate::table::equal_bytes;
 use std::sync::Arc;
 use triomphe::{HeaderSliceWithLengthProtected, ThinArc};
@@ -353,6 +354,18 @@ impl Leaf {
         let idle = if header.of_many { 3 } else { 2 };
         if (DATA + live) * idle + FIXED < self.0.slice.len() {
             *self = self.rebuilt(0..self.len(), live);
+        }
+    }
+
+    /// Moves the leaf and its long elements to new allocations, unless it is shared.
+    pub(super) fn defrag(&mut self, counts: &mut DefragCounts) {
+        if counts.count(ThinArc::strong_count(&self.0) == 1) {
+            self.0 = ThinArc::from_header_and_slice(self.header().clone(), &self.0.slice);
+            self.change(&mut 0, |whole| {
+                for (key, value) in whole.header_mut().long.iter_mut().flatten() {
+                    [key, value].into_iter().for_each(|bytes| counts.relocate(bytes));
+                }
+            });
         }
     }
 

@@ -185,6 +185,24 @@ fn back(size: usize) -> ([u8; 5], usize) {
     (bytes, width)
 }
 
+/// Appends the entry of an element. Short ones are written directly.
+#[inline]
+pub(super) fn append(element: Element<'_>, out: &mut Vec<u8>) {
+    match element {
+        Element::Int(n @ 0..=0x7F) => out.extend_from_slice(&[n as u8, 1]),
+        Element::Bytes(text) if string_head(text.len()) == 1 && integer(text).is_none() => {
+            out.push(STRING_6 | text.len() as u8);
+            out.extend_from_slice(text);
+            out.push(text.len() as u8 + 1);
+        }
+        _ => {
+            let mut entry = Encoded::new();
+            entry.add_element(element);
+            out.extend_from_slice(entry.bytes());
+        }
+    }
+}
+
 /// An encoded entry, ready to insert.
 pub struct Entry(Encoded);
 

@@ -70,13 +70,16 @@ impl<'o> Listpack<'o> {
     }
 
     /// Adds an entry for each element.
+    #[inline]
     pub fn extend<'e>(&mut self, elements: impl IntoIterator<Item = Element<'e>>) {
-        for element in elements {
-            let mut entry = entry::Encoded::new();
-            entry.add_element(element);
-            self.out.extend_from_slice(entry.bytes());
-            self.count += 1;
-        }
+        elements.into_iter().for_each(|element| self.push(element));
+    }
+
+    /// Adds an entry.
+    #[inline]
+    pub fn push(&mut self, element: Element<'_>) {
+        entry::append(element, self.out);
+        self.count += 1;
     }
 
     /// Writes the terminator and fills in the header.

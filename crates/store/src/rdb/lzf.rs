@@ -95,8 +95,15 @@ fn hash(three: &[u8], bits: u32) -> usize {
 /// How many bytes at `at` are as those at `from`; the first three are known to be.
 fn match_len(input: &[u8], from: usize, at: usize) -> usize {
     let most = (input.len() - at).min(*MATCH.end());
-    let pairs = input[from..from + most].iter().zip(&input[at..at + most]).skip(3);
-    3 + pairs.take_while(|(a, b)| a == b).count()
+    let (earlier, later) = (&input[from..from + most], &input[at..at + most]);
+    let mut len = 0;
+    for (a, b) in earlier.as_chunks::<8>().0.iter().zip(later.as_chunks::<8>().0) {
+        match u64::from_le_bytes(*a) ^ u64::from_le_bytes(*b) {
+            0 => len += 8,
+            different => return len + different.trailing_zeros() as usize / 8,
+        }
+    }
+    len + earlier[len..].iter().zip(&later[len..]).take_while(|(a, b)| a == b).count()
 }
 
 fn put_literals(bytes: &[u8], out: &mut Vec<u8>) {

@@ -55,6 +55,8 @@ pub struct Settings {
     pub hasher: Hasher,
     /// Up to what size collections are packed.
     pub thresholds: Thresholds,
+    /// The values are dropped, so the entries of a stream are checked but not stored.
+    pub is_validation: bool,
 }
 
 impl Settings {
@@ -64,7 +66,14 @@ impl Settings {
             limits: Limits::default(),
             hasher: keyspace.hasher(),
             thresholds: thresholds.clone(),
+            is_validation: false,
         }
+    }
+
+    /// The same settings, for a reader that only has to find errors.
+    pub fn for_validation(mut self) -> Self {
+        self.thresholds.list_nodes.compress_depth = 0;
+        Settings { is_validation: true, ..self }
     }
 
     /// Creates settings for values that are not stored, with a random hash secret.

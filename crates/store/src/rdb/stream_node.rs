@@ -23,44 +23,52 @@ pub(super) fn write(node: &Node, out: &mut Vec<u8>) {
     listpack.extend(node.fields().chain([Element::Int(0)]));
     for entry in node.entries() {
         let ((ms, seq), before) = (node.offset(entry.id), listpack.count());
-        if entry.has_master_fields() {
-            listpack.extend([SAME_FIELDS, ms as i64, seq as i64].map(Element::Int));
-            listpack.extend(entry.pairs().map(|[_, value]| value));
-        } else {
-            listpack.extend([0, ms as i64, seq as i64, entry.width() as i64].map(Element::Int));
-            listpack.extend(entry.pairs().flatten());
+        listpack.push(Element::Int(if entry.has_master_fields() { SAME_FIELDS } else { 0 }));
+        listpack.push(Element::Int(ms as i64));
+        listpack.push(Element::Int(seq as i64));
+        if !entry.has_master_fields() {
+            listpack.push(Element::Int(entry.width() as i64));
         }
-        listpack.extend([Element::Int((listpack.count() - before) as i64)]);
+        listpack.extend(entry.body());
+        listpack.push(Element::Int((listpack.count() - before) as i64));
     }
     listpack.end();
 }
 
-/// Adds the live entries of a listpack to a log; `None` if anything is wrong with them.
-pub(super) fn read(base: Id, listpack: &[u8], log: &mut Log) -> Option<()> {
+/// Checks the entries of a listpack, and with `stores` adds the live ones to a log. Returns their
+/// number, or `None` if anything is wrong with them.
+pub(super) fn read((base, listpack): (Id, &[u8]), log: &mut Log, stores: bool) -> Option<usize> {
     let (elements, _) = pack::from_listpack(listpack)?;
     let elements = &mut pack::iter_entries(elements);
     let (live, deleted, width) = (count(elements)?, count(elements)?, count(elements)?);
     let fields: Vec<Element<'_>> = elements.take(width).collect();
     integer(elements).filter(|end| *end == 0 && width > 0)?;
-    let (mut node, mut words) = (None, Vec::new());
+    let (mut node, mut words, mut found) = (None, Vec::new(), 0);
     for _ in 0..live.checked_add(deleted)? {
         let (flags, ms, seq) = (integer(elements)?, integer(elements)?, integer(elements)?);
         let id = Id { ms: base.ms.wrapping_add_signed(ms), seq: base.seq.wrapping_add_signed(seq) };
         let usual = flags & SAME_FIELDS != 0;
         let len = if usual { width } else { count(elements)?.checked_mul(2)? };
         words.clear();
-        words.extend(elements.take(len));
+        for _ in 0..len {
+            words.push(elements.next()?);
+        }
         count(elements).filter(|taken| *taken == HEAD + usize::from(!usual) + len && len > 0)?;
         if flags & DELETED == 0 {
             (id > log.last_id).then(|| log.last_id = id)?;
-            let node = node.get_or_insert_with(|| Node::new(id, fields.iter().copied()));
-            node.push_body(id, &words, usual);
+            found += 1;
+            if stores {
+                let new = || Node::new(id, fields.iter().copied()).with_room(listpack.len());
+                node.get_or_insert_with(new).push_body(id, &words, usual);
+            }
         }
     }
-    let is_valid = elements.next().is_none() && node.as_ref().map_or(0, Node::len) == live;
-    is_valid.then(|| node.into_iter().for_each(|node| log.push_node(node)))
+    let is_valid = elements.next().is_none() && found == live;
+    node.into_iter().filter(|_| is_valid).for_each(|node| log.push_node(node));
+    is_valid.then_some(live)
 }
 
+#[inline]
 fn integer(elements: &mut Iter<'_>) -> Option<i64> {
     match elements.next()? {
         Element::Int(n) => Some(n),

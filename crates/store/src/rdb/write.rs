@@ -9,7 +9,7 @@ use super::text::{put_big, put_int, put_length, put_text};
 use super::vendor::Vendor;
 use crate::hash::ExpiringHash;
 use crate::intset::Intset;
-use crate::list::{List, ListChunk};
+use crate::list::{Content, List};
 use crate::map::{Item, Map};
 use crate::pack::{Element, Pack, write_listpack};
 use crate::tree::Chunk;
@@ -198,16 +198,16 @@ impl ValueWriter<'_> {
     /// Encodes the list chunk that holds index `at`.
     fn part(&mut self, list: &List, at: u64, out: &mut Encoded) -> Option<u64> {
         let part = list.parts_from(at as usize).next()?;
-        match part {
-            ListChunk::Pack(bytes) => {
+        part.read(|content| match content {
+            Content::Pack(pack) => {
                 put_length(node::PACKED, out.tail());
-                self.listpack(bytes, out.tail());
+                self.listpack(pack.bytes(), out.tail());
             }
-            ListChunk::Plain(text) => {
+            Content::Plain(text) => {
                 put_length(node::PLAIN, out.tail());
                 self.shared(text, Some(text), out);
             }
-        }
+        });
         let next = at + part.len() as u64;
         (next < list.len() as u64).then_some(next)
     }

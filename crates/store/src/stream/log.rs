@@ -1,6 +1,7 @@
 //! A stream's entries and its metadata about deleted ones.
 
 use super::{Entry, Id, Node};
+use crate::defrag::DefragCounts;
 use crate::pack::Element;
 use crate::thresholds::Thresholds;
 use crate::tree::{Change, Chunk, Tree};
@@ -220,6 +221,11 @@ impl Log {
         node.seal();
         self.nodes.push_back(node);
         self.node_count += 1;
+    }
+
+    /// Moves one node for defragmentation. Returns the rank at which to continue.
+    pub(crate) fn defrag(&mut self, rank: u64, counts: &mut DefragCounts) -> Option<u64> {
+        self.nodes.defrag(rank, counts)
     }
 
     /// Removes an entry; whether it was there.

@@ -54,6 +54,12 @@ impl<'a> Entry<'a> {
         self.fields.map_or_else(|| self.body.count() / 2, Iterator::count)
     }
 
+    /// Its values if it has the master fields, and otherwise its fields and values in turn.
+    #[inline]
+    pub fn body(&self) -> impl Iterator<Item = Element<'a>> + use<'a> {
+        self.body
+    }
+
     /// Each field with its value.
     #[inline]
     pub fn pairs(&self) -> impl Iterator<Item = [Element<'a>; 2]> + use<'a> {
@@ -72,6 +78,12 @@ impl Node {
         let head = [1, 0, fields.len() as i64, 0].map(Element::Int);
         let weight = LISTPACK_OVERHEAD + fields.chain(head).map(Element::size).sum::<usize>();
         Node { start: bytes.len(), bytes, base, newest: base, len: 0, added: 0, weight }
+    }
+
+    /// Reserves room for entries of this many bytes.
+    pub fn with_room(mut self, bytes: usize) -> Self {
+        self.bytes.reserve_exact(bytes);
+        self
     }
 
     /// Whether an entry of `bytes` bytes must start a new node.
@@ -101,10 +113,10 @@ impl Node {
         }
         head.into_iter().for_each(|number| varint::put(number, &mut self.bytes));
         body.clone().for_each(|element| varint::put_element(element, &mut self.bytes));
-        let own = (!usual).then_some(body.len() as u64 / 2);
-        let around = [0, ms, seq, body.len() as u64 + 3 + u64::from(!usual)].into_iter().chain(own);
-        let around = around.map(|number| Element::Int(number as i64));
-        self.weight += around.chain(body).map(Element::size).sum::<usize>();
+        let (size, count) = (|n: u64| Element::Int(n as i64).size(), body.len() as u64);
+        self.weight += size(0) + size(ms) + size(seq) + size(count + 3 + u64::from(!usual));
+        self.weight += body.map(Element::size).sum::<usize>();
+        self.weight += if usual { 0 } else { size(count / 2) };
         (self.len, self.added, self.newest) = (self.len + 1, self.added + 1, id);
     }
 

@@ -1,7 +1,8 @@
 //! A persistent ordered map whose values may contain nested maps.
 
+use crate::defrag::DefragCounts;
 use crate::table::prefetch;
-use crate::tree::{Change, Chunk, Tree};
+use crate::tree::{Change, Chunk, Tree, Walk};
 use std::borrow::Borrow;
 use std::ops::Range;
 
@@ -28,9 +29,13 @@ pub trait HeapSize: Clone {
 
 impl HeapSize for u128 {}
 
-/// A copy-on-write ordered map with memory accounting.
+/// A copy-on-write ordered map with memory accounting. Many groups and consumers never have a
+/// pending entry, so a map takes one word until its first insertion.
 #[derive(Clone)]
-pub struct OrderedMap<K: Clone, V: Clone> {
+pub struct OrderedMap<K: Clone, V: Clone>(Option<Box<Content<K, V>>>);
+
+#[derive(Clone)]
+struct Content<K: Clone, V: Clone> {
     tree: Tree<Pairs<K, V>>,
     /// Bytes that keys and values hold, and that they have copied.
     held: usize,
@@ -42,19 +47,23 @@ struct Pairs<K, V>(Vec<(K, V)>);
 
 impl<K: Clone, V: Clone> Default for OrderedMap<K, V> {
     fn default() -> Self {
-        OrderedMap { tree: Tree::default(), held: 0, copied: 0 }
+        OrderedMap(None)
     }
 }
 
 impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
+    fn tree(&self) -> Option<&Tree<Pairs<K, V>>> {
+        self.0.as_ref().map(|content| &content.tree)
+    }
+
     /// How many keys it has.
     pub fn len(&self) -> usize {
-        self.tree.len()
+        self.tree().map_or(0, Tree::len)
     }
 
     /// Whether it has none.
     pub fn is_empty(&self) -> bool {
-        self.tree.is_empty()
+        self.len() == 0
     }
 
     /// The value of a key.
@@ -62,30 +71,32 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let pairs = self.tree.find(|mark| mark.borrow() <= key)?;
+        let pairs = self.tree()?.find(|mark| mark.borrow() <= key)?;
         Some(&pairs.0[pairs.search(key).ok()?].1)
     }
 
     /// Prefetches the chunk of a key. A binary search would wait for its cache lines one by one.
     pub fn prefetch(&self, key: &K) {
-        let Some(pairs) = self.tree.find(|mark| mark <= key) else { return };
+        let Some(pairs) = self.tree().and_then(|tree| tree.find(|mark| mark <= key)) else {
+            return;
+        };
         pairs.0.iter().step_by(64usize.div_ceil(size_of::<(K, V)>())).for_each(|it| prefetch(it));
     }
 
     /// The least key.
     pub fn first(&self) -> Option<&K> {
-        self.tree.first()?.0.first().map(|(key, _)| key)
+        self.tree()?.first()?.0.first().map(|(key, _)| key)
     }
 
     /// The number of keys that are less than `key`.
     pub fn rank(&self, key: &K) -> usize {
-        let Some((ahead, pairs)) = self.tree.descend(|mark| mark <= key) else { return 0 };
-        ahead + pairs.0.partition_point(|(other, _)| other < key)
+        let found = self.tree().and_then(|tree| tree.descend(|mark| mark <= key));
+        found.map_or(0, |(ahead, pairs)| ahead + pairs.0.partition_point(|(other, _)| other < key))
     }
 
     /// The greatest key.
     pub fn last(&self) -> Option<&K> {
-        self.tree.last()?.0.last().map(|(key, _)| key)
+        self.tree()?.last()?.0.last().map(|(key, _)| key)
     }
 
     /// All pairs in order.
@@ -95,13 +106,14 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
 
     /// Iterates in order, skipping the first `count` pairs.
     pub fn skipping(&self, count: usize) -> impl Iterator<Item = &(K, V)> {
-        let (chunks, within) = self.tree.walk(count);
+        let (chunks, within) = self.tree().map_or_else(Default::default, |tree| tree.walk(count));
         chunks.flat_map(|pairs| &pairs.0).skip(within)
     }
 
     /// Iterates in order from `key`.
     pub fn from(&self, key: K) -> impl Iterator<Item = &(K, V)> {
-        let chunks = self.tree.walk_where(|mark| *mark <= key);
+        let chunks =
+            self.tree().map_or_else(Walk::default, |it| it.walk_where(|mark| *mark <= key));
         chunks.flat_map(|pairs| &pairs.0).skip_while(move |(other, _)| *other < key)
     }
 
@@ -114,28 +126,31 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
     where
         K: Borrow<Q>,
     {
+        let Content { tree, held, copied } = &mut **self.0.as_mut()?;
         let edit = |pairs: &mut Pairs<K, V>| {
             let Ok(at) = pairs.search(key) else { return (None, Change::Kept) };
             let (key, value) = &mut pairs.0[at];
-            self.held -= value.footprint();
+            *held -= value.footprint();
             let result = change(key, value);
-            self.held += value.footprint();
-            self.copied += value.take_copied();
+            *held += value.footprint();
+            *copied += value.take_copied();
             (Some(result), Change::Kept)
         };
-        self.tree.edit_where(|mark| mark.borrow() <= key, edit)?
+        tree.edit_where(|mark| mark.borrow() <= key, edit)?
     }
 
     /// Inserts a pair and returns the old value.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        self.held += key.footprint() + value.footprint();
-        if self.tree.is_empty() {
-            self.tree.push_back(Pairs(vec![(key, value)]));
+        let new = || Box::new(Content { tree: Tree::default(), held: 0, copied: 0 });
+        let Content { tree, held, .. } = &mut **self.0.get_or_insert_with(new);
+        *held += key.footprint() + value.footprint();
+        if tree.is_empty() {
+            tree.push_back(Pairs(vec![(key, value)]));
             return None;
         }
         let insert = |pairs: &mut Pairs<K, V>| pairs.insert(key.clone(), value);
-        let old = self.tree.edit_where(|mark| *mark <= key, insert)??;
-        self.held -= key.footprint() + old.footprint();
+        let old = tree.edit_where(|mark| *mark <= key, insert)??;
+        *held -= key.footprint() + old.footprint();
         Some(old)
     }
 
@@ -144,27 +159,33 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
     where
         K: Borrow<Q>,
     {
+        let Content { tree, held, .. } = &mut **self.0.as_mut()?;
         let remove = |pairs: &mut Pairs<K, V>| {
             (pairs.search(key).ok().map(|at| pairs.0.remove(at)), Change::Kept)
         };
-        let (key, value) = self.tree.edit_where(|mark| mark.borrow() <= key, remove)??;
-        self.held -= key.footprint() + value.footprint();
+        let (key, value) = tree.edit_where(|mark| mark.borrow() <= key, remove)??;
+        *held -= key.footprint() + value.footprint();
         Some(value)
     }
 
     pub(crate) fn footprint(&self) -> usize {
-        self.tree.footprint() + self.held
+        self.0.as_ref().map_or(0, |it| size_of::<Content<K, V>>() + it.tree.footprint() + it.held)
     }
 
     pub(crate) fn take_copied(&mut self) -> usize {
-        self.tree.take_copied() + std::mem::take(&mut self.copied)
+        self.0.as_mut().map_or(0, |it| it.tree.take_copied() + std::mem::take(&mut it.copied))
+    }
+
+    /// Moves one chunk for defragmentation. Returns the rank at which to continue.
+    pub(crate) fn defrag(&mut self, rank: u64, counts: &mut DefragCounts) -> Option<u64> {
+        self.0.as_mut()?.tree.defrag(rank, counts)
     }
 
     pub(crate) fn free(self, pause: &mut dyn FnMut()) -> usize {
         // These clones outlive the tree, so they hold the last reference to unshared memory.
-        let holders: Vec<_> =
-            if self.held > 0 { self.iter().cloned().collect() } else { Vec::new() };
-        let own = self.tree.free(pause);
+        let has_heap = self.0.as_ref().is_some_and(|content| content.held > 0);
+        let holders: Vec<_> = if has_heap { self.iter().cloned().collect() } else { Vec::new() };
+        let own = self.0.map_or(0, |content| size_of_val(&*content) + content.tree.free(pause));
         holders
             .into_iter()
             .fold(own, |freed, (key, value)| freed + value.free(pause) + key.free(pause))
@@ -185,16 +206,19 @@ impl<K: Ord, V> Pairs<K, V> {
             Err(at) => at,
         };
         if self.0.len() < PAIRS {
+            if self.0.len() == self.0.capacity() {
+                self.0.reserve_exact(self.0.len().clamp(1, PAIRS / 4).min(PAIRS - self.0.len()));
+            }
             self.0.insert(at, (key, value));
             return (None, Change::Kept);
         }
         // IDs mostly come in order, and then leave full chunks behind.
         let left = if at == PAIRS { PAIRS } else { PAIRS / 2 };
         let mut right = self.0.split_off(left);
-        match at.checked_sub(left) {
-            Some(at) => right.insert(at, (key, value)),
-            None => self.0.insert(at, (key, value)),
-        }
+        let (half, at) = at.checked_sub(left).map_or((&mut self.0, at), |at| (&mut right, at));
+        half.reserve_exact(1);
+        half.insert(at, (key, value));
+        self.0.shrink_to_fit();
         (None, Change::Split(Pairs(right)))
     }
 }

@@ -13,6 +13,7 @@
 //! Invariant of this module: an [`Entry`] points to a live allocation made by [`Entry::new`], laid
 //! out as its own header says. The table that holds it owns it and frees it once.
 
+use crate::defrag::{DefragCounts, MAX_SMALL};
 use crate::lazy_free::LazyFreeQueue;
 use crate::value::{BigString, Kind, Large, NewEntryValue, PACKED_MAX, Packing, View};
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error, realloc};
@@ -377,6 +378,37 @@ impl Entry {
         new
     }
 
+    /// Moves the entry, the box of its value and a short string in that to new allocations.
+    ///
+    /// # Safety
+    /// No reference to any of them may be alive, and the old address must not be used again.
+    pub(super) unsafe fn relocate(self, counts: &mut DefragCounts) -> Entry {
+        // SAFETY: with this encoding the value is the pointer of a leaked box of that type.
+        unsafe {
+            match (self.encoding(), self.is_string()) {
+                (BIG, true) => move_box::<BigString>(self.value_at().cast()),
+                (BIG, false) => move_box::<Large>(self.value_at().cast()),
+                _ => {}
+            }
+            if let Some(BigString::Shared(bytes)) = self.big_mut() {
+                counts.relocate(bytes);
+            }
+        }
+        let layout = self.layout();
+        if !counts.count(layout.size() <= MAX_SMALL) {
+            counts.key_misses += 1;
+            return self;
+        }
+        counts.key_hits += 1;
+        let new = Entry::allocate(layout);
+        // SAFETY: both have this layout. `new` becomes the owner of a boxed value.
+        unsafe {
+            ptr::copy_nonoverlapping(self.0.as_ptr(), new.0.as_ptr(), layout.size());
+            dealloc(self.0.as_ptr(), layout);
+        }
+        new
+    }
+
     fn value_bits(self) -> i64 {
         // SAFETY: called for values of eight bytes.
         unsafe { self.value_at().cast::<i64>().read_unaligned() }
@@ -488,6 +520,16 @@ impl Entry {
 /// Sizes are rounded so that a value may change its length a little without moving.
 fn layout(size: usize) -> Layout {
     Layout::from_size_align(size.next_multiple_of(8), 8).expect("an entry is far below isize::MAX")
+}
+
+/// # Safety
+/// `at` holds the pointer of a leaked box, to which nothing else refers.
+unsafe fn move_box<T>(at: *mut *mut T) {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let old = Box::from_raw(at.read_unaligned());
+        at.write_unaligned(Box::into_raw(Box::new(*old)));
+    }
 }
 
 /// # Safety

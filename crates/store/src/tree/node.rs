@@ -1,6 +1,7 @@
 //! B+ tree nodes and the recursive edit, split and merge operations.
 
 use super::{Change, Chunk, FAN};
+use crate::defrag::DefragCounts;
 use std::ops::Range;
 use triomphe::{Arc, UniqueArc};
 
@@ -181,6 +182,28 @@ pub(super) fn edit<C: Chunk, R>(
     let right = overflow(children, index, ledger);
     finish(child, &right, ledger);
     (result, [right, None])
+}
+
+/// Moves the nodes that begin at `rank`, unless they are shared. Returns the number of elements
+/// from `rank` to the end of its chunk, or of the shared node.
+pub(super) fn defrag<C: Chunk>(
+    child: &mut Child<C>,
+    mut rank: usize,
+    counts: &mut DefragCounts,
+    ledger: &mut MemoryDelta,
+) -> usize {
+    if rank == 0 && counts.count(child.node.is_unique()) {
+        ledger.bytes -= child.node.own_bytes();
+        child.node = Arc::new(Node::clone(&child.node));
+        settle(&child.node, ledger);
+    }
+    match Arc::get_mut(&mut child.node) {
+        Some(Node::Inner(children)) => {
+            let index = child_of_rank(children, &mut rank);
+            defrag(&mut children[index], rank, counts, ledger)
+        }
+        _ => child.count - rank,
+    }
 }
 
 fn new_leaves<C: Chunk>(change: Change<C>, ledger: &mut MemoryDelta) -> Extra<C> {

@@ -28,6 +28,13 @@ impl<C: Chunk> Clone for Walk<'_, C> {
     }
 }
 
+/// A walk over no chunks.
+impl<C: Chunk> Default for Walk<'_, C> {
+    fn default() -> Self {
+        Walk::new(None, 0).0
+    }
+}
+
 impl<'t, C: Chunk> Walk<'t, C> {
     /// Returns a cursor at the chunk that holds `rank` (or at the end) and the index within it.
     pub(super) fn new(root: Option<&'t Child<C>>, rank: usize) -> (Self, usize) {

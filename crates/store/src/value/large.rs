@@ -1,6 +1,7 @@
 //! Collection encodings: packed inline, or large on the heap.
 
 use super::{Extension, Kind, Tracking};
+use crate::defrag::{Cursor, DefragCounts};
 use crate::hash::ExpiringHash;
 use crate::list::List;
 use crate::map::Map;
@@ -113,6 +114,21 @@ impl Large {
             Large::ExpiringHash(hash) => hash.free(pause),
             Large::Zset(zset) => zset.free(pause),
             Large::Stream(stream) => stream.free(pause),
+        }
+    }
+
+    /// Moves one node for defragmentation. Returns where to continue.
+    pub(crate) fn defrag(&mut self, from: Cursor, counts: &mut DefragCounts) -> Option<Cursor> {
+        if from == Cursor::default() {
+            // The clone has boxes of its own, and shares the nodes only until the original is gone.
+            *self = self.clone();
+        }
+        match self {
+            Large::List(list) => from.after(list.defrag(from.at, counts), 1),
+            Large::Set(map) | Large::Hash(map) => from.after(map.defrag(from.at, counts), 1),
+            Large::ExpiringHash(hash) => hash.defrag(from, counts),
+            Large::Zset(zset) => zset.defrag(from, counts),
+            Large::Stream(stream) => from.after(stream.log.defrag(from.at, counts), 1),
         }
     }
 

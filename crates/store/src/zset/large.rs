@@ -2,6 +2,7 @@
 
 use super::Bound;
 use super::chunk::Scores;
+use crate::defrag::{Cursor, DefragCounts};
 use crate::map::{BATCH, Item, Map};
 use crate::table::{Hash, Hasher};
 use crate::tree::{Change, Chunk, Tree};
@@ -64,6 +65,15 @@ impl Zset {
     /// Bytes that were copied since the last call because a clone shared them.
     pub fn take_copied(&mut self) -> usize {
         self.members.take_copied() + self.scores.take_copied()
+    }
+
+    /// Moves one node for defragmentation. Returns where to continue.
+    pub(crate) fn defrag(&mut self, from: Cursor, counts: &mut DefragCounts) -> Option<Cursor> {
+        let next = match from.part {
+            0 => self.members.defrag(from.at, counts),
+            _ => self.scores.defrag(from.at, counts),
+        };
+        from.after(next, 2)
     }
 
     /// The score of a member.

@@ -2,8 +2,9 @@
 
 use proptest::prelude::*;
 use proptest::sample::select;
+use std::ops::Range;
 use std::sync::Arc;
-use store::list::{ChunkLimit, Item, List, ListChunk, ListRef, NewElement, Side};
+use store::list::{ChunkLimit, Content, Item, List, ListChunk, ListRef, NewElement, Side};
 use store::pack::{self, Pack};
 
 fn text() -> impl Strategy<Value = Vec<u8>> {
@@ -54,8 +55,13 @@ struct Pair {
     frozen: Vec<(List, Vec<Vec<u8>>)>,
 }
 
-fn remove_matches(list: &mut List, text: &[u8], most: usize, side: Side) -> usize {
-    list.find(text, side).map_or(0, |rank| list.remove_matches(text, most, side, rank))
+fn remove_matches(
+    (list, limit): (&mut List, ChunkLimit),
+    text: &[u8],
+    most: usize,
+    side: Side,
+) -> usize {
+    list.find(text, side).map_or(0, |rank| list.remove_matches((text, most), (side, rank), limit))
 }
 
 impl Pair {
@@ -71,7 +77,7 @@ impl Pair {
             at.reverse();
         }
         at.truncate(most);
-        assert_eq!(remove_matches(&mut self.list, text, most, side), at.len());
+        assert_eq!(remove_matches((&mut self.list, self.limit), text, most, side), at.len());
         at.sort_unstable();
         at.iter().rev().for_each(|at| drop(self.model.remove(*at)));
     }
@@ -116,35 +122,32 @@ impl Pair {
     }
 }
 
-fn texts<'a>(items: impl Iterator<Item = Item<'a>>) -> Vec<Vec<u8>> {
-    items.map(|item| item.element().to_vec()).collect()
+fn texts(list: ListRef<'_>, ranks: Range<usize>, from: Side) -> Vec<Vec<u8>> {
+    let mut texts = Vec::new();
+    list.each(ranks, from, |item| texts.push(item.element().to_vec()));
+    texts
 }
 
 fn agree(list: &List, model: &[Vec<u8>]) {
-    assert_eq!((list.len(), list.is_empty()), (model.len(), model.is_empty()));
-    assert!(texts(list.items(0)) == model);
-    let mut count = 0;
-    for part in list.parts() {
-        match part {
-            ListChunk::Plain(_) => count += 1,
-            ListChunk::Pack(bytes) => {
-                let pack = Pack::new(bytes);
-                assert_eq!(pack::check(pack.entries()), Some(pack.len()));
-                assert!(!pack.is_empty() && bytes.len() <= 17_000, "{} bytes", bytes.len());
-                count += pack.len();
-            }
+    let len = model.len();
+    assert_eq!((list.len(), list.is_empty()), (len, model.is_empty()));
+    let count = |content: Content<'_>| match content {
+        Content::Plain(_) => 1,
+        Content::Pack(pack) => {
+            assert_eq!(pack::check(pack.entries()), Some(pack.len()));
+            assert!(!pack.is_empty() && pack.bytes().len() <= 17_000, "{} elements", pack.len());
+            pack.len()
         }
+    };
+    assert_eq!(list.parts().map(|part| part.read(count)).sum::<usize>(), len);
+    let (list, text) = (ListRef::Large(list), |item: Item<'_>| item.element().to_vec());
+    assert_eq!(list.with_end(Side::Left, text).as_ref(), model.first());
+    assert_eq!(list.with_end(Side::Right, text).as_ref(), model.last());
+    for ranks in [0..len, len / 3..len, len / 3..len / 2, len.saturating_sub(1)..len, len..len] {
+        assert_eq!(list.with(ranks.start, text).as_ref(), model.get(ranks.start));
+        assert!(texts(list, ranks.clone(), Side::Left) == model[ranks.clone()]);
+        assert!(texts(list, ranks.clone(), Side::Right).iter().eq(model[ranks].iter().rev()));
     }
-    assert_eq!(count, model.len());
-    let Some(last) = model.len().checked_sub(1) else { return };
-    let list = ListRef::Large(list);
-    for rank in [0, last / 3, last / 2, last] {
-        assert!(list.get(rank).is_some_and(|item| item.element() == *model[rank]));
-        assert!(texts(list.items(rank)) == model[rank..]);
-        let back: Vec<_> = model[..=rank].iter().rev().cloned().collect();
-        assert!(texts(list.items_back(rank)) == back);
-    }
-    assert!(list.get(last + 1).is_none());
 }
 
 proptest! {
@@ -154,10 +157,11 @@ proptest! {
     fn a_list_matches_a_vector_of_strings(
         setting in select(vec![-2i64, -1, 0, 1, 2, 3, 100]),
         plain in select(vec![0, 0, 2, 1000]),
+        depth in 0..3u32,
         ops in prop::collection::vec(op(), 1..60),
     ) {
         let (list, model, frozen) = (List::default(), vec![], vec![]);
-        let limit = ChunkLimit::new(setting).with_plain(plain);
+        let limit = ChunkLimit::new(setting).with_plain(plain).with_depth(depth);
         let mut pair = Pair { list, model, limit, frozen };
         for op in ops {
             pair.apply(op);
@@ -169,7 +173,7 @@ proptest! {
         agree(&again, &pair.model);
         if let Some(bytes) = pair.list.packs_again(pair.limit) {
             let packed = ListRef::Packed(Pack::new(bytes));
-            prop_assert!(texts(packed.items(0)) == pair.model);
+            prop_assert!(texts(packed, 0..packed.len(), Side::Left) == pair.model);
             agree(&List::of(Pack::new(bytes)), &pair.model);
         }
     }
@@ -192,7 +196,7 @@ fn a_long_list_fills_and_frees_its_chunks() {
     assert_eq!((clone.len(), list.len()), (100_000, 99_999));
     (1..100_000).for_each(|_| list.pop(Side::Right));
     assert_eq!((list.len(), list.footprint()), (0, 0));
-    assert_eq!(remove_matches(&mut list, b"x", 1, Side::Left), 0);
+    assert_eq!(remove_matches((&mut list, ChunkLimit::default()), b"x", 1, Side::Left), 0);
 }
 
 #[test]
@@ -200,11 +204,11 @@ fn chunks_keep_to_the_limit_wherever_elements_come_and_grow() {
     let limit = ChunkLimit::default();
     let mut list = List::default();
     let largest = |list: &List| {
-        let bytes = |part: &ListChunk| match part {
-            ListChunk::Pack(bytes) => bytes.len(),
-            ListChunk::Plain(text) => text.len(),
+        let bytes = |content: Content<'_>| match content {
+            Content::Pack(pack) => pack.bytes().len(),
+            Content::Plain(text) => text.len(),
         };
-        list.parts().map(bytes).max().unwrap_or(0)
+        list.parts().map(|part| part.read(bytes)).max().unwrap_or(0)
     };
     for n in 0..5000usize {
         list.insert(n / 2, NewElement::new(format!("element:{n}").as_bytes()), limit);
@@ -232,7 +236,36 @@ fn equal_elements_are_removed_in_one_pass() {
         let text: &[u8] = if n.is_multiple_of(2) { b"same" } else { b"other" };
         list.push(Side::Right, NewElement::new(text), ChunkLimit::default());
     }
-    assert_eq!(remove_matches(&mut list, b"same", 1000, Side::Right), 1000);
-    assert_eq!(remove_matches(&mut list, b"same", usize::MAX, Side::Left), 99_000);
-    assert!(list.items(0).all(|item| item.element() == b"other"[..]));
+    assert_eq!(
+        remove_matches((&mut list, ChunkLimit::default()), b"same", 1000, Side::Right),
+        1000
+    );
+    assert_eq!(
+        remove_matches((&mut list, ChunkLimit::default()), b"same", usize::MAX, Side::Left),
+        99_000
+    );
+    assert!(texts(ListRef::Large(&list), 0..list.len(), Side::Left) == vec![b"other"; 100_000]);
+}
+
+#[test]
+fn only_the_interior_is_compressed_and_it_stays_so_when_edited() {
+    let limit = ChunkLimit::default().with_depth(2);
+    let assert_compressed = |list: &List| {
+        let is_raw = |part| !matches!(part, &ListChunk::Compressed(_));
+        let raw: Vec<_> = list.parts().enumerate().filter(|(_, part)| is_raw(part)).collect();
+        let last = list.parts().count() - 1;
+        assert_eq!(raw.iter().map(|(index, _)| *index).collect::<Vec<_>>(), [0, 1, last - 1, last]);
+    };
+    let (mut list, long) = (List::default(), [b'x'; 9000]);
+    for (n, side) in (0..20_000).zip([Side::Left, Side::Right, Side::Right].into_iter().cycle()) {
+        list.push(side, NewElement::new(format!("a job with the number {n}").as_bytes()), limit);
+    }
+    assert_compressed(&list);
+    assert!(list.footprint() < 20_000 * 8, "{} bytes", list.footprint());
+    list.insert(9000, NewElement::new(&long), limit);
+    list.insert(12_000, NewElement::new(&long[..4000]), limit);
+    list.set(7000, NewElement::new(b"changed"), limit);
+    assert_compressed(&list);
+    assert_eq!(remove_matches((&mut list, limit), b"changed", 1, Side::Right), 1);
+    assert_compressed(&list);
 }

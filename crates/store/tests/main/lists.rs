@@ -8,7 +8,7 @@ use proptest::sample::select;
 use std::collections::BTreeMap;
 use store::command::Expired;
 use store::keyspace::DbSlot;
-use store::list::ListRef;
+use store::list::{ListRef, Side};
 
 type Lists = BTreeMap<String, Vec<String>>;
 const NIL: &str = "$-1\r\n";
@@ -210,7 +210,11 @@ fn contents(store: &Store) -> Lists {
                 let elements = match ListRef::of(entry.view()) {
                     Some(list) => {
                         assert!(!list.is_empty(), "an empty list stays");
-                        list.items(0).map(|item| text(&item.element().to_vec())).collect()
+                        let mut all = Vec::new();
+                        list.each(0..list.len(), Side::Left, |it| {
+                            all.push(text(&it.element().to_vec()))
+                        });
+                        all
                     }
                     None => vec![text(&entry.view().to_vec())],
                 };
@@ -235,7 +239,7 @@ proptest! {
     ) {
         let mut store = Store::new(false);
         store.thresholds.list_size = size;
-        store.thresholds.list_plain = plain;
+        store.thresholds.list_nodes.plain_bytes = plain;
         let mut model = Model::default();
         for line in script {
             let reply = store.say(&line);

@@ -3,6 +3,7 @@
 
 mod bitmap;
 mod commands;
+mod defrag;
 mod events;
 mod evict;
 mod expire;

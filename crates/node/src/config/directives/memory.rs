@@ -9,13 +9,49 @@ const LAZY: &str = "large values are always freed in the background";
 
 /// Memory and encodings.
 pub(super) const ROWS: &[Directive] = &[
-    ignored("active-defrag-cycle-max", Kind::Int(1, 99), "25", Access::Mutable),
-    ignored("active-defrag-cycle-min", Kind::Int(1, 99), "1", Access::Mutable),
-    ignored("active-defrag-ignore-bytes", Kind::Memory(1, MEMORY), "104857600", Access::Mutable),
-    ignored("active-defrag-max-scan-fields", Kind::Int(1, i64::MAX), "1000", Access::Mutable),
-    ignored("active-defrag-threshold-lower", Kind::Int(0, 1000), "10", Access::Mutable),
-    ignored("active-defrag-threshold-upper", Kind::Int(0, 1000), "100", Access::Mutable),
-    ignored("activedefrag", Kind::Bool, "no", Access::Mutable),
+    supported(
+        "active-defrag-cycle-max",
+        Kind::Int(1, 99),
+        "25",
+        Access::Mutable,
+        slot!(memory.defrag.cycle_max),
+    ),
+    supported(
+        "active-defrag-cycle-min",
+        Kind::Int(1, 99),
+        "1",
+        Access::Mutable,
+        slot!(memory.defrag.cycle_min),
+    ),
+    supported(
+        "active-defrag-ignore-bytes",
+        Kind::Memory(1, MEMORY),
+        "104857600",
+        Access::Mutable,
+        slot!(memory.defrag.ignore_bytes),
+    ),
+    not_applicable(
+        "active-defrag-max-scan-fields",
+        Kind::Int(1, i64::MAX),
+        "1000",
+        Access::Mutable,
+        "every collection is defragmented incrementally",
+    ),
+    supported(
+        "active-defrag-threshold-lower",
+        Kind::Int(0, 1000),
+        "10",
+        Access::Mutable,
+        slot!(memory.defrag.threshold_lower),
+    ),
+    supported(
+        "active-defrag-threshold-upper",
+        Kind::Int(0, 1000),
+        "100",
+        Access::Mutable,
+        slot!(memory.defrag.threshold_upper),
+    ),
+    supported("activedefrag", Kind::Bool, "no", Access::Mutable, slot!(memory.defrag.on)),
     supported(
         "hash-max-listpack-entries",
         Kind::Int(0, i64::MAX),
@@ -53,7 +89,13 @@ pub(super) const ROWS: &[Directive] = &[
     not_applicable("lazyfree-lazy-user-flush", Kind::Bool, "no", Access::Mutable, LAZY),
     supported("lfu-decay-time", Kind::Int(0, INT), "1", Access::Mutable, slot!(memory.lfu_decay)),
     supported("lfu-log-factor", Kind::Int(0, INT), "10", Access::Mutable, slot!(memory.lfu_factor)),
-    ignored("list-compress-depth", Kind::Int(0, INT), "0", Access::Mutable),
+    supported(
+        "list-compress-depth",
+        Kind::Int(0, INT),
+        "0",
+        Access::Mutable,
+        slot!(memory.thresholds.list_nodes.compress_depth),
+    ),
     supported(
         "list-max-listpack-size",
         Kind::Int(i32::MIN as i64, INT),

@@ -8,9 +8,18 @@ use super::super::validators;
 /// The process.
 pub(super) const ROWS: &[Directive] = &[
     ignored("always-show-logo", Kind::Bool, "no", Access::Fixed),
-    ignored("aof_rewrite_cpulist", Kind::Text, "", Access::Fixed).or("aof-rewrite-cpulist"),
-    ignored("bgsave_cpulist", Kind::Text, "", Access::Fixed).or("bgsave-cpulist"),
-    ignored("bio_cpulist", Kind::Text, "", Access::Fixed).or("bio-cpulist"),
+    supported(
+        "aof_rewrite_cpulist",
+        Kind::Text,
+        "",
+        Access::Fixed,
+        slot!(process.system.cpus.aof_rewrite),
+    )
+    .or("aof-rewrite-cpulist"),
+    supported("bgsave_cpulist", Kind::Text, "", Access::Fixed, slot!(process.system.cpus.bgsave))
+        .or("bgsave-cpulist"),
+    supported("bio_cpulist", Kind::Text, "", Access::Fixed, slot!(process.system.cpus.bio))
+        .or("bio-cpulist"),
     supported("crash-log-enabled", Kind::Bool, "yes", Access::Mutable, slot!(process.crash_log)),
     ignored("crash-memcheck-enabled", Kind::Bool, "yes", Access::Mutable),
     supported("daemonize", Kind::Bool, "no", Access::Fixed, slot!(process.daemonize)),
@@ -62,7 +71,8 @@ pub(super) const ROWS: &[Directive] = &[
         Access::Mutable,
         slot!(process.system.title),
     ),
-    ignored("server_cpulist", Kind::Text, "", Access::Fixed).or("server-cpulist"),
+    supported("server_cpulist", Kind::Text, "", Access::Fixed, slot!(process.system.cpus.server))
+        .or("server-cpulist"),
     supported("set-proc-title", Kind::Bool, "yes", Access::Fixed, slot!(process.system.set_title)),
     supported(
         "shutdown-on-sigint",

@@ -106,8 +106,8 @@ impl<'e, 't, 'k> ListEditor<'e, 't, 'k> {
         let removed = if let Some(found) = large {
             // A no-op must not trigger WATCH.
             let Some(rank) = found else { return 0 };
-            let mut removed = 0;
-            self.large(|list| removed = list.remove_matches(text, most, side, rank));
+            let (mut removed, limit) = (0, self.limit);
+            self.large(|list| removed = list.remove_matches((text, most), (side, rank), limit));
             removed
         } else {
             let mut pack = PackMut::new(self.edit);

@@ -103,17 +103,15 @@ fn move_element(cx: &mut Context<'_>, from: End<'_>, to: End<'_>) -> Moved {
     let mut edit = cx.data.edit(from.hash, from.key);
     let mut shared = None;
     let list = edit.entry().and_then(|entry| ListRef::of(entry.view()));
-    let rank = |len: usize| if from.side == Side::Left { Some(0) } else { len.checked_sub(1) };
-    let item = list.and_then(|list| list.get(rank(list.len())?));
-    let moved = item.is_some();
-    if let Some(item) = item {
+    let take = |item: Item<'_>| {
         reply_item(&mut cx.reply, cx.splices, item);
         scratch.clear();
         match item {
             Item::Packed(element) => element.write_to(&mut scratch),
             Item::Plain(text) => shared = Some(Arc::clone(text)),
         }
-    }
+    };
+    let moved = list.and_then(|list| list.with_end(from.side, take)).is_some();
     if moved {
         let bytes = shared.as_deref().unwrap_or(&scratch);
         let bodies = shared.as_slice();

@@ -4,7 +4,7 @@ use super::super::args::{is, text};
 use super::super::{Block, timeout};
 use super::editor::ListEditor;
 use super::{Context, Request, limit, popped, reply_item, side};
-use crate::list::{ListRef, Side};
+use crate::list::{Item, ListRef, Side};
 use crate::table::Hash;
 use crate::value::Kind;
 use wire::number;
@@ -59,12 +59,12 @@ fn take(
     if matches!(shape, Shape::Array | Shape::Named) {
         cx.reply.array(taken);
     }
-    let reply = |item| reply_item(&mut cx.reply, cx.splices, item);
+    let reply = |item: Item<'_>| reply_item(&mut cx.reply, cx.splices, item);
     match (taken, side) {
         // Most are popped one by one, and a walk costs as much as the pop.
-        (1, _) => list.end(side).into_iter().for_each(reply),
-        (_, Side::Left) => list.items(0).take(taken).for_each(reply),
-        (_, Side::Right) => list.items_back(len.saturating_sub(1)).take(taken).for_each(reply),
+        (1, _) => list.with_end(side, reply).unwrap_or_default(),
+        (_, Side::Left) => list.each(0..taken, side, reply),
+        (_, Side::Right) => list.each(len - taken..len, side, reply),
     }
     let mut change = ListEditor::new(&mut edit, limit);
     match (taken, side) {

@@ -2,8 +2,9 @@
 
 use super::super::args::{is, text};
 use super::{Context, Request, clip, reply_item};
-use crate::list::{Items, ListRef};
+use crate::list::{Item, ListRef, Side};
 use crate::pack::Needle;
+use smallvec::SmallVec;
 use wire::number;
 use wire::reply::EMPTY_ARRAY;
 
@@ -25,9 +26,9 @@ pub(super) fn lindex(cx: &mut Context<'_>, request: &Request<'_>) {
     let Some(index) = number::parse_i64(request.arg(2)) else {
         return cx.reply.error(text::NOT_INTEGER);
     };
-    match list.rank(index).and_then(|rank| list.get(rank)) {
-        Some(item) => reply_item(&mut cx.reply, cx.splices, item),
-        None => cx.reply.null(),
+    let reply = |item: Item<'_>| reply_item(&mut cx.reply, cx.splices, item);
+    if list.rank(index).and_then(|rank| list.with(rank, reply)).is_none() {
+        cx.reply.null();
     }
 }
 
@@ -42,17 +43,15 @@ pub(super) fn lrange(cx: &mut Context<'_>, request: &Request<'_>) {
         Some(Some(list)) => {
             let range = clip(start, end, list.len());
             cx.reply.array(range.len());
-            for item in list.items(range.start).take(range.len()) {
-                reply_item(&mut cx.reply, cx.splices, item);
-            }
+            list.each(range, Side::Left, |item| reply_item(&mut cx.reply, cx.splices, item));
         }
     }
 }
 
 /// The place of the first element with this text.
-pub(super) fn find(mut items: Items<'_>, text: &[u8]) -> Option<usize> {
+pub(super) fn find(list: ListRef<'_>, text: &[u8]) -> Option<usize> {
     let needle = Needle::new(text);
-    items.position(|item| needle.matches(item.element()))
+    list.find(0..list.len(), Side::Left, |item| needle.matches(item.element()))
 }
 
 /// What LPOS looks for.
@@ -96,25 +95,27 @@ impl Search {
     }
 
     /// The ranks that are found, in the order of the search.
-    fn run(&self, list: ListRef<'_>, needle: &[u8]) -> impl Iterator<Item = usize> {
-        let back = self.rank < 0;
-        let (len, needle) = (list.len(), Needle::new(needle));
-        let items = match len.checked_sub(1) {
-            Some(last) if back => list.items_back(last),
-            _ => list.items(0),
-        };
+    fn run(&self, list: ListRef<'_>, needle: &[u8]) -> SmallVec<[usize; 1]> {
+        let (len, needle, back) = (list.len(), Needle::new(needle), self.rank < 0);
         let limit = |most: u64| match most {
             0 => usize::MAX,
             most => usize::try_from(most).unwrap_or(usize::MAX),
         };
-        let passed = usize::try_from(self.rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
-        items
-            .take(limit(self.most))
-            .enumerate()
-            .filter(move |(_, item)| needle.matches(item.element()))
-            .map(move |(index, _)| if back { len - 1 - index } else { index })
-            .skip(passed)
-            .take(limit(self.count.unwrap_or(1)))
+        let (compared, count) = (limit(self.most).min(len), limit(self.count.unwrap_or(1)));
+        let (ranks, from) =
+            if back { (len - compared..len, Side::Right) } else { (0..compared, Side::Left) };
+        let (mut found, mut steps, mut matches) = (SmallVec::new(), 0, 0);
+        list.find(ranks, from, |item| {
+            if needle.matches(item.element()) {
+                matches += 1;
+                if matches >= self.rank.unsigned_abs() {
+                    found.push(if back { len - 1 - steps } else { steps });
+                }
+            }
+            steps += 1;
+            found.len() == count
+        });
+        found
     }
 }
 
@@ -130,15 +131,14 @@ pub(super) fn lpos(cx: &mut Context<'_>, request: &Request<'_>) {
             Some(None) => return cx.reply.error(text::WRONG_TYPE),
             Some(Some(list)) => list,
         };
-    let mut found = search.run(list, request.arg(2));
+    let ranks = search.run(list, request.arg(2));
     if search.count.is_none() {
-        match found.next() {
-            Some(rank) => cx.reply.integer(rank as i64),
+        match ranks.first() {
+            Some(rank) => cx.reply.integer(*rank as i64),
             None => cx.reply.null(),
         }
         return;
     }
-    let ranks: Vec<usize> = found.collect();
     cx.reply.array(ranks.len());
     ranks.iter().for_each(|rank| cx.reply.integer(*rank as i64));
 }

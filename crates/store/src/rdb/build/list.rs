@@ -16,6 +16,7 @@ const PART: usize = 80 * 1024;
 impl ListBuilder {
     pub(super) fn add(&mut self, text: &[u8], settings: &Settings) {
         let limit = ChunkLimit::new(settings.thresholds.list_size);
+        let limit = limit.with_depth(settings.thresholds.list_nodes.compress_depth);
         self.0.push(Side::Right, NewElement::new(text), limit);
     }
 
@@ -28,6 +29,8 @@ impl ListBuilder {
         match packed.to_pack(u64::MAX, PART) {
             Some(bytes) => {
                 self.0.push_part(ListChunk::Pack(bytes.into()));
+                let depth = settings.thresholds.list_nodes.compress_depth as usize;
+                self.0.compress_behind(Side::Right, depth);
                 Ok(())
             }
             None => packed.each(|element| {

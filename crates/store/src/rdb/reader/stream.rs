@@ -20,6 +20,8 @@ use std::collections::BTreeMap;
 pub(super) struct StreamDecoder {
     code: u8,
     stream: Stream,
+    /// The entries so far, whether or not they were stored.
+    entries: u64,
     record: Record,
     /// The fields of that record so far: how many, and what they held.
     taken: usize,
@@ -88,6 +90,7 @@ impl StreamDecoder {
         StreamDecoder {
             code,
             stream: Stream::default(),
+            entries: 0,
             record: Record::Nodes,
             taken: 0,
             numbers: Vec::new(),
@@ -133,11 +136,11 @@ impl StreamDecoder {
             }
             // Redis has written wrong lengths for trimmed streams. The entries count.
             let is_summary = matches!(self.record, Record::Summary);
-            let is_miscounted = is_summary && self.numbers[0] != self.stream.log.len() as u64;
+            let is_miscounted = is_summary && self.numbers[0] != self.entries;
             fields.miscounted_streams += u64::from(is_miscounted);
             let next = match self.record {
                 Record::Idempotency(record) => self.take_idempotency(record, settings),
-                _ => self.take().and_then(|()| self.following()),
+                _ => self.take(settings).and_then(|()| self.following()),
             };
             match next.map_err(|fault| fault.of_type(self.code))? {
                 Some(record) => (self.record, self.taken) = (record, 0),
@@ -149,7 +152,7 @@ impl StreamDecoder {
     }
 
     /// Applies a complete record.
-    fn take(&mut self) -> Result<(), CollectionError> {
+    fn take(&mut self, settings: &Settings) -> Result<(), CollectionError> {
         let (numbers, log, group) = (&self.numbers, &mut self.stream.log, &mut self.group.1);
         let id = |at: usize| Id { ms: numbers[at], seq: numbers[at + 1] };
         let known = |at: usize| Some(numbers[at]).filter(|number| *number != u64::MAX);
@@ -158,8 +161,9 @@ impl StreamDecoder {
             Record::Nodes => self.left[0] = announced,
             Record::Node => {
                 let base = self.texts[0][..].try_into().map_err(|_| CollectionError::Encoding)?;
-                stream_node::read(Id::from_bytes(base), &self.texts[1], log)
-                    .ok_or(CollectionError::Encoding)?;
+                let node = (Id::from_bytes(base), &self.texts[1][..]);
+                let count = stream_node::read(node, log, !settings.is_validation);
+                self.entries += count.ok_or(CollectionError::Encoding)? as u64;
             }
             Record::Summary if id(1) < log.last_id => {
                 return Err(CollectionError::Summary);
