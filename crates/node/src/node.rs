@@ -584,11 +584,9 @@ impl Machine for Node {
             Event::Drained { conn } => {
                 self.migrations.drained(conn, &self.data.keyspace, now, out);
             }
-            // Sent only on request, and the node never requests it.
-            Event::HalfClosed { .. } => {}
             Event::Message { letter, .. } => self.on_control_message(letter, now, out),
-            // The node runs no external programs.
-            Event::Program { .. } => {}
+            // Both are sent only on request, and the node never requests them.
+            Event::HalfClosed { .. } | Event::Program { .. } => {}
         }
         self.update_gates();
     }
