@@ -41,6 +41,7 @@ impl Node {
         }
         match action {
             AofAction::Foreign | AofAction::Wait => {}
+            AofAction::Load(_) if self.files.aof_mut().is_exit_deferred() => self.exit(out),
             AofAction::Load(parts) if parts.is_empty() => {
                 self.load_file(self.config.dbfilename.clone(), LoadSource::Dump, now, out);
             }

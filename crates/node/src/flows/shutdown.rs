@@ -257,7 +257,10 @@ impl Node {
 
     /// Ends the process.
     pub(crate) fn exit(&mut self, out: &mut Out) {
-        self.files.aof_mut().finish(&self.stream, out);
+        if self.files.aof_mut().defer_exit() {
+            return;
+        }
+        self.files.aof_mut().finish(&self.config.aof, &self.stream, &mut self.file_ids, out);
         out.log(Level::Warning, format_args!("Holdfast is now ready to exit, bye bye..."));
         out.act(Action::Exit { status: 0 });
     }

@@ -60,6 +60,8 @@ pub(crate) struct Aof {
     /// The manifest may have been replaced since this was last taken.
     manifest_touched: bool,
     pressure: Pressure,
+    /// A shutdown waits for the manifest, which names the files to fsync.
+    exit_deferred: bool,
 }
 
 #[derive(Default)]
@@ -436,11 +438,38 @@ impl Aof {
         self.writer.as_ref().filter(|_| self.is_on()).map(AofWriter::synced)
     }
 
+    /// Returns whether a shutdown has to wait until the files are located, and records it if so.
+    pub(crate) fn defer_exit(&mut self) -> bool {
+        self.exit_deferred = matches!(self.stage, Stage::Discovering(_));
+        self.exit_deferred
+    }
+
+    /// Whether a shutdown waits until the files are located.
+    pub(crate) fn is_exit_deferred(&self) -> bool {
+        self.exit_deferred
+    }
+
     /// Writes and fsyncs everything at shutdown.
-    pub(crate) fn finish(&mut self, stream: &ReplicationStream, out: &mut Out) {
+    pub(crate) fn finish(
+        &mut self,
+        config: &config::Aof,
+        stream: &ReplicationStream,
+        ids: &mut FileIds,
+        out: &mut Out,
+    ) {
         if let Some(writer) = &mut self.writer {
             out.log(Level::Notice, format_args!("Calling fsync() on the AOF file."));
             writer.finish(stream, FileOwner::Unawaited, out);
+        } else if self.is_starting() {
+            // If the previous process was killed, its last writes may not be on disk yet.
+            let single = matches!(self.stage, Stage::LoadingSingle);
+            for path in if single { vec![config.filename.clone()] } else { self.parts(config) } {
+                let file = ids.next();
+                // Opening it for appending would create a missing file.
+                let open = FileOp::Open { file, path, mode: OpenMode::Read };
+                FileOwner::Unawaited.submit(open, out);
+                FileOwner::Unawaited.submit(FileOp::Sync { file }, out);
+            }
         }
     }
 
