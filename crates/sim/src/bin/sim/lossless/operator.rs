@@ -16,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const OUTAGE: Span = Span::secs(5);
 /// How long after a failed command the operator sends the next one to that server.
 const RETRY: Span = Span::secs(1);
+/// How long Sentinels get to replace a primary that reports the replica role.
+const SENTINEL_TIME: Span = Span::secs(40);
 /// A primary asks whether it is to found a shard next to another one on the same witnesses.
 const NEW_SHARD: &str = "To start a new shard, send LOSSLESS TAKEOVER";
 const DISABLE: &[&str] = &["CONFIG", "SET", "lossless", "no"];
@@ -33,7 +35,7 @@ pub(super) struct Operator {
     abandoned: BTreeSet<String>,
     /// When each server may be sent another command.
     retry_at: BTreeMap<usize, u64>,
-    /// When plain replication last had one primary, from which all others replicated.
+    /// When the roles last needed no correction.
     roles_agreed_at: u64,
     /// The operator has moved the primary role, and so has to redirect the other replicas.
     pub(super) has_moved_role: bool,
@@ -105,6 +107,8 @@ impl Operator {
         }
         if self.spec.is_plain {
             self.assign_roles(world, servers);
+        } else if !self.abandoned.is_empty() {
+            self.promote_if_all_are_replicas(world, servers);
         }
         Ok(discarded)
     }
@@ -229,6 +233,24 @@ impl Operator {
                 let [host, port] = if server == primary { ["NO", "ONE"] } else { [&*host, &port] };
                 self.send(world, servers, server, &["REPLICAOF", host, port]);
             }
+        }
+    }
+
+    /// Step 3 of "Witnesses lost". As in Redis, Sentinels promote no replica whose link has been
+    /// down for long.
+    fn promote_if_all_are_replicas(&mut self, world: &mut World, servers: &Servers) {
+        let is_in_cluster = servers.processes()[0].view.is_some();
+        let is_orphan = |report: &Report| report.primary().is_some() && report.shard().is_none();
+        if is_in_cluster || !servers.reporting().all(|(_, report)| is_orphan(report)) {
+            self.roles_agreed_at = world.time();
+        }
+        let is_due = world.time() >= self.roles_agreed_at + SENTINEL_TIME.0;
+        if !is_due || servers.reporting().count() < servers.count() {
+            return;
+        }
+        let offset = |report: &Report| report.field("master_repl_offset")?.parse::<u64>().ok();
+        if let Some((server, _)) = servers.reporting().max_by_key(|(_, report)| offset(report)) {
+            self.send(world, servers, server, &["REPLICAOF", "NO", "ONE"]);
         }
     }
 
