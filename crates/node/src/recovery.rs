@@ -189,7 +189,8 @@ impl Recovery {
         self.roster.update(self.disk.record.replicas.clone(), 0, now);
         self.stage = Stage::Recording;
         match self.start {
-            StartupData::Clean | StartupData::Restored if is_lossless => self.make_authoritative(),
+            StartupData::Clean if is_lossless => self.end_attempt(),
+            StartupData::Restored if is_lossless => self.make_authoritative(),
             StartupData::Clean if self.disk.record.monitored && self.mode == Mode::Standalone => {
                 self.candidates = self.disk.record.replica_count;
             }
@@ -280,7 +281,7 @@ impl Recovery {
 
     fn suspend(&mut self) {
         let attempt = self.attempt.take();
-        self.make_authoritative();
+        self.end_attempt();
         (self.stage, self.suspended) = (Stage::Recording, attempt);
     }
 
@@ -302,9 +303,15 @@ impl Recovery {
         }
     }
 
+    /// Ends the recovery of a lossless primary. Its witnesses know nothing of writes that it lost
+    /// before the shard was founded, so a replica that holds those still refuses to resync.
+    pub(crate) fn end_attempt(&mut self) {
+        (self.attempt, self.suspended, self.window, self.unrecorded) = (None, None, None, None);
+    }
+
     /// The operator has determined the data, so no replica holds anything that is missing.
     pub(crate) fn make_authoritative(&mut self) {
-        (self.attempt, self.suspended, self.window, self.unrecorded) = (None, None, None, None);
+        self.end_attempt();
         self.disk.record.gaps.clear();
         self.roster.clear_refusals();
     }

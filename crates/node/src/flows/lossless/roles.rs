@@ -65,7 +65,10 @@ impl Node {
             self.begin_holding(out);
             self.report_replication_state(now, out);
         }
-        self.recovery.make_authoritative();
+        match motive {
+            Motive::Takeover => self.recovery.make_authoritative(),
+            _ => self.recovery.end_attempt(),
+        }
         self.update_record(now, out);
         let is_met = |goal: &Goal| matches!(goal, Goal::Promotion(_) | Goal::Enable { .. });
         let requests = self.lossless.take_requests(is_met);

@@ -2,6 +2,7 @@
 
 use super::{WITNESSES, addresses, assert_error, enable, shard, with_replica};
 use crate::deployment::{Deployment, ip};
+use machine::Span;
 
 #[test]
 fn enabling_with_an_unusable_witness_changes_nothing() {
@@ -115,7 +116,7 @@ fn a_damaged_state_file_stops_the_start() {
     d.world.kill(d.machines[0]);
     d.world.write_file(d.hosts[0], "lossless-6379.conf", b"record 12\n");
     d.world.restart(d.machines[0]);
-    d.world.run_for(machine::Span::secs(1));
+    d.world.run_for(Span::secs(1));
     assert_eq!(d.world.exit_status(d.machines[0]), Some(1));
     assert_eq!(d.logged(0, "Cannot use 'lossless-6379.conf': line 1 is invalid"), 1);
 }
@@ -132,4 +133,30 @@ fn an_interrupted_enabling_can_be_repeated() {
     d.restart(0);
     assert_eq!((d.ask(0, "SET a 1"), d.ask(0, &enable(&WITNESSES))), ("OK".into(), "OK".into()));
     assert_eq!(d.ask(0, "GET a"), "1");
+}
+
+#[test]
+fn enabling_does_not_empty_a_replica_that_holds_lost_writes() {
+    let mut d = Deployment::with(1, 5, with_replica);
+    (0..5).for_each(|server| d.wait(server, "loading", "0"));
+    d.wait(1, "master_link_status", "up");
+    assert_eq!(d.ask(0, "SET old 1"), "OK");
+    assert_eq!(d.ask(0, "WAIT 1 5000"), ":1");
+    d.world.run_for(Span::secs(2));
+    d.world.cut(d.hosts[0], d.hosts[1]);
+    d.restart(0);
+    d.world.heal_all();
+    d.wait(1, "master_refused", "empty");
+
+    assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+    d.world.run_for(Span::secs(5));
+    assert_eq!(d.ask(1, "GET old"), "1");
+    d.shut_down(0, "SHUTDOWN SAVE");
+    d.restart(0);
+    d.wait(0, "lossless_serving", "1");
+    d.world.run_for(Span::secs(5));
+    assert_eq!(d.ask(1, "GET old"), "1");
+
+    d.attach(1, 0);
+    d.wait(1, "lossless_in_sync", "1");
 }
