@@ -8,7 +8,7 @@
 
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey};
-use crate::message::FailoverCause;
+use crate::message::{FailoverCause, Lossless};
 use machine::{Instant, Now, Out, Span};
 
 /// Time for the UPDATE packets of voters that answer but grant no lease yet.
@@ -48,8 +48,10 @@ impl Cluster {
         if is_majority(&|_, voter| voter.times.pong > claim.since) {
             claim.answered.get_or_insert(now.mono);
         }
-        let is_confirmed = is_majority(&|key, _| self.grants.has_acknowledged(key))
+        let is_accepted = is_majority(&|key, _| self.grants.has_acknowledged(key))
             || claim.answered.is_some_and(|at| now.mono.since(at) >= CORRECTION_TIME);
+        // The witnesses have elected another node since, whose claim must win.
+        let is_confirmed = is_accepted && self.data.lossless != Lossless::OutOfSync;
         let has_slots = self.members.me().is_voter();
         self.members.me_mut().failover.provisional = (has_slots && !is_confirmed).then_some(claim);
         if has_slots && is_confirmed {

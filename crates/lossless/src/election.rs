@@ -9,7 +9,7 @@
 
 use crate::address::Address;
 use crate::facts::{Facts, Identity, Role};
-use crate::id::{ShardId, Term};
+use crate::id::{CopyId, ShardId, Term};
 use crate::message::{ANY_NAME, LEASE, Request};
 use crate::record::{MAX_FORMER, Member, Record};
 use crate::rule::Rule;
@@ -89,6 +89,8 @@ pub(crate) struct Election {
     since: Instant,
     /// The copy was also the primary of the record that it has read.
     was_primary: bool,
+    /// The primary of the record that it has decided to succeed.
+    predecessor: Option<CopyId>,
 }
 
 #[derive(Clone, Debug)]
@@ -115,7 +117,7 @@ pub(crate) enum Progress {
 impl Election {
     /// Starts an election in a known shard.
     pub(crate) fn new(shard: ShardId, motive: Motive, now: Instant) -> Self {
-        Election { motive, began: now, stage: Stage::Read(shard), since: now, was_primary: false }
+        Election::at(Stage::Read(shard), motive, now)
     }
 
     /// Starts one on a server that has to find or found its shard.
@@ -124,8 +126,11 @@ impl Election {
         motive: Motive,
         now: Instant,
     ) -> Self {
-        let stage = Stage::Find { witnesses, request: None, except };
-        Election { motive, began: now, stage, since: now, was_primary: false }
+        Election::at(Stage::Find { witnesses, request: None, except }, motive, now)
+    }
+
+    fn at(stage: Stage, motive: Motive, now: Instant) -> Self {
+        Election { motive, began: now, stage, since: now, was_primary: false, predecessor: None }
     }
 
     /// The record that is being stored.
@@ -276,7 +281,7 @@ impl Election {
     }
 
     fn read(
-        &self,
+        &mut self,
         (views, facts): (&Views, &Facts<'_>),
         rng: &mut Rng,
     ) -> Result<Option<Stage>, Failure> {
@@ -295,6 +300,7 @@ impl Election {
             };
         let is_vacant = |answer: &Answer| is_fresh(answer) && answer.reply.lease_left == Span(0);
         if may_depose || views.has_quorum(record, is_vacant) {
+            self.predecessor = Some(primary.copy);
             return Ok(Some(Stage::Promise(record.shard, next_term(views, rng))));
         }
         // Any lease from before the command has ended by then.
@@ -354,6 +360,11 @@ impl Election {
         }
         let has_promised = |answer: &Answer| answer.promise == Some(term);
         let Some(old) = views.newest(facts.copy, has_promised) else { return Ok(None) };
+        // A sibling has been elected meanwhile, and two winners would both take the primary's role.
+        let is_expected = [self.predecessor, Some(facts.copy)].contains(&Some(old.primary().copy));
+        if !is_expected && matches!(self.motive, Motive::PrimaryFailed | Motive::Vacancy) {
+            return Err(Failure::Superseded);
+        }
         let has_no_lease = |answer: &Answer| {
             has_promised(answer) && (answer.reply.lease_left == Span(0) || !Rule::Lease.applies())
         };
