@@ -19,8 +19,10 @@ const FLUSH_DELAY: Span = Span::secs(3);
 #[derive(Default)]
 pub(super) struct Faults {
     pub(super) reach: Partitions,
-    /// A server has died while others may not have had its data.
+    /// A server has died while others may not have had its data, or its recovery was disturbed.
     pub(super) orphaned: bool,
+    /// A server has died with neither Sentinels nor lossless mode, and the group has not settled.
+    is_recovering: bool,
     /// How many faults there have been.
     pub(super) begun: usize,
     all: Vec<ActiveFault>,
@@ -78,6 +80,10 @@ impl Faults {
         // Nobody may have noticed a cut yet.
         let is_whole = self.is_idle() && all_agree(site).is_ok();
         self.orphaned |= dies && !is_whole && site.on(host).iter().any(|n| *n < site.shape.servers);
+        self.is_recovering &= !is_whole;
+        self.orphaned |= self.is_recovering;
+        let is_plain = site.shape.lossless.as_ref().is_some_and(|spec| spec.is_plain);
+        self.is_recovering |= dies && is_plain && !site.is_lossless();
         let hosts = site.hosts();
         let mut cuts = Vec::new();
         match fault.kind {

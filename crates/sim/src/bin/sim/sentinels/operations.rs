@@ -144,7 +144,7 @@ pub(super) fn reported_refusal(site: &Deployment) -> Option<(usize, usize)> {
     let field = |server: usize, name| site.programs[server].field(name);
     let primary = (0..site.shape.servers).find(|server| {
         let is_refused = field(*server, "refusing_replicas_hint").is_some();
-        is_refused && field(*server, "startup_recovery") == Some("done")
+        is_refused && matches!(field(*server, "startup_recovery"), Some("done" | "failed"))
     })?;
     let host = ip(primary).to_string();
     let replica = (0..site.shape.servers).find(|server| {
@@ -154,12 +154,22 @@ pub(super) fn reported_refusal(site: &Deployment) -> Option<(usize, usize)> {
     Some((replica, primary))
 }
 
-/// Follows the hint: the replica discards its data and resyncs.
+/// Follows the hint. The replica discards its data, unless that is the only copy and no Sentinel
+/// assigns the roles.
 pub(super) fn end_refusal(
     site: &mut Deployment,
     (replica, primary): (usize, usize),
 ) -> Outcome<()> {
     site.world.note(&format!("an operator ends the refusal of server {replica}"));
-    site.request(replica, &format!("REPLICAOF {} {PORT}", ip(primary)))?;
+    let is_plain = site.shape.lossless.as_ref().is_some_and(|spec| spec.is_plain);
+    if is_plain && site.programs[replica].field("master_refused") == Some("empty") {
+        site.if_lossless(|lossless, _| lossless.on_manual_failover());
+        site.request(replica, "REPLICAOF NO ONE")?;
+        for server in (0..site.shape.servers).filter(|server| *server != replica) {
+            site.request(server, &format!("REPLICAOF {} {PORT}", ip(replica)))?;
+        }
+    } else {
+        site.request(replica, &format!("REPLICAOF {} {PORT}", ip(primary)))?;
+    }
     site.run(DRAINING)
 }

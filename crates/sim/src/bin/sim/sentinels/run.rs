@@ -196,7 +196,7 @@ impl Run {
         loop {
             let left = Span(end.saturating_sub(self.site.world.time()));
             if !self.site.until(left, |site| all_agree(site).is_ok())? {
-                // A replica can be late only if its primary died while something else was wrong.
+                // A replica is late only if another fault overlaps its primary's death or recovery.
                 let is_allowed = self.faults.orphaned && refusals < self.site.shape.servers - 1;
                 if let Some(pair) = operations::reported_refusal(&self.site).filter(|_| is_allowed)
                 {
