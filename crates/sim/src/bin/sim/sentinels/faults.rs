@@ -75,15 +75,9 @@ impl Faults {
         }
         site.world.note(&format!("program {program}: {fault}"));
         self.begun += 1;
-        let dies =
-            matches!(fault.kind, FaultKind::Kill { .. } | FaultKind::Restart | FaultKind::Power);
         // Nobody may have noticed a cut yet.
         let is_whole = self.is_idle() && all_agree(site).is_ok();
-        self.orphaned |= dies && !is_whole && site.on(host).iter().any(|n| *n < site.shape.servers);
-        self.is_recovering &= !is_whole;
-        self.orphaned |= self.is_recovering;
-        let is_plain = site.shape.lossless.as_ref().is_some_and(|spec| spec.is_plain);
-        self.is_recovering |= dies && is_plain && !site.is_lossless();
+        self.record_overlap(fault.kind, host, is_whole, site);
         let hosts = site.hosts();
         let mut cuts = Vec::new();
         match fault.kind {
@@ -127,6 +121,16 @@ impl Faults {
             self.all.push(ActiveFault { until, kind: fault.kind, program, host, cuts });
         }
         self.cut(site);
+    }
+
+    /// Records whether a fault begins before the deployment has recovered from the last one.
+    fn record_overlap(&mut self, kind: FaultKind, host: HostId, is_whole: bool, site: &Deployment) {
+        let dies = matches!(kind, FaultKind::Kill { .. } | FaultKind::Restart | FaultKind::Power);
+        self.orphaned |= dies && !is_whole && site.on(host).iter().any(|n| *n < site.shape.servers);
+        self.is_recovering &= !is_whole;
+        self.orphaned |= self.is_recovering;
+        let is_plain = site.shape.lossless.as_ref().is_some_and(|spec| spec.is_plain);
+        self.is_recovering |= dies && is_plain && !site.is_lossless();
     }
 
     fn slow(&self, host: HostId, hosts: &[HostId], site: &mut Deployment, begins: bool) {
