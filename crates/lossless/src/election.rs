@@ -91,6 +91,9 @@ pub(crate) struct Election {
     was_primary: bool,
     /// The primary of the record that it has decided to succeed.
     predecessor: Option<CopyId>,
+    /// The terms of the records that it had seen before it began. Reading may ignore one of them as
+    /// an interrupted change, which the promises then show again.
+    known_terms: Option<Vec<Term>>,
 }
 
 #[derive(Clone, Debug)]
@@ -130,7 +133,8 @@ impl Election {
     }
 
     fn at(stage: Stage, motive: Motive, now: Instant) -> Self {
-        Election { motive, began: now, stage, since: now, was_primary: false, predecessor: None }
+        let (was_primary, predecessor, known_terms) = (false, None, None);
+        Election { motive, began: now, stage, since: now, was_primary, predecessor, known_terms }
     }
 
     /// The record that is being stored.
@@ -184,6 +188,7 @@ impl Election {
         rng: &mut Rng,
         now: Instant,
     ) -> Progress {
+        self.known_terms.get_or_insert_with(|| views.records().map(|it| it.term).collect());
         let identity = facts.identity.filter(|_| facts.acknowledged.is_some());
         if now.since(self.began) > TIMEOUT {
             let omits_copy = |record: &Record| !self.is_eligible(record, facts);
@@ -361,7 +366,8 @@ impl Election {
         let has_promised = |answer: &Answer| answer.promise == Some(term);
         let Some(old) = views.newest(facts.copy, has_promised) else { return Ok(None) };
         // A sibling has been elected meanwhile, and two winners would both take the primary's role.
-        let is_expected = [self.predecessor, Some(facts.copy)].contains(&Some(old.primary().copy));
+        let is_expected = [self.predecessor, Some(facts.copy)].contains(&Some(old.primary().copy))
+            || self.known_terms.as_ref().is_some_and(|terms| terms.contains(&old.term));
         if !is_expected && matches!(self.motive, Motive::PrimaryFailed | Motive::Vacancy) {
             return Err(Failure::Superseded);
         }

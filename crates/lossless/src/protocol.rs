@@ -84,7 +84,7 @@ pub struct Protocol {
 #[derive(Clone, Debug)]
 enum Activity {
     Watching,
-    Electing(Election),
+    Electing(Box<Election>),
     Leading(Box<Tenure>),
 }
 
@@ -220,14 +220,15 @@ impl Protocol {
     /// Starts an election, replacing any other. A server without a shard finds or founds one.
     pub fn stand(&mut self, motive: Motive, now: Instant) {
         self.step_down();
-        self.activity = Activity::Electing(match &self.record {
+        let election = match &self.record {
             Some(record) => Election::new(record.shard, motive, now),
             None => {
                 self.forget_answers();
                 let known = (self.configured.clone(), self.forgotten.clone());
                 Election::without_shard(known, motive, now)
             }
-        });
+        };
+        self.activity = Activity::Electing(Box::new(election));
     }
 
     /// Ends the tenure or election. To be called when the server becomes a replica, and when its
@@ -456,7 +457,9 @@ impl Protocol {
                 is_vacant_for(ELECTION_TIME)
             }
             (Some(rank), Role::Replica { .. }) => {
-                let delay = Span(RANK_DELAY.0 * (rank as u64 - 1));
+                // A cluster's own failover ranks the replicas differently, and goes first.
+                let is_clustered = facts.identity.is_some_and(|me| me.node_id.is_some());
+                let delay = Span(RANK_DELAY.0 * (rank as u64 - 1 + 2 * u64::from(is_clustered)));
                 is_vacant_for(delay) && self.invited_since.is_some_and(|it| now.since(it) >= delay)
             }
         }

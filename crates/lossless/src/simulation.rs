@@ -130,6 +130,15 @@ fn rare_schedules_recover() {
     }
 }
 
+/// Among all faults, consecutive interruptions are too rare.
+#[test]
+fn elections_recover_from_repeated_interruptions() {
+    let faults = [Fault::Kill, Fault::CutLink, Fault::InterruptChange];
+    for seed in 0..setting("LOSSLESS_FAILOVERS", 1000) / 2 {
+        assert_eq!(World::run(seed, &faults, false).checker.violation, None, "seed {seed}");
+    }
+}
+
 /// Removes a rule, and returns the first seed in which these faults then cause the violation.
 fn seed_without(rule: Rule, faults: &[Fault], expected: Violation) -> Option<u64> {
     REMOVED.set(Some(rule));
