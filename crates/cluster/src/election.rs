@@ -280,7 +280,14 @@ impl Cluster {
     }
 
     fn rank(&self) -> u64 {
-        self.siblings().filter(|sibling| sibling.data.offset > self.data.offset).count() as u64
+        // In-sync replicas usually tie, and the loser's promise would stall the winner for seconds.
+        let breaks_ties = self.data.lossless == Lossless::InSync;
+        let own = (self.data.offset, self.members.me().id());
+        let is_ahead = |sibling: &&Member| {
+            sibling.data.offset > own.0
+                || breaks_ties && sibling.data.offset == own.0 && sibling.id() < own.1
+        };
+        self.siblings().filter(is_ahead).count() as u64
     }
 
     fn schedule(&mut self, now: Now, out: &mut Out) {

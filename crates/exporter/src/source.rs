@@ -91,7 +91,7 @@ impl Source {
             fields.push_str(&status.fields);
             let mut copy = Status { fields, ..*status };
             if detail == Detail::Statistics {
-                copy.field("process_cpu_us", process.cpu_user_us + process.cpu_system_us);
+                copy.field("process_cpu_us", process.cpu.user_us + process.cpu.system_us);
                 copy.field("process_resident_bytes", process.memory_resident);
                 copy.field("process_max_turn_us", process.turns.longest.as_micros());
                 copy.field("process_net_input", process.net_input);

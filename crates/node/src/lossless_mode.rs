@@ -3,12 +3,16 @@
 mod copy;
 mod held_replies;
 mod info;
+mod inviters;
 mod replicas;
 mod requests;
+mod roll_call;
 
 pub(crate) use held_replies::HeldReplies;
 pub(crate) use info::InfoContext;
+pub(crate) use inviters::Inviters;
 pub(crate) use requests::{Answer, Goal, Request};
+pub(crate) use roll_call::RollCall;
 
 use crate::config::Config;
 use crate::file_owner::FileOwner;
@@ -96,8 +100,9 @@ pub(crate) struct Upstream {
     pub(crate) awaits_removal: bool,
     /// This node is disabling its shard in order to join the primary's.
     pub(crate) is_leaving: bool,
-    /// The addresses of the restarted primary that gets its role back once it is in sync.
-    pub(crate) return_to: Vec<Address>,
+    pub(crate) inviters: Inviters,
+    /// This node was elected for one of them, and has not started to return the role.
+    pub(crate) returns_role: bool,
     /// Its record, while LOSSLESS FORGET keeps this node out of its shard.
     pub(crate) declined: Option<Record>,
     /// This node may return to a shard that it has left, because no LOSSLESS FORGET keeps it out.
@@ -365,6 +370,14 @@ impl LosslessMode {
         let replicas = self.tenure()?.record().members[1..].iter();
         let connected = replicas.filter(|member| self.followers.is_connected(member.copy));
         connected.map(|member: &Member| &member.identity.address).find(|address| accepts(address))
+    }
+
+    /// Adds this node's address to the error that invites a replica to replace it.
+    pub(crate) fn sign(&self, error: &str) -> String {
+        match self.identity.as_ref().filter(|_| error == replication::COPY_LOST) {
+            Some(identity) => format!("{error} at {}", identity.address),
+            None => error.into(),
+        }
     }
 
     /// This host's address as the witnesses see it.

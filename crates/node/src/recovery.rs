@@ -62,8 +62,9 @@ pub(crate) struct Recovery {
     suspended: Option<Attempt>,
     /// Until when a primary that started without files still recovers from a replica.
     window: Option<Instant>,
-    /// While the node has this replication ID, any other ID may be that of its previous process.
-    unrecorded: Option<ReplicationId>,
+    /// While the node has this replication ID, any other ID may be that of its previous process,
+    /// of whose writes it has retained this much.
+    unrecorded: Option<(ReplicationId, Retained)>,
     /// The node started as a replica, and its first link has not been related to its data yet.
     started_as_replica: bool,
     /// How many replicas Sentinels could have promoted during a clean restart.
@@ -306,12 +307,13 @@ impl Recovery {
     /// Ends the recovery of a lossless primary. Its witnesses know nothing of writes that it lost
     /// before the shard was founded, so a replica that holds those still refuses to resync.
     pub(crate) fn end_attempt(&mut self) {
-        (self.attempt, self.suspended, self.window, self.unrecorded) = (None, None, None, None);
+        (self.attempt, self.suspended, self.window) = (None, None, None);
     }
 
     /// The operator has determined the data, so no replica holds anything that is missing.
     pub(crate) fn make_authoritative(&mut self) {
         self.end_attempt();
+        self.unrecorded = None;
         self.disk.record.gaps.clear();
         self.roster.clear_refusals();
     }
@@ -383,6 +385,11 @@ impl Recovery {
     /// Whether a primary that started without files, and serves, still recovers from a replica.
     pub(crate) fn is_in_window(&self, now: Instant) -> bool {
         self.window.is_some_and(|until| now < until)
+    }
+
+    /// Whether running replicas of such a primary may not have reconnected yet.
+    pub(crate) fn expects_replicas(&self, now: Instant) -> bool {
+        self.window.is_some_and(|until| until.since(now).0 > WAIT.0 - RECONNECT.0)
     }
 
     /// Whether clients get `-LOADING`. A waiting cluster primary answers `-CLUSTERDOWN` instead,
@@ -507,8 +514,8 @@ impl Recovery {
             Stage::Recording if self.disk.is_settled() || !self.disk.was_found() => {
                 let answered = self.attempt.as_ref().is_some_and(|it| it.answered() > 0);
                 let hold_writes = answered && self.mode == Mode::Standalone || self.candidates > 0;
-                if self.attempt.as_ref().is_some_and(Attempt::lacks_history) {
-                    self.unrecorded = Some(node.stream.identity().id);
+                if let Some(attempt) = self.attempt.as_ref().filter(|it| it.lacks_history()) {
+                    self.unrecorded = Some((node.stream.identity().id, attempt.retained));
                 }
                 self.stage =
                     if hold_writes { Stage::Reconnecting(now + RECONNECT) } else { Stage::Done };

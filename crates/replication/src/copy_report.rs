@@ -38,6 +38,7 @@ impl fmt::Display for CopyReport {
 }
 
 /// The reply to PSYNC of a primary that has lost its copy. An in-sync replica then replaces it.
+/// ` at HOST:PORT` follows if the primary knows its own address.
 pub const COPY_LOST: &str = "LOADING this primary is not in its shard's in-sync set";
 
 /// The error with which a replica rejects PSYNC while its own link is down.

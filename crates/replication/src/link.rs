@@ -60,14 +60,19 @@ pub struct ShardReport {
     pub record: Vec<u8>,
     /// It has rejected PSYNC because it cannot be the shard's primary any more.
     pub is_copy_lost: bool,
+    /// Its own address, if that rejection has named one.
+    pub address: Vec<u8>,
 }
 
 impl ShardReport {
     /// Takes the reply to PSYNC.
     fn on_answer(&mut self, line: &[u8]) {
-        let is = |error: &str| line.strip_prefix(b"-") == Some(error.as_bytes());
+        let after = |error: &str| line.strip_prefix(b"-")?.strip_prefix(error.as_bytes());
+        self.address =
+            after(COPY_LOST).and_then(|it| it.strip_prefix(b" at ")).unwrap_or(&[]).into();
         // A promoted server that restarts without its files knows only its old `replicaof`.
-        self.is_copy_lost = is(COPY_LOST) || is(NO_PRIMARY_LINK) && self.record == b"OK";
+        self.is_copy_lost =
+            after(COPY_LOST).is_some() || after(NO_PRIMARY_LINK).is_some() && self.record == b"OK";
     }
 }
 

@@ -255,6 +255,9 @@ impl Replicas {
         {
             let known = replica.handshake.copy.and_then(|known| known.node_id);
             replica.handshake.copy = Some(CopyReport { node_id: copy.node_id.or(known), ..copy });
+        } else if let Some(copy) = &mut replica.handshake.copy {
+            // It has left its shard, and may have another copy ID by now.
+            copy.offset = None;
         }
     }
 

@@ -89,10 +89,10 @@ impl Sentinel {
     fn cpu_section(&self, field: &mut Field<'_>) {
         let metrics = &self.stats.metrics;
         for (name, micros) in [
-            ("used_cpu_sys", metrics.cpu_system_us),
-            ("used_cpu_user", metrics.cpu_user_us),
-            ("used_cpu_sys_main_thread", metrics.cpu_system_thread_us),
-            ("used_cpu_user_main_thread", metrics.cpu_user_thread_us),
+            ("used_cpu_sys", metrics.cpu.system_us),
+            ("used_cpu_user", metrics.cpu.user_us),
+            ("used_cpu_sys_main_thread", metrics.main_thread_cpu.system_us),
+            ("used_cpu_user_main_thread", metrics.main_thread_cpu.user_us),
         ] {
             field(name, &format_args!("{}.{:06}", micros / 1_000_000, micros % 1_000_000));
         }

@@ -43,6 +43,14 @@ const SYMPTOMS: &[Symptom] = &[
     },
     Symptom {
         check: "diverged-replica",
+        severity: Severity::Critical,
+        field: "refusing_replicas",
+        is_bad: |_| true,
+        message: "has lost data that a replica still has, and that replica refuses to resync",
+        remedy: "Decide which data to keep, and follow refusing_replicas_hint in its INFO.",
+    },
+    Symptom {
+        check: "diverged-replica",
         severity: Severity::Warning,
         field: "unexpected_error_replies",
         is_bad: |value| value != "0",

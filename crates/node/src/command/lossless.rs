@@ -1,7 +1,7 @@
 //! LOSSLESS, REPLCONF WITNESS, and what CONFIG SET and REPLICAOF do in lossless mode.
 
 use crate::config::{Change, Config};
-use crate::lossless_mode::{Answer, Goal};
+use crate::lossless_mode::{Answer, Goal, RollCall};
 use crate::node::Node;
 use crate::request::RequestContext;
 use cluster::message::FailoverCause;
@@ -180,6 +180,11 @@ impl Node {
             }
             (Some(_), _) => self.lossless.stand(Motive::Vacancy, cx.now.mono),
             (None, _) => {}
+        }
+        if matches!(goal, Some(Goal::Enable { .. })) {
+            let replicas = self.replica_links.replicas().iter().count();
+            let expected = if self.is_monitored_by_sentinels() { replicas } else { 0 };
+            *self.lossless.roll_call() = RollCall::new(expected);
         }
         match goal {
             Some(goal) => self.await_witnesses(goal, session, cx),

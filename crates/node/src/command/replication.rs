@@ -1,6 +1,7 @@
 //! REPLICAOF, FAILOVER, REPLCONF, PSYNC, SYNC, ROLE and the replication section of INFO.
 
 use crate::blocked::DelayedRequest;
+use crate::lossless_mode::Inviters;
 use crate::lossless_mode::{Answer, Goal};
 use crate::node::Node;
 use crate::recovery::REFUSAL_HINT;
@@ -36,7 +37,10 @@ impl Node {
                 return self.request_election(session, cx);
             }
             reply.ok();
-            self.lossless.upstream_mut().return_to.clear();
+            self.lossless.upstream_mut().inviters = Inviters::default();
+            if self.primary_link.refused().is_some() {
+                self.rescue.guard_next_resync();
+            }
             self.record_requested_promotion(FailoverCause::Replicaof, cx.now);
             return self.promote("user request", cx.now, cx.out);
         }
@@ -65,6 +69,8 @@ impl Node {
             };
         }
         reply.ok();
+        self.lossless.upstream_mut().inviters = Inviters::default();
+        self.rescue.before_replicaof();
         self.replicate_from(target, cx.now, cx.out);
     }
 
@@ -173,7 +179,7 @@ impl Node {
             return;
         }
         if let Some(why) = self.sync_rejection(session, cx) {
-            return Reply::new(cx.buffer, session.protocol).error(why);
+            return Reply::new(cx.buffer, session.protocol).error(&self.lossless.sign(why));
         }
         if let Some(loss) = self.check_replica(session, cx.now, cx.out) {
             self.update_record(cx.now, cx.out);
@@ -222,7 +228,7 @@ impl Node {
             return;
         }
         if let Some(why) = self.sync_rejection(session, cx) {
-            return Reply::new(cx.buffer, session.protocol).error(why);
+            return Reply::new(cx.buffer, session.protocol).error(&self.lossless.sign(why));
         }
         let replica_name = self.replica_links.name(session);
         cx.out.log(Level::Notice, format_args!("Replica {replica_name} asks for synchronization"));

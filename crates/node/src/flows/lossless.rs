@@ -117,10 +117,13 @@ impl Node {
         } else {
             self.check_primary_shard(now, out);
             self.resync_if_tainted(now, out);
+            self.track_inviters();
+            self.advance_roll_call(now);
             self.lossless.check_origin(self.primary_link.is_up(), now.mono, out);
-            let event = self.lossless.advance(&self.situation(), now.mono);
+            let event = self.lossless.advance(&self.situation(now), now.mono);
             if let Some(event) = event {
                 self.on_lossless_event(event, now, out);
+                self.advance_roll_call(now);
             }
             self.check_requests(now, out);
             self.follow_elected_primary(now, out);
@@ -143,6 +146,11 @@ impl Node {
             self.clustering.iter_mut().for_each(ClusterState::request_report);
         }
         self.update_gates();
+    }
+
+    fn advance_roll_call(&mut self, now: Now) {
+        let is_leading = self.lossless.tenure().is_some();
+        self.lossless.roll_call().advance(is_leading, self.replica_links.replicas(), now.mono);
     }
 
     /// Keeps the directives in line with the record, so that CONFIG REWRITE saves them.
@@ -170,7 +178,7 @@ impl Node {
         if self.held.is_on() {
             self.commit_batches(now, out);
         } else if self.lossless.is_enrolled() {
-            self.lossless.acknowledge(&self.situation());
+            self.lossless.acknowledge(&self.situation(now));
         }
     }
 
@@ -188,7 +196,7 @@ impl Node {
             return;
         }
         self.lossless.read_acknowledgements(self.replica_links.replicas());
-        self.lossless.commit(&self.situation(), now.mono);
+        self.lossless.commit(&self.situation(now), now.mono);
         if let Some(tenure) = self.lossless.tenure().filter(|_| self.lossless.is_serving()) {
             let may_write = tenure.replicas_in_sync() >= self.min_replicas();
             self.held.release(tenure.committed(), may_write, out);
@@ -219,7 +227,7 @@ impl Node {
             return self.is_guarded().then_some(InSyncSet { committed: None, has_replicas: false });
         }
         self.lossless.read_acknowledgements(self.replica_links.replicas());
-        self.lossless.commit(&self.situation(), now.mono);
+        self.lossless.commit(&self.situation(now), now.mono);
         let tenure = self.lossless.tenure().filter(|_| self.lossless.is_serving());
         let has_replicas = tenure.is_some_and(|tenure| tenure.replicas_in_sync() > 0);
         Some(InSyncSet { committed: tenure.and_then(Tenure::committed), has_replicas })
@@ -228,7 +236,7 @@ impl Node {
 
 /// The node's state, for the protocol and for INFO.
 impl Node {
-    fn situation(&self) -> Situation {
+    fn situation(&self, now: Now) -> Situation {
         let link = self.primary_link.link().filter(|_| !self.recovery.is_copying());
         let may_take_over =
             self.config.repl.priority != 0 && !self.config.cluster.replica_no_failover;
@@ -249,6 +257,7 @@ impl Node {
                 || self.clustering.as_ref().is_some_and(ClusterState::awaits_commit),
             needs_shard: self.needs_shard(),
             may_found: !self.recovery.is_undecided()
+                && !self.recovery.expects_replicas(now.mono)
                 && self.clustering.as_ref().is_none_or(|it| !it.is_recovering()),
             is_paused: self.pause.stops_stream(),
         }
@@ -270,7 +279,7 @@ impl Node {
         self.clustering.is_none() && has_no_primary && self.lossless.is_named_primary()
     }
 
-    fn is_monitored_by_sentinels(&self) -> bool {
+    pub(crate) fn is_monitored_by_sentinels(&self) -> bool {
         self.subscriptions.subscriber_count(Topic::Channel, HELLO_CHANNEL.as_bytes()) > 0
     }
 

@@ -140,7 +140,9 @@ impl Node {
     fn apply_failover_step(&mut self, step: failover::FailoverStep, now: Now, out: &mut Out) {
         match step {
             failover::FailoverStep::Wait => {}
-            failover::FailoverStep::Demote(target) => self.replicate_from(target, now, out),
+            failover::FailoverStep::Demote(target) => {
+                self.replicate_from(self.lossless.upstream().inviters.preferred(target), now, out);
+            }
             failover::FailoverStep::Abort(why) => self.abort_failover(why, now, out),
         }
     }

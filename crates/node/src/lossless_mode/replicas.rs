@@ -1,6 +1,6 @@
 //! The primary's replicas as the protocol sees them, and telling them the record.
 
-use super::LosslessMode;
+use super::{LosslessMode, RollCall};
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
 use front::Sessions;
@@ -23,11 +23,12 @@ pub(super) struct Followers {
     /// The online Holdfast replicas at that time. Later ones may have missed the note.
     audience: Vec<ConnId>,
     announced_at: Instant,
+    roll_call: RollCall,
 }
 
 impl Followers {
     pub(super) fn progress(&self) -> &[ReplicaProgress] {
-        &self.progress
+        if self.roll_call.is_open() { &[] } else { &self.progress }
     }
 
     pub(super) fn is_connected(&self, copy: CopyId) -> bool {
@@ -36,6 +37,10 @@ impl Followers {
 }
 
 impl LosslessMode {
+    pub(crate) fn roll_call(&mut self) -> &mut RollCall {
+        &mut self.followers.roll_call
+    }
+
     /// Lists the replicas again.
     pub(crate) fn list_replicas(&mut self, links: &ReplicaLinks, sessions: &Sessions) {
         let Followers { progress, conns, .. } = &mut self.followers;
@@ -74,6 +79,11 @@ impl LosslessMode {
             let report = report.filter(|report| report.id == progress.copy.0);
             progress.acknowledged = report.and_then(|report| report.offset);
         }
+    }
+
+    /// Whether a replica with this address is connected, in sync or not.
+    pub(crate) fn has_replica_at(&self, address: &Address) -> bool {
+        self.followers.progress.iter().any(|replica| replica.identity.address == *address)
     }
 
     /// A replica's connection has ended.

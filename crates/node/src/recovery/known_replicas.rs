@@ -12,7 +12,8 @@ const REFUSAL_TTL: Span = Span::secs(40);
 
 /// The two ways to resolve a refused resync, for the log and INFO on both nodes.
 pub(crate) const REFUSAL_HINT: &str = "on the replica, run REPLICAOF with the primary's address to \
-    discard its data, or REPLICAOF NO ONE to keep it and make it a primary";
+    discard its data, or REPLICAOF NO ONE to keep it and make it a primary (with Sentinels, \
+    first run SENTINEL REMOVE on each of them)";
 
 /// A primary's recently connected replicas, and those that refuse to resync.
 #[derive(Default)]

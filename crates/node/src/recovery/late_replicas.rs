@@ -11,8 +11,9 @@ impl Recovery {
         if let Some((_, retained)) = self.disk.record.gaps.iter().find(|(gap, _)| *gap == id) {
             return Some(*retained);
         }
-        let unrecorded = self.unrecorded == Some(own.id) && id != own.id;
-        self.attempt.as_ref().filter(|_| unrecorded).map(|attempt| attempt.retained)
+        self.unrecorded
+            .filter(|(of, _)| *of == own.id && id != own.id)
+            .map(|(_, retained)| retained)
     }
 
     /// Whether a replica may hold lost writes. Versions that send no claim decide by themselves.

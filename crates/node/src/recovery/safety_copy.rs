@@ -19,6 +19,8 @@ pub(crate) enum Purpose {
     AcceptedWrites,
     /// A cluster replica has writes that its primary lost.
     LateReplica,
+    /// A replica was promoted to keep such writes, and is made a replica again.
+    RepointedReplica,
     /// The dataset came from an AOF that the operator put in place.
     OperatorAof,
 }
@@ -27,6 +29,8 @@ pub(crate) enum Purpose {
 #[derive(Default)]
 pub(crate) struct SafetyCopy {
     wanted: Option<Purpose>,
+    /// The node was promoted while it refused to resync.
+    holds_lost_writes: bool,
     /// The running snapshot is this one, and gets this name.
     running: Option<String>,
     /// The operation that gives a copy its final name, and what the copy is.
@@ -60,6 +64,18 @@ impl SafetyCopy {
         self.wanted.get_or_insert(purpose);
     }
 
+    /// The operator promotes a replica that refuses to resync, in order to keep its data.
+    pub(crate) fn guard_next_resync(&mut self) {
+        self.holds_lost_writes = true;
+    }
+
+    /// Saves such data when the node becomes a replica again. Sentinels do that within seconds.
+    pub(crate) fn before_replicaof(&mut self) {
+        if std::mem::take(&mut self.holds_lost_writes) {
+            self.request(Purpose::RepointedReplica);
+        }
+    }
+
     /// Whether the dataset must not be replaced yet.
     #[inline]
     pub(crate) fn is_pending(&self) -> bool {
@@ -71,7 +87,7 @@ impl SafetyCopy {
         let path = match self.wanted? {
             Purpose::OperatorAof => name(config, format_args!("kept-aof-{}", now.wall.millis())),
             // The older files move up only when this one is complete.
-            Purpose::AcceptedWrites | Purpose::LateReplica => discarded(config, 0),
+            _ => discarded(config, 0),
         };
         self.running = Some(path.clone());
         Some(path)
@@ -96,7 +112,7 @@ impl SafetyCopy {
                 return Some(purpose);
             }
             Purpose::AcceptedWrites => "the writes accepted since startup",
-            Purpose::LateReplica => "this replica's data",
+            Purpose::LateReplica | Purpose::RepointedReplica => "this replica's data",
         };
         for number in (1..DISCARDED_FILES).rev() {
             let (from, to) = (discarded(config, number), discarded(config, number + 1));
@@ -119,7 +135,7 @@ impl SafetyCopy {
                 "Retrying; CONFIG SET replica-accept-empty-primary yes resyncs without a copy"
             }
             // A primary that stayed down for want of disk space would cost more.
-            Purpose::AcceptedWrites | Purpose::OperatorAof => "Continuing without this copy",
+            _ => "Continuing without this copy",
         };
         out.log(
             Level::Warning,

@@ -369,6 +369,17 @@ fn the_best_replica_is_waited_for_although_it_was_disconnected() {
     assert_eq!(d.ask(0, "GET new"), "1");
 }
 
+/// Sentinels undo the promotion unless the operator has removed the primary from them.
+#[test]
+fn a_late_replica_that_is_promoted_and_pointed_back_saves_its_data() {
+    let mut d = refused();
+    assert_eq!(d.ask(1, "REPLICAOF NO ONE"), "OK");
+    d.attach(1, 0);
+    assert_eq!(d.ask(1, "GET new"), "(null)");
+    let saved = d.world.file(d.hosts[1], "dump-discarded-1.rdb").expect("a copy of the data");
+    assert!(saved.windows(3).any(|bytes| bytes == b"new"));
+}
+
 #[test]
 fn a_late_replica_refuses_and_both_ends_report_the_ways_out() {
     let mut d = refused();

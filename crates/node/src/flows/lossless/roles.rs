@@ -1,6 +1,6 @@
 //! Role changes in lossless mode, and the commands that wait for them.
 
-use crate::lossless_mode::{Answer, Goal, LosslessMode, Request, Upstream};
+use crate::lossless_mode::{Answer, Goal, Inviters, LosslessMode, Request, Upstream};
 use crate::node::Node;
 use cluster::message::{FailoverCause, ToCluster};
 use front::Awaited;
@@ -47,19 +47,14 @@ impl Node {
                 clustering.send_to_control_plane(ToCluster::Elected { primary, cause }, out);
             }
         } else if let Some(link) = self.primary_link.link() {
-            let invited_by = link.shard().is_copy_lost.then(|| link.target().clone());
-            // Its hostname may lead to another address than before its restart.
-            let peer = self.lossless.upstream().peer.clone();
+            let is_invited = link.shard().is_copy_lost && motive == Motive::Vacancy;
+            let inviters = self.lossless.upstream().inviters.clone();
             self.cancel_failover("this node was elected again", out);
             self.record_requested_promotion(cause.unwrap_or(FailoverCause::Replicaof), now);
             self.promote("elected by the witnesses", now, out);
-            if let Some(Target { host, port }) = invited_by.filter(|_| motive == Motive::Vacancy) {
-                let former = self.lossless.protocol().record().and_then(|it| it.former.first());
-                let names =
-                    [Address::new(&host, port), former.and_then(|it| Address::parse(it)), peer];
-                let is_its = |address: &Address| address.port() == port;
-                self.lossless.upstream_mut().return_to =
-                    names.into_iter().flatten().filter(is_its).collect();
+            if is_invited {
+                let upstream = self.lossless.upstream_mut();
+                (upstream.inviters, upstream.returns_role) = (inviters, true);
             }
         } else {
             self.begin_holding(out);
@@ -118,7 +113,11 @@ impl Node {
         let text = "is the shard's primary according to the witnesses: replicating from it";
         out.log(Level::Warning, format_args!("{address} {text}"));
         self.cancel_failover("another node has become the primary", out);
-        self.replicate_from(address.target(), now, out);
+        self.replicate_from(
+            self.lossless.upstream().inviters.preferred(address.target()),
+            now,
+            out,
+        );
     }
 
     /// The node has left its shard, and replicates asynchronously.
@@ -149,7 +148,10 @@ impl Node {
         let name = primary.identity.name();
         let is_replaced = self.lossless.upstream().followed.as_ref().is_some_and(|it| *it != name)
             || self.is_chained_by_accident(now);
-        let is_target = self.primary_link.target() == Some(&primary.identity.address.target());
+        let target = primary.identity.address.target();
+        let preferred = self.lossless.upstream().inviters.preferred(target.clone());
+        let is_target =
+            self.primary_link.target().is_some_and(|it| [&target, &preferred].contains(&it));
         let is_direct = if is_target {
             true
         } else if is_replaced {
@@ -181,14 +183,41 @@ impl Node {
         upstream.excluded_since.is_some_and(|since| now.mono.since(since) >= JOIN_TIMEOUT)
     }
 
-    /// Gives the role back to the restarted primary that this node has replaced.
+    /// Remembers a primary that invites this replica to replace it, until it serves again.
+    pub(super) fn track_inviters(&mut self) {
+        let Some(link) = self.primary_link.link().filter(|_| self.clustering.is_none()) else {
+            return;
+        };
+        let primary =
+            self.lossless.protocol().record().map(|it| it.primary().identity.address.clone());
+        let is_serving = self.primary_link.is_up() && self.lossless.is_in_sync();
+        let (report, target, upstream) =
+            (link.shard(), link.target(), self.lossless.upstream_mut());
+        if report.is_copy_lost {
+            let named = str::from_utf8(&report.address).ok().and_then(Address::parse);
+            let guesses = [Address::new(&target.host, target.port), primary, upstream.peer.clone()];
+            let guesses = guesses.into_iter().flatten().filter(|it| it.port() == target.port);
+            match named {
+                Some(address) => upstream.inviters.add(address, target),
+                None => guesses.for_each(|address| upstream.inviters.add(address, target)),
+            }
+        } else if is_serving && primary.is_some_and(|it| upstream.inviters.contains(&it)) {
+            upstream.inviters = Inviters::default();
+        }
+    }
+
+    /// Gives the role back to the restarted primary that this node has replaced. If its successor
+    /// has restarted too, the earlier of the two gets it.
     pub(super) fn return_role(&mut self, now: Now, out: &mut Out) {
-        let return_to = &self.lossless.upstream().return_to;
-        let Some(address) = self.lossless.find_replica(|it| return_to.contains(it)) else { return };
+        let Upstream { inviters, returns_role: true, .. } = self.lossless.upstream() else {
+            return;
+        };
+        let first = inviters.addresses().find(|it| self.lossless.has_replica_at(it));
+        let Some(address) = self.lossless.find_replica(|it| Some(it) == first) else { return };
         let (host, port) = (address.host().to_owned(), address.port().to_string());
         let words = [b"TO", host.as_bytes(), port.as_bytes(), b"TIMEOUT", RETURN_TIMEOUT_MS];
         if self.begin_failover(&words, now, out).is_ok() {
-            self.lossless.upstream_mut().return_to.clear();
+            self.lossless.upstream_mut().returns_role = false;
         }
     }
 }
@@ -220,6 +249,7 @@ impl Node {
             is_leaving,
             may_rejoin: !self.recovery.starts_as_replica(),
             lacks_writes: upstream.lacks_writes,
+            inviters: std::mem::take(&mut upstream.inviters),
             ..Upstream::default()
         };
     }

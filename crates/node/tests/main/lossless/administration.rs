@@ -1,6 +1,6 @@
 //! Enabling and disabling lossless mode, and changing the witnesses.
 
-use super::{WITNESSES, addresses, assert_error, enable, shard, with_replica};
+use super::{WITNESSES, addresses, assert_error, cut, enable, send, shard, with_replica};
 use crate::deployment::{Deployment, ip};
 use machine::Span;
 
@@ -159,4 +159,84 @@ fn enabling_does_not_empty_a_replica_that_holds_lost_writes() {
 
     d.attach(1, 0);
     d.wait(1, "lossless_in_sync", "1");
+}
+
+/// An asynchronous primary with the key `old`, which has been killed and has lost all its files.
+fn wiped_primary(adjust: fn(&mut node::config::Config)) -> Deployment {
+    let mut d = Deployment::with(1, 5, adjust);
+    (0..5).for_each(|server| d.wait(server, "loading", "0"));
+    d.wait(1, "master_link_status", "up");
+    assert_eq!([d.ask(0, "SET old 1"), d.ask(0, "WAIT 1 5000")], ["OK", ":1"]);
+    d.world.run_for(Span::secs(2));
+    d.world.kill(d.machines[0]);
+    d.world.remove_file(d.hosts[0], "replicas-6379.conf");
+    d
+}
+
+#[test]
+fn enabling_does_not_empty_a_replica_that_a_wiped_primary_has_not_met() {
+    for pause in [Span(0), Span::secs(5)] {
+        let mut d = wiped_primary(with_replica);
+        d.world.cut(d.hosts[0], d.hosts[1]);
+        d.restart(0);
+        d.world.run_for(pause);
+        assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+        d.world.heal_all();
+        d.wait(1, "master_refused", "empty");
+        assert_eq!(d.ask(1, "GET old"), "1");
+    }
+}
+
+#[test]
+fn a_wiped_primary_recovers_from_a_running_replica_before_it_founds_a_shard() {
+    let mut d = wiped_primary(with_replica);
+    // The replica then retries once a second.
+    d.world.run_for(Span::secs(5));
+    d.restart(0);
+    assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+    d.wait(0, "lossless", "ok");
+    assert_eq!([0, 1].map(|server| d.ask(server, "GET old")), ["1", "1"]);
+}
+
+#[test]
+fn a_replica_that_has_left_the_shard_is_not_in_a_new_set_under_its_old_copy_id() {
+    let mut d = shard(with_replica);
+    // The pause keeps the new record from the replica.
+    assert_eq!(d.ask(0, "CLIENT PAUSE 10000 WRITE"), "OK");
+    assert_eq!([1, 0].map(|server| d.ask(server, "LOSSLESS FORGET")), ["OK", "OK"]);
+    assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+    d.world.run_for(Span::millis(500));
+    assert_eq!(d.info(0, "lossless_copies"), "1");
+    assert_eq!(d.ask(0, "CLIENT UNPAUSE"), "OK");
+    d.wait(0, "lossless", "ok");
+}
+
+/// A primary that Sentinels monitor enables the mode while replica 1 is partitioned.
+fn enabled_without_one_replica() -> Deployment {
+    let mut d = Deployment::with(1, 6, with_replica);
+    (0..6).for_each(|server| d.wait(server, "loading", "0"));
+    d.attach(5, 0);
+    [1, 5].into_iter().for_each(|replica| d.wait(replica, "master_link_status", "up"));
+    assert_eq!(d.ask(0, "SET old 1"), "OK");
+    send(&mut d, 0, &["SUBSCRIBE __sentinel__:hello"]);
+    cut(&mut d, 0, &[1]);
+    assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+    d.world.run_for(Span::secs(9));
+    assert_eq!(d.info(0, "lossless"), "degraded");
+    d
+}
+
+#[test]
+fn a_primary_that_sentinels_replace_during_the_enabling_becomes_a_replica() {
+    let mut d = enabled_without_one_replica();
+    assert_eq!([d.ask(1, "REPLICAOF NO ONE"), d.ask(1, "SET new 2")], ["OK", "OK"]);
+    d.world.heal_all();
+    assert_eq!(d.ask(0, &format!("REPLICAOF {} 6379", ip(1))), "OK");
+    d.wait(0, "master_link_status", "up");
+    assert_eq!(d.ask(0, "GET new"), "2");
+}
+
+#[test]
+fn a_missing_replica_only_delays_the_enabling() {
+    enabled_without_one_replica().wait(0, "lossless", "ok");
 }

@@ -235,3 +235,31 @@ fn failover_does_not_promote_a_replica_that_has_left_the_shard() {
     assert_eq!(d.info(1, "role"), "slave");
     assert_serves(&mut d, 0, "INCR old", ":2");
 }
+
+#[test]
+fn replicas_keep_the_hostname_of_a_primary_that_gets_its_role_back() {
+    let mut d = with_two_replicas();
+    for replica in [1, 5] {
+        assert_eq!(d.ask(replica, "REPLICAOF s0 6379"), "OK");
+        d.wait(replica, "master_link_status", "up");
+    }
+    d.wait(0, "lossless_copies", "3");
+    d.restart(0);
+    assert_serves(&mut d, 0, "GET old", "1");
+    d.wait(0, "connected_slaves", "2");
+    assert_eq!([1, 5].map(|replica| d.info(replica, "master_host")), ["s0", "s0"]);
+}
+
+#[test]
+fn the_role_returns_although_the_interim_primary_restarts_too() {
+    let mut d = with_two_replicas();
+    for replica in [1, 5] {
+        assert_eq!(d.ask(replica, "CONFIG SET repl-diskless-sync-delay 5"), "OK");
+    }
+    d.restart(0);
+    d.wait(1, "lossless_serving", "1");
+    d.wait(5, "master_host", &ip(1).to_string());
+    d.world.run_for(Span::secs(1));
+    d.restart(1);
+    assert_serves(&mut d, 0, "GET old", "1");
+}
