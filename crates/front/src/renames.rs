@@ -68,6 +68,12 @@ impl Renames {
         wire::request::encode(&[&[&name[..]], args].concat(), into);
     }
 
+    /// Whether all commands have their usual names.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.names.is_empty()
+    }
+
     /// Whether this is a command's new name.
     #[inline]
     pub fn is_new(&self, name: &[u8]) -> bool {

@@ -55,6 +55,9 @@ pub(crate) struct Options {
     /// Maximum number of connected clients
     #[arg(long, default_value_t = 10_000)]
     clients: u32,
+    /// Number of threads that read from and write to clients
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=128))]
+    io_threads: u8,
     /// HTTP port of /metrics, /healthz and /readyz
     #[arg(long, value_name = "PORT")]
     metrics_port: Option<u16>,
@@ -76,14 +79,20 @@ pub(crate) fn run(options: &Options) -> Result<bool, String> {
         return Ok(run_sentinel_proxy(options, tls, post)? == 0);
     }
     let _metrics = start_metrics(options, post.clone(), RELAY)?;
+    let io_threads = options.io_threads.into();
     let Some(file) = &options.file else {
-        let endpoints =
-            ProxyEndpoints { fronts: vec![cluster(options)?], statistics: None, file: None, tls };
+        let fronts = vec![cluster(options)?];
+        let endpoints = ProxyEndpoints { fronts, statistics: None, file: None, tls, io_threads };
         return serve(endpoints, options.clients, post, log(), || {});
     };
     let fronts = pools(settings(file)?, &mut log())?;
-    let endpoints =
-        ProxyEndpoints { fronts, statistics: None, file: Some((file.clone(), log())), tls };
+    let endpoints = ProxyEndpoints {
+        fronts,
+        statistics: None,
+        file: Some((file.clone(), log())),
+        tls,
+        io_threads,
+    };
     serve(endpoints, options.clients, post, log(), || {})
 }
 
@@ -107,6 +116,7 @@ pub(crate) struct ProxyEndpoints {
     /// The configuration file to reload on SIGHUP, and the log for its warnings.
     pub(crate) file: Option<(PathBuf, LogSink)>,
     pub(crate) tls: ProxyTls,
+    pub(crate) io_threads: usize,
 }
 
 /// Serves up to `clients` clients until shutdown. Returns whether it exited successfully. Calls
@@ -138,6 +148,7 @@ pub(crate) fn serve(
         mailboxes: post.clone(),
         address: RELAY,
         tls: tls.context.clone(),
+        io_threads: endpoints.io_threads,
         ..shell::Options::default()
     };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
@@ -207,7 +218,8 @@ fn run_sentinel_proxy(options: &Options, tls: ProxyTls, post: Mailboxes) -> Resu
         source: None,
         clients: client_capacity(options.clients)?,
     };
-    forwarding::start(setup, post.clone(), log()).map_err(|error| error.to_string())?;
+    forwarding::start(setup, options.io_threads.into(), post.clone(), log())
+        .map_err(|error| error.to_string())?;
     let scout = PrimaryDiscovery::new(DiscoveryConfig {
         sentinels: targets(&options.sentinel, options)?,
         credentials: credentials(options)?,

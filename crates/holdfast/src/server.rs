@@ -221,10 +221,7 @@ fn check(config: &Config) -> Result<(), &'static str> {
 }
 
 fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
-    enter_dir(&config)?;
-    if let Ok(dir) = std::env::current_dir() {
-        config.process.dir = dir.into_os_string().into_vec();
-    }
+    enter_data_dir(&mut config)?;
     let logs = Logs::new(&config, 'M');
     let log = || logs.sink(logs.min_level());
     shell::crash::log_at(logs.file())?;
@@ -272,6 +269,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         address: cluster_bus::NODE,
         memory: Some(shell::allocator::ALLOCATOR),
         signals: true,
+        io_threads: least_io_threads(),
         tls: tls.clone(),
         ..Options::default()
     };
@@ -283,6 +281,21 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     data.mark_exiting();
     shell::shutdown_sockets();
     Ok(status)
+}
+
+/// Changes to `dir`, and makes that directive an absolute path.
+fn enter_data_dir(config: &mut Config) -> Result<(), Box<dyn std::error::Error>> {
+    enter_dir(config)?;
+    if let Ok(dir) = std::env::current_dir() {
+        config.process.dir = dir.into_os_string().into_vec();
+    }
+    Ok(())
+}
+
+/// Lets a test suite run all its servers with I/O threads, whatever their configuration.
+fn least_io_threads() -> usize {
+    let count = std::env::var("HOLDFAST_TEST_IO_THREADS").ok().and_then(|it| it.parse::<u8>().ok());
+    count.map_or(1, usize::from)
 }
 
 /// Applies the `*-cpulist` directives to this thread and to later ones, and starts the first.

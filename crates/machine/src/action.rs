@@ -395,6 +395,11 @@ pub enum Action {
     ResetTurnStats,
     /// Asks the allocator to return unused pages to the OS in the background.
     PurgeMemory,
+    /// Sets the number of threads that serve clients. Simulated drivers ignore it.
+    SetIoThreads {
+        /// With 1, the driver's own thread does.
+        count: usize,
+    },
     /// Reports that the server is ready, for example to a supervisor.
     Ready,
     /// Blocks the event loop after this call, like a hung process.

@@ -162,14 +162,12 @@ pub struct ProcessMetrics {
     pub memory_resident: u64,
     /// Memory available to the process.
     pub capacity: Capacity,
-    /// System CPU time, in microseconds.
-    pub cpu_system_us: u64,
-    /// User CPU time, in microseconds.
-    pub cpu_user_us: u64,
-    /// System CPU time of the event-loop thread, in microseconds.
-    pub cpu_system_thread_us: u64,
-    /// User CPU time of the event-loop thread, in microseconds.
-    pub cpu_user_thread_us: u64,
+    /// CPU time of the process.
+    pub cpu: CpuTime,
+    /// CPU time of the driver's main thread.
+    pub main_thread_cpu: CpuTime,
+    /// The I/O threads, including those that are no longer in use.
+    pub io_threads: Vec<IoThreadMetrics>,
     /// Process id.
     pub pid: u32,
     /// Path of the executable.
@@ -182,6 +180,28 @@ pub struct ProcessMetrics {
     pub net_input: u64,
     /// Bytes written to the network since the start.
     pub net_output: u64,
+}
+
+/// CPU time in microseconds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct CpuTime {
+    /// In user mode.
+    pub user_us: u64,
+    /// In the kernel.
+    pub system_us: u64,
+}
+
+/// The statistics of an I/O thread.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct IoThreadMetrics {
+    /// The connections that it has now.
+    pub clients: u64,
+    /// Reads that returned data.
+    pub reads: u64,
+    /// Writes that the executor has passed to it.
+    pub writes: u64,
+    /// Its CPU time, which includes commands that it has executed.
+    pub cpu: CpuTime,
 }
 
 /// The number and duration of event-loop iterations, without the time spent waiting for events.

@@ -17,6 +17,9 @@
 //! machine previews the batch ([`Machine::prefetch`]) and flags slow inputs, so that earlier
 //! replies do not wait for them.
 //!
+//! A driver with I/O threads calls the state machine from several threads, one at a time. The
+//! output that such a thread has taken counts as written, like that in a socket's buffer.
+//!
 //! # Driver guarantees
 //!
 //! 1. A connection's bytes arrive in order, at most [`TURN_INPUT`] per iteration.
@@ -50,22 +53,26 @@ mod event;
 mod log_format;
 mod out;
 mod output;
+mod parser;
 mod rng;
 mod status;
 mod time;
 mod tls;
+
+use alloc::boxed::Box;
 
 pub use action::{
     Action, Address, AnyMessage, Crash, FileId, FileOp, Job, Level, ListenOn, OpenMode, Ticket,
     Token,
 };
 pub use event::{
-    Capacity, ChildStatus, CloseReason, ConnId, Event, FileError, FileErrorKind, FileOutput,
-    NetError, Peer, ProcessMetrics, Signal, TurnStats,
+    Capacity, ChildStatus, CloseReason, ConnId, CpuTime, Event, FileError, FileErrorKind,
+    FileOutput, IoThreadMetrics, NetError, Peer, ProcessMetrics, Signal, TurnStats,
 };
 pub use log_format::{LineFormat, LogFormat, TimestampFormat};
 pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};
-pub use output::{OpenBarriers, Output, OutputBarrier};
+pub use output::{OpenBarriers, Output, OutputBarrier, SharedOrigin};
+pub use parser::{Parsed, Parser};
 pub use rng::Rng;
 pub use status::{Detail, Status};
 pub use time::{Instant, Now, Span, UnixMicros};
@@ -96,6 +103,29 @@ pub trait Machine {
         0
     }
 
+    /// A parser for the input that I/O threads read, if the machine can use one.
+    fn parser(&self) -> Option<Box<dyn Parser>> {
+        None
+    }
+
+    /// Like [`Machine::prefetch`], for inputs that one of the machine's parsers has seen.
+    fn prefetch_parsed(&self, inputs: &[(ConnId, &[u8])], parser: &dyn Parser) -> u32 {
+        let _ = parser;
+        self.prefetch(inputs)
+    }
+
+    /// Handles [`Event::Received`] for bytes that one of the machine's parsers has seen.
+    fn receive_parsed(
+        &mut self,
+        now: Now,
+        (conn, bytes): (ConnId, &[u8]),
+        parsed: Parsed<'_>,
+        out: &mut Out,
+    ) {
+        let _ = parsed;
+        self.handle(now, Event::Received { conn, bytes }, out);
+    }
+
     /// Describes the machine for its metrics port. The driver calls this between events, and only
     /// when another thread asks. It must have no effect that a client or peer can see.
     fn status(&mut self, now: Now, detail: Detail, out: &mut Out) -> Status {
@@ -108,13 +138,25 @@ pub trait Machine {
     fn deadline(&self) -> Option<Instant>;
 }
 
-impl<M: Machine + ?Sized> Machine for alloc::boxed::Box<M> {
+impl<M: Machine + ?Sized> Machine for Box<M> {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         (**self).handle(now, event, out);
     }
 
     fn prefetch(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
         (**self).prefetch(inputs)
+    }
+
+    fn parser(&self) -> Option<Box<dyn Parser>> {
+        (**self).parser()
+    }
+
+    fn prefetch_parsed(&self, inputs: &[(ConnId, &[u8])], parser: &dyn Parser) -> u32 {
+        (**self).prefetch_parsed(inputs, parser)
+    }
+
+    fn receive_parsed(&mut self, now: Now, input: (ConnId, &[u8]), it: Parsed<'_>, out: &mut Out) {
+        (**self).receive_parsed(now, input, it, out);
     }
 
     fn status(&mut self, now: Now, detail: Detail, out: &mut Out) -> Status {

@@ -4,6 +4,9 @@ use crate::Ticket;
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 use core::ops::Range;
 
+/// The shared buffer that holds a piece of output, and the offset of the piece in it.
+pub type SharedOrigin<'a> = (&'a Arc<[u8]>, usize);
+
 /// An output barrier: bytes queued after it are held until its condition is met.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OutputBarrier {
@@ -109,7 +112,8 @@ impl Output {
         self.queued += added;
     }
 
-    pub(crate) fn append(&mut self, bytes: Vec<u8>) {
+    /// Queues bytes without copying them.
+    pub fn append(&mut self, bytes: Vec<u8>) {
         if bytes.is_empty() {
             return;
         }
@@ -118,7 +122,8 @@ impl Output {
         self.segments.push_back(Segment::Own(bytes));
     }
 
-    pub(crate) fn share(&mut self, bytes: Arc<[u8]>, range: Range<usize>) {
+    /// Queues a part of a shared buffer.
+    pub fn share(&mut self, bytes: Arc<[u8]>, range: Range<usize>) {
         if range.is_empty() {
             return;
         }
@@ -182,6 +187,35 @@ impl Output {
         head.chain(tail)
             .map(move |bytes| &bytes[core::mem::take(&mut skip)..])
             .filter(|b| !b.is_empty())
+    }
+
+    /// The first unwritten piece, which is empty at a barrier, and its origin if it is shared.
+    pub fn front(&self) -> (&[u8], Option<SharedOrigin<'_>>) {
+        match self.segments.front() {
+            None => (&self.tail[self.written..], None),
+            Some(Segment::Own(bytes)) => (&bytes[self.written..], None),
+            Some(Segment::Shared(bytes, range)) => {
+                let start = range.start + self.written;
+                (&bytes[start..range.end], Some((bytes, start)))
+            }
+            Some(Segment::Gate(_)) => (&[], None),
+        }
+    }
+
+    /// Returns the bytes that were last recorded as written to the front of the queue.
+    pub fn put_back(&mut self, bytes: Vec<u8>) {
+        if bytes.is_empty() {
+            return;
+        }
+        let written = core::mem::take(&mut self.written);
+        match self.segments.iter_mut().find(|it| !matches!(it, Segment::Gate(_))) {
+            Some(Segment::Shared(_, range)) => range.start += written,
+            Some(Segment::Own(first)) => drop(first.drain(..written)),
+            _ => drop(self.tail.drain(..written)),
+        }
+        self.queued += bytes.len();
+        self.sent = self.sent.saturating_sub(bytes.len() as u64);
+        self.segments.push_front(Segment::Own(bytes));
     }
 
     /// The whole queue if it is one contiguous slice: the fast path for writing.
@@ -289,6 +323,20 @@ mod tests {
             assert_eq!(output.queued(), left.len());
         }
         assert_eq!(pool.len(), 2);
+    }
+
+    #[test]
+    fn bytes_that_are_put_back_precede_a_partly_written_piece() {
+        for written in 2..6 {
+            let (mut output, mut pool) = (Output::default(), vec![]);
+            own(&mut output, b"abc");
+            output.share(Arc::from(&b"xdey"[..]), 1..3);
+            own(&mut output, b"fg");
+            output.advance(written + 1, &mut pool);
+            assert_eq!(output.front().0[0], b"abcdefg"[written + 1]);
+            output.put_back(b"abcdefg"[1..=written].to_vec());
+            assert_eq!((text(&output), output.queued(), output.sent()), (b"bcdefg".into(), 6, 1));
+        }
     }
 
     #[test]

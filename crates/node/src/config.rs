@@ -297,6 +297,8 @@ pub struct Clients {
     pub max_memory: SizeOrPercent,
     /// `tcp-keepalive`, in seconds; 0: off.
     pub keepalive: u64,
+    /// `io-threads`.
+    pub io_threads: usize,
     /// `tracking-table-max-keys`; 0 means no limit.
     pub tracked_keys: usize,
     /// `notify-keyspace-events`.
@@ -534,6 +536,7 @@ impl Default for Clients {
             output: OutputLimits::DEFAULT,
             max_memory: SizeOrPercent::Bytes(0),
             keepalive: 300,
+            io_threads: 1,
             tracked_keys: 1_000_000,
             keyspace_events: KeyspaceEvents::default(),
             import_mode: false,
@@ -704,6 +707,7 @@ mod tests {
             ("slave-priority", "5"),
             ("slave-lazy-flush", "yes"),
             ("io-threads", "4"),
+            ("socket-mark-id", "4"),
             ("maxmemory-clients", "5%"),
             ("maxmemory-policy", "volatile-lfu"),
             ("maxmemory-policy", "allkeys-random"),
@@ -717,7 +721,7 @@ mod tests {
             assert_eq!(config.value(find(name).unwrap()), value.as_bytes());
         }
         let warnings = config.warnings(&Config::default());
-        assert!(matches!(&warnings[..], [only] if only.contains("'io-threads'")));
+        assert!(matches!(&warnings[..], [only] if only.contains("'socket-mark-id'")));
         config.apply("save", &[""]).unwrap();
         assert_eq!(config.save, "");
     }

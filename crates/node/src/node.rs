@@ -18,7 +18,7 @@ use crate::primary::ReplicaLinks;
 use crate::recovery::{Recovery, SafetyCopy};
 use crate::replica::PrimaryLink;
 use crate::replication_stream::{ReplicationStream, new_id};
-use crate::request::{CommandDispatch, specs};
+use crate::request::{CommandDispatch, ParsedInput, specs};
 use crate::scripting::Scripting;
 use crate::shutdown::Shutdown;
 use crate::snapshot::Snapshot;
@@ -31,7 +31,7 @@ use front::{Sessions, Subscriptions, Tracking, gate};
 use lossless::WitnessService;
 use machine::{
     Action, Address, CloseReason, ConnId, Detail, Event, FileError, FileOutput, Instant, Level,
-    Machine, Now, Out, ProcessMetrics, Span, Status, Ticket, TlsInfo,
+    Machine, Now, Out, Parsed, Parser, ProcessMetrics, Span, Status, Ticket, TlsInfo,
 };
 use replication::Target;
 use restart::Mode;
@@ -218,6 +218,7 @@ impl Node {
     fn start(&mut self, now: Now, out: &mut Out) {
         self.started = now.mono;
         self.set_log_level(out);
+        out.act(Action::SetIoThreads { count: self.config.clients.io_threads });
         self.statistics.set_rate(out.ticks_per_second());
         self.set_slow_ticks();
         self.memory.start(Memory::used(&self.data.keyspace, out));
@@ -525,6 +526,23 @@ impl Machine for Node {
         self.prefetch_requests(inputs)
     }
 
+    fn parser(&self) -> Option<Box<dyn Parser>> {
+        Some(Box::new(self.new_parser()))
+    }
+
+    fn prefetch_parsed(&self, inputs: &[(ConnId, &[u8])], parser: &dyn Parser) -> u32 {
+        parser.downcast().map_or(!0, |parser| self.prefetch_inputs(inputs, parser))
+    }
+
+    fn receive_parsed(&mut self, now: Now, input: (ConnId, &[u8]), it: Parsed<'_>, out: &mut Out) {
+        match input {
+            (conn, bytes) if self.primary_link.is_link(conn) => {
+                self.handle(now, Event::Received { conn, bytes }, out);
+            }
+            _ => self.received(input, ParsedInput::of(it), now, out),
+        }
+    }
+
     #[inline]
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         match event {
@@ -533,8 +551,7 @@ impl Machine for Node {
                 self.link_received(bytes, now, out);
             }
             Event::Received { conn, bytes } => {
-                self.turn_began = now.mono;
-                return self.received(conn, bytes, now, out);
+                return self.received((conn, bytes), ParsedInput::default(), now, out);
             }
             Event::TurnEnd { units } => self.turn_end(units, now, out),
             event if self.is_witness_event(&event) => self.on_witness_event(event, now, out),

@@ -10,6 +10,7 @@ mod blocking;
 mod cost;
 mod decode;
 mod execute;
+mod parsed;
 mod postponed;
 mod prefetch;
 mod redirect;
@@ -19,3 +20,4 @@ mod transaction;
 
 pub(crate) use admit::LOADING;
 pub(crate) use execute::{Call, CommandDispatch, RequestContext, specs};
+pub(crate) use parsed::ParsedInput;

@@ -39,3 +39,8 @@ pub enum Outcome {
     /// It has used up its time slice and can be resumed.
     Paused,
 }
+
+// SAFETY: every `Rc`, VM handle and raw pointer in an engine refers to memory that only this engine
+// reaches, and no public item returns one, so they all move together. Luau and mlua keep nothing
+// per thread between calls, and a paused script is a coroutine on the VM's heap.
+unsafe impl Send for crate::Engine {}

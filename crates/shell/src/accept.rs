@@ -1,10 +1,10 @@
 //! Listeners: accepting in bounded batches, and backing off when file descriptors run out.
 
-use crate::conn::Conn;
-use crate::driver::{DeferredEvent, Driver, LISTENERS};
+use crate::conn::{Conn, Direction, Link};
+use crate::executor::{DeferredEvent, Executor, LISTENERS};
 use crate::handshakes::Side;
 use crate::net;
-use crate::stream::{AnyStream, Socket, Stream};
+use crate::stream::{AnyStream, Socket};
 use machine::{Event, Instant, Level, ListenOn, Machine, NetError, Peer, Span, TURN_CONNS, Token};
 use mio::Interest;
 use mio::unix::SourceFd;
@@ -34,12 +34,15 @@ impl Drop for Listener {
     }
 }
 
-impl<M: Machine> Driver<M> {
+impl<M: Machine> Executor<M> {
     pub(crate) fn listen(&mut self, token: Token, on: ListenOn, backlog: u32) {
         let more = match &on {
             ListenOn::Tls(_) if !self.sockets.tls.context.can_accept() => {
                 (self.callbacks.log)(Level::Warning, "No tls-cert-file configured!");
-                return self.later.push_back(DeferredEvent::ListenFailed(token, NetError::Tls));
+                return self
+                    .pending
+                    .later
+                    .push_back(DeferredEvent::ListenFailed(token, NetError::Tls));
             }
             ListenOn::Tcp(address) => self.further(*address, ListenOn::Tcp),
             ListenOn::Tls(address) => self.further(*address, ListenOn::Tls),
@@ -56,7 +59,7 @@ impl<M: Machine> Driver<M> {
                 made = Err(errno);
             }
         }
-        self.later.push_back(match made {
+        self.pending.later.push_back(match made {
             Ok(address) => DeferredEvent::Listening(token, address),
             Err(errno) => DeferredEvent::ListenFailed(token, net::net_error(errno)),
         });
@@ -67,7 +70,7 @@ impl<M: Machine> Driver<M> {
         let server = net::tcp_listener(address, backlog).and_then(|listener| {
             (self.callbacks.serve_metrics)(listener).map_err(|it| net::net_error(net::errno(&it)))
         });
-        self.later.push_back(match server {
+        self.pending.later.push_back(match server {
             Ok(server) => {
                 self.sockets.metrics_servers.insert(token, server);
                 DeferredEvent::Listening(token, Some(address))
@@ -89,24 +92,25 @@ impl<M: Machine> Driver<M> {
         backlog: u32,
     ) -> Result<Option<SocketAddr>, Errno> {
         let (fd, address) = net::listener(&on, backlog)?;
-        let index = self.listeners.iter().position(Option::is_none);
-        let index = index.unwrap_or(self.listeners.len());
+        let index = self.sockets.listeners.iter().position(Option::is_none);
+        let index = index.unwrap_or(self.sockets.listeners.len());
         let poll_token = mio::Token(LISTENERS + index);
         let mut source = SourceFd(&fd.as_raw_fd());
-        let registered = self.poll.registry().register(&mut source, poll_token, Interest::READABLE);
+        let registered =
+            self.sockets.registry.register(&mut source, poll_token, Interest::READABLE);
         registered.map_err(|e| net::errno(&e))?;
         let listener = Some(Listener { token, fd, on, retry: None });
-        if index == self.listeners.len() {
-            self.listeners.push(listener);
+        if index == self.sockets.listeners.len() {
+            self.sockets.listeners.push(listener);
         } else {
-            self.listeners[index] = listener;
+            self.sockets.listeners[index] = listener;
         }
         Ok(address)
     }
 
     pub(crate) fn unlisten(&mut self, token: Token) {
         self.sockets.metrics_servers.remove(&token);
-        for slot in &mut self.listeners {
+        for slot in &mut self.sockets.listeners {
             if slot.as_ref().is_some_and(|l| l.token == token) {
                 *slot = None;
             }
@@ -114,7 +118,7 @@ impl<M: Machine> Driver<M> {
     }
 
     pub(crate) fn is_listening_with_tls(&self, token: Token) -> bool {
-        let mut listeners = self.listeners.iter().flatten();
+        let mut listeners = self.sockets.listeners.iter().flatten();
         listeners.any(|listener| listener.token == token && matches!(listener.on, ListenOn::Tls(_)))
     }
 
@@ -122,7 +126,7 @@ impl<M: Machine> Driver<M> {
     pub(crate) fn accept(&mut self, index: usize) {
         for _ in 0..TURN_CONNS {
             // The state machine may close the listener while handling an accepted connection.
-            let Some(Some(listener)) = self.listeners.get_mut(index) else { return };
+            let Some(Some(listener)) = self.sockets.listeners.get_mut(index) else { return };
             listener.retry = None;
             match acceptfrom_with(&listener.fd, SocketFlags::NONBLOCK | SocketFlags::CLOEXEC) {
                 Ok((fd, _)) => self.accepted(index, fd),
@@ -139,14 +143,14 @@ impl<M: Machine> Driver<M> {
                 Err(_) => {}
             }
         }
-        if let Some(Some(listener)) = self.listeners.get_mut(index) {
+        if let Some(Some(listener)) = self.sockets.listeners.get_mut(index) {
             // Continue in the next iteration, not this one.
             listener.retry = Some(self.now.mono + Span(1));
         }
     }
 
     fn accepted(&mut self, index: usize, fd: OwnedFd) {
-        let Some(Some(listener)) = self.listeners.get(index) else { return };
+        let Some(Some(listener)) = self.sockets.listeners.get(index) else { return };
         let token = listener.token;
         let peer = match &listener.on {
             ListenOn::Unix { path, .. } => Peer::Unix { path: path.clone() },
@@ -160,21 +164,21 @@ impl<M: Machine> Driver<M> {
         if let ListenOn::Tls(_) = listener.on {
             return self.begin_handshake(Socket(fd), Side::Server(token), peer);
         }
-        let conn = Conn::new(AnyStream::Socket(Socket(fd)), None);
+        let conn = Conn::new(AnyStream::Socket(Socket(fd)), Direction::Incoming);
         if let Some(conn) = self.adopt(conn) {
             self.call(Event::Accepted { conn, listener: token, peer: &peer });
         }
     }
 
-    /// Registers a connection with the poller and assigns its ID.
-    pub(crate) fn adopt(&mut self, conn: Conn) -> Option<machine::ConnId> {
+    /// Assigns a connection its ID, and registers it with the poller or passes it to an I/O thread.
+    pub(crate) fn adopt(&mut self, mut conn: Conn) -> Option<machine::ConnId> {
         let id = self.conns.next();
-        let token = mio::Token(id.0 as usize);
-        let fd = conn.stream.fd().as_raw_fd();
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        #[cfg(target_os = "linux")]
-        let interest = interest | Interest::PRIORITY;
-        self.poll.registry().register(&mut SourceFd(&fd), token, interest).ok()?;
-        Some(self.conns.insert(conn))
+        let thread = self.thread_for(id, conn.direction);
+        if let (Link::Local(stream), None) = (&mut conn.link, thread) {
+            stream.register(&self.sockets.registry, id).ok()?;
+        }
+        self.conns.insert(conn);
+        thread.into_iter().for_each(|thread| self.hand_over(id, thread));
+        Some(id)
     }
 }

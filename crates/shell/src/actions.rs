@@ -3,14 +3,13 @@
 use crate::clock::span;
 use crate::conn::Reads;
 use crate::crash;
-use crate::driver::Driver;
+use crate::executor::Executor;
 use crate::handshakes::Side;
 use crate::net;
-use crate::stream::Stream;
 use machine::{Action, CloseReason, ConnId, Level, Machine};
 use std::time::Duration;
 
-impl<M: Machine> Driver<M> {
+impl<M: Machine> Executor<M> {
     /// Performs the actions of the last call, in order. Resulting events are deferred to later in
     /// the iteration.
     #[inline]
@@ -25,12 +24,12 @@ impl<M: Machine> Driver<M> {
         if let Some(settings) = self.out.take_host() {
             self.apply_host_settings(settings);
         }
-        let mut actions = std::mem::take(&mut self.actions);
+        let mut actions = std::mem::take(&mut self.pending.actions);
         self.out.take_actions(&mut actions);
         for action in actions.drain(..) {
             self.perform(action);
         }
-        self.actions = actions;
+        self.pending.actions = actions;
     }
 
     fn perform(&mut self, action: Action) {
@@ -48,12 +47,8 @@ impl<M: Machine> Driver<M> {
                 self.begin_race(token, to, from, Some(Side::Client(token, server_name)));
             }
             Action::LoadTls { ticket, settings } => self.load_tls(ticket, settings),
-            Action::Resolve { token, host } => self.offload.resolve(token, host),
-            Action::HalfClose { conn } => {
-                if let Some(conn) = self.conns.get(conn) {
-                    conn.stream.half_close();
-                }
-            }
+            Action::Resolve { token, host } => self.services.offload.resolve(token, host),
+            Action::HalfClose { conn } => self.half_close(conn),
             Action::Close { conn, flush } => self.close(conn, flush),
             Action::PauseReads { conn } => self.pause_reads(conn),
             Action::ResumeReads { conn } => {
@@ -63,20 +58,19 @@ impl<M: Machine> Driver<M> {
                     self.read_again(conn);
                 }
             }
-            Action::SetNagle { conn, on } => {
-                if let Some(conn) = self.conns.get(conn) {
-                    net::set_nagle(conn.stream.fd(), on);
-                }
-            }
+            Action::SetNagle { conn, on } => self.set_nagle(conn, on),
+            Action::SetIoThreads { count } => self.threads.request(count),
             Action::File { ticket, op } => {
-                self.unfinished.insert(ticket);
-                self.files.submit(ticket, op);
+                self.barriers.unfinished.insert(ticket);
+                self.services.files.submit(ticket, op);
             }
-            Action::Offload { ticket, job } => self.offload.run(ticket, job),
-            Action::Spawn { ticket, words } => self.offload.start(ticket, words),
-            Action::Probe { ticket, path } => self.offload.probe(ticket, path),
-            Action::Kill { ticket } => self.offload.programs.kill(ticket),
-            Action::Message { to, letter } => self.mailboxes.send(self.address, to, letter),
+            Action::Offload { ticket, job } => self.services.offload.run(ticket, job),
+            Action::Spawn { ticket, words } => self.services.offload.start(ticket, words),
+            Action::Probe { ticket, path } => self.services.offload.probe(ticket, path),
+            Action::Kill { ticket } => self.services.offload.programs.kill(ticket),
+            Action::Message { to, letter } => {
+                self.services.mailboxes.send(self.services.address, to, letter)
+            }
             Action::Log { level, text } => (self.callbacks.log)(level, &text),
             Action::ResetTurnStats => self.metrics.turns = machine::TurnStats::default(),
             Action::PurgeMemory => {
@@ -103,11 +97,15 @@ impl<M: Machine> Driver<M> {
     fn close(&mut self, id: ConnId, flush: bool) {
         let Some(conn) = self.conns.get(id) else { return };
         if flush && conn.broken.is_none() {
-            let until = self.now.mono + span(self.linger);
+            let until = self.now.mono + span(self.sockets.linger);
             conn.closing.get_or_insert(until);
             conn.rest.clear();
             conn.body = None;
-            self.closing = true;
+            self.pending.closing = true;
+            if conn.is_threaded() {
+                // Its thread may still have output.
+                return self.pending.touched.push(id);
+            }
             if self.out.queued(id) > 0 {
                 return;
             }
@@ -136,10 +134,10 @@ impl<M: Machine> Driver<M> {
     pub(crate) fn end_lingering(&mut self) {
         let now = self.now.mono;
         let ids: Vec<ConnId> = self.conns.ids().collect();
-        self.closing = false;
+        self.pending.closing = false;
         for id in ids {
             let closing = self.conns.get(id).filter(|c| !c.dropped).and_then(|c| c.closing);
-            self.closing |= closing.is_some_and(|until| until > now);
+            self.pending.closing |= closing.is_some_and(|until| until > now);
             if closing.is_some_and(|until| until <= now) {
                 (self.callbacks.log)(Level::Verbose, "Closed a connection with unsent output");
                 self.drop_conn(id);

@@ -21,6 +21,7 @@ pub(crate) use prefault::purge as purge_soon;
 
 use crate::options::Allocator;
 use std::alloc::{GlobalAlloc, Layout};
+use std::ffi::c_uint;
 use std::ptr::null_mut;
 use tikv_jemalloc_ctl::{epoch, raw, stats};
 use tikv_jemalloc_sys::{MALLOCX_ALIGN, MALLOCX_ZERO, mallctl, mallocx, rallocx, sdallocx};
@@ -105,6 +106,25 @@ fn set_thread_cache(mut is_on: bool) {
     let (name, new) = (c"thread.tcache.enabled", (&raw mut is_on).cast());
     // SAFETY: the name is terminated, and the new value is a `bool`, as it asks for.
     unsafe { mallctl(name.as_ptr(), null_mut(), null_mut(), new, size_of::<bool>()) };
+}
+
+/// One of jemalloc's arenas.
+#[derive(Clone, Copy)]
+pub(crate) struct Arena(c_uint);
+
+impl Arena {
+    pub(crate) fn of_this_thread() -> Option<Self> {
+        prefault::read_setting(c"thread.arena").map(Arena)
+    }
+
+    /// Makes the calling thread one that runs the state machine. All of those use one arena, so
+    /// that each can reuse what the others have freed.
+    pub(crate) fn join(mut self) {
+        let (name, new) = (c"thread.arena", (&raw mut self.0).cast());
+        // SAFETY: the name is terminated, and the new value is an `unsigned`, as it asks for.
+        unsafe { mallctl(name.as_ptr(), null_mut(), null_mut(), new, size_of::<c_uint>()) };
+        prefault::IS_IO_THREAD.set(true);
+    }
 }
 
 /// Returns unused pages to the OS.

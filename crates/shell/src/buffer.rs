@@ -15,19 +15,24 @@ pub(crate) fn fill(
     most: usize,
     stream: &mut impl Stream,
 ) -> io::Result<usize> {
-    if buffer.capacity() - buffer.len() < most {
-        // A long request is kept in here: doubling would take twice its length.
-        buffer.reserve_exact(most.max(buffer.len() / 4));
-        if buffer.len() >= LARGE {
-            // The outgrown buffers would stay resident for seconds: four times this one's length.
-            crate::allocator::purge_soon();
-        }
-    }
+    reserve(buffer, most);
     let n = stream.read(&mut buffer.spare_capacity_mut()[..most])?;
     assert!(n <= most);
     // SAFETY: the first `n` spare bytes have just been written, and `n` is within the capacity.
     unsafe { buffer.set_len(buffer.len() + n) };
     Ok(n)
+}
+
+#[inline]
+fn reserve(buffer: &mut Vec<u8>, room: usize) {
+    if buffer.capacity() - buffer.len() < room {
+        // A long request is kept in here: doubling would take twice its length.
+        buffer.reserve_exact(room.max(buffer.len() / 4));
+        if buffer.len() >= LARGE {
+            // The outgrown buffers would stay resident for seconds: four times this one's length.
+            crate::allocator::purge_soon();
+        }
+    }
 }
 
 /// When a buffer of this length grows, the allocator returns its unused pages to the system.
@@ -53,6 +58,11 @@ impl Unconsumed {
     #[inline]
     pub(crate) fn len(&self) -> usize {
         self.bytes.len() - self.start
+    }
+
+    pub(crate) fn extend(&mut self, bytes: &[u8]) {
+        reserve(&mut self.bytes, bytes.len());
+        self.bytes.extend_from_slice(bytes);
     }
 
     /// Stores a buffer whose first `start` bytes are consumed.
@@ -89,9 +99,17 @@ impl Body {
     /// Creates a body of `len` bytes that starts with `arrived`.
     pub(crate) fn new(len: usize, arrived: &[u8]) -> Self {
         let mut body = Body { bytes: Arc::new_uninit_slice(len), filled: 0 };
-        body.space()[..arrived.len()].write_copy_of_slice(arrived);
-        body.filled = arrived.len();
+        body.extend(arrived);
         body
+    }
+
+    /// Takes the missing bytes from the start of `bytes`, and returns their number.
+    pub(crate) fn extend(&mut self, bytes: &[u8]) -> usize {
+        let space = self.space();
+        let count = space.len().min(bytes.len());
+        space[..count].write_copy_of_slice(&bytes[..count]);
+        self.filled += count;
+        count
     }
 
     fn space(&mut self) -> &mut [MaybeUninit<u8>] {

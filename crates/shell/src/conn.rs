@@ -1,6 +1,7 @@
 //! A driver's connections, indexed by ID.
 
 use crate::buffer::{Body, Unconsumed};
+use crate::io_threads::Threaded;
 use crate::stream::AnyStream;
 use machine::{ConnId, Instant, NetError, TURN_CONNS, Token};
 use std::collections::VecDeque;
@@ -18,11 +19,27 @@ pub(crate) enum Reads {
     AtEof,
 }
 
+/// Where a connection's socket is.
+pub(crate) enum Link {
+    /// With the executor.
+    Local(AnyStream),
+    /// On an I/O thread.
+    Threaded(Threaded),
+}
+
+/// Which side has opened a connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Direction {
+    Incoming,
+    /// Outgoing and not established; the state machine does not know the connection yet.
+    Connecting(Token),
+    Outgoing,
+}
+
 /// One connection.
 pub(crate) struct Conn {
-    pub(crate) stream: AnyStream,
-    /// Set while connecting; the state machine does not know the connection yet.
-    pub(crate) connecting: Option<Token>,
+    pub(crate) link: Link,
+    pub(crate) direction: Direction,
     /// Received and not consumed.
     pub(crate) rest: Unconsumed,
     /// A requested body that is still arriving.
@@ -51,10 +68,10 @@ pub(crate) struct Conn {
 }
 
 impl Conn {
-    pub(crate) fn new(stream: AnyStream, connecting: Option<Token>) -> Self {
+    pub(crate) fn new(stream: AnyStream, direction: Direction) -> Self {
         Conn {
-            stream,
-            connecting,
+            link: Link::Local(stream),
+            direction,
             rest: Unconsumed::default(),
             body: None,
             reads: Reads::On,
@@ -71,10 +88,20 @@ impl Conn {
         }
     }
 
+    #[inline]
+    pub(crate) fn is_connecting(&self) -> bool {
+        matches!(self.direction, Direction::Connecting(_))
+    }
+
+    /// Whether an I/O thread has its socket.
+    pub(crate) fn is_threaded(&self) -> bool {
+        matches!(self.link, Link::Threaded(_))
+    }
+
     /// Whether the machine takes input from it now.
     #[inline]
     pub(crate) fn is_reading(&self) -> bool {
-        self.reads == Reads::On && self.closing.is_none() && self.connecting.is_none()
+        self.reads == Reads::On && self.closing.is_none() && !self.is_connecting()
     }
 
     /// Whether it must be read outside a batch: it has pending work or too much unconsumed input.

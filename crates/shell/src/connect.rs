@@ -1,7 +1,7 @@
 //! Outgoing connections, to one address or to the first of several that accepts.
 
-use crate::conn::Conn;
-use crate::driver::{DeferredEvent, Driver};
+use crate::conn::{Conn, Direction, Link};
+use crate::executor::{DeferredEvent, Executor};
 use crate::handshakes::Side;
 use crate::net;
 use crate::stream::{AnyStream, Socket, Stream};
@@ -31,11 +31,11 @@ pub(crate) struct Race {
     handshake: Option<Side>,
 }
 
-impl<M: Machine> Driver<M> {
+impl<M: Machine> Executor<M> {
     /// Registers a socket that is connecting.
     pub(crate) fn begin_to_connect(&mut self, token: Token, socket: Result<OwnedFd, Errno>) {
         if let Err(why) = self.adopt_connecting(token, socket) {
-            self.later.push_back(DeferredEvent::ConnectFailed(token, why));
+            self.pending.later.push_back(DeferredEvent::ConnectFailed(token, why));
         }
     }
 
@@ -46,7 +46,7 @@ impl<M: Machine> Driver<M> {
     ) -> Result<ConnId, NetError> {
         let fd = socket.map_err(net::net_error)?;
         net::tune(&fd, self.sockets.keepalive);
-        let conn = Conn::new(AnyStream::Socket(Socket(fd)), Some(token));
+        let conn = Conn::new(AnyStream::Socket(Socket(fd)), Direction::Connecting(token));
         self.adopt(conn).ok_or(NetError::Other(0))
     }
 
@@ -81,7 +81,7 @@ impl<M: Machine> Driver<M> {
         }
         race.next = (race.started < race.addresses.len()).then_some(self.now.mono + STAGGER);
         if race.open.is_empty() {
-            self.later.push_back(DeferredEvent::ConnectFailed(token, race.error));
+            self.pending.later.push_back(DeferredEvent::ConnectFailed(token, race.error));
         } else {
             self.sockets.races.insert(token, race);
         }
@@ -100,8 +100,9 @@ impl<M: Machine> Driver<M> {
     /// Handles a poll event of a connecting socket. Returns whether it is now connected.
     pub(crate) fn connected(&mut self, id: ConnId) -> bool {
         let Some(conn) = self.conns.get(id) else { return false };
-        let Some(token) = conn.connecting else { return false };
-        let fd = conn.stream.fd();
+        let Direction::Connecting(token) = conn.direction else { return false };
+        let Link::Local(stream) = &conn.link else { return false };
+        let fd = stream.fd();
         let failure = match sockopt::socket_error(fd) {
             Ok(Ok(())) => None,
             Ok(Err(errno)) | Err(errno) => Some(net::net_error(errno)),
@@ -113,7 +114,7 @@ impl<M: Machine> Driver<M> {
         }
         // No error and no peer: still under way.
         let Ok(peer) = peer else { return false };
-        conn.connecting = None;
+        conn.direction = Direction::Outgoing;
         let race = self.sockets.races.remove(&token);
         let (open, handshake) = race.map(|race| (race.open, race.handshake)).unwrap_or_default();
         for (loser, _) in open.into_iter().filter(|(other, _)| *other != id) {
@@ -129,12 +130,13 @@ impl<M: Machine> Driver<M> {
 
     /// Takes a connected socket out of the event loop. It gets a new ID after the handshake.
     fn move_to_handshake(&mut self, id: ConnId, side: Side, peer: Peer) {
-        let Some(Conn { stream: AnyStream::Socket(socket), .. }) = self.conns.remove(id) else {
+        let Some(Link::Local(AnyStream::Socket(socket))) = self.conns.remove(id).map(|it| it.link)
+        else {
             return;
         };
         self.conns.retire(id);
         // If this fails, so does the later registration, which reports the failure.
-        let _ = self.poll.registry().deregister(&mut SourceFd(&socket.0.as_raw_fd()));
+        let _ = self.sockets.registry.deregister(&mut SourceFd(&socket.0.as_raw_fd()));
         self.begin_handshake(socket, side, peer);
     }
 

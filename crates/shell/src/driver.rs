@@ -1,493 +1,79 @@
-//! The event loop that runs a state machine.
+//! The event loop of a driver's main thread.
 
-use crate::accept::Listener;
-use crate::clock::{Clock, monotonic, stopwatch};
-use crate::conn::{Conns, Reads};
-use crate::connect::Race;
-use crate::files::Files;
-use crate::notifications::{Notification, Notifications, notes};
-use crate::offload::Offload;
-use crate::options::{Allocator, LogSink, MetricsServer, Options};
-use crate::read_batch::ReadBatch;
-use crate::signals::Signals;
-use crate::tls_conns::TlsConns;
-use crate::work_budget::WorkBudget;
-use crate::{Mailboxes, crash, memory_keeper, process_metrics, sys, title};
-use machine::{
-    Action, Address, CloseReason, ConnId, Event, HostSettings, Instant, Machine, NetError, Now,
-    Out, ProcessMetrics, Span, TURN_CONNS, Ticket, Token,
-};
-use mio::{Events, Poll, Waker};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use crate::executor::Executor;
+use crate::io_threads::SharedExecutor;
+use crate::options::Options;
+use machine::Machine;
+use mio::{Events, Poll};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-/// Poll tokens below this are connection IDs; the others are listeners.
-pub(crate) const LISTENERS: usize = 1 << 32;
-const WAKER: mio::Token = mio::Token(usize::MAX - 1);
-const SIGNALS: mio::Token = mio::Token(usize::MAX - 2);
 /// How many events one poll takes.
-const EVENTS: usize = 1024;
-/// Process metrics are due after the first span, and wake the driver after the second. A machine
-/// with a timer of 100 ms thus needs no further wake-up for them.
-const METRICS_PERIOD: [Span; 2] = [Span::millis(90), Span::millis(110)];
-/// An iteration ends after reading for this long, so that replies do not wait for all ready
-/// connections. The next iteration continues with them.
-const LONG_TURN: Span = Span::micros(500);
+pub(crate) const EVENTS: usize = 1024;
 
-/// An event raised while another was being handled, and deferred.
-pub(crate) enum DeferredEvent {
-    Closed(ConnId, CloseReason),
-    Drained(ConnId),
-    Finished(ConnId),
-    Listening(Token, Option<SocketAddr>),
-    ListenFailed(Token, NetError),
-    ConnectFailed(Token, NetError),
-}
-
-/// Socket settings from [`Options`], and the connections that are not established yet.
-pub(crate) struct Sockets {
-    pub(crate) keepalive: Option<Duration>,
-    pub(crate) also_at: Vec<(IpAddr, bool)>,
-    pub(crate) races: BTreeMap<Token, Race>,
-    pub(crate) tls: TlsConns,
-    /// The HTTP servers of the metrics port, by listener.
-    pub(crate) metrics_servers: BTreeMap<Token, Box<dyn Send>>,
-}
-
-/// The driver's callbacks into the rest of the program.
-pub(crate) struct Callbacks {
-    pub(crate) log: LogSink,
-    pub(crate) log_style: Option<crate::LogStyle>,
-    pub(crate) ready: Box<dyn FnMut() + Send>,
-    pub(crate) serve_metrics: MetricsServer,
-    pub(crate) memory: Option<Allocator>,
-}
-
-/// Runs one state machine on the calling thread.
+/// Runs one state machine on the calling thread, and on I/O threads if it has any.
 pub struct Driver<M: Machine> {
-    pub(crate) machine: M,
-    pub(crate) out: Out,
-    pub(crate) now: Now,
-    clock: Clock,
-    pub(crate) poll: Poll,
-    pub(crate) conns: Conns,
-    pub(crate) listeners: Vec<Option<Listener>>,
-    /// Input that has been read but not yet delivered.
-    pub(crate) round: ReadBatch,
-    /// To be read, in this order.
-    pub(crate) ready: VecDeque<ConnId>,
-    /// With new output.
-    pub(crate) touched: Vec<ConnId>,
-    /// With output left after reaching this iteration's write limit.
-    pub(crate) unwritten: Vec<ConnId>,
-    /// With output behind a closed barrier.
-    pub(crate) gated: Vec<ConnId>,
-    /// Waiting for `Event::Drained`.
-    pub(crate) awaiting_drain: Vec<ConnId>,
-    /// Whether any connection is being closed after its output.
-    pub(crate) closing: bool,
-    pub(crate) later: VecDeque<DeferredEvent>,
-    pub(crate) actions: Vec<Action>,
-    /// File operations that have not succeeded, so their barriers are closed.
-    pub(crate) unfinished: BTreeSet<Ticket>,
-    pub(crate) gates_moved: bool,
-    pub(crate) opened: machine::OpenBarriers,
-    pub(crate) files: Files,
-    pub(crate) offload: Offload,
-    notes: Notifications,
-    pub(crate) mailboxes: Mailboxes,
-    pub(crate) address: Address,
-    signals: Option<Signals>,
-    pub(crate) callbacks: Callbacks,
-    pub(crate) metrics: ProcessMetrics,
-    measured_at: Instant,
-    background: WorkBudget,
-    pub(crate) sockets: Sockets,
-    pub(crate) linger: Duration,
-    pub(crate) exit: Option<i32>,
+    poll: Poll,
+    /// Absent while the driver runs.
+    executor: Option<Box<Executor<M>>>,
 }
 
-impl<M: Machine> Driver<M> {
+impl<M: Machine + Send + 'static> Driver<M> {
     /// Creates a driver and its threads without running it. Messages to its address are queued from
     /// now on.
     pub fn new(machine: M, options: Options) -> io::Result<Self> {
         let poll = Poll::new()?;
-        let (notifier, notes) = notes(Waker::new(poll.registry(), WAKER)?);
-        let signals = match options.signals {
-            true => Some(Signals::new(poll.registry(), SIGNALS)?),
-            false => None,
-        };
-        options.mailboxes.open(options.address, notifier.clone());
-        let mut out = Out::new(stopwatch());
-        out.set_memory(options.memory.map(|allocator| allocator.allocated));
-        options.memory.iter().for_each(|it| out.set_thread_cache_switch(it.set_thread_cache));
-        Ok(Driver {
-            machine,
-            out,
-            now: Now::default(),
-            clock: Clock::new(),
-            poll,
-            conns: Conns::default(),
-            listeners: Vec::new(),
-            round: ReadBatch::default(),
-            ready: VecDeque::new(),
-            touched: Vec::new(),
-            unwritten: Vec::new(),
-            gated: Vec::new(),
-            awaiting_drain: Vec::new(),
-            closing: false,
-            later: VecDeque::new(),
-            actions: Vec::new(),
-            unfinished: BTreeSet::new(),
-            gates_moved: false,
-            opened: machine::OpenBarriers::default(),
-            files: Files::new(options.dir, notifier.clone())?,
-            offload: Offload::new(notifier.clone(), options.children)?,
-            notes,
-            mailboxes: options.mailboxes,
-            address: options.address,
-            signals,
-            callbacks: Callbacks {
-                log: options.log,
-                log_style: options.log_style,
-                ready: options.ready,
-                serve_metrics: options.serve_metrics,
-                memory: options.memory,
-            },
-            metrics: process_metrics::constants(),
-            measured_at: Instant(0),
-            background: WorkBudget::new(),
-            sockets: Sockets {
-                keepalive: options.keepalive,
-                also_at: options.extra_bind,
-                races: BTreeMap::new(),
-                metrics_servers: BTreeMap::new(),
-                tls: TlsConns::new(options.tls, notifier),
-            },
-            linger: options.linger,
-            exit: None,
-        })
+        let executor = Executor::new(machine, options, poll.registry().try_clone()?)?;
+        Ok(Driver { poll, executor: Some(Box::new(executor)) })
     }
 
     /// Runs the state machine until it exits, finishes pending file operations, and returns the
     /// exit status.
     pub fn run(&mut self) -> io::Result<i32> {
-        self.now = self.clock.read();
-        self.call(Event::Started);
-        self.send_process_metrics();
-        self.end_turn(true);
+        let mut executor = self.executor.take().expect("an earlier run has returned the executor");
+        let shared = SharedExecutor::default();
         let mut events = Events::with_capacity(EVENTS);
-        while self.exit.is_none() {
-            let timeout = self.poll_timeout();
-            match self.poll.poll(&mut events, timeout) {
-                Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
-                polled => polled?,
+        executor.start();
+        let result = loop {
+            if let Some(status) = executor.exit {
+                break Ok(status);
             }
-            self.now = self.clock.read();
-            let busy = self.intake(&events);
-            self.end_turn(busy);
-        }
-        self.files.finish();
-        memory_keeper::end();
-        Ok(self.exit.unwrap_or_default())
-    }
-
-    /// Delivers one event and processes the resulting actions and output.
-    pub(crate) fn call(&mut self, event: Event<'_>) {
-        self.machine.handle(self.now, event, &mut self.out);
-        self.after_call();
-    }
-
-    /// Processes the actions and output of the last call.
-    #[inline]
-    pub(crate) fn after_call(&mut self) {
-        self.perform_actions();
-        self.answer();
-    }
-
-    /// Writes queued output, unless it is held until the end of the iteration.
-    #[inline]
-    pub(crate) fn answer(&mut self) {
-        if !self.out.holds_writes() {
-            self.flush_touched();
-        }
-    }
-
-    /// The poll timeout; `None` waits indefinitely.
-    fn poll_timeout(&mut self) -> Option<Duration> {
-        let at_once = !self.ready.is_empty()
-            || !self.later.is_empty()
-            || !self.unwritten.is_empty()
-            || !self.sockets.tls.finished.is_empty()
-            || self.conns.has_deferred_closes()
-            || self.background.is_wanted();
-        if at_once {
-            return Some(Duration::ZERO);
-        }
-        let mut until = self.measured_at + METRICS_PERIOD[1];
-        if let Some(deadline) = self.machine.deadline() {
-            until = until.min(deadline);
-        }
-        if self.closing {
-            // Linger deadlines need only coarse precision.
-            until = until.min(self.now.mono + Span::millis(100));
-        }
-        for listener in self.listeners.iter().flatten() {
-            until = listener.retry.map_or(until, |at| until.min(at));
-        }
-        until = self.sockets.races.values().filter_map(|race| race.next).fold(until, Instant::min);
-        // The poll rounds up to its own unit, so it never returns just before the deadline.
-        Some(Duration::from_nanos(until.since(monotonic()).0))
-    }
-
-    /// Delivers everything that is ready. Returns whether there was anything.
-    fn intake(&mut self, events: &Events) -> bool {
-        let mut busy = !events.is_empty() || !self.ready.is_empty();
-        for event in events {
-            match event.token() {
-                mio::Token(id) if id < LISTENERS => self.conn_event(ConnId(id as u32), event),
-                WAKER => self.take_notes(),
-                SIGNALS => self.take_signals(),
-                mio::Token(listener) => self.accept(listener - LISTENERS),
+            if executor.threads.is_resizing() {
+                executor.resize_threads(&shared);
             }
-        }
-        self.read_ready();
-        for id in std::mem::take(&mut self.unwritten) {
-            busy = true;
-            self.write_again(id);
-        }
-        busy | self.take_timed()
-    }
-
-    /// Reads each ready connection once, over as many iterations as needed.
-    fn read_ready(&mut self) {
-        self.round.since = monotonic();
-        let mut left = self.ready.len();
-        while left > 0 || !self.is_batch_delivered() {
-            if self.is_batch_delivered() {
-                left -= self.read_batch(left);
-            }
-            self.deliver_batch();
-            if (left > 0 || !self.is_batch_delivered()) && self.is_long_turn() {
-                self.end_turn(true);
-                if self.exit.is_some() {
-                    return;
-                }
-                self.now = self.clock.read();
-                self.round.since = self.now.mono;
-            }
-        }
-    }
-
-    /// Whether this iteration has used up its reading time.
-    #[inline]
-    pub(crate) fn is_long_turn(&self) -> bool {
-        monotonic().since(self.round.since) > LONG_TURN
-    }
-
-    #[inline]
-    fn conn_event(&mut self, id: ConnId, event: &mio::event::Event) {
-        let Some(conn) = self.conns.get(id) else { return };
-        if conn.connecting.is_some() && !self.connected(id) {
-            return;
-        }
-        let Some(conn) = self.conns.get(id) else { return };
-        // A read stops short of an urgent byte, and more may lie behind it.
-        let ends = event.is_read_closed() || event.is_write_closed() || event.is_error();
-        if ends || event.is_priority() {
-            conn.ending = true;
-        }
-        let readable = event.is_readable() || conn.ending;
-        if conn.blocked && (event.is_writable() || conn.ending) {
-            conn.blocked = false;
-            self.write_again(id);
-        }
-        if readable {
-            self.read_again(id);
-        }
-    }
-
-    fn take_notes(&mut self) {
-        self.notes.collect_pending();
-        while let Some(note) = self.notes.take() {
-            match note {
-                Notification::FileDone(ticket, result) => {
-                    if result.is_ok() {
-                        self.unfinished.remove(&ticket);
-                        self.gates_moved = true;
-                    }
-                    self.call(Event::FileDone { ticket, result });
-                }
-                Notification::JobDone(ticket, result) => {
-                    self.call(Event::JobDone { ticket, result })
-                }
-                Notification::Resolved(token, addresses) => {
-                    self.call(Event::Resolved { token, addresses: &addresses });
-                }
-                Notification::Program(ticket, course) => {
-                    self.call(Event::Program { ticket, course })
-                }
-                Notification::Message(from, letter) => self.call(Event::Message { from, letter }),
-                Notification::Status(detail, answer) => {
-                    let status = self.machine.status(self.now, detail, &mut self.out);
-                    answer(&status, &self.metrics);
-                    self.after_call();
-                }
-                Notification::Handshake(outcome) => self.sockets.tls.finished.push_back(*outcome),
-            }
-        }
-    }
-
-    fn take_signals(&mut self) {
-        let Some(mut signals) = self.signals.take() else { return };
-        for signal in signals.take() {
-            self.call(Event::Signal(signal));
-        }
-        self.signals = Some(signals);
-    }
-
-    /// Delivers timer and deferred events. Returns whether there were any.
-    fn take_timed(&mut self) -> bool {
-        let mut busy = !self.later.is_empty();
-        for index in 0..self.listeners.len() {
-            let retry = self.listeners[index].as_ref().and_then(|l| l.retry);
-            if retry.is_some_and(|at| at <= self.now.mono) {
-                busy = true;
-                self.accept(index);
-            }
-        }
-        if !self.sockets.tls.finished.is_empty() {
-            busy = true;
-            self.deliver_handshakes();
-        }
-        if !self.sockets.races.is_empty() {
-            self.advance_races();
-        }
-        if self.closing {
-            self.end_lingering();
-        }
-        if self.conns.has_deferred_closes() {
-            busy = true;
-            self.run_deferred_closes();
-        }
-        if self.measured_at + METRICS_PERIOD[0] <= self.now.mono {
-            self.send_process_metrics();
-        }
-        self.deliver_deferred();
-        // After all input, so that a peer whose message arrived in this iteration does not time
-        // out.
-        if self.machine.deadline().is_some_and(|at| at <= self.now.mono) {
-            busy = true;
-            self.call(Event::Wake);
-            self.deliver_deferred();
-        }
-        busy
-    }
-
-    /// Performs deferred closes.
-    #[cold]
-    fn run_deferred_closes(&mut self) {
-        for _ in 0..TURN_CONNS {
-            let Some((id, dropped)) = self.conns.next_deferred_close() else { return };
-            if dropped {
-                self.end(id, CloseReason::Local);
+            let timeout = executor.poll_timeout();
+            let polled;
+            if executor.threads.is_empty() {
+                polled = self.poll.poll(&mut events, Some(timeout));
             } else {
-                // Deliver its remaining input first.
-                self.read(id);
-                self.deliver_batch();
-            }
-        }
-    }
-
-    /// Delivers deferred events. Events that these cause wait for the next pass.
-    fn deliver_deferred(&mut self) {
-        for _ in 0..self.later.len() {
-            let Some(later) = self.later.pop_front() else { return };
-            match later {
-                DeferredEvent::Closed(..) if self.conns.reached_close_limit() => {
-                    self.later.push_back(later)
-                }
-                DeferredEvent::Closed(conn, why) => {
-                    self.call(Event::Closed { conn, why });
-                    self.out.forget(conn);
-                    self.conns.retire(conn);
-                }
-                DeferredEvent::Drained(conn) => {
-                    if self.conns.get(conn).is_some_and(|conn| !conn.dropped) {
-                        self.call(Event::Drained { conn });
-                    }
-                }
-                DeferredEvent::Finished(conn) => {
-                    // If reads were resumed meanwhile, the unconsumed bytes come first.
-                    let open = self.conns.get(conn).filter(|conn| conn.closing.is_none());
-                    if let Some(open) = open.filter(|conn| conn.reads == Reads::AtEof) {
-                        open.reads = Reads::Paused;
-                        self.call(Event::HalfClosed { conn });
-                    }
-                }
-                DeferredEvent::Listening(token, address) => {
-                    self.call(Event::Listening { token, address })
-                }
-                DeferredEvent::ListenFailed(token, why) => {
-                    self.call(Event::ListenFailed { token, why })
-                }
-                DeferredEvent::ConnectFailed(token, why) => {
-                    self.call(Event::ConnectFailed { token, why })
+                (executor, polled) = self.poll_shared(executor, &shared, &mut events, timeout);
+                if executor.exit.is_some() {
+                    continue;
                 }
             }
-        }
+            match polled {
+                Err(error) if error.kind() != io::ErrorKind::Interrupted => break Err(error),
+                _ => executor.iterate(&events),
+            }
+        };
+        self.executor.insert(executor).finish();
+        result
     }
 
-    fn send_process_metrics(&mut self) {
-        self.measured_at = self.now.mono;
-        process_metrics::measure(&mut self.metrics, self.callbacks.memory);
-        self.offload.programs.reap_orphans();
-        memory_keeper::keep(self.metrics.memory_resident);
-        let metrics = std::mem::take(&mut self.metrics);
-        self.machine.handle(self.now, Event::ProcessMetrics(&metrics), &mut self.out);
-        self.metrics = metrics;
-        self.after_call();
-    }
-
-    fn end_turn(&mut self, busy: bool) {
-        self.background.ask(self.out.take_more_work());
-        let began = self.now.mono;
-        // A process that was paused mid-iteration must notice before its replies are sent.
-        self.now = self.clock.read();
-        let before = self.now.mono;
-        let units = self.background.grant(busy, before.since(began));
-        self.call(Event::TurnEnd { units });
-        let after = if units > 0 { monotonic() } else { before };
-        self.background.took(before, after);
-        self.background.ask(self.out.take_more_work());
-        self.flush_turn();
-        self.conns.recycle();
-        self.metrics.turns.record(monotonic().since(began));
-    }
-
-    /// Applies the state machine's process settings, as far as the OS allows.
-    pub(crate) fn apply_host_settings(&mut self, settings: HostSettings) {
-        self.sockets.keepalive = settings.keepalive.map(|idle| Duration::from_nanos(idle.0));
-        self.sockets.tls.max_connections = settings.connections as usize;
-        self.callbacks.log_style.iter().for_each(|style| style.set_format(settings.log_format));
-        let _ = crash::report(settings.crash_log);
-        if let Some(text) = settings.title {
-            title::show(&text);
-        }
-        let _ = sys::raise_open_files(u64::from(settings.connections) + sys::SPARE_FILES);
-    }
-
-    /// Closes a connection; `Event::Closed` follows later in the iteration.
-    pub(crate) fn end(&mut self, id: ConnId, why: CloseReason) {
-        let Some(mut conn) = self.conns.remove(id) else { return };
-        let local = conn.closing.is_some();
-        if local {
-            // Closing with unread input sends a reset, which may discard the last bytes sent.
-            let _ = crate::buffer::fill(&mut Vec::new(), 64 * 1024, &mut conn.stream);
-        }
-        let why = if local { CloseReason::Local } else { why };
-        self.later.push_back(DeferredEvent::Closed(id, why));
+    /// Polls, and leaves the executor to the I/O threads if there is time to sleep. The main thread
+    /// keeps it while they queue work, so that a busy server executes on one core.
+    fn poll_shared(
+        &mut self,
+        executor: Box<Executor<M>>,
+        shared: &SharedExecutor<M>,
+        events: &mut Events,
+        timeout: Duration,
+    ) -> (Box<Executor<M>>, io::Result<()>) {
+        let kept = if timeout.is_zero() { Some(executor) } else { shared.release(executor).err() };
+        let timeout = if kept.is_some() { Duration::ZERO } else { timeout };
+        let polled = self.poll.poll(events, Some(timeout));
+        let mut executor = kept.unwrap_or_else(|| shared.acquire());
+        shared.take_queue(&mut executor.threads.queue);
+        (executor, polled)
     }
 }

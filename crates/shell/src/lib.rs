@@ -8,7 +8,8 @@
 //! threads, connections in batches, then the deadline), deliver `TurnEnd`, write. If reading takes
 //! more than half a millisecond, an extra `TurnEnd` splits it. Other threads do file I/O, DNS
 //! lookups, TLS handshakes and offloaded jobs and report through one channel; they never touch a
-//! state machine.
+//! state machine. With [`Options::io_threads`], further threads serve the clients and take turns
+//! with the calling thread at running the state machine.
 #![allow(unsafe_code)]
 
 mod accept;
@@ -23,8 +24,10 @@ mod conn;
 mod connect;
 pub mod crash;
 mod driver;
+mod executor;
 mod files;
 mod handshakes;
+mod io_threads;
 mod log;
 mod mailbox;
 mod memory_keeper;

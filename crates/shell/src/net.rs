@@ -156,3 +156,10 @@ pub(crate) fn net_error(errno: Errno) -> NetError {
         other => NetError::Other(other.raw_os_error()),
     }
 }
+
+/// Whether a socket must be read until a read returns nothing: after a hang-up, and because a read
+/// stops short of an urgent byte.
+#[inline]
+pub(crate) fn is_ending(event: &mio::event::Event) -> bool {
+    event.is_read_closed() || event.is_write_closed() || event.is_error() || event.is_priority()
+}

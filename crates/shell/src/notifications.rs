@@ -50,7 +50,14 @@ pub(crate) fn notes(waker: Waker) -> (Notifier, Notifications) {
 impl Notifier {
     /// Sends a message. It is dropped if the driver is gone.
     pub(crate) fn send(&self, note: Notification) {
-        if self.sender.send(note).is_ok() && !self.woken.swap(true, Ordering::AcqRel) {
+        if self.sender.send(note).is_ok() {
+            self.wake();
+        }
+    }
+
+    /// Makes the driver's main thread run an iteration.
+    pub(crate) fn wake(&self) {
+        if !self.woken.swap(true, Ordering::AcqRel) {
             let woken: io::Result<()> = self.waker.wake();
             woken.expect("an eventfd takes a wake-up");
         }

@@ -53,6 +53,9 @@ pub struct Options {
     pub extra_bind: Vec<(IpAddr, bool)>,
     /// How long a connection being closed may take to write what is queued.
     pub linger: Duration,
+    /// The number of threads that serve clients; with 1, the driver's own does. The state machine
+    /// may ask for more.
+    pub io_threads: usize,
     /// How child processes are treated.
     pub children: ChildOptions,
     /// The TLS configuration. All drivers of a process get a clone of the same one.
@@ -74,6 +77,7 @@ impl Default for Options {
             keepalive: Some(Duration::from_secs(300)),
             extra_bind: Vec::new(),
             linger: Duration::from_secs(10),
+            io_threads: 1,
             children: ChildOptions::default(),
             tls: tls::Context::default(),
         }

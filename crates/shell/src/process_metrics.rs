@@ -28,13 +28,9 @@ pub(crate) fn constants() -> ProcessMetrics {
     }
 }
 
-/// Measures what changes. Call it on the machine's thread.
+/// Measures what changes. Call it on the driver's main thread.
 pub(crate) fn measure(metrics: &mut ProcessMetrics, memory: Option<Allocator>) {
-    let (process, thread) = (sys::process_time(), sys::thread_time());
-    metrics.cpu_system_us = process.system;
-    metrics.cpu_user_us = process.user;
-    metrics.cpu_system_thread_us = thread.system;
-    metrics.cpu_user_thread_us = thread.user;
+    (metrics.cpu, metrics.main_thread_cpu) = (sys::process_time(), sys::thread_time());
     metrics.memory_resident = memory_resident();
     // Without allocator statistics, the resident size is the best approximation.
     [metrics.memory_allocated, metrics.memory_active, metrics.memory_kept] =

@@ -5,14 +5,15 @@
 //! code in the CPU cache.
 
 use crate::buffer::fill;
-use crate::driver::Driver;
+use crate::conn::Link;
+use crate::executor::Executor;
 use machine::{ConnId, Instant, Machine, READ_BATCH};
 use std::collections::VecDeque;
 use std::mem;
 use std::ops::Range;
 
 /// A batch with this many bytes takes no more input.
-const FULL: usize = 32 * 1024;
+pub(crate) const FULL: usize = 32 * 1024;
 
 /// Replies of this size are written at once, before they leave the CPU cache.
 const FLUSH_THRESHOLD: usize = 8 * 1024;
@@ -35,17 +36,17 @@ impl ReadBatch {
     }
 }
 
-impl<M: Machine> Driver<M> {
+impl<M: Machine> Executor<M> {
     /// Reads up to `most` ready connections into the batch. Returns how many it read.
     pub(crate) fn read_batch(&mut self, most: usize) -> usize {
         let mut count = 0;
         while count < most && !self.round.is_full() {
-            let Some(id) = self.ready.pop_front() else { break };
+            let Some(id) = self.pending.ready.pop_front() else { break };
             if let Some(conn) = self.conns.get(id).filter(|conn| conn.ready) {
                 let alone = conn.is_read_alone();
                 if alone && count > 0 {
                     // Deliver the earlier connections first.
-                    self.ready.push_front(id);
+                    self.pending.ready.push_front(id);
                     break;
                 }
                 conn.ready = false;
@@ -65,10 +66,11 @@ impl<M: Machine> Driver<M> {
     #[inline]
     pub(crate) fn take_in(&mut self, id: ConnId, most: usize) {
         let Some(conn) = self.conns.get(id) else { return };
+        let Link::Local(stream) = &mut conn.link else { return };
         let bytes = &mut self.round.bytes;
         let start = bytes.len();
         bytes.extend_from_slice(conn.rest.unread());
-        match fill(bytes, most, &mut conn.stream) {
+        match fill(bytes, most, stream) {
             Ok(n) if n > 0 => {
                 self.round.parts.push_back((id, start..bytes.len()));
                 conn.rest.clear();
@@ -130,7 +132,7 @@ impl<M: Machine> Driver<M> {
     fn deliver_part(&mut self, id: ConnId, bytes: &[u8]) {
         // A call before this one may have closed it, or paused it.
         let Some(conn) = self.conns.get(id).filter(|conn| conn.closing.is_none()) else { return };
-        let done = if conn.is_reading() { self.deliver(id, bytes, 0) } else { 0 };
+        let done = if conn.is_reading() { self.deliver(id, bytes, 0, None) } else { 0 };
         if done < bytes.len()
             && let Some(conn) = self.conns.get(id)
         {

@@ -1,16 +1,16 @@
 //! Reads connections and delivers their input to the state machine.
 
 use crate::buffer::{Body, fill};
-use crate::conn::{JOIN, Reads};
-use crate::driver::{DeferredEvent, Driver};
+use crate::conn::{JOIN, Link, Reads};
+use crate::executor::{DeferredEvent, Executor};
 use crate::net;
 use crate::stream::AnyStream;
-use machine::{CloseReason, ConnId, Event, Machine, NetError, TURN_INPUT};
+use machine::{CloseReason, ConnId, Event, Machine, NetError, Parsed, TURN_INPUT};
 use std::io;
 use std::mem;
 use std::sync::Arc;
 
-impl<M: Machine> Driver<M> {
+impl<M: Machine> Executor<M> {
     /// Queues a connection for reading, even without a new readiness event.
     #[inline]
     pub(crate) fn read_again(&mut self, id: ConnId) {
@@ -18,7 +18,7 @@ impl<M: Machine> Driver<M> {
             && !conn.ready
         {
             conn.ready = true;
-            self.ready.push_back(id);
+            self.pending.ready.push_back(id);
         }
     }
 
@@ -34,6 +34,7 @@ impl<M: Machine> Driver<M> {
             return self.conns.defer_close(id);
         }
         match conn.is_read_alone() {
+            _ if conn.is_threaded() => self.read_threaded(id),
             true => self.read_alone(id),
             false => self.take_in(id, TURN_INPUT),
         }
@@ -53,14 +54,15 @@ impl<M: Machine> Driver<M> {
         if conn.rest.len() <= JOIN {
             return self.take_in(id, most);
         }
+        let Link::Local(stream) = &mut conn.link else { return };
         let (mut buffer, start) = (mem::take(&mut conn.rest.bytes), conn.rest.start);
-        match fill(&mut buffer, most, &mut conn.stream) {
+        match fill(&mut buffer, most, stream) {
             Ok(n) if n > 0 => {
                 if n == most || conn.ending {
                     self.read_again(id);
                 }
                 self.metrics.net_input += n as u64;
-                let done = self.deliver(id, &buffer, start);
+                let done = self.deliver(id, &buffer, start, None);
                 if let Some(conn) = self.conns.get(id) {
                     conn.rest.put(buffer, done);
                 }
@@ -74,13 +76,19 @@ impl<M: Machine> Driver<M> {
 
     /// Delivers `bytes[at..]` and returns the offset consumed up to. Does not write the replies.
     #[inline]
-    pub(crate) fn deliver(&mut self, id: ConnId, bytes: &[u8], mut at: usize) -> usize {
+    pub(crate) fn deliver(
+        &mut self,
+        id: ConnId,
+        bytes: &[u8],
+        mut at: usize,
+        mut parsed: Option<Parsed<'_>>,
+    ) -> usize {
         loop {
-            self.machine.handle(
-                self.now,
-                Event::Received { conn: id, bytes: &bytes[at..] },
-                &mut self.out,
-            );
+            let (now, input, out) = (self.now, &bytes[at..], &mut self.out);
+            match parsed.take() {
+                Some(parsed) => self.machine.receive_parsed(now, (id, input), parsed, out),
+                None => self.machine.handle(now, Event::Received { conn: id, bytes: input }, out),
+            }
             at += self.out.take_consumed();
             debug_assert!(at <= bytes.len(), "a machine consumed more than it was offered");
             let want = self.out.take_body_request();
@@ -123,26 +131,50 @@ impl<M: Machine> Driver<M> {
         }
     }
 
+    /// Delivers input that the executor already has: unconsumed bytes that are to be offered again,
+    /// and a body that they complete.
+    #[cold]
+    pub(crate) fn deliver_buffered(&mut self, id: ConnId) {
+        while let Some(conn) = self.conns.get(id).filter(|conn| conn.is_reading()) {
+            let is_offered = mem::take(&mut conn.offer) && conn.rest.len() > 0;
+            let rest = mem::take(&mut conn.rest);
+            if let Some(body) = &mut conn.body {
+                let done = rest.start + body.extend(rest.unread());
+                conn.rest.put(rest.bytes, done);
+                let Some(body) = conn.body.take_if(|body| body.is_complete()) else { return };
+                conn.offer = conn.rest.len() > 0;
+                self.deliver_body(id, body.finish());
+            } else if is_offered {
+                let done = self.deliver(id, &rest.bytes, rest.start, None);
+                let Some(conn) = self.conns.get(id) else { return };
+                conn.rest.put(rest.bytes, done);
+                if conn.body.is_none() {
+                    return;
+                }
+            } else {
+                conn.rest = rest;
+                return;
+            }
+        }
+    }
+
     /// Redelivers unconsumed bytes or continues a body. Returns the remaining read budget of this
     /// iteration, or `None` to stop reading.
     #[cold]
     fn read_special(&mut self, id: ConnId, mut most: usize) -> Option<usize> {
-        let conn = self.conns.get(id)?;
-        if mem::take(&mut conn.offer) && conn.body.is_none() {
-            let rest = mem::take(&mut conn.rest);
-            let done = self.deliver(id, &rest.bytes, rest.start);
-            let conn = self.conns.get(id)?;
-            conn.rest.put(rest.bytes, done);
+        if self.conns.get(id)?.offer {
+            self.deliver_buffered(id);
             // Polling is edge-triggered: events from while reads were paused do not repeat.
             self.read_again(id);
             return None;
         }
         loop {
             let conn = self.conns.get(id).filter(|c| c.is_reading())?;
+            let Link::Local(stream) = &mut conn.link else { return None };
             let Some(mut body) = conn.body.take() else { return Some(most) };
             if !body.is_complete() {
                 // A body requested during the previous delivery may already be complete.
-                match body.fill(most, &mut conn.stream) {
+                match body.fill(most, stream) {
                     Ok((n, asked)) if n > 0 => {
                         most -= n;
                         self.metrics.net_input += n as u64;
@@ -182,7 +214,7 @@ impl<M: Machine> Driver<M> {
             }
             (Err(e), _) if tls::is_tls_error(&e) => {
                 // In TLS 1.3, a client learns only now that its certificate was rejected.
-                if let AnyStream::Tls(tls) = &conn.stream {
+                if let Link::Local(AnyStream::Tls(tls)) = &conn.link {
                     let (is_incoming, peer) = (tls.is_incoming, tls.peer.clone());
                     self.log_tls_failure(is_incoming, &peer, &e);
                 }
@@ -191,7 +223,7 @@ impl<M: Machine> Driver<M> {
             (_, Some(broken)) => CloseReason::Error(broken),
             (Ok(_), None) if self.out.keeps_half_open() && conn.closing.is_none() => {
                 conn.reads = Reads::AtEof;
-                return self.later.push_back(DeferredEvent::Finished(id));
+                return self.pending.later.push_back(DeferredEvent::Finished(id));
             }
             (Ok(_), None) => CloseReason::Remote,
             (Err(e), None) => CloseReason::Error(net::net_error(net::errno(&e))),

@@ -1,8 +1,10 @@
 //! An abstraction over the transports of a connection.
 
 use crate::net;
-use machine::Peer;
-use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
+use machine::{ConnId, Peer};
+use mio::unix::SourceFd;
+use mio::{Interest, Registry};
+use rustix::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags, Shutdown};
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
@@ -124,6 +126,30 @@ pub(crate) enum AnyStream {
 }
 
 impl AnyStream {
+    /// Adds the socket to a poller, with the connection's ID as its token.
+    pub(crate) fn register(&mut self, registry: &Registry, id: ConnId) -> io::Result<()> {
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        #[cfg(target_os = "linux")]
+        let interest = interest | Interest::PRIORITY;
+        let token = mio::Token(id.0 as usize);
+        registry.register(&mut SourceFd(&self.fd().as_raw_fd()), token, interest)
+    }
+
+    /// Removes the socket from a poller.
+    pub(crate) fn deregister(&mut self, registry: &Registry) {
+        // It fails only if the socket is not registered.
+        let _ = registry.deregister(&mut SourceFd(&self.fd().as_raw_fd()));
+    }
+
+    /// Prepares a close. With unread input it would be a reset, which may discard the last output.
+    pub(crate) fn discard_input(&mut self) {
+        let _ = crate::buffer::fill(&mut Vec::new(), 64 * 1024, self);
+    }
+
+    pub(crate) fn set_nagle(&self, on: bool) {
+        net::set_nagle(self.fd(), on);
+    }
+
     /// Closes the sending side.
     pub(crate) fn half_close(&mut self) {
         if let AnyStream::Tls(tls) = self {

@@ -4,19 +4,13 @@
 //! aligned value of the type it expects, which it fills before returning success.
 
 use crate::seccomp;
+use machine::CpuTime;
 use rustix::net::{AddressFamily, sockopt};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsRawFd, BorrowedFd};
-
-/// CPU time in microseconds.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct CpuTime {
-    pub(crate) user: u64,
-    pub(crate) system: u64,
-}
 
 /// CPU time of the whole process.
 pub(crate) fn process_time() -> CpuTime {
@@ -40,7 +34,7 @@ fn usage(who: libc::c_int) -> CpuTime {
         usage.assume_init()
     };
     let micros = |t: libc::timeval| t.tv_sec as u64 * 1_000_000 + t.tv_usec as u64;
-    CpuTime { user: micros(usage.ru_utime), system: micros(usage.ru_stime) }
+    CpuTime { user_us: micros(usage.ru_utime), system_us: micros(usage.ru_stime) }
 }
 
 /// Sets SCHED_BATCH, if permitted, so that the calling thread does not preempt others on wake-up.

@@ -1,7 +1,7 @@
 //! The driver's side of TLS: starts handshakes, reports their outcomes, and loads certificates.
 
-use crate::conn::Conn;
-use crate::driver::Driver;
+use crate::conn::{Conn, Direction};
+use crate::executor::Executor;
 use crate::handshakes::{Handshakes, Outcome, Request, Side, is_hangup};
 use crate::notifications::Notifier;
 use crate::stream::{AnyStream, Socket, TlsSocket};
@@ -29,15 +29,15 @@ pub(crate) struct TlsConns {
     pub(crate) context: Context,
     notifier: Notifier,
     /// Outgoing handshakes have their own thread, so that many clients do not delay a replica link.
-    incoming: Direction,
-    outgoing: Direction,
+    incoming: HandshakeQueue,
+    outgoing: HandshakeQueue,
     /// Outcomes that the state machine has not received yet.
     pub(crate) finished: VecDeque<Outcome>,
     pub(crate) max_connections: usize,
 }
 
 #[derive(Default)]
-struct Direction {
+struct HandshakeQueue {
     /// Started on first use.
     thread: Option<Handshakes>,
     next_log: Instant,
@@ -49,18 +49,20 @@ impl TlsConns {
         TlsConns {
             context,
             notifier,
-            incoming: Direction::default(),
-            outgoing: Direction::default(),
+            incoming: HandshakeQueue::default(),
+            outgoing: HandshakeQueue::default(),
             finished: VecDeque::new(),
             max_connections: DEFAULT_MAX_CONNECTIONS,
         }
     }
 }
 
-impl<M: Machine> Driver<M> {
+impl<M: Machine> Executor<M> {
     pub(crate) fn load_tls(&mut self, ticket: Ticket, settings: Box<TlsSettings>) {
         let context = self.sockets.tls.context.clone();
-        self.offload.run(ticket, Job::new(move |_| Box::new(context.load(&settings))).awaited());
+        self.services
+            .offload
+            .run(ticket, Job::new(move |_| Box::new(context.load(&settings))).awaited());
     }
 
     /// Passes a connected socket to the thread that performs its handshake.
@@ -112,7 +114,8 @@ impl<M: Machine> Driver<M> {
             return;
         }
         let certificate = socket.is_incoming.then(|| socket.session.peer_certificate()).flatten();
-        match (self.adopt(Conn::new(AnyStream::Tls(socket), None)), side) {
+        let direction = if socket.is_incoming { Direction::Incoming } else { Direction::Outgoing };
+        match (self.adopt(Conn::new(AnyStream::Tls(socket), direction)), side) {
             (Some(conn), _) => {
                 // The session may hold input that arrived with the end of the handshake.
                 self.read_again(conn);

@@ -1,6 +1,7 @@
 //! Writes the connections' output queues to their sockets.
 
-use crate::driver::{DeferredEvent, Driver};
+use crate::conn::{Direction, Link};
+use crate::executor::{DeferredEvent, Executor};
 use crate::net;
 use crate::stream::Stream;
 use machine::{ConnId, Machine, Output, OutputBarrier};
@@ -12,7 +13,7 @@ const PIECES: usize = 64;
 const TURN_OUTPUT: usize = 1024 * 1024;
 
 /// The outcome of a write.
-enum Written {
+pub(crate) enum Written {
     /// All writable bytes were written.
     All,
     /// The socket buffer is full.
@@ -22,34 +23,34 @@ enum Written {
     Failed(io::Error),
 }
 
-impl<M: Machine> Driver<M> {
+impl<M: Machine> Executor<M> {
     /// Writes what the last call queued, in the order it was queued.
     #[inline]
     pub(crate) fn flush_touched(&mut self) {
-        self.out.take_drained(&mut self.awaiting_drain);
-        if !self.awaiting_drain.is_empty() {
+        self.out.take_drained(&mut self.pending.awaiting_drain);
+        if !self.pending.awaiting_drain.is_empty() {
             self.note_drained();
         }
-        if self.gates_moved || self.opened != self.out.opened() {
+        if self.barriers.gates_moved || self.barriers.opened != self.out.opened() {
             self.retry_gated();
         }
-        self.out.take_touched(&mut self.touched);
+        self.out.take_touched(&mut self.pending.touched);
         let mut index = 0;
-        while let Some(&id) = self.touched.get(index) {
+        while let Some(&id) = self.pending.touched.get(index) {
             self.flush(id);
             index += 1;
         }
-        self.touched.clear();
+        self.pending.touched.clear();
     }
 
-    /// Like [`Driver::flush_touched`] at the end of an iteration, marked connections first.
+    /// Like [`Executor::flush_touched`] at the end of an iteration, marked connections first.
     pub(crate) fn flush_turn(&mut self) {
-        if self.gates_moved || self.opened != self.out.opened() {
+        if self.barriers.gates_moved || self.barriers.opened != self.out.opened() {
             self.retry_gated();
         }
-        self.out.take_touched(&mut self.touched);
-        for index in 0..self.touched.len() {
-            let id = self.touched[index];
+        self.out.take_touched(&mut self.pending.touched);
+        for index in 0..self.pending.touched.len() {
+            let id = self.pending.touched[index];
             if self.out.is_first(id) {
                 self.flush(id);
             }
@@ -61,7 +62,7 @@ impl<M: Machine> Driver<M> {
     /// Continues output left by an earlier iteration, at the end of this one if writes are held.
     #[cold]
     pub(crate) fn write_again(&mut self, id: ConnId) {
-        self.touched.push(id);
+        self.pending.touched.push(id);
         if !self.out.holds_writes() {
             self.flush_touched();
         }
@@ -70,12 +71,12 @@ impl<M: Machine> Driver<M> {
     /// Retries the connections that wait behind a barrier.
     #[cold]
     fn retry_gated(&mut self) {
-        self.gates_moved = false;
-        self.opened = self.out.opened();
-        for id in self.gated.drain(..) {
+        self.barriers.gates_moved = false;
+        self.barriers.opened = self.out.opened();
+        for id in self.pending.gated.drain(..) {
             if let Some(conn) = self.conns.get(id) {
                 conn.gated = false;
-                self.touched.push(id);
+                self.pending.touched.push(id);
             }
         }
     }
@@ -83,10 +84,10 @@ impl<M: Machine> Driver<M> {
     /// Records which connections wait for `Event::Drained`.
     #[cold]
     fn note_drained(&mut self) {
-        for id in std::mem::take(&mut self.awaiting_drain) {
+        for id in std::mem::take(&mut self.pending.awaiting_drain) {
             if let Some(conn) = self.conns.get(id) {
                 conn.notify_drained = true;
-                self.touched.push(id);
+                self.pending.touched.push(id);
             }
         }
     }
@@ -100,14 +101,15 @@ impl<M: Machine> Driver<M> {
             output.clear(pool);
             return;
         };
-        if conn.blocked || conn.connecting.is_some() {
+        let Link::Local(stream) = &mut conn.link else { return self.flush_threaded(id) };
+        if conn.blocked || matches!(conn.direction, Direction::Connecting(_)) {
             return;
         }
         let (output, pool) = self.out.output_of(id);
         if let Some(bytes) = output.plain()
             && !bytes.is_empty()
             && conn.broken.is_none()
-            && let Ok(n) = conn.stream.write(bytes)
+            && let Ok(n) = stream.write(bytes)
         {
             let all = n == bytes.len();
             output.advance(n, pool);
@@ -122,18 +124,29 @@ impl<M: Machine> Driver<M> {
     /// The slow path of `flush`: segmented output or a partial write.
     fn flush_rest(&mut self, id: ConnId) {
         let Some(conn) = self.conns.get(id) else { return };
-        let unfinished = &self.unfinished;
+        let Link::Local(stream) = &mut conn.link else { return };
+        let unfinished = &self.barriers.unfinished;
         let opened = self.out.opened();
         let (output, pool) = self.out.output_of(id);
         if conn.broken.is_some() {
             output.clear(pool);
         }
         let is_open = |gate| opened.include(gate, |ticket| !unfinished.contains(&ticket));
-        let (written, n) = write_out(&mut conn.stream, output, pool, is_open);
+        let (written, n) = write_out(stream, output, pool, is_open);
         self.metrics.net_output += n as u64;
+        self.after_write(id, written);
+    }
+
+    /// Arranges for the output that a write has left.
+    pub(crate) fn after_write(&mut self, id: ConnId, written: Written) {
+        let Some(conn) = self.conns.get(id) else { return };
+        let (output, pool) = self.out.output_of(id);
         match written {
-            Written::Blocked => conn.blocked = true,
-            Written::Enough => self.unwritten.push(id),
+            Written::Blocked => {
+                conn.blocked = true;
+                return;
+            }
+            Written::Enough => self.pending.unwritten.push(id),
             Written::Failed(error) => {
                 conn.broken = Some(net::net_error(net::errno(&error)));
                 output.clear(pool);
@@ -142,7 +155,7 @@ impl<M: Machine> Driver<M> {
             }
             Written::All if output.is_gated() && !conn.gated => {
                 conn.gated = true;
-                self.gated.push(id);
+                self.pending.gated.push(id);
             }
             Written::All => {}
         }
@@ -156,7 +169,7 @@ impl<M: Machine> Driver<M> {
         }
         let Some(conn) = self.conns.get(id) else { return };
         if std::mem::take(&mut conn.notify_drained) {
-            self.later.push_back(DeferredEvent::Drained(id));
+            self.pending.later.push_back(DeferredEvent::Drained(id));
         }
         if conn.closing.is_some() {
             self.drop_conn(id);
@@ -165,7 +178,7 @@ impl<M: Machine> Driver<M> {
 }
 
 /// Writes until the queue is empty, the socket blocks or the iteration's limit is reached.
-fn write_out(
+pub(crate) fn write_out(
     stream: &mut impl Stream,
     output: &mut Output,
     pool: &mut Vec<Vec<u8>>,

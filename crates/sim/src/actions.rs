@@ -85,7 +85,7 @@ impl Process {
             }
             Action::ResetTurnStats => self.metrics.turns = machine::TurnStats::default(),
             // There is no allocator of its own.
-            Action::PurgeMemory => {}
+            Action::PurgeMemory | Action::SetIoThreads { .. } => {}
             // A packet here is as large as what is written at once.
             Action::SetNagle { .. } => {}
             Action::Ready => {}

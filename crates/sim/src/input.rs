@@ -203,9 +203,20 @@ impl Process {
                 return self.feed(id, bytes, core);
             }
             let Some(machine) = &mut self.machine else { return };
-            // Prefetching must have no observable effect.
-            machine.prefetch(&[(id, &bytes)]);
-            machine.handle(self.now, Event::Received { conn: id, bytes: &bytes }, &mut self.out);
+            // Neither prefetching nor the parser of an I/O thread may have an observable effect.
+            if let Some(mut parser) = (id.0 % 2 == 1).then(|| machine.parser()).flatten() {
+                parser.parse(&bytes);
+                machine.prefetch_parsed(&[(id, &bytes)], &*parser);
+                let parsed = machine::Parsed { parser: &*parser, index: 0 };
+                machine.receive_parsed(self.now, (id, &bytes), parsed, &mut self.out);
+            } else {
+                machine.prefetch(&[(id, &bytes)]);
+                machine.handle(
+                    self.now,
+                    Event::Received { conn: id, bytes: &bytes },
+                    &mut self.out,
+                );
+            }
             bytes.drain(..self.out.take_consumed());
             let want = self.out.take_body_request();
             self.perform_actions(core);

@@ -8,6 +8,7 @@
 mod batch;
 mod bulk;
 mod encode;
+mod find;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use alloc::vec::Vec;
 pub use batch::{BATCH, Batch};
 pub use bulk::BIG_BULK;
 pub use encode::{encode, put_count, put_word};
+pub use find::{Span, find_request};
 
 use crate::{ProtocolError, words};
 use bulk::{Bulk, bulk, count};

@@ -154,10 +154,11 @@ fn steps() -> Result<Vec<Step>> {
     ])
 }
 
-/// A sample of the runbooks with TLS and ACL users: rolling restarts with cluster and Sentinel
-/// failovers, a reshard, an automatic Sentinel failover and a restore.
+/// A sample of the runbooks with TLS, ACL users and I/O threads: rolling restarts with cluster and
+/// Sentinel failovers, a reshard, an automatic Sentinel failover and a restore.
 fn secured_runbooks() -> Step {
     let mut step = Step::cargo("runbooks with TLS", 15, &["test", "--test", "runbooks", "--"]);
+    step.command.env("HOLDFAST_TEST_IO_THREADS", "2");
     step.command.env("RUNBOOK_SECURITY", "tls").args([
         "rolling_restart::cluster",
         "rolling_restart::sentinel",
@@ -168,10 +169,11 @@ fn secured_runbooks() -> Step {
     step
 }
 
-/// A sample of the runbooks in lossless mode, also with TLS and ACL users: a restore under
+/// A sample of the runbooks in lossless mode, with the same three: a restore under
 /// Sentinels, the loss of a cluster primary that is a witness, and the loss of all copies.
 fn lossless_runbooks() -> Step {
     let mut step = Step::cargo("lossless runbooks", 15, &["test", "--test", "runbooks", "--"]);
+    step.command.env("HOLDFAST_TEST_IO_THREADS", "4");
     step.command.env("RUNBOOK_LOSSLESS", "yes").env("RUNBOOK_SECURITY", "tls").args([
         "backup_restore::sentinel",
         "replace_node::cluster",

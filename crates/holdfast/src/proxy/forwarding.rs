@@ -28,8 +28,14 @@ pub(crate) fn available_files(wanted: u64) -> Result<u64, std::io::Error> {
 }
 
 /// Starts the forwarder thread. If it stops, the process exits so that a supervisor notices.
-pub(crate) fn start(setup: Setup, post: Mailboxes, log: LogSink) -> std::io::Result<()> {
-    let options = Options { log, mailboxes: post, address: FORWARDER, ..Options::default() };
+pub(crate) fn start(
+    setup: Setup,
+    io_threads: usize,
+    post: Mailboxes,
+    log: LogSink,
+) -> std::io::Result<()> {
+    let options =
+        Options { log, mailboxes: post, address: FORWARDER, io_threads, ..Options::default() };
     let mut driver = Driver::new(Forwarder::new(setup), options)?;
     thread::Builder::new().name("forwarder".into()).spawn(move || {
         shell::allocator::counted(|| {

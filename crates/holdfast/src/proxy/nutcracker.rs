@@ -107,6 +107,7 @@ fn serve(arguments: &Arguments, log: &Log) -> Result<bool, String> {
         statistics: Some(ListenOn::Tcp(SocketAddr::new(ip, stats.port))),
         file: Some((file.to_path_buf(), log.sink())),
         tls: super::ProxyTls::default(),
+        io_threads: 1,
     };
     // Removed only after the ports close, so that its removal means a new proxy can start.
     let pid_file = Arc::new(OnceLock::new());

@@ -29,6 +29,7 @@ mod full_sync;
 mod hostile_primary;
 mod install;
 mod introspection;
+mod io_threads;
 mod large_values;
 mod local;
 mod lossless_tools;

@@ -5,7 +5,7 @@ use crate::node::Node;
 use crate::statistics::Field;
 use crate::{REDIS_VERSION, VERSION, config};
 use front::{Mode, Session};
-use machine::{Now, Out};
+use machine::{IoThreadMetrics, Now, Out};
 use std::borrow::Cow;
 use std::fmt::Write;
 use wire::command::CommandId;
@@ -151,7 +151,7 @@ impl Node {
         }
         field("executable", &self.metrics.executable);
         field("config_file", &self.config.process.source.path);
-        field("io_threads_active", &0);
+        field("io_threads_active", &u8::from(self.config.clients.io_threads > 1));
         field("availability_zone", &self.config.cluster.announce.zone);
         self.listener_fields(field);
         self.certificates.info(now, field);
@@ -234,6 +234,9 @@ impl Node {
         field("instantaneous_ops_per_sec", &rate(0));
         field("total_net_input_bytes", &self.metrics.net_input);
         field("total_net_output_bytes", &self.metrics.net_output);
+        let threads = || self.metrics.io_threads.iter();
+        field("io_threaded_reads_processed", &threads().map(|it| it.reads).sum::<u64>());
+        field("io_threaded_writes_processed", &threads().map(|it| it.writes).sum::<u64>());
         field("instantaneous_input_kbps", &kilobytes(1));
         field("instantaneous_output_kbps", &kilobytes(2));
         field("total_net_repl_input_bytes", &statistics.traffic.repl_input);
@@ -307,17 +310,25 @@ impl Node {
 
     fn cpu_section(&self, field: &mut Field<'_>) {
         let metrics = &self.metrics;
+        let seconds = |micros: u64| format!("{}.{:06}", micros / 1_000_000, micros % 1_000_000);
         for (name, micros) in [
-            ("used_cpu_sys", metrics.cpu_system_us),
-            ("used_cpu_user", metrics.cpu_user_us),
-            ("used_cpu_sys_main_thread", metrics.cpu_system_thread_us),
-            ("used_cpu_user_main_thread", metrics.cpu_user_thread_us),
+            ("used_cpu_sys", metrics.cpu.system_us),
+            ("used_cpu_user", metrics.cpu.user_us),
+            ("used_cpu_sys_main_thread", metrics.main_thread_cpu.system_us),
+            ("used_cpu_user_main_thread", metrics.main_thread_cpu.user_us),
         ] {
-            field(name, &format!("{}.{:06}", micros / 1_000_000, micros % 1_000_000));
+            field(name, &seconds(micros));
         }
         // Holdfast never forks.
         for name in ["used_cpu_sys_children", "used_cpu_user_children"] {
             field(name, &"0.000000");
+        }
+        for (index, thread) in metrics.io_threads.iter().enumerate() {
+            let IoThreadMetrics { clients, reads, writes, cpu } = thread;
+            let (system, user) = (seconds(cpu.system_us), seconds(cpu.user_us));
+            let cpu = format!("used_cpu_sys={system},used_cpu_user={user}");
+            let value = format!("clients={clients},reads={reads},writes={writes},{cpu}");
+            field(&format!("io_thread_{index}"), &value);
         }
     }
 
@@ -383,12 +394,10 @@ const BUILD: u64 = {
     hash
 };
 
-/// Fields that are always 0: there is no fork, and one thread serves clients.
+/// Fields that are always 0: they count what Holdfast does not do, such as forking.
 const ALWAYS_ZERO: &[&str] = &[
     "latest_fork_usec",
     "total_forks",
-    "io_threaded_reads_processed",
-    "io_threaded_writes_processed",
     "io_threaded_total_prefetch_batches",
     "io_threaded_total_prefetch_entries",
     "reply_buffer_shrinks",

@@ -47,6 +47,7 @@ impl Node {
         self.apply_memory_config(changed, out);
         self.set_log_level(out);
         let clients = &self.config.clients;
+        out.act(Action::SetIoThreads { count: clients.io_threads });
         out.set_host(HostSettings {
             keepalive: (clients.keepalive > 0).then(|| Span::secs(clients.keepalive)),
             crash_log: self.config.process.crash_log,

@@ -1,7 +1,7 @@
 //! Decodes client input into batches of requests, runs them and queues the replies.
 
 use super::prefetch::Lookahead;
-use super::{Call, RequestContext};
+use super::{Call, ParsedInput, RequestContext};
 use crate::clustering::continues_setslot_run;
 use crate::node::Node;
 use front::{Awaited, Replies, Session};
@@ -19,7 +19,14 @@ const MAX_BUFFERED_WHILE_BLOCKED: usize = 64 << 10;
 
 impl Node {
     /// Runs every complete request in a client's input.
-    pub(crate) fn received(&mut self, conn: ConnId, bytes: &[u8], now: Now, out: &mut Out) {
+    pub(crate) fn received(
+        &mut self,
+        (conn, bytes): (ConnId, &[u8]),
+        parsed: ParsedInput<'_>,
+        now: Now,
+        out: &mut Out,
+    ) {
+        self.turn_began = now.mono;
         let Some(mut session) = self.sessions.take(conn) else {
             if self.migrations.owns(conn) {
                 return self.migrations.received(conn, bytes, &self.data.keyspace, now, out);
@@ -47,7 +54,7 @@ impl Node {
         let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
         // Counted first, so that CLIENT INFO includes its own request. The rest is delivered again.
         session.activity.input_bytes += bytes.len() as u64;
-        let consumed = self.requests(&mut session, bytes, &mut cx);
+        let consumed = self.requests(&mut session, (bytes, parsed), &mut cx);
         session.activity.input_bytes -= (bytes.len() - consumed) as u64;
         out.consumed(consumed);
         session.decoder.set_unread(bytes.len() - consumed);
@@ -148,18 +155,16 @@ impl Node {
     fn requests(
         &mut self,
         session: &mut Session,
-        bytes: &[u8],
+        (bytes, mut parsed): (&[u8], ParsedInput<'_>),
         cx: &mut RequestContext<'_>,
     ) -> usize {
         let mut at = 0;
-        let mut batch = Batch::new();
+        let (mut batch, mut ahead) = (Batch::new(), [Lookahead::default(); BATCH]);
         while !session.closing && !session.waiting.is_on() {
-            let limits = self.config.admission.limits(session);
-            batch.clear();
-            match session.decoder.decode(&bytes[at..], &mut batch, &limits) {
+            match self.decode(session, (bytes, at, &mut parsed), &mut batch, &mut ahead) {
                 Ok(Progress::More { consumed }) => {
                     self.command_logs.expect_requests(consumed as u64);
-                    match self.batch(session, &batch, cx) {
+                    match self.batch(session, &batch, &ahead[..batch.len()], cx) {
                         None => at += consumed,
                         // The rest is delivered again when the session resumes.
                         Some(next) => {
@@ -190,25 +195,46 @@ impl Node {
         if session.closing { bytes.len() } else { at }
     }
 
+    /// Fills a batch with the requests from offset `at` on, and looks them up.
+    #[inline(always)]
+    fn decode<'a>(
+        &self,
+        session: &mut Session,
+        (bytes, at, parsed): (&'a [u8], usize, &mut ParsedInput<'_>),
+        batch: &mut Batch<'a>,
+        ahead: &mut [Lookahead; BATCH],
+    ) -> Result<Progress, ProtocolError> {
+        batch.clear();
+        if !parsed.is_empty() {
+            if self.trusts_parser(session) {
+                let end = self.take_parsed((bytes, parsed), session.db, (batch, ahead));
+                return Ok(Progress::More { consumed: end - at });
+            }
+            *parsed = ParsedInput::default();
+        }
+        let limits = self.config.admission.limits(session);
+        let progress = session.decoder.decode(&bytes[at..], batch, &limits);
+        for (i, ahead) in ahead[..batch.len()].iter_mut().enumerate() {
+            *ahead = self.look_ahead(session.db, batch.args(i));
+        }
+        progress
+    }
+
     /// Prefetches for a batch and runs it. Returns the first request that has to wait, if any.
     #[inline]
     fn batch<'a>(
         &mut self,
         session: &mut Session,
         batch: &Batch<'a>,
+        ahead: &[Lookahead],
         cx: &mut RequestContext<'_>,
     ) -> Option<&'a [u8]> {
-        let mut ahead = [Lookahead::default(); BATCH];
         let before = cx.buffer.len();
         let streaming = self.stream.has_backlog();
-        let prefetch = self.stages.prefetch && batch.len() > 1;
-        for (i, ahead) in ahead[..batch.len()].iter_mut().enumerate() {
-            *ahead = self.look_ahead(session.db, batch.args(i));
+        if self.stages.prefetch && batch.len() > 1 {
+            self.prefetch_batch(batch, ahead);
         }
-        if prefetch {
-            self.prefetch_batch(batch, &ahead[..batch.len()]);
-        }
-        for (i, ahead) in ahead[..batch.len()].iter().enumerate() {
+        for (i, ahead) in ahead.iter().enumerate() {
             let request = Request { args: batch.args(i), hash: ahead.hash, bodies: &[] };
             let raw = if streaming { batch.raw(i) } else { &[] };
             let call = Call { spec: ahead.spec, request, slot: ahead.db_slot.slot(), raw };

@@ -12,7 +12,7 @@
 use super::counters::{CounterList, Counters};
 use crate::affinity::{self, Group};
 use crate::scheduling::{EventLoopThread, Throttle, lower_priority};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ffi::{c_uint, c_void};
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -367,6 +367,8 @@ unsafe extern "C" fn split(
 
 thread_local! {
     static PAUSES: RefCell<Throttle> = RefCell::new(Throttle::new());
+    /// The thread runs the state machine at times, so it must not sleep in a hook.
+    pub(super) static IS_IO_THREAD: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Extent hook: returns pages to the OS, usually on jemalloc's thread. There are many after a save,
@@ -382,7 +384,7 @@ unsafe extern "C" fn purge_forced(
     let Some(before) = DEFAULT_HOOKS.get().and_then(|before| before.purge_forced) else {
         return true;
     };
-    let others = MACHINE.get().is_some_and(|machine| !machine.is_current());
+    let others = MACHINE.get().is_some_and(|machine| !machine.is_current()) && !IS_IO_THREAD.get();
     let step = if others { PAGE } else { length };
     let mut failed = false;
     for from in (offset..offset + length).step_by(step.max(1)) {

@@ -9,8 +9,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// Each machine on a driver and a thread of its own.
-struct Threads(TlsContext);
+/// Each machine on a driver and a thread of its own, with this number of I/O threads.
+struct Threads(TlsContext, usize);
+
+const IO_THREADS: [usize; 3] = [1, 2, 4];
 
 impl Rig for Threads {
     fn ip(&self, _: usize) -> IpAddr {
@@ -20,8 +22,8 @@ impl Rig for Threads {
     fn run(&mut self, machines: Vec<Box<dyn Machine + Send>>) -> Vec<Outcome> {
         let post = Mailboxes::new();
         let threads = machines.into_iter().zip(0..).map(|(machine, index)| {
-            let (post, tls) = (post.clone(), self.0.clone());
-            thread::spawn(move || run_one(machine, Address(index), post, tls))
+            let (post, setup) = (post.clone(), (self.0.clone(), self.1));
+            thread::spawn(move || run_one(machine, Address(index), post, setup))
         });
         let threads: Vec<_> = threads.collect();
         threads.into_iter().map(|thread| thread.join().expect("no driver panics")).collect()
@@ -32,7 +34,7 @@ fn run_one(
     machine: Box<dyn Machine + Send>,
     address: Address,
     post: Mailboxes,
-    tls: TlsContext,
+    (tls, io_threads): (TlsContext, usize),
 ) -> Outcome {
     let folder = Folder::new();
     let log = Arc::new(Mutex::new(Vec::new()));
@@ -42,6 +44,7 @@ fn run_one(
         mailboxes: post,
         address,
         tls,
+        io_threads,
         dir: folder.0.clone(),
         ..Options::default()
     };
@@ -75,7 +78,9 @@ impl Drop for Folder {
 fn the_driver_passes_the_conformance_suite() {
     let _alone = crate::run_alone();
     for case in CASES {
-        run(case, &mut Threads(TlsContext::default()));
+        for io_threads in IO_THREADS {
+            run(case, &mut Threads(TlsContext::default(), io_threads));
+        }
     }
 }
 
@@ -85,6 +90,8 @@ fn the_driver_passes_the_conformance_suite_over_tls() {
     let (dir, context) = (tempfile::tempdir().expect("a directory"), TlsContext::default());
     context.load(&crate::tls_links::settings(dir.path(), "node")).expect("valid certificates");
     for case in CASES {
-        run(case, &mut OverTls(Threads(context.clone())));
+        for io_threads in IO_THREADS {
+            run(case, &mut OverTls(Threads(context.clone(), io_threads)));
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! A small batch of decoded requests.
 
+use super::Span;
 use smallvec::SmallVec;
 
 /// How many requests a batch holds at most.
@@ -50,6 +51,14 @@ impl<'a> Batch<'a> {
     #[inline]
     pub fn raw(&self, i: usize) -> &'a [u8] {
         self.raw[..self.len][i]
+    }
+
+    /// Adds a request that [`find_request`](super::find_request) has found in `input`. The batch
+    /// must have room for it.
+    #[inline]
+    pub fn push_found(&mut self, input: &'a [u8], raw: Span, args: &[Span]) {
+        args.iter().for_each(|arg| self.push(&input[arg.range()]));
+        self.finish(&input[raw.range()]);
     }
 
     #[inline]

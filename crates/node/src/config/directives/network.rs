@@ -22,7 +22,7 @@ pub(super) const ROWS: &[Directive] = &[
         Access::Mutable,
         slot!(admission.max_query),
     ),
-    ignored("io-threads", Kind::Int(1, 128), "1", Access::Fixed),
+    supported("io-threads", Kind::Int(1, 128), "1", Access::Mutable, slot!(clients.io_threads)),
     ignored("io-threads-do-reads", Kind::Bool, "no", Access::Fixed),
     supported(
         "maxclients",

@@ -4,7 +4,7 @@ use crate::lossless::Directives;
 use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
 use cluster::{Cluster, NodeId};
-use machine::{Address, Event, Instant, Machine, Now, Out};
+use machine::{Address, ConnId, Event, Instant, Machine, Now, Out, Parsed, Parser};
 use node::config::{Admission, Aof, Config, Repl};
 use node::{Node, Stages};
 use std::cell::{Cell, RefCell};
@@ -258,6 +258,14 @@ impl Machine for ObservedNode {
             self.told.set(self.told.get() + u64::from(news));
         }
         self.node.handle(now, event, out);
+    }
+
+    fn parser(&self) -> Option<Box<dyn Parser>> {
+        self.node.parser()
+    }
+
+    fn receive_parsed(&mut self, now: Now, input: (ConnId, &[u8]), it: Parsed<'_>, out: &mut Out) {
+        self.node.receive_parsed(now, input, it, out);
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -1,0 +1,153 @@
+//! `io-threads`: clients see no difference, also while the number changes under load.
+
+use crate::support::proxy::proxy;
+use crate::support::replication::{follow, linked};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::thread;
+use testkit::client::{Client, request, requests};
+use testkit::{Program, Server, ServerOptions, until};
+
+/// The clients of each I/O thread.
+fn clients_by_thread(client: &mut Client) -> Vec<u64> {
+    let info = String::from_utf8_lossy(&{
+        client.send(&requests(["INFO cpu"]));
+        client.read_raw()
+    })
+    .into_owned();
+    let count = |line: &str| line.split_once(":clients=")?.1.split(',').next()?.parse().ok();
+    info.lines().filter(|line| line.starts_with("io_thread_")).filter_map(count).collect()
+}
+
+/// Sends pipelines whose requests and replies have many sizes, and checks every reply.
+fn exchange(mut client: Client, name: usize, rounds: &AtomicU64, is_done: &AtomicBool) {
+    let script = "return redis.call('INCR', KEYS[1])";
+    let (counter, key) = (format!("counter{name}"), format!("value{name}"));
+    for round in (0..).take_while(|_| !is_done.load(Relaxed)) {
+        let size = [1, 300, 5000, 40_000, 700_000][round % 5];
+        let value = format!("{round:08}").repeat(size / 8 + 1);
+        let pipeline = [
+            request(&["INCR", &counter]),
+            request(&["SET", &key, &value]),
+            request(&["GET", &key]).repeat(3),
+            request(&["EVAL", script, "1", &counter]),
+            b"PING\r\n".to_vec(),
+        ];
+        client.send(&pipeline.concat());
+        let echo = format!("${}\r\n{value}\r\n", value.len());
+        let (first, second) =
+            (format!(":{}\r\n", 2 * round + 1), format!(":{}\r\n", 2 * round + 2));
+        for expected in [&first, "+OK\r\n", &echo, &echo, &echo, &second, "+PONG\r\n"] {
+            assert!(client.read_raw() == expected.as_bytes(), "client {name}, round {round}");
+        }
+        rounds.fetch_add(1, Relaxed);
+    }
+}
+
+/// Runs `steps` while six clients are busy, with progress between the steps.
+fn under_load(server: &Server, steps: usize, mut step: impl FnMut(usize)) {
+    let (rounds, is_done) = (&AtomicU64::new(0), &AtomicBool::new(false));
+    thread::scope(|scope| {
+        let clients: Vec<_> = (0..6)
+            .map(|name| (name, server.client()))
+            .map(|(name, client)| scope.spawn(move || exchange(client, name, rounds, is_done)))
+            .collect();
+        let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            for number in 0..steps {
+                let goal = rounds.load(Relaxed) + 30;
+                until("the clients make progress", || {
+                    assert!(!clients.iter().any(|client| client.is_finished()));
+                    (rounds.load(Relaxed) >= goal).then_some(())
+                });
+                step(number);
+            }
+        }));
+        is_done.store(true, Relaxed);
+        outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    });
+}
+
+#[test]
+fn the_number_of_threads_changes_under_load() {
+    let plain = || ServerOptions::new(Program::Holdfast).args(&["--save", ""]);
+    let durable = plain().args(&["--appendonly", "yes", "--appendfsync", "always"]);
+    for options in [plain(), plain().tls(), durable] {
+        let server = options.start();
+        let mut admin = server.client();
+        under_load(&server, 12, |step| {
+            let count = [4, 2, 1, 3][step % 4];
+            assert_eq!(admin.line(&format!("CONFIG SET io-threads {count}")), "+OK");
+        });
+    }
+}
+
+#[test]
+fn clients_are_spread_over_the_threads_but_replicas_are_not() {
+    let (primary, replica) = (Server::with(&["--io-threads", "2"]), Server::start());
+    let mut clients: Vec<Client> = (0..8).map(|_| primary.client()).collect();
+    follow(&replica, primary.port);
+    linked(&replica);
+    assert_eq!([clients[0].line("SET k v"), clients[0].line("WAIT 1 0")], ["+OK", ":1"]);
+    for (count, active, expected) in [(2, "1", 2), (4, "1", 4), (1, "0", 0)] {
+        assert_eq!(clients[0].line(&format!("CONFIG SET io-threads {count}")), "+OK");
+        assert_eq!(clients[0].info("io_threads_active"), active);
+        until("the clients have moved", || {
+            let spread = clients_by_thread(&mut clients[0]);
+            let used = spread.iter().filter(|count| **count > 0).count();
+            (used == expected && spread.iter().sum::<u64>() == 8 * u64::from(count > 1))
+                .then_some(())
+        });
+        clients.iter_mut().for_each(|client| assert_eq!(client.line("GET k"), "v"));
+    }
+    assert_ne!(clients[0].info("io_threaded_reads_processed"), "0");
+}
+
+#[test]
+fn blocked_clients_are_served_time_out_and_can_be_killed() {
+    let server = Server::with(&["--io-threads", "4"]);
+    let (mut admin, mut served, mut killed) = (server.client(), server.client(), server.client());
+    let id = killed.integer("CLIENT ID");
+    served.send(&requests(["BLPOP list 0", "BLPOP list 0.01", "PING"]));
+    killed.send(&requests(["BLPOP other 0"]));
+    until("both are blocked", || (admin.info("blocked_clients") == "2").then_some(()));
+    assert_eq!(admin.line(&format!("CLIENT KILL ID {id}")), ":1");
+    assert_eq!(killed.rest(), "");
+    assert_eq!(admin.line("RPUSH list a"), ":1");
+    let replies = [(); 3].map(|()| served.read_raw());
+    assert_eq!(replies.concat(), b"*2\r\n$4\r\nlist\r\n$1\r\na\r\n*-1\r\n+PONG\r\n");
+}
+
+#[test]
+fn a_client_that_quits_gets_all_its_replies_and_one_that_stops_reading_meets_its_limit() {
+    let server = Server::with(&["--io-threads", "2"]);
+    let (mut admin, mut quitter, mut stalled) = (server.client(), server.client(), server.client());
+    assert_eq!(admin.line("SETRANGE big 999999 x"), ":1000000");
+    quitter.send(&[request(&["GET", "big"]).repeat(20), request(&["QUIT"])].concat());
+    (0..20).for_each(|_| assert_eq!(quitter.read_raw().len(), 1_000_012));
+    assert_eq!(quitter.read_raw(), b"+OK\r\n");
+    assert_eq!(quitter.rest(), "");
+
+    assert_eq!(stalled.line("SUBSCRIBE news"), "[subscribe news :1]");
+    let message = "x".repeat(100_000);
+    let delivered = (0..600).take_while(|_| admin.call(&["PUBLISH", "news", &message]) == ":1");
+    assert!((330..600).contains(&delivered.count()), "the limit is 32 MB");
+}
+
+#[test]
+fn requests_of_a_client_that_is_not_authenticated_keep_their_limits() {
+    let server = Server::with(&["--io-threads", "2"]);
+    assert_eq!(server.client().line("CONFIG SET requirepass secret"), "+OK");
+    let mut client = server.client();
+    client.send(&request(&["MGET"; 11]));
+    assert!(client.rest().contains("unauthenticated multibulk length"));
+}
+
+#[test]
+fn the_proxy_serves_its_clients_on_threads() {
+    let node = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
+    assert_eq!(node.client().line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
+    let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", node.port), "--io-threads", "3"]);
+    under_load(&proxy, 3, |_| {});
+    let tasks = std::fs::read_dir(format!("/proc/{}/task", proxy.pid())).unwrap();
+    let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm")).unwrap();
+    assert_eq!(tasks.flatten().map(name).filter(|name| name.starts_with("io-")).count(), 3);
+}

@@ -1,0 +1,548 @@
+//! A state machine with its connections and files, and the steps of an event-loop iteration.
+
+use crate::accept::Listener;
+use crate::clock::{Clock, monotonic, stopwatch};
+use crate::conn::{Conns, Link, Reads};
+use crate::connect::Race;
+use crate::files::Files;
+use crate::io_threads::IoThreads;
+use crate::notifications::{Notification, Notifications, Notifier, notes};
+use crate::offload::Offload;
+use crate::options::{Allocator, LogSink, MetricsServer, Options};
+use crate::read_batch::ReadBatch;
+use crate::signals::Signals;
+use crate::tls_conns::TlsConns;
+use crate::work_budget::WorkBudget;
+use crate::{Mailboxes, crash, memory_keeper, net, process_metrics, sys, title};
+use machine::{
+    Action, Address, CloseReason, ConnId, Event, HostSettings, Instant, Machine, NetError, Now,
+    Out, ProcessMetrics, Span, TURN_CONNS, Ticket, Token,
+};
+use mio::{Events, Registry, Waker};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+/// Poll tokens below this are connection IDs; the others are listeners.
+pub(crate) const LISTENERS: usize = 1 << 32;
+const WAKER: mio::Token = mio::Token(usize::MAX - 1);
+const SIGNALS: mio::Token = mio::Token(usize::MAX - 2);
+/// Process metrics are due after the first span, and wake the driver after the second. A machine
+/// with a timer of 100 ms thus needs no further wake-up for them.
+const METRICS_PERIOD: [Span; 2] = [Span::millis(90), Span::millis(110)];
+/// An iteration ends after reading for this long, so that replies do not wait for all ready
+/// connections. The next iteration continues with them.
+const LONG_TURN: Span = Span::micros(500);
+
+/// An event raised while another was being handled, and deferred.
+pub(crate) enum DeferredEvent {
+    Closed(ConnId, CloseReason),
+    Drained(ConnId),
+    Finished(ConnId),
+    Listening(Token, Option<SocketAddr>),
+    ListenFailed(Token, NetError),
+    ConnectFailed(Token, NetError),
+}
+
+/// Socket settings from [`Options`], the listeners, and connections that are not established yet.
+pub(crate) struct Sockets {
+    /// That of the main thread's poller.
+    pub(crate) registry: Registry,
+    pub(crate) listeners: Vec<Option<Listener>>,
+    pub(crate) linger: Duration,
+    pub(crate) keepalive: Option<Duration>,
+    pub(crate) also_at: Vec<(IpAddr, bool)>,
+    pub(crate) races: BTreeMap<Token, Race>,
+    pub(crate) tls: TlsConns,
+    /// The HTTP servers of the metrics port, by listener.
+    pub(crate) metrics_servers: BTreeMap<Token, Box<dyn Send>>,
+}
+
+/// The driver's callbacks into the rest of the program.
+pub(crate) struct Callbacks {
+    pub(crate) log: LogSink,
+    pub(crate) log_style: Option<crate::LogStyle>,
+    pub(crate) ready: Box<dyn FnMut() + Send>,
+    pub(crate) serve_metrics: MetricsServer,
+    pub(crate) memory: Option<Allocator>,
+}
+
+/// What an iteration still has to do. The lists hold connections unless noted.
+#[derive(Default)]
+pub(crate) struct Pending {
+    /// To be read, in this order.
+    pub(crate) ready: VecDeque<ConnId>,
+    /// With new output.
+    pub(crate) touched: Vec<ConnId>,
+    /// With output left after reaching this iteration's write limit.
+    pub(crate) unwritten: Vec<ConnId>,
+    /// With output behind a closed barrier.
+    pub(crate) gated: Vec<ConnId>,
+    /// Waiting for `Event::Drained`.
+    pub(crate) awaiting_drain: Vec<ConnId>,
+    /// Whether any connection is being closed after its output.
+    pub(crate) closing: bool,
+    /// Events for the state machine.
+    pub(crate) later: VecDeque<DeferredEvent>,
+    /// Actions of the state machine.
+    pub(crate) actions: Vec<Action>,
+}
+
+/// The state of the output barriers.
+#[derive(Default)]
+pub(crate) struct Barriers {
+    /// File operations that have not succeeded, so their barriers are closed.
+    pub(crate) unfinished: BTreeSet<Ticket>,
+    /// One may have opened since output was last written.
+    pub(crate) gates_moved: bool,
+    pub(crate) opened: machine::OpenBarriers,
+}
+
+/// The clock, and the driver's own timers.
+struct Schedule {
+    clock: Clock,
+    /// When the main thread wakes by itself.
+    wakes_at: Instant,
+    /// When the process metrics were last measured.
+    measured_at: Instant,
+    background: WorkBudget,
+}
+
+/// Event sources other than sockets and timers.
+pub(crate) struct Services {
+    pub(crate) files: Files,
+    pub(crate) offload: Offload,
+    pub(crate) mailboxes: Mailboxes,
+    pub(crate) address: Address,
+    /// Wakes the main thread.
+    pub(crate) notifier: Notifier,
+    notes: Notifications,
+    signals: Option<Signals>,
+}
+
+/// A state machine and all that it uses, except the sockets on I/O threads. One thread at a time
+/// has it.
+pub(crate) struct Executor<M: Machine> {
+    pub(crate) machine: M,
+    pub(crate) out: Out,
+    pub(crate) now: Now,
+    schedule: Schedule,
+    pub(crate) threads: IoThreads,
+    pub(crate) conns: Conns,
+    /// Input that has been read but not yet delivered.
+    pub(crate) round: ReadBatch,
+    pub(crate) pending: Pending,
+    pub(crate) barriers: Barriers,
+    pub(crate) services: Services,
+    pub(crate) callbacks: Callbacks,
+    pub(crate) metrics: ProcessMetrics,
+    pub(crate) sockets: Sockets,
+    pub(crate) exit: Option<i32>,
+}
+
+impl<M: Machine> Executor<M> {
+    pub(crate) fn new(machine: M, options: Options, registry: Registry) -> io::Result<Self> {
+        let (notifier, notes) = notes(Waker::new(&registry, WAKER)?);
+        let signals = options.signals.then(|| Signals::new(&registry, SIGNALS)).transpose()?;
+        options.mailboxes.open(options.address, notifier.clone());
+        let mut out = Out::new(stopwatch());
+        out.set_memory(options.memory.map(|allocator| allocator.allocated));
+        options.memory.iter().for_each(|it| out.set_thread_cache_switch(it.set_thread_cache));
+        Ok(Executor {
+            machine,
+            out,
+            now: Now::default(),
+            schedule: Schedule {
+                clock: Clock::new(),
+                wakes_at: Instant(0),
+                measured_at: Instant(0),
+                background: WorkBudget::new(),
+            },
+            threads: IoThreads::new(options.io_threads),
+            conns: Conns::default(),
+            round: ReadBatch::default(),
+            pending: Pending::default(),
+            barriers: Barriers::default(),
+            services: Services {
+                files: Files::new(options.dir, notifier.clone())?,
+                offload: Offload::new(notifier.clone(), options.children)?,
+                mailboxes: options.mailboxes,
+                address: options.address,
+                notifier: notifier.clone(),
+                notes,
+                signals,
+            },
+            callbacks: Callbacks {
+                log: options.log,
+                log_style: options.log_style,
+                ready: options.ready,
+                serve_metrics: options.serve_metrics,
+                memory: options.memory,
+            },
+            metrics: process_metrics::constants(),
+            sockets: Sockets {
+                registry,
+                listeners: Vec::new(),
+                linger: options.linger,
+                keepalive: options.keepalive,
+                also_at: options.extra_bind,
+                races: BTreeMap::new(),
+                metrics_servers: BTreeMap::new(),
+                tls: TlsConns::new(options.tls, notifier),
+            },
+            exit: None,
+        })
+    }
+
+    /// Runs the first iteration.
+    pub(crate) fn start(&mut self) {
+        self.begin_turn();
+        self.call(Event::Started);
+        self.send_process_metrics();
+        self.end_turn(true);
+    }
+
+    /// Runs an iteration on the main thread.
+    #[inline]
+    pub(crate) fn iterate(&mut self, events: &Events) {
+        self.begin_turn();
+        let busy = self.intake(events);
+        self.end_turn(busy);
+    }
+
+    /// Completes the last writes and the pending file operations.
+    pub(crate) fn finish(&mut self) {
+        self.threads.stop();
+        self.services.files.finish();
+        memory_keeper::end();
+    }
+
+    #[inline]
+    pub(crate) fn begin_turn(&mut self) {
+        self.now = self.schedule.clock.read();
+        self.round.since = self.now.mono;
+    }
+
+    /// Delivers one event and processes the resulting actions and output.
+    pub(crate) fn call(&mut self, event: Event<'_>) {
+        self.machine.handle(self.now, event, &mut self.out);
+        self.after_call();
+    }
+
+    /// Processes the actions and output of the last call.
+    #[inline]
+    pub(crate) fn after_call(&mut self) {
+        self.perform_actions();
+        self.answer();
+        self.threads.send_commands();
+    }
+
+    /// Writes queued output, unless it is held until the end of the iteration.
+    #[inline]
+    pub(crate) fn answer(&mut self) {
+        if !self.out.holds_writes() {
+            self.flush_touched();
+        }
+    }
+
+    /// How long the main thread may sleep.
+    pub(crate) fn poll_timeout(&mut self) -> Duration {
+        self.schedule.wakes_at = self.next_iteration();
+        match self.schedule.wakes_at {
+            Instant(0) => Duration::ZERO,
+            // The poll rounds up to its own unit, so it never returns just before the deadline.
+            until => Duration::from_nanos(until.since(monotonic()).0),
+        }
+    }
+
+    /// Whether an I/O thread has left work that cannot wait for the main thread's timer.
+    pub(crate) fn needs_main_thread(&mut self) -> bool {
+        let is_early = self.next_iteration() < self.schedule.wakes_at;
+        if is_early {
+            self.schedule.wakes_at = Instant(0);
+        }
+        is_early
+    }
+
+    /// When the main thread has to run even without an event.
+    fn next_iteration(&self) -> Instant {
+        let at_once = !self.pending.ready.is_empty()
+            || !self.pending.later.is_empty()
+            || !self.pending.unwritten.is_empty()
+            || !self.sockets.tls.finished.is_empty()
+            || self.conns.has_deferred_closes()
+            || self.schedule.background.is_wanted()
+            || self.threads.has_work()
+            || self.exit.is_some();
+        if at_once {
+            return Instant(0);
+        }
+        let mut until = self.schedule.measured_at + METRICS_PERIOD[1];
+        if let Some(deadline) = self.machine.deadline().filter(|_| !self.threads.is_syncing()) {
+            until = until.min(deadline);
+        }
+        if self.pending.closing {
+            // Linger deadlines need only coarse precision.
+            until = until.min(self.now.mono + Span::millis(100));
+        }
+        for listener in self.sockets.listeners.iter().flatten() {
+            until = listener.retry.map_or(until, |at| until.min(at));
+        }
+        self.sockets.races.values().filter_map(|race| race.next).fold(until, Instant::min)
+    }
+
+    /// Delivers everything that is ready. Returns whether there was anything.
+    fn intake(&mut self, events: &Events) -> bool {
+        let mut busy = !events.is_empty() || !self.pending.ready.is_empty();
+        for event in events {
+            match event.token() {
+                mio::Token(id) if id < LISTENERS => self.conn_event(ConnId(id as u32), event),
+                WAKER => self.take_notes(),
+                SIGNALS => self.take_signals(),
+                mio::Token(listener) => self.accept(listener - LISTENERS),
+            }
+        }
+        if !self.threads.queue.is_empty() {
+            busy = true;
+            self.run_batches();
+        }
+        self.read_ready();
+        self.move_misplaced();
+        for id in std::mem::take(&mut self.pending.unwritten) {
+            busy = true;
+            self.write_again(id);
+        }
+        busy | self.take_timed()
+    }
+
+    /// Reads each ready connection once, over as many iterations as needed.
+    pub(crate) fn read_ready(&mut self) {
+        self.round.since = monotonic();
+        let mut left = self.pending.ready.len();
+        while left > 0 || !self.is_batch_delivered() {
+            if self.is_batch_delivered() {
+                left -= self.read_batch(left);
+            }
+            self.deliver_batch();
+            if (left > 0 || !self.is_batch_delivered()) && self.is_long_turn() {
+                self.end_turn(true);
+                if self.exit.is_some() {
+                    return;
+                }
+                self.begin_turn();
+            }
+        }
+    }
+
+    /// Whether this iteration has used up its reading time.
+    #[inline]
+    pub(crate) fn is_long_turn(&self) -> bool {
+        monotonic().since(self.round.since) > LONG_TURN
+    }
+
+    #[inline]
+    fn conn_event(&mut self, id: ConnId, event: &mio::event::Event) {
+        let Some(conn) = self.conns.get(id) else { return };
+        if conn.is_connecting() && !self.connected(id) {
+            return;
+        }
+        // The event may be from before the connection moved to an I/O thread.
+        let Some(conn) = self.conns.get(id).filter(|conn| !conn.is_threaded()) else { return };
+        conn.ending |= net::is_ending(event);
+        let readable = event.is_readable() || conn.ending;
+        if conn.blocked && (event.is_writable() || conn.ending) {
+            conn.blocked = false;
+            self.write_again(id);
+        }
+        if readable {
+            self.read_again(id);
+        }
+    }
+
+    fn take_notes(&mut self) {
+        self.services.notes.collect_pending();
+        while let Some(note) = self.services.notes.take() {
+            match note {
+                Notification::FileDone(ticket, result) => {
+                    if result.is_ok() {
+                        self.barriers.unfinished.remove(&ticket);
+                        self.barriers.gates_moved = true;
+                    }
+                    self.call(Event::FileDone { ticket, result });
+                }
+                Notification::JobDone(ticket, result) => {
+                    self.call(Event::JobDone { ticket, result })
+                }
+                Notification::Resolved(token, addresses) => {
+                    self.call(Event::Resolved { token, addresses: &addresses });
+                }
+                Notification::Program(ticket, course) => {
+                    self.call(Event::Program { ticket, course })
+                }
+                Notification::Message(from, letter) => self.call(Event::Message { from, letter }),
+                Notification::Status(detail, answer) => {
+                    let status = self.machine.status(self.now, detail, &mut self.out);
+                    answer(&status, &self.metrics);
+                    self.after_call();
+                }
+                Notification::Handshake(outcome) => self.sockets.tls.finished.push_back(*outcome),
+            }
+        }
+    }
+
+    fn take_signals(&mut self) {
+        let Some(mut signals) = self.services.signals.take() else { return };
+        for signal in signals.take() {
+            self.call(Event::Signal(signal));
+        }
+        self.services.signals = Some(signals);
+    }
+
+    /// Delivers timer and deferred events. Returns whether there were any.
+    fn take_timed(&mut self) -> bool {
+        let mut busy = !self.pending.later.is_empty();
+        for index in 0..self.sockets.listeners.len() {
+            let retry = self.sockets.listeners[index].as_ref().and_then(|l| l.retry);
+            if retry.is_some_and(|at| at <= self.now.mono) {
+                busy = true;
+                self.accept(index);
+            }
+        }
+        if !self.sockets.tls.finished.is_empty() {
+            busy = true;
+            self.deliver_handshakes();
+        }
+        if !self.sockets.races.is_empty() {
+            self.advance_races();
+        }
+        if self.pending.closing {
+            self.end_lingering();
+        }
+        if self.conns.has_deferred_closes() {
+            busy = true;
+            self.run_deferred_closes();
+        }
+        if self.schedule.measured_at + METRICS_PERIOD[0] <= self.now.mono {
+            self.send_process_metrics();
+        }
+        self.deliver_deferred();
+        // After all input, so that a peer whose message arrived in this iteration does not time
+        // out.
+        let due = self.machine.deadline().filter(|at| *at <= self.now.mono);
+        if due.is_some_and(|due| self.threads.may_run_timer(due, self.now.mono)) {
+            busy = true;
+            self.call(Event::Wake);
+            self.deliver_deferred();
+        }
+        busy
+    }
+
+    /// Performs deferred closes.
+    #[cold]
+    fn run_deferred_closes(&mut self) {
+        for _ in 0..TURN_CONNS {
+            let Some((id, dropped)) = self.conns.next_deferred_close() else { return };
+            if dropped {
+                self.end(id, CloseReason::Local);
+            } else {
+                // Deliver its remaining input first.
+                self.read(id);
+                self.deliver_batch();
+            }
+        }
+    }
+
+    /// Delivers deferred events. Events that these cause wait for the next pass.
+    pub(crate) fn deliver_deferred(&mut self) {
+        for _ in 0..self.pending.later.len() {
+            let Some(later) = self.pending.later.pop_front() else { return };
+            match later {
+                DeferredEvent::Closed(..) if self.conns.reached_close_limit() => {
+                    self.pending.later.push_back(later)
+                }
+                DeferredEvent::Closed(conn, why) => {
+                    self.call(Event::Closed { conn, why });
+                    self.out.forget(conn);
+                    self.conns.retire(conn);
+                }
+                DeferredEvent::Drained(conn) => {
+                    if self.conns.get(conn).is_some_and(|conn| !conn.dropped) {
+                        self.call(Event::Drained { conn });
+                    }
+                }
+                DeferredEvent::Finished(conn) => {
+                    // If reads were resumed meanwhile, the unconsumed bytes come first.
+                    let open = self.conns.get(conn).filter(|conn| conn.closing.is_none());
+                    if let Some(open) = open.filter(|conn| conn.reads == Reads::AtEof) {
+                        open.reads = Reads::Paused;
+                        self.call(Event::HalfClosed { conn });
+                    }
+                }
+                DeferredEvent::Listening(token, address) => {
+                    self.call(Event::Listening { token, address })
+                }
+                DeferredEvent::ListenFailed(token, why) => {
+                    self.call(Event::ListenFailed { token, why })
+                }
+                DeferredEvent::ConnectFailed(token, why) => {
+                    self.call(Event::ConnectFailed { token, why })
+                }
+            }
+        }
+    }
+
+    fn send_process_metrics(&mut self) {
+        self.schedule.measured_at = self.now.mono;
+        process_metrics::measure(&mut self.metrics, self.callbacks.memory);
+        self.threads.measure(&mut self.metrics.io_threads);
+        self.services.offload.programs.reap_orphans();
+        memory_keeper::keep(self.metrics.memory_resident);
+        let metrics = std::mem::take(&mut self.metrics);
+        self.machine.handle(self.now, Event::ProcessMetrics(&metrics), &mut self.out);
+        self.metrics = metrics;
+        self.after_call();
+    }
+
+    pub(crate) fn end_turn(&mut self, busy: bool) {
+        self.schedule.background.ask(self.out.take_more_work());
+        let began = self.now.mono;
+        // A process that was paused mid-iteration must notice before its replies are sent.
+        self.now = self.schedule.clock.read();
+        let before = self.now.mono;
+        let units = self.schedule.background.grant(busy, before.since(began));
+        self.call(Event::TurnEnd { units });
+        let after = if units > 0 { monotonic() } else { before };
+        self.schedule.background.took(before, after);
+        self.schedule.background.ask(self.out.take_more_work());
+        self.flush_turn();
+        self.threads.send_commands();
+        self.conns.recycle();
+        self.metrics.turns.record(monotonic().since(began));
+    }
+
+    /// Applies the state machine's process settings, as far as the OS allows.
+    pub(crate) fn apply_host_settings(&mut self, settings: HostSettings) {
+        self.sockets.keepalive = settings.keepalive.map(|idle| Duration::from_nanos(idle.0));
+        self.sockets.tls.max_connections = settings.connections as usize;
+        self.callbacks.log_style.iter().for_each(|style| style.set_format(settings.log_format));
+        let _ = crash::report(settings.crash_log);
+        if let Some(text) = settings.title {
+            title::show(&text);
+        }
+        let _ = sys::raise_open_files(u64::from(settings.connections) + sys::SPARE_FILES);
+    }
+
+    /// Closes a connection; `Event::Closed` follows later in the iteration.
+    pub(crate) fn end(&mut self, id: ConnId, why: CloseReason) {
+        let Some(mut conn) = self.conns.remove(id) else { return };
+        let local = conn.closing.is_some();
+        match &mut conn.link {
+            Link::Local(stream) if local => stream.discard_input(),
+            Link::Local(_) => {}
+            Link::Threaded(link) => self.close_threaded(id, link),
+        }
+        let why = if local { CloseReason::Local } else { why };
+        self.pending.later.push_back(DeferredEvent::Closed(id, why));
+    }
+}
