@@ -25,6 +25,14 @@ impl CommandLine {
         Self { name: program.name().into(), command, environment: Vec::new() }
     }
 
+    /// The same command line with more arguments, which are separated by spaces.
+    #[must_use]
+    pub fn with(&self, arguments: &str) -> Self {
+        let mut program = self.clone();
+        program.command.extend(arguments.split_whitespace().map(String::from));
+        program
+    }
+
     /// Starts it with the CPU affinity of this thread, and waits until it listens.
     pub fn start(&self) -> Result<Server> {
         let server = Server::try_run(TestDir::new(), |dir, port| {

@@ -4,9 +4,11 @@
 //! time per command, because with deep pipelines the generator limits the throughput.
 
 mod batch;
+mod chart;
 mod cluster;
 mod collections;
 mod cpu;
+mod deployed;
 mod latency;
 mod load;
 mod lossless;
@@ -16,8 +18,11 @@ mod messages;
 mod options;
 mod peers;
 mod proxies;
+mod replicas;
 mod report;
 mod stages;
+mod tail_latency;
+mod threads;
 mod transport;
 mod workloads;
 
@@ -51,33 +56,34 @@ fn lock_benchmark() -> Result<File> {
 /// Runs the variant of the benchmark that the options ask for.
 pub(crate) fn run(options: &Options) -> Result<()> {
     cores::check()?;
+    let _turn = lock_benchmark()?;
+    warn_if_busy()?;
     if options.instead.workloads {
-        let _turn = lock_benchmark()?;
-        warn_if_busy()?;
         return workloads::run(options);
+    }
+    if options.instead.deployed {
+        return deployed::run(options);
     }
     let cases = options.cases();
     if cases.is_empty() && !options.collections {
         bail!("--only matches no case; the cases are: {}", options.case_names());
     }
-    let _turn = lock_benchmark()?;
+    if let Some(threads) = options.instead.threads {
+        return threads::run(options, &cases, threads);
+    }
     if options.stages {
         return stages::run(options, &cases);
     }
     if options.cluster {
-        warn_if_busy()?;
         return cluster::run(options, &cases);
     }
     if options.instead.proxies {
-        warn_if_busy()?;
         return proxies::run(options, &cases);
     }
     if options.instead.lossless {
-        warn_if_busy()?;
         return lossless::run(options, &cases);
     }
     let mut programs = peers::programs(options)?;
-    warn_if_busy()?;
     if options.collections {
         return match options.memory {
             true => collections::memory(options, &programs),
@@ -98,7 +104,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         programs.iter_mut().for_each(|program| peers::require_tls(program, certificates));
     }
     let mut servers = measured::start_all(&programs)?;
-    let figures = measure::rounds(options, &cases, &mut servers)?;
+    let figures = measure::rounds(&options.shape, &cases, &mut servers)?;
     report::print(&cases, &figures);
     if let Some(path) = &options.json {
         std::fs::write(path, report::json(options, &cases, &figures))?;

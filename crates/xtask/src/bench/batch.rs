@@ -1,4 +1,4 @@
-//! A pipeline of identical commands in which only the keys change between sends.
+//! A pipeline of commands in which only the keys change between sends.
 //!
 //! Building requests must cost almost nothing: a batch is encoded once, and before each send only
 //! the digits of each key are overwritten.
@@ -11,42 +11,43 @@ const KEY_BYTES: usize = 16;
 /// One connection's pipeline.
 pub(crate) struct Batch {
     bytes: Vec<u8>,
-    /// Distance between two commands.
-    stride: usize,
-    /// Where the first command's digits begin.
-    digits_at: usize,
+    /// Where the digits of each key begin.
+    digits_at: Vec<usize>,
 }
 
 impl Batch {
-    /// Encodes `depth` commands, all on key 0 until [`Self::draw`].
-    pub(crate) fn new(operation: Operation, depth: usize, value: &[u8]) -> Self {
-        let mut command = match operation {
-            Operation::Set => b"*3\r\n$3\r\nSET\r\n".to_vec(),
-            Operation::Get => b"*2\r\n$3\r\nGET\r\n".to_vec(),
-        };
-        command.extend_from_slice(format!("${KEY_BYTES}\r\nkey:").as_bytes());
-        let digits_at = command.len();
-        command.extend_from_slice(b"000000000000\r\n");
-        if operation == Operation::Set {
-            command.extend_from_slice(format!("${}\r\n", value.len()).as_bytes());
-            command.extend_from_slice(value);
-            command.extend_from_slice(b"\r\n");
+    /// Encodes `depth` commands, all on key 0 until [`Self::draw`]. `client` staggers the writes of
+    /// a mixed load.
+    pub(crate) fn new(operation: Operation, depth: usize, value: &[u8], client: usize) -> Self {
+        let (mut bytes, mut digits_at) = (Vec::new(), Vec::new());
+        for number in client..client + depth {
+            let (name, rest): (&str, &[&[u8]]) = match operation {
+                Operation::Set => ("SET", &[value]),
+                Operation::Mixed if number % 4 == 0 => ("SET", &[value, b"EX", b"60"]),
+                Operation::Get | Operation::Mixed => ("GET", &[]),
+            };
+            bytes.extend(
+                format!("*{}\r\n$3\r\n{name}\r\n${KEY_BYTES}\r\nkey:", rest.len() + 2).bytes(),
+            );
+            digits_at.push(bytes.len());
+            bytes.extend_from_slice(b"000000000000\r\n");
+            rest.iter().for_each(|argument| bytes.extend(bulk(argument)));
         }
-        Self { bytes: command.repeat(depth), stride: command.len(), digits_at }
+        Self { bytes, digits_at }
     }
 
-    /// Ends the pipeline with `WAIT 1 0`. That is shorter than a SET, so [`Self::draw`] skips it.
+    /// Ends the pipeline with `WAIT 1 0`.
     pub(crate) fn append_wait(&mut self) {
         self.bytes.extend_from_slice(b"*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n");
     }
 
     /// Gives every command its next key.
     pub(crate) fn draw(&mut self, keys: &mut Keys) {
-        for command in self.bytes.chunks_exact_mut(self.stride) {
+        for &at in &self.digits_at {
             let (high, low) = keys.draw();
             // Keys below 10^8: the first four digits stay zero.
-            command[self.digits_at + 4..self.digits_at + 8].copy_from_slice(&high);
-            command[self.digits_at + 8..self.digits_at + 12].copy_from_slice(&low);
+            self.bytes[at + 4..at + 8].copy_from_slice(&high);
+            self.bytes[at + 8..at + 12].copy_from_slice(&low);
         }
     }
 
@@ -56,16 +57,16 @@ impl Batch {
     }
 }
 
-/// The reply to one command of this operation, once every key is loaded with this value.
+fn bulk(value: &[u8]) -> Vec<u8> {
+    [format!("${}\r\n", value.len()).as_bytes(), value, b"\r\n"].concat()
+}
+
+/// The reply to one command once every key is loaded with this value. In a mixed load it is that of
+/// a SET, which has the length of a miss.
 pub(crate) fn expected_reply(operation: Operation, value: &[u8]) -> Vec<u8> {
     match operation {
-        Operation::Set => b"+OK\r\n".to_vec(),
-        Operation::Get => {
-            let mut reply = format!("${}\r\n", value.len()).into_bytes();
-            reply.extend_from_slice(value);
-            reply.extend_from_slice(b"\r\n");
-            reply
-        }
+        Operation::Set | Operation::Mixed => b"+OK\r\n".to_vec(),
+        Operation::Get => bulk(value),
     }
 }
 
@@ -150,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_batch_encodes_commands_with_generated_keys() {
-        let mut batch = Batch::new(Operation::Set, 2, b"xy");
+        let mut batch = Batch::new(Operation::Set, 2, b"xy", 0);
         batch.draw(&mut Keys::each(1));
         let one = "*3\r\n$3\r\nSET\r\n$16\r\nkey:000000000000\r\n$2\r\nxy\r\n";
         assert_eq!(batch.bytes(), one.repeat(2).as_bytes());
@@ -158,7 +159,7 @@ mod tests {
 
     #[test]
     fn drawing_keys_leaves_a_final_wait_intact() {
-        let mut batch = Batch::new(Operation::Set, 2, b"");
+        let mut batch = Batch::new(Operation::Set, 2, b"", 0);
         batch.append_wait();
         batch.draw(&mut Keys::random(1_000_000, 1));
         assert!(batch.bytes().ends_with(&testkit::client::requests(["WAIT 1 0"])));

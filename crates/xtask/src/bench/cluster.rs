@@ -21,12 +21,11 @@ const TARGET: f64 = 1.15;
 /// Measures both, prints them, and with `--gate` fails when the target is missed.
 pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let alone = peers::ours(options)?;
-    let mut clustered = CommandLine { name: "in a cluster".into(), ..alone.clone() };
-    let more = ["--cluster-enabled", "yes", "--cluster-port", "{bus}"];
-    clustered.command.extend(more.map(str::to_string));
+    let clustered = alone.with("--cluster-enabled yes --cluster-port {bus}");
+    let clustered = CommandLine { name: "in a cluster".into(), ..clustered };
     let mut servers = measured::start_all(&[alone, clustered])?;
     own_all_slots(servers[1].port)?;
-    let figures = measure::rounds(options, cases, &mut servers)?;
+    let figures = measure::rounds(&options.shape, cases, &mut servers)?;
     let missed = print(cases, &figures);
     if options.gate && missed > 0 {
         bail!("{missed} of {} targets missed", cases.len());
@@ -34,7 +33,14 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     Ok(())
 }
 
-fn own_all_slots(port: u16) -> Result<()> {
+/// The cluster bus port of a node that knows no other.
+pub(crate) fn bus_port(node: &mut Connection) -> Result<String> {
+    let nodes = node.query("CLUSTER NODES")?;
+    Ok(nodes.split('@').skip(1).flat_map(str::chars).take_while(char::is_ascii_digit).collect())
+}
+
+/// Makes a node a cluster of its own.
+pub(crate) fn own_all_slots(port: u16) -> Result<()> {
     let mut client = Connection::open(port)?;
     client.query("CLUSTER ADDSLOTSRANGE 0 16383")?;
     let deadline = Instant::now() + Duration::from_secs(10);

@@ -2,6 +2,7 @@
 //!
 //! It must outrun any server, so it parses nothing while it measures: all replies of a case have
 //! one length, and counting bytes is enough once [`Load::verify`] has read the first ones in full.
+//! Only a mixed load has hits and misses, which [`Hits`] counts.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -37,6 +38,8 @@ struct Link {
     written: usize,
     /// How many bytes of replies are still to come.
     awaited: usize,
+    /// Present in a mixed load.
+    hits: Option<Hits>,
     /// When sending began; recorded only when measuring latency.
     sent_at: Option<Instant>,
 }
@@ -72,8 +75,8 @@ impl Load {
             let flags = epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::ET;
             epoll::add(&epoll, &stream, epoll::EventData::new_u64(index as u64), flags)?;
             let stream = Transport::new(stream, tls).context("TLS handshake")?;
-            let batch = Batch::new(Operation::Get, 0, b"");
-            links.push(Link { stream, batch, written: 0, awaited: 0, sent_at: None });
+            let batch = Batch::new(Operation::Get, 0, b"", 0);
+            links.push(Link { stream, batch, written: 0, awaited: 0, hits: None, sent_at: None });
         }
         Ok(Self { epoll, links, buffer: vec![0; 256 << 10], waits_for_replica: false })
     }
@@ -98,8 +101,12 @@ impl Load {
         let Case { operation, depth } = work.case;
         let (expected, waits) = (self.expected_replies(work), self.waits_after(operation));
         let mut replies = vec![0; expected.len()];
-        for link in &mut self.links {
-            link.batch = Batch::new(operation, depth, work.value);
+        for (client, link) in self.links.iter_mut().enumerate() {
+            link.batch = Batch::new(operation, depth, work.value, client);
+            link.hits = (operation == Operation::Mixed).then(|| Hits::new(work.value));
+            if link.hits.is_some() {
+                continue;
+            }
             if waits {
                 link.batch.append_wait();
             }
@@ -178,6 +185,44 @@ struct Expect {
     first: u8,
 }
 
+/// Finds the hits among replies that are otherwise `+OK` or a null, both of five bytes.
+struct Hits {
+    /// The bytes that a hit has in addition.
+    extra: usize,
+    /// The start of the current reply, and the number of bytes to skip before it.
+    head: Vec<u8>,
+    skip: usize,
+}
+
+impl Hits {
+    const HEAD: usize = 5;
+
+    fn new(value: &[u8]) -> Self {
+        let extra = expected_reply(Operation::Get, value).len() - Self::HEAD;
+        Hits { extra, head: Vec::new(), skip: 0 }
+    }
+
+    /// By how much the hits that begin in `input` lengthen the replies.
+    fn additional_bytes(&mut self, mut input: &[u8]) -> Result<usize> {
+        let mut additional = 0;
+        while !input.is_empty() {
+            let skipped = self.skip.min(input.len());
+            let (head, rest) = input[skipped..]
+                .split_at((Self::HEAD - self.head.len()).min(input.len() - skipped));
+            (self.skip, input) = (self.skip - skipped, rest);
+            self.head.extend_from_slice(head);
+            match &self.head[..] {
+                head if head.len() < Self::HEAD => continue,
+                b"+OK\r\n" | b"$-1\r\n" => {}
+                [b'$', ..] => (self.skip, additional) = (self.extra, additional + self.extra),
+                head => bail!("an unexpected reply: {}", head.escape_ascii()),
+            }
+            self.head.clear();
+        }
+        Ok(additional)
+    }
+}
+
 /// Busy-polls for events. If the generator slept, the server would spend CPU time on waking it,
 /// especially in a virtual machine. This core has no other work.
 fn wait(epoll: &OwnedFd, events: &mut Vec<epoll::Event>) -> Result<()> {
@@ -224,7 +269,10 @@ impl Link {
             match self.stream.read(buffer) {
                 Ok(0) => bail!("the server closed a connection"),
                 Ok(n) => {
-                    let starts = self.awaited == expect.bytes;
+                    if let Some(hits) = &mut self.hits {
+                        self.awaited += hits.additional_bytes(&buffer[..n])?;
+                    }
+                    let starts = self.hits.is_none() && self.awaited == expect.bytes;
                     if n > self.awaited || starts && buffer[0] != expect.first {
                         let start = &buffer[..n.min(80)];
                         bail!("an unexpected reply: {}", start.escape_ascii());
@@ -239,5 +287,21 @@ impl Link {
                 Err(error) => return Err(error).context("receiving"),
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hits_are_found_however_the_replies_are_split() {
+        let replies = b"+OK\r\n$3\r\n$-1\r\n$-1\r\n$3\r\n+OK\r\n";
+        for size in 1..=replies.len() {
+            let mut hits = Hits::new(b"abc");
+            let pieces = replies.chunks(size).map(|piece| hits.additional_bytes(piece).unwrap());
+            assert_eq!(4 * Hits::HEAD + pieces.sum::<usize>(), replies.len());
+        }
+        assert!(Hits::new(b"abc").additional_bytes(b"-OOM command not allowed\r\n").is_err());
     }
 }

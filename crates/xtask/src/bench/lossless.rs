@@ -4,14 +4,14 @@
 //! because the load generator never yields its own. Throughput therefore includes their work, and
 //! the CPU time is the primary's alone.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 
 use super::load::Load;
 use super::measure::{self, Figures, Sample};
 use super::options::{Case, Options};
-use super::{peers, report};
+use super::{peers, replicas, report};
 use testkit::client::request;
-use testkit::connection::{field, text};
+use testkit::connection::text;
 use testkit::measured::{self, CommandLine};
 use testkit::{Server, try_until};
 
@@ -45,13 +45,15 @@ const TARGETS: [(&str, Metric, usize, f64); 7] = [
 pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let (ours, valkey) = (peers::ours(options)?, peers::any_valkey(options)?);
     let programs = [&ours, &ours, &valkey, &valkey].into_iter().zip(NAMES);
-    let programs: Vec<CommandLine> = programs.map(|(line, name)| replicating(line, name)).collect();
+    let programs: Vec<CommandLine> = programs
+        .map(|(line, name)| CommandLine { name: name.into(), ..replicas::configured(line) })
+        .collect();
     let mut primaries = measured::start_all(&programs)?;
     let replicas = measured::start_all(&programs)?;
     let witness = measured::start_all(&programs[..1])?;
     for (primary, replica) in primaries.iter().zip(&replicas) {
         replica.connect()?.query(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
-        wait_for_replica(primary, replica)?;
+        replicas::wait_for(primary, replica)?;
     }
     enable_lossless([&primaries[LOSSLESS], &replicas[LOSSLESS], &witness[0]])?;
 
@@ -59,9 +61,9 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     // A lagging replica would take CPU time from the next sample.
     let settle = |index: usize, primary: &Server| {
         ensure!(index != LOSSLESS || is_lossless(primary)?, "the replica has left the in-sync set");
-        wait_for_replica(primary, &replicas[index])
+        replicas::wait_for(primary, &replicas[index])
     };
-    let figures = measure::rounds_with(options, cases, &mut primaries, prepare, settle)?;
+    let figures = measure::rounds_with(&options.shape, cases, &mut primaries, prepare, settle)?;
     print_results(cases, &figures);
     if let Some(path) = &options.json {
         std::fs::write(path, report::json(options, cases, &figures))?;
@@ -71,28 +73,6 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
         bail!("{missed} targets missed");
     }
     Ok(())
-}
-
-/// The command line of a primary or replica whose link survives any lag.
-fn replicating(program: &CommandLine, name: &str) -> CommandLine {
-    let mut program = CommandLine { name: name.into(), ..program.clone() };
-    let more = "--repl-diskless-sync-delay 0 --client-output-buffer-limit replica 0 0 0";
-    program.command.extend(more.split(' ').map(String::from));
-    program
-}
-
-/// Waits until a replica has applied everything that its primary has written so far.
-fn wait_for_replica(primary: &Server, replica: &Server) -> Result<()> {
-    let offset = |info: &str| -> Result<u64> {
-        Ok(field(info, "master_repl_offset").context("INFO has no offset")?.parse()?)
-    };
-    let written = offset(&primary.connect()?.query("INFO replication")?)?;
-    let mut connection = replica.connect()?;
-    try_until("the replica catches up", || {
-        let info = connection.query("INFO replication")?;
-        let is_up = field(&info, "master_link_status") == Some("up");
-        Ok((is_up && offset(&info)? >= written).then_some(()))
-    })
 }
 
 /// Enables the mode on the first of the witnesses, and waits until its replica is in sync.

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use super::batch::{self, Keys};
 use super::cpu;
 use super::load::{Load, Work};
-use super::options::{Case, Operation, Options, Shape};
+use super::options::{Case, Operation, Shape};
 use testkit::{Certificates, Server};
 
 /// One case on one server, in one round.
@@ -31,34 +31,35 @@ pub(crate) struct Figures {
 impl Figures {
     /// The medians of this case.
     pub(crate) fn median(&self, case: usize) -> Sample {
-        let middle = |of: fn(&Sample) -> f64| {
-            let mut values: Vec<f64> = self.samples[case].iter().map(of).collect();
-            values.sort_by(f64::total_cmp);
-            (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2.0
-        };
+        let middle = |of: fn(&Sample) -> f64| median(self.samples[case].iter().map(of).collect());
         Sample { throughput: middle(|sample| sample.throughput), cpu: middle(|sample| sample.cpu) }
     }
 }
 
+/// The median of at least one value.
+pub(crate) fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2.0
+}
+
 /// Loads every server, then runs all rounds.
 pub(crate) fn rounds(
-    options: &Options,
+    shape: &Shape,
     cases: &[Case],
     servers: &mut [Server],
 ) -> Result<Vec<Figures>> {
-    rounds_with(options, cases, servers, |_, _| {}, |_, _| Ok(()))
+    rounds_with(shape, cases, servers, |_, _| {}, |_, _| Ok(()))
 }
 
 /// Like [`rounds`]. `prepare` adjusts a server's load, and `settle` runs whenever that load has
 /// ended. Both get the server's index.
 pub(crate) fn rounds_with(
-    options: &Options,
+    shape: &Shape,
     cases: &[Case],
     servers: &mut [Server],
     prepare: impl Fn(usize, &mut Load),
     settle: impl Fn(usize, &Server) -> Result<()>,
 ) -> Result<Vec<Figures>> {
-    let shape = &options.shape;
     let value = batch::value(shape.size);
     let mut loads = Vec::new();
     let mut figures: Vec<Figures> = Vec::new();
@@ -92,7 +93,8 @@ pub(crate) fn rounds_with(
 
 /// Sets every key once.
 pub(crate) fn preload(load: &mut Load, keys: u64, value: &[u8]) -> Result<()> {
-    let case = Case { operation: Operation::Set, depth: 64 };
+    let depth = ((256 << 10) / value.len().max(1)).clamp(1, 64);
+    let case = Case { operation: Operation::Set, depth };
     let mut work = Work { case, value, keys: &mut Keys::each(keys) };
     load.verify(&mut work)?;
     load.run(&mut work, keys, None)?;

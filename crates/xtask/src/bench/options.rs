@@ -64,6 +64,15 @@ pub(crate) struct Instead {
     /// Measure defragmentation, list compression, large streams, KEYS and an idle cluster instead
     #[arg(long)]
     pub(crate) workloads: bool,
+    /// Compare typical production settings with Valkey and Redis 8.8 instead
+    #[arg(long)]
+    pub(crate) deployed: bool,
+    /// Also write the results of --deployed to this file, as an SVG chart
+    #[arg(long, value_name = "FILE", requires = "deployed")]
+    pub(crate) chart: Option<PathBuf>,
+    /// Compare this many I/O threads with one, in Holdfast and in Valkey
+    #[arg(long, value_name = "N", conflicts_with = "tls")]
+    pub(crate) threads: Option<u8>,
     /// Compare lossless mode with asynchronous replication, and with Valkey's SET and WAIT
     #[arg(long, conflicts_with_all = ["acl", "tls", "stages", "cluster", "proxies", "messages"])]
     #[arg(conflicts_with_all = ["latency", "collections", "memory", "floor", "peers_only"])]
@@ -71,7 +80,7 @@ pub(crate) struct Instead {
 }
 
 /// The size of the workload.
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub(crate) struct Shape {
     /// Number of keys to preload and then access at random
     #[arg(long, default_value_t = 100_000)]
@@ -109,6 +118,19 @@ impl Shape {
 pub(crate) enum Operation {
     Set,
     Get,
+    /// Three GETs for each SET with a TTL.
+    Mixed,
+}
+
+impl Operation {
+    /// The name in prose.
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Operation::Set => "SET",
+            Operation::Get => "GET",
+            Operation::Mixed => "mixed",
+        }
+    }
 }
 
 /// One operation at one pipeline depth.
@@ -121,11 +143,7 @@ pub(crate) struct Case {
 impl Case {
     /// The name in `--only` and in tables, such as `set-16`.
     pub(crate) fn name(self) -> String {
-        let operation = match self.operation {
-            Operation::Set => "set",
-            Operation::Get => "get",
-        };
-        format!("{operation}-{}", self.depth)
+        format!("{}-{}", self.operation.label().to_lowercase(), self.depth)
     }
 
     /// The number of requests that keeps a typical server busy for `seconds`. It is the same for
@@ -165,7 +183,8 @@ impl Options {
 
     fn all_cases(&self) -> Vec<Case> {
         let mut cases = Vec::new();
-        let is_shallow = self.shape.is_secured() || self.instead.lossless;
+        let is_shallow =
+            self.shape.is_secured() || self.instead.lossless || self.instead.threads.is_some();
         let depths: &[usize] = if is_shallow { &[1, 16] } else { &[1, 16, 64] };
         for &depth in depths {
             for operation in [Operation::Set, Operation::Get] {

@@ -26,7 +26,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
         .map(|(name, command)| proxy(name, &command, ports));
     let mut proxies = measured::start_all(&programs)?;
     let cases: Vec<Case> = cases.iter().copied().filter(|case| case.depth <= 16).collect();
-    let figures = measure::rounds(options, &cases, &mut proxies)?;
+    let figures = measure::rounds(&options.shape, &cases, &mut proxies)?;
     let missed = print(&cases, &figures);
     if options.gate && missed > 0 {
         bail!("{missed} of {} targets missed", cases.len());

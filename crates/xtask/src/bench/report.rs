@@ -111,10 +111,10 @@ fn target(shape: &Shape, case: Case) -> f64 {
         // The dataset exceeds the CPU caches, so both servers wait for memory.
         (_, 64) if shape.keys >= MANY_KEYS => 0.52,
         (Operation::Set, 1) => 0.8,
-        (Operation::Get, 1) => 0.9,
+        (_, 1) => 0.9,
         (Operation::Set, 16) => 0.55,
-        (Operation::Get, 16) => 0.6,
+        (_, 16) => 0.6,
         (Operation::Set, _) => 0.36,
-        (Operation::Get, _) => 0.4,
+        _ => 0.4,
     }
 }

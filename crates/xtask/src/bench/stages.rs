@@ -22,7 +22,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
         programs.push(program);
     }
     let mut servers = measured::start_all(&programs)?;
-    let figures = measure::rounds(options, cases, &mut servers)?;
+    let figures = measure::rounds(&options.shape, cases, &mut servers)?;
     let mut rows = vec![vec!["cost in ns per command".to_string()]];
     rows[0].extend(cases.iter().map(|case| case.name()));
     for (index, figure) in figures.iter().enumerate() {

@@ -3,7 +3,7 @@
 //! Every row starts new servers, one program after the other. Lower is better in all of them.
 
 use super::options::Options;
-use super::{cpu, peers, report};
+use super::{cluster, cpu, peers, report};
 use anyhow::{Result, ensure};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -41,9 +41,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 fn start(program: &CommandLine, arguments: &str) -> Result<(Server, Connection)> {
-    let mut program = program.clone();
-    program.command.extend(arguments.split_whitespace().map(String::from));
-    let server = program.start()?;
+    let server = program.with(arguments).start()?;
     let client = Connection::open(server.port)?;
     Ok((server, client))
 }
@@ -131,9 +129,7 @@ fn idle_cluster(program: &CommandLine) -> Result<Vec<f64>> {
     const PERIOD: Duration = Duration::from_secs(10);
     let start = |_| start(program, "--cluster-enabled yes --cluster-port {bus}");
     let (servers, mut clients): (Vec<_>, Vec<_>) = (0..6).map(start).collect::<Result<_>>()?;
-    let bus = clients[0].query("CLUSTER NODES")?;
-    let bus: String =
-        bus.split('@').skip(1).flat_map(str::chars).take_while(char::is_ascii_digit).collect();
+    let bus = cluster::bus_port(&mut clients[0])?;
     for (index, slots) in ["0 5460", "5461 10922", "10923 16383"].into_iter().enumerate() {
         clients[index].query(&format!("CLUSTER ADDSLOTSRANGE {slots}"))?;
     }

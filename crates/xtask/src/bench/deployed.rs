@@ -1,0 +1,123 @@
+//! `--deployed`: typical production settings, compared with Valkey 9.1 and Redis 8.8.
+
+use super::measure::{self, Figures};
+use super::options::{Case, Operation, Options, Shape};
+use super::{chart, cluster, peers, replicas, report, tail_latency};
+use anyhow::{Result, ensure};
+use testkit::measured::{self, CommandLine};
+use testkit::{Program, try_until};
+
+/// One result for Holdfast, Valkey and Redis. Lower is better.
+pub(crate) struct Row {
+    pub(crate) name: String,
+    pub(crate) unit: &'static str,
+    pub(crate) figures: [f64; 3],
+}
+
+impl Row {
+    /// Holdfast's figure divided by that of the better peer.
+    pub(crate) fn ratio(&self) -> f64 {
+        self.figures[0] / self.figures[1].min(self.figures[2])
+    }
+}
+
+/// The name for `--only`, and how to measure its rows.
+type Workload = (&'static str, fn(&Shape, &[CommandLine; 3]) -> Result<Vec<Row>>);
+
+const WORKLOADS: [Workload; 4] =
+    [("cluster", cluster), ("cache", cache), ("sizes", sizes), ("tail", tail_latency::measure)];
+
+/// Prints the rows of each workload that `--only` selects.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let redis = CommandLine::server(Program::Redis88, Program::Redis88.locate()?);
+    let programs = [peers::ours(options)?, peers::any_valkey(options)?, redis];
+    let (only, mut rows) = (options.only.as_deref().unwrap_or_default(), Vec::new());
+    for (name, measure) in WORKLOADS.iter().filter(|(name, _)| name.contains(only)) {
+        eprintln!("measuring {name}");
+        rows.extend(measure(&options.shape, &programs)?);
+    }
+    ensure!(!rows.is_empty(), "--only matches none of cluster, cache, sizes and tail");
+    let head = ["workload", "unit", "Holdfast", "Valkey", "Redis", "to the better"];
+    let mut table = vec![head.map(String::from).to_vec()];
+    for row in &rows {
+        let numbers = row.figures.into_iter().chain([row.ratio()]).map(|it| format!("{it:.2}"));
+        table.push([row.name.clone(), row.unit.into()].into_iter().chain(numbers).collect());
+    }
+    report::table(&table);
+    if let Some(path) = &options.instead.chart {
+        std::fs::write(path, chart::svg(&rows))?;
+    }
+    Ok(())
+}
+
+/// One row for each case.
+fn cpu_rows(workload: &str, cases: &[Case], figures: &[Figures]) -> Vec<Row> {
+    let row = |(index, case): (usize, &Case)| Row {
+        name: format!("{workload}: {}, depth {}", case.operation.label(), case.depth),
+        unit: "CPU µs",
+        figures: [0, 1, 2].map(|server| figures[server].median(index).cpu),
+    };
+    cases.iter().enumerate().map(row).collect()
+}
+
+fn cases(operations: &[Operation], depths: &[usize]) -> Vec<Case> {
+    let at = |&depth| operations.iter().map(move |&operation| Case { operation, depth });
+    depths.iter().flat_map(at).collect()
+}
+
+/// A cluster primary with an AOF and a replica. The CPU time is the primary's, without rewrites:
+/// those of the peers would run in a child process, which is not measured.
+fn cluster(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
+    let directives = "--cluster-enabled yes --cluster-port {bus} --appendonly yes \
+                      --auto-aof-rewrite-percentage 0";
+    let programs = programs.each_ref().map(|it| replicas::configured(it).with(directives));
+    let mut primaries = measured::start_all(&programs)?;
+    let replicas = measured::start_all(&programs)?;
+    for (primary, replica) in primaries.iter().zip(&replicas) {
+        cluster::own_all_slots(primary.port)?;
+        let (mut first, mut second) = (primary.connect()?, replica.connect()?);
+        let bus = cluster::bus_port(&mut first)?;
+        second.query(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", primary.port))?;
+        let line = format!("CLUSTER REPLICATE {}", first.query("CLUSTER MYID")?);
+        try_until("the replica knows its primary", || Ok(second.query(&line).ok()))?;
+        replicas::wait_for(primary, replica)?;
+    }
+    let cases = cases(&[Operation::Set, Operation::Get], &[1, 16]);
+    let shape = Shape { seconds: shape.seconds / 2.0, ..shape.clone() };
+    let settle = |index: usize, primary: &_| replicas::wait_for(primary, &replicas[index]);
+    let figures = measure::rounds_with(&shape, &cases, &mut primaries, |_, _| {}, settle)?;
+    Ok(cpu_rows("Cluster, replica, AOF", &cases, &figures))
+}
+
+/// A cache at `maxmemory` that holds less than half of the keys.
+fn cache(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
+    let directives = "--maxmemory 64mb --maxmemory-policy allkeys-lru";
+    let mut servers = measured::start_all(&programs.each_ref().map(|it| it.with(directives)))?;
+    let (shape, cases) =
+        (Shape { keys: 500_000, ..shape.clone() }, cases(&[Operation::Mixed], &[1, 16]));
+    let figures = measure::rounds(&shape, &cases, &mut servers)?;
+    for server in &servers {
+        ensure!(server.connect()?.info("evicted_keys")? != "0", "{} did not evict", server.name);
+    }
+    Ok(cpu_rows("Cache at maxmemory", &cases, &figures))
+}
+
+/// Values from 16 bytes to 1 MB, in at most 256 MB of data.
+fn sizes(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
+    // The name, the size, the depth, and the share of the usual number of requests.
+    const SIZES: [(&str, usize, usize, f64); 4] = [
+        ("16 B", 16, 16, 1.0),
+        ("4 KB", 4 << 10, 16, 0.2),
+        ("64 KB", 64 << 10, 1, 0.1),
+        ("1 MB", 1 << 20, 1, 0.008),
+    ];
+    let mut rows = Vec::new();
+    for (name, size, depth, share) in SIZES {
+        let (keys, seconds) = (shape.keys.min((256 << 20) / size as u64), shape.seconds * share);
+        let shape = Shape { size, keys, seconds, ..shape.clone() };
+        let cases = cases(&[Operation::Set, Operation::Get], &[depth]);
+        let figures = measure::rounds(&shape, &cases, &mut measured::start_all(programs)?)?;
+        rows.extend(cpu_rows(&format!("Values of {name}"), &cases, &figures));
+    }
+    Ok(rows)
+}
