@@ -12,7 +12,7 @@ mod ordered_map;
 mod parts;
 mod varint;
 
-pub use group::{Consumer, Group, Name, Pending};
+pub use group::{Consumer, Group, Name, OptionalU64, Pending};
 pub use id::Id;
 pub use idempotency::{Idempotency, IdempotencyLimits, Producer};
 pub use log::{Log, NodeLimits, TrimStrategy};

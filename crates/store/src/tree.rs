@@ -113,6 +113,11 @@ impl<C: Chunk> Tree<C> {
         std::mem::take(&mut self.copied)
     }
 
+    /// Counts bytes that elements have copied on write.
+    pub fn add_copied(&mut self, bytes: usize) {
+        self.copied += bytes;
+    }
+
     /// Drops the tree, calling `pause` periodically. Returns the bytes freed, excluding shared
     /// nodes.
     pub fn free(self, pause: &mut dyn FnMut()) -> usize {

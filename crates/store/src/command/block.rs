@@ -59,7 +59,7 @@ impl WakeCondition {
             WakeCondition::Elements(kind) => value.is_some_and(|value| value.kind() == *kind),
             WakeCondition::After(id) => stream.is_some_and(|stream| stream.log.has_after(*id)),
             WakeCondition::NewTo(name) | WakeCondition::Claimable(name, _) => {
-                let group = stream.and_then(|it| Some((it.groups().get(name)?, &it.log)));
+                let group = stream.and_then(|it| Some((it.groups().get(&name[..])?, &it.log)));
                 group.is_none_or(|(group, log)| match self {
                     _ if log.has_after(group.last_id) => true,
                     WakeCondition::Claimable(_, idle) => {

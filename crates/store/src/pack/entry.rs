@@ -190,6 +190,9 @@ fn back(size: usize) -> ([u8; 5], usize) {
 pub(super) fn append(element: Element<'_>, out: &mut Vec<u8>) {
     match element {
         Element::Int(n @ 0..=0x7F) => out.extend_from_slice(&[n as u8, 1]),
+        Element::Int(n @ -0x1000..=0xFFF) => {
+            out.extend_from_slice(&[INT_13 | (n >> 8) as u8 & 0x1F, n as u8, 2]);
+        }
         Element::Bytes(text) if string_head(text.len()) == 1 && integer(text).is_none() => {
             out.push(STRING_6 | text.len() as u8);
             out.extend_from_slice(text);
@@ -393,12 +396,22 @@ pub(super) fn start_of(bytes: &[u8], least: usize, end: usize) -> Option<usize> 
     None
 }
 
-/// What the entry at `at` holds, and where it ends.
-#[inline]
+/// What the entry at `at` holds, and where it ends. The most common encodings are decoded inline.
+#[inline(always)]
 pub(super) fn decode(bytes: &[u8], at: usize) -> Option<(Element<'_>, usize)> {
+    match *bytes.get(at)? {
+        first @ 0..STRING_6 => Some((Element::Int(first.into()), at + 2)),
+        first @ STRING_6..INT_13 => {
+            let to = at + 1 + usize::from(first - STRING_6);
+            Some((Element::Bytes(bytes.get(at + 1..to)?), to + 1))
+        }
+        _ => decode_wide(bytes, at),
+    }
+}
+
+fn decode_wide(bytes: &[u8], at: usize) -> Option<(Element<'_>, usize)> {
     let rest = bytes.get(at..)?;
     let n = match *rest {
-        [first @ 0..0x80, ..] => i64::from(first),
         [first @ INT_13..STRING_12, low, ..] => {
             i64::from(i16::from_be_bytes([first & 0x1F, low]) << 3 >> 3)
         }
@@ -448,11 +461,14 @@ pub(super) fn find(bytes: &[u8], mut at: usize, needle: &Needle<'_>, skip: usize
 }
 
 /// Validates the entry at `at` and returns its end offset.
+#[inline]
 pub(super) fn check(bytes: &[u8], at: usize) -> Option<usize> {
-    let to = match SPANS[usize::from(*bytes.get(at)?)] {
-        0 => string_at(bytes, at)?.1,
-        span => at + usize::from(span) - 1,
-    };
+    let span = SPANS[usize::from(*bytes.get(at)?)];
+    if span > 0 {
+        let end = at + usize::from(span);
+        return (*bytes.get(end - 1)? == span - 1).then_some(end);
+    }
+    let to = string_at(bytes, at)?.1;
     let (want, width) = back(to - at);
     (bytes.get(to..to + width)? == &want[5 - width..]).then_some(to + width)
 }

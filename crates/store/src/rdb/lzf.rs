@@ -12,6 +12,8 @@ const REACH: usize = 1 << 13;
 const MATCH: std::ops::RangeInclusive<usize> = 3..=264;
 /// Most bytes that one block carries as they are.
 const LITERALS: usize = 32;
+/// The size of the moves with which short blocks are decompressed.
+const STRIDE: usize = 16;
 /// The largest table of past positions has two to the power of this many places.
 const TABLE_BITS: u32 = 14;
 
@@ -130,6 +132,7 @@ enum Block<'a> {
     Copy { distance: usize, len: usize },
 }
 
+#[inline]
 fn next_block<'a>(input: &mut &'a [u8]) -> Option<Block<'a>> {
     let (&control, rest) = input.split_first()?;
     let (len, high) = (usize::from(control >> 5), usize::from(control & 31));
@@ -160,13 +163,28 @@ pub fn decompressed_len(mut input: &[u8]) -> Option<usize> {
 }
 
 /// Decompresses `input`, which must fill `out` exactly; `None` when it does not or is damaged.
+///
+/// Most blocks are a few bytes long. Away from the ends of the buffers they are copied in moves of
+/// a fixed size, which need no call; the following blocks overwrite the excess.
 pub fn decompress(mut input: &[u8], out: &mut [u8]) -> Option<()> {
     let mut at = 0;
-    while !input.is_empty() {
+    while let Some(body) = input.get(1..) {
         match next_block(&mut input)? {
             Block::Literals(bytes) => {
-                out.get_mut(at..at + bytes.len())?.copy_from_slice(bytes);
+                match (body.first_chunk::<LITERALS>(), out[at..].first_chunk_mut()) {
+                    (Some(from), Some(to)) => *to = *from,
+                    _ => out.get_mut(at..at + bytes.len())?.copy_from_slice(bytes),
+                }
                 at += bytes.len();
+            }
+            Block::Copy { distance, len }
+                if distance >= len.min(STRIDE) && out.len() - at >= len + STRIDE =>
+            {
+                let from = at.checked_sub(distance)?;
+                for done in (0..len).step_by(STRIDE) {
+                    out.copy_within(from + done..from + done + STRIDE, at + done);
+                }
+                at += len;
             }
             Block::Copy { distance, len } => {
                 let from = at.checked_sub(distance)?;
@@ -228,6 +246,24 @@ mod tests {
             let mut out = vec![0; len];
             let done = decompress(&bytes, &mut out).is_some();
             prop_assert!(!done || decompressed_len(&bytes) == Some(len));
+        }
+    }
+
+    #[test]
+    fn copies_of_every_short_distance_and_length_repeat_the_output() {
+        let start: Vec<u8> = (1..=40).collect();
+        for (distance, len) in (1..=40).flat_map(|it| (3..70).map(move |len| (it, len))) {
+            for tail in [0, 1, STRIDE, 40] {
+                let (mut packed, mut expected) = (Vec::new(), start.clone());
+                put_literals(&start, &mut packed);
+                put_copy(distance - 1, len - 2, &mut packed);
+                put_literals(&start[..tail], &mut packed);
+                (0..len).for_each(|_| expected.push(expected[expected.len() - distance]));
+                expected.extend_from_slice(&start[..tail]);
+                let mut out = vec![0; expected.len()];
+                assert_eq!(decompress(&packed, &mut out), Some(()));
+                assert_eq!(out, expected, "distance {distance}, length {len}, tail {tail}");
+            }
         }
     }
 

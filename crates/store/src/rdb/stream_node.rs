@@ -51,7 +51,10 @@ pub(super) fn read((base, listpack): (Id, &[u8]), log: &mut Log, stores: bool) -
         let len = if usual { width } else { count(elements)?.checked_mul(2)? };
         words.clear();
         for _ in 0..len {
-            words.push(elements.next()?);
+            let word = elements.next()?;
+            if stores {
+                words.push(word);
+            }
         }
         count(elements).filter(|taken| *taken == HEAD + usize::from(!usual) + len && len > 0)?;
         if flags & DELETED == 0 {
@@ -68,7 +71,7 @@ pub(super) fn read((base, listpack): (Id, &[u8]), log: &mut Log, stores: bool) -
     is_valid.then_some(live)
 }
 
-#[inline]
+#[inline(always)]
 fn integer(elements: &mut Iter<'_>) -> Option<i64> {
     match elements.next()? {
         Element::Int(n) => Some(n),
@@ -76,6 +79,7 @@ fn integer(elements: &mut Iter<'_>) -> Option<i64> {
     }
 }
 
+#[inline(always)]
 fn count(elements: &mut Iter<'_>) -> Option<usize> {
     usize::try_from(integer(elements)?).ok()
 }

@@ -2,10 +2,33 @@
 
 use super::ordered_map::{HeapSize, OrderedMap};
 use super::{Id, Log};
-use std::sync::Arc;
+use triomphe::Arc;
 
 /// A group or consumer name.
 pub type Name = Arc<[u8]>;
+
+/// An `Option<u64>` in one word. As in RDB files, the greatest value means that there is none.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct OptionalU64(u64);
+
+impl OptionalU64 {
+    /// The number, if there is one.
+    pub fn get(self) -> Option<u64> {
+        (self.0 != u64::MAX).then_some(self.0)
+    }
+}
+
+impl From<Option<u64>> for OptionalU64 {
+    fn from(number: Option<u64>) -> Self {
+        OptionalU64(number.unwrap_or(u64::MAX))
+    }
+}
+
+impl Default for OptionalU64 {
+    fn default() -> Self {
+        None.into()
+    }
+}
 
 /// A consumer group. Each pending entry is in the group's PEL and, unless it was released, in its
 /// consumer's.
@@ -14,7 +37,7 @@ pub struct Group {
     /// The last delivered ID.
     pub last_id: Id,
     /// `entries-read`, if known.
-    pub read: Option<u64>,
+    pub read: OptionalU64,
     pending: OrderedMap<Id, Pending>,
     consumers: OrderedMap<Name, Consumer>,
     /// Absent until XNACK or XREADGROUP CLAIM needs it.
@@ -64,7 +87,7 @@ pub struct Consumer {
     /// When it last asked for entries, in Unix milliseconds.
     pub seen: u64,
     /// When it last got one.
-    pub active: Option<u64>,
+    pub active: OptionalU64,
     /// What it has not acknowledged.
     pub pending: OrderedMap<Id, ()>,
 }
@@ -132,12 +155,12 @@ impl Pending {
 impl Group {
     /// One without consumers.
     pub fn new(last_id: Id, read: Option<u64>) -> Self {
-        Group { last_id, read, ..Group::default() }
+        Group { last_id, read: read.into(), ..Group::default() }
     }
 
     /// Returns [`Group::read`], or -1 if unknown.
     pub(crate) fn read_or_unknown(&self) -> i64 {
-        self.read.and_then(|read| read.try_into().ok()).unwrap_or(-1)
+        self.read.get().and_then(|read| read.try_into().ok()).unwrap_or(-1)
     }
 
     /// The pending entries of all consumers.
@@ -169,7 +192,8 @@ impl Group {
     /// Adds a consumer that is not there.
     pub fn add_consumer(&mut self, name: &[u8], seen: u64, active: Option<u64>) -> Name {
         let name = Name::from(name);
-        self.consumers.insert(Arc::clone(&name), Consumer { seen, active, ..Consumer::default() });
+        let consumer = Consumer { seen, active: active.into(), ..Consumer::default() };
+        self.consumers.insert(Arc::clone(&name), consumer);
         name
     }
 
@@ -185,7 +209,7 @@ impl Group {
     pub fn assign(&mut self, id: Id, pending: Pending, active: Option<u64>) {
         let is_kept = pending.consumer.as_deref().and_then(|name| {
             self.consumers.edit(name, |_, consumer| {
-                consumer.active = active.or(consumer.active);
+                consumer.active = active.or(consumer.active.get()).into();
                 consumer.pending.insert(id, ()).is_some()
             })
         });
@@ -262,13 +286,13 @@ impl Group {
     /// Records delivery of the next entry.
     pub fn advance(&mut self, id: Id, log: &Log) {
         let missed_none = self.last_id >= log.first_id() && !log.has_gaps_from(self.last_id);
-        let counted = self.read.filter(|_| missed_none).map(|read| read.wrapping_add(1));
-        (self.last_id, self.read) = (id, counted.or_else(|| log.added_through(id)));
+        let counted = self.read.get().filter(|_| missed_none).map(|read| read.wrapping_add(1));
+        (self.last_id, self.read) = (id, counted.or_else(|| log.added_through(id)).into());
     }
 
     /// How many entries it has still to read, if that is known.
     pub fn lag(&self, log: &Log) -> Option<i64> {
-        let counted = self.read.filter(|_| log.added > 0 && !log.has_gaps_from(self.last_id));
+        let counted = self.read.get().filter(|_| log.added > 0 && !log.has_gaps_from(self.last_id));
         let read = counted.or_else(|| log.added_through(self.last_id))?;
         Some(log.added.wrapping_sub(read) as i64)
     }
@@ -281,11 +305,11 @@ impl HeapSize for ClaimRank {}
 
 impl HeapSize for Name {
     fn footprint(&self) -> usize {
-        2 * size_of::<usize>() + self.len()
+        size_of::<usize>() + self.len()
     }
 
     fn free(self, _: &mut dyn FnMut()) -> usize {
-        if Arc::strong_count(&self) == 1 { self.footprint() } else { 0 }
+        if self.is_unique() { self.footprint() } else { 0 }
     }
 }
 

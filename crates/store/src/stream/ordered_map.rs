@@ -37,9 +37,8 @@ pub struct OrderedMap<K: Clone, V: Clone>(Option<Box<Content<K, V>>>);
 #[derive(Clone)]
 struct Content<K: Clone, V: Clone> {
     tree: Tree<Pairs<K, V>>,
-    /// Bytes that keys and values hold, and that they have copied.
+    /// Bytes that keys and values hold.
     held: usize,
-    copied: usize,
 }
 
 #[derive(Clone)]
@@ -126,23 +125,25 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let Content { tree, held, copied } = &mut **self.0.as_mut()?;
+        let (Content { tree, held }, mut copied) = (&mut **self.0.as_mut()?, 0);
         let edit = |pairs: &mut Pairs<K, V>| {
             let Ok(at) = pairs.search(key) else { return (None, Change::Kept) };
             let (key, value) = &mut pairs.0[at];
             *held -= value.footprint();
             let result = change(key, value);
             *held += value.footprint();
-            *copied += value.take_copied();
+            copied = value.take_copied();
             (Some(result), Change::Kept)
         };
-        tree.edit_where(|mark| mark.borrow() <= key, edit)?
+        let result = tree.edit_where(|mark| mark.borrow() <= key, edit)?;
+        tree.add_copied(copied);
+        result
     }
 
     /// Inserts a pair and returns the old value.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let new = || Box::new(Content { tree: Tree::default(), held: 0, copied: 0 });
-        let Content { tree, held, .. } = &mut **self.0.get_or_insert_with(new);
+        let new = || Box::new(Content { tree: Tree::default(), held: 0 });
+        let Content { tree, held } = &mut **self.0.get_or_insert_with(new);
         *held += key.footprint() + value.footprint();
         if tree.is_empty() {
             tree.push_back(Pairs(vec![(key, value)]));
@@ -159,7 +160,7 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let Content { tree, held, .. } = &mut **self.0.as_mut()?;
+        let Content { tree, held } = &mut **self.0.as_mut()?;
         let remove = |pairs: &mut Pairs<K, V>| {
             (pairs.search(key).ok().map(|at| pairs.0.remove(at)), Change::Kept)
         };
@@ -173,7 +174,7 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
     }
 
     pub(crate) fn take_copied(&mut self) -> usize {
-        self.0.as_mut().map_or(0, |it| it.tree.take_copied() + std::mem::take(&mut it.copied))
+        self.0.as_mut().map_or(0, |it| it.tree.take_copied())
     }
 
     /// Moves one chunk for defragmentation. Returns the rank at which to continue.

@@ -44,7 +44,7 @@ pub(super) fn size_of_element(element: Element<'_>) -> usize {
     integer(element).map_or_else(|| size(element.len() as u64 * 2) + element.len(), size)
 }
 
-#[inline]
+#[inline(always)]
 pub(super) fn put_element(element: Element<'_>, out: &mut Vec<u8>) {
     match integer(element) {
         Some(number) => put(number, out),

@@ -30,7 +30,7 @@ pub(super) fn visit(
     let (now, names) = (data.now, [key.1, name]);
     let new = change_group(data, (key, name), |group, log, effects| {
         let ((consumer, new), previous) =
-            (group.touch_consumer(consumer, now), (group.last_id, group.read));
+            (group.touch_consumer(consumer, now), (group.last_id, group.read.get()));
         let mut delivery = Delivery {
             group,
             log,
@@ -93,7 +93,7 @@ impl Delivery<'_> {
         }
         // A SETID that only accompanies claims does not count as a change.
         let changes = u64::from(self.propagated.0 != group.last_id);
-        if changes > 0 || self.propagated.1 != group.read && effects.is_recording() {
+        if changes > 0 || self.propagated.1 != group.read.get() && effects.is_recording() {
             let (last, mut digits) = (group.last_id.text(), itoa::Buffer::new());
             let read = digits.format(group.read_or_unknown()).as_bytes();
             effects

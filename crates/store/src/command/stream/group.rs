@@ -98,7 +98,7 @@ pub(super) fn set_id(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (_, log) = named(&mut cx.data, request)?;
     let id =
         if request.arg(4) == b"$" { log.last_id } else { arguments::bound(request.arg(4), 0)? };
-    let set = |group: &mut Group| (group.last_id, group.read) = (id, read);
+    let set = |group: &mut Group| (group.last_id, group.read) = (id, read.into());
     edit(&mut cx.data, request, Event::XGROUP_SETID, set);
     cx.reply.ok();
     Ok(())

@@ -100,7 +100,7 @@ fn group_in_full(
         reply.map(5);
         field(reply, "name").bulk(name);
         field(reply, "seen-time").integer(consumer.seen as i64);
-        field(reply, "active-time").integer(consumer.active.map_or(-1, |time| time as i64));
+        field(reply, "active-time").integer(consumer.active.get().map_or(-1, |time| time as i64));
         field(reply, "pel-count").integer(consumer.pending.len() as i64);
         let own = group.pending_of(name, Id::MIN).take(count);
         reply_each(field(reply, "pending"), own, |reply, (id, one)| pending(id, one, false, reply));
@@ -120,7 +120,7 @@ fn pending(id: Id, pending: &Pending, with_consumer: bool, reply: &mut Reply<'_>
 /// Writes `last-delivered-id`, `entries-read` and `lag`.
 fn progress(group: &Group, log: &Log, reply: &mut Reply<'_>) {
     field(reply, "last-delivered-id").bulk(&group.last_id.text());
-    let read = group.read.map(|read| read as i64);
+    let read = group.read.get().map(|read| read as i64);
     for (name, count) in [("entries-read", read), ("lag", group.lag(log))] {
         match count {
             Some(count) => field(reply, name).integer(count),
@@ -152,7 +152,7 @@ pub(super) fn consumers(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome 
         field(reply, "name").bulk(name);
         field(reply, "pending").integer(consumer.pending.len() as i64);
         field(reply, "idle").integer(since(consumer.seen));
-        field(reply, "inactive").integer(consumer.active.map_or(-1, since));
+        field(reply, "inactive").integer(consumer.active.get().map_or(-1, since));
     });
     Ok(())
 }

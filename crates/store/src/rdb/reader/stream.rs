@@ -29,7 +29,7 @@ pub(super) struct StreamDecoder {
     texts: Vec<Vec<u8>>,
     /// Remaining counts: nodes or groups; a group's pending entries or consumers; a consumer's IDs.
     left: [u64; 3],
-    group: (Name, Group),
+    group: (Vec<u8>, Group),
     consumer: Name,
     /// Group PEL entries not yet matched to a consumer, with delivery time and count.
     unowned: BTreeMap<Id, (u64, u64)>,
@@ -97,7 +97,7 @@ impl StreamDecoder {
             texts: Vec::new(),
             left: [0; 3],
             group: Default::default(),
-            consumer: Name::default(),
+            consumer: Name::from(&b""[..]),
             unowned: BTreeMap::new(),
             idempotency: None,
         }
@@ -247,7 +247,8 @@ impl StreamDecoder {
             return Err(CollectionError::Pending);
         }
         let (name, group) = std::mem::take(&mut self.group);
-        if !matches!(self.record, Record::Summary) && !self.stream.insert_group(name, group) {
+        if !matches!(self.record, Record::Summary) && !self.stream.insert_group(name.into(), group)
+        {
             return Err(CollectionError::Duplicate);
         }
         let end = Record::Idempotency(idempotency::Record::Limits);

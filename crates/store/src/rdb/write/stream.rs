@@ -60,7 +60,7 @@ impl ValueWriter<'_> {
                 self.text(name, out);
                 out.extend_from_slice(&consumer.seen.to_le_bytes());
                 if is_extended {
-                    out.extend_from_slice(&consumer.active.unwrap_or(u64::MAX).to_le_bytes());
+                    out.extend_from_slice(&consumer.active.get().unwrap_or(u64::MAX).to_le_bytes());
                 }
                 put_length(consumer.pending.len() as u64, out);
             }
