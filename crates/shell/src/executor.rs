@@ -106,6 +106,7 @@ struct Schedule {
     wakes_at: Instant,
     /// When the process metrics were last measured.
     measured_at: Instant,
+    measures_process: bool,
     background: WorkBudget,
 }
 
@@ -157,6 +158,7 @@ impl<M: Machine> Executor<M> {
                 clock: Clock::new(),
                 wakes_at: Instant(0),
                 measured_at: Instant(0),
+                measures_process: options.measures_process,
                 background: WorkBudget::new(),
             },
             threads: IoThreads::new(options.io_threads),
@@ -494,9 +496,12 @@ impl<M: Machine> Executor<M> {
 
     fn send_process_metrics(&mut self) {
         self.schedule.measured_at = self.now.mono;
+        self.services.offload.programs.reap_orphans();
+        if !self.schedule.measures_process {
+            return;
+        }
         process_metrics::measure(&mut self.metrics, self.callbacks.memory);
         self.threads.measure(&mut self.metrics.io_threads);
-        self.services.offload.programs.reap_orphans();
         memory_keeper::keep(self.metrics.memory_resident);
         let metrics = std::mem::take(&mut self.metrics);
         self.machine.handle(self.now, Event::ProcessMetrics(&metrics), &mut self.out);

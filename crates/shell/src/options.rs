@@ -38,6 +38,8 @@ pub struct Options {
     pub serve_metrics: MetricsServer,
     /// The allocator, if the program knows it.
     pub memory: Option<Allocator>,
+    /// Whether the state machine gets [`machine::Event::ProcessMetrics`].
+    pub measures_process: bool,
     /// The registry through which machines of this process reach each other.
     pub mailboxes: Mailboxes,
     /// This driver's own address in it.
@@ -70,6 +72,7 @@ impl Default for Options {
             ready: Box::new(|| {}),
             serve_metrics: Box::new(|_| Err(io::ErrorKind::Unsupported.into())),
             memory: None,
+            measures_process: true,
             mailboxes: Mailboxes::default(),
             address: Address(0),
             dir: PathBuf::new(),

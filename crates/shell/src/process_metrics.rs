@@ -39,9 +39,14 @@ pub(crate) fn measure(metrics: &mut ProcessMetrics, memory: Option<Allocator>) {
 
 #[cfg(target_os = "linux")]
 fn memory_resident() -> u64 {
-    let pages = read_to_string("/proc/self/statm")
-        .ok()
-        .and_then(|text| text.split_ascii_whitespace().nth(1)?.parse::<u64>().ok());
+    use std::{fs::File, os::unix::fs::FileExt, sync::LazyLock};
+    // Opening it costs more than reading it, and would fail once clients have all descriptors.
+    static STATM: LazyLock<Option<File>> = LazyLock::new(|| File::open("/proc/self/statm").ok());
+    let mut text = [0; 128];
+    let pages = STATM.as_ref().and_then(|file| {
+        let len = file.read_at(&mut text, 0).ok()?;
+        str::from_utf8(&text[..len]).ok()?.split_ascii_whitespace().nth(1)?.parse::<u64>().ok()
+    });
     pages.unwrap_or(0) * rustix::param::page_size() as u64
 }
 

@@ -91,6 +91,7 @@ pub(crate) fn start(
         mailboxes: post,
         address: CONTROL,
         extra_bind: also_at,
+        measures_process: false,
         tls,
         ..Options::default()
     };
