@@ -393,7 +393,9 @@ impl Election {
         let others = kept.iter().filter(|member| member.copy != me.copy).cloned();
         let replaced = old.primary().identity.name();
         let earlier = old.former.iter().filter(|name| **name != replaced).cloned();
-        let former = [replaced.clone()].into_iter().chain(earlier).take(MAX_FORMER).collect();
+        let is_founder = old.has_only_had_founder() && replaced == me.identity.name();
+        let latest = (!is_founder).then(|| replaced.clone());
+        let former = latest.into_iter().chain(earlier).take(MAX_FORMER).collect();
         let members = [me.clone()].into_iter().chain(others).collect();
         Record { term, version: 1, members, former, ..old.clone() }
     }

@@ -70,6 +70,12 @@ impl Record {
         self.has_member(name) || self.former.iter().any(|former| former == name)
     }
 
+    /// Whether the founder has been the only member so far. A replica that joins and leaves raises
+    /// the version to at least 2, and a later election then records a former primary.
+    pub fn has_only_had_founder(&self) -> bool {
+        self.members.len() == 1 && self.version <= 1 && self.former.is_empty()
+    }
+
     pub(crate) fn has_member(&self, name: &str) -> bool {
         self.members.iter().any(|member| member.identity.name() == name)
     }

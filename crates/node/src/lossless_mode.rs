@@ -20,7 +20,7 @@ use cluster::message::Lossless;
 use copy::Provenance;
 use lossless::{
     Address, CopyId, DataOffsets, Event, Facts, Identity, Links, LoadedData, LocalCopy, Member,
-    Motive, Origin, Protocol, Record, Role, State, StateFile, Tenure,
+    Motive, Origin, Protocol, Record, Role, ShardId, State, StateFile, Tenure,
 };
 use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Peer, Rng, Span, Ticket};
 use replicas::Followers;
@@ -100,6 +100,8 @@ pub(crate) struct Upstream {
     pub(crate) awaits_removal: bool,
     /// This node is disabling its shard in order to join the primary's.
     pub(crate) is_leaving: bool,
+    /// The shard that this node was told to leave before it had been elected again.
+    pub(crate) abandoned: Option<ShardId>,
     pub(crate) inviters: Inviters,
     /// This node was elected for one of them, and has not started to return the role.
     pub(crate) returns_role: bool,

@@ -4,7 +4,7 @@ use crate::lossless_mode::{Answer, Goal, Inviters, LosslessMode, Request, Upstre
 use crate::node::Node;
 use cluster::message::{FailoverCause, ToCluster};
 use front::Awaited;
-use lossless::{Address, Event, Failure, Member, Motive, Record};
+use lossless::{Address, Event, Failure, Member, Motive, Record, Tenure};
 use machine::{Level, Now, Out, Span};
 use replication::{Link, Target};
 
@@ -17,6 +17,10 @@ const JOIN_TIMEOUT: Span = Span::secs(3);
 impl Node {
     pub(super) fn on_lossless_event(&mut self, event: Event, now: Now, out: &mut Out) {
         match event {
+            Event::Elected(Motive::Vacancy) if self.has_abandoned_shard() => {
+                self.lossless.upstream_mut().is_leaving = true;
+                self.lossless.tenure_mut().into_iter().for_each(Tenure::disable);
+            }
             Event::Elected(motive) => self.on_elected(motive, now, out),
             Event::NotElected(motive, failure) => self.on_not_elected((motive, &failure), now, out),
             Event::WitnessesUnchanged(failure) => {
@@ -237,6 +241,8 @@ impl Node {
             Some(id) => !tenure.record().names(id),
             None => was_primary && !self.failover.is_on() && self.may_abandon_shard(),
         });
+        let abandoned = self.lossless.protocol().record().map(|record| record.shard);
+        let abandoned = abandoned.filter(|_| was_primary && node_id.is_none());
         match self.lossless.tenure_mut().filter(|_| is_leaving) {
             Some(tenure) => tenure.disable(),
             None => self.lossless.step_down(),
@@ -247,6 +253,7 @@ impl Node {
             name,
             has_stale_data,
             is_leaving,
+            abandoned: abandoned.or(upstream.abandoned),
             may_rejoin: !self.recovery.starts_as_replica(),
             lacks_writes: upstream.lacks_writes,
             inviters: std::mem::take(&mut upstream.inviters),
@@ -259,7 +266,15 @@ impl Node {
     pub(crate) fn may_abandon_shard(&self) -> bool {
         let record = self.lossless.tenure().map(|tenure| tenure.record());
         let sole = record.filter(|record| record.members.len() == 1);
-        sole.is_some_and(|record| record.version == 0 || self.data.keyspace.is_empty())
+        sole.is_some_and(|record| record.has_only_had_founder() || self.data.keyspace.is_empty())
+    }
+
+    /// Whether this former primary, which has just been elected, would have left its shard on
+    /// REPLICAOF if it had held the role then.
+    fn has_abandoned_shard(&self) -> bool {
+        let abandoned = self.lossless.upstream().abandoned;
+        let record = self.lossless.tenure().map(Tenure::record);
+        record.is_some_and(|it| Some(it.shard) == abandoned && it.has_only_had_founder())
     }
 
     /// The link is up: takes the record that the primary has sent in the handshake.

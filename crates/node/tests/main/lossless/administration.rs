@@ -1,6 +1,9 @@
 //! Enabling and disabling lossless mode, and changing the witnesses.
 
-use super::{WITNESSES, addresses, assert_error, cut, enable, send, shard, with_replica};
+use super::{
+    WITNESSES, addresses, assert_error, assert_serves, cut, durable, enable, send, shard,
+    with_replica,
+};
 use crate::deployment::{Deployment, ip};
 use machine::Span;
 
@@ -108,6 +111,45 @@ fn a_primary_that_no_replica_has_joined_yields_to_one_that_was_promoted() {
     d.world.heal_all();
     d.attach(0, 1);
     d.wait(0, "lossless", "off");
+}
+
+#[test]
+fn a_primary_that_no_replica_has_joined_yields_after_a_restart() {
+    for is_elected in [false, true] {
+        let mut d = Deployment::with(1, 5, durable);
+        d.wait(1, "master_link_status", "up");
+        d.world.cut(d.hosts[0], d.hosts[1]);
+        assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+        assert_eq!(d.ask(0, "SET a old"), "OK");
+        for command in ["REPLICAOF NO ONE", "SET a new"] {
+            assert_eq!(d.ask(1, command), "OK");
+        }
+        d.world.kill(d.machines[0]);
+        if !is_elected {
+            cut(&mut d, 0, &WITNESSES);
+        }
+        d.restart(0);
+        d.wait(0, "lossless_serving", if is_elected { "1" } else { "0" });
+        assert_eq!(d.ask(0, &format!("REPLICAOF {} 6379", ip(1))), "OK");
+        d.world.heal_all();
+        d.wait(0, "master_link_status", "up");
+        d.wait(0, "lossless", "off");
+        assert_eq!(d.ask(0, "GET a"), "new");
+    }
+}
+
+#[test]
+fn a_primary_whose_replica_has_left_the_set_does_not_yield_after_a_restart() {
+    let mut d = shard(durable);
+    d.world.cut(d.hosts[0], d.hosts[1]);
+    d.wait(0, "lossless_copies", "1");
+    assert_eq!(d.ask(0, "SET a 1"), "OK");
+    d.world.kill(d.machines[0]);
+    cut(&mut d, 0, &WITNESSES);
+    d.restart(0);
+    assert_eq!(d.ask(0, &format!("REPLICAOF {} 6379", ip(5))), "OK");
+    d.world.heal_all();
+    assert_serves(&mut d, 0, "GET a", "1");
 }
 
 #[test]
