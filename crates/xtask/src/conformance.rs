@@ -181,8 +181,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         (true, false) => [FAST, SLOW].concat(),
     };
     let files = Mutex::new(files.into_iter());
-    let tally = Tally { exceptions: Exceptions::read()?, passed: 0, excused: 0, unexpected: 0 };
-    let tally = Mutex::new(tally);
+    let exceptions = Exceptions::read()?;
+    let tally = Mutex::new(Tally { exceptions, passed: 0, excused: 0, unexpected: Vec::new() });
     let next = || files.lock().expect("no panic").next();
     thread::scope(|scope| {
         let tally = &tally;
@@ -194,9 +194,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.shrink {
         exceptions.write()?;
     }
-    println!("{passed} passed, {excused} expected failures, {unexpected} unexpected");
-    if unexpected > 0 {
-        bail!("{unexpected} unexpected test results");
+    println!("{passed} passed, {excused} expected failures, {} unexpected", unexpected.len());
+    if !unexpected.is_empty() {
+        // Repeated, because a CI system may keep only the end of the log.
+        bail!("unexpected test results:\n{}", unexpected.join("\n"));
     }
     Ok(())
 }
@@ -226,7 +227,7 @@ struct Tally {
     exceptions: Exceptions,
     passed: usize,
     excused: usize,
-    unexpected: usize,
+    unexpected: Vec<String>,
 }
 
 impl Tally {
@@ -254,6 +255,6 @@ impl Tally {
         let (count, took) = (report.tests.len(), report.took);
         println!("{file}: {count} tests in {took:.0?}, {} unexpected", unexpected.len());
         unexpected.iter().for_each(|line| println!("  {line}"));
-        self.unexpected += unexpected.len();
+        self.unexpected.extend(unexpected.iter().map(|line| format!("{file}: {line}")));
     }
 }
