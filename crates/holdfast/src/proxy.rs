@@ -131,7 +131,8 @@ pub(crate) fn serve(
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     // The number of backend connections is unknown, so raise the limit to its maximum.
     let files = shell::raise_open_files(shell::max_open_files());
-    let files = files.map_err(|error| error.to_string())?.saturating_sub(2 * SPARE_FILES);
+    let spare = 2 * SPARE_FILES + machine::io_thread_files(endpoints.io_threads);
+    let files = files.map_err(|error| error.to_string())?.saturating_sub(spare);
     let tls = endpoints.tls;
     let setup = RelaySetup {
         frontends: with_options(endpoints.fronts, clients, &tls),
@@ -216,7 +217,7 @@ fn run_sentinel_proxy(options: &Options, tls: ProxyTls, post: Mailboxes) -> Resu
         bind,
         backlog: 511,
         source: None,
-        clients: client_capacity(options.clients)?,
+        clients: client_capacity(options.clients, options.io_threads)?,
     };
     forwarding::start(setup, options.io_threads.into(), post.clone(), log())
         .map_err(|error| error.to_string())?;
@@ -253,10 +254,11 @@ fn log() -> LogSink {
 }
 
 /// How many forwarded clients there can be. Each takes two file descriptors.
-fn client_capacity(clients: u32) -> Result<usize, String> {
-    let wanted = 2 * (u64::from(clients) + SPARE_FILES);
+fn client_capacity(clients: u32, io_threads: u8) -> Result<usize, String> {
+    let spare = 2 * SPARE_FILES + machine::io_thread_files(io_threads.into());
+    let wanted = 2 * u64::from(clients) + spare;
     let limit = shell::raise_open_files(wanted).map_err(|error| error.to_string())?;
-    Ok((limit.min(wanted).saturating_sub(2 * SPARE_FILES) / 2) as usize)
+    Ok((limit.min(wanted).saturating_sub(spare) / 2) as usize)
 }
 
 /// Builds the frontend for `--cluster`.

@@ -174,14 +174,15 @@ pub(crate) fn adjust_open_files_limit(
 ) -> Result<u64, String> {
     let clients = config.admission.max_clients;
     config.clients.possible = shell::max_open_files().saturating_sub(SPARE_FILES);
-    let least = u64::from(clients) + SPARE_FILES;
+    let spare = SPARE_FILES + machine::io_thread_files(config.clients.io_threads);
+    let least = u64::from(clients) + spare;
     // Listeners, files and a cluster's links take some more.
     let wanted = least + 96;
     let limit = shell::raise_open_files(wanted).map_err(|error| error.to_string())?;
     if limit >= least {
         return Ok(limit.min(wanted));
     }
-    if limit <= SPARE_FILES {
+    if limit <= spare {
         let why = format!(
             "Your current 'ulimit -n' of {limit} is not enough for the server to start. Please \
              increase your open file limit to at least {least}. Exiting."
@@ -189,7 +190,7 @@ pub(crate) fn adjust_open_files_limit(
         log(Level::Warning, &why);
         return Err(why);
     }
-    config.admission.max_clients = (limit - SPARE_FILES) as u32;
+    config.admission.max_clients = (limit - spare) as u32;
     let lines = [
         format!(
             "You requested maxclients of {clients} requiring at least {least} max file descriptors."

@@ -391,8 +391,8 @@ pub enum Action {
         /// Text, one line.
         text: String,
     },
-    /// Resets [`ProcessMetrics::turns`](crate::ProcessMetrics::turns).
-    ResetTurnStats,
+    /// Calls [`ProcessMetrics::reset_counters`](crate::ProcessMetrics::reset_counters).
+    ResetCounters,
     /// Asks the allocator to return unused pages to the OS in the background.
     PurgeMemory,
     /// Sets the number of threads that serve clients. Simulated drivers ignore it.

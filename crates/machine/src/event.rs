@@ -191,6 +191,26 @@ pub struct CpuTime {
     pub system_us: u64,
 }
 
+impl ProcessMetrics {
+    /// Resets what CONFIG RESETSTAT resets.
+    pub fn reset_counters(&mut self) {
+        (self.turns, self.net_input, self.net_output) = (TurnStats::default(), 0, 0);
+        self.io_threads.iter_mut().for_each(IoThreadMetrics::reset_counters);
+    }
+}
+
+impl IoThreadMetrics {
+    /// Resets the numbers of reads and writes.
+    pub fn reset_counters(&mut self) {
+        (self.reads, self.writes) = (0, 0);
+    }
+}
+
+/// The file descriptors that `io-threads` takes at this value: a poller and a waker for each.
+pub fn io_thread_files(count: usize) -> u64 {
+    if count > 1 { 2 * count as u64 } else { 0 }
+}
+
 /// The statistics of an I/O thread.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct IoThreadMetrics {

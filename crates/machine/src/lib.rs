@@ -68,6 +68,7 @@ pub use action::{
 pub use event::{
     Capacity, ChildStatus, CloseReason, ConnId, CpuTime, Event, FileError, FileErrorKind,
     FileOutput, IoThreadMetrics, NetError, Peer, ProcessMetrics, Signal, TurnStats,
+    io_thread_files,
 };
 pub use log_format::{LineFormat, LogFormat, TimestampFormat};
 pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};

@@ -57,6 +57,10 @@ struct Settings {
     host: Option<HostSettings>,
     /// Connections outlive the end of their input.
     half_open: bool,
+    /// The driver's handle of each connection's socket, until it is closed.
+    sockets: Vec<Option<i32>>,
+    /// Asks the OS whether the peer of such a socket has closed it.
+    is_closed_by_peer: fn(i32) -> bool,
     /// That of the connection that is being accepted.
     client_certificate: Option<Box<ClientCertificate>>,
     /// Turns the allocator's cache for the calling thread on or off.
@@ -215,6 +219,12 @@ impl Out {
     /// Bytes written to `conn` since it was opened.
     pub fn sent(&self, conn: ConnId) -> u64 {
         self.outputs.get(conn.0 as usize).map_or(0, Output::sent)
+    }
+
+    /// Whether `conn` has ended, even if the event is still to come. It may cost a system call.
+    pub fn is_disconnected(&self, conn: ConnId) -> bool {
+        let socket = self.settings.sockets.get(conn.0 as usize);
+        socket.is_some_and(|socket| socket.is_none_or(self.settings.is_closed_by_peer))
     }
 
     /// Bytes of memory that the queue of `conn` takes.
@@ -435,6 +445,8 @@ impl Out {
                 least: Some(Level::Debug),
                 host: None,
                 half_open: false,
+                sockets: Vec::new(),
+                is_closed_by_peer: |_| false,
                 client_certificate: None,
                 set_thread_cache: |_| {},
             },
@@ -454,6 +466,18 @@ impl Out {
     /// Sets the switch that [`Out::without_thread_cache`] uses.
     pub fn set_thread_cache_switch(&mut self, switch: fn(bool)) {
         self.settings.set_thread_cache = switch;
+    }
+
+    /// Sets the function with which [`Out::is_disconnected`] tests a socket.
+    pub fn set_socket_probe(&mut self, is_closed_by_peer: fn(i32) -> bool) {
+        self.settings.is_closed_by_peer = is_closed_by_peer;
+    }
+
+    /// Sets the argument of that function for `conn`; `None` before the socket is closed.
+    pub fn set_socket(&mut self, conn: ConnId, socket: Option<i32>) {
+        let (sockets, index) = (&mut self.settings.sockets, conn.0 as usize);
+        sockets.resize(sockets.len().max(index + 1), None);
+        sockets[index] = socket;
     }
 
     /// What the last `Received` consumed; resets it.

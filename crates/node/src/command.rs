@@ -28,7 +28,7 @@ use crate::node::Node;
 use crate::request::RequestContext;
 use ::lossless::is_witness_request;
 use front::Session;
-use machine::{Action, Out, TurnStats};
+use machine::{Action, Out};
 use store::events::Event;
 use wire::command::{self, CommandId};
 use wire::reply::Reply;
@@ -173,8 +173,8 @@ impl Node {
         self.replica_links.reset_counts();
         self.scripting.reset_evicted();
         self.sessions.unmatched_certificates = 0;
-        self.metrics.turns = TurnStats::default();
-        out.act(Action::ResetTurnStats);
+        self.metrics.reset_counters();
+        out.act(Action::ResetCounters);
     }
 
     /// Empties the databases. Returns false, after an error reply, if the arguments are invalid.

@@ -285,7 +285,7 @@ pub struct Memory {
 /// Directives that apply to all clients.
 #[derive(Clone, Debug)]
 pub struct Clients {
-    /// The number of clients that the file descriptor limit allows.
+    /// The number of clients that the file descriptor limit allows without I/O threads.
     pub possible: u64,
     /// `timeout`, in seconds; 0: never.
     pub timeout: u64,
@@ -299,6 +299,8 @@ pub struct Clients {
     pub keepalive: u64,
     /// `io-threads`.
     pub io_threads: usize,
+    /// Its highest earlier value in this process.
+    pub earlier_io_threads: usize,
     /// `tracking-table-max-keys`; 0 means no limit.
     pub tracked_keys: usize,
     /// `notify-keyspace-events`.
@@ -537,6 +539,7 @@ impl Default for Clients {
             max_memory: SizeOrPercent::Bytes(0),
             keepalive: 300,
             io_threads: 1,
+            earlier_io_threads: 1,
             tracked_keys: 1_000_000,
             keyspace_events: KeyspaceEvents::default(),
             import_mode: false,

@@ -4,7 +4,7 @@ use crate::conn::{Conn, Direction, Link};
 use crate::executor::{DeferredEvent, Executor, LISTENERS};
 use crate::handshakes::Side;
 use crate::net;
-use crate::stream::{AnyStream, Socket};
+use crate::stream::{AnyStream, Socket, Stream};
 use machine::{Event, Instant, Level, ListenOn, Machine, NetError, Peer, Span, TURN_CONNS, Token};
 use mio::Interest;
 use mio::unix::SourceFd;
@@ -176,6 +176,9 @@ impl<M: Machine> Executor<M> {
         let thread = self.thread_for(id, conn.direction);
         if let (Link::Local(stream), None) = (&mut conn.link, thread) {
             stream.register(&self.sockets.registry, id).ok()?;
+        }
+        if let Link::Local(stream) = &conn.link {
+            self.out.set_socket(id, Some(stream.fd().as_raw_fd()));
         }
         self.conns.insert(conn);
         thread.into_iter().for_each(|thread| self.hand_over(id, thread));

@@ -1,13 +1,15 @@
 //! Performs the actions that a state machine requests.
 
-use crate::clock::span;
 use crate::conn::Reads;
 use crate::crash;
 use crate::executor::Executor;
 use crate::handshakes::Side;
 use crate::net;
-use machine::{Action, CloseReason, ConnId, Level, Machine};
+use machine::{Action, CloseReason, ConnId, Level, Machine, Span};
 use std::time::Duration;
+
+/// How long a connection that is being closed may take to write what is queued.
+const LINGER: Span = Span::secs(10);
 
 impl<M: Machine> Executor<M> {
     /// Performs the actions of the last call, in order. Resulting events are deferred to later in
@@ -72,7 +74,10 @@ impl<M: Machine> Executor<M> {
                 self.services.mailboxes.send(self.services.address, to, letter)
             }
             Action::Log { level, text } => (self.callbacks.log)(level, &text),
-            Action::ResetTurnStats => self.metrics.turns = machine::TurnStats::default(),
+            Action::ResetCounters => {
+                self.metrics.reset_counters();
+                self.threads.reset_counters();
+            }
             Action::PurgeMemory => {
                 if let Some(allocator) = self.callbacks.memory {
                     (allocator.purge)();
@@ -97,7 +102,7 @@ impl<M: Machine> Executor<M> {
     fn close(&mut self, id: ConnId, flush: bool) {
         let Some(conn) = self.conns.get(id) else { return };
         if flush && conn.broken.is_none() {
-            let until = self.now.mono + span(self.sockets.linger);
+            let until = self.now.mono + LINGER;
             conn.closing.get_or_insert(until);
             conn.rest.clear();
             conn.body = None;

@@ -16,7 +16,7 @@ use crate::work_budget::WorkBudget;
 use crate::{Mailboxes, crash, memory_keeper, net, process_metrics, sys, title};
 use machine::{
     Action, Address, CloseReason, ConnId, Event, HostSettings, Instant, Machine, NetError, Now,
-    Out, ProcessMetrics, Span, TURN_CONNS, Ticket, Token,
+    Out, ProcessMetrics, Span, TURN_CONNS, Ticket, Token, io_thread_files,
 };
 use mio::{Events, Registry, Waker};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -50,7 +50,6 @@ pub(crate) struct Sockets {
     /// That of the main thread's poller.
     pub(crate) registry: Registry,
     pub(crate) listeners: Vec<Option<Listener>>,
-    pub(crate) linger: Duration,
     pub(crate) keepalive: Option<Duration>,
     pub(crate) also_at: Vec<(IpAddr, bool)>,
     pub(crate) races: BTreeMap<Token, Race>,
@@ -149,6 +148,7 @@ impl<M: Machine> Executor<M> {
         options.mailboxes.open(options.address, notifier.clone());
         let mut out = Out::new(stopwatch());
         out.set_memory(options.memory.map(|allocator| allocator.allocated));
+        out.set_socket_probe(sys::is_closed_by_peer);
         options.memory.iter().for_each(|it| out.set_thread_cache_switch(it.set_thread_cache));
         Ok(Executor {
             machine,
@@ -186,7 +186,6 @@ impl<M: Machine> Executor<M> {
             sockets: Sockets {
                 registry,
                 listeners: Vec::new(),
-                linger: options.linger,
                 keepalive: options.keepalive,
                 also_at: options.extra_bind,
                 races: BTreeMap::new(),
@@ -535,12 +534,19 @@ impl<M: Machine> Executor<M> {
         if let Some(text) = settings.title {
             title::show(&text);
         }
-        let _ = sys::raise_open_files(u64::from(settings.connections) + sys::SPARE_FILES);
+        self.reserve_files(self.threads.len());
+    }
+
+    /// Raises the open-file limit for the connections and this many I/O threads.
+    pub(crate) fn reserve_files(&self, threads: usize) {
+        let connections = self.sockets.tls.max_connections as u64;
+        let _ = sys::raise_open_files(connections + sys::SPARE_FILES + io_thread_files(threads));
     }
 
     /// Closes a connection; `Event::Closed` follows later in the iteration.
     pub(crate) fn end(&mut self, id: ConnId, why: CloseReason) {
         let Some(mut conn) = self.conns.remove(id) else { return };
+        self.out.set_socket(id, None);
         let local = conn.closing.is_some();
         match &mut conn.link {
             Link::Local(stream) if local => stream.discard_input(),

@@ -53,8 +53,6 @@ pub struct Options {
     /// Additional addresses to bind for each TCP listener, and whether each is required. An
     /// optional address that the host lacks is skipped.
     pub extra_bind: Vec<(IpAddr, bool)>,
-    /// How long a connection being closed may take to write what is queued.
-    pub linger: Duration,
     /// The number of threads that serve clients; with 1, the driver's own does. The state machine
     /// may ask for more.
     pub io_threads: usize,
@@ -79,7 +77,6 @@ impl Default for Options {
             signals: false,
             keepalive: Some(Duration::from_secs(300)),
             extra_bind: Vec::new(),
-            linger: Duration::from_secs(10),
             io_threads: 1,
             children: ChildOptions::default(),
             tls: tls::Context::default(),

@@ -10,7 +10,7 @@ use rustix::process::{Pid, Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
-use std::os::fd::{AsRawFd, BorrowedFd};
+use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 
 /// CPU time of the whole process.
 pub(crate) fn process_time() -> CpuTime {
@@ -140,6 +140,16 @@ pub(crate) fn local_time(seconds: i64) -> LocalTime {
         second: tm.tm_sec,
         offset_minutes: (tm.tm_gmtoff / 60) as i32,
     }
+}
+
+/// Whether the peer has closed or reset this socket, although there may be unread input.
+pub(crate) fn is_closed_by_peer(fd: RawFd) -> bool {
+    #[cfg(target_os = "linux")]
+    let events = libc::POLLRDHUP;
+    #[cfg(not(target_os = "linux"))]
+    let events = 0;
+    // SAFETY: the pointer is to one live value.
+    unsafe { libc::poll(&mut libc::pollfd { fd, events, revents: 0 }, 1, 0) > 0 }
 }
 
 /// File descriptors reserved for uses other than clients, as in Redis.

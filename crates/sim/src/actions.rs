@@ -83,7 +83,7 @@ impl Process {
             Action::Log { level, text } => {
                 core.record(Some(self.host), format!("machine {} {level:?}: {text}", self.id));
             }
-            Action::ResetTurnStats => self.metrics.turns = machine::TurnStats::default(),
+            Action::ResetCounters => self.metrics.reset_counters(),
             // There is no allocator of its own.
             Action::PurgeMemory | Action::SetIoThreads { .. } => {}
             // A packet here is as large as what is written at once.

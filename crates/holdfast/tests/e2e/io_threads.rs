@@ -133,6 +133,50 @@ fn a_client_that_quits_gets_all_its_replies_and_one_that_stops_reading_meets_its
 }
 
 #[test]
+fn a_client_that_half_closes_gets_as_much_as_without_threads() {
+    let durable = ["--appendonly", "yes"];
+    for (threads, more) in [("1", &[][..]), ("2", &[]), ("2", &durable)] {
+        let server = Server::with(&[&["--io-threads", threads], more].concat());
+        assert_eq!(server.client().line("SETRANGE big 999999 x"), ":1000000");
+        for _ in 0..20 {
+            let mut client = server.client();
+            client.send(&requests(["GET big"]));
+            client.finish();
+            assert_eq!(client.read_raw().len(), 1_000_012);
+        }
+    }
+}
+
+#[test]
+fn threads_do_not_take_the_file_descriptors_of_clients() {
+    // In its own user namespace, the server cannot raise the hard limit.
+    let options = ServerOptions::new(Program::Holdfast).wrapper(&["unshare", "--map-root-user"]);
+    let server = options.ulimit("-n 256").args(&["--io-threads", "32"]).start();
+    let mut clients: Vec<Client> = (0..160).map(|_| server.client()).collect();
+    clients.iter_mut().for_each(|client| assert_eq!(client.line("PING"), "+PONG"));
+    assert!(server.client().rest().contains("max number of clients reached"));
+    let admin = &mut clients[0];
+    assert!(admin.line("CONFIG SET io-threads 40").contains("only 144 clients with 40 I/O"));
+    assert_eq!(admin.line("CONFIG SET io-threads 1"), "+OK");
+    assert!(admin.line("CONFIG SET maxclients 161").ends_with("try with 160"));
+    assert_eq!(admin.line("CONFIG SET maxclients 144 io-threads 40"), "+OK");
+}
+
+#[test]
+fn resetstat_resets_the_network_counters() {
+    let server = Server::with(&["--io-threads", "2"]);
+    let mut client = server.client();
+    let echo = format!("ECHO {}", "x".repeat(2000));
+    (0..5000).for_each(|_| assert_eq!(client.line(&echo).len(), 2000));
+    let fields = ["total_net_input_bytes", "total_net_output_bytes", "io_threaded_reads_processed"];
+    let read = |client: &mut Client| client.infos(fields).map(|it| it.parse::<u64>().unwrap());
+    let before = until("all are counted", || Some(read(&mut client)).filter(|it| it[2] >= 5000));
+    assert_eq!(client.line("CONFIG RESETSTAT"), "+OK");
+    let after = until("they are measured", || Some(read(&mut client)).filter(|it| it[2] > 0));
+    assert!(after.iter().zip(before).all(|(after, before)| *after < before), "{after:?}");
+}
+
+#[test]
 fn requests_of_a_client_that_is_not_authenticated_keep_their_limits() {
     let server = Server::with(&["--io-threads", "2"]);
     assert_eq!(server.client().line("CONFIG SET requirepass secret"), "+OK");

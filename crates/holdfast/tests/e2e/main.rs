@@ -12,6 +12,7 @@ mod bad_input;
 mod basics;
 mod bench;
 mod binary;
+mod blocked_clients;
 mod check_aof;
 mod clients;
 mod cluster;

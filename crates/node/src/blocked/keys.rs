@@ -204,15 +204,20 @@ impl BlockedClients {
         Some((name, queue))
     }
 
-    /// Takes a client's request if the key's current value satisfies it.
+    /// Takes a client's request if the key's current value satisfies it, and the client can still
+    /// receive the reply.
     pub(crate) fn take_if_met(
         &mut self,
         conn: ConnId,
         name: &DbKey,
         value: Option<View<'_>>,
         now: u64,
+        is_gone: impl FnOnce() -> bool,
     ) -> Option<DelayedRequest> {
         self.waiters.get(&conn)?.keys.get(name)?.iter().find(|want| want.is_met(value, now))?;
+        if is_gone() {
+            return None;
+        }
         self.key_is_gone = value.is_none();
         self.take(conn)
     }

@@ -21,6 +21,8 @@ pub(crate) struct ClientLimits {
     overflowed: u64,
     /// `evicted_clients`.
     evicted: u64,
+    /// With `timeout`, the clients that had output at the last check, and their bytes sent by then.
+    receiving: BTreeMap<ConnId, u64>,
     /// When idle clients were last looked for.
     swept: Instant,
 }
@@ -73,10 +75,24 @@ impl ClientLimits {
     pub(crate) fn check(&mut self, clients: &mut LimitContext<'_>, now: Instant, out: &mut Out) {
         self.check_outputs(clients, now, out);
         self.evict(clients, out);
+        if clients.config.clients.timeout > 0 {
+            self.note_receivers(clients.sessions, now, out);
+        }
         if now.since(self.swept) >= Span::secs(1) {
             self.swept = now;
             check_idle(clients, now, out);
         }
+    }
+
+    /// Counts a client that is reading a long reply as active, as Redis does.
+    fn note_receivers(&mut self, sessions: &mut Sessions, now: Instant, out: &Out) {
+        for (conn, sent) in std::mem::take(&mut self.receiving) {
+            if let Some(session) = sessions.get_mut(conn).filter(|_| out.sent(conn) != sent) {
+                session.activity.active = now;
+            }
+        }
+        let receivers = sessions.iter().map(|it| it.conn).filter(|conn| out.queued(*conn) > 0);
+        self.receiving.extend(receivers.map(|conn| (conn, out.sent(conn))));
     }
 
     /// Closes clients that exceed the hard output limit, or the soft limit for too long.
@@ -178,6 +194,7 @@ impl ClientLimits {
     /// Removes a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.over.remove(&conn);
+        self.receiving.remove(&conn);
     }
 }
 
@@ -198,5 +215,27 @@ fn check_idle(clients: &mut LimitContext<'_>, now: Instant, out: &mut Out) {
     for conn in idle {
         out.log(Level::Verbose, format_args!("Closing idle client"));
         clients.sessions.disconnect(conn, out);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use machine::{Peer, Stopwatch};
+
+    #[test]
+    fn a_client_is_active_while_it_takes_a_long_reply() {
+        let (conn, mut out) = (ConnId(0), Out::new(Stopwatch::Virtual(0)));
+        let (mut limits, mut sessions) = (ClientLimits::default(), Sessions::default());
+        let acl = front::acl::Acl::default();
+        let user = acl.default_user();
+        sessions.open(conn, Peer::Unix { path: String::from("socket") }, Instant(0), user);
+        out.queue(conn, &[0; 100]);
+        for (now, taken, active) in [(1, 10, 0), (2, 10, 2), (3, 0, 2), (4, 80, 4), (5, 0, 4)] {
+            let (output, pool) = out.output_of(conn);
+            output.advance(taken, pool);
+            limits.note_receivers(&mut sessions, Instant(now), &out);
+            assert_eq!(sessions.get(conn).unwrap().activity.active, Instant(active));
+        }
     }
 }

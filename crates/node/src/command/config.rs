@@ -56,7 +56,7 @@ impl Node {
                 Err(String::from("duplicate parameter"))
             } else {
                 changes.push((directive, pair[1].into()));
-                config.set(directive, &[pair[1]]).and_then(|()| self.check_maxclients(&config))
+                config.set(directive, &[pair[1]]).and_then(|()| self.check_open_files(&config))
             };
             if let Err(why) = result {
                 return reply.error(&format!(
@@ -258,16 +258,28 @@ impl Node {
         self.sessions.reply_deferred(conn, ended, reply.as_bytes(), out);
     }
 
-    /// Rejects a `maxclients` above the file descriptor limit.
-    fn check_maxclients(&self, config: &Config) -> Result<(), String> {
-        let (wanted, possible) = (config.admission.max_clients, config.clients.possible);
-        if wanted <= self.config.admission.max_clients || u64::from(wanted) <= possible {
-            return Ok(());
+    /// Rejects a `maxclients` or `io-threads` above the file descriptor limit.
+    fn check_open_files(&self, config: &Config) -> Result<(), String> {
+        // Threads that are no longer used keep their descriptors.
+        let started = self.config.clients.io_threads.max(self.config.clients.earlier_io_threads);
+        let threads = started.max(config.clients.io_threads);
+        let wanted = config.admission.max_clients;
+        let possible = config.clients.possible.saturating_sub(machine::io_thread_files(threads));
+        if u64::from(wanted) <= possible {
+            Ok(())
+        } else if threads > started {
+            Err(format!(
+                "The open files limit leaves room for only {possible} clients with {threads} I/O \
+                 threads. Lower maxclients first, or restart with a higher limit"
+            ))
+        } else if wanted > self.config.admission.max_clients {
+            Err(format!(
+                "The operating system is not able to handle the specified number of clients, try \
+                 with {possible}"
+            ))
+        } else {
+            Ok(())
         }
-        Err(format!(
-            "The operating system is not able to handle the specified number of clients, try with \
-             {possible}"
-        ))
     }
 
     /// CONFIG REWRITE.

@@ -36,6 +36,8 @@ impl Node {
         for warning in config.warnings(&self.config) {
             out.log(Level::Warning, format_args!("{warning}"));
         }
+        let old = &self.config.clients;
+        config.clients.earlier_io_threads = old.earlier_io_threads.max(old.io_threads);
         let limit = config.memory.limit;
         let old_title = &self.config.process.system.title;
         let retitled = config.process.system.set_title && config.process.system.title != *old_title;

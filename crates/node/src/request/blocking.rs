@@ -70,7 +70,7 @@ impl Node {
         self.blocking.serve(true);
         while let Some((name, waiting)) = self.blocking.next_ready() {
             let mut waiting = waiting.into_iter();
-            while let Some(held) = self.next_served(&name, &mut waiting, now) {
+            while let Some(held) = self.next_served(&name, &mut waiting, now, out) {
                 self.run_held(&held, Awaited::Elements, now, out);
             }
         }
@@ -85,14 +85,19 @@ impl Node {
         name @ (key, db): &DbKey,
         waiting: &mut impl Iterator<Item = ConnId>,
         now: Now,
+        out: &Out,
     ) -> Option<DelayedRequest> {
         let (db_slot, hash) = (self.data.db_slot(*db, key), self.data.keyspace.hash(key));
         let when = (now, self.config.stamp(now));
         let mut data = self.data.at(db_slot, when, &self.config.memory.thresholds);
         let value = data.peek(hash, key).map(|entry| entry.view());
         let held = match value.is_some() || self.blocking.on_removal().contains_key(name) {
-            true => waiting
-                .find_map(|conn| self.blocking.take_if_met(conn, name, value, now.wall.millis())),
+            true => waiting.find_map(|conn| {
+                // An element that is popped for a disconnected client would be lost.
+                let is_closing = self.sessions.get(conn).is_some_and(|session| session.closing);
+                let is_gone = || is_closing || out.is_disconnected(conn);
+                self.blocking.take_if_met(conn, name, value, now.wall.millis(), is_gone)
+            }),
             false => None,
         };
         if self.data.effects.changes() != 0 {

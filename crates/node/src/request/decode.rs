@@ -5,7 +5,7 @@ use super::{Call, ParsedInput, RequestContext};
 use crate::clustering::continues_setslot_run;
 use crate::node::Node;
 use front::{Awaited, Replies, Session};
-use machine::{Action, ConnId, Event, Now, Out};
+use machine::{Action, ConnId, Event, Level, Now, Out};
 use std::sync::Arc;
 use store::command::Request;
 use wire::ProtocolError;
@@ -13,9 +13,9 @@ use wire::command::Command;
 use wire::reply::Reply;
 use wire::request::{Assembled, BATCH, Batch, Progress};
 
-/// A blocked client is still read, so that a disconnect is noticed, until this many bytes are
+/// A waiting client is still read, so that a disconnect is noticed, until this many bytes are
 /// buffered. TCP flow control then takes over.
-const MAX_BUFFERED_WHILE_BLOCKED: usize = 64 << 10;
+const MAX_BUFFERED_WHILE_WAITING: usize = 64 << 10;
 
 impl Node {
     /// Runs every complete request in a client's input.
@@ -38,10 +38,7 @@ impl Node {
             return out.consumed(bytes.len());
         };
         if session.waiting.is_on() {
-            session.decoder.set_unread(bytes.len());
-            if bytes.len() >= MAX_BUFFERED_WHILE_BLOCKED {
-                out.act(Action::PauseReads { conn });
-            }
+            self.buffer_while_waiting(&mut session, bytes.len(), out);
             return self.sessions.put_back(session);
         }
         self.statistics.traffic.reads += 1;
@@ -59,6 +56,34 @@ impl Node {
         out.consumed(consumed);
         session.decoder.set_unread(bytes.len() - consumed);
         self.finish_requests(session, buffer, before, out);
+    }
+
+    /// Bounds the `len` bytes of input that follow the request for which a client waits.
+    #[cold]
+    fn buffer_while_waiting(&mut self, session: &mut Session, len: usize, out: &mut Out) {
+        session.decoder.set_unread(len);
+        if !session.waiting.is_for(Awaited::Elements) {
+            if len >= MAX_BUFFERED_WHILE_WAITING {
+                out.act(Action::PauseReads { conn: session.conn });
+            }
+        } else if len > self.config.admission.max_query {
+            // Flow control would hold back the end of the input too, and the client would be
+            // served after it has gone.
+            self.exceed_query_limit(session, out);
+            out.close(session.conn);
+        }
+    }
+
+    /// Marks a client for closing because of `client-query-buffer-limit`.
+    #[cold]
+    pub(super) fn exceed_query_limit(&mut self, session: &mut Session, out: &mut Out) {
+        self.statistics.traffic.oversized_queries += 1;
+        session.closing = true;
+        let address = session.remote();
+        out.log(
+            Level::Warning,
+            format_args!("Closing client that reached max query buffer length: {address}"),
+        );
     }
 
     /// Queues the replies and returns the session to the table. `before` is the length of the

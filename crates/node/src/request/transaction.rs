@@ -12,7 +12,7 @@ use crate::node::Node;
 use crate::scripting::PendingTransaction;
 use front::acl::Context;
 use front::{Awaited, Queue, Session, WatchedKey};
-use machine::{Level, Now};
+use machine::Now;
 use store::command::Request;
 use wire::command::{Command, CommandId};
 use wire::reply::Reply;
@@ -79,15 +79,7 @@ impl Node {
         }
         queue.requests.push(spec, call.request.args, call.request.bodies);
         if queue.requests.bytes() > self.config.admission.max_query {
-            self.statistics.traffic.oversized_queries += 1;
-            session.closing = true;
-            cx.out.log(
-                Level::Warning,
-                format_args!(
-                    "Closing client that reached max query buffer length: {}",
-                    session.remote()
-                ),
-            );
+            self.exceed_query_limit(session, cx.out);
         }
     }
 

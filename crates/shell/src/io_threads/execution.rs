@@ -14,7 +14,9 @@ use std::sync::Arc;
 
 /// The most output that a thread holds for one connection. The rest stays in the executor's queue,
 /// where the state machine's limits apply to it.
-const WINDOW: usize = 256 * 1024;
+pub(super) const WINDOW: usize = 256 * 1024;
+/// The same once the input has ended: more than a socket's buffer takes.
+const LAST_WINDOW: usize = 8 << 20;
 /// Shorter pieces of shared buffers are copied.
 const MIN_SHARED: usize = 4096;
 
@@ -124,7 +126,12 @@ impl<M: Machine> Executor<M> {
             return;
         };
         let Link::Threaded(link) = &mut conn.link else { return };
-        if let Some(result) = link.end.take() {
+        if link.end.is_some() && link.window < LAST_WINDOW && self.out.queued(id) > 0 {
+            // A client that half-closes gets what the kernel accepts, as it does without threads.
+            (link.window, conn.blocked) = (LAST_WINDOW, link.is_leaving);
+            self.pending.touched.push(id);
+            self.read_again(id);
+        } else if let Some(result) = link.end.take() {
             conn.ending = false;
             self.read_failed(id, result);
         } else if !mem::replace(&mut link.may_read, true) {
@@ -185,7 +192,7 @@ impl<M: Machine> Executor<M> {
         let Link::Threaded(link) = &mut conn.link else { return };
         let (output, pool) = self.out.output_of(id);
         if let Some(bytes) = output.plain()
-            && link.unconfirmed + bytes.len() <= WINDOW
+            && link.unconfirmed + bytes.len() <= link.window
             && !conn.notify_drained
             && conn.closing.is_none()
         {
@@ -228,11 +235,11 @@ impl<M: Machine> Executor<M> {
         let is_open = |gate| opened.include(gate, |ticket| !unfinished.contains(&ticket));
         let (output, pool) = self.out.output_of(id);
         let (before, mut len) = (link.unconfirmed, 0);
-        if output.open_gates(is_open) && before < WINDOW {
+        if output.open_gates(is_open) && before < link.window {
             let outbox = self.threads.outbox(link.thread);
-            while link.unconfirmed < WINDOW && output.open_gates(is_open) {
+            while link.unconfirmed < link.window && output.open_gates(is_open) {
                 let (bytes, shared) = output.front();
-                let count = bytes.len().min(WINDOW - link.unconfirmed);
+                let count = bytes.len().min(link.window - link.unconfirmed);
                 if let Some((bytes, start)) = shared.filter(|_| count >= MIN_SHARED) {
                     let (bytes, range) = (Arc::clone(bytes), start..start + count);
                     outbox.list.push(Command::Queue { id, len: mem::take(&mut len) });

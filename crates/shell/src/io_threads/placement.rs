@@ -1,6 +1,7 @@
 //! Moves connections between the executor and the I/O threads.
 
 use super::commands::Command;
+use super::execution::WINDOW;
 use crate::conn::{Direction, Link};
 use crate::executor::Executor;
 use crate::stream::AnyStream;
@@ -16,6 +17,8 @@ pub(crate) struct Threaded {
     pub(super) serial: u32,
     /// Bytes of output passed to the thread and not reported as written.
     pub(super) unconfirmed: usize,
+    /// The most that it may be.
+    pub(super) window: usize,
     /// The thread has a permit to read.
     pub(super) may_read: bool,
     /// It has been recalled.
@@ -38,8 +41,9 @@ impl<M: Machine> Executor<M> {
         let Some(conn) = self.conns.get(id) else { return };
         let serial = self.threads.next_serial;
         self.threads.next_serial = serial.wrapping_add(1);
-        let (unconfirmed, may_read, is_leaving) = (0, false, false);
-        let threaded = Threaded { thread, serial, unconfirmed, may_read, is_leaving, end: None };
+        let (unconfirmed, window, may_read, is_leaving) = (0, WINDOW, false, false);
+        let threaded =
+            Threaded { thread, serial, unconfirmed, window, may_read, is_leaving, end: None };
         if let Link::Local(stream) = std::mem::replace(&mut conn.link, Link::Threaded(threaded)) {
             self.threads.command(thread, Command::Adopt { id, serial, stream });
             self.threads.all[thread].metrics.clients += 1;
@@ -91,7 +95,7 @@ impl<M: Machine> Executor<M> {
         if let Link::Threaded(link) = std::mem::replace(&mut conn.link, Link::Local(stream)) {
             self.leave_thread(id, &link);
         }
-        self.metrics.net_output -= unsent.len() as u64;
+        self.metrics.net_output = self.metrics.net_output.saturating_sub(unsent.len() as u64);
         self.out.output_of(id).0.put_back(unsent);
         if let Err(error) = registered {
             let why = crate::net::net_error(crate::net::errno(&error));

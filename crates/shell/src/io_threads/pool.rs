@@ -80,6 +80,10 @@ impl IoThreads {
         threads
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.all.len()
+    }
+
     /// Whether the driver has never started one.
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
@@ -165,6 +169,10 @@ impl IoThreads {
         into.extend(self.all.iter().map(|thread| thread.metrics));
     }
 
+    pub(crate) fn reset_counters(&mut self) {
+        self.all.iter_mut().for_each(|thread| thread.metrics.reset_counters());
+    }
+
     /// Ends the threads after they have written what the kernel accepts.
     pub(crate) fn stop(&mut self) {
         let (owner, stopped) = mpsc::channel();
@@ -178,12 +186,13 @@ impl<M: Machine + Send + 'static> Executor<M> {
     /// Starts missing threads, and begins to redistribute the clients. Runs on the main thread.
     #[cold]
     pub(crate) fn resize_threads(&mut self, shared: &SharedExecutor<M>) {
+        self.reserve_files(self.threads.wanted);
         while self.threads.all.len() < self.threads.wanted {
             if let Err(error) = self.start_thread(shared) {
                 let (started, wanted) = (self.threads.all.len(), self.threads.wanted);
                 let text = format!(
                     "Only {started} of {wanted} I/O threads could be started: {error}. Raise the \
-                     limits on processes and open files, or lower io-threads"
+                     limits on processes and open files, or restart with a lower io-threads"
                 );
                 (self.callbacks.log)(Level::Warning, &text);
                 self.threads.wanted = started;
