@@ -22,6 +22,13 @@ pub(crate) fn used_by(pid: u32) -> Result<Duration> {
     Ok(Duration::from_nanos(nanoseconds))
 }
 
+/// The time for which the hypervisor has kept this machine's CPUs from running.
+pub(crate) fn stolen() -> Result<Duration> {
+    let text = fs::read_to_string("/proc/stat").context("reading /proc/stat")?;
+    let ticks = text.split_whitespace().nth(8).and_then(|word| word.parse::<u64>().ok());
+    Ok(Duration::from_millis(10 * ticks.context("/proc/stat has no steal time")?))
+}
+
 /// The resident set of this process, in bytes.
 pub(crate) fn resident_bytes(pid: u32) -> Result<u64> {
     let text = fs::read_to_string(format!("/proc/{pid}/status"))?;

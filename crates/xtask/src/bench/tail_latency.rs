@@ -8,12 +8,12 @@ use super::deployed::Row;
 use super::load::Load;
 use super::measure::{median, preload};
 use super::options::{Operation, Shape};
-use super::replicas;
+use super::{cpu, replicas};
 use anyhow::{Result, anyhow, ensure};
 use hdrhistogram::Histogram;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::setpriority_process;
-use std::io::{ErrorKind, Read, Write};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
@@ -29,8 +29,12 @@ const PERIOD: Duration = Duration::from_micros(250);
 /// Runs a background operation on a server until it ends. Returns any server that it has started.
 type Activity = fn(&Server, &CommandLine) -> Result<Option<Server>>;
 
-const ACTIVITIES: [(&str, Activity); 3] =
-    [("BGSAVE", save), ("Full sync", full_sync), ("AOF rewrite", rewrite)];
+const ACTIVITIES: [(&str, Activity); 4] = [
+    ("BGSAVE", save),
+    ("Full sync, discarded", discarded_sync),
+    ("Full sync, local replica", full_sync),
+    ("AOF rewrite", rewrite),
+];
 
 /// The median p99.9 and maximum of each activity, in milliseconds.
 pub(crate) fn measure(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
@@ -54,7 +58,12 @@ pub(crate) fn measure(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<
                 }
                 // The previous server's files would otherwise be written during this round.
                 rustix::fs::sync();
+                let before = cpu::stolen()?;
                 rounds.push(under_load(server.port, &value, || activity(server, program))?);
+                let stolen = cpu::stolen()? - before;
+                if !stolen.is_zero() {
+                    eprintln!("  {}: the hypervisor withheld {stolen:?} of CPU time", server.name);
+                }
             }
         }
         for (statistic, quantile) in [("p99.9", 0.999), ("maximum", 1.0)] {
@@ -82,6 +91,31 @@ fn save(server: &Server, _: &CommandLine) -> Result<Option<Server>> {
 fn rewrite(server: &Server, _: &CommandLine) -> Result<Option<Server>> {
     server.connect()?.query("BGREWRITEAOF")?;
     wait_until_zero(server, "aof_rewrite_in_progress").map(|()| None)
+}
+
+/// A full sync to a connection that only reads, which leaves the cores to the primary as a replica
+/// on another host would.
+fn discarded_sync(server: &Server, _: &CommandLine) -> Result<Option<Server>> {
+    let mut stream = BufReader::new(TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?);
+    stream.get_ref().set_read_timeout(Some(testkit::TIMEOUT))?;
+    let mut line = String::new();
+    for (request, reply) in [("REPLCONF capa eof\r\n", "+OK"), ("PSYNC ? -1\r\n", "$EOF:")] {
+        stream.get_mut().write_all(request.as_bytes())?;
+        while !line.starts_with(reply) {
+            line.clear();
+            ensure!(stream.read_line(&mut line)? > 0 && !line.starts_with('-'), "{request}{line}");
+        }
+    }
+    // The primary sends nothing after the mark until the replica acknowledges.
+    let mark = line["$EOF:".len()..].trim_end().as_bytes();
+    let (mut buffer, mut last) = (vec![0; 256 << 10], Vec::new());
+    while last != mark {
+        let len = stream.read(&mut buffer)?;
+        ensure!(len > 0, "{} has closed the replication link", server.name);
+        last.extend_from_slice(&buffer[len.saturating_sub(mark.len())..len]);
+        last.drain(..last.len().saturating_sub(mark.len()));
+    }
+    Ok(None)
 }
 
 /// The replica has the lowest priority, because in production it has a host of its own.
