@@ -164,6 +164,8 @@ impl Cluster {
         }
         if self.view_is_stale() {
             self.publish_topology(now, out);
+        } else if self.cluster_view.is_refresh_due {
+            self.refresh_topology(out);
         }
         self.queue_announcement();
         self.save(out);

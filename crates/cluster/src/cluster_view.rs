@@ -6,6 +6,7 @@ use crate::members::{Member, MemberKey, NodeAddress};
 use crate::message::ToNode;
 use crate::topology::{Endpoint, NodeView, Progress, Topology, UNASSIGNED};
 use crate::version::Version;
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use machine::{Now, Out, UnixMicros};
@@ -23,6 +24,8 @@ pub(crate) struct ClusterView {
     moves: u64,
     /// Forces a new topology even if those versions are unchanged.
     pub(crate) dirty: bool,
+    /// The counters, times and offsets in the last topology are old.
+    pub(crate) is_refresh_due: bool,
     /// The cached owner table, with the versions of slots and members that it was built from.
     owners: Option<([u64; 2], Arc<[u16]>)>,
     /// The primary that the data plane was last told to replicate from.
@@ -54,9 +57,14 @@ impl Cluster {
         self.cluster_view.as_of = self.version();
         self.cluster_view.moves = self.slots.open.version();
         self.cluster_view.generation += 1;
-        self.links.traffic.connections = self.links.iter().count() as u64;
         let topology = Arc::new(self.topology());
         self.send_to_data_plane(ToNode::Topology(topology), out);
+    }
+
+    /// Sends the same generation with current statistics. An idle data plane is not woken for it.
+    pub(crate) fn refresh_topology(&mut self, out: &mut Out) {
+        let topology = Arc::new(self.topology());
+        out.send_lazy_message(self.node, Box::new(ToNode::Topology(topology)));
     }
 
     /// The members in topology order: this node, then the others by ID.
@@ -87,6 +95,8 @@ impl Cluster {
     }
 
     fn topology(&mut self) -> Topology {
+        self.cluster_view.is_refresh_due = false;
+        self.links.traffic.connections = self.links.iter().count() as u64;
         let owners = self.owners();
         let order = self.order();
         Topology {

@@ -55,7 +55,7 @@ impl Cluster {
         self.election.due = true;
         let is_away = |member: &Member| member.failover.leaving && member.is_voter();
         self.health.dirty |= !self.health.ok || self.members.iter().any(|(_, it)| is_away(it));
-        self.cluster_view.dirty |= all;
+        self.cluster_view.is_refresh_due |= all;
     }
 
     /// The number of cron runs between topology refreshes and orphan checks. These are slow with

@@ -16,7 +16,7 @@ use machine::Instant;
 /// From the control plane to the data plane.
 #[derive(Clone, Debug)]
 pub enum ToNode {
-    /// The topology to serve from now on; answered by [`ToCluster::Applied`].
+    /// The topology to serve from now on. A new generation is answered by [`ToCluster::Applied`].
     Topology(Arc<Topology>),
     /// Until when this primary may write. Sent on every change.
     Lease(Lease),

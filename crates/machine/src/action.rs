@@ -383,6 +383,8 @@ pub enum Action {
         to: Address,
         /// Content.
         letter: AnyMessage,
+        /// Whether the recipient is woken for it, or gets it with its next event.
+        wakes: bool,
     },
     /// A line for the log.
     Log {

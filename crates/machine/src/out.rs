@@ -384,7 +384,13 @@ impl Out {
 
     /// Sends a message to another machine.
     pub fn send_message(&mut self, to: Address, letter: AnyMessage) {
-        self.act(Action::Message { to, letter });
+        self.act(Action::Message { to, letter, wakes: true });
+    }
+
+    /// Sends a message that may wait until the other machine runs for another reason. Messages of
+    /// both kinds arrive in order.
+    pub fn send_lazy_message(&mut self, to: Address, letter: AnyMessage) {
+        self.act(Action::Message { to, letter, wakes: false });
     }
 
     /// Closes a connection once its queued output is written.

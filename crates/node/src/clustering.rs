@@ -27,7 +27,7 @@ pub(crate) use takeover::takeover_request;
 
 use crate::config::Config;
 use cluster::Topology;
-use cluster::message::ToCluster;
+use cluster::message::{Lossless, ToCluster};
 use cluster::topology::{Lease, SlotMigrations};
 use commits::Commits;
 use machine::{Address, ConnId, Instant, Level, Out, Span};
@@ -57,8 +57,7 @@ pub(crate) struct ClusterState {
     /// Slot state changes to replicate.
     notes: Vec<slot_notes::SlotNote>,
     commits: Commits,
-    /// A replication status report to the control plane is due.
-    report_due: bool,
+    report: StatusReport,
     /// Nothing more of the primary's stream may be applied.
     frozen: bool,
     /// The election for which the stream is being read to its end.
@@ -67,6 +66,14 @@ pub(crate) struct ClusterState {
     writers: Vec<ConnId>,
     messages: BusMessages,
     proxy: Option<ProxyFeed>,
+}
+
+/// The replication status reports to the control plane.
+#[derive(Default)]
+struct StatusReport {
+    is_due: bool,
+    /// The offset, link, loading state and standing in the last one.
+    last: Option<(u64, bool, bool, Lossless)>,
 }
 
 /// This node's share of the slots.
@@ -91,7 +98,7 @@ impl ClusterState {
             numbers: 0,
             notes: Vec::new(),
             commits: Commits::default(),
-            report_due: false,
+            report: StatusReport::default(),
             frozen: false,
             draining: None,
             writers: Vec::new(),
@@ -117,14 +124,34 @@ impl ClusterState {
         out.send_message(self.address, Box::new(message));
     }
 
+    /// Sends a replication status report. The control plane is woken only if it has news.
+    pub(crate) fn send_state(&mut self, report: ToCluster, out: &mut Out) {
+        let state = match report {
+            ToCluster::State { offset, linked, loading, lossless, .. } => {
+                Some((offset, linked, loading, lossless))
+            }
+            _ => None,
+        };
+        if std::mem::replace(&mut self.report.last, state) == state && state.is_some() {
+            out.send_lazy_message(self.address, Box::new(report));
+        } else {
+            self.send_to_control_plane(report, out);
+        }
+    }
+
+    /// Makes the next report count as news.
+    pub(crate) fn forget_reported_state(&mut self) {
+        self.report.last = None;
+    }
+
     /// Schedules a replication status report for the end of this event-loop iteration.
     pub(crate) fn request_report(&mut self) {
-        self.report_due = true;
+        self.report.is_due = true;
     }
 
     /// Returns whether a report is due, and clears the flag.
     pub(crate) fn take_report_due(&mut self) -> bool {
-        std::mem::take(&mut self.report_due)
+        std::mem::take(&mut self.report.is_due)
     }
 }
 

@@ -314,6 +314,7 @@ impl Node {
         }
         self.advance_notes(now, out);
         self.advance_recovery(now, out);
+        self.end_short_load(out);
         if self.replica_links.take_attached() {
             self.update_record(now, out);
         }
@@ -328,7 +329,7 @@ impl Node {
         }
         self.replica_links.log_shortage(!self.primary_link.is_replica(), &self.config.repl, out);
         if self.clustering.as_mut().is_some_and(ClusterState::take_report_due) {
-            self.report_replication_state(now, out);
+            self.refresh_replication_state(now, out);
         }
         self.memory.free(&mut self.data.keyspace, out);
     }

@@ -402,6 +402,11 @@ impl Recovery {
         }
     }
 
+    /// Whether it blocks clients until a file operation completes.
+    pub(crate) fn awaits_files(&self) -> bool {
+        matches!(self.stage, Stage::Loading | Stage::Recording)
+    }
+
     /// Whether [`Recovery::advance`] has anything left to do.
     #[inline]
     pub(crate) fn is_pending(&self) -> bool {

@@ -5,6 +5,7 @@ use crate::crash;
 use crate::executor::Executor;
 use crate::handshakes::Side;
 use crate::net;
+use crate::notifications::Notification;
 use machine::{Action, CloseReason, ConnId, Level, Machine, Span};
 use std::time::Duration;
 
@@ -70,8 +71,9 @@ impl<M: Machine> Executor<M> {
             Action::Spawn { ticket, words } => self.services.offload.start(ticket, words),
             Action::Probe { ticket, path } => self.services.offload.probe(ticket, path),
             Action::Kill { ticket } => self.services.offload.programs.kill(ticket),
-            Action::Message { to, letter } => {
-                self.services.mailboxes.send(self.services.address, to, letter)
+            Action::Message { to, letter, wakes } => {
+                let message = Notification::Message(self.services.address, letter);
+                self.services.mailboxes.notify(to, message, wakes)
             }
             Action::Log { level, text } => (self.callbacks.log)(level, &text),
             Action::ResetCounters => {

@@ -1,9 +1,8 @@
 //! The monotonic and wall clocks, and the stopwatch for statistics.
 
 use crate::tsc;
-use machine::{Instant, Now, Span, Stopwatch, UnixMicros};
+use machine::{Instant, Now, Stopwatch, UnixMicros};
 use rustix::time::{ClockId, clock_gettime};
-use std::time::Duration;
 
 /// The system's clocks; monotonic time never goes back.
 pub(crate) struct Clock {
@@ -40,11 +39,6 @@ const MONOTONIC: ClockId = ClockId::Monotonic;
 pub(crate) fn monotonic() -> Instant {
     let time = clock_gettime(MONOTONIC);
     Instant(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
-}
-
-/// Converts a `Duration` to a `Span`.
-pub(crate) fn span(duration: Duration) -> Span {
-    Span(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
 }
 
 /// Returns the time stamp counter if it is invariant, otherwise the monotonic clock.

@@ -296,6 +296,9 @@ impl<M: Machine> Executor<M> {
     /// Delivers everything that is ready. Returns whether there was anything.
     fn intake(&mut self, events: &Events) -> bool {
         let mut busy = !events.is_empty() || !self.pending.ready.is_empty();
+        if self.services.notes.has_lazy() {
+            self.take_notes();
+        }
         for event in events {
             match event.token() {
                 mio::Token(id) if id < LISTENERS => self.conn_event(ConnId(id as u32), event),

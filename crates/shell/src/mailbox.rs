@@ -35,7 +35,7 @@ impl Mailboxes {
 
     /// Sends a message from one state machine to another.
     pub fn send(&self, from: Address, to: Address, message: AnyMessage) {
-        self.notify(to, Notification::Message(from, message));
+        self.notify(to, Notification::Message(from, message), true);
     }
 
     /// Asks a machine for its status. `answer` runs in its event loop, so it must be quick.
@@ -45,14 +45,15 @@ impl Mailboxes {
         detail: Detail,
         answer: impl FnOnce(&Status, &ProcessMetrics) + Send + 'static,
     ) {
-        self.notify(of, Notification::Status(detail, Box::new(answer)));
+        self.notify(of, Notification::Status(detail, Box::new(answer)), true);
     }
 
-    fn notify(&self, to: Address, notification: Notification) {
+    pub(crate) fn notify(&self, to: Address, notification: Notification, wakes: bool) {
         let mut boxes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match boxes.entry(to).or_insert_with(|| Mailbox::Waiting(Vec::new())) {
             Mailbox::Waiting(messages) => messages.push(notification),
-            Mailbox::Open(notifier) => notifier.send(notification),
+            Mailbox::Open(notifier) if wakes => notifier.send(notification),
+            Mailbox::Open(notifier) => notifier.send_lazily(notification),
         }
     }
 }

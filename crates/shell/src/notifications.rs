@@ -27,8 +27,15 @@ pub(crate) enum Notification {
 pub(crate) struct Notifier {
     sender: Sender<Notification>,
     waker: Arc<Waker>,
-    /// Set while a wake-up is pending, to avoid redundant ones.
-    woken: Arc<AtomicBool>,
+    flags: Arc<Flags>,
+}
+
+#[derive(Default)]
+struct Flags {
+    /// A wake-up is pending, so another would be redundant.
+    woken: AtomicBool,
+    /// A message has been sent without a wake-up.
+    has_lazy: AtomicBool,
 }
 
 /// The end that the driver holds.
@@ -36,15 +43,15 @@ pub(crate) struct Notifications {
     receiver: Receiver<Notification>,
     /// The messages for the current iteration.
     taken: VecDeque<Notification>,
-    woken: Arc<AtomicBool>,
+    flags: Arc<Flags>,
 }
 
 /// A channel whose driver is woken through `waker`.
 pub(crate) fn notes(waker: Waker) -> (Notifier, Notifications) {
     let (sender, receiver) = channel();
-    let woken = Arc::new(AtomicBool::new(false));
-    let notifier = Notifier { sender, waker: Arc::new(waker), woken: woken.clone() };
-    (notifier, Notifications { receiver, taken: VecDeque::new(), woken })
+    let flags = Arc::new(Flags::default());
+    let notifier = Notifier { sender, waker: Arc::new(waker), flags: flags.clone() };
+    (notifier, Notifications { receiver, taken: VecDeque::new(), flags })
 }
 
 impl Notifier {
@@ -55,9 +62,16 @@ impl Notifier {
         }
     }
 
+    /// Sends a message for the driver's next iteration, without causing one.
+    pub(crate) fn send_lazily(&self, note: Notification) {
+        if self.sender.send(note).is_ok() {
+            self.flags.has_lazy.store(true, Ordering::Release);
+        }
+    }
+
     /// Makes the driver's main thread run an iteration.
     pub(crate) fn wake(&self) {
-        if !self.woken.swap(true, Ordering::AcqRel) {
+        if !self.flags.woken.swap(true, Ordering::AcqRel) {
             let woken: io::Result<()> = self.waker.wake();
             woken.expect("an eventfd takes a wake-up");
         }
@@ -65,11 +79,18 @@ impl Notifier {
 }
 
 impl Notifications {
+    /// Whether a message is waiting for which there will be no wake-up.
+    #[inline]
+    pub(crate) fn has_lazy(&self) -> bool {
+        self.flags.has_lazy.load(Ordering::Relaxed)
+    }
+
     /// Collects the pending messages; later ones wake the driver again and wait for the next
     /// iteration. Otherwise a fast request-reply exchange with a thread could extend one iteration
     /// indefinitely.
     pub(crate) fn collect_pending(&mut self) {
-        self.woken.swap(false, Ordering::AcqRel);
+        self.flags.woken.swap(false, Ordering::AcqRel);
+        self.flags.has_lazy.swap(false, Ordering::AcqRel);
         self.taken.extend(self.receiver.try_iter());
     }
 

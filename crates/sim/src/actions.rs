@@ -79,7 +79,7 @@ impl Process {
                 self.deliver_after(1_000_000, Incoming::Program(ticket, course), core);
             }
             Action::Kill { .. } => {}
-            Action::Message { to, letter } => self.send_message(to, letter, core),
+            Action::Message { to, letter, .. } => self.send_message(to, letter, core),
             Action::Log { level, text } => {
                 core.record(Some(self.host), format!("machine {} {level:?}: {text}", self.id));
             }

@@ -1,7 +1,7 @@
 //! Ends of connections, refusals, deadlines, letters.
 
 use super::probe::{Cx, Note, client, listen, matches, probe, say, send, server, word};
-use crate::{Action, CloseReason, Event, Machine, NetError, Out, Span, TURN_CONNS, Token};
+use crate::{Action, Address, CloseReason, Event, Machine, NetError, Out, Span, TURN_CONNS, Token};
 use alloc::{boxed::Box, vec::Vec};
 use core::net::IpAddr;
 
@@ -331,4 +331,26 @@ pub(super) fn letters(_: &[IpAddr]) -> Machines {
         }
     });
     alloc::vec![writer, reader]
+}
+
+pub(super) fn lazy_message(_: &[IpAddr]) -> Machines {
+    let sender = probe(2, |cx: &mut Cx, event: Event<'_>, out: &mut Out| match word(&event) {
+        // The receiver is running, so its start does not deliver the message.
+        Some(1) => out.send_lazy_message(Address(1), Box::new(Note::Word(2))),
+        Some(_) => cx.pass(),
+        None => {}
+    });
+    let receiver = probe(2, |cx: &mut Cx, event: Event<'_>, out: &mut Out| {
+        if let Event::Started = event {
+            say(0, 1, out);
+        }
+        if let Event::Started | Event::Wake = event {
+            cx.wake_in(Span::millis(5));
+        }
+        if word(&event) == Some(2) {
+            say(0, 3, out);
+            cx.pass();
+        }
+    });
+    alloc::vec![sender, receiver]
 }

@@ -16,8 +16,18 @@ pub(crate) struct Pause {
     demoted: bool,
     /// When [`hold::LEASE`] ends at the latest.
     lease_until: Option<Instant>,
+    /// Requests that wait for a short load, and not for the pause.
+    load: LoadWaiters,
     /// Requests that wait for the end.
     postponed: Vec<DelayedRequest>,
+}
+
+/// Requests that wait for a short load.
+#[derive(Default)]
+pub(crate) struct LoadWaiters {
+    /// Until when they may wait for the current load, once one has.
+    pub(crate) until: Option<Instant>,
+    pub(crate) requests: Vec<DelayedRequest>,
 }
 
 /// Internal reasons to pause writes.
@@ -162,9 +172,15 @@ impl Pause {
         self.postponed.len()
     }
 
+    /// The requests that wait for a short load.
+    pub(crate) fn load_waiters(&mut self) -> &mut LoadWaiters {
+        &mut self.load
+    }
+
     /// Removes a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.postponed.retain(|held| held.conn != conn);
+        self.load.requests.retain(|held| held.conn != conn);
     }
 }
 

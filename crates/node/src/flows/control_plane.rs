@@ -144,7 +144,9 @@ impl Node {
             self.slot_stats.reset_foreign(&topology);
         }
         let (served, serves) = clustering.set_topology(topology);
-        clustering.send_to_control_plane(ToCluster::Applied { generation }, out);
+        if before.as_ref().is_none_or(|before| before.generation != generation) {
+            clustering.send_to_control_plane(ToCluster::Applied { generation }, out);
+        }
         clustering.send_proxy_slots(&self.config, out);
         if self.needs_shard() && !self.lossless.is_enrolled() {
             self.lossless.wake();
@@ -258,11 +260,17 @@ impl Node {
 impl Node {
     /// Reports the replication state to the control plane.
     pub(crate) fn report_replication_state(&mut self, now: Now, out: &mut Out) {
-        let Some(clustering) = &self.clustering else { return };
-        if self.files.is_loading() || self.recovery.is_copying() {
-            return clustering.send_to_control_plane(ToCluster::Loading, out);
-        }
+        self.clustering.iter_mut().for_each(ClusterState::forget_reported_state);
+        self.refresh_replication_state(now, out);
+    }
+
+    /// The same, but an unchanged state does not wake the control plane.
+    pub(crate) fn refresh_replication_state(&mut self, now: Now, out: &mut Out) {
         let data_age_ms = self.data_age(now);
+        let Some(clustering) = &mut self.clustering else { return };
+        if self.files.is_loading() || self.recovery.is_copying() {
+            return clustering.send_state(ToCluster::Loading, out);
+        }
         // A replica with data only from a file is no candidate, so others must not wait for it.
         let replica = self.primary_link.is_replica();
         let lossless = self.lossless.standing();
@@ -276,7 +284,7 @@ impl Node {
             loading: replica && (!self.stream.can_partial_resync() || aside),
             lossless,
         };
-        clustering.send_to_control_plane(state, out);
+        clustering.send_state(state, out);
         let mut report = self.recovery.report(self.config.is_persistent());
         if lossless != Lossless::Off {
             // The data is complete exactly if the witnesses have elected this node.

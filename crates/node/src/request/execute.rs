@@ -83,6 +83,7 @@ impl Node {
         let spec = match self.resolve(session, call, cx) {
             Ok(spec) => spec,
             Err(_) if admission::reject_http(call.request.args[0], session, cx.out) => return,
+            Err(refused) if self.await_short_load(&refused, session, call, cx.now) => return,
             Err(refused) => return self.refuse(session, call, &refused, cx),
         };
         session.activity.last = Some(spec.id);
@@ -628,7 +629,7 @@ impl Node {
 }
 
 /// Returns the command or subcommand that a rejected request is counted for, if it exists.
-fn counted_command(call: &Call<'_>) -> Option<&'static Command> {
+pub(super) fn counted_command(call: &Call<'_>) -> Option<&'static Command> {
     let spec = call.spec.filter(|spec| spec.implemented)?;
     match call.request.args.get(1) {
         Some(word) if !spec.subcommands.is_empty() => {

@@ -1,14 +1,62 @@
-//! Postponed requests: stored during a pause or a key migration, and run when it ends.
+//! Postponed requests: they wait for the end of a pause, a key migration or a short load.
 
+use super::admit::{CommandRejection, LOADING};
+use super::execute::counted_command;
 use super::{Call, RequestContext};
 use crate::blocked::DelayedRequest;
 use crate::node::Node;
 use crate::shutdown::ShutdownOptions;
 use front::{Awaited, Requests, Session, gate};
-use machine::{Now, Out};
+use machine::{Now, Out, Span};
 use wire::command::{Command, CommandId, flag};
 
+/// Redis serves clients during a load only after this many bytes, so they never see a smaller one.
+const SHORT_LOAD_BYTES: u64 = 2 << 20;
+/// How long requests wait for such a load if the disk is slow.
+const SHORT_LOAD_TIMEOUT: Span = Span::secs(5);
+
 impl Node {
+    /// Postpones a request that a short load would reject. Returns whether it did.
+    #[cold]
+    pub(super) fn await_short_load(
+        &mut self,
+        refused: &CommandRejection,
+        session: &mut Session,
+        call: &Call<'_>,
+        now: Now,
+    ) -> bool {
+        let may_wait = refused.text() == LOADING
+            && session.transaction.running.is_none()
+            && !self.replica_links.is_attached(session.conn);
+        let Some(spec) = counted_command(call).filter(|_| may_wait && self.is_in_short_load(now))
+        else {
+            return false;
+        };
+        self.pause.load_waiters().until.get_or_insert(now.mono + SHORT_LOAD_TIMEOUT);
+        let held = self.keep(spec, session, call, Awaited::Pause);
+        self.pause.load_waiters().requests.push(held);
+        true
+    }
+
+    fn is_in_short_load(&mut self, now: Now) -> bool {
+        let is_small = self.files.progress().is_none_or(|(total, _)| total <= SHORT_LOAD_BYTES);
+        let is_in_time = self.pause.load_waiters().until.is_none_or(|until| now.mono < until);
+        self.awaits_files() && is_small && is_in_time && self.config.rdb.key_load_delay == 0
+    }
+
+    /// Whether the node is loading, and waits only for its own disk.
+    fn awaits_files(&self) -> bool {
+        self.files.is_loading() || self.recovery.awaits_files()
+    }
+
+    /// Has the requests that waited for a load run in the next iteration, once it has ended.
+    pub(crate) fn end_short_load(&mut self, out: &mut Out) {
+        if self.pause.load_waiters().until.is_some() && !self.awaits_files() {
+            self.pause.load_waiters().until = None;
+            out.more_work(100);
+        }
+    }
+
     /// Postpones a request if its keys are being migrated or clients are paused. Returns whether it
     /// did.
     pub(super) fn hold_back(
@@ -67,8 +115,13 @@ impl Node {
         DelayedRequest { conn: session.conn, requests, waited: self.blocking.waited() }
     }
 
-    /// Runs the postponed requests once the pause has ended.
+    /// Runs the postponed requests whose load or pause has ended.
     pub(crate) fn run_postponed(&mut self, now: Now, out: &mut Out) {
+        if !self.pause.load_waiters().requests.is_empty() && !self.is_in_short_load(now) {
+            for held in std::mem::take(&mut self.pause.load_waiters().requests) {
+                self.run_held(&held, Awaited::Pause, now, out);
+            }
+        }
         if self.pause.is_on() {
             return;
         }

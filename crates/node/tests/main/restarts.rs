@@ -1,6 +1,6 @@
 //! Restarts and shutdowns: the replication ID and offset survive in the RDB's auxiliary fields.
 
-use crate::deployment::{Deployment, ip, line};
+use crate::deployment::{Deployment, ip, line, show};
 use crate::replication::writer;
 use machine::Span;
 use node::config::Config;
@@ -348,4 +348,34 @@ fn shutdown_abort_resumes_writes() {
     assert_eq!(d.ask(0, "GET late"), "1");
     d.world.resume(d.machines[1]);
     d.assert_equal(1, 0);
+}
+
+/// Restarts server 0 with a slow disk, and returns the reply to the first request.
+fn first_reply(d: &mut Deployment, slowdown: u64) -> String {
+    d.wait(0, "loading", "0");
+    d.shut_down(0, "SHUTDOWN SAVE");
+    d.world.slow_disk(d.hosts[0], slowdown);
+    d.world.restart(d.machines[0]);
+    let client = d.client(0);
+    assert!(d.world.run_until(Span::secs(1), |_| client.borrow().connected));
+    client.borrow_mut().outgoing.push_back(line("GET a"));
+    assert!(d.world.run_until(Span::secs(10), |_| !client.borrow().replies.is_empty()));
+    show(&client.borrow().replies[0])
+}
+
+#[test]
+fn clients_wait_for_a_small_load_and_are_rejected_during_a_large_or_stuck_one() {
+    let settings: [fn(&mut Config); 2] = [|_| {}, |config| config.aof.on = true];
+    for adjust in settings {
+        let mut d = Deployment::with(1, 1, adjust);
+        assert_eq!((d.ask(0, "SET a 1"), first_reply(&mut d, 100)), ("OK".into(), "1".into()));
+
+        let mut d = Deployment::with(1, 1, adjust);
+        assert!(first_reply(&mut d, 1_000_000).starts_with("-LOADING"));
+
+        let mut d = Deployment::with(1, 1, adjust);
+        assert_eq!(d.ask(0, "CONFIG SET rdbcompression no"), "OK");
+        assert_eq!(d.ask(0, &format!("SET a {}", "v".repeat(3 << 20))), "OK");
+        assert!(first_reply(&mut d, 100).starts_with("-LOADING"));
+    }
 }
