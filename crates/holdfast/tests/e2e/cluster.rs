@@ -229,6 +229,17 @@ fn clients_are_not_sent_to_a_loading_replica() {
 }
 
 #[test]
+fn cluster_shards_shows_the_current_offset_of_the_node_itself() {
+    let up = Up::start();
+    let before = up.query(0, &["cluster", "shards"]);
+    let script = "redis.call('set', KEYS[1], string.rep('v', 1e6))";
+    up.query(0, &["eval", script, "1", "hello"]);
+    let has_grown =
+        |reply: &str| reply.lines().any(|it| it.parse().is_ok_and(|n: u64| n > 1_000_000));
+    assert!(!has_grown(&before) && has_grown(&up.query(0, &["cluster", "shards"])));
+}
+
+#[test]
 fn a_replica_redirects_writes() {
     let up = Up::start();
     for command in [&["set", "foo", "1"][..], &["get", "foo"], &["mset", "foo", "1"]] {

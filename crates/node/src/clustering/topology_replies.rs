@@ -116,8 +116,8 @@ pub(super) fn endpoint<'n>(at: &'n Endpoint, prefer: &str) -> &'n str {
     }
 }
 
-/// CLUSTER SHARDS.
-pub(crate) fn shards(topology: &Topology, prefer: &str, reply: &mut Reply<'_>) {
+/// CLUSTER SHARDS. `offset` is this node's, which is newer than the one in the topology.
+pub(crate) fn shards(topology: &Topology, prefer: &str, offset: u64, reply: &mut Reply<'_>) {
     let primaries: Vec<&NodeView> =
         topology.nodes.iter().filter(|node| node.primary.is_none() && !node.handshake).collect();
     reply.array(primaries.len());
@@ -134,12 +134,12 @@ pub(crate) fn shards(topology: &Topology, prefer: &str, reply: &mut Reply<'_>) {
         let replicas: Vec<&NodeView> = topology.replicas(primary.id).collect();
         reply.array(1 + replicas.len());
         for node in [primary].into_iter().chain(replicas) {
-            shard_node(node, prefer, reply);
+            shard_node(node, prefer, if node.myself { offset } else { node.data.offset }, reply);
         }
     }
 }
 
-fn shard_node(node: &NodeView, prefer: &str, reply: &mut Reply<'_>) {
+fn shard_node(node: &NodeView, prefer: &str, offset: u64, reply: &mut Reply<'_>) {
     let role = if node.primary.is_some() { "replica" } else { "master" };
     let health = match (node.fail, node.data.loading) {
         (true, _) => "fail",
@@ -172,7 +172,7 @@ fn shard_node(node: &NodeView, prefer: &str, reply: &mut Reply<'_>) {
         reply.bulk(value.as_bytes());
     }
     reply.bulk(b"replication-offset");
-    reply.integer(node.data.offset as i64);
+    reply.integer(offset as i64);
     reply.bulk(b"health");
     reply.bulk(health.as_bytes());
     if !zone.is_empty() {

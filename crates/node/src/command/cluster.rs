@@ -43,7 +43,13 @@ impl Node {
                 reply.verbatim(*b"txt", topology_replies::nodes(&topology, tls).as_bytes());
             }
             CommandId::ClusterSlots => topology_replies::slots(&topology, prefer, tls, &mut reply),
-            CommandId::ClusterShards => topology_replies::shards(&topology, prefer, &mut reply),
+            CommandId::ClusterShards => {
+                let is_replica = self.primary_link.is_replica();
+                // A replica that cannot be promoted reports 0, as it does to its peers.
+                let has_offset = !is_replica || topology.me().data.offset > 0;
+                let offset = if has_offset { self.stream.confirmed() } else { 0 };
+                topology_replies::shards(&topology, prefer, offset, &mut reply);
+            }
             CommandId::ClusterInfo => {
                 let unleased = self.is_unleased(cx.now);
                 reply.verbatim(*b"txt", info(&topology, unleased).as_bytes());

@@ -43,6 +43,8 @@ enum Sink {
 struct StagingKeyspace {
     keyspace: Keyspace,
     loader: Loader,
+    /// The size of the snapshot so far.
+    received: u64,
     /// The current dataset has the same replication ID and is served meanwhile.
     serve_old_data: bool,
     since: Instant,
@@ -95,6 +97,7 @@ impl IncomingRdb {
         let aside = StagingKeyspace {
             keyspace,
             loader: Loader::new(options),
+            received: 0,
             serve_old_data: quiet,
             since,
             throttled: false,
@@ -109,7 +112,7 @@ impl IncomingRdb {
 
     /// Validates the next bytes. Fails if the RDB data is invalid or truncated.
     fn check(&mut self, mut part: &[u8], end: bool, databases: u32) -> Result<(), String> {
-        let mut batch = Batch::with_room(part.len());
+        let (mut batch, len) = (Batch::with_room(part.len()), part.len() as u64);
         self.reader.read(&mut part, &mut batch).map_err(|error| error.to_string())?;
         for item in batch.iter() {
             match item {
@@ -124,6 +127,7 @@ impl IncomingRdb {
             return Err(format!("its repl-stream-db {} is out of range", self.origin.db()));
         }
         if let Sink::Memory(aside) = &mut self.sink {
+            aside.received += len;
             let loaded = aside.loader.load_all(&batch, &mut aside.keyspace);
             loaded.map_err(|error| error.to_string())?;
         }
@@ -176,6 +180,14 @@ impl PrimaryLink {
         match &self.incoming.as_ref()?.sink {
             Sink::Memory(aside) => Some(aside.serve_old_data),
             Sink::File { .. } => None,
+        }
+    }
+
+    /// The bytes received so far, during a diskless load that keeps clients from the old dataset.
+    pub(crate) fn diskless_load_progress(&self) -> Option<u64> {
+        match &self.incoming.as_ref()?.sink {
+            Sink::Memory(aside) if !aside.serve_old_data => Some(aside.received),
+            _ => None,
         }
     }
 

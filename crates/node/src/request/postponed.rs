@@ -12,7 +12,7 @@ use wire::command::{Command, CommandId, flag};
 
 /// Redis serves clients during a load only after this many bytes, so they never see a smaller one.
 const SHORT_LOAD_BYTES: u64 = 2 << 20;
-/// How long requests wait for such a load if the disk is slow.
+/// How long requests wait for such a load if the disk or the primary is slow.
 const SHORT_LOAD_TIMEOUT: Span = Span::secs(5);
 
 impl Node {
@@ -39,19 +39,21 @@ impl Node {
     }
 
     fn is_in_short_load(&mut self, now: Now) -> bool {
-        let is_small = self.files.progress().is_none_or(|(total, _)| total <= SHORT_LOAD_BYTES);
+        let is_small = self.load_size().is_some_and(|size| size <= SHORT_LOAD_BYTES);
         let is_in_time = self.pause.load_waiters().until.is_none_or(|until| now.mono < until);
-        self.awaits_files() && is_small && is_in_time && self.config.rdb.key_load_delay == 0
+        is_small && is_in_time && self.config.rdb.key_load_delay == 0
     }
 
-    /// Whether the node is loading, and waits only for its own disk.
-    fn awaits_files(&self) -> bool {
-        self.files.is_loading() || self.recovery.awaits_files()
+    /// The size of the data that is being loaded, as far as it is known.
+    fn load_size(&self) -> Option<u64> {
+        let awaits_files = self.files.is_loading() || self.recovery.awaits_files();
+        let files = awaits_files.then(|| self.files.progress().map_or(0, |(total, _)| total));
+        files.or_else(|| self.primary_link.diskless_load_progress())
     }
 
     /// Has the requests that waited for a load run in the next iteration, once it has ended.
     pub(crate) fn end_short_load(&mut self, out: &mut Out) {
-        if self.pause.load_waiters().until.is_some() && !self.awaits_files() {
+        if self.pause.load_waiters().until.is_some() && self.load_size().is_none() {
             self.pause.load_waiters().until = None;
             out.more_work(100);
         }

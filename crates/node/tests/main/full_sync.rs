@@ -119,6 +119,8 @@ fn swapdb_with_another_replication_id_keeps_the_old_data_until_loaded() {
         let mut d = Deployment::with(seed, 3, |config| {
             config.repl.diskless_load = String::from("swapdb");
             config.repl_backlog_size = 4 << 20;
+            // Requests would otherwise wait for so small a load.
+            config.rdb.key_load_delay = 1;
         });
         fill_slowly(&mut d);
         d.ask(1, "SET own 1");
@@ -144,6 +146,18 @@ fn swapdb_with_another_replication_id_keeps_the_old_data_until_loaded() {
         assert_eq!(d.ask(1, "GET own"), "(null)");
         assert_eq!(d.logged(1, "Loading DB in memory"), 2);
         assert_eq!(d.logged(1, "DB loaded from disk"), 0);
+    }
+}
+
+#[test]
+fn requests_wait_for_a_small_diskless_load() {
+    for mode in ["swapdb", "on-empty-db"] {
+        let mut d = Deployment::new(1, 2);
+        fill_slowly(&mut d);
+        assert_eq!(d.ask(1, &format!("CONFIG SET repl-diskless-load {mode}")), "OK");
+        d.follow(1, 0);
+        d.wait(1, "loading", "1");
+        assert_eq!(d.ask(1, "DBSIZE"), ":100");
     }
 }
 
