@@ -11,10 +11,17 @@ pub(crate) fn every_slot_is_served(deployment: &mut Deployment, bound: Span) -> 
     let begun = deployment.world.time();
     deployment.wait("every shard has its writer and replicas", bound, Deployment::is_healthy)?;
     let whole = deployment.world.time();
-    for _ in 0..40 {
+    let attempts = deployment.journal.borrow().attempts.clone();
+    for round in 1..=160 {
         deployment.run(Span::millis(500))?;
-        if unwritten(deployment, whole).is_empty() {
+        let unwritten = unwritten(deployment, whole);
+        if unwritten.is_empty() {
             return Ok(Span(deployment.world.time() - begun));
+        }
+        // A client picks its counters at random, and a slow one may not have tried all yet.
+        let journal = deployment.journal.borrow();
+        if round >= 40 && unwritten.iter().any(|it| journal.attempts.get(it) != attempts.get(it)) {
+            break;
         }
     }
     let journal = deployment.journal.borrow();
