@@ -16,8 +16,8 @@ pub struct State {
     pub copy: Option<StoredCopy>,
     /// The [name](crate::Identity::name) of the server that stored it.
     pub server: Option<String>,
-    /// The replication ID of a durable copy, by which its AOF is recognised during a rewrite.
-    pub replication_id: Option<String>,
+    /// The replication IDs that a durable copy's AOF may have. They identify it during a rewrite.
+    pub replication_ids: Vec<String>,
     /// Shards that the server has left although their records may name it.
     pub forgotten: Vec<ShardId>,
 }
@@ -108,7 +108,7 @@ impl State {
             "server" => self.server = Some(rest.into()),
             // No longer written.
             "directory" => {}
-            "replid" => self.replication_id = Some(rest.into()),
+            "replid" => self.replication_ids.push(rest.into()),
             "forgotten" => self.forgotten.push(ShardId::parse(rest)?),
             "copy" => {
                 let words: Vec<&str> = rest.split_whitespace().collect();
@@ -133,7 +133,7 @@ impl fmt::Display for State {
             writeln!(f, "copy {id}{durable}{}", if was_shut_down { " shutdown" } else { "" })?;
         }
         self.server.iter().try_for_each(|name| writeln!(f, "server {name}"))?;
-        self.replication_id.iter().try_for_each(|id| writeln!(f, "replid {id}"))?;
+        self.replication_ids.iter().try_for_each(|id| writeln!(f, "replid {id}"))?;
         self.forgotten.iter().try_for_each(|shard| writeln!(f, "forgotten {shard}"))
     }
 }

@@ -30,6 +30,9 @@ use requests::Requests;
 /// How long data commands wait for the lease before they are rejected.
 const MAX_DELAY: Span = Span::secs(2);
 
+/// The current replication ID, and the previous one while the AOF may still end with it.
+pub(crate) type AofIds = [Option<ReplicationId>; 2];
+
 /// The state of lossless mode. It does nothing on a node that is in no shard and needs none.
 pub(crate) struct LosslessMode {
     protocol: Protocol,
@@ -209,7 +212,7 @@ impl LosslessMode {
     pub(crate) fn was_stored_with(&self, id: ReplicationId) -> bool {
         self.file
             .as_ref()
-            .is_some_and(|it| it.state().replication_id.as_deref() == Some(id.as_str()))
+            .is_some_and(|it| it.state().replication_ids.iter().any(|it| it == id.as_str()))
     }
 
     /// Resumes the stored copy if it is the one that was loaded.
@@ -451,12 +454,12 @@ impl LosslessMode {
     }
 
     /// Stores the copy ID for the next process. The restart record must be written after this.
-    pub(crate) fn shut_down(&mut self, replication_id: ReplicationId, now: Instant, out: &mut Out) {
+    pub(crate) fn shut_down(&mut self, ids: AofIds, now: Instant, out: &mut Out) {
         let term = self.protocol.record().map(|record| record.term);
         let is_valid = !self.is_tainted() && self.provenance.origin.may_record_shutdown(term);
         if self.is_engaged() && self.stage == Stage::Running && is_valid {
             self.copy.shut_down();
-            self.save(replication_id, now, out);
+            self.save(ids, now, out);
         }
     }
 
@@ -560,16 +563,11 @@ impl LosslessMode {
     }
 
     /// Saves the state and sends the requests that are due. `is_wanted`: `lossless yes`.
-    pub(crate) fn flush(
-        &mut self,
-        (id, is_wanted): (ReplicationId, bool),
-        now: Instant,
-        out: &mut Out,
-    ) {
+    pub(crate) fn flush(&mut self, (ids, is_wanted): (AofIds, bool), now: Instant, out: &mut Out) {
         self.links.advance(&mut self.protocol, now, out);
         let is_engaged = self.is_engaged();
         if is_engaged || self.file.as_ref().is_some_and(|it| *it.state() != State::default()) {
-            self.save(id, now, out);
+            self.save(ids, now, out);
         }
         let is_saved = self.file.as_ref().is_some_and(StateFile::is_saved);
         if !is_engaged && !is_wanted && is_saved && self.requests.is_empty() && !self.owes_note() {
@@ -577,18 +575,19 @@ impl LosslessMode {
         }
     }
 
-    fn save(&mut self, replication_id: ReplicationId, now: Instant, out: &mut Out) {
+    fn save(&mut self, ids: AofIds, now: Instant, out: &mut Out) {
         let is_engaged = self.is_engaged();
         let Some(file) = &mut self.file else { return };
         // Until the copy ID is known to be this node's, the file keeps naming who stored it.
         let stored_by = self.provenance.origin.stored_by().map(String::from);
         let server = stored_by.or_else(|| self.identity.as_ref().map(Identity::name));
         let copy = self.copy.to_store().filter(|_| is_engaged);
+        let ids = ids.into_iter().flatten().filter(|_| copy.is_some_and(|it| it.is_durable));
         let state = State {
             record: self.protocol.record().cloned(),
             copy,
             server: server.filter(|_| copy.is_some()),
-            replication_id: copy.filter(|it| it.is_durable).map(|_| replication_id.to_string()),
+            replication_ids: ids.map(|id| id.to_string()).collect(),
             forgotten: self.protocol.forgotten().to_vec(),
         };
         file.save(state, now, out);

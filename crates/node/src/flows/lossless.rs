@@ -5,7 +5,7 @@ mod roles;
 
 use crate::blocked::hold;
 use crate::clustering::{ClusterState, InSyncSet};
-use crate::lossless_mode::{InfoContext, Situation};
+use crate::lossless_mode::{AofIds, InfoContext, Situation};
 use crate::node::Node;
 use crate::request::{Call, RequestContext};
 use front::{Session, Topic, gate};
@@ -141,7 +141,7 @@ impl Node {
         let is_failing = self.lossless.has_timed_out() || self.held.is_stuck();
         let problem = is_failing.then(|| self.lossless.state(&self.lossless_context(now.mono)).1);
         self.lossless.log_changes(problem.flatten(), out);
-        self.lossless.flush((self.stream.identity().id, self.config.lossless.on), now.mono, out);
+        self.lossless.flush((self.aof_ids(), self.config.lossless.on), now.mono, out);
         if self.lossless.take_standing_change() {
             self.clustering.iter_mut().for_each(ClusterState::request_report);
         }
@@ -236,6 +236,12 @@ impl Node {
 
 /// The node's state, for the protocol and for INFO.
 impl Node {
+    pub(crate) fn aof_ids(&self) -> AofIds {
+        let (ids, fsynced) = (self.stream.identity(), self.files.aof().fsynced_offset());
+        let previous = ids.previous.filter(|(_, end)| fsynced.is_none_or(|it| it <= *end));
+        [Some(ids.id), previous.map(|(id, _)| id)]
+    }
+
     fn situation(&self, now: Now) -> Situation {
         let link = self.primary_link.link().filter(|_| !self.recovery.is_copying());
         let may_take_over =

@@ -205,7 +205,7 @@ impl Node {
         let aof_sync = last.then(|| self.files.aof_mut().sync_all(&self.stream, out)).flatten();
         let complete = [(last && saved).then_some(DataFile::Rdb), aof_sync.map(|_| DataFile::Aof)];
         self.recovery.close(complete.into_iter().flatten().collect(), aof_sync);
-        self.lossless.shut_down(self.stream.identity().id, now.mono, out);
+        self.lossless.shut_down(self.aof_ids(), now.mono, out);
         self.update_record(now, out);
         self.announce_shutdown(out);
         ExitTiming::Later
@@ -214,7 +214,7 @@ impl Node {
     /// Ends the process once the restart record and the state of lossless mode are written.
     pub(super) fn exit_if_recorded(&mut self, now: Now, out: &mut Out) {
         if self.recovery.is_closed() {
-            self.lossless.shut_down(self.stream.identity().id, now.mono, out);
+            self.lossless.shut_down(self.aof_ids(), now.mono, out);
             if !self.lossless.is_writing() {
                 self.exit(out);
             }

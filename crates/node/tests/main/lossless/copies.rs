@@ -233,3 +233,25 @@ fn a_primary_that_restarts_without_files_and_directives_learns_the_mode_from_its
     d.wait(0, "lossless", "ok");
     assert_eq!(d.logged(0, "dump-discarded-1.rdb"), 1);
 }
+
+#[test]
+fn a_durable_copy_stays_in_sync_if_the_disk_fails_just_after_a_restart() {
+    for delay in 0..30 {
+        let mut d = Deployment::with(1, 5, |config| {
+            (config.aof.on, config.aof.fsync) = (true, "always".into());
+        });
+        (0..5).for_each(|server| d.wait(server, "loading", "0"));
+        assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+        assert_eq!(d.ask(0, "SET a 1"), "OK");
+        d.world.run_for(Span::secs(1));
+        d.world.kill(d.machines[0]);
+        d.world.restart(d.machines[0]);
+        d.world.run_for(Span::millis(delay));
+        d.world.fail_disk(d.hosts[0], true);
+        d.world.run_for(Span::millis(100));
+        d.world.kill(d.machines[0]);
+        d.world.fail_disk(d.hosts[0], false);
+        d.restart(0);
+        assert_serves(&mut d, 0, "GET a", "1");
+    }
+}
