@@ -43,7 +43,7 @@ fn apply(step: &Step, stream: &mut Stream, limits: NodeLimits) {
         Step::Trim(count) => log.trim(usize::from(*count)),
         Step::Deliver { group: name, consumer, rank } => {
             if stream.groups().get(&[*name][..]).is_none() {
-                stream.insert_group([*name].into(), Group::default());
+                stream.insert_group([*name].as_slice().into(), Group::default());
             }
             stream.edit_group(&[*name], |group, log| {
                 let (consumer, _) = group.touch_consumer(&[*consumer], 1);
