@@ -7,7 +7,7 @@ use crate::client::{request, show};
 use crate::{Certificates, TIMEOUT, retry_interrupted};
 use anyhow::{Context, Result, ensure};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 use wire::reply_scanner::ReplyScanner;
 use wire::value::{Value, decode};
@@ -164,9 +164,25 @@ impl Connection {
         }
     }
 
+    /// Disconnects, and waits until the server has noticed, so that it no longer counts the client.
+    pub fn close(mut self) {
+        // An error means that the server has closed the connection already.
+        if self.stream.shutdown(Shutdown::Write).is_ok() {
+            let _ = self.stream.read_to_end(&mut self.input);
+        }
+    }
+
     /// Takes the bytes that have been read and not returned.
     pub(crate) fn take_unread(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.input).split_off(std::mem::take(&mut self.at))
+    }
+}
+
+impl Drop for Connection {
+    /// Closing the descriptor is not enough: a process that another test is starting holds a copy
+    /// of it until `exec`, and the server would see the disconnect only then.
+    fn drop(&mut self) {
+        let _ = self.stream.shutdown(Shutdown::Write);
     }
 }
 
@@ -185,4 +201,22 @@ pub fn text(value: &Value) -> String {
 /// A field of the reply to INFO or CLUSTER INFO.
 pub fn field<'i>(info: &'i str, name: &str) -> Option<&'i str> {
     info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[test]
+    fn a_dropped_connection_ends_although_its_descriptor_has_a_copy() -> Result<()> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let connection = Connection::open(Address(listener.local_addr()?))?;
+        let (mut server, _) = listener.accept()?;
+        server.set_read_timeout(Some(TIMEOUT))?;
+        let _copy = connection.stream.try_clone()?;
+        drop(connection);
+        assert_eq!(server.read(&mut [0])?, 0);
+        Ok(())
+    }
 }

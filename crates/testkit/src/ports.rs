@@ -4,7 +4,9 @@
 //! out in turn. All lie below the range that Linux uses for outgoing connections, and so do the
 //! ports that Holdfast derives from them, which are reserved with them.
 
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use rustix::net::{self, AddressFamily, Shutdown, SocketFlags, SocketType, sockopt};
+use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, UdpSocket};
+use std::os::fd::OwnedFd;
 use std::sync::{Mutex, PoisonError};
 
 /// From a port to itself, to the proxy and Sentinel ports of `holdfast up`, and to its bus port.
@@ -33,12 +35,27 @@ pub fn reserve() -> u16 {
 pub fn reserve_range(count: u16) -> u16 {
     assert!(count <= BLOCK, "{count} ports do not fit into a block");
     let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
-    let is_free = |port: u16| TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).is_ok();
     let are_free = |first: &u16| {
-        (*first..first + count).all(|port| DERIVED.iter().all(|offset| is_free(port + offset)))
+        (*first..first + count)
+            .all(|port| DERIVED.iter().all(|offset| probe(port + offset).is_ok()))
     };
     let mut candidates = std::iter::repeat_with(|| pool.next(count)).take(10_000);
     candidates.find(are_free).expect("free ports")
+}
+
+/// Stops listening at once. A dropped listener keeps its port while a process that another test is
+/// starting holds a copy of the descriptor, until `exec`.
+pub fn release(listener: TcpListener) {
+    net::shutdown(listener, Shutdown::Both).expect("a listening socket");
+}
+
+/// Fails if the port is in use. The socket does not listen, so a copy of it blocks no server.
+fn probe(port: u16) -> rustix::io::Result<OwnedFd> {
+    let (family, flags) = (AddressFamily::INET, SocketFlags::CLOEXEC);
+    let socket = net::socket_with(family, SocketType::STREAM, flags, None)?;
+    sockopt::set_socket_reuseaddr(&socket, true)?;
+    net::bind(&socket, &SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, port))?;
+    Ok(socket)
 }
 
 impl Pool {
@@ -66,6 +83,18 @@ fn lock_block() -> Option<(u16, UdpSocket)> {
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
+
+    #[test]
+    fn only_a_listener_that_is_not_released_occupies_a_port() {
+        let port = reserve();
+        let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+        let _probe = probe(port).expect("a free port");
+        let listener = listen().expect("the probe does not occupy the port");
+        assert!(probe(port).is_err());
+        let _copy = listener.try_clone().expect("a descriptor");
+        release(listener);
+        listen().expect("the copy does not occupy the port");
+    }
 
     #[test]
     fn two_pools_hand_out_disjoint_ports_and_derived_ports() {

@@ -143,8 +143,10 @@ impl Process {
         let address = address.into();
         self.wait_until_listening(address.0.port())?;
         self.poll("the data is loaded", |_| {
-            let reply = Connection::open(address).and_then(|mut server| server.show("PING"));
-            reply.is_ok_and(|reply| !reply.starts_with("-LOADING")).then_some(())
+            let mut probe = Connection::open(address).ok()?;
+            let reply = probe.show("PING").ok()?;
+            probe.close();
+            (!reply.starts_with("-LOADING")).then_some(())
         })
     }
 

@@ -143,10 +143,11 @@ fn steps() -> Result<Vec<Step>> {
         // `--all-targets` leaves out the tests that `cargo test` does not run.
         Step::cargo("clippy on the other tests", 20, &clippy(&["--test", "*"])),
         fuzz_targets()?,
-        Step::cargo("cargo test", 45, &["test", "--no-fail-fast"]),
+        // Cargo stops at the first target that fails, so the log ends with the failure's output.
+        Step::cargo("cargo test", 45, &["test"]),
         // Builds before the steps below, because the disk I/O of compiling stalls their clusters.
         Step::cargo("build", 20, &["build", "--bin=sim", "--test=peers", "--test=runbooks"]),
-        Step::cargo("peers", 30, &["test", "--no-fail-fast", "--test", "peers"]),
+        Step::cargo("peers", 30, &["test", "--test", "peers"]),
         Step::cargo("runbooks", 30, &["test", "--test", "runbooks"]),
         secured_runbooks(),
         lossless_runbooks(),

@@ -85,7 +85,7 @@ fn a_port_that_is_taken_is_named() {
         let bus = if above == 0 { "" } else { " (the bus port of" };
         assert!(said.contains(&format!("\nport {port}{bus}")), "{said}");
         assert!(said.contains("PORT in config.sh"), "{said}");
-        drop(taken);
+        ports::release(taken);
     }
 }
 

@@ -88,7 +88,7 @@ fn config_set_opens_moves_and_closes_the_port() {
     let error = client.line(&format!("CONFIG SET metrics-port {second}"));
     assert!(error.contains("'metrics-port') - Unable to listen on this port"), "{error}");
     expect_readiness(first, "ok");
-    drop(occupant);
+    ports::release(occupant);
     until("the port is free", || {
         (client.line(&format!("CONFIG SET metrics-port {second}")) == "+OK").then_some(())
     });

@@ -14,7 +14,8 @@ use testkit::{Daemon, Program, Server, TestDir, holdfast, ports, until, wait_for
 fn a_server_daemonizes_and_cleans_up() {
     let dir = TestDir::new();
     let program = dir.path("redis-server");
-    fs::copy(holdfast(), &program).expect("a copy");
+    // A copy could still be open for writing in a process that another test is starting (ETXTBSY).
+    std::os::unix::fs::symlink(holdfast(), &program).expect("a link");
     let port = ports::reserve();
     let (pid_file, socket) = (dir.path("server.pid"), dir.path("server.sock"));
     let text = format!(

@@ -69,7 +69,7 @@ fn a_taken_bus_port_is_tried_again() {
     let mut up = Up::spawn(TestDir::new(), port, &[]);
     let line = up.process.wait_for_log("is in use; retrying").expect("a retry");
     assert!(line.contains(&(port + 10_002).to_string()), "{line}");
-    drop(taken);
+    ports::release(taken);
     let up = up.ready();
     assert!(up.query(0, &["cluster", "info"]).contains("cluster_state:ok"));
 }

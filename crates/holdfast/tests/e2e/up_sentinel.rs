@@ -202,7 +202,7 @@ fn conflicts_are_reported_before_anything_starts() {
     let held = TcpListener::bind(("127.0.0.1", taken)).expect("a port");
     let said = refused(dir.path(), port, &[]);
     assert!(said.contains(&format!("port {taken} cannot be used by a Sentinel")), "{said}");
-    drop(held);
+    ports::release(held);
     // A replica would discard this data for its primary's.
     let replica = dir.path().join((port + 1).to_string());
     fs::create_dir_all(&replica).expect("a folder");
