@@ -272,13 +272,11 @@ impl Table {
         prefetch(self);
     }
 
-    /// Prefetches the bucket of a hash, and the next one, to which the key may have overflowed.
+    /// Prefetches the bucket of a hash.
     #[inline]
     pub fn prefetch_bucket(&self, hash: Hash) {
         let segment = self.segment(hash.0);
-        let first = home(hash.0, segment.depth(), self.bits);
-        prefetch(self.bucket(segment, first));
-        prefetch(self.bucket(segment, (first + 1) & ((1 << self.bits) - 1)));
+        prefetch(self.bucket(segment, home(hash.0, segment.depth(), self.bits)));
     }
 
     /// Prefetches the likely entry of a hash, assuming a value of `len` bytes. Call it some time
@@ -288,17 +286,12 @@ impl Table {
         /// Beyond this the hardware prefetcher takes over.
         const MOST: usize = 512;
         let segment = self.segment(hash.0);
-        let first = home(hash.0, segment.depth(), self.bits);
-        for index in first..first + MAX_PROBE {
-            let bucket = self.bucket(segment, index & ((1 << self.bits) - 1));
-            if let Some(lane) = bucket.matches(tag(hash.0)).next() {
-                let hint = bucket.address(lane);
-                // The header, the key and where the allocation starts within a line.
-                let lines = (0..96 + len.min(MOST)).step_by(64);
-                return lines.for_each(|line| prefetch(hint.wrapping_add(line)));
-            }
-            if !bucket.overflowed() {
-                return;
+        let bucket = self.bucket(segment, home(hash.0, segment.depth(), self.bits));
+        if let Some(lane) = bucket.matches(tag(hash.0)).next() {
+            let hint = bucket.address(lane);
+            // The header, the key and where the allocation starts within a line.
+            for line in (0..96 + len.min(MOST)).step_by(64) {
+                prefetch(hint.wrapping_add(line));
             }
         }
     }
