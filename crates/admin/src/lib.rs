@@ -17,6 +17,7 @@ pub mod json;
 pub mod members;
 mod node;
 pub mod rebalance;
+pub mod rebalance_by_cost;
 pub mod reshard;
 mod slots;
 mod step;

@@ -37,8 +37,14 @@ pub struct Plan<'n> {
     pub total: f32,
 }
 
-/// Plans transfers from primaries with a surplus to those with a deficit.
-pub fn plan<'p>(topology: &'p Topology, options: &RebalanceOptions) -> Result<Plan<'p>, String> {
+/// A primary and its weight.
+pub(crate) type Weighted<'n> = (&'n Node, f32);
+
+/// The primaries that take part with their weights, and the sum of these.
+pub(crate) fn weighted_primaries<'p>(
+    topology: &'p Topology,
+    options: &RebalanceOptions,
+) -> Result<(Vec<Weighted<'p>>, f32), String> {
     let mut weights: BTreeMap<&str, f32> = BTreeMap::new();
     for (begin, weight) in &options.weights {
         // A replica's weight is accepted and ignored, as in redis-cli.
@@ -49,28 +55,47 @@ pub fn plan<'p>(topology: &'p Topology, options: &RebalanceOptions) -> Result<Pl
         }
         weights.insert(&node.id, *weight);
     }
-    let involved: Vec<&Node> =
-        topology.primaries().filter(|node| options.use_empty || !node.slots.is_empty()).collect();
-    let weight = |node: &Node| weights.get(&node.id[..]).copied().unwrap_or(1.0);
-    let total: f32 = involved.iter().map(|node| weight(node)).sum();
+    let involved = topology.primaries().filter(|node| options.use_empty || !node.slots.is_empty());
+    let involved: Vec<(&Node, f32)> =
+        involved.map(|node| (node, weights.get(&node.id[..]).copied().unwrap_or(1.0))).collect();
+    let total: f32 = involved.iter().map(|(_, weight)| weight).sum();
     if total <= 0.0 {
         return Err(String::from("*** All weights are zero: no master could take the slots."));
     }
-    let expected = |node: &Node| (SLOTS as f32 / total * weight(node)) as i64;
-    let mut balances: Vec<(&Node, i64)> =
-        involved.iter().map(|node| (*node, node.slots.len() as i64 - expected(node))).collect();
+    Ok((involved, total))
+}
+
+/// Plans transfers from primaries with a surplus to those with a deficit.
+pub fn plan<'p>(topology: &'p Topology, options: &RebalanceOptions) -> Result<Plan<'p>, String> {
+    let (involved, total) = weighted_primaries(topology, options)?;
+    let expected = |weight: f32| (SLOTS as f32 / total * weight) as i64;
+    let mut balances: Vec<(&Node, i64)> = involved
+        .iter()
+        .map(|(node, weight)| (*node, node.slots.len() as i64 - expected(*weight)))
+        .collect();
     // With a threshold of zero nothing moves, as in redis-cli.
-    let off = |node: &Node| match node.slots.len() {
+    let off = |(node, weight): &(&Node, f32)| match node.slots.len() {
         _ if options.threshold <= 0.0 => false,
-        0 => expected(node) > 1,
-        n => (100.0 - 100.0 * expected(node) as f32 / n as f32).abs() > options.threshold,
+        0 => expected(*weight) > 1,
+        n => (100.0 - 100.0 * expected(*weight) as f32 / n as f32).abs() > options.threshold,
     };
-    if !involved.iter().any(|node| off(node)) {
+    if !involved.iter().any(off) {
         return Ok(Plan { transfers: Vec::new(), balances, total });
     }
     distribute_remainder(&mut balances);
     let transfers = transfers(&balances);
     Ok(Plan { transfers, balances, total })
+}
+
+/// Plans the transfers that empty one primary, in favour of those with the fewest slots.
+pub fn drain<'p>(topology: &'p Topology, node: &Node) -> Result<Vec<Transfer<'p>>, String> {
+    let use_empty = topology.primaries().all(|other| other.id == node.id || other.slots.is_empty());
+    let weights = vec![(node.id.clone(), 0.0)];
+    let mut transfers = plan(topology, &RebalanceOptions { weights, use_empty, threshold: 1.0 })
+        .map_err(|_| "[ERR] No other primary could take the slots.")?
+        .transfers;
+    transfers.retain(|transfer| transfer.from.id == node.id);
+    Ok(transfers)
 }
 
 /// Gives the slots left over by rounding to the primaries without a surplus, one each.
@@ -174,6 +199,20 @@ mod tests {
         assert!(plan(&cluster(&slots), &unknown).unwrap_err().contains("No such master node x"));
         let weights = ["a", "b", "c"].map(|name| (name.to_string(), 0.0)).to_vec();
         assert!(plan(&cluster(&slots), &RebalanceOptions { weights, ..defaults() }).is_err());
+    }
+
+    #[test]
+    fn a_drain_moves_all_slots_of_one_primary_and_no_others() {
+        for slots in [&["0-999", "1000-15000", "15001-16383"][..], &["0-16383", ""]] {
+            let topology = cluster(slots);
+            let node = topology.nodes().next().unwrap();
+            let transfers = drain(&topology, node).unwrap();
+            assert!(transfers.iter().all(|it| it.to.port == 6999 + slots.len() as u16));
+            let moved: crate::Slots = transfers.into_iter().flat_map(|it| it.slots).collect();
+            assert_eq!(moved, node.slots);
+        }
+        let alone = cluster(&["0-16383"]);
+        assert!(drain(&alone, alone.nodes().next().unwrap()).is_err());
     }
 
     #[test]

@@ -28,6 +28,8 @@ pub(crate) struct Options {
     /// A node joins as a replica.
     pub(super) slave: bool,
     pub(super) master_id: Option<String>,
+    /// A node's slots are migrated before it is removed.
+    pub(super) drain: bool,
     pub(super) search_owners: bool,
     pub(super) fix_with_unreachable: bool,
     pub(super) only: Option<Only>,
@@ -57,6 +59,8 @@ pub(super) struct Transfer {
     pub(super) pipeline: usize,
     pub(super) copy: bool,
     pub(super) replace: bool,
+    /// Atomic slot migration is not used.
+    pub(super) key_by_key: bool,
     /// Keys outside the pool's database do not stop an import.
     pub(super) ignore_other_databases: bool,
     /// The proxies through which clients write during a live import.
@@ -73,6 +77,7 @@ impl Default for Transfer {
             pipeline: 10,
             copy: false,
             replace: false,
+            key_by_key: false,
             ignore_other_databases: false,
             proxies: Vec::new(),
         }
@@ -86,11 +91,29 @@ pub(super) struct Balance {
     pub(super) threshold: f32,
     pub(super) use_empty: bool,
     pub(super) simulate: bool,
+    /// What is evened out, if not the number of slots.
+    pub(super) by: Option<Measure>,
+}
+
+/// A cost of slots.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Measure {
+    Memory,
+    Load,
+}
+
+fn measure(option: &str, value: &str) -> Result<Option<Measure>, String> {
+    match &*value.to_ascii_lowercase() {
+        "slots" => Ok(None),
+        "memory" => Ok(Some(Measure::Memory)),
+        "load" => Ok(Some(Measure::Load)),
+        _ => Err(format!("{option} expects slots, memory or load, not '{value}'")),
+    }
 }
 
 impl Default for Balance {
     fn default() -> Self {
-        Balance { weights: Vec::new(), threshold: 2.0, use_empty: false, simulate: false }
+        Balance { weights: Vec::new(), threshold: 2.0, use_empty: false, simulate: false, by: None }
     }
 }
 
@@ -281,6 +304,9 @@ fn option(
             balance.threshold = decimal(&value).ok_or_else(wrong)?;
         }
         "use-empty-masters" | "use-empty-primaries" => balance.use_empty = true,
+        "by" => balance.by = measure(word, &value()?)?,
+        "key-by-key" => transfer.key_by_key = true,
+        "drain" => options.drain = true,
         "simulate" => balance.simulate = true,
         // redis-trib.rb accepted and ignored it.
         "auto-weights" => {}

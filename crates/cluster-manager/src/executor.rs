@@ -37,6 +37,14 @@ impl Executor<'_> {
         steps.iter().try_for_each(|step| self.step(step))
     }
 
+    /// Records that keys have been migrated.
+    pub(super) fn count_keys(&mut self, count: usize) {
+        self.keys += count as u64;
+        if self.dots {
+            self.console.part(&".".repeat(count));
+        }
+    }
+
     fn step(&mut self, step: &Step) -> Result<()> {
         match step {
             Step::Print(line) => self.console.line(line),
@@ -89,11 +97,8 @@ impl Executor<'_> {
             // A node that has just joined does not serve for a moment.
             let attempt = || self.migrate(&keys, from, to, twice);
             if retry(SERVING_TIMEOUT, attempt, |error| error.is(Code::ClusterDown))? {
-                self.keys += keys.len() as u64;
+                self.count_keys(keys.len());
                 idle = 0;
-                if self.dots {
-                    self.console.part(&".".repeat(keys.len()));
-                }
                 continue;
             }
             // The keys expired or were deleted between the two commands.
@@ -120,10 +125,7 @@ impl Executor<'_> {
                 }
                 result => drop(result?),
             }
-            self.keys += some.len() as u64;
-            if self.dots {
-                self.console.part(&".".repeat(some.len()));
-            }
+            self.count_keys(some.len());
         }
         Ok(())
     }
@@ -270,8 +272,8 @@ fn keys_of(reply: Value, node: &Address) -> Result<Vec<Vec<u8>>> {
     items.into_iter().map(key).collect()
 }
 
-/// Returns a flag set by SIGINT or SIGTERM, so that the current batch finishes and no new one
-/// starts. A second signal exits at once.
+/// Returns a flag set by SIGINT or SIGTERM, so that the current batch finishes or is cancelled,
+/// and no new one starts. A second signal exits at once.
 pub(super) fn interruption() -> Result<Arc<AtomicBool>> {
     let stop = Arc::new(AtomicBool::new(false));
     for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
@@ -298,9 +300,19 @@ impl Progress {
         Ok(Progress { stop, total, done: 0, began: Instant::now(), last_redraw: None })
     }
 
+    /// Sets the number of slots to move, and starts the clock.
+    pub(super) fn begin(&mut self, console: &Console, total: usize) {
+        (self.total, self.began) = (total, Instant::now());
+        console.observer.iter().for_each(|observer| observer.progress(0, total));
+    }
+
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+
     /// Fails if the operator has interrupted the migration.
     pub(super) fn check_interrupted(&self) -> Result<()> {
-        if !self.stop.load(Ordering::Relaxed) {
+        if !self.is_interrupted() {
             return Ok(());
         }
         Err(Error::Other(format!(
@@ -327,9 +339,20 @@ impl Progress {
         ))
     }
 
-    /// Counts a migrated slot, and redraws the progress bar on a terminal.
-    pub(super) fn step(&mut self, console: &Console, keys: u64) {
-        self.done += 1;
+    /// Adds to an error of an atomic migration how far the tool has come.
+    pub(super) fn failed(&self, error: Error) -> Error {
+        match self.is_interrupted() {
+            true => error,
+            false => error.followed_by(format!(
+                "\n*** {} of {} slots were moved, and none is open.",
+                self.done, self.total
+            )),
+        }
+    }
+
+    /// Counts migrated slots, and redraws the progress bar on a terminal.
+    pub(super) fn step(&mut self, console: &Console, slots: usize, keys: u64) {
+        self.done += slots;
         if let Some(observer) = &console.observer {
             return observer.progress(self.done, self.total);
         }

@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod arguments;
+mod atomic_mover;
 mod backup;
 mod console;
 mod create;
@@ -23,6 +24,8 @@ mod rebalance;
 mod reshard;
 mod roles;
 mod session;
+mod slot_costs;
+mod slot_job;
 mod slot_mover;
 
 use admin::Address;
@@ -62,6 +65,7 @@ Cluster Manager Commands:
                  --cluster-timeout <arg>
                  --cluster-pipeline <arg>
                  --cluster-replace
+                 --cluster-key-by-key - use MIGRATE even if atomic migration is possible
   rebalance      <host:port> or <host> <port> - separated by either colon or space
                  --cluster-weight <node1=w1...nodeN=wN>
                  --cluster-use-empty-masters
@@ -70,10 +74,14 @@ Cluster Manager Commands:
                  --cluster-pipeline <arg>
                  --cluster-threshold <arg>
                  --cluster-replace
+                 --cluster-by <slots|memory|load> - what to even out
+                 --cluster-key-by-key
   add-node       new_host:new_port existing_host:existing_port
                  --cluster-slave
                  --cluster-master-id <arg>
   del-node       host:port node_id
+                 --cluster-drain - first move its slots to the other primaries
+                 --cluster-key-by-key
   call           host:port command arg arg .. arg
                  --cluster-only-masters
                  --cluster-only-replicas

@@ -2,8 +2,9 @@
 
 use super::arguments::address;
 use super::create::{JOIN_TIMEOUT, wait_joined};
+use super::executor::Progress;
 use super::session::resolved;
-use super::{Context, SETTLE_TIMEOUT, fix, inspect, lossless, roles};
+use super::{Context, SETTLE_TIMEOUT, fix, inspect, lossless, rebalance, roles};
 use crate::error::{Error, Result};
 use admin::members::{self, Role};
 use admin::{Address, Node, Topology, text};
@@ -175,12 +176,39 @@ fn undo_join(cx: &mut Context<'_>, topology: &Topology, new: &Address, id: &str)
     let _ = cx.session.query_text(new, &["CLUSTER", "RESET", "SOFT"]);
 }
 
+/// Migrates all slots of a node to the other primaries, and returns the resulting topology.
+fn drain(
+    cx: &mut Context<'_>,
+    seed: &Address,
+    mut topology: Topology,
+    id: &str,
+) -> Result<Topology> {
+    let Some(node) = topology.find(id).filter(|node| !node.slots.is_empty()).cloned() else {
+        return Ok(topology);
+    };
+    if !inspect::examine(cx, &topology, true).is_empty() {
+        return Err(Error::finding("*** Please fix your cluster problems before draining a node"));
+    }
+    let transfers = admin::rebalance::drain(&topology, &node).map_err(Error::Finding)?;
+    let (dry_run, mut progress) = (cx.options.output.dry_run, Progress::new(&cx.console, 0)?);
+    rebalance::run_transfers(cx, (seed, &topology), &transfers, dry_run, &mut progress)?;
+    if !dry_run {
+        return cx.session.settled_topology(seed, SETTLE_TIMEOUT);
+    }
+    let members = topology.members.iter_mut().filter(|member| member.node.id == node.id);
+    members.for_each(|member| member.node.slots = admin::Slots::default());
+    Ok(topology)
+}
+
 /// Removes a node from the cluster.
 pub(super) fn remove(cx: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool> {
     let seed = address(seed)?;
     cx.console.line(format!(">>> Removing node {id} from cluster {}", text(&seed)));
-    let topology = cx.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
+    let mut topology = cx.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
     inspect::show_unreachable(cx, &topology);
+    if cx.options.drain {
+        topology = drain(cx, &seed, topology, id)?;
+    }
     let steps = members::remove(&topology, id).map_err(Error::Finding)?;
     let is_lossless = lossless::replace_witness(cx, &topology, id)?;
     if cx.options.output.dry_run {

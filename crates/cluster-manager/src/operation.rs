@@ -16,7 +16,7 @@ pub trait Observer: Send + Sync {
     fn progress(&self, done: usize, total: usize);
     /// What `--cluster-json` would print.
     fn result(&self, json: serde_json::Value);
-    /// A flag that stops a migration after its current batch, as Ctrl-C does.
+    /// A flag that stops a migration between two batches, as Ctrl-C does.
     fn stop_flag(&self) -> Arc<AtomicBool>;
 }
 
@@ -31,7 +31,12 @@ pub enum Operation {
         replica_of: Option<String>,
     },
     /// `del-node`
-    RemoveNode(String),
+    RemoveNode {
+        /// The node.
+        id: String,
+        /// Whether its slots are first moved to the other primaries.
+        drain: bool,
+    },
     /// `reshard`
     MoveSlots {
         /// The source.
@@ -67,7 +72,10 @@ impl Operation {
                 options.master_id.clone_from(replica_of);
                 ("add-node", vec![text(node), text(seed)])
             }
-            Operation::RemoveNode(id) => ("del-node", vec![text(seed), id.clone()]),
+            Operation::RemoveNode { id, drain } => {
+                options.drain = *drain;
+                ("del-node", vec![text(seed), id.clone()])
+            }
             Operation::MoveSlots { from, to, count } => {
                 options.transfer.from = Some(from.clone());
                 options.transfer.to = Some(to.clone());

@@ -1,13 +1,14 @@
 //! `rebalance`: moves slots until every primary has its share.
 
+use super::arguments::Measure;
 use super::console::Console;
 use super::executor::Progress;
 use super::slot_mover::Mover;
-use super::{Context, SETTLE_TIMEOUT, inspect};
+use super::{Context, SETTLE_TIMEOUT, inspect, slot_costs};
 use crate::error::{Error, Result};
 use admin::rebalance::{self, RebalanceOptions, Transfer};
 use admin::reshard::Move;
-use admin::{Address, Node, text};
+use admin::{Address, Node, Topology, rebalance_by_cost, text};
 use serde_json::{Value, json};
 
 /// Runs `rebalance`.
@@ -20,9 +21,14 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
         use_empty: balance.use_empty,
         threshold: balance.threshold,
     };
-    let plan = rebalance::plan(&topology, &options).map_err(Error::Finding)?;
+    let mut plan = rebalance::plan(&topology, &options).map_err(Error::Finding)?;
     if !inspect::examine(cx, &topology, true).is_empty() {
         return Err(Error::finding("*** Please fix your cluster problems before rebalancing"));
+    }
+    let mut progress = Progress::new(&cx.console, 0)?;
+    if let Some(measure) = balance.by {
+        let costs = slot_costs::measure(cx, &topology, measure, &progress)?;
+        plan = rebalance_by_cost::plan(&topology, &options, &costs).map_err(Error::Finding)?;
     }
     let simulate = balance.simulate || cx.options.output.dry_run;
     if plan.transfers.is_empty() {
@@ -40,25 +46,35 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
     if cx.options.output.verbose && !plan.transfers.is_empty() {
         for (node, balance) in &plan.balances {
             let at = text(&node.address());
-            cx.console.line(format!("{at} balance is {balance} slots"));
+            let unit = match cx.options.balance.by {
+                None => "slots",
+                Some(Measure::Memory) => "bytes",
+                Some(Measure::Load) => "microseconds of CPU time",
+            };
+            cx.console.line(format!("{at} balance is {balance} {unit}"));
         }
     }
+    run_transfers(cx, (seed, &topology), &plan.transfers, simulate, &mut progress)?;
+    cx.result(|| plan_json(&plan.transfers, simulate));
+    Ok(true)
+}
+
+/// Migrates the slots of a plan, or with `simulate` only prints it.
+pub(super) fn run_transfers(
+    cx: &mut Context<'_>,
+    (seed, topology): (&Address, &Topology),
+    transfers: &[Transfer<'_>],
+    simulate: bool,
+    progress: &mut Progress,
+) -> Result<()> {
     let nodes: Vec<Node> = topology.nodes().cloned().collect();
-    let total = plan.transfers.iter().map(|transfer| transfer.slots.len()).sum();
-    let mut progress = Progress::new(&cx.console, total)?;
-    let mut result = Ok(());
-    for transfer in &plan.transfers {
-        result = run_transfer(cx, transfer, &nodes, simulate, &mut progress);
-        if result.is_err() {
-            break;
-        }
-    }
+    progress.begin(&cx.console, transfers.iter().map(|transfer| transfer.slots.len()).sum());
+    let result =
+        transfers.iter().try_for_each(|it| run_transfer(cx, it, &nodes, simulate, progress));
     if progress.done > 0 {
         cx.settle(seed);
     }
-    result?;
-    cx.result(|| plan_json(&plan.transfers, simulate));
-    Ok(true)
+    result
 }
 
 fn run_transfer(
@@ -71,7 +87,9 @@ fn run_transfer(
     let (from, to) = (text(&transfer.from.address()), text(&transfer.to.address()));
     cx.console.line(format!("Moving {} slots from {from} to {to}", transfer.slots.len()));
     if simulate {
-        cx.console.line("#".repeat(transfer.slots.len()));
+        if cx.console.observer.is_none() {
+            cx.console.line("#".repeat(transfer.slots.len()));
+        }
         return Ok(());
     }
     let draws = cx.console.can_draw_progress();

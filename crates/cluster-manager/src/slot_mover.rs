@@ -1,9 +1,11 @@
-//! Migrates slots to one primary, in batches unless they have many keys.
+//! Migrates slots to one primary: atomically if the nodes can, and otherwise key by key, in batches
+//! unless the slots have many keys.
 
+use super::atomic_mover::{AtomicMover, Batch};
 use super::console::Console;
 use super::executor::{Executor, Progress};
 use super::lossless;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use admin::reshard::Move;
 use admin::{KeyConflict, MAX_BATCH_SLOTS, Node, Slots, Step, merge_plans, move_slot};
 use std::collections::BTreeMap;
@@ -32,9 +34,64 @@ impl Mover<'_> {
         progress: &mut Progress,
         moves: &[Move<'_>],
     ) -> Result<()> {
-        for some in moves.chunk_by(|one, next| one.1.id == next.1.id) {
-            lossless::check_migration(executor.session, some[0].1, self.to)?;
+        let by_source = || moves.chunk_by(|one, next| one.1.id == next.1.id);
+        for some in by_source() {
+            match lossless::check_migration(executor.session, some[0].1, self.to) {
+                // The check is repeated, possibly with the node's successor.
+                Err(Error::Request(_)) => {}
+                result => result?,
+            }
         }
+        for some in by_source() {
+            let rest = self.move_atomically(executor, progress, some)?;
+            if !rest.is_empty() {
+                self.move_key_by_key(executor, progress, rest)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Migrates the slots of one source, and returns those that need key-by-key migration.
+    fn move_atomically<'a, 'n>(
+        &self,
+        executor: &mut Executor<'_>,
+        progress: &mut Progress,
+        mut moves: &'a [Move<'n>],
+    ) -> Result<&'a [Move<'n>]> {
+        let mover = (!executor.options.transfer.key_by_key)
+            .then(|| AtomicMover::new(executor.session, (moves[0].1, self.to), self.nodes));
+        let Some(mut mover) = mover.flatten() else { return Ok(moves) };
+        while !moves.is_empty() {
+            progress.check_interrupted()?;
+            progress.step(executor.console, 0, executor.keys);
+            let slots: Vec<u16> = moves.iter().map(|(slot, _)| *slot).collect();
+            let batch = mover.move_batch(executor, progress, &slots);
+            let counts = match batch.map_err(|error| progress.failed(error))? {
+                Batch::Moved(counts) => counts,
+                Batch::Unsupported(why) => {
+                    executor.console.note(&format!("*** Migrating key by key. The cause: {why}"));
+                    break;
+                }
+            };
+            for (one, keys) in moves.iter().zip(&counts) {
+                (self.begin)(executor.console, one);
+                executor.count_keys(*keys as usize);
+                (self.end)(executor.console);
+            }
+            moves = &moves[counts.len()..];
+            progress.step(executor.console, counts.len(), executor.keys);
+        }
+        Ok(moves)
+    }
+
+    /// Migrates the slots of one source with MIGRATE.
+    fn move_key_by_key(
+        &self,
+        executor: &mut Executor<'_>,
+        progress: &mut Progress,
+        moves: &[Move<'_>],
+    ) -> Result<()> {
+        lossless::check_migration(executor.session, moves[0].1, self.to)?;
         let counts = counts(executor, moves)?;
         let mut rest = moves;
         while !rest.is_empty() {
@@ -45,7 +102,7 @@ impl Mover<'_> {
                 let slots: Slots = some.iter().map(|(slot, _)| *slot).collect();
                 progress.stopped(error, &slots)
             })?;
-            some.iter().for_each(|_| progress.step(executor.console, executor.keys));
+            progress.step(executor.console, some.len(), executor.keys);
         }
         Ok(())
     }
@@ -72,23 +129,19 @@ impl Mover<'_> {
     }
 }
 
-/// The size of the next batch: leading moves with one source and few keys in total.
+/// The size of the next batch: leading moves with few keys in total.
 fn batch_size(moves: &[Move<'_>], counts: &BTreeMap<u16, u64>) -> usize {
     let mut keys = 0;
-    let few = moves.iter().take(MAX_BATCH_SLOTS).take_while(|(slot, from)| {
+    let few = moves.iter().take(MAX_BATCH_SLOTS).take_while(|(slot, _)| {
         keys += counts[slot];
-        from.id == moves[0].1.id && keys <= MAX_BATCH_KEYS
+        keys <= MAX_BATCH_KEYS
     });
     few.count().max(1)
 }
 
-/// How many keys each of the slots has now.
+/// How many keys each of the slots of one source has now.
 fn counts(executor: &mut Executor<'_>, moves: &[Move<'_>]) -> Result<BTreeMap<u16, u64>> {
-    let mut counts = BTreeMap::new();
-    for some in moves.chunk_by(|one, next| one.1.id == next.1.id) {
-        let slots: Vec<u16> = some.iter().map(|(slot, _)| *slot).collect();
-        let found = executor.session.counts(&some[0].1.address(), &slots)?;
-        counts.extend(slots.into_iter().zip(found));
-    }
-    Ok(counts)
+    let slots: Vec<u16> = moves.iter().map(|(slot, _)| *slot).collect();
+    let found = executor.session.counts(&moves[0].1.address(), &slots)?;
+    Ok(slots.into_iter().zip(found).collect())
 }

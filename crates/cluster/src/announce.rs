@@ -45,6 +45,8 @@ pub(crate) enum Deferred {
     Prepared,
     /// A reply to a command.
     Reply(u64, Vec<u8>),
+    /// Another message to the data plane.
+    Notify(ToNode),
 }
 
 #[derive(Debug)]
@@ -96,6 +98,18 @@ impl Announcer {
         self.announced.primary.then(|| (self.announced.config_epoch, self.slots()))
     }
 
+    /// Stops announcing these slots at once, and has the claim compared with the slot table again.
+    pub(crate) fn withdraw(&mut self, slots: &SlotSet) {
+        let pending = self.pending.iter_mut().filter_map(|pending| match &mut pending.then {
+            Deferred::Announce(announcement) => Some(announcement),
+            _ => None,
+        });
+        for announcement in pending.chain([&mut self.announced, &mut self.last]) {
+            announcement.slots = announcement.slots.without(slots);
+        }
+        self.as_of = Version::default();
+    }
+
     /// Starts announcing the claim loaded from nodes.conf.
     pub(crate) fn begin(&mut self, members: &Members, slots: &Slots) {
         self.last = Announcement::of(members, slots);
@@ -109,7 +123,7 @@ impl Announcement {
         Announcement {
             replica_of: me.primary(),
             primary: me.is_primary(),
-            slots: slots.of(members.my_key()),
+            slots: slots.of(members.my_key()).without(&slots.atomic.given_slots()),
             config_epoch: me.config_epoch(),
         }
     }
@@ -213,6 +227,7 @@ impl Cluster {
             Deferred::Vote(candidate, epoch) => self.send_vote(candidate, epoch, out),
             Deferred::RequestVotes(epoch) => self.request_votes(now, epoch, out),
             Deferred::Prepared => self.send_mfstart(now, out),
+            Deferred::Notify(message) => self.send_to_data_plane(message, out),
             Deferred::Reply(number, reply) => {
                 self.send_to_data_plane(ToNode::Reply { number, reply }, out)
             }
@@ -240,14 +255,17 @@ impl Cluster {
         let withdrawn = me.is_replica() && !announcement.primary && !self.election.counts_votes();
         let withdrawn = if withdrawn { own_flag::WITHDRAWN } else { 0 };
         let lossless = if me.failover.is_lossless { own_flag::LOSSLESS } else { 0 };
+        let is_giving = announcement.primary && self.slots.atomic.given.is_some();
         let own_flags = own_flags
+            | if is_giving { own_flag::GIVING } else { 0 }
             | lossless
             | recovering
             | busy
             | loading
             | conceded
             | withdrawn
-            | own_flag::HANDOFF;
+            | own_flag::HANDOFF
+            | own_flag::ATOMIC_MIGRATION;
         let role = if announcement.primary { flag::PRIMARY } else { flag::REPLICA };
         let kept = me.flags() & (flag::MYSELF | flag::NO_FAILOVER | flag::MIGRATE_TO);
         Header {

@@ -136,6 +136,9 @@ impl Cluster {
         self.listen(out);
         self.begin_recovery(out);
         self.announcer.begin(&self.members, &self.slots);
+        if let Some(job) = self.slots.atomic.given.clone() {
+            self.send_to_data_plane(ToNode::ResumeGive(Box::new(job)), out);
+        }
         self.publish_topology(now, out);
         self.send_replication_target(out);
         self.settle(now, out);
@@ -210,6 +213,12 @@ impl Cluster {
                 self.noted(now, number, committed, kept, out);
             }
             ToCluster::Note { text } => self.apply_note(&text),
+            ToCluster::Migration { number, report } => {
+                self.migration_reported(now, (number, *report), out);
+            }
+            ToCluster::Claim { number, job, is_offered } => {
+                self.claim_imported(now, (number, *job, is_offered), out)
+            }
             ToCluster::Messages(messages) => self.forward_published(messages, out),
             ToCluster::Delivered { bytes } => self.delivered(bytes),
             ToCluster::Unlink { id, to, from } => self.close_links(now, id, (to, from), out),

@@ -99,7 +99,9 @@ impl Cluster {
         self.links.traffic.connections = self.links.iter().count() as u64;
         let owners = self.owners();
         let order = self.order();
+        let older = self.members.others().filter(|(_, it)| it.failover.lacks_atomic_migration);
         Topology {
+            key_by_key_nodes: older.map(|(_, member)| member.id()).collect(),
             generation: self.cluster_view.generation,
             current_epoch: self.config_store.epochs.current,
             nodes: order.into_iter().map(|(_, member)| self.view(member)).collect(),

@@ -129,7 +129,8 @@ impl Cluster {
         let dead = |(key, primary): (MemberKey, &Member)| {
             let over = primary.is(flag::FAIL) || self.is_exit_confirmed(now, key);
             // A shard that is importing its first slot already has keys.
-            let counts = primary.slots() > 0 || self.slots.open.has_imports();
+            let imports = self.slots.open.has_imports() || self.slots.atomic.import.is_some();
+            let counts = primary.slots() > 0 || imports;
             counts && (over && !self.config.replica_no_failover || manual)
         };
         self.members.me().is_replica() && self.members.my_primary().is_some_and(dead)

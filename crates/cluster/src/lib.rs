@@ -10,6 +10,7 @@ extern crate alloc;
 extern crate std;
 
 mod announce;
+mod atomic_migration;
 mod bus_stats;
 mod cluster;
 mod cluster_view;
@@ -27,6 +28,7 @@ mod lease;
 mod link;
 mod links_reply;
 mod manual_failover;
+pub mod markers;
 mod members;
 pub mod message;
 mod missed_slots;

@@ -6,6 +6,7 @@
 //! requested behind a fence ([`ToNode::Freeze`]), never cached.
 
 use crate::Config;
+use crate::markers::Job;
 use crate::topology::{Lease, NodeId, Topology};
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -73,6 +74,25 @@ pub enum ToNode {
         number: u64,
         /// The note.
         text: String,
+    },
+    /// According to nodes.conf, this primary had given slots away. Precedes the first topology.
+    ResumeGive(Box<Job>),
+    /// An answer to [`ToCluster::Migration`]: at once, and again when nodes.conf is saved.
+    MigrationApplied {
+        /// The number of the report.
+        number: u64,
+        /// Whether nodes.conf has it.
+        is_saved: bool,
+        /// This node's config epoch when it applied the report. No later one claims given slots.
+        epoch: u64,
+    },
+    /// The answer to [`ToCluster::Claim`], once the claim is saved and announced. The topology
+    /// shows which slots this node got.
+    Claimed {
+        /// The request ID.
+        number: u64,
+        /// False if a later attempt may get more of them.
+        is_decided: bool,
     },
     /// A Pub/Sub message published on another node.
     Message(Message),
@@ -176,6 +196,22 @@ pub enum ToCluster {
         /// The note.
         text: String,
     },
+    /// The shard's atomic slot migrations have changed. Answered by [`ToNode::MigrationApplied`].
+    Migration {
+        /// Rises with each report.
+        number: u64,
+        /// The new state.
+        report: Box<MigrationReport>,
+    },
+    /// Claim the slots of a committed TAKE marker. Answered by [`ToNode::Claimed`].
+    Claim {
+        /// The request ID.
+        number: u64,
+        /// The job in the marker.
+        job: Box<Job>,
+        /// The source has just shown that it still waits for this claim.
+        is_offered: bool,
+    },
     /// Pub/Sub messages published on this node.
     Messages(Vec<Message>),
     /// Progress with [`ToNode::Message`], reported in steps of [`REPORT_STEP`].
@@ -207,6 +243,17 @@ pub enum ToCluster {
         /// Each command's arguments after CLUSTER, and the data plane's state.
         commands: Vec<(Vec<Vec<u8>>, DataPlaneState)>,
     },
+}
+
+/// What the control plane needs to know of the shard's atomic slot migrations.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct MigrationReport {
+    /// The job whose slots the shard has given away, until it sees them claimed.
+    pub given: Option<Job>,
+    /// The name of this node's outgoing job.
+    pub export: Option<NodeId>,
+    /// The name of the last job whose slots the shard is importing or has taken.
+    pub import: Option<NodeId>,
 }
 
 /// A node's standing in lossless mode.

@@ -2,6 +2,7 @@
 
 use crate::NodeId;
 use crate::config_store::Epochs;
+use crate::markers::Job;
 use crate::members::{LinkState, Member, MemberKey, Members, NodeAddress, NodeLabels};
 use crate::slots::Slots;
 use alloc::format;
@@ -50,6 +51,9 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs, tls_bus: 
             // Writing to a String cannot fail.
             let _ = writeln!(text, "vars {variable} {value}");
         }
+    }
+    if let Some(job) = slots.atomic.given.as_ref().filter(|_| members.me().is_primary()) {
+        let _ = writeln!(text, "vars givenSlots {job}");
     }
     let Epochs { current, last_vote, acknowledged } = epochs;
     if let Some(epoch) = acknowledged {
@@ -162,6 +166,7 @@ fn vars(words: &[&str], loaded: &mut Loaded, tls_bus: bool) -> Option<()> {
             "currentEpoch" => loaded.epochs.current = value.parse().ok()?,
             "lastVoteEpoch" => loaded.epochs.last_vote = value.parse().ok()?,
             "acknowledgedEpoch" => loaded.epochs.acknowledged = Some(value.parse().ok()?),
+            "givenSlots" => loaded.slots.atomic.given = Some(Job::parse(value)?),
             "shards" | "names" | "ports" => {
                 for fact in value.split(',') {
                     let (id, fact) = fact.split_once('=')?;

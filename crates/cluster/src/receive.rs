@@ -158,6 +158,7 @@ impl Cluster {
         member.announced_epoch = header.current_epoch;
         member.boot = header.holdfast.map(|own| own.boot_id);
         member.failover.supports_handoff = has_own_flag(header, own_flag::HANDOFF);
+        member.failover.lacks_atomic_migration = !has_own_flag(header, own_flag::ATOMIC_MIGRATION);
         member.failover.is_lossless = has_own_flag(header, own_flag::LOSSLESS);
         member.light = header.flags & flag::LIGHT != 0;
         let offset = header.offset;
@@ -323,6 +324,9 @@ impl Cluster {
             self.send_update_if_stale(key, header, out);
             self.send_missed_slots(key, header, out);
         }
+        if primary && !is_recovering(header) {
+            self.follow_giving(now, key, has_own_flag(header, own_flag::GIVING), out);
+        }
         if primary && self.must_resolve_collision(now, key, header) {
             self.resolve_collision(NodeId(header.sender), out);
         }
@@ -360,7 +364,7 @@ impl Cluster {
         // This node announces only a claim that is applied and saved.
         let claim = match owner == self.members.my_key() {
             true => self.announcer.claim(),
-            false => Some((member.config_epoch(), self.slots.of(owner))),
+            false => Some((member.config_epoch(), self.slots.claim_of(owner))),
         };
         let newer = claim.filter(|(epoch, _)| *epoch > header.config_epoch);
         let Some((config_epoch, slots)) = newer else { return };

@@ -67,7 +67,10 @@ impl Cluster {
     pub(crate) fn yield_to(&mut self, now: Now, sender: MemberKey) {
         let me = self.members.my_key();
         let away = self.is_recovering() || !self.grants.has_lease(now.mono);
-        if away && (self.members.succeeds(sender, me) || self.members.share_shard(sender, me)) {
+        let is_successor = self.members.succeeds(sender, me);
+        // The successor has the TAKE for any slots that this node has claimed since the election.
+        let has_taken = is_successor && self.slots.atomic.import.is_some();
+        if has_taken || away && (is_successor || self.members.share_shard(sender, me)) {
             self.slots.transfer_all(me, sender, &mut self.members);
         }
     }

@@ -174,6 +174,7 @@ impl Cluster {
             && self.members.me().slots() == 0
             // A replica would discard the keys that have been imported.
             && self.slots.open.importing.is_empty()
+            && self.slots.atomic.import.is_none()
             && self.config.migration_barrier.is_some()
         {
             let text = "Configuration change detected. Reconfiguring myself as a replica of";
@@ -284,8 +285,12 @@ impl Cluster {
     /// imported, and those released to a target that may not know yet.
     pub(crate) fn inherited_slots(&self, old: MemberKey) -> SlotSet {
         let open = &self.slots.open;
-        let kept =
-            |slot: &u16| self.slots.claimant(*slot).is_some() || open.migrating.contains_key(slot);
+        let kept = |slot: &u16| {
+            self.slots.claimant(*slot).is_some()
+                || open.migrating.contains_key(slot)
+                || self.slots.atomic.given_in(*slot).is_some()
+                || self.slots.withdrawn.contains(*slot)
+        };
         self.slots.of(old).iter().filter(kept).chain(open.imported.keys().copied()).collect()
     }
 

@@ -4,6 +4,7 @@ use crate::NodeId;
 use crate::announce::Deferred;
 use crate::cluster::Cluster;
 use crate::members::{FailoverState, Member, MemberKey, Members};
+use crate::message::MigrationReport;
 use crate::open_slots::OpenSlots;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -23,7 +24,12 @@ pub(crate) struct Slots {
     sets: BTreeMap<MemberKey, SlotSet>,
     /// Slots that their owner no longer claims. Any claim can take them.
     unclaimed: SlotSet,
+    /// On a replica: the unclaimed slots of its primary for which no GIVE has arrived. That marker
+    /// is not committed, so the slots still belong to the shard.
+    pub(crate) withdrawn: SlotSet,
     pub(crate) open: OpenSlots,
+    /// The shard's atomic slot migrations.
+    pub(crate) atomic: MigrationReport,
     /// The number of ownership changes.
     changes: u64,
 }
@@ -34,7 +40,9 @@ impl Slots {
             owners: vec![NO_OWNER; SLOTS].into(),
             sets: BTreeMap::new(),
             unclaimed: SlotSet::default(),
+            withdrawn: SlotSet::default(),
             open: OpenSlots::default(),
+            atomic: MigrationReport::default(),
             changes: 0,
         }
     }
@@ -82,6 +90,7 @@ impl Slots {
         let (old, count) = (run[0], run.len());
         run.fill(owner.unwrap_or(NO_OWNER));
         self.unclaimed.set_run(first, last, false);
+        self.withdrawn.set_run(first, last, false);
         if old == owner.unwrap_or(NO_OWNER) {
             return;
         }
@@ -107,7 +116,7 @@ impl Slots {
     /// Splits a set into runs of slots that a claim treats alike: with one owner, all claimed or
     /// all unclaimed. A slot that is being migrated is a run of its own.
     fn runs_by_claimant(&self, slots: &SlotSet) -> Vec<(u16, u16)> {
-        let open = self.open.slots();
+        let open = self.open.slots().union(&self.atomic.given_slots());
         let plain = slots.without(&open);
         let claimed = plain.without(&self.unclaimed);
         let unclaimed = plain.without(&claimed);
@@ -168,8 +177,13 @@ impl Slots {
         self.unclaim(&self.of(key));
     }
 
-    fn unclaim(&mut self, slots: &SlotSet) {
+    pub(crate) fn unclaim(&mut self, slots: &SlotSet) {
         self.unclaimed = self.unclaimed.union(slots);
+    }
+
+    /// The slots that a member owns and still claims.
+    pub(crate) fn claim_of(&self, key: MemberKey) -> SlotSet {
+        self.of(key).without(&self.unclaimed)
     }
 
     /// The owner of a slot that still claims it.
@@ -204,6 +218,9 @@ impl Cluster {
             None => self.members.my_key(),
         };
         let owned = self.slots.of(sender);
+        if sender == my_primary {
+            self.note_withdrawn(sender, claimed);
+        }
         self.slots.claimed_by(sender);
         self.slots.unclaim(&owned.without(claimed));
         let (won, outbid) = self.contest(now, sender, epoch, &claimed.without(&owned));
@@ -212,8 +229,9 @@ impl Cluster {
         for &(first, last) in &won {
             let owner = self.slots.owner(first);
             *losers.entry(owner).or_default() += usize::from(last - first) + 1;
-            taken_from_us |=
-                owner == Some(my_primary) && !self.slots.open.is_migrating_to(first, sender);
+            taken_from_us |= owner == Some(my_primary)
+                && !self.slots.open.is_migrating_to(first, sender)
+                && self.slots.atomic.given_in(first).is_none();
             if self.is_takeover(sender, owner, owned.is_empty()) {
                 elected = true;
                 self.withhold_from(now, sender, owner);
@@ -239,7 +257,8 @@ impl Cluster {
             self.yield_to(now, sender);
         }
         // A shard that has given its last slot away stays while it imports another.
-        let imports = !taken_from_us && !self.slots.open.importing.is_empty();
+        let imports = !taken_from_us && !self.slots.open.importing.is_empty()
+            || self.slots.atomic.import.is_some() && !self.members.share_shard(sender, my_primary);
         let moved = losers.get(&Some(my_primary)).copied().filter(|_| !imports).unwrap_or(0);
         self.follow_slots(now, sender, my_primary, (moved, claimed.len()), out);
         !won.is_empty()
@@ -293,9 +312,10 @@ impl Cluster {
     }
 
     /// A primary without slots loses none to the replica that has replaced it, and follows it all
-    /// the same: that replica has the keys that the shard has imported.
+    /// the same, as do its other replicas: that replica has the keys that the shard has imported.
     pub(crate) fn follow_successor(&mut self, now: Now, out: &mut Out) {
-        if let Some(id) = self.members.successor_of_empty(self.members.my_key()).map(Member::id) {
+        let primary = self.members.my_primary().map_or(self.members.my_key(), |(key, _)| key);
+        if let Some(id) = self.members.successor_of_empty(primary).map(Member::id) {
             let text = "Configuration change detected. Reconfiguring myself as a replica of";
             out.log(Level::Warning, format_args!("{text} {id}"));
             self.become_replica_of(now, id, out);
@@ -304,7 +324,7 @@ impl Cluster {
 
     /// Becomes a replica of `sender` if its claim took the last slots of this shard. Of the `total`
     /// slots claimed, `moved` were this shard's.
-    fn follow_slots(
+    pub(crate) fn follow_slots(
         &mut self,
         now: Now,
         sender: MemberKey,
@@ -313,8 +333,8 @@ impl Cluster {
         out: &mut Out,
     ) {
         let stripped = self.members.get(my_primary).is_some_and(|owner| owner.slots() == 0);
-        let id = self.members.get(sender).map(Member::id);
-        if let Some(id) = id
+        let id = self.members.successor_of_empty(my_primary).or(self.members.get(sender));
+        if let Some(id) = id.map(Member::id)
             && moved > 0
             && stripped
             && (self.config.migration_barrier.is_some()
@@ -339,6 +359,11 @@ impl Cluster {
     fn may_take(&self, sender: MemberKey, epoch: u64, slot: u16) -> bool {
         let Some(owner) = self.slots.owner(slot) else { return true };
         let Some(member) = self.members.get(owner) else { return true };
+        if let Some(given) =
+            self.slots.atomic.given_in(slot).filter(|_| owner == self.members.my_key())
+        {
+            return epoch > given || epoch == given && self.members.succeeds(sender, owner);
+        }
         if self.slots.claimant(slot).is_none() {
             return !self.members.succeeds(owner, sender);
         }

@@ -184,6 +184,8 @@ pub struct Topology {
     pub recovering: bool,
     /// Some primary with slots runs Redis or Valkey, and votes without regard to lossless mode.
     pub has_foreign_voters: bool,
+    /// The nodes that have been heard from, and do not support atomic slot migration.
+    pub key_by_key_nodes: Vec<NodeId>,
     /// `cluster_size`: primaries with slots.
     pub size: usize,
     /// Epoch of the last vote.
@@ -204,6 +206,7 @@ impl Topology {
             ok: false,
             recovering: false,
             has_foreign_voters: false,
+            key_by_key_nodes: Vec::new(),
             size: 0,
             last_vote_epoch: 0,
             traffic: BusStats::default(),
@@ -243,6 +246,20 @@ impl Topology {
             }
         }
         plain
+    }
+
+    /// The slots of this node or, on a replica, of its primary.
+    pub fn shard_slots(&self) -> SlotSet {
+        let primary = self.me().primary.unwrap_or(self.me().id);
+        let index = self.nodes.iter().position(|node| node.id == primary);
+        index.map(|index| SlotSet::of(|slot| self.owners[slot] == index as u16)).unwrap_or_default()
+    }
+
+    /// Whether any of these slots is migrating or importing key by key.
+    pub fn has_open(&self, slots: &SlotSet) -> bool {
+        let mut open =
+            self.moving.iter().flat_map(|moving| moving.to.keys().chain(moving.from.keys()));
+        open.any(|slot| slots.contains(*slot))
     }
 
     /// Whether this node is a primary that serves or imports slots, the lease apart.

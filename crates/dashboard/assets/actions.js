@@ -60,8 +60,17 @@ export const ACTIONS = [
     title: "Remove node",
     needsCluster: true,
     description: () => "Removes a node from the cluster.",
-    fields: ({ members }) => nodeField("Node", "node", members),
-    request: (form) => ({ action: "remove-node", node: form.get("node") }),
+    fields: ({ members }) => [
+      nodeField("Node", "node", members),
+      h("label", {},
+        h("input", { name: "drain", type: "checkbox" }),
+        "First move its slots to the other primaries"),
+    ],
+    request: (form) => ({
+      action: "remove-node",
+      node: form.get("node"),
+      drain: form.has("drain"),
+    }),
   },
   {
     title: "Move slots",

@@ -15,7 +15,7 @@ use tool_client::{Address, address};
 pub(crate) enum Action {
     Failover(Address),
     AddNode { node: Address, replica_of: Option<Address> },
-    RemoveNode(Address),
+    RemoveNode { node: Address, drain: bool },
     MoveSlots { from: Address, to: Address, count: usize },
     Rebalance { use_empty: bool },
 }
@@ -68,10 +68,11 @@ impl Action {
             }
             // A node whose address the cluster has lost is listed with port 0.
             Some("remove-node") => {
-                match request["node"].as_str().and_then(|it| it.strip_suffix(":0")) {
-                    Some(label) => Action::RemoveNode((label.into(), 0)),
-                    None => Action::RemoveNode(node("node")?),
-                }
+                let node = match request["node"].as_str().and_then(|it| it.strip_suffix(":0")) {
+                    Some(label) => (label.into(), 0),
+                    None => node("node")?,
+                };
+                Action::RemoveNode { node, drain: request["drain"] == true }
             }
             Some("move-slots") => {
                 let count = request["count"].as_u64().map(|count| count as usize);
@@ -105,9 +106,10 @@ impl Action {
                     Operation::AddNode { node: node.clone(), replica_of },
                 )
             }
-            Action::RemoveNode(it) => {
-                (format!("Remove {}", name(it)), Operation::RemoveNode(id(it)?))
-            }
+            Action::RemoveNode { node, drain } => (
+                format!("Remove {}", name(node)),
+                Operation::RemoveNode { id: id(node)?, drain: *drain },
+            ),
             Action::MoveSlots { from, to, .. } if find(from)? == find(to)? => {
                 return Err(ActionError::Refused("The source is also the target.".into()));
             }
@@ -124,7 +126,6 @@ impl Action {
                 ("Rebalance the slots".into(), Operation::Rebalance { use_empty: *use_empty })
             }
         };
-        // A primary with slots is never the node that is being removed.
         let mut primaries = deployment.shards.iter().map(|shard| &deployment.nodes[shard.primary]);
         let seed = primaries.find(|node| node.error.is_none());
         let seed = seed.ok_or(ActionError::Refused("No primary can be reached.".into()))?;
@@ -186,7 +187,7 @@ fn describe(
             };
             return Ok(vec![format!("{} is empty, and joins the cluster as {role}.", name(new))]);
         }
-        Operation::RemoveNode(_) => return Ok(output.lines()),
+        Operation::RemoveNode { .. } => return Ok(output.lines()),
         Operation::MoveSlots { from, to, count } => {
             let slots = list("moves").filter_map(|it| u16::try_from(it["slot"].as_u64()?).ok());
             let slots: Slots = slots.collect();

@@ -92,6 +92,10 @@ pub enum Awaited {
     Witnesses,
     /// This process, as a witness, has read or saved its file.
     WitnessFile,
+    /// Never: the connection has become the link of a slot import, and carries no more requests.
+    SlotImport,
+    /// The cutover of the request's slot has ended, or the target has caught up.
+    Slot,
 }
 
 /// The progress that replicas and the AOF must reach to cover a session's last write.

@@ -20,7 +20,7 @@ pub(crate) mod topology_replies;
 pub(crate) use args::{
     assigned_slot, continues_setslot_run, is_change, parse_slot, slot_number, without_timeout,
 };
-pub(crate) use commits::InSyncSet;
+pub(crate) use commits::{InSyncSet, Outcome as CommitOutcome};
 pub(crate) use redirect::{RouteContext, RouteError, common_slot};
 pub(crate) use slot_notes::ReplicationContext;
 pub(crate) use takeover::takeover_request;
@@ -83,6 +83,8 @@ struct Service {
     is_on: bool,
     /// It owns or imports some, even if the cluster is down.
     has_slots: bool,
+    /// Its own slots or, on a replica, its primary's.
+    shard_slots: SlotSet,
 }
 
 impl ClusterState {
@@ -180,12 +182,17 @@ impl ClusterState {
         let same = |old: &Arc<Topology>| {
             Arc::ptr_eq(&old.owners, &topology.owners)
                 && (old.ok, &old.moving) == (topology.ok, &topology.moving)
+                && old.me().primary == topology.me().primary
         };
         if !self.topology.as_ref().is_some_and(same) {
             self.fast_slots = topology.stable_slots();
             let imports = topology.moving.as_ref().is_some_and(|it| !it.from.is_empty());
             let has_slots = imports || topology.owners.contains(&0);
-            self.serves = Service { is_on: topology.serves(), has_slots };
+            self.serves = Service {
+                is_on: topology.serves(),
+                has_slots,
+                shard_slots: topology.shard_slots(),
+            };
         }
         self.topology = Some(topology);
         (before, self.serves.is_on)
@@ -199,6 +206,11 @@ impl ClusterState {
     /// Whether this node owns or imports any slots.
     pub(crate) fn holds_slots(&self) -> bool {
         self.serves.has_slots
+    }
+
+    /// The slots of this node or, on a replica, of its primary.
+    pub(crate) fn shard_slots(&self) -> &SlotSet {
+        &self.serves.shard_slots
     }
 
     /// Whether this node holds a valid write lease.
@@ -253,6 +265,16 @@ impl ClusterState {
     /// The commit for what has been written so far.
     pub(crate) fn request_commit(&mut self) -> u64 {
         self.commits.request()
+    }
+
+    /// Whether a commit has been requested and not started.
+    pub(crate) fn is_commit_requested(&self) -> bool {
+        self.commits.is_requested()
+    }
+
+    /// How a commit has ended; `None` while it is pending.
+    pub(crate) fn commit_outcome(&self, commit: u64) -> Option<CommitOutcome> {
+        self.commits.outcome(commit)
     }
 
     /// Whether a commit is pending.

@@ -17,6 +17,7 @@ mod migrate;
 mod persistence;
 mod pubsub;
 mod replication;
+mod slot_migration;
 mod slot_stats;
 mod status;
 mod wait;

@@ -82,8 +82,9 @@ impl Store {
         }
     }
 
-    /// Removes all keys from all databases.
+    /// Removes all keys from all databases, and the slot markers that describe them.
     pub(crate) fn clear(&mut self) {
+        self.keyspace.migration.markers.clear();
         (0..self.keyspace.databases()).for_each(|db| self.keyspace.clear(db));
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! Every change of the dataset passes through `commit`. The other files cover replication (role
 //! changes, the link to the primary, full syncs), persistence (saving, loading, the AOF, restart
-//! recovery), eviction, reconfiguration, control plane messages, push messages, the event history
-//! and shutdown.
+//! recovery), eviction, reconfiguration, control plane messages, atomic slot migration, push
+//! messages, the event history and shutdown.
 
 mod aof;
 mod aof_reload;
@@ -27,5 +27,6 @@ mod replicated_scripts;
 mod role;
 mod saving;
 mod shutdown;
+mod slot_migration;
 
 pub(crate) use shutdown::ExitTiming;

@@ -36,6 +36,7 @@ mod replication_stream;
 mod request;
 mod scripting;
 mod shutdown;
+mod slot_jobs;
 mod snapshot;
 mod stages;
 mod statistics;

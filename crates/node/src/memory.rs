@@ -18,6 +18,7 @@ use crate::config;
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
 use crate::scripting::Scripting;
+use crate::slot_jobs::ExportLink;
 use crate::snapshot::Snapshot;
 use machine::{AnyMessage, Instant, Now, Out, Span, Ticket};
 use store::evict::EvictionPolicy;
@@ -67,6 +68,8 @@ pub(crate) struct MemoryUsers<'n> {
     pub(crate) aof_buffer: u64,
     /// Bytes that wait to be sent on the cluster bus.
     pub(crate) cluster_links: u64,
+    /// The link of an outgoing slot migration.
+    pub(crate) export_link: Option<&'n ExportLink>,
 }
 
 /// Memory usage.
@@ -129,7 +132,8 @@ impl Memory {
         let freeing = freeing + keyspace.dropped_bytes() as u64;
         let leaving: u64 = self.leaving.iter().sum();
         let spare = out.spare().saturating_sub(ORDINARY_SPARE) as u64;
-        stream + snapshot + users.aof_buffer + users.cluster_links + freeing + leaving + spare
+        let links = users.cluster_links + users.export_link.map_or(0, |link| link.memory(out));
+        stream + snapshot + users.aof_buffer + links + freeing + leaving + spare
     }
 }
 

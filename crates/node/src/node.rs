@@ -21,6 +21,7 @@ use crate::replication_stream::{ReplicationStream, new_id};
 use crate::request::{CommandDispatch, ParsedInput, specs};
 use crate::scripting::Scripting;
 use crate::shutdown::Shutdown;
+use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJobs, SlotPause};
 use crate::snapshot::Snapshot;
 use crate::stages::Stages;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
@@ -125,6 +126,14 @@ pub struct Node {
     pub(crate) witness: WitnessService,
     /// In cluster mode only.
     pub(crate) clustering: Option<ClusterState>,
+
+    // Atomic slot migration.
+    pub(crate) slot_jobs: SlotJobs,
+    pub(crate) slot_markers: ShardMarkers,
+    pub(crate) slot_export: Option<Box<SlotExport>>,
+    pub(crate) slot_import: Option<Box<SlotImport>>,
+    pub(crate) slot_claims: SlotClaims,
+    pub(crate) slot_pause: SlotPause,
 }
 
 /// The most units of active expiry per cycle. One unit examines twenty keys.
@@ -143,6 +152,7 @@ fn new_witness(config: &Config, file: machine::FileId, seed: u64) -> WitnessServ
 
 impl Node {
     /// Creates a node that has not started yet.
+    #[expect(clippy::too_many_lines, reason = "one line for each component")]
     pub fn new(setup: Setup) -> Self {
         let clustered = setup.config.cluster.enabled;
         let databases = if clustered { 1 } else { setup.config.databases };
@@ -203,6 +213,12 @@ impl Node {
             held: HeldReplies::default(),
             witness,
             clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),
+            slot_jobs: SlotJobs::default(),
+            slot_markers: ShardMarkers::default(),
+            slot_export: None,
+            slot_import: None,
+            slot_claims: SlotClaims::default(),
+            slot_pause: SlotPause::default(),
         }
     }
 
@@ -311,8 +327,8 @@ impl Node {
         self.advance_listing(units, now, out);
         if let Some(clustering) = &mut self.clustering {
             clustering.check_lease(self.turn_began, now.mono, out);
+            self.advance_slot_migration(units, now, out);
         }
-        self.advance_notes(now, out);
         self.advance_recovery(now, out);
         self.end_short_load(out);
         if self.replica_links.take_attached() {
@@ -384,6 +400,8 @@ impl Node {
         let special = special
             || self.notifies_overwrites()
             || self.is_importing()
+            || self.slot_pause.is_on()
+            || self.is_exporting_within_slot()
             || self.has_redirect_clients && self.redirect_target().is_some();
         let special = if special { gate::ALL } else { 0 };
         let open = self.config.admission.debug_command == Allowed::Yes;
@@ -556,6 +574,7 @@ impl Machine for Node {
             }
             Event::TurnEnd { units } => self.turn_end(units, now, out),
             event if self.is_witness_event(&event) => self.on_witness_event(event, now, out),
+            event if self.is_export_event(&event) => self.on_export_event(event, now, out),
             Event::Body { conn, body } => self.body(conn, body),
             Event::Accepted { conn, peer, listener } => {
                 self.accepted(conn, peer, listener, now, out)
@@ -599,13 +618,12 @@ impl Machine for Node {
                 self.primary_link.resolved(token, addresses, now.mono, out);
             }
             // Other output that waited for buffer space resumes at the end of the iteration.
-            Event::Drained { conn } => {
-                self.migrations.drained(conn, &self.data.keyspace, now, out);
-            }
+            Event::Drained { conn } => self.migrations.drained(conn, &self.data.keyspace, now, out),
             Event::Message { letter, .. } => self.on_control_message(letter, now, out),
             // Both are sent only on request, and the node never requests them.
             Event::HalfClosed { .. } | Event::Program { .. } => {}
         }
+        self.sync_markers(now, out);
         self.update_gates();
     }
 

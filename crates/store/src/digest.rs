@@ -116,7 +116,7 @@ impl Digest {
                 continue;
             }
             all.chain(&db.to_be_bytes());
-            for (_, table) in keyspace.tables(db) {
+            for (_, table) in keyspace.visible_tables(db) {
                 let mut position = 0;
                 loop {
                     position = table.scan(position, |entry| {

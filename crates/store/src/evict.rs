@@ -167,7 +167,8 @@ impl Keyspace {
             self.sample_into_pool(rule, pool);
             while let Some(best) = pool.candidates.pop() {
                 // It may be gone, or have been used since.
-                let entry = self.get(best.db_slot, best.hash, &best.key);
+                let table = self.visible_table(best.db_slot);
+                let entry = table.and_then(|table| table.get(best.hash, &best.key));
                 let still = entry.is_some_and(|entry| {
                     (!rule.volatile || entry.expires().is_some()) && rule.score(entry) >= best.score
                 });

@@ -45,7 +45,7 @@ impl Keyspace {
     pub fn average_ttl(&self, db: u32, now: u64) -> u64 {
         let step = self.volatile_len(db).div_ceil(TTL_SAMPLE).max(1);
         let (mut index, mut sum, mut count) = (0, 0, 0);
-        for (_, table) in self.tables(db) {
+        for (_, table) in self.visible_tables(db) {
             while index < table.volatile_len() {
                 let entry = table.random_volatile(number_of(index as u64, table));
                 if let Some(ttl) = entry.and_then(|entry| entry.expires()?.checked_sub(now)) {
@@ -86,7 +86,7 @@ impl Keyspace {
                 self.cycle = next(last, slots, self.databases());
                 continue;
             }
-            let len = self.table(db_slot).map_or(0, |table| table.volatile_len() as u64);
+            let len = self.visible_table(db_slot).map_or(0, |table| table.volatile_len() as u64);
             let sample = len.min(SAMPLE);
             let mut due = 0;
             for turn in (0..sample).rev() {
@@ -127,7 +127,7 @@ impl Keyspace {
     ) -> usize {
         let (hasher, mut removed) = (self.hasher(), 0);
         while removed < PARTS
-            && let Some(entry) = self.table(db_slot).and_then(|table| table.first_due(now))
+            && let Some(entry) = self.visible_table(db_slot).and_then(|table| table.first_due(now))
         {
             let (key, most) = (entry.key().to_vec(), PARTS - removed);
             let fields = match entry.view() {

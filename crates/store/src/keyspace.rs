@@ -10,6 +10,7 @@ use crate::snapshot::Snapshot;
 use crate::table::{Edit, EntryRef, Hash, Hasher, Table, prefetch};
 use crate::value::Extensions;
 use crate::watch::Watched;
+use wire::bus::SlotSet;
 use wire::slot::SLOTS;
 
 /// A database number and, in cluster mode, a hash slot (0 otherwise).
@@ -44,6 +45,8 @@ pub struct Keyspace {
     databases: Vec<Database>,
     /// Function libraries, which belong to no database.
     pub functions: Functions,
+    /// What atomic slot migration stores with the data.
+    pub migration: MigrationState,
     hasher: Hasher,
     snapshot: Snapshot,
     walk: Vec<SnapshotTable>,
@@ -65,6 +68,18 @@ pub struct Keyspace {
     /// Cursor of table shrinking.
     shrinking: (DbSlot, u64),
 }
+
+/// The part of a node's slot migrations that follows its data.
+#[derive(Default)]
+pub struct MigrationState {
+    /// The shard's ownership markers, which snapshots store in the AUX field [`MARKERS_FIELD`].
+    pub markers: String,
+    /// How often a database has been emptied or replaced, which invalidates a copy in progress.
+    pub flushes: u64,
+}
+
+/// The name of the RDB AUX field with [`MigrationState::markers`].
+pub const MARKERS_FIELD: &str = "slot-markers";
 
 /// The tables of one database.
 enum Database {
@@ -89,6 +104,8 @@ struct SlotCounts {
     stale: Box<[u64; SLOTS / 64]>,
     /// Slots that had a table when they were last counted.
     used: Box<[u64; SLOTS / 64]>,
+    /// Slots that count as empty: see [`Keyspace::hide`].
+    hidden: SlotSet,
 }
 
 impl SlotCounts {
@@ -111,8 +128,8 @@ impl Slotted {
         let mut tables = Vec::new();
         tables.resize_with(SLOTS, || None);
         let stale = Box::new([0; SLOTS / 64]);
-        let counts =
-            SlotCounts { tree: Fenwick::new(SLOTS), volatile: None, used: stale.clone(), stale };
+        let (tree, hidden) = (Fenwick::new(SLOTS), SlotSet::default());
+        let counts = SlotCounts { tree, volatile: None, used: stale.clone(), stale, hidden };
         Slotted { tables, counts }
     }
 
@@ -120,6 +137,10 @@ impl Slotted {
     fn changing(&mut self, slot: u16) -> &mut Option<Box<Table>> {
         self.counts.stale[usize::from(slot) / 64] |= 1 << (slot % 64);
         &mut self.tables[usize::from(slot)]
+    }
+
+    fn visible(&self, slot: usize) -> Option<&Table> {
+        self.tables[slot].as_deref().filter(|_| !self.counts.hidden.contains(slot as u16))
     }
 
     /// Whether the first slot of some word of `stale` that was edited holds a key.
@@ -139,6 +160,7 @@ impl Slotted {
                 let table = self.tables[slot].as_ref();
                 let used = &mut self.counts.used[word];
                 *used = *used & !(1 << (slot % 64)) | u64::from(table.is_some()) << (slot % 64);
+                let table = table.filter(|_| !self.counts.hidden.contains(slot as u16));
                 self.counts.tree.set(slot, table.map_or(0, |table| table.len() as u64));
                 if let Some(tree) = &mut self.counts.volatile {
                     tree.set(slot, table.map_or(0, |table| table.volatile_len() as u64));
@@ -177,6 +199,7 @@ impl Keyspace {
         Keyspace {
             databases,
             functions: Functions::default(),
+            migration: MigrationState::default(),
             hasher,
             snapshot: Snapshot::default(),
             walk: Vec::new(),
@@ -217,7 +240,28 @@ impl Keyspace {
         }
     }
 
-    /// The same, for changes that add and remove no key.
+    /// Like [`Keyspace::table`], but a hidden slot has none.
+    pub fn visible_table(&self, db_slot: DbSlot) -> Option<&Table> {
+        self.table(db_slot).filter(|_| !self.is_hidden(db_slot.slot()))
+    }
+
+    /// Whether a slot is hidden.
+    pub fn is_hidden(&self, slot: u16) -> bool {
+        matches!(&self.databases[0], Database::Slotted(slots) if slots.counts.hidden.contains(slot))
+    }
+
+    /// Hides exactly these slots. Their keys are saved and can be looked up by name, but are not
+    /// counted, listed, expired or evicted.
+    pub fn hide(&mut self, hidden: SlotSet) {
+        if let Database::Slotted(slots) = &mut self.databases[0] {
+            let before = std::mem::replace(&mut slots.counts.hidden, hidden);
+            for slot in before.union(&slots.counts.hidden).iter() {
+                slots.changing(slot);
+            }
+        }
+    }
+
+    /// Like [`Keyspace::table`], for changes that add and remove no key.
     pub(crate) fn table_mut(&mut self, db_slot: DbSlot) -> Option<&mut Table> {
         self.databases[db_slot.db() as usize].table_mut(db_slot.slot())
     }
@@ -311,9 +355,14 @@ impl Keyspace {
         whole.into_iter().chain(slots)
     }
 
+    /// The same without hidden slots.
+    pub fn visible_tables(&self, db: u32) -> impl Iterator<Item = (DbSlot, &Table)> {
+        self.tables(db).filter(|(db_slot, _)| !self.is_hidden(db_slot.slot()))
+    }
+
     /// Number of keys in a database.
     pub fn len(&self, db: u32) -> usize {
-        self.tables(db).map(|(_, table)| table.len()).sum()
+        self.visible_tables(db).map(|(_, table)| table.len()).sum()
     }
 
     /// Like [`Keyspace::len`], but recounts only the slots edited since the last call.
@@ -332,7 +381,7 @@ impl Keyspace {
             Database::Slotted(slots) => {
                 let point = random.below(slots.counts().total());
                 let slot = slots.counts().find(point).min(SLOTS - 1);
-                (slot as u16, slots.tables[slot].as_deref()?)
+                (slot as u16, slots.visible(slot)?)
             }
         };
         table.random(|| random.number()).map(|entry| (DbSlot::new(db, slot), entry))
@@ -354,7 +403,7 @@ impl Keyspace {
             Database::Slotted(slots) => {
                 let counts = if volatile { slots.volatile_counts() } else { slots.counts() };
                 let slot = counts.find(random.below(counts.total())).min(SLOTS - 1);
-                Some((DbSlot::new(db, slot as u16), slots.tables[slot].as_deref()?))
+                Some((DbSlot::new(db, slot as u16), slots.visible(slot)?))
             }
         }
     }
@@ -369,11 +418,13 @@ impl Keyspace {
         matches!(self.databases.first(), Some(Database::Slotted(_)))
     }
 
-    /// Whether no database holds a key.
+    /// Whether no database holds a key, hidden or not.
     pub fn is_empty(&self) -> bool {
         let empty = |db| match &self.databases[db as usize] {
-            Database::Slotted(slots) if slots.counts.stale.iter().all(|slots| *slots == 0) => {
-                slots.counts.tree.total() == 0
+            Database::Slotted(Slotted { counts, .. })
+                if counts.stale.iter().all(|slots| *slots == 0) && counts.hidden.is_empty() =>
+            {
+                counts.tree.total() == 0
             }
             // The slots that were edited last are found without a scan of all.
             Database::Slotted(slots) if slots.has_edited_keys() => false,
@@ -384,12 +435,12 @@ impl Keyspace {
 
     /// Number of keys with an expiry in a database.
     pub fn volatile_len(&self, db: u32) -> usize {
-        self.tables(db).map(|(_, table)| table.volatile_len()).sum()
+        self.visible_tables(db).map(|(_, table)| table.volatile_len()).sum()
     }
 
     /// Number of hashes with field expiries in a database.
     pub fn expiring_hashes(&self, db: u32) -> usize {
-        self.tables(db).map(|(_, table)| table.expiring_hashes()).sum()
+        self.visible_tables(db).map(|(_, table)| table.expiring_hashes()).sum()
     }
 
     /// The extensions that a snapshot started now has to store.
@@ -422,11 +473,13 @@ impl Keyspace {
     /// [`Keyspace::take_discarded`].
     pub fn clear(&mut self, db: u32) {
         self.touch_all(db, None);
+        self.migration.flushes += 1;
         let slotted = matches!(self.databases[db as usize], Database::Slotted(_));
         let new = Database::new(slotted, self.hasher, db);
         match std::mem::replace(&mut self.databases[db as usize], new) {
             Database::Single(table) => self.discard(DbSlot::new(db, 0), table),
             Database::Slotted(slots) => {
+                self.hide(slots.counts.hidden);
                 for (slot, table) in slots.tables.into_iter().enumerate() {
                     if let Some(table) = table {
                         self.discard(DbSlot::new(db, slot as u16), table);
@@ -451,9 +504,11 @@ impl Keyspace {
         Keyspace { functions: self.functions.clone(), ..sibling }
     }
 
-    /// Replaces the data with a sibling's. The old data is discarded as by [`Keyspace::clear`].
+    /// Replaces the data with a sibling's, in which no slot is hidden. The old data is discarded as
+    /// by [`Keyspace::clear`].
     pub fn adopt(&mut self, sibling: Keyspace) {
         self.functions = sibling.functions;
+        self.migration.markers = sibling.migration.markers;
         for (db, database) in sibling.databases.into_iter().enumerate() {
             self.clear(db as u32);
             self.databases[db] = database;

@@ -29,6 +29,7 @@ pub mod random;
 pub mod rdb;
 pub mod set;
 pub mod simd;
+pub mod slot_copy;
 pub mod snapshot;
 pub mod stream;
 pub mod string;

@@ -229,7 +229,7 @@ impl Records {
         Records { bytes: Vec::with_capacity(BATCH_BYTES + SLACK), ..Records::default() }
     }
 
-    fn push(&mut self, db: u32, entry: EntryRef<'_>) -> usize {
+    pub(crate) fn push(&mut self, db: u32, entry: EntryRef<'_>) -> usize {
         let before = self.footprint();
         let key = entry.key();
         let integer;
@@ -262,7 +262,8 @@ impl Records {
         self.footprint() - before
     }
 
-    fn is_empty(&self) -> bool {
+    /// Whether it has no record.
+    pub fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
 

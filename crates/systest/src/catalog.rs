@@ -44,6 +44,8 @@ const LONG_RUNS: &[Row] = &[
         "a killed primary restarts without losing writes"),
     ("durability/migration-kill", 3, mixed::migration_kill::run,
         "the source or target of a slot migration is killed"),
+    ("durability/atomic-migration", 200, mixed::atomic_migration::run,
+        "the source, target, tool or link of an atomic slot migration is killed"),
     ("durability/cluster-fix", 3, mixed::cluster_fix::run,
         "`cluster fix` completes interrupted migrations"),
     ("durability/lossless", 200, lossless::run,

@@ -105,6 +105,10 @@ pub mod own_flag {
     pub const WITHDRAWN: u16 = 2048;
     /// The sender of this PONG is about to exit. It gives no further vote or lease.
     pub const LEAVING: u16 = 4096;
+    /// The sender supports atomic slot migration.
+    pub const ATOMIC_MIGRATION: u16 = 8192;
+    /// The sender is a primary with slots that it has given away, and does not claim.
+    pub const GIVING: u16 = 16384;
 }
 
 /// Holdfast's fields in the reserved bytes of the header.

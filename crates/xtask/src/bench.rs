@@ -15,9 +15,11 @@ mod lossless;
 mod measure;
 mod memory;
 mod messages;
+mod migration;
 mod options;
 mod peers;
 mod proxies;
+mod redirected_writer;
 mod replicas;
 mod report;
 mod stages;
@@ -63,6 +65,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     if options.instead.deployed {
         return deployed::run(options);
+    }
+    if options.instead.migration {
+        return migration::run(options);
     }
     let cases = options.cases();
     if cases.is_empty() && !options.collections {

@@ -97,7 +97,7 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
 
 /// Returns the simulation steps and their output file. They use virtual time, so they run at the
 /// lowest priority and do not disturb tests of real servers.
-fn simulations() -> Result<([Step; 10], PathBuf)> {
+fn simulations() -> Result<([Step; 12], PathBuf)> {
     let path = tree::target_dir().join("simulation.txt");
     let output = File::create(&path).with_context(|| format!("{}", path.display()))?;
     let seeds = |name, arguments: &[&str]| -> Result<Step> {
@@ -118,7 +118,9 @@ fn simulations() -> Result<([Step; 10], PathBuf)> {
         seeds("streams", &["--streams", "--seed", "1", "--count", "20"])?,
         seeds("outages", &["--outages", "--seed", "1", "--count", "60"])?,
         seeds("sentinels", &["--sentinels", "--seed", "1", "--count", "200"])?,
+        seeds("migrations", &["--migrations", "--seed", "1", "--count", "40"])?,
         lossless("lossless clusters", &[], "6")?,
+        lossless("lossless migrations", &["--migrations"], "4")?,
         lossless("lossless outages", &["--outages"], "8")?,
         lossless("lossless sentinels", &["--sentinels"], "30")?,
         lossless("lossless replication", &["--replication"], "56")?,

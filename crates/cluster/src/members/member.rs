@@ -98,6 +98,8 @@ pub(crate) struct FailoverState {
     pub(crate) has_conceded: bool,
     /// It says [`HANDOFF`](wire::bus::own_flag::HANDOFF).
     pub(crate) supports_handoff: bool,
+    /// Its last header lacked [`ATOMIC_MIGRATION`](wire::bus::own_flag::ATOMIC_MIGRATION).
+    pub(crate) lacks_atomic_migration: bool,
     /// Its shard is in lossless mode, so no replica gets a vote to replace it.
     pub(crate) is_lossless: bool,
     /// It has announced that it is a replica of this node, and when: see [`crate::stepdown`].

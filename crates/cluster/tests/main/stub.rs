@@ -188,6 +188,7 @@ impl Stub {
             ToNode::ResumeWrites => self.paused = false,
             ToNode::ReportState | ToNode::CopyFromReplica | ToNode::RetryCopies => {}
             ToNode::Forwarded { .. } | ToNode::FailoverAborted { .. } => {}
+            ToNode::ResumeGive(_) | ToNode::MigrationApplied { .. } | ToNode::Claimed { .. } => {}
             ToNode::AskWitnesses { .. } => panic!("the stub is never in lossless mode"),
             ToNode::Message(message) => seen.messages.push(message),
             ToNode::Note { number, text } => {

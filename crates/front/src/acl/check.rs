@@ -56,7 +56,12 @@ impl User {
     pub fn may_read_any_key(&self, spec: &Command, args: &[&[u8]], databases: Databases) -> bool {
         self.selectors
             .iter()
-            .any(|it| it.reads_every_key() && check(it, spec, args, databases).is_ok())
+            .any(|it| it.allows_every_key(READ) && check(it, spec, args, databases).is_ok())
+    }
+
+    /// Whether the user may write every key, as the source of a slot migration must.
+    pub fn may_write_any_key(&self) -> bool {
+        self.selectors.iter().any(|selector| selector.allows_every_key(WRITE))
     }
 
     pub(crate) fn may_read(&self, key: &[u8]) -> bool {

@@ -13,8 +13,7 @@ const ABSENT_CATEGORIES: &str = "array bloom cms cuckoo json search tdigest time
 const ABSENT_COMMANDS: &str = "arcount ardel ardelrange arget argetrange argrep arinfo arinsert \
     arlastitems arlen armget armset arnext arop arring arscan arseek arset vadd vcard vdim vemb \
     vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim hotkeys hotkeys|get \
-    hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop cluster|cancelslotmigrations \
-    cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots";
+    hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop cluster|migration";
 
 /// What a rule allows or denies.
 pub(super) enum Target<'r> {

@@ -97,8 +97,8 @@ impl Selector {
         self.keys.as_ref().is_none_or(|keys| keys.iter().any(grants))
     }
 
-    pub(super) fn reads_every_key(&self) -> bool {
-        let grants = |(pattern, has): &(Pattern, u8)| has & READ != 0 && *pattern.text == *b"*";
+    pub(super) fn allows_every_key(&self, access: u8) -> bool {
+        let grants = |(pattern, has): &(Pattern, u8)| has & access != 0 && *pattern.text == *b"*";
         self.keys.as_ref().is_none_or(|keys| keys.iter().any(grants))
     }
 

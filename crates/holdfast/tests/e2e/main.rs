@@ -7,6 +7,7 @@ mod admin;
 mod admission;
 mod aof;
 mod aof_replay;
+mod atomic_migration;
 mod bad_bus;
 mod bad_input;
 mod basics;

@@ -33,6 +33,9 @@ pub(crate) struct Commits {
     /// The number of replicas that timed out without being marked as failed, and are not waited
     /// for.
     left_behind: usize,
+    /// The last commit that succeeded and whether a replica has it, and the last that failed.
+    succeeded: (u64, bool),
+    failed: u64,
     /// The commit that covers the last deletion by MIGRATE.
     pub(super) last_migrated: u64,
 }
@@ -130,7 +133,25 @@ impl Commits {
             return None;
         };
         self.pending.pop_front();
+        match outcome {
+            Outcome::Committed { replicated } => self.succeeded = (number, replicated),
+            Outcome::Failed => self.failed = number,
+        }
         Some((number, outcome))
+    }
+
+    /// How the last commit that covers this one has ended; `None` while it is pending.
+    pub(crate) fn outcome(&self, number: u64) -> Option<Outcome> {
+        match self.succeeded {
+            (last, replicated) if last >= number && last > self.failed => {
+                Some(Outcome::Committed { replicated })
+            }
+            _ => (self.failed >= number).then_some(Outcome::Failed),
+        }
+    }
+
+    pub(crate) fn is_requested(&self) -> bool {
+        self.requested
     }
 
     /// How many replicas have timed out and not caught up since.

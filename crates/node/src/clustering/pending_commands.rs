@@ -52,7 +52,21 @@ impl ClusterState {
 
     /// Requests a save of nodes.conf that no client waits for.
     pub(crate) fn save_config(&self, out: &mut Out) {
-        let (words, held) = (vec![b"SAVECONFIG".to_vec()], DataPlaneState::default());
+        self.submit_unawaited(b"SAVECONFIG", out);
+    }
+
+    /// Requests a config epoch above all others, in the same way.
+    pub(crate) fn bump_epoch(&self, out: &mut Out) {
+        self.submit_unawaited(b"BUMPEPOCH", out);
+    }
+
+    /// Whether the control plane is processing a client's command.
+    pub(crate) fn has_pending_commands(&self) -> bool {
+        !self.pending_commands.is_empty()
+    }
+
+    fn submit_unawaited(&self, subcommand: &[u8], out: &mut Out) {
+        let (words, held) = (vec![subcommand.to_vec()], DataPlaneState::default());
         self.send_to_control_plane(ToCluster::Command { number: 0, words, held }, out);
     }
 

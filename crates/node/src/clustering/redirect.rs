@@ -224,6 +224,16 @@ impl ClusterState {
         usual
     }
 
+    /// The error for a slot that the topology gives to this shard, and this node cannot serve.
+    pub(crate) fn closed_slot(&self, slot: u16, session: &Session, config: &Cluster) -> RouteError {
+        match self.topology.as_ref().and_then(|topology| topology.owner(slot)) {
+            Some(owner) if !owner.myself => {
+                moved_redirect(slot, owner, &config.announce.endpoint, session)
+            }
+            _ => RouteError::NotServed,
+        }
+    }
+
     /// Checks whether a client blocked on keys in `slot` may stay blocked on this node.
     pub(crate) fn may_stay_blocked(
         &self,

@@ -36,7 +36,11 @@ impl Node {
         let (blocked, timed) = self.blocking.count();
         let mut census = ClientCounts {
             connected: self.sessions.len().saturating_sub(replicas).max(asking.iter().len()),
-            blocked: waiting + self.pause.waiting() + self.migrations.waiting() + blocked,
+            blocked: waiting
+                + self.pause.waiting()
+                + self.migrations.waiting()
+                + self.slot_pause.waiting()
+                + blocked,
             timed: bounded + timed,
             ..ClientCounts::default()
         };

@@ -34,6 +34,9 @@ impl Node {
         let Some(topology) = clustering.topology().cloned() else {
             return reply.error("CLUSTERDOWN The cluster is down");
         };
+        if let Err(error) = self.check_slot_command(args) {
+            return reply.error(error);
+        }
         let prefer = self.config.cluster.announce.endpoint.as_str();
         let tls = session.modes.tls;
         match id {
@@ -44,11 +47,7 @@ impl Node {
             }
             CommandId::ClusterSlots => topology_replies::slots(&topology, prefer, tls, &mut reply),
             CommandId::ClusterShards => {
-                let is_replica = self.primary_link.is_replica();
-                // A replica that cannot be promoted reports 0, as it does to its peers.
-                let has_offset = !is_replica || topology.me().data.offset > 0;
-                let offset = if has_offset { self.stream.confirmed() } else { 0 };
-                topology_replies::shards(&topology, prefer, offset, &mut reply);
+                topology_replies::shards(&topology, prefer, self.own_offset(&topology), &mut reply);
             }
             CommandId::ClusterInfo => {
                 let unleased = self.is_unleased(cx.now);
@@ -71,8 +70,14 @@ impl Node {
             CommandId::ClusterReplicas | CommandId::ClusterSlaves => {
                 replicas(&topology, args[2], tls, &mut reply);
             }
+            CommandId::ClusterGetslotmigrations => self.slot_jobs.describe(&mut reply),
             _ if session.transaction.running.is_some() => {
                 reply.error("ERR Command not allowed inside a transaction");
+            }
+            CommandId::ClusterMigrateslots
+            | CommandId::ClusterCancelslotmigrations
+            | CommandId::ClusterSyncslots => {
+                self.slot_migration_command((id, args), &topology, session, cx);
             }
             CommandId::ClusterLinks => {
                 let version = if session.protocol == Protocol::Resp3 { "3" } else { "2" };
@@ -84,6 +89,12 @@ impl Node {
                 Err(error) => reply.error(error),
             },
         }
+    }
+
+    /// A replica that cannot be promoted reports 0, as it does to its peers.
+    fn own_offset(&self, topology: &Topology) -> u64 {
+        let has_offset = !self.primary_link.is_replica() || topology.me().data.offset > 0;
+        if has_offset { self.stream.confirmed() } else { 0 }
     }
 
     /// Whether this node rejects writes to its slots because it has no lease.
@@ -115,7 +126,7 @@ impl Node {
     }
 
     fn keys_in(&self, slot: u16) -> usize {
-        self.data.keyspace.table(DbSlot::new(0, slot)).map_or(0, |table| table.len())
+        self.data.keyspace.visible_table(DbSlot::new(0, slot)).map_or(0, |table| table.len())
     }
 
     /// Forwards a CLUSTER command to the control plane. The client waits for the reply.
@@ -124,6 +135,11 @@ impl Node {
         if let Some(clustering) = &mut self.clustering {
             clustering.submit_command(command, session, out);
         }
+    }
+
+    /// Whether a command may be forwarded with the rest of its transaction.
+    pub(crate) fn may_ask_cluster(&mut self, args: &[&[u8]]) -> bool {
+        self.check_slot_command(args).is_ok()
     }
 
     /// Forwards the commands of a transaction to the control plane as one request.

@@ -107,7 +107,7 @@ impl Node {
         (keys, budget): (&mut Vec<Vec<u8>>, &mut usize),
     ) -> Cursor {
         let next_slot = Cursor { slot: at.slot + 1, position: 0 };
-        let Some(table) = self.data.keyspace.table(DbSlot::new(0, at.slot)) else {
+        let Some(table) = self.data.keyspace.visible_table(DbSlot::new(0, at.slot)) else {
             return next_slot;
         };
         let mut visited = 0;

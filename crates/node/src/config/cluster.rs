@@ -35,8 +35,17 @@ pub struct Cluster {
     pub allow_replica_migration: bool,
     /// `cluster-migration-barrier`.
     pub migration_barrier: u64,
+    /// Limits on what the node keeps.
+    pub limits: Limits,
+}
+
+/// Limits on a cluster node's buffers and lists.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
     /// `cluster-link-sendbuf-limit`, in bytes; 0 if it is not set.
-    pub link_limit: u64,
+    pub link: u64,
+    /// `cluster-slot-migration-log-max-len`.
+    pub migration_log: u64,
 }
 
 /// The ports of a cluster node in addition to `port`.
@@ -84,7 +93,7 @@ impl Default for Cluster {
             busy_timeout: 0,
             allow_replica_migration: true,
             migration_barrier: 1,
-            link_limit: 0,
+            limits: Limits { link: 0, migration_log: 1000 },
         }
     }
 }
@@ -179,7 +188,7 @@ pub fn control(config: &Config) -> cluster::Config {
         busy_timeout: cluster.busy_timeout,
         replica_ping_period: config.repl_ping_period,
         migration_barrier: cluster.allow_replica_migration.then_some(cluster.migration_barrier),
-        link_limit: cluster.link_limit,
+        link_limit: cluster.limits.link,
     }
 }
 

@@ -33,6 +33,9 @@ impl Node {
                 None => self.stream.write(&change),
                 Some(name) => self.stream.write_renamed(&change, &name),
             }
+            if self.slot_export.is_some() {
+                self.forward_to_target(taken, args);
+            }
         }
         if !self.data.effects.key_events().is_empty() {
             self.dispatch_key_events();
@@ -49,6 +52,10 @@ impl Node {
             self.blocking.on_key_event(event, db, key);
             if self.tracking.is_on() {
                 self.queue_invalidations(event, key);
+            }
+            if !self.slot_markers.is_empty() && self.data.keyspace.is_hidden(self.data.slot(key)) {
+                // To clients, a key does not change when its slot migrates.
+                continue;
             }
             if self.notifies_overwrites() {
                 for event in self.data.overwrites.expand((event, db, key), &self.data.keyspace) {
@@ -175,7 +182,9 @@ impl Node {
 
     /// Frees the backlog when it has been unused for `repl-backlog-ttl`.
     pub(crate) fn check_backlog(&mut self, now: Now, out: &mut Out) {
-        let read = !self.replica_links.replicas().is_empty() || self.files.aof().is_enabled();
+        let read = !self.replica_links.replicas().is_empty()
+            || self.files.aof().is_enabled()
+            || self.slot_export.is_some();
         let wanted = self.primary_link.is_replica() || read || self.lossless.is_enrolled();
         let ttl = self.config.repl.backlog_ttl;
         if self.stream.is_backlog_expired(wanted || self.files.is_loading(), ttl, now.mono) {

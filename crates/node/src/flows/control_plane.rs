@@ -72,6 +72,13 @@ impl Node {
                 clustering.delivered(&it, out);
             }
             ToNode::Forwarded { bytes, queued } => clustering.forwarded(bytes, queued),
+            ToNode::ResumeGive(job) => self.slot_markers.resume(*job),
+            ToNode::MigrationApplied { number, is_saved, epoch } => {
+                self.slot_markers.on_applied(number, is_saved, epoch)
+            }
+            ToNode::Claimed { number, is_decided } => {
+                self.on_claimed((number, is_decided), now, out)
+            }
             ToNode::Note { number, text } => clustering.queue_note(number, text),
             ToNode::Reply { number, reply } => {
                 self.migrations.open_slot(number);
@@ -104,6 +111,7 @@ impl Node {
         }
         self.lossless.renew_copy();
         self.become_primary("CLUSTER RESET or REPLICATE NO ONE", now, out);
+        self.end_all_markers(now, out);
         self.data.clear();
         self.data.effects.notify(Event::FLUSHED, 0, b"");
         self.data.effects.command(1, &[b"FLUSHALL"]);
@@ -158,6 +166,9 @@ impl Node {
         }
         if first {
             self.listeners.listen(&self.config, out);
+        }
+        if !self.slot_markers.is_empty() {
+            self.update_slot_pause(now);
         }
         self.advance_recovery(now, out);
         self.redirect_blocked(out);

@@ -112,12 +112,21 @@ impl Node {
             scripting: &self.scripting,
             aof_buffer: self.files.aof().buffered() as u64,
             cluster_links: self.clustering.as_ref().map_or(0, |it| it.bus_memory()),
+            export_link: self.slot_export.as_ref().and_then(|export| export.link()),
         }
     }
 
     fn excess(&self, out: &Out) -> u64 {
         let limit = self.config.memory.limit;
         self.memory.excess(limit, &self.data.keyspace, &self.memory_overhead(), out)
+    }
+
+    /// Whether `bytes` more would exceed `maxmemory`.
+    pub(super) fn lacks_room(&self, bytes: u64, out: &Out) -> bool {
+        let (limit, users) = (self.config.memory.limit, self.memory_overhead());
+        limit > 0
+            && (bytes > limit
+                || self.memory.excess(limit - bytes, &self.data.keyspace, &users, out) > 0)
     }
 
     /// Evicts clients, or up to `most` keys. Returns the result and the number of evicted keys.
@@ -128,8 +137,8 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) -> (EvictionResult, u32) {
-        // The dataset must not change during a pause.
-        if self.pause.is_on() {
+        // The dataset must not change during a pause, and no key is evicted for a slot migration.
+        if self.pause.is_on() || self.has_discardable_slots() {
             return (EvictionResult::WithinLimit, 0);
         }
         if self.memory.may_measure_clients(self.sessions.len(), now.mono) {

@@ -330,6 +330,7 @@ impl Node {
             ("ctime", now.wall.secs().to_string()),
         ];
         aux.extend(SavedReplInfo::fields(&self.stream, self.primary_link.is_replica()));
+        aux.extend(self.markers_field());
         aux.push(("aof-base", "0".to_string()));
         aux
     }

@@ -25,7 +25,7 @@ impl Node {
         let Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
-            acl, certificates, lossless, held, witness,
+            acl, certificates, lossless, held, witness, slot_import, slot_pause,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
@@ -33,7 +33,8 @@ impl Node {
             stages: _, specs: _, active_gates: _, average_reply_len: _, statistics: _,
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
             failover: _, recovery: _, rescue: _, has_redirect_clients: _, command_logs: _,
-            slot_stats: _, event_log: _,
+            slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
+            slot_claims: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -49,6 +50,8 @@ impl Node {
         waits.forget(conn);
         blocking.forget(conn);
         migrations.forget(conn);
+        slot_pause.forget(conn);
+        slot_import.iter_mut().for_each(|import| import.forget(conn));
         limits.forget(conn);
         listings.forget(conn);
         monitors.forget(conn);
@@ -79,13 +82,14 @@ impl Node {
             blocking, failover, shutdown, switches, next_cron, lossless,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
-            statistics: _, certificates: _, event_log: _, held: _,
+            statistics: _, certificates: _, event_log: _, held: _, slot_export: _, slot_import: _,
+            slot_claims: _, slot_pause: _,
             // These have no timeout.
             run_id: _, random: _, started: _, metrics: _, turn_began: _, stages: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
             rewriting: _, oom: _, file_ids: _, rescue: _, has_redirect_clients: _, slot_stats: _,
-            acl: _, witness: _,
+            acl: _, witness: _, slot_jobs: _, slot_markers: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [

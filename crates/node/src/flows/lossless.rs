@@ -32,7 +32,8 @@ impl Node {
     pub(crate) fn needs_shard(&self) -> bool {
         self.config.lossless.on
             && self.is_acting_primary()
-            && self.clustering.as_ref().is_none_or(ClusterState::holds_slots)
+            && (self.clustering.as_ref().is_none_or(ClusterState::holds_slots)
+                || self.slot_markers.has_imports())
     }
 
     /// Whether the node may serve data only under the witnesses' lease.

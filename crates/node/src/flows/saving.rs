@@ -6,6 +6,7 @@ use crate::persistence::aof::offset_annotation;
 use crate::recovery::DataFile;
 use crate::snapshot::{Outcome, PressureLimits, Saved, SnapshotFormat};
 use machine::{AnyMessage, FileError, FileOutput, Level, Now, Out, Span, Ticket};
+use store::keyspace::MARKERS_FIELD;
 use store::rdb::Format;
 use store::value::Extensions;
 
@@ -80,6 +81,7 @@ impl Node {
             ("used-mem", self.metrics.memory_allocated.to_string()),
         ];
         aux.extend(origin);
+        aux.extend(self.markers_field());
         aux.push(("aof-base", u8::from(base).to_string()));
         let format = Format { extensions, vendor: self.config.memory.thresholds.rdb.vendor };
         SnapshotFormat::rdb(
@@ -89,6 +91,12 @@ impl Node {
         )
     }
 
+    /// The AUX field with the shard's slot markers, if it has any.
+    pub(super) fn markers_field(&self) -> Option<(&'static str, String)> {
+        let markers = &self.data.keyspace.migration.markers;
+        (!markers.is_empty()).then(|| (MARKERS_FIELD, markers.clone()))
+    }
+
     /// Returns the format of a new AOF base.
     pub(super) fn aof_base_format(&self, now: Now) -> SnapshotFormat {
         if self.config.aof.preamble {
@@ -96,7 +104,8 @@ impl Node {
         }
         let time = self.config.aof.timestamps.then(|| format!("#TS:{}\r\n", now.wall.secs()));
         let last = offset_annotation::base_trailer(&self.stream, self.primary_link.is_replica());
-        SnapshotFormat::commands((&time.unwrap_or_default(), last), &self.data.keyspace.functions)
+        let first = time.unwrap_or_default() + &self.marker_commands();
+        SnapshotFormat::commands((&first, last), &self.data.keyspace.functions)
     }
 
     /// Starts a save when a save point is reached.

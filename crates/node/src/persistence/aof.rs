@@ -438,6 +438,14 @@ impl Aof {
         self.writer.as_ref().filter(|_| self.is_on()).map(AofWriter::synced)
     }
 
+    /// Requests an fsync up to this replication offset, regardless of `appendfsync`. Returns
+    /// whether it is done, or there is no AOF.
+    pub(crate) fn fsync_up_to(&mut self, offset: u64) -> bool {
+        let is_done = self.fsynced_offset().is_none_or(|fsynced| fsynced >= offset);
+        self.pressure.is_fsync_requested |= !is_done;
+        is_done
+    }
+
     /// Returns whether a shutdown has to wait until the files are located, and records it if so.
     pub(crate) fn defer_exit(&mut self) -> bool {
         self.exit_deferred = matches!(self.stage, Stage::Discovering(_));
@@ -557,7 +565,8 @@ impl Aof {
         self.fsync_always = policy == FsyncPolicy::Always;
         let is_late = policy == FsyncPolicy::EverySecond && writer.sync_is_late(now.mono);
         self.pressure.delayed_syncs += u64::from(is_late);
-        writer.sync(policy, now.mono, out);
+        let is_requested = std::mem::take(&mut self.pressure.is_fsync_requested);
+        writer.sync(if is_requested { FsyncPolicy::Always } else { policy }, now.mono, out);
         if let Stage::On = self.stage {
             self.released_batch = self.released_batch.max(writer.released_batch(policy));
             out.acknowledged(self.released_batch);

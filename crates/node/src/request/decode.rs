@@ -34,10 +34,18 @@ impl Node {
             if self.lossless.owns(conn) {
                 return self.on_witness_event(Event::Received { conn, bytes }, now, out);
             }
+            if self.is_export_event(&Event::Received { conn, bytes }) {
+                return self.on_export_event(Event::Received { conn, bytes }, now, out);
+            }
             // The connection is being rejected, so its input is discarded.
             return out.consumed(bytes.len());
         };
         if session.waiting.is_on() {
+            if session.waiting.is_for(Awaited::SlotImport) && !session.closing {
+                session.activity.active = now.mono;
+                self.sessions.put_back(session);
+                return self.import_received(conn, bytes, now, out);
+            }
             self.buffer_while_waiting(&mut session, bytes.len(), out);
             return self.sessions.put_back(session);
         }
@@ -169,6 +177,9 @@ impl Node {
         if self.primary_link.is_link(conn) {
             self.statistics.traffic.repl_input += body.len() as u64;
             return self.primary_link.body(body);
+        }
+        if let Some(import) = self.slot_import.as_mut().filter(|import| import.is_link(conn)) {
+            return import.body(body);
         }
         if let Some(session) = self.sessions.get_mut(conn) {
             session.activity.input_bytes += body.len() as u64;

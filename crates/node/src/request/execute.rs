@@ -269,7 +269,7 @@ impl Node {
 
     /// Sends the error for a rejected request, and aborts its transaction.
     #[cold]
-    fn refuse(
+    pub(super) fn refuse(
         &mut self,
         session: &mut Session,
         call: &Call<'_>,
@@ -321,6 +321,9 @@ impl Node {
         if let Some(why) = self.busy(spec) {
             return self.refuse(session, call, &CommandRejection::Error(why.into()), cx);
         }
+        if self.slot_pause.is_on() && self.hold_for_slot(spec, session, call, cx) {
+            return;
+        }
         if !self.scripting.is_slow() && self.hold_back(spec, session, call) {
             return;
         }
@@ -358,6 +361,7 @@ impl Node {
         if self.notifies_overwrites() {
             self.data.overwrites.prepare(spec, session.db, call.request.args, &self.data.keyspace);
         }
+        self.prepare_export(spec, call.request.args);
         let shown = self.blocking.waited().is_some();
         if session.transaction.running.is_some() && !session.modes.script {
             // A queued request arrived in earlier input.

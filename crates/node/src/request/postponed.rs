@@ -1,4 +1,4 @@
-//! Postponed requests: they wait for the end of a pause, a key migration or a short load.
+//! Postponed requests: they wait for the end of a pause, a migration or a short load.
 
 use super::admit::{CommandRejection, LOADING};
 use super::execute::counted_command;
@@ -6,6 +6,7 @@ use super::{Call, RequestContext};
 use crate::blocked::DelayedRequest;
 use crate::node::Node;
 use crate::shutdown::ShutdownOptions;
+use crate::slot_jobs::Verdict;
 use front::{Awaited, Requests, Session, gate};
 use machine::{Now, Out, Span};
 use wire::command::{Command, CommandId, flag};
@@ -95,6 +96,34 @@ impl Node {
         }
         let held = self.keep(spec, session, call, Awaited::Pause);
         self.pause.postpone(held);
+        true
+    }
+
+    /// Postpones or rejects a request whose slot is changing owner. Returns whether it did.
+    pub(super) fn hold_for_slot(
+        &mut self,
+        spec: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) -> bool {
+        match (self.slot_pause.verdict(spec, call.request.args, session), &self.clustering) {
+            // A blocked client that is being served keeps its place in the queue.
+            (Some(Verdict::Wait), _)
+                if self.blocking.is_serving() && !self.slot_pause.is_closed(call.slot) =>
+            {
+                return false;
+            }
+            (Some(Verdict::Wait), _) => {
+                let held = self.keep(spec, session, call, Awaited::Slot);
+                self.slot_pause.hold(held);
+            }
+            (Some(Verdict::Reject(slot)), Some(clustering)) => {
+                let error = clustering.closed_slot(slot, session, &self.config.cluster);
+                self.refuse(session, call, &error.into(), cx);
+            }
+            _ => return false,
+        }
         true
     }
 

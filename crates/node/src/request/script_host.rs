@@ -14,6 +14,8 @@ use store::command::Request;
 use wire::command::{Command, CommandId, flag};
 use wire::reply::{Protocol, Reply};
 
+const NOT_LOCAL: &str = "ERR Script attempted to access a non local key in a cluster node";
+
 /// The script engine's interface to the node, for one run of a client's script.
 pub(super) struct ScriptHost<'c> {
     node: &'c mut Node,
@@ -94,9 +96,12 @@ impl<'c> ScriptHost<'c> {
             RouteError::Down | RouteError::NotServed => {
                 "ERR Script attempted to execute a command while the cluster is down"
             }
-            _ => "ERR Script attempted to access a non local key in a cluster node",
+            _ => NOT_LOCAL,
         })?;
         let slot = common_slot(spec, args).ok().flatten();
+        if slot.is_some_and(|slot| self.node.slot_pause.is_closed(slot)) {
+            return Err(NOT_LOCAL.into());
+        }
         if let Some(slot) = slot.filter(|_| self.run.rules.one_slot)
             && *self.run.slot.get_or_insert(slot) != slot
         {

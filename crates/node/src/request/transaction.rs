@@ -100,7 +100,9 @@ impl Node {
         let count = queue.requests.len();
         let changes_cluster = |index| {
             let (spec, args, _) = queue.requests.get(index);
-            is_change(spec.id) && self.check_user(spec, &args, session).is_ok()
+            is_change(spec.id)
+                && self.check_user(spec, &args, session).is_ok()
+                && self.may_ask_cluster(&args)
         };
         if count > 0 && (0..count).all(changes_cluster) {
             return self.ask_cluster_all(&queue, session, cx.out);

@@ -34,12 +34,21 @@ struct CommandBuilder {
     elements: usize,
     words: usize,
     bytes: Vec<u8>,
+    /// See [`Encoder::for_migration`].
+    is_migration: bool,
 }
 
 impl Encoder {
     /// Creates an encoder. `last` holds the trailing `#` annotation lines.
     pub fn new(last: String) -> Self {
         Encoder { db: None, cursor: Cursor::default(), adding: CommandBuilder::default(), last }
+    }
+
+    /// Creates an encoder for the link of a slot migration. It splits long strings into several
+    /// commands, and keeps the pending entries of a stream even if they have been deleted.
+    pub fn for_migration() -> Self {
+        let adding = CommandBuilder { is_migration: true, ..CommandBuilder::default() };
+        Encoder { db: Some(0), adding, ..Encoder::new(String::new()) }
     }
 
     /// Writes the leading `#` annotation lines and the function libraries.
@@ -97,6 +106,7 @@ impl CommandBuilder {
                 );
             }
             View::Bytes(text) => encode::<[u8]>(&[b"SET", key, text], out.tail()),
+            View::Big(big) if self.is_migration => return put_part(key, big, from, out),
             View::Big(big) if big.is_huge() => return put_huge(key, big, from, out),
             View::Big(big) => put_big(&[b"SET", key], big, out),
             View::Packed(packing, bytes) => self.packed(key, packing, bytes, out),
@@ -157,7 +167,9 @@ impl CommandBuilder {
             Large::Stream(stream) => {
                 let end = out.len() + PIECE;
                 stream.visit_parts(at, |part| {
-                    super::stream::put(key, &stream.log, part, out.tail());
+                    let is_deleted =
+                        self.is_migration && super::stream::is_deleted(&stream.log, &part);
+                    super::stream::put(key, &stream.log, part, is_deleted, out.tail());
                     out.len() < end
                 })
             }
@@ -256,7 +268,7 @@ type To<'a> = (&'static [u8], &'a [u8]);
 
 /// Writes a command whose long last argument is shared instead of copied.
 fn put_big(words: &[&[u8]], big: &BigString, out: &mut Encoded) {
-    put_head(words, big, out);
+    put_head(words, big.len(), out);
     big.runs().into_iter().for_each(|run| out.share(run));
     out.tail().extend_from_slice(b"\r\n");
 }
@@ -264,7 +276,7 @@ fn put_big(words: &[&[u8]], big: &BigString, out: &mut Encoded) {
 /// Writes one part of the SET of a huge string, and returns where the next begins.
 fn put_huge(key: &[u8], big: &BigString, from: Option<u64>, out: &mut Encoded) -> Option<u64> {
     if from.is_none() {
-        put_head(&[b"SET", key], big, out);
+        put_head(&[b"SET", key], big.len(), out);
     }
     let (part, next) = big.part_at(from.unwrap_or(0));
     out.share(part);
@@ -274,9 +286,18 @@ fn put_huge(key: &[u8], big: &BigString, from: Option<u64>, out: &mut Encoded) -
     next
 }
 
+/// Writes one part of a long string as a complete command, and returns where the next begins.
+fn put_part(key: &[u8], big: &BigString, from: Option<u64>, out: &mut Encoded) -> Option<u64> {
+    let (part, next) = big.part_at(from.unwrap_or(0));
+    put_head(&[if from.is_none() { b"SET" } else { b"APPEND" }, key], part.len, out);
+    out.share(part);
+    out.tail().extend_from_slice(b"\r\n");
+    next
+}
+
 /// Writes a command up to the bytes of its long last argument.
-fn put_head(words: &[&[u8]], big: &BigString, out: &mut Encoded) {
+fn put_head(words: &[&[u8]], len: usize, out: &mut Encoded) {
     put_count(words.len() + 1, out.tail());
     words.iter().for_each(|word| put_word(word, out.tail()));
-    out.tail().extend_from_slice(format!("${}\r\n", big.len()).as_bytes());
+    out.tail().extend_from_slice(format!("${len}\r\n").as_bytes());
 }

@@ -3,9 +3,18 @@
 use crate::stream::{Id, Log, Part, Pending};
 use wire::request::{encode, put_count, put_word};
 
-/// Appends the commands for one part of a stream.
-pub(super) fn put(key: &[u8], log: &Log, part: Part<'_>, out: &mut Vec<u8>) {
-    let mut emit = |words: &[&[u8]]| encode(words, out);
+/// Whether a part is a pending entry that has been deleted from the stream.
+pub(super) fn is_deleted(log: &Log, part: &Part<'_>) -> bool {
+    matches!(part, Part::Pending(_, id, _) | Part::Released(_, id, _) if log.get(*id).is_none())
+}
+
+/// Appends the commands for one part of a stream. `is_deleted` adds the option DELETED, which keeps
+/// such a pending entry, and which Redis does not have.
+pub(super) fn put(key: &[u8], log: &Log, part: Part<'_>, is_deleted: bool, out: &mut Vec<u8>) {
+    let mut emit = |words: &[&[u8]]| match is_deleted {
+        true => encode(&[words, &[b"DELETED"]].concat(), out),
+        false => encode(words, out),
+    };
     let digits = |number: i64| number.to_string().into_bytes();
     match part {
         Part::Node(node) => node.entries().for_each(|entry| {

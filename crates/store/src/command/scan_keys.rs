@@ -49,14 +49,15 @@ fn keys(cx: &mut Context<'_>, request: &Request<'_>) {
     let mut found = Found::new();
     if glob::is_literal(pattern) {
         let slot = if keyspace.is_slotted() { wire::slot::slot(pattern) } else { 0 };
-        let entry = keyspace.get(DbSlot::new(db, slot), keyspace.hash(pattern), pattern);
+        let table = keyspace.visible_table(DbSlot::new(db, slot));
+        let entry = table.and_then(|table| table.get(keyspace.hash(pattern), pattern));
         if entry.is_some_and(|entry| !hidden(entry)) {
             found.add(pattern);
         }
         return found.reply(&mut cx.reply);
     }
     let every = pattern == b"*";
-    for (_, table) in keyspace.tables(db) {
+    for (_, table) in keyspace.visible_tables(db) {
         table.each(|entry| {
             if (every || glob::matches(pattern, entry.key())) && !hidden(entry) {
                 found.add(entry.key());
@@ -252,7 +253,7 @@ fn walk(
     let (mut entries, mut buckets) = (0, count.saturating_mul(10));
     while at.slot < tables {
         let slot = at.slot as u16;
-        if let Some(table) = keyspace.table(DbSlot::new(cx.data.db_slot.db(), slot)) {
+        if let Some(table) = keyspace.visible_table(DbSlot::new(cx.data.db_slot.db(), slot)) {
             loop {
                 if entries >= count || buckets == 0 {
                     return Some(at);

@@ -3,7 +3,7 @@
 use super::batch::{Batch, KeyRead, Read};
 use super::reader::Item;
 use crate::access::AccessClock;
-use crate::keyspace::{DbSlot, Keyspace};
+use crate::keyspace::{DbSlot, Keyspace, MARKERS_FIELD};
 use crate::table::Hash;
 use std::fmt;
 
@@ -143,6 +143,11 @@ impl Loader {
             }
             Item::Header { .. } => {
                 keyspace.functions.clear();
+                keyspace.migration.markers.clear();
+                Ok(())
+            }
+            Item::Aux { key, value } if key == MARKERS_FIELD.as_bytes() && self.options.slotted => {
+                keyspace.migration.markers = String::from_utf8_lossy(value).into_owned();
                 Ok(())
             }
             Item::Function(text) => {

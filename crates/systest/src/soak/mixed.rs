@@ -5,6 +5,7 @@
 //! limit, if acknowledged writes were lost (except the last writes of a Redis or Valkey process
 //! that died or hung), or if the cluster does not converge with replicas equal to their primaries.
 
+pub(crate) mod atomic_migration;
 pub(super) mod cluster;
 pub(crate) mod cluster_fix;
 mod counters;

@@ -17,7 +17,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     // The usual faults, with and without subscribers, streams and proxies; outages of servers with
     // AOF; servers that Sentinels monitor; and lossless mode.
     for (mode, share) in [
-        ("", 0.2),
+        ("", 0.1),
+        ("--migrations", 0.05),
+        ("--lossless --migrations", 0.05),
         ("--proxies", 0.1),
         ("--listeners", 0.1),
         ("--streams", 0.1),

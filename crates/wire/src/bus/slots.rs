@@ -100,6 +100,11 @@ impl SlotSet {
             .sum()
     }
 
+    /// Returns the slots that are in both sets.
+    pub fn intersection(&self, others: &SlotSet) -> SlotSet {
+        self.without(&self.without(others))
+    }
+
     /// Returns whether the set is empty.
     pub fn is_empty(&self) -> bool {
         *self.0 == [0; BYTES]

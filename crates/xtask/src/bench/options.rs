@@ -70,6 +70,9 @@ pub(crate) struct Instead {
     /// Also write the results of --deployed to this file, as an SVG chart
     #[arg(long, value_name = "FILE", requires = "deployed")]
     pub(crate) chart: Option<PathBuf>,
+    /// Compare atomic slot migration under load with Valkey's instead
+    #[arg(long)]
+    pub(crate) migration: bool,
     /// Compare this many I/O threads with one, in Holdfast and in Valkey
     #[arg(long, value_name = "N", conflicts_with = "tls")]
     pub(crate) threads: Option<u8>,

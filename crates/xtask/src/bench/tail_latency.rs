@@ -189,7 +189,7 @@ fn write_on_schedule(
     Ok(latencies)
 }
 
-fn unless_blocked(result: std::io::Result<usize>) -> Result<Option<usize>> {
+pub(crate) fn unless_blocked(result: std::io::Result<usize>) -> Result<Option<usize>> {
     match result {
         Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
         result => Ok(Some(result?)),

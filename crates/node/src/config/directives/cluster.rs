@@ -90,7 +90,7 @@ pub(super) const ROWS: &[Directive] = &[
         Kind::Memory(0, u64::MAX),
         "0",
         Access::Mutable,
-        slot!(cluster.link_limit),
+        slot!(cluster.limits.link),
     ),
     supported(
         "cluster-migration-barrier",

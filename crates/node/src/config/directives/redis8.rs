@@ -4,7 +4,7 @@ use super::super::directive::{Access, Directive, INT, MEMORY, ignored, not_appli
 use super::super::kind::Kind;
 
 const ARRAYS: &str = "arrays are not implemented";
-const MIGRATION: &str = "atomic slot migration is not implemented";
+const MIGRATION: &str = "Holdfast has CLUSTER MIGRATESLOTS, which needs no tuning";
 const SYNC: &str = "a full sync uses one connection, and the primary buffers the writes";
 
 /// Redis 8's directives.

@@ -50,7 +50,13 @@ pub(super) const ROWS: &[Directive] = &[
     ignored("cluster-manual-failover-timeout", Kind::Int(1, INT), "5000", Access::Mutable),
     ignored("cluster-message-gossip-perc", Kind::Int(1, 100), "10", Access::Mutable).hidden(),
     ignored("cluster-ping-interval", Kind::Int(0, i64::MAX), "0", Access::Mutable).hidden(),
-    ignored("cluster-slot-migration-log-max-len", Kind::Int(0, i64::MAX), "1000", Access::Mutable),
+    supported(
+        "cluster-slot-migration-log-max-len",
+        Kind::Int(0, i64::MAX),
+        "1000",
+        Access::Mutable,
+        slot!(cluster.limits.migration_log),
+    ),
     supported(
         "cluster-slot-stats-enabled",
         Kind::Special(slot_metrics),

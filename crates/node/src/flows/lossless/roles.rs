@@ -31,6 +31,11 @@ impl Node {
             Event::Disabled { was_in_sync } => {
                 let is_unlinked = !self.is_acting_primary() && !self.primary_link.is_up();
                 self.lossless.upstream_mut().lacks_writes = is_unlinked && !was_in_sync;
+                // The successor of a replaced primary also ends the shard if it gives away the last
+                // slot, which must not turn the mode off for this node.
+                let is_replaced =
+                    self.clustering.is_some() && self.is_acting_primary() && !was_in_sync;
+                self.lossless.upstream_mut().is_leaving |= is_replaced;
                 self.end_lossless(now, out);
             }
         }

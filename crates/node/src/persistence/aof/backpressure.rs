@@ -12,6 +12,8 @@ pub(super) struct Pressure {
     writers: Backpressure,
     /// `aof_delayed_fsync`.
     pub(super) delayed_syncs: u64,
+    /// A slot migration waits for an fsync.
+    pub(super) is_fsync_requested: bool,
 }
 
 impl Default for Pressure {
@@ -20,6 +22,7 @@ impl Default for Pressure {
         Pressure {
             writers: Backpressure::new(Awaited::Disk, MAX_BUFFERED, warning),
             delayed_syncs: 0,
+            is_fsync_requested: false,
         }
     }
 }

@@ -280,7 +280,7 @@ impl CounterClient {
                 self.state = State::Waiting(asked);
             }
             (Request::Incr { tag, sent, asking }, Value::Integer(value)) => {
-                let epoch = self.views[self.target].borrow().epoch();
+                let epoch = self.views[self.target].borrow().epoch_for(slot_of(tag));
                 let (client, server) = (self.number, self.target);
                 let at = now.mono.0;
                 let ack = Ack { client, tag, value: *value, server, epoch, asking, sent, at };

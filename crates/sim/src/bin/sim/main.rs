@@ -23,6 +23,7 @@ mod runner;
 mod scenario;
 mod sentinels;
 mod server;
+mod slot_jobs;
 mod streams;
 
 use options::Options;

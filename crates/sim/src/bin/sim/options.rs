@@ -14,6 +14,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --listeners      clusters with subscribers, publishers and client-side caching
   --proxies        clusters with clients behind proxies
   --streams        clusters with stream producers and blocking readers
+  --migrations     clusters whose slots are migrated atomically all the time
   --sentinels      a primary and its replicas, monitored by Sentinels, under faults
   --lossless       with lossless mode, checking linearizability; combines with the above
   --replication    with --lossless: a primary and its replicas, without Sentinels
@@ -32,6 +33,8 @@ pub(crate) enum Mode {
     Usual,
     /// Clusters under faults, with pub/sub and caching clients.
     Listeners,
+    /// Clusters under faults, with atomic slot migration.
+    Migrations,
     Outages,
     /// Clusters under faults, with clients behind proxies.
     Proxies,
@@ -49,6 +52,7 @@ impl Mode {
         match self {
             Mode::Usual => "",
             Mode::Listeners => " --listeners",
+            Mode::Migrations => " --migrations",
             Mode::Outages => " --outages",
             Mode::Proxies => " --proxies",
             Mode::Replication => " --replication",
@@ -96,6 +100,7 @@ impl Options {
             let mut value = || rest.next().ok_or_else(|| format!("{name} needs a value"));
             match name.as_str() {
                 "-h" | "--help" => return Ok(None),
+                "--migrations" => options.mode = Mode::Migrations,
                 "--outages" => options.mode = Mode::Outages,
                 "--listeners" => options.mode = Mode::Listeners,
                 "--proxies" => options.mode = Mode::Proxies,

@@ -3,6 +3,7 @@
 use crate::deployment::DeploymentSpec;
 use crate::lossless::Spec;
 use crate::server::{Settings, Tuning};
+use crate::slot_jobs::Method;
 use machine::Span;
 use node::config::Aof;
 use sim::SimRng;
@@ -16,7 +17,7 @@ pub(crate) struct Plan {
     /// Faults hit a healthy cluster one at a time, and none of them may lose a write.
     pub(crate) single: bool,
     /// An operator moves slots meanwhile.
-    pub(crate) resharding: bool,
+    pub(crate) resharding: Option<Method>,
     /// Pub/sub and caching clients run.
     pub(crate) pubsub: bool,
     /// There are clients behind proxies.
@@ -85,8 +86,13 @@ pub(crate) enum FaultKind {
 impl Plan {
     /// Generates the plan for a seed.
     pub(crate) fn new(seed: u64) -> Self {
+        Self::with_max_primaries(seed, usize::MAX)
+    }
+
+    fn with_max_primaries(seed: u64, most: usize) -> Self {
         let mut chance = SimRng::new(seed ^ 0x686f_6c64_6661_7374);
-        let shape = shape(&mut chance);
+        let mut shape = shape(&mut chance);
+        (shape.primaries, shape.spare) = (shape.primaries.min(most), shape.spare.min(most - 1));
         let single = shape.replicas > 0 && chance.one_in(3);
         let count = chance.between(2, if single { 5 } else { 12 });
         let faults = (0..count).map(|_| fault(&mut chance, &shape, single)).collect();
@@ -97,7 +103,7 @@ impl Plan {
             seed,
             shape,
             single,
-            resharding: moves,
+            resharding: moves.then_some(Method::KeyByKey),
             pubsub: audience,
             proxies,
             streams,
@@ -122,6 +128,40 @@ impl Plan {
         self
     }
 
+    /// Generates a plan with atomic slot migration, and in some seeds an AOF and other kinds of
+    /// clients. With few shards, a fault is likely to hit an end of a job.
+    pub(crate) fn of_migrations(seed: u64) -> Self {
+        Self::with_max_primaries(seed, 4).with_atomic_migration()
+    }
+
+    fn with_atomic_migration(mut self) -> Self {
+        let rng = &mut SimRng::new(self.seed ^ 0x6174_6f6d);
+        self.resharding = Some(if rng.one_in(4) { Method::Both } else { Method::Atomic });
+        if self.shape.joiners == 0 && rng.one_in(4) {
+            self.add_shard(rng);
+        }
+        // A restore needs a server without an AOF.
+        if rng.one_in(2) && self.faults.iter().all(|fault| fault.kind != FaultKind::Restore) {
+            self.shape.settings.aof = Spec::aof(rng);
+        }
+        let clients = rng.between(0, 16);
+        (self.pubsub, self.proxies, self.streams) = (clients == 0, clients == 1, clients == 2);
+        self
+    }
+
+    /// Whether an operator discards data on purpose.
+    pub(crate) fn replaces_data(&self) -> bool {
+        self.faults.iter().any(|it| matches!(it.kind, FaultKind::Flush { .. } | FaultKind::Restore))
+    }
+
+    /// Adds an empty shard, and a fault for it.
+    fn add_shard(&mut self, rng: &mut SimRng) {
+        self.shape.joiners = 1 + self.shape.replicas.min(1);
+        let mut fault = fault(rng, &self.shape, self.single);
+        fault.target.shard = self.shape.primaries;
+        self.faults.insert(0, fault);
+    }
+
     /// Adds what operators do: other settings, a new shard, restarts, FLUSHALL and restores.
     fn add_operations(&mut self, chance: &mut SimRng) {
         if chance.one_in(4) {
@@ -134,11 +174,8 @@ impl Plan {
                 allow_reads_when_down: chance.one_in(2),
             };
         }
-        if self.resharding && chance.one_in(3) {
-            self.shape.joiners = 1 + self.shape.replicas.min(1);
-            let mut fault = fault(chance, &self.shape, self.single);
-            fault.target.shard = self.shape.primaries;
-            self.faults.insert(0, fault);
+        if self.resharding.is_some() && chance.one_in(3) {
+            self.add_shard(chance);
         }
         for _ in 0..chance.between(0, 3) {
             let operation = operation(chance, &self.shape, self.single);
@@ -260,8 +297,8 @@ impl fmt::Display for Plan {
         if shape.joiners > 0 {
             writeln!(f, "an empty shard of {} is added", shape.joiners)?;
         }
-        if self.resharding {
-            writeln!(f, "slots are moved all the time")?;
+        if let Some(method) = self.resharding {
+            writeln!(f, "slots are moved all the time: {method:?}")?;
         }
         if self.pubsub {
             writeln!(f, "clients listen, speak and cache")?;

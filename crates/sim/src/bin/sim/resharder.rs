@@ -1,8 +1,10 @@
 //! A resharding tool that migrates one slot at a time with SETSLOT and MIGRATE, as `redis-cli`
-//! does. It sometimes dies during a migration, which is resumed later.
+//! does. It sometimes dies during a migration, which is resumed later. It also sends the commands
+//! of [atomic migrations](crate::slot_jobs).
 
 use crate::counter_client::{TAGS, slot_of};
 use crate::deployment::{Deployment, Health, Outcome};
+use crate::slot_jobs::{self, Method};
 use machine::{Address, Span};
 use sim::SimRng;
 use sim::local_client::{ClientQueue, LocalClient, request, show};
@@ -22,6 +24,7 @@ const BOUND: Span = Span::secs(60);
 /// The state of the resharding tool.
 pub(crate) struct Resharder {
     rng: SimRng,
+    method: Method,
     desks: Vec<(Address, Rc<RefCell<ClientQueue>>)>,
     current: Option<Migration>,
     /// Interrupted migrations.
@@ -66,7 +69,7 @@ struct PendingRequest {
 
 impl Resharder {
     /// Creates the tool, with a local client on each server's host.
-    pub(crate) fn new(deployment: &mut Deployment, seed: u64) -> Self {
+    pub(crate) fn new(deployment: &mut Deployment, seed: u64, method: Method) -> Self {
         let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), crate::server::PORT);
         let hosts: Vec<_> = deployment.servers.iter().map(|server| server.host).collect();
         let desks = hosts.into_iter().map(|host| {
@@ -79,6 +82,7 @@ impl Resharder {
         });
         Resharder {
             rng: SimRng::new(seed),
+            method,
             desks: desks.collect(),
             current: None,
             abandoned: Vec::new(),
@@ -96,7 +100,7 @@ impl Resharder {
     }
 
     fn is_done(&self) -> bool {
-        self.current.is_none() && self.abandoned.is_empty()
+        self.current.is_none() && self.abandoned.is_empty() && self.question.is_none()
     }
 
     /// Whether an unread reply is waiting.
@@ -186,6 +190,13 @@ impl Resharder {
         }
         if self.closing {
             self.current = left_open(d);
+            return;
+        }
+        if self.method == Method::Atomic || self.method == Method::Both && !self.rng.one_in(3) {
+            self.next = d.world.time() + self.rng.between(1, slot_jobs::REST.0);
+            if let Some((server, words)) = slot_jobs::next_command(d, &mut self.rng) {
+                self.ask(d, server, &words);
+            }
             return;
         }
         let tag = self.rng.between(0, TAGS as u64) as usize;
@@ -328,9 +339,12 @@ fn importer(d: &Deployment, slot: u16, source: usize) -> Option<usize> {
 
 impl Deployment {
     /// Starts continuous resharding.
-    pub(crate) fn start_resharding(&mut self, seed: u64) {
-        let mover = Resharder::new(self, seed);
-        self.resharder = Some(mover);
+    pub(crate) fn start_resharding(&mut self, seed: u64, method: Method) -> Outcome<()> {
+        if method == Method::Atomic {
+            self.write_constant_keys()?;
+        }
+        self.resharder = Some(Resharder::new(self, seed, method));
+        Ok(())
     }
 
     /// Finishes all open migrations.

@@ -9,6 +9,7 @@ use crate::lossless::{Change, Lossless, LosslessStats};
 use crate::operator::Operator;
 use crate::plan::{Fault, FaultKind, Plan};
 use crate::pubsub::PubSubStats;
+use crate::slot_jobs::Method;
 use machine::Span;
 use sim::HostId;
 
@@ -28,6 +29,8 @@ pub(crate) struct RunStats {
     pub(crate) tally: PubSubStats,
     /// Entries that readers of streams were given.
     pub(crate) delivered: u64,
+    /// Successful atomic slot migrations, except those of servers that restarted afterwards.
+    pub(crate) migrations: u64,
     pub(crate) lossless: LosslessStats,
 }
 
@@ -48,6 +51,7 @@ impl RunStats {
                 .as_ref()
                 .map_or_else(PubSubStats::default, |r| r.borrow().tally),
             delivered: deployment.streams.iter().map(|s| s.borrow().deliveries.count).sum(),
+            migrations: 0,
             lossless: LosslessStats::default(),
         }
     }
@@ -95,8 +99,8 @@ impl Run {
         if plan.shape.joiners > 0 {
             self.deployment.add_shard()?;
         }
-        if plan.resharding {
-            self.deployment.start_resharding(plan.seed);
+        if let Some(method) = plan.resharding {
+            self.deployment.start_resharding(plan.seed, method)?;
         }
         if plan.pubsub {
             self.deployment.start_pubsub_clients(plan.seed);
@@ -126,19 +130,29 @@ impl Run {
         self.deployment.world.note("all faults end");
         self.end_all();
         self.deployment.change_lossless(&Change::Enable)?;
-        if plan.resharding {
+        self.check_result(plan)
+    }
+
+    /// Waits for the cluster to recover, and makes the final checks.
+    fn check_result(&mut self, plan: &Plan) -> Outcome<RunStats> {
+        if plan.resharding.is_some() {
             self.deployment.wait("it is whole again", bound(plan), Deployment::is_healthy)?;
             self.deployment.finish_resharding()?;
         }
+        let is_atomic = plan.resharding.is_some_and(|method| method != Method::KeyByKey);
+        let migrations = if is_atomic { self.deployment.await_slot_jobs()? } else { 0 };
         let healing = every_slot_is_served(&mut self.deployment, bound(plan))?;
         replicas_are_equal(&mut self.deployment)?;
+        if plan.resharding == Some(Method::Atomic) {
+            self.deployment.check_constant_keys(plan.single && !plan.replaces_data())?;
+        }
         self.operator.check(&mut self.deployment)?;
         check_message_delivery(&mut self.deployment)?;
         check_caches(&mut self.deployment)?;
         readers_are_served(&mut self.deployment)?;
         streams_are_equal(&mut self.deployment)?;
         promotions_are_recorded(&mut self.deployment)?;
-        Ok(RunStats::of(&self.deployment, healing))
+        Ok(RunStats { migrations, ..RunStats::of(&self.deployment, healing) })
     }
 
     /// Lets time pass, and ends what is due.

@@ -44,6 +44,7 @@ struct Total {
     virtual_secs: u64,
     tally: PubSubStats,
     delivered: u64,
+    migrations: u64,
     lossless: LosslessStats,
 }
 
@@ -138,6 +139,7 @@ fn run_seed(seed: u64, (mode, lossless): (Mode, bool)) -> (String, World, Outcom
     let (audience, proxies) = (mode == Mode::Listeners, mode == Mode::Proxies);
     let plan =
         Plan { pubsub: audience, proxies, streams: mode == Mode::Streams, ..Plan::new(seed) };
+    let plan = if mode == Mode::Migrations { Plan::of_migrations(seed) } else { plan };
     let plan = if lossless { plan.with_lossless() } else { plan };
     let mut story = Run::new(&plan);
     let outcome = story.execute(&plan);
@@ -194,6 +196,7 @@ impl Total {
         self.virtual_secs += figures.lasted.0 / 1_000_000_000;
         self.tally.add(&figures.tally);
         self.delivered += figures.delivered;
+        self.migrations += figures.migrations;
         self.lossless.add(&figures.lossless);
     }
 
@@ -216,6 +219,9 @@ impl Total {
         }
         if self.delivered > 0 {
             line.push_str(&format!(", {} entries delivered", self.delivered));
+        }
+        if self.migrations > 0 {
+            line.push_str(&format!(", at least {} atomic migrations", self.migrations));
         }
         if self.lossless.operations > 0 {
             line.push_str(&format!(", {}", self.lossless));
@@ -266,6 +272,12 @@ mod tests {
         let mut all = LosslessStats::default();
         modes.into_iter().flat_map(|mode| replay(mode, true)).for_each(|it| all.add(&it.lossless));
         assert!(all.checked > 1000 && all.failovers > 0, "little happened: {all}");
+    }
+
+    #[test]
+    fn seeds_with_atomic_migration_that_once_failed_pass() {
+        let runs = [false, true].into_iter().flat_map(|it| replay(Mode::Migrations, it));
+        assert!(runs.map(|it| it.migrations).sum::<u64>() > 20, "little happened");
     }
 
     /// What once failed has tests of its own in crate `sentinel`.

@@ -1,5 +1,6 @@
 //! A simulated server: the real node and control plane, with an observer on their messages.
 
+use crate::counter_client::{TAGS, slot_of};
 use crate::lossless::Directives;
 use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
@@ -8,6 +9,7 @@ use machine::{Address, ConnId, Event, Instant, Machine, Now, Out, Parsed, Parser
 use node::config::{Admission, Aof, Config, Repl};
 use node::{Node, Stages};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -25,6 +27,14 @@ pub(crate) struct NodeView {
     epoch: u64,
     /// For a standalone server: its index and the number of servers that clients shard over.
     pub(crate) share: Option<(usize, usize)>,
+    /// How often the server has started.
+    pub(crate) starts: u32,
+    /// It takes part in an atomic slot migration, or has markers of one.
+    pub(crate) has_slot_jobs: bool,
+    /// The slots of counters that it does not serve because of that.
+    closed: Vec<u16>,
+    /// The epoch in which each slot was closed, until it is served again.
+    closed_in: BTreeMap<u16, u64>,
 }
 
 impl NodeView {
@@ -37,7 +47,7 @@ impl NodeView {
     pub(crate) fn writes(&self, slot: u16, at: u64) -> bool {
         let allowed = self.topology.as_ref().is_some_and(|topology| topology.ok)
             && self.lease.allows(Instant(at));
-        self.owns(slot) && (allowed || self.share.is_some())
+        self.owns(slot) && !self.closed.contains(&slot) && (allowed || self.share.is_some())
     }
 
     /// Whether the node takes itself for the owner of `slot`.
@@ -51,10 +61,10 @@ impl NodeView {
 
     /// Whether `slot` is migrating to another node.
     pub(crate) fn is_migrating(&self, slot: u16) -> bool {
-        self.migration_target(slot).is_some()
+        self.migration_target(slot).is_some() || self.closed.contains(&slot)
     }
 
-    /// The node to which `slot` is migrating.
+    /// The node to which `slot` is migrating key by key.
     pub(crate) fn migration_target(&self, slot: u16) -> Option<NodeId> {
         self.topology.as_ref()?.moving.as_ref()?.to.get(&slot).copied()
     }
@@ -79,6 +89,11 @@ impl NodeView {
     /// The epoch of the node's own claim.
     pub(crate) fn epoch(&self) -> u64 {
         self.epoch
+    }
+
+    /// The last epoch in which the node can have served `slot`.
+    pub(crate) fn epoch_for(&self, slot: u16) -> u64 {
+        self.closed_in.get(&slot).copied().unwrap_or(self.epoch)
     }
 
     /// The node ID.
@@ -184,7 +199,8 @@ impl Settings {
             stages: Stages::ALL,
         });
         let (epoch, share) = (view.borrow().epoch, view.borrow().share);
-        *view.borrow_mut() = NodeView { epoch, share, ..NodeView::default() };
+        let starts = view.borrow().starts + 1;
+        *view.borrow_mut() = NodeView { epoch, share, starts, ..NodeView::default() };
         Box::new(ObservedNode { node, view: Rc::clone(view), told: Rc::clone(told) })
     }
 
@@ -236,6 +252,23 @@ struct ObservedNode {
     told: Rc<Cell<u64>>,
 }
 
+impl ObservedNode {
+    fn observe_slot_jobs(&self) {
+        let mut view = self.view.borrow_mut();
+        if view.has_slot_jobs || self.node.has_slot_jobs() {
+            let closed = (0..TAGS).map(slot_of).filter(|slot| self.node.is_slot_closed(*slot));
+            let closed: Vec<u16> = closed.collect();
+            self.told.set(self.told.get() + u64::from(closed != view.closed));
+            let epoch = view.epoch;
+            closed.iter().for_each(|slot| _ = view.closed_in.entry(*slot).or_insert(epoch));
+            (view.closed, view.has_slot_jobs) = (closed, self.node.has_slot_jobs());
+        }
+        let mut closed_in = std::mem::take(&mut view.closed_in);
+        closed_in.retain(|slot, _| view.closed.contains(slot) || !view.owns(*slot));
+        view.closed_in = closed_in;
+    }
+}
+
 impl Machine for ObservedNode {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         if let Event::Message { letter, .. } = &event
@@ -258,6 +291,7 @@ impl Machine for ObservedNode {
             self.told.set(self.told.get() + u64::from(news));
         }
         self.node.handle(now, event, out);
+        self.observe_slot_jobs();
     }
 
     fn parser(&self) -> Option<Box<dyn Parser>> {
@@ -266,6 +300,7 @@ impl Machine for ObservedNode {
 
     fn receive_parsed(&mut self, now: Now, input: (ConnId, &[u8]), it: Parsed<'_>, out: &mut Out) {
         self.node.receive_parsed(now, input, it, out);
+        self.observe_slot_jobs();
     }
 
     fn deadline(&self) -> Option<Instant> {

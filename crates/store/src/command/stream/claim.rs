@@ -4,7 +4,7 @@ use super::arguments::{self, ErrorReply};
 use super::delivery::{self, Delivery};
 use super::{Outcome, key_at, pending, reply_each, reply_entry};
 use crate::command::args::{is, text};
-use crate::command::{Context, Request};
+use crate::command::{Context, Data, Expired, Request};
 use crate::stream::{Id, Pending};
 use wire::number::parse_i64;
 use wire::reply::Reply;
@@ -18,6 +18,8 @@ struct ClaimOptions {
     least_idle: u64,
     /// Also those that are not pending.
     force: bool,
+    /// Also those that have been deleted. Only a slot migration sends this option.
+    deleted: bool,
     just_id: bool,
     delivered: Option<u64>,
     count: Option<u64>,
@@ -39,7 +41,8 @@ impl ClaimOptions {
     }
 
     /// The options of XCLAIM.
-    fn read(&mut self, mut rest: &[&[u8]], now: u64) -> Outcome {
+    fn read(&mut self, mut rest: &[&[u8]], data: &Data<'_>) -> Outcome {
+        let now = data.now;
         // Clocks differ, so a negative or future time is treated as now.
         let past = |time: i64| u64::try_from(time).ok().filter(|time| *time <= now);
         while let Some(word) = rest.split_off_first() {
@@ -51,6 +54,7 @@ impl ClaimOptions {
             let mut number = || parse_i64(value()?).ok_or_else(wrong);
             match &name[..] {
                 b"FORCE" => self.force = true,
+                b"DELETED" if data.expired == Expired::Ignore => self.deleted = true,
                 b"JUSTID" => self.just_id = true,
                 b"IDLE" => self.delivered = past((now as i64).saturating_sub(number()?)),
                 b"TIME" => self.delivered = past(number()?),
@@ -64,10 +68,11 @@ impl ClaimOptions {
 
     /// Claims an entry if it is eligible and writes it to the reply.
     fn claim(&self, id: Id, delivery: &mut Delivery<'_>, reply: &mut Reply<'_>) -> Claim {
-        let Some(entry) = delivery.log.get(id) else {
+        let entry = delivery.log.get(id);
+        if entry.is_none() && !self.deleted {
             delivery.forget(id);
             return Claim::Deleted;
-        };
+        }
         let before = match delivery.group.pending().get(&id) {
             Some(pending) if pending.idle(delivery.now) >= self.least_idle => pending.count,
             None if self.force => 1,
@@ -77,9 +82,9 @@ impl ClaimOptions {
             .count
             .unwrap_or(before.saturating_add(u64::from(!self.just_id)).min(Pending::MAX_COUNT));
         delivery.assign(id, self.delivered.unwrap_or(delivery.now), count);
-        match self.just_id {
-            true => reply.bulk(&id.text()),
-            false => reply_entry(reply, entry),
+        match entry.filter(|_| !self.just_id) {
+            Some(entry) => reply_entry(reply, entry),
+            None => reply.bulk(&id.text()),
         }
         Claim::Taken
     }
@@ -91,7 +96,7 @@ pub(super) fn xclaim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let mut options =
         ClaimOptions::new(request.arg(4), "ERR Invalid min-idle-time argument for XCLAIM")?;
     let ids: Vec<Id> = request.args[5..].iter().map_while(|word| Id::parse(word, 0)).collect();
-    options.read(&request.args[5 + ids.len()..], data.now)?;
+    options.read(&request.args[5 + ids.len()..], data)?;
     delivery::visit(data, key_at(request, 1), [request.arg(2), request.arg(3)], |delivery| {
         delivery.group.last_id = delivery.group.last_id.max(options.last_id);
         let start = reply.position();

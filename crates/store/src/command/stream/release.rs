@@ -3,7 +3,7 @@
 use super::arguments::{self, ErrorReply};
 use super::{Outcome, change, key_at, pending};
 use crate::command::args::is;
-use crate::command::{Context, Request};
+use crate::command::{Context, Expired, Request};
 use crate::stream::Pending;
 
 /// What happens to the delivery count.
@@ -21,21 +21,26 @@ struct Options<'a> {
     count: Count,
     /// Entries that are not pending become so.
     force: bool,
+    /// Even if they have been deleted. Only a slot migration sends this option.
+    deleted: bool,
     ids: &'a [&'a [u8]],
 }
 
 impl<'a> Options<'a> {
-    fn read(mode: &[u8], mut rest: &'a [&'a [u8]]) -> Result<Self, ErrorReply> {
+    fn read(mode: &[u8], mut rest: &'a [&'a [u8]], rule: Expired) -> Result<Self, ErrorReply> {
         let count = match &mode.to_ascii_lowercase()[..] {
             b"silent" => Count::Decrement,
             b"fail" => Count::Keep,
             b"fatal" => Count::Set(Pending::MAX_COUNT),
             _ => return Err("ERR mode must be SILENT, FAIL, or FATAL".into()),
         };
-        let mut options = Options { count, force: false, ids: &[] };
+        let mut options = Options { count, force: false, deleted: false, ids: &[] };
         while let Some(word) = rest.split_off_first() {
             if is(word, "force") {
                 options.force = true;
+                continue;
+            } else if is(word, "deleted") && rule == Expired::Ignore {
+                options.deleted = true;
                 continue;
             }
             match rest.split_off_first() {
@@ -62,14 +67,14 @@ impl<'a> Options<'a> {
 
 pub(super) fn xnack(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     pending::group(&mut cx.data, request)?;
-    let options = Options::read(request.arg(3), &request.args[4..])?;
+    let options = Options::read(request.arg(3), &request.args[4..], cx.data.expired)?;
     let (ids, default) = (arguments::ids(options.ids)?, cx.data.thresholds.stream_idmp);
     let released = change(&mut cx.data, key_at(request, 1), |stream, effects| {
         let released = stream.edit_group(request.arg(2), |group, log| {
             let released = ids.iter().filter(|id| {
                 let old = match group.pending().get(id) {
                     Some(pending) => pending.count,
-                    None if options.force && log.get(**id).is_some() => 0,
+                    None if options.force && (options.deleted || log.get(**id).is_some()) => 0,
                     None => return false,
                 };
                 let count = match options.count {

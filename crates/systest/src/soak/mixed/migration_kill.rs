@@ -143,7 +143,7 @@ fn finish(cluster: &Cluster, slot: u16, target: usize) -> Result<()> {
 }
 
 /// Each node's view of itself, for diagnosing disagreements.
-fn views(cluster: &Cluster) -> String {
+pub(super) fn views(cluster: &Cluster) -> String {
     let mut text = String::from("each says of itself:");
     for node in 0..cluster.nodes.len() {
         let nodes = cluster.ask(node, "CLUSTER NODES").unwrap_or_default();
@@ -171,7 +171,7 @@ fn keys(cluster: &Cluster, node: usize, slot: u16) -> Result<Vec<String>> {
 }
 
 /// The nodes that say of themselves that they are primaries.
-fn primaries(cluster: &Cluster) -> Result<Vec<usize>> {
+pub(super) fn primaries(cluster: &Cluster) -> Result<Vec<usize>> {
     let mut found = Vec::new();
     for node in 0..cluster.nodes.len() {
         if cluster.role(node)? == "master" {
@@ -182,7 +182,7 @@ fn primaries(cluster: &Cluster) -> Result<Vec<usize>> {
 }
 
 /// The node that claims a slot.
-fn holder(cluster: &Cluster, slot: u16) -> Result<Option<usize>> {
+pub(super) fn holder(cluster: &Cluster, slot: u16) -> Result<Option<usize>> {
     for node in 0..cluster.nodes.len() {
         let text = cluster.ask(node, "CLUSTER NODES")?;
         let mine = text.lines().find(|line| line.contains("myself,master")).unwrap_or_default();

@@ -11,7 +11,7 @@ use crate::command::flag::{
 use crate::command::keys::uses::NOT_KEY;
 use crate::command::keys::{Begin, Find, KeySpec};
 
-pub(super) const ROWS: [Command; 36] = [
+pub(super) const ROWS: [Command; 40] = [
     command(Id::Asking, "asking", 1, FAST, IN_CONNECTION)
         .about("3.0.0", "O(1)", "Lets the next command in while its slot is imported.")
         .implemented(),
@@ -22,6 +22,7 @@ pub(super) const ROWS: [Command; 36] = [
             Id::ClusterAddslots,
             Id::ClusterAddslotsrange,
             Id::ClusterBumpepoch,
+            Id::ClusterCancelslotmigrations,
             Id::ClusterCountFailureReports,
             Id::ClusterCountkeysinslot,
             Id::ClusterDelslots,
@@ -31,11 +32,13 @@ pub(super) const ROWS: [Command; 36] = [
             Id::ClusterFlushslots,
             Id::ClusterForget,
             Id::ClusterGetkeysinslot,
+            Id::ClusterGetslotmigrations,
             Id::ClusterHelp,
             Id::ClusterInfo,
             Id::ClusterKeyslot,
             Id::ClusterLinks,
             Id::ClusterMeet,
+            Id::ClusterMigrateslots,
             Id::ClusterMyid,
             Id::ClusterMyshardid,
             Id::ClusterNodes,
@@ -49,6 +52,7 @@ pub(super) const ROWS: [Command; 36] = [
             Id::ClusterSlaves,
             Id::ClusterSlotStats,
             Id::ClusterSlots,
+            Id::ClusterSyncslots,
         ]),
     command(Id::ClusterAddslots, "addslots", -3, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
         .about("3.0.0", "O(N)", "Gives slots to this node.")
@@ -63,6 +67,16 @@ pub(super) const ROWS: [Command; 36] = [
         .implemented()
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"]),
+    command(
+        Id::ClusterCancelslotmigrations,
+        "cancelslotmigrations",
+        2,
+        NO_ASYNC_LOADING | ADMIN | STALE,
+        NONE,
+    )
+    .about("9.0.0", "O(N)", "Cancels this node's outgoing slot migrations.")
+    .implemented()
+    .within(Id::Cluster),
     command(Id::ClusterCountFailureReports, "count-failure-reports", 3, ADMIN | STALE, NONE)
         .about("3.0.0", "O(N)", "Counts the peers that report a node as failing.")
         .implemented()
@@ -101,6 +115,16 @@ pub(super) const ROWS: [Command; 36] = [
         .implemented()
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"]),
+    command(
+        Id::ClusterGetslotmigrations,
+        "getslotmigrations",
+        2,
+        NO_ASYNC_LOADING | ADMIN | STALE,
+        NONE,
+    )
+    .about("9.0.0", "O(N)", "Lists running and recent slot migrations.")
+    .implemented()
+    .within(Id::Cluster),
     command(Id::ClusterHelp, "help", 2, LOADING | STALE, NONE)
         .about("5.0.0", "O(1)", "Describes the subcommands.")
         .implemented()
@@ -121,6 +145,10 @@ pub(super) const ROWS: [Command; 36] = [
         .tips(&["nondeterministic_output"]),
     command(Id::ClusterMeet, "meet", -4, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
         .about("3.0.0", "O(1)", "Introduces another node.")
+        .implemented()
+        .within(Id::Cluster),
+    command(Id::ClusterMigrateslots, "migrateslots", -4, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
+        .about("9.0.0", "O(N)", "Migrates slots to other primaries atomically.")
         .implemented()
         .within(Id::Cluster),
     command(Id::ClusterMyid, "myid", 2, STALE, NONE)
@@ -190,6 +218,10 @@ pub(super) const ROWS: [Command; 36] = [
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"])
         .deprecated("7.0.0"),
+    command(Id::ClusterSyncslots, "syncslots", -3, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
+        .about("9.0.0", "O(1)", "Used internally by atomic slot migration.")
+        .implemented()
+        .within(Id::Cluster),
     command(Id::Clusterscan, "clusterscan", -2, READONLY | TOUCHES_ARBITRARY_KEYS, IN_KEYSPACE)
         .about("9.1.0", "O(N)", "Iterates over the keys of the whole cluster.")
         .implemented()

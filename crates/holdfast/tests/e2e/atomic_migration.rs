@@ -1,0 +1,391 @@
+//! CLUSTER MIGRATESLOTS between real processes, and the tools that use it.
+
+use crate::support::admin::Nodes;
+use rustix::process::Signal;
+use std::process::Command;
+use testkit::client::{Client, show};
+use testkit::connection::text;
+use testkit::{Process, Program, Server, ServerOptions, holdfast, until};
+use wire::value::Value;
+
+/// The slot of the hash tag `{b}`, which the first of two nodes owns.
+const SLOT: u16 = 3300;
+
+/// A source with slots 0 to 8191 and a target with the others.
+struct Pair {
+    source: Server,
+    target: Server,
+}
+
+fn node(arguments: &[&str]) -> ServerOptions {
+    ServerOptions::new(Program::Holdfast).cluster_node(60_000).no_sync_delay().args(arguments)
+}
+
+/// A client that has authenticated, if the server has a password.
+fn client(server: &Server) -> Client {
+    let mut client = server.client();
+    client.line("AUTH secret");
+    client
+}
+
+fn ok(server: &Server, line: &str) {
+    assert_eq!(client(server).line(line), "+OK", "{line}");
+}
+
+fn id(server: &Server) -> String {
+    client(server).line("CLUSTER MYID")
+}
+
+fn wait_for(server: &Server, line: &str, part: &str) {
+    until(&format!("{line} shows {part}"), || {
+        client(server).line(line).contains(part).then_some(())
+    });
+}
+
+/// The state and the message of a node's newest job, once it has ended.
+fn outcome(server: &Server) -> String {
+    until("the job ends", || {
+        let jobs = client(server).ask(&["CLUSTER", "GETSLOTMIGRATIONS"]);
+        let Value::Array(jobs) = jobs else { panic!("{}", show(&jobs)) };
+        let Value::Array(fields) = jobs.first()? else { panic!("a job is not an array") };
+        let (state, message) = (text(&fields[17]), text(&fields[19]));
+        let has_ended = ["success", "failed", "cancelled"].contains(&&*state);
+        has_ended.then(|| format!("{state} {message}").trim_end().to_string())
+    })
+}
+
+fn start_job(from: &Server, to: &Server) {
+    ok(from, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {}", id(to)));
+}
+
+fn migrate(from: &Server, to: &Server) -> String {
+    start_job(from, to);
+    outcome(from)
+}
+
+impl Pair {
+    fn start(arguments: &[&str]) -> Self {
+        Self::of(node(arguments).start(), node(arguments).start())
+    }
+
+    fn of(source: Server, target: Server) -> Self {
+        ok(&source, "CLUSTER ADDSLOTSRANGE 0 8191");
+        ok(&target, "CLUSTER ADDSLOTSRANGE 8192 16383");
+        ok(&source, &format!("CLUSTER MEET 127.0.0.1 {}", target.port));
+        [&source, &target]
+            .into_iter()
+            .for_each(|it| wait_for(it, "CLUSTER INFO", "cluster_state:ok"));
+        Pair { source, target }
+    }
+
+    fn add_replica(&self, primary: &Server) -> Server {
+        let replica = node(&[]).start();
+        ok(&replica, &format!("CLUSTER MEET 127.0.0.1 {}", primary.port));
+        wait_for(&replica, &format!("CLUSTER REPLICATE {}", id(primary)), "+OK");
+        wait_for(&replica, "INFO replication", "master_link_status:up");
+        [&self.source, &self.target]
+            .into_iter()
+            .for_each(|it| wait_for(it, "CLUSTER NODES", &id(&replica)));
+        replica
+    }
+
+    fn migrate(&self) -> String {
+        migrate(&self.source, &self.target)
+    }
+
+    fn moved(&self) -> String {
+        format!("-MOVED {SLOT} 127.0.0.1:{}", self.target.port)
+    }
+
+    /// Starts a job that cannot proceed until [`Pair::release`].
+    fn start_held_job(&self) {
+        ok(&self.target, "CLIENT PAUSE 600000 WRITE");
+        start_job(&self.source, &self.target);
+        wait_for(&self.source, "CLUSTER GETSLOTMIGRATIONS", "TRYAGAIN");
+    }
+
+    fn release(&self) {
+        ok(&self.target, "CLIENT UNPAUSE");
+    }
+}
+
+/// Values of every type, small and large, and the reads that show them.
+fn fill(client: &mut Client) -> Vec<&'static str> {
+    let many = |item: fn(u32) -> String| (0..3000).map(item).collect::<String>();
+    let writes = [
+        "SET {b}string value PXAT 4102444800000".into(),
+        format!("SET {{b}}large {}", "x".repeat(3 << 20)),
+        "PFADD {b}hll a b c".into(),
+        format!("RPUSH {{b}}list{}", many(|n| format!(" {n}"))),
+        format!("SADD {{b}}set{}", many(|n| format!(" m{n}"))),
+        format!("ZADD {{b}}zset{}", many(|n| format!(" {n}.5 m{n}"))),
+        format!("HSET {{b}}hash{}", many(|n| format!(" f{n} {n}"))),
+        "HPEXPIREAT {b}hash 4102444800001 FIELDS 1 f7".into(),
+        "PEXPIREAT {b}hash 4102444800002".into(),
+        "XADD {b}stream 1-1 a 1".into(),
+        "XADD {b}stream 2-1 b 2".into(),
+        "XGROUP CREATE {b}stream group 0".into(),
+        "XREADGROUP GROUP group reader STREAMS {b}stream >".into(),
+        "XDEL {b}stream 1-1".into(),
+        "XGROUP CREATE {b}empty group $ MKSTREAM".into(),
+    ];
+    writes.iter().for_each(|line| assert!(!client.line(line).starts_with('-'), "{line:.40}"));
+    vec![
+        "DEBUG DIGEST-VALUE {b}string {b}large {b}hll {b}list {b}set {b}zset {b}hash {b}stream",
+        "PEXPIRETIME {b}string",
+        "PEXPIRETIME {b}hash",
+        "HPEXPIRETIME {b}hash FIELDS 2 f7 f8",
+        "XPENDING {b}stream group",
+        "XINFO STREAM {b}stream",
+        "XINFO GROUPS {b}empty",
+        "DBSIZE",
+    ]
+}
+
+fn read_all(server: &Server, reads: &[&str]) -> Vec<String> {
+    let mut client = client(server);
+    client.line("READONLY");
+    let replies: Vec<String> = reads.iter().map(|line| client.line(line)).collect();
+    assert!(replies.iter().all(|reply| !reply.starts_with('-')), "{replies:?}");
+    replies
+}
+
+#[test]
+fn every_type_reaches_the_target_its_replica_and_its_aof() {
+    let mut pair = Pair::start(&["--appendonly", "yes", "--enable-debug-command", "yes"]);
+    let reads = fill(&mut client(&pair.source));
+    let expected = read_all(&pair.source, &reads);
+    assert_eq!(pair.migrate(), "success");
+    assert_eq!(read_all(&pair.target, &reads), expected);
+    assert_eq!(client(&pair.source).line("GET {b}string"), pair.moved());
+    for server in [&mut pair.source, &mut pair.target] {
+        server.process.kill();
+        server.restart();
+    }
+    [&pair.source, &pair.target]
+        .into_iter()
+        .for_each(|it| wait_for(it, "CLUSTER INFO", "cluster_state:ok"));
+    assert_eq!(read_all(&pair.target, &reads), expected);
+    assert_eq!(client(&pair.source).line("DBSIZE"), ":0");
+
+    let replicas = [&pair.source, &pair.target].map(|primary| pair.add_replica(primary));
+    assert_eq!(migrate(&pair.target, &pair.source), "success");
+    wait_for(&replicas[1], "DBSIZE", ":0");
+    until("the replica serves the slot", || {
+        let mut client = client(&replicas[0]);
+        (client.line("READONLY") + &client.line("GET {b}string") == "+OKvalue").then_some(())
+    });
+    assert_eq!(read_all(&replicas[0], &reads[1..]), expected[1..]);
+}
+
+#[test]
+fn writes_transactions_and_scripts_during_the_copy_are_redirected_once_and_kept() {
+    let pair = Pair::start(&[]);
+    let mut writer = client(&pair.source);
+    for first in (0..40_000).step_by(1000) {
+        let pairs: String = (first..first + 1000).map(|n| format!(" {{b}}{n} 0")).collect();
+        assert_eq!(writer.line(&format!("MSET{pairs}")), "+OK");
+    }
+    start_job(&pair.source, &pair.target);
+    let script = "redis.call('RENAME',KEYS[1],KEYS[2])return(redis.call('INCR',KEYS[3]))";
+    let mut done = 0;
+    loop {
+        let rename = format!("EVAL {script} 3 {{b}}{done} {{b}}renamed{done} {{b}}count");
+        let lines = ["MULTI", &rename, &format!("RPUSH {{b}}list {done}"), "EXEC"];
+        let replies: Vec<String> = writer.pipeline(&lines).unwrap().iter().map(show).collect();
+        if replies.contains(&pair.moved()) {
+            break;
+        }
+        done += 1;
+        assert_eq!(replies[3], format!("[:{done} :{done}]"));
+        if done == 40_000 {
+            break;
+        }
+    }
+    assert_eq!(outcome(&pair.source), "success");
+    let mut reader = client(&pair.target);
+    assert_eq!(reader.line("MGET {b}count {b}0"), format!("[{done} (null)]"));
+    assert_eq!(reader.integer("LLEN {b}list"), done);
+    assert_eq!(reader.integer("DBSIZE"), 40_002);
+    assert_eq!(reader.line("KEYS *renamed*").split(' ').count() as i64, done);
+}
+
+#[test]
+fn blocked_clients_and_shard_subscribers_are_sent_to_the_target() {
+    let pair = Pair::start(&["--notify-keyspace-events", "AKE"]);
+    ok(&pair.source, "SET {b}key 1");
+    let (mut blocked, mut subscriber) = (client(&pair.source), client(&pair.source));
+    blocked.send(b"BLPOP {b}queue 0\r\n");
+    wait_for(&pair.source, "INFO clients", "blocked_clients:1");
+    assert_eq!(subscriber.line("SSUBSCRIBE {b}news"), "[ssubscribe {b}news :1]");
+    let mut observers = [&pair.source, &pair.target].map(client);
+    observers.iter_mut().for_each(|it| drop(it.line("PSUBSCRIBE __key*")));
+    assert_eq!(pair.migrate(), "success");
+    assert_eq!(show(&blocked.read()), pair.moved());
+    assert_eq!(show(&subscriber.read()), "[sunsubscribe {b}news :0]");
+    for observer in &mut observers {
+        assert_eq!(observer.line("PING"), "[pong ]", "to clients, the key has not changed");
+    }
+}
+
+#[test]
+fn the_source_authenticates_with_its_password_or_as_the_replication_user() {
+    let pair = Pair::start(&["--requirepass", "secret"]);
+    ok(&pair.source, "SET {b}key 1");
+    ok(&pair.source, "CONFIG SET masteruser mover masterauth other");
+    assert!(pair.migrate().contains("WRONGPASS"));
+    for rules in ["on >other +psync +replconf +ping", "+cluster|syncslots ~a*"] {
+        ok(&pair.target, &format!("ACL SETUSER mover {rules}"));
+        assert!(pair.migrate().contains("NOPERM"), "{rules}");
+    }
+    ok(&pair.target, "ACL SETUSER mover %W~*");
+    assert_eq!(pair.migrate(), "success");
+    assert_eq!(migrate(&pair.target, &pair.source), "success");
+    assert_eq!(client(&pair.source).line("GET {b}key"), "1");
+}
+
+#[test]
+fn the_link_uses_tls_if_the_cluster_does() {
+    let start = || node(&[]).tls().start();
+    let (source, target) = (start(), start());
+    let pair = Pair::of(source, target);
+    ok(&pair.source, "SET {b}key 1");
+    assert_eq!(pair.migrate(), "success");
+    assert_eq!(client(&pair.target).line("GET {b}key"), "1");
+}
+
+#[test]
+fn a_target_without_room_evicts_nothing_and_the_source_keeps_the_slot() {
+    let pair = Pair::start(&["--maxmemory-policy", "allkeys-random"]);
+    let (mut source, mut target) = (client(&pair.source), client(&pair.target));
+    for number in 0..200 {
+        source.line(&format!("SET {{b}}{number} {}", "x".repeat(100_000)));
+        target.line(&format!("SET {{a}}{number} value"));
+    }
+    let used: u64 = target.info("used_memory").parse().unwrap();
+    ok(&pair.target, &format!("CONFIG SET maxmemory {}", used + 10_000_000));
+    assert!(pair.migrate().contains("replied: OOM"));
+    assert_eq!([source.integer("DBSIZE"), target.integer("DBSIZE")], [200, 200]);
+    assert_eq!(target.info("evicted_keys"), "0");
+    ok(&pair.target, "CONFIG SET maxmemory 0");
+    assert_eq!(pair.migrate(), "success");
+    assert_eq!(target.integer("DBSIZE"), 400);
+}
+
+#[test]
+fn a_job_excludes_other_migrations_of_its_slots_until_it_is_cancelled() {
+    let pair = Pair::start(&[]);
+    let (mut source, target) = (client(&pair.source), id(&pair.target));
+    assert_eq!(source.line("CLUSTER CANCELSLOTMIGRATIONS"), "-ERR No migrations ongoing");
+    pair.start_held_job();
+    assert_eq!(source.line("INCR {b}key"), ":1");
+    let again = source.line(&format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 4000 NODE {target}"));
+    assert_eq!(again, format!("-ERR I am already migrating slot {SLOT}."));
+    let manual = format!("CLUSTER SETSLOT {SLOT} MIGRATING {target}");
+    assert_eq!(source.line(&manual), "-ERR Slot export in progress.");
+    assert_eq!(source.line("CLUSTER CANCELSLOTMIGRATIONS"), "+OK");
+    assert_eq!(outcome(&pair.source), "cancelled");
+    pair.release();
+    assert_eq!(source.line("INCR {b}key"), ":2");
+    assert_eq!(source.line(&manual), "+OK");
+    let open = source.line(&format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 4000 NODE {target}"));
+    assert_eq!(open, "-ERR Slots are being manually migrated");
+}
+
+#[test]
+fn invalid_requests_start_no_job() {
+    let pair = Pair::start(&[]);
+    let (mut source, [own, to]) = (client(&pair.source), [&pair.source, &pair.target].map(id));
+    for (arguments, error) in [
+        (format!("SLOTSRANGE 5 4 NODE {to}"), "Start slot number 5 is greater than end slot"),
+        (format!("SLOTSRANGE 0 16384 NODE {to}"), "Invalid or out of range slot"),
+        (
+            format!("SLOTSRANGE 0 5 3 9 NODE {to}"),
+            "Slot range 3-9 overlaps with previous range 0-5",
+        ),
+        (format!("SLOTSRANGE 8000 9000 NODE {to}"), "Requested slots span multiple shards"),
+        (format!("SLOTSRANGE 9000 9000 NODE {to}"), "Slots are not served by this node."),
+        (format!("SLOTSRANGE 0 0 NODE {own}"), "Target node can not be this node."),
+        (format!("SLOTSRANGE 0 0 NODE {to} SLOTSRANGE 0 1 NODE {to}"), "Slot ranges in migrations"),
+        (format!("SLOTSRANGE 0 0 NODE {}", "a".repeat(40)), "Unknown node name"),
+        (format!("SLOTSRANGE 0 0 NODE {to} more"), "syntax error"),
+    ] {
+        let reply = source.line(&format!("CLUSTER MIGRATESLOTS {arguments}"));
+        assert!(reply.starts_with(&format!("-ERR {error}")), "{arguments}: {reply}");
+    }
+    assert_eq!(source.line("CLUSTER GETSLOTMIGRATIONS"), "[]");
+}
+
+#[test]
+fn the_source_takes_back_given_slots_when_their_target_is_forgotten() {
+    let mut pair = Pair::start(&["--cluster-require-full-coverage", "no"]);
+    let (replica, target) = (pair.add_replica(&pair.source), id(&pair.target));
+    ok(&pair.source, "SET {b}key 1");
+    // GIVE waits for the replica.
+    replica.process.signal(Signal::STOP);
+    start_job(&pair.source, &pair.target);
+    wait_for(&pair.source, "CLUSTER GETSLOTMIGRATIONS", "failover-granted");
+    pair.target.process.kill();
+    replica.process.signal(Signal::CONT);
+    assert!(client(&pair.source).line("GET {b}key").starts_with("-CLUSTERDOWN"));
+    ok(&pair.source, &format!("CLUSTER FORGET {target}"));
+    wait_for(&pair.source, "INCR {b}key", ":2");
+    assert!(outcome(&pair.source).starts_with("failed The slots were taken back"));
+}
+
+fn reshard(pair: &Pair, options: &str) -> Process {
+    let (port, from, to) = (pair.source.port, id(&pair.source), id(&pair.target));
+    let line = format!("reshard 127.0.0.1:{port} --from {from} --to {to} --yes {options}");
+    let mut command = Command::new(holdfast());
+    command.arg("cluster").args(line.split_whitespace());
+    Process::spawn_logged(&mut command, &pair.source.dir.path("tool.log")).expect("it starts")
+}
+
+#[test]
+fn an_interrupted_reshard_cancels_its_job() {
+    let pair = Pair::start(&[]);
+    ok(&pair.target, "CLIENT PAUSE 600000 WRITE");
+    let mut tool = reshard(&pair, "--slots 10");
+    wait_for(&pair.source, "CLUSTER GETSLOTMIGRATIONS", "TRYAGAIN");
+    tool.signal(Signal::INT);
+    assert_eq!(tool.wait().code(), Some(1));
+    assert!(tool.log().contains("Interrupted: 0 of 10 slots were moved"), "{}", tool.log());
+    assert_eq!(outcome(&pair.source), "cancelled");
+}
+
+#[test]
+fn reshard_migrates_key_by_key_on_request_or_if_the_source_cannot_authenticate() {
+    let pair = Pair::start(&["--requirepass", "secret"]);
+    ok(&pair.source, "SET {b}key 1");
+    assert!(reshard(&pair, "-a secret --slots 2 --key-by-key").wait().success());
+    assert_eq!(client(&pair.source).line("CLUSTER GETSLOTMIGRATIONS"), "[]");
+    let mut atomic = reshard(&pair, &format!("-a secret --slots {}", SLOT - 2));
+    assert!(atomic.wait().success() && !atomic.log().contains("key by key"), "{}", atomic.log());
+    assert_eq!(outcome(&pair.source), "success");
+    ok(&pair.source, "CONFIG SET masterauth wrong");
+    let mut tool = reshard(&pair, "-a secret --slots 1");
+    assert!(tool.wait().success() && tool.log().contains("key by key"), "{}", tool.log());
+    assert_eq!(client(&pair.target).line("GET {b}key"), "1");
+}
+
+#[test]
+fn rebalance_evens_out_memory_and_del_node_drains_a_primary() {
+    let nodes = Nodes::cluster(Program::Holdfast, 4);
+    let (seed, mut first) = (nodes.at(1), nodes.nodes[0].client());
+    let keys =
+        (0..).map(|n| format!("key:{n}")).filter(|it| wire::slot::slot(it.as_bytes()) < 5000);
+    keys.take(400).for_each(|key| drop(first.line(&format!("SET {key} {}", "x".repeat(5000)))));
+    nodes.expect(0, &format!("add-node {} {seed}", nodes.at(3)), "[OK] New node added correctly.");
+    nodes.expect(1, &format!("rebalance {seed} --by size"), "expects slots, memory or load");
+    nodes.expect(0, &format!("rebalance {seed} --by memory --use-empty-masters"), "Moving");
+    for index in 0..4 {
+        assert!((95..=105).contains(&nodes.keys(&[index])), "{}", nodes.keys(&[index]));
+        assert!(nodes.query(index, "CONFIG GET cluster-slot-stats-enabled").ends_with(" no]"));
+    }
+    let remove = format!("del-node {seed} {} --drain", nodes.id(0));
+    nodes.expect(0, &format!("{remove} --dry-run"), "CLUSTER FORGET");
+    assert_ne!(nodes.keys(&[0]), 0);
+    nodes.expect(0, &remove, ">>> Sending CLUSTER RESET SOFT to the deleted node.");
+    nodes.expect(0, &format!("check {seed}"), "[OK] All 16384 slots covered.");
+    assert_eq!(nodes.keys(&[1, 2, 3]), 400);
+}

@@ -1,0 +1,247 @@
+//! Atomic slot migration in each event-loop iteration, and what both ends share: writing and
+//! applying markers, deleting dropped slots, and closing slots to clients.
+
+mod source;
+mod target;
+
+use crate::node::Node;
+use crate::slot_jobs::{JobEnd, MARKER_PREFIX, Phase};
+use cluster::NodeId;
+use cluster::markers::Marker;
+use front::{Awaited, gate};
+use machine::{Now, Out, Span};
+use store::events::Event;
+use store::keyspace::DbSlot;
+use wire::bus::SlotSet;
+use wire::request::encode;
+
+/// The keys that one step of a purge deletes, roughly.
+const PURGE_KEYS: usize = 256;
+/// The most such steps in one event-loop iteration.
+const MAX_PURGE_STEPS: u32 = 8;
+/// The least time after which a silent peer is given up, however short `cluster-node-timeout` is.
+const MIN_TIMEOUT: Span = Span::secs(3);
+
+impl Node {
+    /// Whether this node has an atomic slot migration, or the markers or waiting clients of one.
+    #[inline]
+    pub fn has_slot_jobs(&self) -> bool {
+        !self.slot_markers.is_empty()
+            || self.slot_export.is_some()
+            || self.slot_import.is_some()
+            || !self.slot_jobs.is_idle()
+            || self.slot_pause.is_on()
+            || self.slot_pause.waiting() > 0
+    }
+
+    /// Whether a migration keeps this node from serving a slot that the topology assigns to it.
+    pub fn is_slot_closed(&self, slot: u16) -> bool {
+        self.slot_pause.is_closed(slot)
+    }
+
+    /// Advances the jobs and the commits that they and key-by-key migrations wait for.
+    #[inline]
+    pub(crate) fn advance_slot_migration(&mut self, units: u32, now: Now, out: &mut Out) {
+        if !self.has_slot_jobs() {
+            return self.advance_notes(now, out);
+        }
+        // A step may request a commit, whose outcome may allow the next step at once.
+        for units in [units, 0] {
+            self.advance_slot_jobs(units, now, out);
+            self.advance_notes(now, out);
+        }
+        self.advance_slot_jobs(0, now, out);
+        if self.clustering.as_ref().is_some_and(|clustering| clustering.is_commit_requested()) {
+            out.more_work(50);
+        }
+    }
+
+    #[cold]
+    fn advance_slot_jobs(&mut self, units: u32, now: Now, out: &mut Out) {
+        self.sync_markers(now, out);
+        let Some(topology) = self.clustering.as_ref().and_then(|it| it.topology().cloned()) else {
+            return;
+        };
+        if topology.me().primary.is_some() {
+            self.slot_markers.take_resumed();
+            self.slot_markers.take_ending();
+            self.slot_claims.reset();
+        }
+        self.advance_export(&topology, units, now, out);
+        self.advance_import(&topology, now, out);
+        if self.may_write_markers() {
+            self.purge_dropped_slots(units, now, out);
+        }
+        self.sync_markers(now, out);
+        self.update_slot_pause(now);
+        for held in self.slot_pause.take_requests() {
+            self.run_held(&held, Awaited::Slot, now, out);
+        }
+    }
+
+    /// Whether this node is a primary whose data is current.
+    fn is_settled_primary(&self) -> bool {
+        let topology = self.clustering.as_ref().and_then(|clustering| clustering.topology());
+        topology.is_some_and(|topology| topology.me().primary.is_none() && !topology.recovering)
+            && !self.primary_link.is_replica()
+            && !self.is_loading()
+    }
+
+    /// Whether this node may add to its replication stream now.
+    fn may_write_markers(&self) -> bool {
+        self.is_settled_primary() && !self.pause.is_on() && self.active_gates & gate::DATA == 0
+    }
+
+    fn has_write_lease(&self, now: Now) -> bool {
+        self.clustering.as_ref().is_some_and(|clustering| clustering.is_leased(now.mono))
+    }
+
+    /// After this time, the cluster has noticed the failure of a peer, or spread a claim.
+    fn migration_timeout(&self) -> Span {
+        Span::millis(self.config.cluster.node_timeout.saturating_mul(2)).max(MIN_TIMEOUT)
+    }
+
+    pub(crate) fn finish_slot_job(&mut self, name: NodeId, end: JobEnd, now: Now, out: &mut Out) {
+        self.slot_jobs.finish((name, end), self.config.cluster.limits.migration_log, now, out);
+    }
+}
+
+/// Markers.
+impl Node {
+    fn write_marker(&mut self, marker: &Marker, now: Now, out: &mut Out) {
+        let text = marker.to_string();
+        let mut command = Vec::new();
+        encode::<[u8]>(&[b"PING", &[MARKER_PREFIX, text.as_bytes()].concat()], &mut command);
+        self.stream.append_raw(&command);
+        self.data.changes += 1;
+        self.slot_markers.apply(&text, &mut self.data.keyspace);
+        self.sync_markers(now, out);
+    }
+
+    /// Ends every marker, also on the replicas and in the AOF, when this node leaves its shard.
+    pub(super) fn end_all_markers(&mut self, now: Now, out: &mut Out) {
+        if !self.slot_markers.is_empty() {
+            self.write_marker(&Marker::End(SlotSet::of(|_| true)), now, out);
+        }
+    }
+
+    /// Applies the markers in a PING of the primary or the AOF, if it has any.
+    pub(super) fn apply_markers(&mut self, ping: &[&[u8]]) {
+        let text = ping.get(1).and_then(|word| word.strip_prefix(MARKER_PREFIX));
+        if let Some(text) = text.filter(|_| self.clustering.is_some()) {
+            self.slot_markers.apply(&String::from_utf8_lossy(text), &mut self.data.keyspace);
+            self.stream.note_change(!self.files.is_loading());
+            self.data.changes += 1;
+        }
+    }
+
+    /// The commands that restore the markers, for an AOF base without an RDB preamble.
+    pub(super) fn marker_commands(&self) -> String {
+        let (markers, mut command) = (self.data.keyspace.migration.markers.as_bytes(), Vec::new());
+        if !markers.is_empty() {
+            encode::<[u8]>(&[b"PING", &[MARKER_PREFIX, markers].concat()], &mut command);
+        }
+        String::from_utf8_lossy(&command).into_owned()
+    }
+
+    /// Follows a change of the markers. Runs after every event except client input, so the control
+    /// plane has the markers before it learns of the offset that an election is based on.
+    #[inline]
+    pub(crate) fn sync_markers(&mut self, now: Now, out: &mut Out) {
+        if self.slot_markers.is_stale(&self.data.keyspace) {
+            self.report_markers(now, out);
+        }
+    }
+
+    #[cold]
+    fn report_markers(&mut self, now: Now, out: &mut Out) {
+        self.slot_markers.refresh(&mut self.data.keyspace);
+        self.update_slot_pause(now);
+        let Some(clustering) = &self.clustering else {
+            self.slot_markers.report(None);
+            return;
+        };
+        if clustering.topology().is_none() || self.files.is_loading() {
+            return;
+        }
+        let export = self.slot_export.as_ref().map(|export| export.job().name);
+        if let Some(report) = self.slot_markers.report(export) {
+            clustering.send_to_control_plane(report, out);
+            if self.needs_shard() && !self.lossless.is_enrolled() {
+                self.lossless.wake();
+            }
+        }
+    }
+
+    /// Closes the slots that the topology assigns to this shard and the markers do not.
+    pub(super) fn update_slot_pause(&mut self, now: Now) {
+        let Some(clustering) = &self.clustering else { return };
+        let is_primary = clustering.topology().is_none_or(|it| it.me().primary.is_none());
+        let (mut closed, mut throttled) =
+            (self.slot_markers.get().incomplete_slots(), SlotSet::default());
+        let mut close = |slots: &SlotSet| closed = closed.union(slots);
+        if is_primary {
+            self.slot_markers.given().into_iter().for_each(|job| close(&job.slots));
+            self.slot_claims.pending().into_iter().for_each(&mut close);
+        }
+        if let Some(export) = &mut self.slot_export {
+            if matches!(export.phase(), Phase::Paused { .. }) {
+                close(&export.job().slots);
+            } else if export.sender_mut().is_some_and(|sender| sender.throttles(now.mono)) {
+                throttled = export.job().slots.clone();
+            }
+        }
+        let closed = closed.intersection(clustering.shard_slots());
+        self.slot_pause.update((closed, throttled), is_primary, now.mono);
+    }
+}
+
+/// Deleting the keys of dropped slots.
+impl Node {
+    /// The deletions are propagated, so that any reader of the stream or the AOF can follow them.
+    fn purge_dropped_slots(&mut self, units: u32, now: Now, out: &mut Out) {
+        if self.slot_markers.get().dropped.is_empty() {
+            return;
+        }
+        let dropped = self.slot_markers.get().dropped.clone();
+        let mut budget = units.min(MAX_PURGE_STEPS) as usize * PURGE_KEYS;
+        for slot in dropped.iter() {
+            loop {
+                let keys = self.data.keyspace.table(DbSlot::new(0, slot)).map_or(0, |it| it.len());
+                if keys == 0 {
+                    break;
+                } else if budget == 0 {
+                    return out.more_work(25);
+                } else if keys <= PURGE_KEYS {
+                    // The table is freed in the background, with any huge strings.
+                    self.delete_slots(&[slot].into_iter().collect());
+                } else {
+                    self.delete_some_keys(DbSlot::new(0, slot));
+                }
+                self.commit(0, &[], &[]);
+                budget = budget.saturating_sub(keys.min(PURGE_KEYS));
+            }
+        }
+        self.write_marker(&Marker::End(dropped), now, out);
+    }
+
+    fn delete_some_keys(&mut self, db_slot: DbSlot) {
+        let Some(table) = self.data.keyspace.table(db_slot) else { return };
+        let (position, mut keys) = (self.slot_markers.purge_position(), Vec::new());
+        while keys.len() < PURGE_KEYS {
+            *position = table.scan(*position, |entry| keys.push(entry.key().to_vec()));
+            if *position == 0 {
+                break;
+            }
+        }
+        let mut args = vec![&b"UNLINK"[..]];
+        for key in &keys {
+            self.data.keyspace.edit(db_slot, self.data.keyspace.hash(key), key).remove();
+            self.data.effects.notify(Event::DEL, 0, key);
+            args.push(key);
+        }
+        if !keys.is_empty() {
+            self.data.effects.command(keys.len() as u64, &args);
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! `--migration`: CLUSTER MIGRATESLOTS under load, compared with Valkey 9.1.
+
+use super::measure::median;
+use super::options::Options;
+use super::redirected_writer::RedirectedWriter;
+use super::{batch, peers, report};
+use anyhow::{Context, Result, anyhow, ensure};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+use testkit::client::request;
+use testkit::connection::{Connection, text};
+use testkit::measured::CommandLine;
+use testkit::{Server, cores, try_until};
+use wire::slot::slot;
+use wire::value::Value;
+
+const SLOTS: u16 = 4096;
+const KEYS: usize = 250_000;
+/// The load runs this long before and after the migration.
+const MARGIN: Duration = Duration::from_millis(500);
+/// A migration that takes longer counts as failed.
+const TIME_LIMIT: Duration = Duration::from_secs(60);
+
+/// Adds a large value under this key.
+type Extra = fn(&mut Connection, &str) -> Result<()>;
+
+/// The name, the SETs per second, and any further data.
+const CASES: [(&str, u32, Option<Extra>); 4] = [
+    ("10,000 writes/s", 10_000, None),
+    ("100,000 writes/s", 100_000, None),
+    ("10,000 writes/s, hash of 10 M fields", 10_000, Some(large_hash)),
+    ("10,000 writes/s, string of 300 MB", 10_000, Some(large_string)),
+];
+
+/// One migration.
+struct Sample {
+    is_complete: bool,
+    seconds: f64,
+    longest_wait_ms: f64,
+}
+
+/// Prints the medians of each case that `--only` selects.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let programs = [peers::ours(options)?, peers::any_valkey(options)?];
+    let keys = (0..).map(|number| format!("key:{number:012}"));
+    let keys: Vec<String> = keys.filter(|key| slot(key.as_bytes()) < SLOTS).take(KEYS).collect();
+    let (value, rounds) = (batch::value(options.shape.size), options.shape.rounds);
+    let head = ["case", "server", "completed", "seconds", "longest wait ms"];
+    let mut table = vec![head.map(String::from).to_vec()];
+    let only = options.only.as_deref().unwrap_or_default();
+    for (name, rate, extra) in CASES.into_iter().filter(|(name, ..)| name.contains(only)) {
+        let mut samples: [Vec<Sample>; 2] = Default::default();
+        for round in 1..=rounds {
+            eprintln!("{name}: round {round} of {rounds}");
+            for (program, samples) in programs.iter().zip(&mut samples) {
+                samples
+                    .push(cores::on_all_cores(|| sample(program, (&keys, &value), rate, extra))?);
+            }
+        }
+        for (program, samples) in programs.iter().zip(samples) {
+            let completed = samples.iter().filter(|it| it.is_complete).count();
+            let mid = |field: fn(&Sample) -> f64| median(samples.iter().map(field).collect());
+            table.push(vec![
+                name.into(),
+                program.name.clone(),
+                format!("{completed} of {rounds}"),
+                format!("{:.2}", mid(|it| it.seconds)),
+                format!("{:.1}", mid(|it| it.longest_wait_ms)),
+            ]);
+        }
+    }
+    ensure!(table.len() > 1, "--only matches no case; try writes, hash or string");
+    report::table(&table);
+    Ok(())
+}
+
+fn sample(
+    program: &CommandLine,
+    (keys, value): (&[String], &[u8]),
+    rate: u32,
+    extra: Option<Extra>,
+) -> Result<Sample> {
+    let [source, target] = start_cluster(program)?;
+    let mut connection = source.connect()?;
+    for some in keys.chunks(1000) {
+        let sets = some.iter().flat_map(|key| request(&[b"SET", key.as_bytes(), value]));
+        connection.write_bytes(&sets.collect::<Vec<u8>>())?;
+        some.iter().try_for_each(|_| connection.reply().map(drop))?;
+    }
+    extra.map(|add| add(&mut connection, &format!("{{{}}}large", keys[0]))).transpose()?;
+    let writer = RedirectedWriter::connect([source.port, target.port], keys, value)?;
+    let is_done = AtomicBool::new(false);
+    let (migrated, wait) = thread::scope(|scope| {
+        let writer = scope.spawn(|| writer.run(rate, &is_done));
+        thread::sleep(MARGIN);
+        let migrated = migrate(&mut connection, &target);
+        thread::sleep(MARGIN);
+        is_done.store(true, Relaxed);
+        (migrated, writer.join().map_err(|_| anyhow!("the load generator panicked")))
+    });
+    let (is_complete, took) = migrated?;
+    let owner = if is_complete { &target } else { &source };
+    let count = KEYS + usize::from(extra.is_some());
+    ensure!(owner.connect()?.query("DBSIZE")? == count.to_string(), "keys are missing");
+    let longest_wait_ms = wait??.as_secs_f64() * 1e3;
+    Ok(Sample { is_complete, seconds: took.as_secs_f64(), longest_wait_ms })
+}
+
+/// Two primaries, of which the first has the slots to migrate.
+fn start_cluster(program: &CommandLine) -> Result<[Server; 2]> {
+    let program = program.with("--cluster-enabled yes --cluster-port {bus}");
+    let servers = [program.start()?, program.start()?];
+    let (mut first, mut second) = (servers[0].connect()?, servers[1].connect()?);
+    first.query("CLUSTER ADDSLOTSRANGE 0 8191")?;
+    second.query("CLUSTER ADDSLOTSRANGE 8192 16383")?;
+    let nodes = second.query("CLUSTER NODES")?;
+    let bus = nodes.split(['@', ',', ' ']).nth(2).context("CLUSTER NODES has no bus port")?;
+    first.query(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", servers[1].port))?;
+    for mut connection in [first, second] {
+        let mut is_ok = || Ok(connection.query("CLUSTER INFO")?.contains("cluster_state:ok"));
+        try_until("the cluster is formed", || is_ok().map(|is_ok: bool| is_ok.then_some(())))?;
+    }
+    Ok(servers)
+}
+
+/// Returns whether the job has succeeded, and how long it has run.
+fn migrate(source: &mut Connection, target: &Server) -> Result<(bool, Duration)> {
+    let id = target.connect()?.query("CLUSTER MYID")?;
+    let started = Instant::now();
+    source.query(&format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 {} NODE {id}", SLOTS - 1))?;
+    while started.elapsed() < TIME_LIMIT {
+        thread::sleep(Duration::from_millis(5));
+        let Value::Array(jobs) = source.call("CLUSTER GETSLOTMIGRATIONS")? else { break };
+        let Some(Value::Array(fields)) = jobs.first() else { break };
+        let state = fields.chunks(2).find(|pair| text(&pair[0]) == "state").map(|it| text(&it[1]));
+        if let Some(state @ ("success" | "failed")) = state.as_deref() {
+            return Ok((state == "success", started.elapsed()));
+        }
+    }
+    source.query("CLUSTER CANCELSLOTMIGRATIONS")?;
+    Ok((false, started.elapsed()))
+}
+
+fn large_hash(connection: &mut Connection, key: &str) -> Result<()> {
+    for first in (0..10_000_000).step_by(10_000) {
+        let pairs: String = (first..first + 10_000).map(|n| format!(" field:{n} {n}")).collect();
+        connection.query(&format!("HSET {key}{pairs}"))?;
+    }
+    Ok(())
+}
+
+fn large_string(connection: &mut Connection, key: &str) -> Result<()> {
+    connection.write_bytes(&request(&[b"SET", key.as_bytes(), &batch::value(300_000_000)]))?;
+    ensure!(text(&connection.reply()?) == "OK", "the large string was rejected");
+    Ok(())
+}
