@@ -108,10 +108,29 @@ impl Cluster {
         is_predecessor || epoch <= job.epoch || is_offered && self.slots.claimant(slot).is_none()
     }
 
+    /// Handles [`ToCluster::Ownership`](crate::message::ToCluster::Ownership).
+    pub(crate) fn follow_ownership(&mut self, passed_on: &SlotSet, taken: &SlotSet) {
+        if let Some((primary, _)) = self.members.my_primary() {
+            self.slots.open.imported.retain(|slot, _| !passed_on.contains(slot));
+            let stale = self.slots.of(primary).intersection(passed_on);
+            self.slots.passed_on = self.slots.passed_on.union(&stale).without(taken);
+        }
+    }
+
+    /// Whether this replica leaves it to its primary to follow the target of the shard's last
+    /// slots. The primary may have begun an import that this node does not know of yet.
+    pub(crate) fn awaits_primary(&self, target: MemberKey, claimed: &SlotSet) -> bool {
+        let Some((key, primary)) = self.members.my_primary() else { return false };
+        let given = self.slots.atomic.given_slots().union(&self.slots.passed_on);
+        !is_down(primary)
+            && !self.members.share_shard(target, key)
+            && !given.union(&self.slots.withdrawn).intersection(claimed).is_empty()
+    }
+
     /// Records the slots that this replica's primary no longer claims.
     pub(crate) fn note_withdrawn(&mut self, primary: MemberKey, claimed: &SlotSet) {
         if self.members.get(primary).is_some_and(|it| !it.failover.lacks_atomic_migration) {
-            let omitted = self.slots.claim_of(primary).without(claimed);
+            let omitted = self.slots.claimed(primary).without(claimed);
             self.slots.withdrawn = self.slots.withdrawn.union(&omitted);
         }
     }
@@ -148,7 +167,7 @@ impl Cluster {
         };
         let claimed = match old == self.members.my_key() {
             true => self.slots.of(old).without(&self.slots.atomic.given_slots()),
-            false => self.slots.claim_of(old),
+            false => self.slots.claimed(old),
         };
         let count = member.slots();
         if count > 0

@@ -216,6 +216,7 @@ impl Cluster {
             ToCluster::Migration { number, report } => {
                 self.migration_reported(now, (number, *report), out);
             }
+            ToCluster::Ownership { passed_on, taken } => self.follow_ownership(&passed_on, &taken),
             ToCluster::Claim { number, job, is_offered } => {
                 self.claim_imported(now, (number, *job, is_offered), out)
             }

@@ -13,6 +13,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use machine::Instant;
+use wire::bus::SlotSet;
 
 /// From the control plane to the data plane.
 #[derive(Clone, Debug)]
@@ -202,6 +203,13 @@ pub enum ToCluster {
         number: u64,
         /// The new state.
         report: Box<MigrationReport>,
+    },
+    /// This replica has applied a marker that changes which slots its shard has.
+    Ownership {
+        /// Slots that were given away, and that the primary has seen claimed.
+        passed_on: Box<SlotSet>,
+        /// Slots that the shard has taken.
+        taken: Box<SlotSet>,
     },
     /// Claim the slots of a committed TAKE marker. Answered by [`ToNode::Claimed`].
     Claim {

@@ -364,7 +364,7 @@ impl Cluster {
         // This node announces only a claim that is applied and saved.
         let claim = match owner == self.members.my_key() {
             true => self.announcer.claim(),
-            false => Some((member.config_epoch(), self.slots.claim_of(owner))),
+            false => Some((member.config_epoch(), self.slots.claimed(owner))),
         };
         let newer = claim.filter(|(epoch, _)| *epoch > header.config_epoch);
         let Some((config_epoch, slots)) = newer else { return };

@@ -143,6 +143,10 @@ impl Cluster {
                 self.slots.open.clear();
             } else if let Ok((slot, action)) = self.parse_setslot_action(&words) {
                 self.record_inherited_migration(slot, action);
+            } else if let Some(slot) = note.split(' ').next().and_then(|it| it.parse().ok()) {
+                // An old note, as in the AOF, may name a node that is no longer a primary. It still
+                // shows that an earlier import is over.
+                self.slots.open.imported.remove(slot);
             }
         }
     }
@@ -151,6 +155,7 @@ impl Cluster {
     fn record_inherited_migration(&mut self, slot: u16, action: SetSlotAction) {
         let owner = self.slots.owner(slot);
         let primary = self.members.my_primary().map(|(key, _)| key);
+        self.slots.passed_on.set_run(slot, slot, false);
         let open = &mut self.slots.open;
         let from = open.importing.remove(slot);
         open.migrating.remove(slot);

@@ -291,7 +291,8 @@ impl Cluster {
                 || self.slots.atomic.given_in(*slot).is_some()
                 || self.slots.withdrawn.contains(*slot)
         };
-        self.slots.of(old).iter().filter(kept).chain(open.imported.keys().copied()).collect()
+        let owned = self.slots.of(old).without(&self.slots.passed_on);
+        owned.iter().filter(kept).chain(open.imported.keys().copied()).collect()
     }
 
     /// After a promotion, keeps only the open slots that agree with this node's ownership.

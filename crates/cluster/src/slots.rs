@@ -27,6 +27,9 @@ pub(crate) struct Slots {
     /// On a replica: the unclaimed slots of its primary for which no GIVE has arrived. That marker
     /// is not committed, so the slots still belong to the shard.
     pub(crate) withdrawn: SlotSet,
+    /// On a replica: slots that the table assigns to its primary, although the replication stream
+    /// says that another shard has them. Old packets can make them look claimed.
+    pub(crate) passed_on: SlotSet,
     pub(crate) open: OpenSlots,
     /// The shard's atomic slot migrations.
     pub(crate) atomic: MigrationReport,
@@ -41,6 +44,7 @@ impl Slots {
             sets: BTreeMap::new(),
             unclaimed: SlotSet::default(),
             withdrawn: SlotSet::default(),
+            passed_on: SlotSet::default(),
             open: OpenSlots::default(),
             atomic: MigrationReport::default(),
             changes: 0,
@@ -91,6 +95,7 @@ impl Slots {
         run.fill(owner.unwrap_or(NO_OWNER));
         self.unclaimed.set_run(first, last, false);
         self.withdrawn.set_run(first, last, false);
+        self.passed_on.set_run(first, last, false);
         if old == owner.unwrap_or(NO_OWNER) {
             return;
         }
@@ -181,11 +186,6 @@ impl Slots {
         self.unclaimed = self.unclaimed.union(slots);
     }
 
-    /// The slots that a member owns and still claims.
-    pub(crate) fn claim_of(&self, key: MemberKey) -> SlotSet {
-        self.of(key).without(&self.unclaimed)
-    }
-
     /// The owner of a slot that still claims it.
     pub(crate) fn claimant(&self, slot: u16) -> Option<MemberKey> {
         if self.unclaimed.contains(slot) { None } else { self.owner(slot) }
@@ -223,6 +223,7 @@ impl Cluster {
         }
         self.slots.claimed_by(sender);
         self.slots.unclaim(&owned.without(claimed));
+        let awaits_primary = self.awaits_primary(sender, claimed);
         let (won, outbid) = self.contest(now, sender, epoch, &claimed.without(&owned));
         let mut losers: BTreeMap<Option<MemberKey>, usize> = BTreeMap::new();
         let (mut taken_from_us, mut elected) = (false, false);
@@ -257,7 +258,8 @@ impl Cluster {
             self.yield_to(now, sender);
         }
         // A shard that has given its last slot away stays while it imports another.
-        let imports = !taken_from_us && !self.slots.open.importing.is_empty()
+        let imports = awaits_primary
+            || !taken_from_us && !self.slots.open.importing.is_empty()
             || self.slots.atomic.import.is_some() && !self.members.share_shard(sender, my_primary);
         let moved = losers.get(&Some(my_primary)).copied().filter(|_| !imports).unwrap_or(0);
         self.follow_slots(now, sender, my_primary, (moved, claimed.len()), out);

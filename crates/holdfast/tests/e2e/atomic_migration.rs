@@ -2,10 +2,11 @@
 
 use crate::support::admin::Nodes;
 use rustix::process::Signal;
+use std::fs;
 use std::process::Command;
 use testkit::client::{Client, show};
 use testkit::connection::text;
-use testkit::{Process, Program, Server, ServerOptions, holdfast, until};
+use testkit::{Process, Program, Server, ServerOptions, TestDir, holdfast, ports, until};
 use wire::value::Value;
 
 /// The slot of the hash tag `{b}`, which the first of two nodes owns.
@@ -331,6 +332,50 @@ fn the_source_takes_back_given_slots_when_their_target_is_forgotten() {
     ok(&pair.source, &format!("CLUSTER FORGET {target}"));
     wait_for(&pair.source, "INCR {b}key", ":2");
     assert!(outcome(&pair.source).starts_with("failed The slots were taken back"));
+}
+
+/// Files that commit 32a2bab1 wrote during a cutover: the source has GIVE, and the target has TAKE
+/// but has not claimed the slot. The source's replica is down.
+fn start_from_fixtures(keeps_line: impl Fn(&str) -> bool, rdb: Option<&[u8]>) -> Pair {
+    let first = ports::reserve_range(3);
+    let start = |index: u16, nodes: &str, file: Option<(&str, &[u8])>, aof| {
+        let renumber = |text: String, n: u16| {
+            text.replace(
+                &format!(":2300{0}@3300{0}", n + 1),
+                &format!(":{}@{}", first + n, first + n + 10_000),
+            )
+        };
+        let lines = nodes.split_inclusive('\n').filter(|line| keeps_line(line)).collect();
+        let dir = TestDir::new();
+        fs::write(dir.file("nodes.conf"), (0..3).fold(lines, renumber)).unwrap();
+        file.iter().for_each(|(name, bytes)| fs::write(dir.file(name), bytes).unwrap());
+        let options = node(&["--cluster-node-timeout", "2000", "--appendonly", aof]);
+        options.port(first + index).try_start_in(dir).expect("it starts")
+    };
+    let aof = &include_bytes!("../fixtures/32a2bab1/target.aof")[..];
+    let (source, target) = (
+        include_str!("../fixtures/32a2bab1/source.conf"),
+        include_str!("../fixtures/32a2bab1/target.conf"),
+    );
+    Pair {
+        source: start(0, source, rdb.map(|rdb| ("dump.rdb", rdb)), "no"),
+        target: start(1, target, Some(("appendonly.aof", aof)), "yes"),
+    }
+}
+
+#[test]
+fn a_cutover_continues_from_the_markers_in_each_file_format() {
+    let rdb = &include_bytes!("../fixtures/32a2bab1/source.rdb")[..];
+    let from_rdb = start_from_fixtures(|line| !line.contains("givenSlots"), Some(rdb));
+    let from_nodes_conf = start_from_fixtures(|_| true, None);
+    for (pair, keys) in [(from_rdb, ":1"), (from_nodes_conf, ":0")] {
+        wait_for(&pair.target, "GET {b}key", "value");
+        wait_for(&pair.source, "GET {b}key", &pair.moved());
+        wait_for(&pair.source, "CLUSTER GETSLOTMIGRATIONS", "name 63dc20ae");
+        assert_eq!(outcome(&pair.source), "success");
+        assert_eq!(client(&pair.source).line("DBSIZE"), keys);
+        assert_eq!(client(&pair.target).line("CLUSTER GETSLOTMIGRATIONS"), "[]", "no second copy");
+    }
 }
 
 fn reshard(pair: &Pair, options: &str) -> Process {

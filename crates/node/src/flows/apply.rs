@@ -88,7 +88,7 @@ impl Node {
         match spec.id {
             CommandId::Ping => {
                 self.stream.note_rename(args);
-                self.apply_markers(args);
+                self.apply_markers(args, now, out);
                 if let Some(clustering) = &self.clustering {
                     clustering.apply_replicated_note(args, out);
                 }

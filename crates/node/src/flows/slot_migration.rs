@@ -8,6 +8,7 @@ use crate::node::Node;
 use crate::slot_jobs::{JobEnd, MARKER_PREFIX, Phase};
 use cluster::NodeId;
 use cluster::markers::Marker;
+use cluster::message::ToCluster;
 use front::{Awaited, gate};
 use machine::{Now, Out, Span};
 use store::events::Event;
@@ -126,13 +127,20 @@ impl Node {
     }
 
     /// Applies the markers in a PING of the primary or the AOF, if it has any.
-    pub(super) fn apply_markers(&mut self, ping: &[&[u8]]) {
+    pub(super) fn apply_markers(&mut self, ping: &[&[u8]], now: Now, out: &mut Out) {
         let text = ping.get(1).and_then(|word| word.strip_prefix(MARKER_PREFIX));
-        if let Some(text) = text.filter(|_| self.clustering.is_some()) {
-            self.slot_markers.apply(&String::from_utf8_lossy(text), &mut self.data.keyspace);
-            self.stream.note_change(!self.files.is_loading());
-            self.data.changes += 1;
-        }
+        let (Some(text), Some(clustering)) = (text, &self.clustering) else { return };
+        let given = self.slot_markers.given().map(|job| job.slots.clone()).unwrap_or_default();
+        let taken = self.slot_markers.get().taken_slots();
+        self.slot_markers.apply(&String::from_utf8_lossy(text), &mut self.data.keyspace);
+        self.stream.note_change(!self.files.is_loading());
+        self.data.changes += 1;
+        // The next marker may undo this one before the event, or the load of the AOF, ends.
+        let markers = self.slot_markers.get();
+        let passed_on = Box::new(given.intersection(&markers.dropped));
+        let taken = Box::new(markers.taken_slots().without(&taken));
+        clustering.send_to_control_plane(ToCluster::Ownership { passed_on, taken }, out);
+        self.sync_markers(now, out);
     }
 
     /// The commands that restore the markers, for an AOF base without an RDB preamble.

@@ -57,7 +57,11 @@ impl Operator {
         self.perform(d, slot, "backup", |d, primary| {
             let host = d.servers[primary].host;
             d.expect_ok(primary, &format!("SET {} backup", marker(slot)))?;
-            d.expect_ok(primary, "SAVE")?;
+            if d.expect_ok(primary, "SAVE").is_err() {
+                // A save point may have started a background save.
+                d.run(Span::millis(300))?;
+                d.expect_ok(primary, "SAVE")?;
+            }
             let backup = d.world.file(host, DUMP).ok_or("SAVE left no file")?.to_vec();
             d.expect_ok(primary, &format!("SET {} newer", marker(slot)))?;
             let replicas = d.replicas(primary);

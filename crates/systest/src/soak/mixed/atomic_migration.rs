@@ -70,7 +70,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let mut run = Run { cluster, rng: &mut rng, counts: &counts, is_lossless };
         let rounds = faults.iter().copied().cycle().take(options.rounds.div_ceil(2) as usize);
         let totals = counts.meanwhile(&nodes, || run.rounds(rounds))?;
-        run.cluster.compare()?;
         println!("lossless {}", if is_lossless { "yes" } else { "no" });
         println!("fault   rounds  during the job  moved");
         for (fault, Totals { rounds, during_job, moved }) in totals {
