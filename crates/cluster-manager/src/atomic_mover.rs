@@ -31,7 +31,8 @@ pub(super) enum Batch {
 pub(super) struct AtomicMover<'m> {
     from: Node,
     to: Node,
-    /// The IDs of the nodes that may succeed the target, and its own.
+    /// The IDs of each primary and of the nodes that may succeed it.
+    source_shard: Vec<&'m str>,
     target_shard: Vec<&'m str>,
     /// All nodes of the cluster.
     nodes: &'m [Node],
@@ -48,10 +49,19 @@ impl<'m> AtomicMover<'m> {
         let info = |node: &Node| session.query_text(&node.address(), &["INFO", "server"]).ok();
         // A source that does not answer may have a successor.
         let info = Info([from, to].into_iter().find_map(info)?);
-        let is_member = |node: &&Node| node.id == to.id || node.primary.as_ref() == Some(&to.id);
-        let target_shard = nodes.iter().filter(is_member).map(|node| &*node.id).collect();
+        let [source_shard, target_shard] = [from, to].map(|primary| {
+            let is_member =
+                |it: &&Node| it.id == primary.id || it.primary.as_ref() == Some(&primary.id);
+            nodes.iter().filter(is_member).map(|node| &*node.id).collect()
+        });
         let (from, to) = (from.clone(), to.clone());
-        (info.product().0 == "Holdfast").then_some(AtomicMover { from, to, target_shard, nodes })
+        (info.product().0 == "Holdfast").then_some(AtomicMover {
+            from,
+            to,
+            source_shard,
+            target_shard,
+            nodes,
+        })
     }
 
     /// Migrates the leading ones of `slots`.
@@ -100,7 +110,12 @@ impl<'m> AtomicMover<'m> {
             counts.truncate(job_size(counts));
         }
         let slots = slots[..counts.len()].iter().copied().collect();
-        let job = Job { from: &self.from, to: &self.to, slots: &slots };
+        let job = Job {
+            from: &self.from,
+            to: &self.to,
+            slots: &slots,
+            replace: executor.options.transfer.replace,
+        };
         job.run(executor.session, executor.console, progress)
     }
 
@@ -117,6 +132,13 @@ impl<'m> AtomicMover<'m> {
             progress.check_interrupted()?;
             std::thread::sleep(RECOVERY_POLL);
             let topology = self.nodes.iter().find_map(|it| session.topology(&it.address()).ok());
+            let topology = topology.filter(Topology::agrees);
+            if topology.as_ref().is_some_and(|it| self.is_plan_outdated(it, slots)) {
+                return Err(Error::Finding(format!(
+                    "[ERR] Another migration has moved some of slots {}. Run the command again.",
+                    slots.plain()
+                )));
+            }
             let Some((from, to)) = topology.as_ref().and_then(|it| self.primaries(it, slots))
             else {
                 continue;
@@ -136,12 +158,20 @@ impl<'m> AtomicMover<'m> {
         Ok(None)
     }
 
-    /// The owner of the slots and the primary of the target's shard, once all nodes agree.
+    /// Whether a third shard has any of the slots, or the target's only some of them.
+    fn is_plan_outdated(&self, topology: &Topology, slots: &Slots) -> bool {
+        topology.primaries().any(|node| match slots.without(&node.slots).len() {
+            others if others == slots.len() || self.source_shard.contains(&&*node.id) => false,
+            others => others > 0 || !self.target_shard.contains(&&*node.id),
+        })
+    }
+
+    /// The owner of the slots and the primary of the target's shard.
     fn primaries<'t>(&self, topology: &'t Topology, slots: &Slots) -> Option<(&'t Node, &'t Node)> {
         let owner = topology.primaries().find(|node| slots.without(&node.slots).is_empty())?;
         let targets = topology.primaries().filter(|node| self.target_shard.contains(&&*node.id));
         let target = targets.max_by_key(|node| (node.slots.len(), node.epoch))?;
-        topology.agrees().then_some((owner, target))
+        Some((owner, target))
     }
 }
 

@@ -368,9 +368,13 @@ impl Progress {
     fn bar(&self, keys: u64, took: Duration) -> String {
         let rate = self.done as f64 / took.as_secs_f64().max(0.001);
         let left = (self.total - self.done.min(self.total)) as f64 / rate.max(0.001);
+        let speed = match self.done {
+            0 => String::new(),
+            _ => format!(", {rate:.0} slots/s, {left:.0} s left"),
+        };
         let end = if self.done >= self.total { "\n" } else { "" };
         format!(
-            "\r{} {}/{} slots, {keys} keys, {rate:.0} slots/s, {left:.0} s left  {end}",
+            "\r{} {}/{} slots, {keys} keys{speed}  {end}",
             super::console::bar(self.done, self.total),
             self.done,
             self.total

@@ -60,6 +60,8 @@ pub(super) struct Job<'j> {
     pub(super) from: &'j Node,
     pub(super) to: &'j Node,
     pub(super) slots: &'j Slots,
+    /// The target deletes any keys that it has in the slots.
+    pub(super) replace: bool,
 }
 
 impl Job<'_> {
@@ -92,6 +94,7 @@ impl Job<'_> {
         let ends: Vec<String> = ends.map(u16::to_string).collect();
         let mut words = vec!["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"];
         words.extend(ends.iter().map(String::as_str).chain(["NODE", &self.to.id]));
+        words.extend(self.replace.then_some("REPLACE"));
         session.query_text(&source, &words).map(drop)
     }
 
@@ -142,8 +145,15 @@ impl Job<'_> {
                     "[ERR] CLUSTER CANCELSLOTMIGRATIONS has cancelled the migration.",
                 ))
             }
-            // MIGRATE uses the tool's credentials, and compares the keys that the target has.
-            (_, Some("NOAUTH" | "WRONGPASS" | "NOPERM" | "BUSYKEY")) => {
+            (_, Some("BUSYKEY")) => Err(Error::Finding(format!(
+                "[ERR] Node {} has keys in slots {}, which it does not own, probably from an old \
+                 file. Use --cluster-replace to delete them, or fix \
+                 --cluster-search-multiple-owners to move them to the owner.",
+                text(&self.to.address()),
+                self.slots.plain()
+            ))),
+            // MIGRATE uses the tool's credentials.
+            (_, Some("NOAUTH" | "WRONGPASS" | "NOPERM")) => {
                 Ok(Outcome::Unsupported(export.message))
             }
             (_, Some("OOM")) => Err(Error::Finding(format!(

@@ -59,6 +59,8 @@ struct JobRecord {
     state: &'static str,
     message: String,
     is_finished: bool,
+    /// MIGRATESLOTS had the option REPLACE.
+    replaces: bool,
     /// Unix times in seconds.
     created: u64,
     updated: u64,
@@ -93,6 +95,7 @@ impl SlotJobs {
             },
             message: String::new(),
             is_finished: false,
+            replaces: false,
             created: time,
             updated: time,
             acknowledged: time,
@@ -108,9 +111,15 @@ impl SlotJobs {
     }
 
     /// Adds an export that starts after the earlier ones.
-    pub(crate) fn enqueue(&mut self, job: Job, now: Now, out: &mut Out) {
+    pub(crate) fn enqueue(&mut self, job: Job, replaces: bool, now: Now, out: &mut Out) {
         self.begin(&job, Operation::Export, now, out);
+        self.running(job.name).into_iter().for_each(|record| record.replaces = replaces);
         self.queue.push_back(job);
+    }
+
+    /// Whether an export replaces the keys that its target has in the slots.
+    pub(crate) fn replaces(&mut self, name: NodeId) -> bool {
+        self.running(name).is_some_and(|record| record.replaces)
     }
 
     /// The exports that have not started.

@@ -414,6 +414,59 @@ fn reshard_migrates_key_by_key_on_request_or_if_the_source_cannot_authenticate()
 }
 
 #[test]
+fn keys_from_an_old_file_do_not_return_with_their_slot() {
+    let mut pair = Pair::start(&[]);
+    ok(&pair.source, "MSET {b}deleted old {b}kept old");
+    ok(&pair.source, "SAVE");
+    assert_eq!(pair.migrate(), "success");
+    assert_eq!(client(&pair.target).line("DEL {b}deleted"), ":1");
+    ok(&pair.source, "CLUSTER SAVECONFIG");
+    pair.source.process.kill();
+    pair.source.restart();
+    let back = Pair { source: pair.target, target: pair.source };
+    [&back.source, &back.target]
+        .into_iter()
+        .for_each(|it| wait_for(it, "CLUSTER INFO", "state:ok"));
+    let mut tool = reshard(&back, "--slots 1");
+    assert!(
+        !tool.wait().success() && tool.log().contains("Use --cluster-replace"),
+        "{}",
+        tool.log()
+    );
+    assert!(reshard(&back, "--slots 1 --replace").wait().success());
+    assert_eq!(client(&back.target).line("MGET {b}deleted {b}kept"), "[(null) old]");
+}
+
+#[test]
+fn slots_leave_a_lossless_shard_only_for_another_one() {
+    let pair = Pair::start(&[]);
+    let replica = pair.add_replica(&pair.source);
+    let witnesses =
+        [&pair.source, &pair.target, &replica].map(|it| format!("127.0.0.1:{}", it.port));
+    let enable = ["CONFIG", "SET", "lossless-witnesses", &witnesses.join(" "), "lossless", "yes"];
+    assert_eq!(client(&pair.source).call(&enable), "+OK");
+    wait_for(&pair.source, "SET {b}key 1", "+OK");
+    assert!(pair.migrate().ends_with("in lossless mode, and the target node is not"));
+    assert_eq!(client(&pair.target).call(&enable), "+OK");
+    assert_eq!(pair.migrate(), "success");
+    assert_eq!(client(&pair.target).line("GET {b}key"), "1");
+}
+
+#[test]
+fn reshard_stops_if_another_job_moves_a_part_of_its_slots() {
+    let pair = Pair::start(&[]);
+    ok(&pair.target, "CLIENT PAUSE 600000 WRITE");
+    ok(&pair.source, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 3 3 NODE {}", id(&pair.target)));
+    let mut tool = reshard(&pair, "--slots 10");
+    until("the tool is rejected", || {
+        let stats = client(&pair.source).info("cmdstat_cluster|migrateslots");
+        stats.contains("failed_calls=1").then_some(())
+    });
+    pair.release();
+    assert!(!tool.wait().success() && tool.log().contains("Another migration"), "{}", tool.log());
+}
+
+#[test]
 fn rebalance_evens_out_memory_and_del_node_drains_a_primary() {
     let nodes = Nodes::cluster(Program::Holdfast, 4);
     let (seed, mut first) = (nodes.at(1), nodes.nodes[0].client());

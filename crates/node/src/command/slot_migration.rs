@@ -53,6 +53,8 @@ impl Node {
         out: &mut Out,
     ) -> Result<&'static str, String> {
         let (mut jobs, mut all) = (Vec::new(), SlotSet::default());
+        let replaces = words.last().is_some_and(|word| word.eq_ignore_ascii_case(b"replace"));
+        words = &words[..words.len() - usize::from(replaces)];
         while !words.is_empty() {
             let slots = parse_slots(&mut words, topology)?;
             if !all.intersection(&slots).is_empty() {
@@ -80,7 +82,7 @@ impl Node {
         if topology.recovering {
             return Err("CLUSTERDOWN The cluster is down".into());
         }
-        jobs.into_iter().for_each(|job| self.slot_jobs.enqueue(job, now, out));
+        jobs.into_iter().for_each(|job| self.slot_jobs.enqueue(job, replaces, now, out));
         Ok("OK")
     }
 

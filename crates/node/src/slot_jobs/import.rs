@@ -18,6 +18,10 @@ pub(crate) struct Offer {
     pub(crate) is_given: bool,
     /// The memory that the slots take on the source, in bytes.
     pub(crate) size: u64,
+    /// The source is in lossless mode, so the target must be.
+    pub(crate) is_lossless: bool,
+    /// The target is to delete any keys that it has in the slots.
+    pub(crate) replaces: bool,
 }
 
 impl Offer {
@@ -25,14 +29,24 @@ impl Offer {
     pub(crate) fn words(&self) -> Vec<String> {
         let kind = if self.is_given { "RESUME" } else { "OFFER" };
         let (job, size) = (self.job.to_string(), self.size.to_string());
-        ["CLUSTER", "SYNCSLOTS", kind, &job, &size].map(String::from).into()
+        let options = [self.is_lossless.then_some("LOSSLESS"), self.replaces.then_some("REPLACE")];
+        let words = ["CLUSTER", "SYNCSLOTS", kind, &job, &size].into_iter();
+        words.chain(options.into_iter().flatten()).map(String::from).collect()
     }
 
     /// Parses the arguments after `CLUSTER SYNCSLOTS`.
     pub(crate) fn parse(words: &[&[u8]]) -> Option<Offer> {
-        let [kind @ (b"OFFER" | b"RESUME"), job, size] = words else { return None };
+        let [kind @ (b"OFFER" | b"RESUME"), job, size, options @ ..] = words else { return None };
         let job = Job::parse(str::from_utf8(job).ok()?)?;
-        Some(Offer { job, is_given: *kind == b"RESUME", size: parse_u64(size)? })
+        let (is_lossless, replaces) =
+            (options.contains(&&b"LOSSLESS"[..]), options.contains(&&b"REPLACE"[..]));
+        Some(Offer {
+            job,
+            is_given: *kind == b"RESUME",
+            size: parse_u64(size)?,
+            is_lossless,
+            replaces,
+        })
     }
 }
 

@@ -290,7 +290,9 @@ impl Node {
         let (job, keyspace) = (export.job().clone(), &self.data.keyspace);
         let tables = job.slots.iter().filter_map(|slot| keyspace.table(DbSlot::new(0, slot)));
         let size = tables.map(|table| (table.footprint() + table.overhead()) as u64).sum();
-        let offer = Offer { job, is_given: export.is_given(), size };
+        let (is_lossless, replaces) =
+            (self.lossless.is_enrolled(), self.slot_jobs.replaces(job.name));
+        let offer = Offer { job, is_given: export.is_given(), size, is_lossless, replaces };
         let some = |bytes: &[u8]| (!bytes.is_empty()).then(|| bytes.to_vec());
         let login = &self.config.primary_login;
         // A cluster without replicas needs no `masterauth`, and most likely has one password.

@@ -18,6 +18,10 @@ use wire::request::{Batch, encode};
 
 const NO_ROOM: &str = "OOM The slots do not fit below 'maxmemory' without evicting keys";
 
+fn is_owned_by_source(topology: &Topology, job: &Job) -> bool {
+    job.slots.iter().all(|slot| topology.owner(slot).is_some_and(|owner| owner.id == job.source))
+}
+
 /// The offer.
 impl Node {
     /// Answers an offer on `conn`. Returns the status reply, and whether `conn` is now the link.
@@ -32,6 +36,9 @@ impl Node {
         out: &mut Out,
     ) -> Result<(&'static str, bool), String> {
         self.sync_markers(now, out);
+        if self.pause.is_on() {
+            return Err("TRYAGAIN Target node is paused by CLIENT PAUSE or a failover".into());
+        }
         let topology = self.clustering.as_ref().and_then(|it| it.topology().cloned());
         let topology = topology.filter(|_| self.may_write_markers());
         let topology =
@@ -39,7 +46,10 @@ impl Node {
         if topology.node(offer.job.source).is_none() && !offer.is_given {
             return Err("TRYAGAIN Target node does not know the source node".into());
         }
-        if offer.is_given && self.has_taken(&offer.job, now, out) {
+        if offer.is_given || is_owned_by_source(&topology, &offer.job) {
+            self.drop_outdated_takes(&offer.job, now, out);
+        }
+        if offer.is_given && self.missing_slots(&offer.job).is_empty() {
             self.slot_claims.on_offer(&offer.job);
             return Ok(("TAKEN", false));
         }
@@ -66,18 +76,19 @@ impl Node {
         Ok(("OK", true))
     }
 
-    /// Whether this shard has the slots of a job that has reached GIVE. What it has taken of them
-    /// in other jobs and does not own is out of date, and is dropped.
-    fn has_taken(&mut self, job: &Job, now: Now, out: &mut Out) -> bool {
-        let markers = self.slot_markers.get();
-        let same = markers.taken.iter().filter(|taken| taken.name == job.name);
-        let missing =
-            same.fold(job.slots.without(&self.own_slots()), |rest, it| rest.without(&it.slots));
-        let outdated = missing.intersection(&markers.taken_slots());
+    /// The slots of a job that this shard neither owns nor has taken in that job.
+    fn missing_slots(&self, job: &Job) -> SlotSet {
+        let same = self.slot_markers.get().taken.iter().filter(|taken| taken.name == job.name);
+        same.fold(job.slots.without(&self.own_slots()), |rest, taken| rest.without(&taken.slots))
+    }
+
+    /// What this shard has taken of the offered slots in other jobs, and does not own, is out of
+    /// date.
+    fn drop_outdated_takes(&mut self, job: &Job, now: Now, out: &mut Out) {
+        let outdated = self.missing_slots(job).intersection(&self.slot_markers.get().taken_slots());
         if !outdated.is_empty() && self.slot_claims.pending().is_none() {
             self.end_take(&Marker::Drop(outdated), now, out);
         }
-        missing.is_empty()
     }
 
     /// Checks that the slots are free and empty on this node, and that they fit.
@@ -92,27 +103,29 @@ impl Node {
         if markers.importing.is_some() || !markers.dropped.intersection(&job.slots).is_empty() {
             return Err("BUSY Target node is deleting the keys of an earlier migration".into());
         }
-        let is_sources = |slot| topology.owner(slot).is_some_and(|owner| owner.id == job.source);
         if !markers.foreign_slots().union(taken).intersection(&job.slots).is_empty()
-            || !offer.is_given && !job.slots.iter().all(is_sources)
+            || !offer.is_given && !is_owned_by_source(topology, job)
         {
             return Err("TRYAGAIN Target node does not agree about current slot ownership".into());
         }
         if topology.has_open(&job.slots) && !offer.is_given {
             return Err("ERR Slots are being manually imported".into());
         }
+        if offer.is_lossless && !offer.is_given && !self.config.lossless.on {
+            return Err("ERR The source is in lossless mode, and the target node is not".into());
+        }
         let has_keys = |slot: &u16| {
             self.data.keyspace.table(DbSlot::new(0, *slot)).is_some_and(|it| !it.is_empty())
         };
         match job.slots.iter().find(has_keys) {
-            // They are from an old file, and the source no longer serves the slots.
-            Some(_) if offer.is_given => {
+            // After GIVE they are from an old file, and the source no longer serves the slots.
+            Some(_) if offer.is_given || offer.replaces => {
                 self.write_marker(&Marker::Drop(job.slots.clone()), now, out);
                 Err("BUSY Target node is deleting old keys in the slots".into())
             }
             Some(slot) => Err(format!(
-                "BUSYKEY Target node has keys in slot {slot}, which it does not own. Run \
-                 'holdfast cluster fix --search-multiple-owners'"
+                "BUSYKEY Target node has keys in slot {slot}, which it does not own. REPLACE \
+                 deletes them"
             )),
             None if offer.is_given => Ok(()),
             None if self.lacks_room(offer.size, out) => Err(NO_ROOM.into()),
@@ -371,7 +384,14 @@ impl Node {
         let before = self.slot_markers.get().taken.clone();
         self.write_marker(marker, now, out);
         let end = match marker {
-            Marker::Drop(_) => JobEnd::Failed("Another node has claimed the slots".into()),
+            Marker::Drop(slots) => {
+                let text = "imported slots, which another node has claimed since";
+                out.log(
+                    Level::Warning,
+                    format_args!("Deleting the keys of {} {text}", slots.len()),
+                );
+                JobEnd::Failed("Another node has claimed the slots".into())
+            }
             _ => JobEnd::Success,
         };
         for job in before {
