@@ -197,10 +197,11 @@ fn a_replica_and_a_primary_resume_replication_from_their_aofs() {
         until("the replica follows", || {
             (replica.client().info("master_link_status") == "up").then_some(())
         });
-        let end = primary.client().info("master_repl_offset");
-        until("it has everything", || {
-            (replica.client().info("slave_repl_offset") >= end).then_some(())
-        });
+        let offset = |server: &Server| -> u64 {
+            server.client().info("master_repl_offset").parse().expect("an offset")
+        };
+        let end = offset(&primary);
+        until("it has everything", || (offset(replica) >= end).then_some(()));
     };
     linked(&replica);
     until("the replica has a base", || {
@@ -208,8 +209,10 @@ fn a_replica_and_a_primary_resume_replication_from_their_aofs() {
             replica.client().infos(["aof_rewrite_in_progress", "aof_rewrite_scheduled"]);
         (running == "0" && waits == "0").then_some(())
     });
-    write(&mut primary.client(), 2);
-    linked(&replica);
+    let mut writer = primary.client();
+    write(&mut writer, 2);
+    // A replica applies a write before its AOF has it.
+    assert!(writer.line("WAITAOF 0 1 0").ends_with(":1]"));
     let full = primary.client().info("sync_full");
     let replica = start(replica.stop(Signal::KILL).1, &follow);
     check(&mut replica.client(), 2);
