@@ -28,6 +28,7 @@ pub(crate) fn survey(
             "lossless": doctor::lossless_json(deployment, shard),
         })
     };
+    let migrating = [deployment.open_slots.clone(), deployment.exported_slots()].concat();
     let migration =
         |it: &OpenSlot| json!({"slot": it.slot, "from": it.from.map(name), "to": it.to.map(name)});
     let nodes = deployment.nodes.iter().map(|node| doctor::node_json(deployment, node));
@@ -39,7 +40,7 @@ pub(crate) fn survey(
         "error": deployment.error(),
         "shards": Value::from_iter(deployment.shards.iter().map(shard)),
         "nodes": Value::from_iter(nodes),
-        "migrations": Value::from_iter(deployment.open_slots.iter().map(migration)),
+        "migrations": Value::from_iter(migrating.iter().map(migration)),
         "slowlog": slow_log(deployment),
         "failovers": Value::from_iter(failovers.iter().map(doctor::failover_json)),
         "risks": Value::from_iter(doctor::risks(deployment).iter().map(doctor::risk_json)),

@@ -152,6 +152,24 @@ impl Shard {
 }
 
 impl Deployment {
+    /// The slots of the running atomic migrations, which are not open.
+    pub fn exported_slots(&self) -> Vec<OpenSlot> {
+        let mut slots = Vec::new();
+        for (from, node) in self.nodes.iter().enumerate() {
+            for job in node.reading().iter().flat_map(|reading| &reading.exports) {
+                let to =
+                    self.nodes.iter().position(|it| it.id.as_deref() == job.text("target_node"));
+                let ranges = job.text("slot_ranges").unwrap_or_default().split(' ');
+                let ranges = ranges.filter_map(|range| {
+                    let (first, last) = range.split_once('-')?;
+                    Some(first.parse().ok()?..=last.parse().ok()?)
+                });
+                slots.extend(ranges.flatten().map(|slot| OpenSlot { slot, from: Some(from), to }));
+            }
+        }
+        slots
+    }
+
     /// The index of the node with this address.
     pub fn find(&self, address: &Address) -> Option<usize> {
         self.nodes.iter().position(|node| node.is_at(address))

@@ -34,6 +34,8 @@ pub struct Reading {
     pub has_sentinels: bool,
     /// CLUSTER NODES. Only the lines that are needed are parsed: n nodes report n² lines.
     pub(crate) cluster_nodes: String,
+    /// The atomic slot migrations that the node is sending.
+    pub(crate) exports: Vec<Record>,
     /// CONFIG GET, with each secret reduced to whether it is set.
     pub(crate) config: Record,
     /// The event history; `None` for Redis, Valkey and older releases.
@@ -94,6 +96,7 @@ impl Reading {
                 reading.cluster_nodes = text(&nodes).unwrap_or_default();
                 let state = reading.ask(connection, &["CLUSTER", "INFO"])?;
                 reading.info.0 += &text(&state).unwrap_or_default();
+                reading.read_exports(connection)?;
             }
             _ => {
                 // Optional: a user need not have the permission.
@@ -131,6 +134,19 @@ impl Reading {
             self.failed.push((words[..2].join(" "), text));
         }
         Ok(reply)
+    }
+
+    fn read_exports(&mut self, connection: &mut Connection) -> Result<()> {
+        // The command is optional: a server may lack it, or a user the permission.
+        if self.info.field("cmdstat_cluster|migrateslots").is_some() {
+            self.exports =
+                Record::read_all(&connection.request(&["CLUSTER", "GETSLOTMIGRATIONS"])?);
+            self.exports.retain(|job| {
+                job.text("operation") == Some("EXPORT")
+                    && !matches!(job.text("state"), Some("success" | "failed" | "cancelled"))
+            });
+        }
+        Ok(())
     }
 
     fn read_config(&mut self, connection: &mut Connection) -> Result<()> {

@@ -64,7 +64,10 @@ impl AllowedDatabases {
             |index: &usize| databases.parse(args[*index]).is_some_and(|db| !self.0.contains(&db));
         let named = match spec.id {
             CommandId::Select | CommandId::Swapdb => return (1..args.len()).find(is_denied),
-            CommandId::Flushall | CommandId::ClusterFlushslot => {
+            CommandId::Flushall
+            | CommandId::ClusterFlushslot
+            | CommandId::ClusterMigrateslots
+            | CommandId::ClusterCancelslotmigrations => {
                 let has_all = self.0.range(..databases.count).count() == databases.count as usize;
                 return (!has_all).then_some(0);
             }

@@ -37,7 +37,7 @@ fn the_dashboard_shows_failovers_and_runs_actions() {
     });
     step(&mut browser, "pause node 2", || {
         assert_eq!(Client::connect(nodes.port + 4).info("role"), "master");
-        // Blocks MIGRATE, so that the page has a running job to show.
+        // Blocks the migration, so that the page has a running job to show.
         assert_eq!(nodes.query(2, "CLIENT PAUSE 600000 WRITE"), "+OK");
     });
     step(&mut browser, "unpause node 2", || assert_eq!(nodes.query(2, "CLIENT UNPAUSE"), "+OK"));

@@ -42,6 +42,8 @@ pub(crate) struct SlotClaims {
     complete_since: Option<Instant>,
     /// Since when the control plane has found that another shard claims some of them.
     refused_since: Option<Instant>,
+    /// Since when some of them have been neither claimed nor offered.
+    vacant_since: Option<Instant>,
 }
 
 impl SlotClaims {
@@ -54,7 +56,7 @@ impl SlotClaims {
 
     /// The source still waits for the claim.
     pub(crate) fn on_offer(&mut self, job: &Job) {
-        (self.offered, self.check_at) = (Some(job.name), Instant(0));
+        (self.offered, self.check_at, self.vacant_since) = (Some(job.name), Instant(0), None);
     }
 
     /// Forgets everything, because this node is not a primary.
@@ -89,6 +91,10 @@ impl SlotClaims {
                 .then_some(ClaimStep::Write(Marker::End(taken)));
         };
         self.complete_since = None;
+        if self.vacant_since.take_if(|since| now.since(*since) >= settle_time).is_some() {
+            // The source has seen a claim of this node's predecessor, and no longer offers them.
+            self.offered = Some(job.name);
+        }
         let slots = job.slots.without(mine);
         Some(if topology.me().shard != job.target_shard && topology.node(job.target).is_none() {
             // The data is from a backup of another cluster.
@@ -144,6 +150,7 @@ impl SlotClaims {
         let is_complete = job.slots.without(mine).is_empty();
         self.refused_since =
             (is_decided && !is_complete).then(|| self.refused_since.unwrap_or(now));
+        self.vacant_since = (!is_decided && !is_complete).then(|| self.vacant_since.unwrap_or(now));
         is_complete.then_some(job)
     }
 }
