@@ -33,6 +33,8 @@ use alloc::vec::Vec;
 use machine::{ConnId, Instant, Level, Now, Out, Span};
 use wire::bus::{Header, HeartbeatKind, SlotSet, own_flag};
 
+/// A lease counts as just renewed for this long.
+const FRESH_LEASE: Span = Span::millis(1500);
 /// Subtracted from the lease to allow for clock drift and event-loop latency.
 const MARGIN: Span = Span::millis(10);
 
@@ -290,6 +292,15 @@ impl Cluster {
             replica.conn().is_some() && replica.times.last_received.is_some_and(is_recent)
         };
         !self.grants.has_lease(now.mono) && !self.my_replicas().all(in_touch)
+    }
+
+    /// Whether witnesses may have replaced this primary. They do not wait for its lease or for the
+    /// node timeout, so only a lease that has just been renewed rules that out.
+    pub(crate) fn may_be_deposed(&self, now: Now) -> bool {
+        let fresh = Span(self.config.timeout().0.saturating_sub(FRESH_LEASE.0));
+        self.members.me().failover.is_lossless
+            && self.my_replicas().next().is_some()
+            && !self.grants.has_lease(now.mono + fresh)
     }
 
     /// Whether the lease is known to be unchanged without recomputing it. A sole primary's lease

@@ -344,7 +344,8 @@ impl Cluster {
         // A new epoch would let a replaced primary win over its successor. Only a dispute over a
         // slot cannot wait for the lease, because it is what the lease is withheld for.
         let disputed = || header.slots.iter().any(|slot| self.slots.owner(slot) == Some(me));
-        let safe = || !self.is_recovering() && !self.may_have_successor(now);
+        let safe =
+            || !self.is_recovering() && !self.may_have_successor(now) && !self.may_be_deposed(now);
         collides && !yields && is_own_turn && (safe() || disputed())
     }
 
