@@ -74,6 +74,8 @@ impl Cluster {
             foreign.iter().filter(|slot| self.is_free(*slot, &job, is_offered)).collect();
         if is_decided && !slots.is_empty() {
             for slot in slots.iter() {
+                // A SETSLOT IMPORTING may have arrived together with the offer.
+                self.slots.open.importing.remove(slot);
                 if let Some(from) = self.slots.owner(slot) {
                     self.slots.open.imported.insert(slot, from);
                 }
@@ -112,6 +114,7 @@ impl Cluster {
     pub(crate) fn follow_ownership(&mut self, passed_on: &SlotSet, taken: &SlotSet) {
         if let Some((primary, _)) = self.members.my_primary() {
             self.slots.open.imported.retain(|slot, _| !passed_on.contains(slot));
+            self.slots.open.importing.retain(|slot, _| !taken.contains(slot));
             let stale = self.slots.of(primary).intersection(passed_on);
             self.slots.passed_on = self.slots.passed_on.union(&stale).without(taken);
         }

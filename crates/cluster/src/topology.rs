@@ -255,6 +255,11 @@ impl Topology {
         index.map(|index| SlotSet::of(|slot| self.owners[slot] == index as u16)).unwrap_or_default()
     }
 
+    /// The slots that this node is importing key by key.
+    pub fn importing_slots(&self) -> SlotSet {
+        self.moving.iter().flat_map(|moving| moving.from.keys().copied()).collect()
+    }
+
     /// Whether any of these slots is migrating or importing key by key.
     pub fn has_open(&self, slots: &SlotSet) -> bool {
         let mut open =

@@ -181,7 +181,7 @@ impl Node {
         }
     }
 
-    /// Closes the slots that the topology assigns to this shard and the markers do not.
+    /// Closes the slots that the topology lets this shard serve and the markers do not.
     pub(super) fn update_slot_pause(&mut self, now: Now) {
         let Some(clustering) = &self.clustering else { return };
         let is_primary = clustering.topology().is_none_or(|it| it.me().primary.is_none());
@@ -199,7 +199,8 @@ impl Node {
                 throttled = export.job().slots.clone();
             }
         }
-        let closed = closed.intersection(clustering.shard_slots());
+        let importing = clustering.topology().map(|it| it.importing_slots()).unwrap_or_default();
+        let closed = closed.intersection(&importing.union(clustering.shard_slots()));
         self.slot_pause.update((closed, throttled), is_primary, now.mono);
     }
 }

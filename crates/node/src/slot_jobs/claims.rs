@@ -100,7 +100,12 @@ impl SlotClaims {
             // The data is from a backup of another cluster.
             ClaimStep::Write(Marker::End(slots))
         } else if self.refused_since.take_if(|since| now.since(*since) >= settle_time).is_some() {
-            ClaimStep::Write(Marker::Drop(slots))
+            // A TAKE from an old file must not delete the keys of a later key-by-key import.
+            let importing = slots.intersection(&topology.importing_slots());
+            ClaimStep::Write(match importing.is_empty() {
+                true => Marker::Drop(slots),
+                false => Marker::End(importing),
+            })
         } else {
             ClaimStep::Claim(Job { slots, ..job.clone() })
         })

@@ -64,6 +64,8 @@ impl Deployment {
     pub(crate) fn await_slot_jobs(&mut self) -> Outcome<u64> {
         let is_idle = |d: &Deployment| d.servers.iter().all(|it| !it.view.borrow().has_slot_jobs);
         self.wait("all atomic migrations have ended", BOUND, is_idle)?;
+        // The reply to a fault's last command may still be on its way.
+        self.run(Span::secs(1))?;
         let mut succeeded = 0;
         for server in 0..self.servers.len() {
             let wire::value::Value::Array(jobs) =
