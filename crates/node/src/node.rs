@@ -144,6 +144,12 @@ fn seed(run_id: &str) -> u64 {
     run_id.bytes().fold(0, |seed: u64, byte| seed.rotate_left(5) ^ u64::from(byte))
 }
 
+fn new_store(setup: &Setup, seed: u64) -> Store {
+    let clustered = setup.config.cluster.enabled;
+    let databases = if clustered { 1 } else { setup.config.databases };
+    Store::new(Keyspace::new(databases, clustered, setup.secret), LfuPolicy::new(!seed))
+}
+
 fn new_witness(config: &Config, file: machine::FileId, seed: u64) -> WitnessService {
     let path = config.pinned_path(&WitnessService::file_name(config.main_port()));
     let submit = |op, out: &mut Out| FileOwner::Witness.submit(op, out);
@@ -152,17 +158,13 @@ fn new_witness(config: &Config, file: machine::FileId, seed: u64) -> WitnessServ
 
 impl Node {
     /// Creates a node that has not started yet.
-    #[expect(clippy::too_many_lines, reason = "one line for each component")]
     pub fn new(setup: Setup) -> Self {
-        let clustered = setup.config.cluster.enabled;
-        let databases = if clustered { 1 } else { setup.config.databases };
-        let keyspace = Keyspace::new(databases, clustered, setup.secret);
-        let seed = seed(&setup.run_id);
-        let (mut random, frequency) = (Random::new(seed), LfuPolicy::new(!seed));
-        let stream = ReplicationStream::new(new_id(&mut random));
-        let mut file_ids = FileIds::default();
-        let witness = new_witness(&setup.config, file_ids.next(), seed);
+        let (clustered, seed) = (setup.config.cluster.enabled, seed(&setup.run_id));
+        let (mut random, mut file_ids) = (Random::new(seed), FileIds::default());
         Node {
+            data: new_store(&setup, seed),
+            stream: ReplicationStream::new(new_id(&mut random)),
+            witness: new_witness(&setup.config, file_ids.next(), seed),
             rewriting: ConfigRewriter::new(&setup.config),
             config: setup.config,
             run_id: setup.run_id,
@@ -194,14 +196,12 @@ impl Node {
             has_redirect_clients: false,
             switches: DebugSwitches::default(),
             scripting: Scripting::default(),
-            data: Store::new(keyspace, frequency),
             memory: Memory::default(),
             oom: OomScore::default(),
             snapshot: Snapshot::default(),
             files: Persistence::default(),
             file_ids,
             shutdown: Shutdown::default(),
-            stream,
             replica_links: ReplicaLinks::default(),
             primary_link: PrimaryLink::default(),
             failover: Failover::default(),
@@ -211,7 +211,6 @@ impl Node {
             event_log: EventLog::default(),
             lossless: LosslessMode::new(seed.rotate_left(17)),
             held: HeldReplies::default(),
-            witness,
             clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),
             slot_jobs: SlotJobs::default(),
             slot_markers: ShardMarkers::default(),

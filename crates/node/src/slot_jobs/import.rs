@@ -58,7 +58,7 @@ enum Stage {
     /// The source has been told that the cutover may begin.
     Ready,
     /// The copy has been read up to GIVE.
-    Whole,
+    Complete,
     /// GIVE is committed, so TAKE is due.
     Granted,
 }
@@ -99,8 +99,8 @@ impl SlotImport {
         &self.job
     }
 
-    pub(crate) fn is_whole(&self) -> bool {
-        matches!(self.stage, Stage::Whole | Stage::Granted)
+    pub(crate) fn is_complete(&self) -> bool {
+        matches!(self.stage, Stage::Complete | Stage::Granted)
     }
 
     pub(crate) fn is_granted(&self) -> bool {
@@ -109,7 +109,7 @@ impl SlotImport {
 
     /// Whether the source has stopped serving the slots.
     pub(crate) fn is_given(&self) -> bool {
-        self.is_given || self.is_whole()
+        self.is_given || self.is_complete()
     }
 
     /// The `state` in CLUSTER GETSLOTMIGRATIONS.
@@ -117,12 +117,12 @@ impl SlotImport {
         match self.stage {
             Stage::Copying => "receiving-snapshot",
             Stage::Copied(_) | Stage::Ready => "waiting-for-paused",
-            Stage::Whole | Stage::Granted => "failover-requested",
+            Stage::Complete | Stage::Granted => "failover-requested",
         }
     }
 
-    /// Returns why the copy is of no more use, if so. A whole one may outlive its link, because the
-    /// source's successor can confirm it.
+    /// Returns why the copy is of no more use, if so. A complete one may outlive its link, because
+    /// the source's successor can confirm it.
     pub(crate) fn check(
         &self,
         flushes: u64,
@@ -132,7 +132,7 @@ impl SlotImport {
         let is_stalled = self.link.as_ref().is_some_and(|link| link.is_stalled);
         if flushes != self.flushes {
             Err("ERR Data was flushed")
-        } else if self.link.is_none() && !self.is_whole() {
+        } else if self.link.is_none() && !self.is_complete() {
             Err("ERR The source closed the connection")
         } else if now.since(self.heard) > timeout && !is_stalled {
             Err("ERR The source does not respond")
@@ -147,8 +147,8 @@ impl SlotImport {
         self.stage = match (self.stage, words) {
             (stage, [link_command::ACK]) => stage,
             (Stage::Copying, [link_command::COPIED]) => Stage::Copied(offset),
-            (Stage::Copied(_) | Stage::Ready, [link_command::LAST]) => Stage::Whole,
-            (Stage::Whole, [link_command::GIVEN, epoch]) => {
+            (Stage::Copied(_) | Stage::Ready, [link_command::LAST]) => Stage::Complete,
+            (Stage::Complete, [link_command::GIVEN, epoch]) => {
                 let Some(epoch) = parse_u64(epoch) else { return false };
                 self.job.epoch = epoch;
                 Stage::Granted

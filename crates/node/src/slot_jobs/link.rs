@@ -184,7 +184,7 @@ impl ExportLink {
             (State::Offered(conn), b"+OK") => {
                 self.state = State::Sending(*conn, Box::new(Sender::new(self.slots.clone(), now)));
             }
-            (State::Offered(conn), b"+WHOLE") => {
+            (State::Offered(conn), b"+COMPLETE") => {
                 self.state = State::Sending(*conn, Box::new(Sender::ended(now)));
             }
             (State::Sending(_, sender), b"+READY") => sender.on_ready(now),

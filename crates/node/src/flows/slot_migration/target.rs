@@ -56,10 +56,10 @@ impl Node {
         let taken = self.slot_markers.get().taken_slots().union(&self.own_slots());
         self.check_import(now, out);
         if let Some(import) = &mut self.slot_import {
-            if offer.is_given && import.is_whole() && import.job().is_same(&offer.job) {
+            if offer.is_given && import.is_complete() && import.job().is_same(&offer.job) {
                 import.detach("-ERR Another link has replaced this one", out);
                 import.attach(conn, now.mono);
-                return Ok(("WHOLE", true));
+                return Ok(("COMPLETE", true));
             } else if import.job().name != offer.job.name && (import.is_given() || !offer.is_given)
             {
                 return Err("BUSY Target node is importing other slots".into());
@@ -187,7 +187,7 @@ impl ImportApplier<'_> {
         let keyed = args.get(1).and_then(|word| command::lookup_sub(spec, word)).unwrap_or(spec);
         let slot = common_slot(keyed, args).ok()??;
         let is_write = keyed.flags.has(flag::WRITE) || keyed.flags.has(flag::MAY_REPLICATE);
-        (is_write && !self.import.is_whole() && self.import.job().slots.contains(slot))
+        (is_write && !self.import.is_complete() && self.import.job().slots.contains(slot))
             .then_some(())?;
         let node = &mut *self.node;
         node.apply_to_data(spec, (args, bodies), self.now, &mut self.reply).ok()?;
