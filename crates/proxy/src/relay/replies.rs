@@ -116,7 +116,7 @@ impl Relay {
             return;
         }
         if let Recipient::Client(request_id) = recipient
-            && self.repeats_read(id, request_id, now, out)
+            && self.repeats_read(id, (request_id, reply), now, out)
         {
             return;
         }
@@ -169,7 +169,13 @@ impl Relay {
 
     /// Whether the oldest request of a connection is a read that has overtaken an earlier write of
     /// its client. It is then sent again after that write.
-    fn repeats_read(&mut self, id: LinkId, request_id: RequestId, now: Now, out: &mut Out) -> bool {
+    fn repeats_read(
+        &mut self,
+        id: LinkId,
+        (request_id, reply): (RequestId, &[u8]),
+        now: Now,
+        out: &mut Out,
+    ) -> bool {
         let link = self.links.get_mut(id).filter(|_| self.retries.precedes(request_id));
         let Some((link, expected)) = link.and_then(|link| Some((&*link, link.pending.front()?)))
         else {
@@ -177,7 +183,7 @@ impl Relay {
         };
         let (expected, bytes) =
             (expected.clone(), link.resend_buffer.all()[..expected.len].to_vec());
-        if !self.has_overtaken((request_id, &expected), &bytes, now, out) {
+        if !self.has_overtaken((request_id, &expected), (&bytes, reply), now, out) {
             return false;
         }
         if let Some((retry, _)) = self.take_for_retry(id, request_id, now.mono) {

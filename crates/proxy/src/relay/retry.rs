@@ -18,6 +18,8 @@ use std::collections::BTreeMap;
 
 /// How often a queue checks whether the requests that it waits for are answered.
 const POLL: Span = Span::millis(1);
+/// The errors with which a node refuses a write without running it, whatever its keys hold.
+const REFUSALS: [&[u8]; 3] = [b"-MISCONF ", b"-NOREPLICAS ", b"-OOM "];
 
 /// A request that has to be sent again.
 pub(super) struct Retry {
@@ -161,13 +163,13 @@ impl Relay {
         }
     }
 
-    /// A server has executed a request while earlier ones of its client wait for a retry. Returns
+    /// A server has answered a request while earlier ones of its client wait for a retry. Returns
     /// whether it is a read that has to be repeated after them.
     #[cold]
     pub(super) fn has_overtaken(
         &mut self,
         (request_id, expected): (RequestId, &PendingRequest),
-        bytes: &[u8],
+        (bytes, reply): (&[u8], &[u8]),
         now: Now,
         out: &mut Out,
     ) -> bool {
@@ -177,6 +179,9 @@ impl Relay {
             earlier.filter(|entry| matches!(entry.cause, Cause::Rejected(_))).peekable();
         let Some(first) = rejected.peek() else { return false };
         let later = self.parse(first.retry.front, bytes);
+        if !later.is_script && REFUSALS.iter().any(|refusal| reply.starts_with(refusal)) {
+            return false;
+        }
         let conflicts = |entry: &&Entry| {
             let Retry { front, expected: own, bytes, .. } = &entry.retry;
             let shares_key = || {

@@ -42,6 +42,18 @@ fn a_rejected_write_is_not_repeated_after_a_later_write_of_its_key() {
 }
 
 #[test]
+fn a_rejected_write_is_repeated_if_the_later_write_of_its_key_was_refused() {
+    let refusal = "-NOREPLICAS Not enough good replicas to write.";
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "SET a 1", LOADING);
+    rig.answers(1, "SET a 2", refusal);
+    assert_eq!(rig.ask(&client, "SET a 1; SET a 2"), "");
+    rig.answers(1, "SET a 1", "+OK");
+    assert_eq!(rig.after(100, &client), format!("OK; {refusal}"));
+}
+
+#[test]
 fn a_read_that_has_overtaken_a_rejected_write_is_repeated() {
     let mut rig = Rig::cluster();
     let client = rig.client();

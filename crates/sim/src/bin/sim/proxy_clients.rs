@@ -1,7 +1,8 @@
 //! `--proxies`: proxies, and cluster-unaware clients that connect to them.
 //!
 //! The clients increment counters in pipelines. They must never receive a redirect or the reply to
-//! another request.
+//! another request, and a node's rejection only if the node has then executed a later write to the
+//! same key: a retry would change their order.
 
 use crate::counter_client::{Ack, Journal, TAGS, key};
 use crate::deployment::{Deployment, Outcome};
@@ -73,9 +74,19 @@ enum Request {
         sent: u64,
     },
     Echo(u64),
-    Get,
+    Get(usize),
     /// MGET of counters in several slots, and how many.
     Several(usize),
+}
+
+impl Request {
+    fn uses(self, counter: usize) -> bool {
+        match self {
+            Request::Incr { tag, .. } | Request::Get(tag) => tag == counter,
+            Request::Several(count) => counter < count,
+            Request::Echo(_) => false,
+        }
+    }
 }
 
 /// A cluster-unaware client of the proxy on its host.
@@ -86,6 +97,8 @@ struct ProxyClient {
     conn: Option<ConnId>,
     calls: u64,
     asked: VecDeque<Request>,
+    /// The rejections in this pipeline that no later write has explained yet.
+    rejected: Vec<(Request, String)>,
     next: Instant,
     /// The hard deadline for all pending replies.
     latest: Instant,
@@ -102,6 +115,7 @@ impl ProxyClient {
             conn: None,
             calls: 0,
             asked: VecDeque::new(),
+            rejected: Vec::new(),
             next: Instant(0),
             latest: Instant(0),
             warned: false,
@@ -120,7 +134,7 @@ impl ProxyClient {
                     let token = self.rng.between(0, 1 << 40);
                     (format!("ECHO {token}"), Request::Echo(token))
                 }
-                1 => (format!("GET {}", key(self.number, tag)), Request::Get),
+                1 => (format!("GET {}", key(self.number, tag)), Request::Get(tag)),
                 2 => {
                     let keys: Vec<String> = (0..=tag).map(|tag| key(self.number, tag)).collect();
                     (format!("MGET {}", keys.join(" ")), Request::Several(tag + 1))
@@ -156,23 +170,29 @@ impl ProxyClient {
                     at: now.mono.0,
                 };
                 self.journal.borrow_mut().proxy_acks.push(ack);
+                self.rejected.retain(|(earlier, _)| !earlier.uses(tag));
             }
             (Request::Echo(token), Value::Bulk(text))
                 if *text == token.to_string().into_bytes() => {}
-            (Request::Get, Value::Bulk(_) | Value::Null) => {}
+            (Request::Get(_), Value::Bulk(_) | Value::Null) => {}
             (Request::Several(count), Value::Array(values)) if values.len() == count => {}
             (Request::Echo(_), _) => self.report_violation(format!("{value:?} answers {asked:?}")),
             (_, Value::Error(text)) => {
                 let text = String::from_utf8_lossy(text).into_owned();
                 let late = text.ends_with("was not found in time");
-                let leads = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "READONLY", "LOADING"];
-                if !late && leads.iter().any(|lead| text.starts_with(lead)) {
-                    self.report_violation(format!("a plain client was told {text}"));
+                let is_one_of = |codes: &[&str]| codes.iter().any(|code| text.starts_with(code));
+                if is_one_of(&["MOVED", "ASK", "TRYAGAIN", "READONLY"]) {
+                    self.report_violation(format!("a plain client received {text}"));
+                } else if !late && is_one_of(&["CLUSTERDOWN", "LOADING"]) {
+                    self.rejected.push((asked, text));
                 }
             }
             _ => self.report_violation(format!("{value:?} answers {asked:?}")),
         }
         if self.asked.is_empty() {
+            if let Some((_, text)) = self.rejected.pop() {
+                self.report_violation(format!("a plain client received {text}"));
+            }
             self.next = now.mono + Span(self.rng.between(1, REST));
         }
     }
@@ -184,6 +204,7 @@ impl ProxyClient {
     fn lost(&mut self, now: Now) {
         self.conn = None;
         self.asked.clear();
+        self.rejected.clear();
         self.next = now.mono + PAUSE;
     }
 }
