@@ -63,6 +63,8 @@ pub(crate) struct Announcer {
     /// The configuration version that `last` was taken from.
     as_of: Version,
     pub(crate) announced: Announcement,
+    /// See [`HoldfastFields::announcement`].
+    number: u64,
     /// What will be announced once all deferred actions have run.
     last: Announcement,
     /// Lost slots, which are omitted from the announced claim.
@@ -80,6 +82,7 @@ impl Announcer {
             boot,
             as_of: Version::default(),
             announced: Announcement::default(),
+            number: 0,
             last: Announcement::default(),
             lost: SlotSet::default(),
             pending: Vec::new(),
@@ -108,6 +111,7 @@ impl Announcer {
             announcement.slots = announcement.slots.without(slots);
         }
         self.as_of = Version::default();
+        self.number += u64::from(!slots.is_empty());
     }
 
     /// Starts announcing the claim loaded from nodes.conf.
@@ -208,6 +212,7 @@ impl Cluster {
                 let settled = self.announcer.lost.without(&announcement.slots);
                 self.announcer.lost = self.announcer.lost.without(&settled);
                 self.announcer.announced = announcement;
+                self.announcer.number += 1;
                 self.broadcast_pong(now, out);
                 if promoted {
                     // Only a voter that has seen this claim can grant a lease for it.
@@ -218,6 +223,7 @@ impl Cluster {
             Deferred::DropSlots(slots) => {
                 let lost = slots.without(&self.announcer.last.slots);
                 self.announcer.lost = self.announcer.lost.union(&lost);
+                self.announcer.number += 1;
                 self.slots.open.handoffs.announce_at = now.mono;
             }
             Deferred::Conceded(successor) => {
@@ -282,7 +288,7 @@ impl Cluster {
             holdfast: Some(HoldfastFields {
                 boot_id: self.announcer.boot,
                 flags: own_flags,
-                ..HoldfastFields::default()
+                announcement: self.announcer.number,
             }),
             flags: role | kept | flag::LIGHT,
             down: !self.health.ok,

@@ -22,6 +22,14 @@ fn has_own_flag(header: &Header, flag: u16) -> bool {
     header.holdfast.is_some_and(|own| own.flags & flag != 0)
 }
 
+/// Whether no newer packet has arrived from the sender; its two links are not ordered.
+fn is_current(sender: &Member, header: &Header) -> bool {
+    let is_superseded = header.holdfast.is_some_and(|own| {
+        sender.boot == Some(own.boot_id) && own.announcement < sender.announcement
+    });
+    header.current_epoch >= sender.announced_epoch && !is_superseded
+}
+
 /// An epoch further ahead than this indicates corruption or an attack.
 const MAX_EPOCH_JUMP: u64 = 1 << 32;
 
@@ -64,7 +72,9 @@ impl Cluster {
             }
             (Body::Handoff { step, config_epoch, slots }, Some(key)) => {
                 let newest = self.config_store.epochs.current.saturating_add(MAX_EPOCH_JUMP);
-                if self.is_current(key, &header) && config_epoch <= newest {
+                // Another slot's handoff may have changed the sender's claim since.
+                let is_valid = |sender: &Member| header.current_epoch >= sender.announced_epoch;
+                if self.members.get(key).is_some_and(is_valid) && config_epoch <= newest {
                     self.handle_handoff(
                         now,
                         key,
@@ -116,11 +126,6 @@ impl Cluster {
         self.members.get(key).is_some_and(|member| member.id().0 == header.sender)
     }
 
-    /// Whether no newer packet has arrived from the sender; its two links are not ordered.
-    fn is_current(&self, key: MemberKey, header: &Header) -> bool {
-        self.members.get(key).is_some_and(|member| header.current_epoch >= member.announced_epoch)
-    }
-
     /// The sender of a packet: the peer of an outbound link after the handshake, otherwise the
     /// member that the header names.
     fn sender(&self, conn: ConnId, header: &Header) -> Option<MemberKey> {
@@ -152,9 +157,10 @@ impl Cluster {
             self.clear_exit_evidence(key);
         }
         let Some(member) = self.members.get_mut(key) else { return };
-        if header.current_epoch < member.announced_epoch {
+        if !is_current(member, header) {
             return;
         }
+        member.announcement = header.holdfast.map_or(0, |own| own.announcement);
         member.announced_epoch = header.current_epoch;
         member.boot = header.holdfast.map(|own| own.boot_id);
         member.failover.supports_handoff = has_own_flag(header, own_flag::HANDOFF);
@@ -208,7 +214,7 @@ impl Cluster {
                     self.update_address(key, address, out);
                 }
             }
-            if self.is_current(key, header) {
+            if self.members.get(key).is_some_and(|member| is_current(member, header)) {
                 self.process_role(now, key, header, out);
                 self.process_claims(now, key, header, out);
                 self.finish_stepdowns(now);

@@ -118,10 +118,9 @@ pub struct HoldfastFields {
     pub boot_id: u64,
     /// See [`own_flag`].
     pub flags: u16,
-    /// Epoch in which the data's replication history began.
-    pub history: u64,
-    /// Epoch that the sender has promised to.
-    pub promised: u64,
+    /// How often this process has changed the role or the claim that it announces. It orders the
+    /// packets of the two links to a peer. Older versions send zero.
+    pub announcement: u64,
 }
 
 /// The packet header, which describes the sender.

@@ -141,6 +141,9 @@ pub(crate) struct Member {
     /// The highest current epoch that it has announced. A packet with a lower one is stale, and was
     /// delayed on the other link.
     pub(crate) announced_epoch: u64,
+    /// The same for the [number](wire::bus::HoldfastFields::announcement) of its role and claim,
+    /// which also change within an epoch.
+    pub(crate) announcement: u64,
     pub(crate) data: Progress,
     pub(crate) boot: Option<u64>,
     /// It supports light packets, which have no full header.
@@ -168,6 +171,7 @@ impl Member {
             },
             changes: 0,
             announced_epoch: 0,
+            announcement: 0,
             data: Progress::default(),
             boot: None,
             light: false,

@@ -301,3 +301,24 @@ fn all_slots_stay_covered_during_a_manual_failover() {
         }
     }
 }
+
+/// A claim without votes has its predecessor's epoch. If the predecessor's last claim arrives after
+/// its concession, it must not be taken for a new promotion: each would replicate from the other.
+#[test]
+fn a_delayed_claim_of_the_old_primary_does_not_undo_a_takeover() {
+    for seed in 0..20 {
+        let mut rig = Rig::formed(seed);
+        rig.run(Span::secs(3));
+        let hosts: Vec<_> = rig.servers.iter().map(|server| server.host).collect();
+        rig.world.link(hosts[0], hosts[3]).jitter = Span::millis(150).0;
+        for voter in [1, 2] {
+            rig.world.link(hosts[3], hosts[voter]).latency = Span::millis(400).0;
+        }
+        rig.command(3, &["FAILOVER", "TAKEOVER"]);
+        rig.wait("the takeover", Span::secs(1), |rig| !rig.is_replica(3));
+        // An idle primary has no packet in flight.
+        rig.command(0, &["DELSLOTS", "100"]);
+        assert!(!rig.until(Span::secs(2), |rig| rig.is_replica(3)), "seed {seed}: undone");
+        assert!(rig.is_replica(0), "seed {seed}");
+    }
+}

@@ -106,8 +106,7 @@ fn header(bytes: &[u8]) -> Result<Header, BusError> {
         holdfast: is_holdfast.then(|| HoldfastFields {
             boot_id: u64_at(bytes, at::OWN + 4),
             flags: u16_at(bytes, at::OWN + 12),
-            history: u64_at(bytes, at::OWN + 14),
-            promised: u64_at(bytes, at::OWN + 22),
+            announcement: u64_at(bytes, at::OWN + 14),
         }),
         flags: u16_at(bytes, at::FLAGS),
         down: bytes[at::STATE] != 0,
