@@ -105,9 +105,20 @@ impl Cluster {
         let Some(owner) = self.slots.owner(slot) else { return true };
         let me = self.members.my_key();
         let epoch = self.members.get(owner).map_or(0, Member::config_epoch);
+        let has_left = |owner: &Member| is_down(owner) || owner.failover.stepping_down.is_some();
         let is_predecessor = self.members.succeeds(me, owner)
-            || self.members.share_shard(me, owner) && self.members.get(owner).is_some_and(is_down);
+            || self.members.share_shard(me, owner) && self.members.get(owner).is_some_and(has_left);
         is_predecessor || epoch <= job.epoch || is_offered && self.slots.claimant(slot).is_none()
+    }
+
+    /// The slots that the shard has given away and that no node has claimed since. A replica that
+    /// has missed bus packets may list them under an owner from before its shard took them.
+    pub(crate) fn given_without_claim(&self) -> SlotSet {
+        let Some(job) = &self.slots.atomic.given else { return SlotSet::default() };
+        let claimant = |slot: u16| self.slots.claimant(slot).and_then(|key| self.members.get(key));
+        let is_unclaimed =
+            |slot: &u16| claimant(*slot).is_none_or(|it| it.config_epoch() < job.epoch);
+        job.slots.iter().filter(is_unclaimed).collect()
     }
 
     /// Handles [`ToCluster::Ownership`](crate::message::ToCluster::Ownership).

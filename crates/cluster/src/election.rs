@@ -130,7 +130,8 @@ impl Cluster {
             let over = primary.is(flag::FAIL) || self.is_exit_confirmed(now, key);
             // A shard that is importing its first slot already has keys.
             let imports = self.slots.open.has_imports() || self.slots.atomic.import.is_some();
-            let counts = primary.slots() > 0 || imports;
+            // A lossless shard without slots still needs a serving copy to import any.
+            let counts = primary.slots() > 0 || imports || self.data.lossless == Lossless::InSync;
             counts && (over && !self.config.replica_no_failover || manual)
         };
         self.members.me().is_replica() && self.members.my_primary().is_some_and(dead)

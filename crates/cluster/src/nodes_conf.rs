@@ -89,10 +89,15 @@ fn line(text: &mut String, key: MemberKey, member: &Member, members: &Members, s
         let _ = write!(text, ",{}", member.label().hostname);
     }
     text.push(' ');
+    // This node must know its former primary as a replica after a restart, even if that is still
+    // listed with slots: it may have the only copy of the data.
+    let is_conceding = member.is_primary() && member.announced_primary() == Some(members.me().id());
+    let flags = member.flags() ^ if is_conceding { flag::PRIMARY | flag::REPLICA } else { 0 };
     let names: Vec<&str> =
-        FLAGS.iter().filter(|(flag, _)| member.is(*flag)).map(|(_, name)| *name).collect();
+        FLAGS.iter().filter(|(flag, _)| flags & flag != 0).map(|(_, name)| *name).collect();
     let names = if names.is_empty() { "noflags".into() } else { names.join(",") };
     let primary = member.primary().and_then(|id| members.by_id(id));
+    let primary = primary.or(is_conceding.then(|| members.me()));
     let owner = primary.map_or("-".into(), |primary| format!("{}", primary.id()));
     let ping = member.times.ping_sent.map_or(0, |_| member.times.ping_wall.millis());
     let pong = member.times.pong_wall.millis();
@@ -100,7 +105,7 @@ fn line(text: &mut String, key: MemberKey, member: &Member, members: &Members, s
     let linked = member.is(flag::MYSELF) || matches!(member.link, LinkState::Up(..));
     let linked = if linked { "connected" } else { "disconnected" };
     let _ = write!(text, "{names} {owner} {ping} {pong} {epoch} {linked}");
-    for (first, last) in slots.runs_of(key) {
+    for (first, last) in slots.runs_of(key).filter(|_| !is_conceding) {
         let _ =
             if first == last { write!(text, " {first}") } else { write!(text, " {first}-{last}") };
     }

@@ -219,6 +219,9 @@ impl Cluster {
                 self.process_claims(now, key, header, out);
                 self.finish_stepdowns(now);
                 self.follow_successor(now, out);
+                if !is_recovering(header) {
+                    self.follow_newer_primary(now, key, out);
+                }
                 // Its new primary's claim may have arrived first, while it still seemed this node's
                 // primary.
                 self.leave_sub_replica(now, out);

@@ -177,9 +177,7 @@ impl Cluster {
             && self.slots.atomic.import.is_none()
             && self.config.migration_barrier.is_some()
         {
-            let text = "Configuration change detected. Reconfiguring myself as a replica of";
-            out.log(Level::Warning, format_args!("{text} {id}"));
-            self.become_replica_of(now, id, out);
+            self.follow(now, id, out);
             self.slots.open.handoffs.emptied_into = Some(key);
         }
         if key != me {
@@ -292,7 +290,9 @@ impl Cluster {
                 || self.slots.withdrawn.contains(*slot)
         };
         let owned = self.slots.of(old).without(&self.slots.passed_on);
-        owned.iter().filter(kept).chain(open.imported.keys().copied()).collect()
+        let inherited: SlotSet =
+            owned.iter().filter(kept).chain(open.imported.keys().copied()).collect();
+        inherited.union(&self.given_without_claim())
     }
 
     /// After a promotion, keeps only the open slots that agree with this node's ownership.

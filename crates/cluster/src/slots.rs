@@ -318,10 +318,31 @@ impl Cluster {
     pub(crate) fn follow_successor(&mut self, now: Now, out: &mut Out) {
         let primary = self.members.my_primary().map_or(self.members.my_key(), |(key, _)| key);
         if let Some(id) = self.members.successor_of_empty(primary).map(Member::id) {
-            let text = "Configuration change detected. Reconfiguring myself as a replica of";
-            out.log(Level::Warning, format_args!("{text} {id}"));
-            self.become_replica_of(now, id, out);
+            self.follow(now, id, out);
         }
+    }
+
+    /// A primary that missed its successor's election may lose its last slots to other shards. It
+    /// follows the newer primary of its shard, unless it has keys that exist nowhere else.
+    pub(crate) fn follow_newer_primary(&mut self, now: Now, sender: MemberKey, out: &mut Out) {
+        let (me, Some(other)) = (self.members.me(), self.members.get(sender)) else { return };
+        if me.is_primary()
+            && me.slots() == 0
+            && !self.slots.open.has_imports()
+            && other.is_primary()
+            && other.failover.stepping_down.is_none()
+            && other.config_epoch() > me.config_epoch()
+            && self.members.share_shard(sender, self.members.my_key())
+        {
+            self.follow(now, other.id(), out);
+        }
+    }
+
+    /// Logs the change as Redis does, and becomes a replica of `id`.
+    pub(crate) fn follow(&mut self, now: Now, id: NodeId, out: &mut Out) {
+        let text = "Configuration change detected. Reconfiguring myself as a replica of";
+        out.log(Level::Warning, format_args!("{text} {id}"));
+        self.become_replica_of(now, id, out);
     }
 
     /// Becomes a replica of `sender` if its claim took the last slots of this shard. Of the `total`
@@ -343,13 +364,7 @@ impl Cluster {
                 || total == moved
                 || self.members.share_shard(sender, my_primary))
         {
-            out.log(
-                Level::Warning,
-                format_args!(
-                    "Configuration change detected. Reconfiguring myself as a replica of {id}"
-                ),
-            );
-            self.become_replica_of(now, id, out);
+            self.follow(now, id, out);
         } else {
             self.leave_sub_replica(now, out);
         }

@@ -32,6 +32,7 @@ impl Cluster {
         let since = member.failover.stepping_down.map(|(_, since)| since);
         member.failover.stepping_down = Some((primary, since.unwrap_or(now.mono)));
         self.health.stepdowns = true;
+        self.config_store.dirty |= since.is_none() && primary == self.members.me().id();
         self.slots.unclaim_all(key);
         self.conceded(key);
         if let Some(conn) = conn.filter(|_| since.is_none()) {

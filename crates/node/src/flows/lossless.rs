@@ -249,10 +249,14 @@ impl Node {
             self.config.repl.priority != 0 && !self.config.cluster.replica_no_failover;
         let is_replaced =
             self.files.is_loading() || self.primary_link.link().is_some_and(Link::is_syncing);
+        // A primary without slots that has lost its files does not ask the witnesses, so it cannot
+        // know that it should invite its replicas.
+        let is_orphaned = self.lossless.upstream().awaits_removal
+            && self.clustering.as_ref().is_some_and(|it| it.shard_slots().is_empty());
+        let is_invited = |link: &Link| (link.shard().is_copy_lost || is_orphaned) && may_take_over;
         let aof = &self.config.aof;
         Situation {
-            link: link
-                .map(|link| (link.is_streaming(), link.shard().is_copy_lost && may_take_over)),
+            link: link.map(|link| (link.is_streaming(), is_invited(link))),
             data: DataOffsets {
                 applied: (!is_replaced).then(|| self.stream.confirmed()),
                 fsynced: self.files.aof().fsynced_offset(),

@@ -71,6 +71,7 @@ pub(crate) struct SlotImport {
     /// [`MigrationState::flushes`](store::keyspace::MigrationState::flushes) at the start.
     flushes: u64,
     link: Option<Link>,
+    began: Instant,
     heard: Instant,
 }
 
@@ -92,7 +93,12 @@ struct Link {
 impl SlotImport {
     pub(crate) fn new(offer: Offer, flushes: u64, now: Instant) -> Self {
         let Offer { job, is_given, .. } = offer;
-        SlotImport { job, is_given, stage: Stage::Copying, flushes, link: None, heard: now }
+        let stage = Stage::Copying;
+        SlotImport { job, is_given, stage, flushes, link: None, began: now, heard: now }
+    }
+
+    pub(crate) fn age(&self, now: Instant) -> Span {
+        now.since(self.began)
     }
 
     pub(crate) fn job(&self) -> &Job {

@@ -246,8 +246,9 @@ impl Node {
     /// Fails the import if it cannot continue.
     fn check_import(&mut self, now: Now, out: &mut Out) {
         let Some(import) = &self.slot_import else { return };
-        let checked =
-            import.check(self.data.keyspace.migration.flushes, self.migration_timeout(), now.mono);
+        let timeout = self.migration_timeout();
+        let checked = import.check(self.data.keyspace.migration.flushes, timeout, now.mono);
+        let is_new = import.age(now.mono) < timeout;
         let error = match checked {
             _ if !self.is_settled_primary() => {
                 Some("ERR Target node is no longer a primary".into())
@@ -255,6 +256,8 @@ impl Node {
             Err(error) => Some(error.into()),
             Ok(()) if import.is_given() => None,
             Ok(()) if self.lacks_room(0, out) => Some(NO_ROOM.into()),
+            // A first import founds the lossless shard, whose in-sync set starts without replicas.
+            Ok(()) if is_new && self.is_guarded() && self.reasons().too_few_replicas => None,
             Ok(()) => self.write_error(),
         };
         error.into_iter().for_each(|error| self.fail_import(&error, now, out));
@@ -301,6 +304,7 @@ impl Node {
     /// could not claim the slots.
     fn acknowledge_import(&mut self, now: Now, out: &mut Out) {
         let is_ready = self.has_write_lease(now) && self.may_write_markers();
+        let has_replicas = !self.reasons().too_few_replicas;
         let copied_at = self.slot_import.as_ref().and_then(|import| import.copied_at());
         let is_stored = copied_at.is_some_and(|offset| self.files.aof_mut().fsync_up_to(offset));
         let (Some(import), Some(clustering)) = (&mut self.slot_import, &mut self.clustering) else {
@@ -309,7 +313,11 @@ impl Node {
         import.cover(|| clustering.request_commit());
         let is_ended = |commit| is_ready && clustering.commit_outcome(commit).is_some();
         import.acknowledge(is_ended, now.mono, out);
-        if is_ready && is_stored && self.slot_markers.is_saved() {
+        if is_ready
+            && is_stored
+            && (has_replicas || import.is_given())
+            && self.slot_markers.is_saved()
+        {
             import.report_ready(out);
         }
         self.slot_jobs.set_state(import.job().name, import.state(), now);

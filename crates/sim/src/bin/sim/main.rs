@@ -6,6 +6,7 @@
 
 mod counter_client;
 mod deployment;
+mod final_views;
 mod gossip_cost;
 mod invariants;
 mod lossless;

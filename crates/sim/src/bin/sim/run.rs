@@ -90,6 +90,9 @@ impl Run {
     /// Runs the plan and checks the invariants.
     pub(crate) fn execute(&mut self, plan: &Plan) -> Outcome<RunStats> {
         let outcome = self.run_faults(plan);
+        if outcome.is_err() {
+            self.deployment.note_final_views();
+        }
         self.deployment.finish(outcome)
     }
 
