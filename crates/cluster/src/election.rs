@@ -17,10 +17,11 @@ const DELAY: u64 = 500;
 /// Jitter that separates the elections of different shards, and of siblings with equal offsets.
 /// Redis uses 500 ms, which adds downtime to every failover although a vote takes milliseconds.
 const RANDOM_DELAY: u64 = 200;
-/// Added for each sibling with a higher replication offset.
+/// Added for each sibling with a higher replication offset. Its writes are lost if a slow disk or a
+/// busy host delays its election for longer.
 const RANK_DELAY: u64 = 1000;
-/// The same in a fast failover, where no FAIL message has to propagate first.
-const FAST_RANK_DELAY: u64 = 100;
+/// The same in a fast failover in lossless mode, where every candidate has all acknowledged writes.
+const LOSSLESS_RANK_DELAY: u64 = 100;
 /// Added for each earlier shard whose primary has also exited.
 const SHARD_DELAY: u64 = 150;
 /// Time for the siblings' replication offsets to arrive.
@@ -74,6 +75,17 @@ enum FailureBasis {
     DrainTimedOut,
 }
 
+/// What has started an election.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Trigger {
+    /// The primary is marked as failed.
+    #[default]
+    Fail,
+    /// Its process has exited, which allows a fast failover.
+    Exit,
+    Operator,
+}
+
 /// The requests and votes of one epoch.
 #[derive(Debug, Default)]
 struct Ballot {
@@ -89,7 +101,7 @@ pub(crate) struct Election {
     pub(crate) due: bool,
     stage: ElectionStage,
     rank: u64,
-    per_rank: u64,
+    trigger: Trigger,
     /// How many shards elect before this one; zero in an ordinary election.
     shard_rank: u64,
     basis: FailureBasis,
@@ -216,7 +228,7 @@ impl Cluster {
     /// only after FAIL, so one with more data would always be overtaken.
     fn defers_to_sibling(&mut self, now: Now, out: &mut Out) -> bool {
         let is_lossless = self.data.lossless != Lossless::Off;
-        if self.election.per_rank != FAST_RANK_DELAY || self.manual.is_ready() || is_lossless {
+        if self.election.trigger != Trigger::Exit || self.manual.is_ready() || is_lossless {
             return false;
         }
         let asked =
@@ -231,7 +243,7 @@ impl Cluster {
         }
         if self.members.my_primary().is_some_and(|(_, primary)| primary.is(flag::FAIL)) {
             let delay = DELAY + self.rng.below(RANDOM_DELAY);
-            self.delay(now, delay, RANK_DELAY, out);
+            self.delay(now, delay, Trigger::Fail, out);
         }
         true
     }
@@ -243,6 +255,7 @@ impl Cluster {
             member.primary() == primary
                 && member.is_replica()
                 && !member.is(flag::NO_FAILOVER | flag::FAIL)
+                && !member.exit_evidence.is_held()
         })
     }
 
@@ -292,12 +305,21 @@ impl Cluster {
         self.siblings().filter(is_ahead).count() as u64
     }
 
+    /// The delay for each sibling that is ahead.
+    fn rank_delay(&self) -> u64 {
+        match self.election.trigger {
+            Trigger::Operator => 0,
+            Trigger::Exit if self.data.lossless != Lossless::Off => LOSSLESS_RANK_DELAY,
+            Trigger::Exit | Trigger::Fail => RANK_DELAY,
+        }
+    }
+
     fn schedule(&mut self, now: Now, out: &mut Out) {
         if !self.data_is_fresh(now, out) {
             return;
         }
         if self.manual.is_ready() {
-            return self.delay(now, 0, 0, out);
+            return self.delay(now, 0, Trigger::Operator, out);
         }
         if self.primary_has_exited(now) {
             // Redis and Valkey siblings report their offsets only when pinged.
@@ -308,15 +330,14 @@ impl Cluster {
             return self.ask_freeze(now, true, out);
         }
         let delay = DELAY + self.rng.below(RANDOM_DELAY);
-        self.delay(now, delay, RANK_DELAY, out);
+        self.delay(now, delay, Trigger::Fail, out);
     }
 
     /// Schedules the election after a delay that grows with this replica's rank.
-    fn delay(&mut self, now: Now, delay: u64, per_rank: u64, out: &mut Out) {
+    fn delay(&mut self, now: Now, delay: u64, trigger: Trigger, out: &mut Out) {
         let rank = self.rank();
-        let delay = delay + rank * per_rank;
-        self.election.rank = rank;
-        self.election.per_rank = per_rank;
+        (self.election.rank, self.election.trigger) = (rank, trigger);
+        let delay = delay + rank * self.rank_delay();
         self.election.stage = ElectionStage::Delayed(now.mono + Span::millis(delay));
         self.clock.arm(now.mono + Span::millis(delay));
         let offset = self.data.offset;
@@ -333,7 +354,7 @@ impl Cluster {
 
     fn update_rank(&mut self, at: Instant, out: &mut Out) {
         let turn = self.members.my_primary().map_or(0, |(key, _)| self.shard_rank(key));
-        let fast = self.election.per_rank == FAST_RANK_DELAY;
+        let fast = self.election.trigger == Trigger::Exit;
         let mut at = at;
         if fast && turn > self.election.shard_rank {
             // More primaries have exited than was known when the delay was chosen.
@@ -343,7 +364,7 @@ impl Cluster {
         }
         let rank = self.rank();
         if rank > self.election.rank {
-            let added = (rank - self.election.rank) * self.election.per_rank;
+            let added = (rank - self.election.rank) * self.rank_delay();
             self.election.rank = rank;
             self.election.stage = ElectionStage::Delayed(at + Span::millis(added));
             out.log(
@@ -381,7 +402,7 @@ impl Cluster {
             self.election.shard_rank =
                 self.members.my_primary().map_or(0, |(key, _)| self.shard_rank(key));
             let delay = EXCHANGE + self.election.shard_rank * SHARD_DELAY;
-            return self.delay(now, delay, FAST_RANK_DELAY, out);
+            return self.delay(now, delay, Trigger::Exit, out);
         }
         if self.election.stage != ElectionStage::Freezing {
             return;
@@ -515,6 +536,7 @@ impl Cluster {
         self.members.me_mut().failover.replaces = Some(old);
         self.grants.successors = true;
         self.withhold_from(now, me, Some(old));
+        self.members.note_replaced(old, epoch);
         self.slots.set_all(&slots, Some(me), &mut self.members);
         self.inherit_open();
         self.cluster_view.followed = None;

@@ -322,3 +322,19 @@ fn a_delayed_claim_of_the_old_primary_does_not_undo_a_takeover() {
         assert!(rig.is_replica(0), "seed {seed}");
     }
 }
+
+#[test]
+fn a_slow_disk_does_not_let_a_replica_with_less_data_win_a_fast_failover() {
+    for (ahead, behind) in [(3, 4), (4, 3)] {
+        let mut rig = two_replicas(21);
+        rig.servers[behind].seen.borrow_mut().frozen = true;
+        rig.run(Span::secs(3));
+        let host = rig.servers[ahead].host;
+        rig.world.fill_disk(host, true);
+        rig.kill(0);
+        rig.run(Span::millis(400));
+        rig.world.fill_disk(host, false);
+        rig.wait("a failover", Span::secs(2), |rig| rig.writer(0).is_some());
+        assert_eq!(rig.writer(0), Some(ahead));
+    }
+}
