@@ -59,8 +59,8 @@ pub(super) struct Transfer {
     pub(super) pipeline: usize,
     pub(super) copy: bool,
     pub(super) replace: bool,
-    /// Slots are migrated atomically if the nodes can.
-    pub(super) atomic: bool,
+    /// Atomic slot migration is not used.
+    pub(super) key_by_key: bool,
     /// Keys outside the pool's database do not stop an import.
     pub(super) ignore_other_databases: bool,
     /// The proxies through which clients write during a live import.
@@ -77,7 +77,7 @@ impl Default for Transfer {
             pipeline: 10,
             copy: false,
             replace: false,
-            atomic: false,
+            key_by_key: false,
             ignore_other_databases: false,
             proxies: Vec::new(),
         }
@@ -305,7 +305,7 @@ fn option(
         }
         "use-empty-masters" | "use-empty-primaries" => balance.use_empty = true,
         "by" => balance.by = measure(word, &value()?)?,
-        "atomic" => transfer.atomic = true,
+        "key-by-key" => transfer.key_by_key = true,
         "drain" => options.drain = true,
         "simulate" => balance.simulate = true,
         // redis-trib.rb accepted and ignored it.

@@ -65,7 +65,7 @@ Cluster Manager Commands:
                  --cluster-timeout <arg>
                  --cluster-pipeline <arg>
                  --cluster-replace
-                 --cluster-atomic - use atomic slot migration (experimental)
+                 --cluster-key-by-key - use MIGRATE even if atomic migration is possible
   rebalance      <host:port> or <host> <port> - separated by either colon or space
                  --cluster-weight <node1=w1...nodeN=wN>
                  --cluster-use-empty-masters
@@ -75,13 +75,13 @@ Cluster Manager Commands:
                  --cluster-threshold <arg>
                  --cluster-replace
                  --cluster-by <slots|memory|load> - what to even out
-                 --cluster-atomic
+                 --cluster-key-by-key
   add-node       new_host:new_port existing_host:existing_port
                  --cluster-slave
                  --cluster-master-id <arg>
   del-node       host:port node_id
                  --cluster-drain - first move its slots to the other primaries
-                 --cluster-atomic
+                 --cluster-key-by-key
   call           host:port command arg arg .. arg
                  --cluster-only-masters
                  --cluster-only-replicas

@@ -158,7 +158,7 @@ impl Job<'_> {
             }
             (_, Some("OOM")) => Err(Error::Finding(format!(
                 "[ERR] Node {} has no room for slots {}, and has evicted nothing. Raise its \
-                 maxmemory, or omit --cluster-atomic to let it evict keys.",
+                 maxmemory, or use --cluster-key-by-key to let it evict keys.",
                 text(&self.to.address()),
                 self.slots.plain()
             ))),

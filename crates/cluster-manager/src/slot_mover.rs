@@ -1,5 +1,5 @@
-//! Migrates slots to one primary: atomically if that is requested and the nodes can, and otherwise
-//! key by key, in batches unless the slots have many keys.
+//! Migrates slots to one primary: atomically if the nodes can, and otherwise key by key, in batches
+//! unless the slots have many keys.
 
 use super::atomic_mover::{AtomicMover, Batch};
 use super::console::Console;
@@ -58,7 +58,7 @@ impl Mover<'_> {
         progress: &mut Progress,
         mut moves: &'a [Move<'n>],
     ) -> Result<&'a [Move<'n>]> {
-        let mover = (executor.options.transfer.atomic)
+        let mover = (!executor.options.transfer.key_by_key)
             .then(|| AtomicMover::new(executor.session, (moves[0].1, self.to), self.nodes));
         let Some(mut mover) = mover.flatten() else { return Ok(moves) };
         while !moves.is_empty() {

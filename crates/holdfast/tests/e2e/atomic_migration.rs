@@ -379,10 +379,6 @@ fn a_cutover_continues_from_the_markers_in_each_file_format() {
 }
 
 fn reshard(pair: &Pair, options: &str) -> Process {
-    start_tool(pair, &format!("--atomic {options}"))
-}
-
-fn start_tool(pair: &Pair, options: &str) -> Process {
     let (port, from, to) = (pair.source.port, id(&pair.source), id(&pair.target));
     let line = format!("reshard 127.0.0.1:{port} --from {from} --to {to} --yes {options}");
     let mut command = Command::new(holdfast());
@@ -403,10 +399,10 @@ fn an_interrupted_reshard_cancels_its_job() {
 }
 
 #[test]
-fn reshard_migrates_key_by_key_by_default_or_if_the_source_cannot_authenticate() {
+fn reshard_migrates_key_by_key_on_request_or_if_the_source_cannot_authenticate() {
     let pair = Pair::start(&["--requirepass", "secret"]);
     ok(&pair.source, "SET {b}key 1");
-    assert!(start_tool(&pair, "-a secret --slots 2").wait().success());
+    assert!(reshard(&pair, "-a secret --slots 2 --key-by-key").wait().success());
     assert_eq!(client(&pair.source).line("CLUSTER GETSLOTMIGRATIONS"), "[]");
     let mut atomic = reshard(&pair, &format!("-a secret --slots {}", SLOT - 2));
     assert!(atomic.wait().success() && !atomic.log().contains("key by key"), "{}", atomic.log());
@@ -479,16 +475,12 @@ fn rebalance_evens_out_memory_and_del_node_drains_a_primary() {
     keys.take(400).for_each(|key| drop(first.line(&format!("SET {key} {}", "x".repeat(5000)))));
     nodes.expect(0, &format!("add-node {} {seed}", nodes.at(3)), "[OK] New node added correctly.");
     nodes.expect(1, &format!("rebalance {seed} --by size"), "expects slots, memory or load");
-    nodes.expect(
-        0,
-        &format!("rebalance {seed} --atomic --by memory --use-empty-masters"),
-        "Moving",
-    );
+    nodes.expect(0, &format!("rebalance {seed} --by memory --use-empty-masters"), "Moving");
     for index in 0..4 {
         assert!((95..=105).contains(&nodes.keys(&[index])), "{}", nodes.keys(&[index]));
         assert!(nodes.query(index, "CONFIG GET cluster-slot-stats-enabled").ends_with(" no]"));
     }
-    let remove = format!("del-node {seed} {} --atomic --drain", nodes.id(0));
+    let remove = format!("del-node {seed} {} --drain", nodes.id(0));
     nodes.expect(0, &format!("{remove} --dry-run"), "CLUSTER FORGET");
     assert_ne!(nodes.keys(&[0]), 0);
     nodes.expect(0, &remove, ">>> Sending CLUSTER RESET SOFT to the deleted node.");

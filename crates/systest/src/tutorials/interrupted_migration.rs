@@ -75,7 +75,8 @@ impl<'s> Scenario<'s> {
         let target = target.context("no other primary")?;
         let (from, to) = (source.port, target.port);
         let line = format!(
-            "reshard --from {} --to {} --slots 1 --pipeline 1 --timeout {timeout_ms} --yes {}",
+            "reshard --from {} --to {} --slots 1 --key-by-key --pipeline 1 --timeout {timeout_ms} \
+             --yes {}",
             source.id,
             target.id,
             self.hosts.address(from)

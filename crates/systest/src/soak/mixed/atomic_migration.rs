@@ -157,7 +157,7 @@ impl Run<'_> {
     fn reshard(&self, source: usize, target: usize) -> Result<Process> {
         let [from, to] = [source, target].map(|node| &self.cluster.nodes[node]);
         let line = format!(
-            "cluster reshard 127.0.0.1:{} --from {} --to {} --slots {SLOTS} --atomic --yes",
+            "cluster reshard 127.0.0.1:{} --from {} --to {} --slots {SLOTS} --yes",
             to.server.port, from.id, to.id
         );
         let log = from.server.dir.path("reshard.log");

@@ -117,7 +117,8 @@ fn play(
     let target = others[rng.below(others.len())];
     let (from, to) = (cluster.nodes[source].id.clone(), cluster.nodes[target].id.clone());
     let slots = slots.to_string();
-    let words = ["reshard", "--from", &from, "--to", &to, "--slots", &slots, "--yes"];
+    let words =
+        ["reshard", "--from", &from, "--to", &to, "--slots", &slots, "--yes", "--key-by-key"];
     let mut tool = tool(cluster, target, &words)?;
     sleep(after);
     match fault {
