@@ -160,6 +160,7 @@ impl Cluster {
         if self.view_is_stale() {
             self.retarget_open_slots();
         }
+        self.follow_next_primary(now, out);
         self.resume_waiting(now, out);
         self.confirm_claim(now);
         if self.state_is_stale() {

@@ -176,6 +176,16 @@ impl Members {
         shard(one).is_some() && shard(one) == shard(other)
     }
 
+    /// Records that a successor has taken the slots of `old` in this epoch.
+    pub(crate) fn note_replaced(&mut self, old: MemberKey, epoch: u64) {
+        self.get_mut(old).into_iter().for_each(|old| old.failover.replaced_in = Some(epoch));
+    }
+
+    /// Whether a claim with this epoch is from before the election of the sender's successor.
+    pub(crate) fn is_from_before_failover(&self, sender: MemberKey, epoch: u64) -> bool {
+        self.get(sender).and_then(|it| it.failover.replaced_in).is_some_and(|newer| epoch <= newer)
+    }
+
     /// Whether a primary without slots has an elected successor. No claim would show that.
     pub(crate) fn is_replaced(&self, old: MemberKey) -> bool {
         self.successor_of_empty(old).is_some()

@@ -167,9 +167,7 @@ impl Cluster {
                 self.mark_released(slot, key);
             }
         }
-        let name = self.members.get(key).map(Member::id);
-        if let Some(id) = name
-            && was_mine
+        if was_mine
             && key != me
             && self.members.me().slots() == 0
             // A replica would discard the keys that have been imported.
@@ -177,8 +175,9 @@ impl Cluster {
             && self.slots.atomic.import.is_none()
             && self.config.migration_barrier.is_some()
         {
-            self.follow(now, id, out);
             self.slots.open.handoffs.emptied_into = Some(key);
+            self.slots.next_primary = Some(key);
+            self.follow_next_primary(now, out);
         }
         if key != me {
             return;

@@ -33,6 +33,8 @@ pub(crate) struct Slots {
     pub(crate) open: OpenSlots,
     /// The shard's atomic slot migrations.
     pub(crate) atomic: MigrationReport,
+    /// On a primary without slots: the node that it is about to replicate from.
+    pub(crate) next_primary: Option<MemberKey>,
     /// The number of ownership changes.
     changes: u64,
 }
@@ -47,6 +49,7 @@ impl Slots {
             passed_on: SlotSet::default(),
             open: OpenSlots::default(),
             atomic: MigrationReport::default(),
+            next_primary: None,
             changes: 0,
         }
     }
@@ -237,6 +240,9 @@ impl Cluster {
                 elected = true;
                 self.withhold_from(now, sender, owner);
             }
+            if let Some(old) = owner.filter(|old| self.members.share_shard(sender, *old)) {
+                self.members.note_replaced(old, epoch);
+            }
             self.slots.set_run((first, last), Some(sender), &mut self.members);
             // Any migration of this slot is over.
             self.slots.open.claimed(first);
@@ -263,6 +269,10 @@ impl Cluster {
             || self.slots.atomic.import.is_some() && !self.members.share_shard(sender, my_primary);
         let moved = losers.get(&Some(my_primary)).copied().filter(|_| !imports).unwrap_or(0);
         self.follow_slots(now, sender, my_primary, (moved, claimed.len()), out);
+        if imports && taken_from_us && self.config.migration_barrier.is_some() {
+            // The markers of a primary that has been replaced end soon, and its keys are stale.
+            self.slots.next_primary = Some(sender);
+        }
         !won.is_empty()
     }
 
@@ -338,6 +348,25 @@ impl Cluster {
         }
     }
 
+    /// Follows the node that got this primary's last slot, once no migration depends on its role.
+    /// Peers free a replica's slots for any claim, so the released ones must be claimed first.
+    pub(crate) fn follow_next_primary(&mut self, now: Now, out: &mut Out) {
+        let Some(next) = self.slots.next_primary else { return };
+        let (me, open) = (self.members.me(), &self.slots.open);
+        let will_claim = |target: &MemberKey| {
+            self.members.get(*target).is_some_and(|it| it.failover.supports_handoff)
+        };
+        if !me.is_primary() || me.slots() > 0 || !open.importing.is_empty() {
+            self.slots.next_primary = None;
+        } else if self.slots.atomic.import.is_none() && !open.released.values().any(will_claim) {
+            self.slots.next_primary = None;
+            let id = self.members.get(next).map(|it| it.primary().unwrap_or(it.id()));
+            if let Some(id) = id.filter(|id| *id != me.id() && self.members.key(*id).is_some()) {
+                self.follow(now, id, out);
+            }
+        }
+    }
+
     /// Logs the change as Redis does, and becomes a replica of `id`.
     pub(crate) fn follow(&mut self, now: Now, id: NodeId, out: &mut Out) {
         let text = "Configuration change detected. Reconfiguring myself as a replica of";
@@ -382,7 +411,9 @@ impl Cluster {
             return epoch > given || epoch == given && self.members.succeeds(sender, owner);
         }
         if self.slots.claimant(slot).is_none() {
-            return !self.members.succeeds(owner, sender);
+            // The successor may have given all slots away since, and left the shard.
+            return !self.members.succeeds(owner, sender)
+                && !self.members.is_from_before_failover(sender, epoch);
         }
         let given = owner == self.members.my_key() && self.slots.open.is_migrating_to(slot, sender);
         let favoured = given || self.members.succeeds(sender, owner);

@@ -63,7 +63,7 @@ impl Cluster {
         self.transfer_vote(key, primary);
         let Some(member) = self.members.get_mut(key) else { return };
         member.failover.stepping_down = None;
-        member.failover.took_from = None;
+        (member.failover.took_from, member.failover.replaced_in) = (None, None);
         let was_primary = member.is_primary();
         if was_primary || known && member.primary() != Some(primary) {
             member.become_replica(Some(primary).filter(|_| known));

@@ -88,6 +88,8 @@ pub(crate) struct FailoverState {
     pub(crate) successor_of: Option<MemberKey>,
     /// The primary that it was a replica of, until that one concedes.
     pub(crate) replaces: Option<MemberKey>,
+    /// The epoch of the successor that took its slots, until it becomes a replica.
+    pub(crate) replaced_in: Option<u64>,
     /// Set only on this node: it took over without votes and has no epoch of its own yet.
     pub(crate) provisional: Option<crate::takeover::Provisional>,
     /// Its last PONG announced its exit.

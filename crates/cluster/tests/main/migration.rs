@@ -225,11 +225,11 @@ fn a_primary_that_loses_its_last_slot_becomes_a_replica() {
     rig.say(0, "DELSLOTSRANGE 1 5460");
     rig.set_slot(0, &format!("0 migrating {one}"));
     assert_eq!(rig.set_slot(0, &format!("0 node {one}")), "+OK");
-    assert!(rig.is_replica(0), "it has nothing left");
+    assert!(!rig.is_replica(0), "its peers would leave the slot to any claim");
     assert_eq!(rig.open(0), "");
-    assert_eq!(rig.set_slot(0, "0 stable"), "-ERR Please use SETSLOT only with masters.");
     assert_eq!(rig.set_slot(1, &format!("0 node {one}")), "+OK");
-    rig.wait("all nodes agree", SECOND, |rig| rig.owner(2, 0) == one);
+    rig.wait("all nodes agree", SECOND, |rig| rig.owner(2, 0) == one && rig.is_replica(0));
+    assert_eq!(rig.set_slot(0, "0 stable"), "-ERR Please use SETSLOT only with masters.");
     // CLUSTER FORGET cancels migrations that involve the forgotten node.
     rig.set_slot(2, &format!("5 importing {one}"));
     assert_eq!(rig.open(2), " [5-<-1]");

@@ -138,7 +138,7 @@ fn the_source_of_a_last_slot_accepts_the_command_that_it_has_anticipated() {
     rig.set_slot(1, &format!("0 importing {zero}"));
     rig.set_slot(0, &format!("0 migrating {one}"));
     assert_eq!(rig.set_slot(1, &format!("0 node {one}")), "+OK");
-    assert!(rig.is_replica(0));
+    rig.wait("it follows the claim", Span::millis(100), |rig| rig.is_replica(0));
     assert_eq!(rig.set_slot(0, &format!("0 node {one}")), "+OK");
     all_agree(&mut rig, 0, 1);
 }
@@ -159,4 +159,37 @@ fn a_promoted_replica_imports_a_slot_while_its_former_primary_is_down() {
         all_agree(&mut rig, slot, 4);
     }
     assert!(!rig.until(Span::millis(2 * TIMEOUT), |rig| !has_lease(rig, 4)));
+}
+
+#[test]
+fn a_last_slot_gets_its_owner_when_only_the_source_gets_setslot_node() {
+    let mut rig = with_empty_shard(10);
+    let (zero, four) = (rig.id(0), rig.id(4));
+    for (from, to, source, target) in [(0, 4, &zero, &four), (4, 0, &four, &zero)] {
+        assert_eq!(rig.set_slot(to, &format!("7 importing {source}")), "+OK");
+        assert_eq!(rig.set_slot(from, &format!("7 migrating {target}")), "+OK");
+        assert_eq!(rig.set_slot(from, &format!("7 node {target}")), "+OK");
+        all_agree(&mut rig, 7, to);
+    }
+    rig.wait("the source follows", SECOND, |rig| rig.is_replica(4) && rig.writer(7) == Some(0));
+}
+
+#[test]
+fn a_replaced_primary_wins_no_unclaimed_slot_after_its_successor_has_left_the_shard() {
+    let mut rig = with_empty_shard(11);
+    let migrate = |rig: &mut Rig, from: usize, to: usize| {
+        let (source, target) = (rig.id(from), rig.id(to));
+        assert_eq!(rig.set_slot(to, &format!("7 importing {source}")), "+OK");
+        assert_eq!(rig.set_slot(from, &format!("7 migrating {target}")), "+OK");
+        assert_eq!(rig.set_slot(to, &format!("7 node {target}")), "+OK");
+        rig.run(Span::secs(3));
+    };
+    migrate(&mut rig, 0, 4);
+    rig.cut(&[4]);
+    rig.wait("a failover", Span::secs(10), |rig| rig.writer(7) == Some(5));
+    migrate(&mut rig, 5, 0);
+    assert_eq!(rig.say(0, "DELSLOTS 7"), "+OK");
+    rig.run(Span::secs(3));
+    rig.world.heal_all();
+    assert!(!rig.until(Span::secs(10), |rig| rig.writer(7) == Some(4)), "it serves stale keys");
 }
