@@ -187,6 +187,13 @@ impl Protocol {
         self.vacant_since.is_some()
     }
 
+    /// Whether the shard has no primary, and no other copy of the in-sync set is taking over.
+    pub fn is_deserted(&self, now: Instant) -> bool {
+        let has_others = self.record.as_ref().is_some_and(|record| record.members.len() > 1);
+        let wait = if has_others { Span(2 * ELECTION_TIME.0) } else { Span(0) };
+        now >= self.quiet_until && self.vacant_since.is_some_and(|since| now.since(since) >= wait)
+    }
+
     /// Whether a replica whose copy may be listed may accept a full resync. Its link has been down
     /// since `since`. In a cluster, `primary` is its primary's node ID.
     pub fn may_discard(&self, copy: CopyId, primary: Option<&str>, since: Instant) -> bool {

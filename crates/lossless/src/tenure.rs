@@ -88,6 +88,11 @@ impl Tenure {
         &self.agreed
     }
 
+    /// Whether the record names this node, and still will after the pending change.
+    pub fn names(&self, name: &str) -> bool {
+        self.records().all(|record| record.names(name))
+    }
+
     /// The offset that every required copy has acknowledged.
     pub fn committed(&self) -> Option<u64> {
         self.committed

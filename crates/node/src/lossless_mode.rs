@@ -350,9 +350,11 @@ impl LosslessMode {
         self.due = Some(Instant(0));
     }
 
-    /// What a replica reports to its primary.
-    pub(crate) fn copy_report(&self) -> CopyReport {
-        let is_known = self.protocol.record().is_some_and(|it| it.lists(self.copy.id()));
+    /// What a replica reports to its primary. A new link needs the node ID in any case, because the
+    /// primary may have removed this copy from the record.
+    pub(crate) fn copy_report(&self, is_handshake: bool) -> CopyReport {
+        let is_listed = self.protocol.record().is_some_and(|it| it.lists(self.copy.id()));
+        let is_known = is_listed && !is_handshake;
         let node_id =
             self.identity.as_ref().and_then(|it| it.node_id.as_ref()).filter(|_| !is_known);
         CopyReport {

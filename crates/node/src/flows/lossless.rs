@@ -66,6 +66,12 @@ impl Node {
         format!("MASTERDOWN Lossless mode: {}", reason.as_deref().unwrap_or("try again"))
     }
 
+    /// Why lossless mode has stopped this primary's writes, if it has.
+    pub(crate) fn lossless_outage(&self, now: machine::Instant) -> Option<String> {
+        let is_stopped = self.lossless.has_timed_out();
+        is_stopped.then(|| self.lossless.state(&self.lossless_context(now)).1).flatten()
+    }
+
     /// `min-replicas-to-write`, which `min-replicas-max-lag 0` disables.
     pub(crate) fn min_replicas(&self) -> usize {
         if self.config.repl.max_lag == 0 { 0 } else { self.config.repl.min_replicas as usize }
@@ -127,6 +133,7 @@ impl Node {
                 self.advance_roll_call(now);
             }
             self.check_requests(now, out);
+            self.resume_empty_shard(now, out);
             self.follow_elected_primary(now, out);
             self.return_role(now, out);
         }

@@ -31,6 +31,8 @@ impl Node {
             Event::Disabled { was_in_sync } => {
                 let is_unlinked = !self.is_acting_primary() && !self.primary_link.is_up();
                 self.lossless.upstream_mut().lacks_writes = is_unlinked && !was_in_sync;
+                // The record may be from the backlog, and older than the primary's current one.
+                self.lossless.upstream_mut().may_rejoin = true;
                 // The successor of a replaced primary also ends the shard if it gives away the last
                 // slot, which must not turn the mode off for this node.
                 let is_replaced =
@@ -109,6 +111,22 @@ impl Node {
             }
             _ if self.primary_link.is_replica() => self.record_aborted_failover(&reason, now, out),
             _ => {}
+        }
+    }
+
+    /// Restarts a shard that has lost its data but has no slots, and so no acknowledged write. The
+    /// source of an import keeps its keys until the slots are claimed.
+    pub(super) fn resume_empty_shard(&mut self, now: Now, out: &mut Out) {
+        if self.clustering.as_ref().is_some_and(|it| !it.holds_slots())
+            && self.is_acting_primary()
+            && !self.is_loading()
+            && self.lossless.is_named_primary()
+            && !self.lossless.is_in_sync()
+            && self.lossless.protocol().is_deserted(now.mono)
+        {
+            let text = "This lossless shard has no slots: this node replaces its in-sync set";
+            out.log(Level::Notice, format_args!("{text}"));
+            self.lossless.stand(Motive::Takeover, now.mono);
         }
     }
 
@@ -243,7 +261,7 @@ impl Node {
             is_deposed && !self.failover.is_on() || self.lossless.upstream().has_stale_data;
         // In a cluster, a primary leaves for another shard when it has no slots left.
         let is_leaving = self.lossless.tenure().is_some_and(|tenure| match node_id {
-            Some(id) => !tenure.record().names(id),
+            Some(id) => !tenure.names(id),
             None => was_primary && !self.failover.is_on() && self.may_abandon_shard(),
         });
         let abandoned = self.lossless.protocol().record().map(|record| record.shard);

@@ -17,6 +17,7 @@ use wire::command::{self, CommandId, flag};
 use wire::request::{Batch, encode};
 
 const NO_ROOM: &str = "OOM The slots do not fit below 'maxmemory' without evicting keys";
+const NOT_LOSSLESS: &str = "Lossless mode has stopped writes on the target node";
 
 fn is_owned_by_source(topology: &Topology, job: &Job) -> bool {
     job.slots.iter().all(|slot| topology.owner(slot).is_some_and(|owner| owner.id == job.source))
@@ -39,8 +40,13 @@ impl Node {
         if self.pause.is_on() {
             return Err("TRYAGAIN Target node is paused by CLIENT PAUSE or a failover".into());
         }
+        if let Some(why) = self.lossless_outage(now.mono) {
+            return Err(format!("TRYAGAIN {NOT_LOSSLESS}: {why}"));
+        }
         let topology = self.clustering.as_ref().and_then(|it| it.topology().cloned());
-        let topology = topology.filter(|_| self.may_write_markers());
+        // Without a lease it may have been replaced, and an import would keep it a primary.
+        let is_current = offer.is_given || self.has_write_lease(now);
+        let topology = topology.filter(|_| self.may_write_markers() && is_current);
         let topology =
             topology.ok_or("TRYAGAIN Target node is not a primary that accepts writes")?;
         if topology.node(offer.job.source).is_none() && !offer.is_given {
@@ -258,7 +264,12 @@ impl Node {
             Ok(()) if self.lacks_room(0, out) => Some(NO_ROOM.into()),
             // A first import founds the lossless shard, whose in-sync set starts without replicas.
             Ok(()) if is_new && self.is_guarded() && self.reasons().too_few_replicas => None,
-            Ok(()) => self.write_error(),
+            Ok(()) => {
+                let outage = self.lossless_outage(now.mono).filter(|_| !is_new);
+                outage
+                    .map(|why| format!("ERR {NOT_LOSSLESS}: {why}"))
+                    .or_else(|| self.write_error())
+            }
         };
         error.into_iter().for_each(|error| self.fail_import(&error, now, out));
     }
