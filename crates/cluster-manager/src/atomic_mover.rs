@@ -73,7 +73,8 @@ impl<'m> AtomicMover<'m> {
     ) -> Result<Batch> {
         let slots = &slots[..slots.len().min(MAX_JOB_SLOTS)];
         let mut counts = Vec::new();
-        for attempt in 1.. {
+        let (mut attempts, mut lacks_replicas_since) = (0, None);
+        loop {
             let why = match self.attempt(executor, progress, slots, &mut counts) {
                 Ok(Outcome::Moved) => break,
                 Ok(Outcome::Unsupported(why)) => return Ok(Batch::Unsupported(why)),
@@ -84,13 +85,20 @@ impl<'m> AtomicMover<'m> {
             let batch: Slots = slots[..counts.len().max(1)].iter().copied().collect();
             let failure = format!("The migration of slots {} has failed: {why}", batch.plain());
             let is_moved = self.recover(executor.session, progress, &batch)?;
+            // After a failover, the target lacks replicas until its predecessor has resynced.
+            let is_repeated = lacks_replicas_since.is_some();
+            let waits = why.contains("NOREPLICAS")
+                && lacks_replicas_since.get_or_insert_with(Instant::now).elapsed()
+                    < RECOVERY_TIMEOUT;
+            attempts += u32::from(!waits);
             if is_moved == Some(true) {
                 counts.resize(batch.len(), 0);
                 break;
-            } else if is_moved.is_none() || attempt == MAX_ATTEMPTS {
+            } else if is_moved.is_none() || attempts == MAX_ATTEMPTS {
                 return Err(Error::Finding(format!("[ERR] {failure}")));
+            } else if !waits || !is_repeated {
+                executor.console.note(&format!("[WARNING] {failure}\n>>> Retrying"));
             }
-            executor.console.note(&format!("[WARNING] {failure}\n>>> Retrying"));
         }
         Ok(Batch::Moved(counts))
     }

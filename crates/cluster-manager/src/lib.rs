@@ -57,6 +57,7 @@ Cluster Manager Commands:
   fix            <host:port> or <host> <port> - separated by either colon or space
                  --cluster-search-multiple-owners
                  --cluster-fix-with-unreachable-masters
+                 --cluster-replace - keys found on other nodes overwrite the owner's
   reshard        <host:port> or <host> <port> - separated by either colon or space
                  --cluster-from <arg>
                  --cluster-to <arg>

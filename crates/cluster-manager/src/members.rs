@@ -17,6 +17,8 @@ use wire::value::Value;
 const GOSSIP_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a new node may take to know that the cluster serves.
 const SERVING_TIMEOUT: Duration = Duration::from_secs(10);
+/// The reply to FUNCTION DUMP without libraries: the RDB version and the checksum.
+const EMPTY_DUMP_LEN: usize = 10;
 
 /// Adds an empty node, as a primary without slots or as a replica.
 pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bool> {
@@ -109,6 +111,8 @@ fn functions(cx: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()> 
     }
     cx.console.line(format!(">>> Send FUNCTION RESTORE to {at}"));
     match cx.session.call(new, &[b"FUNCTION", b"RESTORE", &dump], None)? {
+        // A node with `min-replicas-to-write` refuses the command until it has replicas.
+        Value::Error(_) if dump.len() == EMPTY_DUMP_LEN => Ok(()),
         Value::Error(error) => Err(Error::Finding(format!(
             ">>> Failed loading functions to the new node (error = '{}')",
             String::from_utf8_lossy(&error)

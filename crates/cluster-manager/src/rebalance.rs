@@ -32,8 +32,10 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
     }
     let simulate = balance.simulate || cx.options.output.dry_run;
     if plan.transfers.is_empty() {
+        // A single slot can cost more than the difference between two nodes.
+        let limit = if balance.by.is_some() { ", or as close as their slots allow" } else { "" };
         cx.console.line(format!(
-            "*** No rebalancing needed! All nodes are within the {:.2}% threshold.",
+            "*** No rebalancing needed! All nodes are within the {:.2}% threshold{limit}.",
             balance.threshold
         ));
     } else {

@@ -453,6 +453,63 @@ fn slots_leave_a_lossless_shard_only_for_another_one() {
 }
 
 #[test]
+fn the_first_import_of_a_lossless_shard_waits_for_its_in_sync_set() {
+    let pair = Pair::start(&[]);
+    let empty = node(&["--min-replicas-to-write", "1"]).start();
+    ok(&empty, &format!("CLUSTER MEET 127.0.0.1 {}", pair.source.port));
+    let _replica = pair.add_replica(&empty);
+    wait_for(&empty, "INFO replication", "min_slaves_good_slaves:1");
+    wait_for(&pair.source, "CLUSTER NODES", &id(&empty));
+    let witnesses = [&pair.source, &pair.target, &empty].map(|it| format!("127.0.0.1:{}", it.port));
+    let enable = ["CONFIG", "SET", "lossless-witnesses", &witnesses.join(" "), "lossless", "yes"];
+    assert_eq!(client(&empty).call(&enable), "+OK");
+    ok(&pair.source, "SET {b}key 1");
+    assert_eq!(migrate(&pair.source, &empty), "success");
+    wait_for(&empty, "GET {b}key", "1");
+    assert_eq!(client(&empty).info("lossless_copies"), "2");
+}
+
+#[test]
+fn a_lossless_shard_without_slots_imports_after_it_has_lost_its_files() {
+    let pair = Pair::start(&[]);
+    let port = ports::reserve();
+    let witnesses = [pair.source.port, pair.target.port, port].map(|it| format!("127.0.0.1:{it}"));
+    let lossless = ["--lossless", "yes", "--lossless-witnesses", &witnesses.join(" ")];
+    let mut empty =
+        node(&lossless).args(&["--cluster-allow-replica-migration", "no"]).port(port).start();
+    ok(&empty, &format!("CLUSTER MEET 127.0.0.1 {}", pair.source.port));
+    wait_for(&pair.source, "CLUSTER NODES", &id(&empty));
+    ok(&pair.source, "SET {b}key 1");
+    assert_eq!(migrate(&pair.source, &empty), "success");
+    let enable = ["CONFIG", "SET", "lossless-witnesses", lossless[3], "lossless", "yes"];
+    assert_eq!(client(&pair.source).call(&enable), "+OK");
+    assert_eq!(migrate(&empty, &pair.source), "success");
+    empty.process.kill();
+    empty.restart();
+    wait_for(&empty, "CLUSTER INFO", "cluster_state:ok");
+    until("the import succeeds", || (migrate(&pair.source, &empty) == "success").then_some(()));
+    wait_for(&empty, "GET {b}key", "1");
+}
+
+#[test]
+fn reshard_waits_for_the_replicas_of_a_new_node() {
+    let pair = Pair::start(&[]);
+    let new = node(&["--min-replicas-to-write", "1"]).start();
+    let [new_address, seed] = [&new, &pair.source].map(|it| format!("127.0.0.1:{}", it.port));
+    let added =
+        Command::new(holdfast()).args(["cluster", "add-node", &new_address, &seed]).output();
+    assert!(added.unwrap().status.success());
+    ok(&pair.target, "CONFIG SET min-replicas-to-write 1");
+    let mut tool = reshard(&pair, "--slots 10");
+    until("the tool has tried more than five times", || {
+        let jobs = client(&pair.source).line("CLUSTER GETSLOTMIGRATIONS");
+        (jobs.matches("NOREPLICAS").count() > 5).then_some(())
+    });
+    let _replica = pair.add_replica(&pair.target);
+    assert!(tool.wait().success(), "{}", tool.log());
+}
+
+#[test]
 fn reshard_stops_if_another_job_moves_a_part_of_its_slots() {
     let pair = Pair::start(&[]);
     ok(&pair.target, "CLIENT PAUSE 600000 WRITE");
@@ -464,6 +521,25 @@ fn reshard_stops_if_another_job_moves_a_part_of_its_slots() {
     });
     pair.release();
     assert!(!tool.wait().success() && tool.log().contains("Another migration"), "{}", tool.log());
+}
+
+#[test]
+fn rebalance_by_load_spreads_the_busy_slots() {
+    let nodes = Nodes::cluster(Program::Holdfast, 3);
+    let mut first = nodes.nodes[0].client();
+    let keys = (0..).map(|n| format!("key:{n}"));
+    let keys: Vec<_> = keys.filter(|it| wire::slot::slot(it.as_bytes()) < 5000).take(9).collect();
+    keys.iter().for_each(|key| drop(first.line(&format!("SETRANGE {key} 500000 x"))));
+    std::thread::scope(|scope| {
+        let line = format!("rebalance {} --by load", nodes.at(1));
+        let nodes = &nodes;
+        let tool = scope.spawn(move || nodes.expect(0, &line, "Measuring the load"));
+        while !tool.is_finished() {
+            keys.iter().for_each(|key| drop(first.line(&format!("BITCOUNT {key}"))));
+        }
+    });
+    let counts = [0, 1, 2].map(|index| nodes.keys(&[index]));
+    assert!(!counts.contains(&0) && counts.iter().sum::<u32>() == 9, "{counts:?}");
 }
 
 #[test]

@@ -16,26 +16,24 @@ fn actions_grow_reshard_and_shrink_a_cluster() {
     let (_process, page) = Page::start(&dir, nodes.port, &["--actions"]);
     page.act(&json!({"action": "add-node", "node": nodes.at(3)}));
     page.act(&json!({"action": "add-node", "node": nodes.at(4), "replica_of": nodes.at(1)}));
-    let moving = |from, to| {
+    let moving = |from, to, count| {
         let (from, to) = (nodes.at(from), nodes.at(to));
-        json!({"action": "move-slots", "from": from, "to": to, "count": 100})
+        json!({"action": "move-slots", "from": from, "to": to, "count": count})
     };
-    let (plan, job) = page.act(&moving(0, 3));
+    let (plan, job) = page.act(&moving(0, 3, 100));
     assert!(plan.contains(&format!("100 slots from {} to {}: 0-99.", nodes.at(0), nodes.at(3))));
     assert_eq!([&job["done"], &job["total"]], [100, 100]);
     page.wait("the slot map changes", |state| state["shards"][0]["slots"] == json!([[0, 99]]));
     assert!(nodes.keys(&[3]) > 0);
+    assert!(nodes.query(0, "CLUSTER GETSLOTMIGRATIONS").contains("EXPORT"));
 
     let removal = json!({"action": "remove-node", "node": nodes.at(3)});
     let (status, refusal) = page.request("POST /api/plan", &removal);
     assert!(status == 409 && refusal.to_string().contains("is not empty"), "{refusal}");
-    page.act(&moving(3, 0));
-    page.act(&removal);
+    page.act(&json!({"action": "remove-node", "node": nodes.at(3), "drain": true}));
     page.wait("the node is gone", |state| node(state, nodes.port + 3).is_null());
 
-    page.act(
-        &json!({"action": "move-slots", "from": nodes.at(2), "to": nodes.at(0), "count": 400}),
-    );
+    page.act(&moving(2, 0, 400));
     let (plan, _) = page.act(&json!({"action": "rebalance"}));
     assert!(plan.contains(&format!("slots from {} to {}.", nodes.at(0), nodes.at(2))), "{plan}");
     page.wait("the replica is in sync", |state| node(state, nodes.port + 4)["link"] == "up");
