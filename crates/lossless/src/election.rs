@@ -38,6 +38,9 @@ pub enum Motive {
     Operator,
     /// LOSSLESS TAKEOVER: the copy replaces the in-sync set, even if it is not in it.
     Takeover,
+    /// The same for a shard without data, but only while it has no primary and this server was its
+    /// last one.
+    Empty,
 }
 
 /// Why an election or a change has failed.
@@ -349,7 +352,10 @@ impl Election {
 
     fn is_eligible(&self, record: &Record, facts: &Facts<'_>) -> bool {
         // Any copy may complete the disabling of a shard.
-        let is_exempt = self.motive == Motive::Takeover || !record.is_enabled;
+        let is_exempt = !record.is_enabled
+            || self.motive == Motive::Takeover
+            || self.motive == Motive::Empty
+                && facts.identity.is_some_and(|me| me.name() == record.primary().identity.name());
         let is_current = facts.final_term.is_none_or(|term| term == record.term);
         is_exempt || record.lists(facts.copy) && is_current || !Rule::Listed.applies()
     }
@@ -368,7 +374,9 @@ impl Election {
         // A sibling has been elected meanwhile, and two winners would both take the primary's role.
         let is_expected = [self.predecessor, Some(facts.copy)].contains(&Some(old.primary().copy))
             || self.known_terms.as_ref().is_some_and(|terms| terms.contains(&old.term));
-        if !is_expected && matches!(self.motive, Motive::PrimaryFailed | Motive::Vacancy) {
+        if !is_expected
+            && matches!(self.motive, Motive::PrimaryFailed | Motive::Vacancy | Motive::Empty)
+        {
             return Err(Failure::Superseded);
         }
         let has_no_lease = |answer: &Answer| {
@@ -387,7 +395,7 @@ impl Election {
     fn first_record(&self, old: &Record, term: Term, me: Member) -> Record {
         // Replies would wait for a failed primary, which `min-replicas-to-write` may keep listed.
         let kept = match self.motive {
-            Motive::Takeover => &[][..],
+            Motive::Takeover | Motive::Empty => &[][..],
             _ => &old.members[1..],
         };
         let others = kept.iter().filter(|member| member.copy != me.copy).cloned();

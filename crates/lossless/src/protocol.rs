@@ -606,6 +606,17 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_shard_is_not_taken_from_a_successor() {
+        let (own, successors) = (record("1.1 1", "9@h:2,1@h:1"), record("2.1 1", "1@h:1"));
+        let mut protocol = Protocol::new(Some(own), Vec::new(), 1);
+        protocol.stand(Motive::Empty, Instant(1));
+        advance(&mut protocol);
+        (1..=3).for_each(|witness| answer(&mut protocol, witness, successors.clone()));
+        let refusal = Event::NotElected(Motive::Empty, Failure::NotInSync);
+        assert_eq!(advance(&mut protocol), Some(refusal));
+    }
+
+    #[test]
     fn a_record_from_the_primary_overrules_earlier_answers() {
         let (old, new) = (record("1.1 1", "2@h:2,1@h:1"), record("2.1 1", "1@h:1"));
         let mut protocol = Protocol::new(Some(old.clone()), Vec::new(), 1);

@@ -411,7 +411,9 @@ impl LosslessMode {
 
     /// Starts an election, unless one is running for the same reason.
     pub(crate) fn stand(&mut self, motive: Motive, now: Instant) {
-        if motive == Motive::Takeover && (self.is_tainted() || self.may_be_cloned()) {
+        if matches!(motive, Motive::Takeover | Motive::Empty)
+            && (self.is_tainted() || self.may_be_cloned())
+        {
             self.renew_copy();
         }
         if self.protocol.electing() != Some(motive) {

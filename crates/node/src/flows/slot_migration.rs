@@ -81,7 +81,7 @@ impl Node {
     }
 
     /// Whether this node is a primary whose data is current.
-    fn is_settled_primary(&self) -> bool {
+    pub(super) fn is_settled_primary(&self) -> bool {
         let topology = self.clustering.as_ref().and_then(|clustering| clustering.topology());
         topology.is_some_and(|topology| topology.me().primary.is_none() && !topology.recovering)
             && !self.primary_link.is_replica()

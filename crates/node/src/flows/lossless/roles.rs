@@ -72,7 +72,7 @@ impl Node {
             self.report_replication_state(now, out);
         }
         match motive {
-            Motive::Takeover => self.recovery.make_authoritative(),
+            Motive::Takeover | Motive::Empty => self.recovery.make_authoritative(),
             _ => self.recovery.end_attempt(),
         }
         self.update_record(now, out);
@@ -103,7 +103,7 @@ impl Node {
         let is_requested = !requests.is_empty();
         self.fail_requests(requests, &failure.to_string(), out);
         match &self.clustering {
-            _ if motive == Motive::Vacancy && !is_requested => {
+            _ if matches!(motive, Motive::Vacancy | Motive::Empty) && !is_requested => {
                 out.log(Level::Verbose, format_args!("Not elected by the witnesses: {reason}"));
             }
             Some(clustering) if !is_requested => {
@@ -118,15 +118,14 @@ impl Node {
     /// source of an import keeps its keys until the slots are claimed.
     pub(super) fn resume_empty_shard(&mut self, now: Now, out: &mut Out) {
         if self.clustering.as_ref().is_some_and(|it| !it.holds_slots())
-            && self.is_acting_primary()
-            && !self.is_loading()
+            && self.is_settled_primary()
             && self.lossless.is_named_primary()
             && !self.lossless.is_in_sync()
             && self.lossless.protocol().is_deserted(now.mono)
         {
             let text = "This lossless shard has no slots: this node replaces its in-sync set";
             out.log(Level::Notice, format_args!("{text}"));
-            self.lossless.stand(Motive::Takeover, now.mono);
+            self.lossless.stand(Motive::Empty, now.mono);
         }
     }
 
