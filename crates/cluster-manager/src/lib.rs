@@ -124,7 +124,7 @@ pub fn main(args: &[String]) -> ExitCode {
         eprint!("{USAGE}");
         return ExitCode::FAILURE;
     }
-    if ["help", "--help", "-h"].contains(&args[0].as_str()) {
+    if ["help", "--help", "-h"].contains(&args[0].as_str()) || args[1..] == ["--help"] {
         print!("{USAGE}");
         return ExitCode::SUCCESS;
     }

@@ -32,12 +32,17 @@ pub(super) fn call(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
         if !wanted {
             continue;
         }
+        let at = text(&node.address());
+        if cx.options.output.dry_run {
+            cx.console.line(format!("    {at}: {}", command.join(" ")));
+            replies.push(json!({ "node": at, "reply": null }));
+            continue;
+        }
         let mut reply = Vec::new();
         match cx.session.call(&node.address(), &words, Some(CALL_TIMEOUT)) {
             Ok(value) => write_raw(&value, b"\n", &mut reply).expect("writing to memory"),
             Err(_) => reply.extend_from_slice(b"Failed!"),
         }
-        let at = text(&node.address());
         cx.console.bytes(&[at.as_bytes(), b": ", &reply, b"\n"].concat());
         replies.push(json!({ "node": at, "reply": String::from_utf8_lossy(&reply) }));
     }
@@ -81,7 +86,9 @@ pub(super) fn set_timeout(cx: &mut Context<'_>, [seed, timeout]: [&str; 2]) -> R
             }
         }
     }
-    cx.console.line(format!(">>> New node timeout set. {done} OK, {failed} ERR."));
+    if !cx.options.output.dry_run {
+        cx.console.line(format!(">>> New node timeout set. {done} OK, {failed} ERR."));
+    }
     cx.result(|| json!({ "set": done, "failed": failed }));
     Ok(true)
 }

@@ -56,6 +56,8 @@ pub(crate) struct Timers {
     pub(crate) started: Instant,
     /// Nodes removed by CLUSTER FORGET, and until when gossip may not add them back.
     pub(crate) forgotten: alloc::collections::BTreeMap<NodeId, Instant>,
+    /// Those that CLUSTER MEET has added back, and until when peers may gossip the old removal.
+    pub(crate) readmitted: alloc::collections::BTreeMap<NodeId, Instant>,
 }
 
 impl Timers {

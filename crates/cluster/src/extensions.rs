@@ -100,6 +100,9 @@ impl Cluster {
         }
         // Cap the time at that of CLUSTER FORGET.
         let span = Span::secs(seconds.min(crate::command::FORGET_SECONDS));
+        if self.clock.readmitted.get(&id).is_some_and(|until| now.mono + span <= *until) {
+            return;
+        }
         self.clock.forgotten.insert(id, now.mono + span);
         self.drop_member(key, out);
     }

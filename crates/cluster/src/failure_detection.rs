@@ -20,6 +20,7 @@ impl Cluster {
         self.check_data_plane_stall(now, out);
         self.tick_manual(now, out);
         self.clock.forgotten.retain(|_, until| now.mono < *until);
+        self.clock.readmitted.retain(|_, until| now.mono < *until);
         let linked = |member: &Member| {
             matches!(member.link, LinkState::Up(..)) && !member.is(flag::HANDSHAKE)
         };

@@ -4,11 +4,13 @@ use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey, NodeAddress};
 use core::net::IpAddr;
-use machine::{ConnId, Level, Now, Out};
+use machine::{ConnId, Level, Now, Out, Span};
 use wire::bus::{Header, HeartbeatKind, flag};
 
 /// The maximum number of concurrent handshakes started by incoming MEET packets.
 const MAX_INBOUND_HANDSHAKES: usize = 128;
+/// How much later than on this node the ban of a forgotten node may end on its peers.
+const FORGET_SPREAD: Span = Span::secs(5);
 
 impl Cluster {
     /// Starts a handshake with an address, unless one is in progress.
@@ -89,6 +91,9 @@ impl Cluster {
             member.set(header.flags & (flag::PRIMARY | flag::REPLICA), true);
             member.times.last_received = Some(now.mono);
             self.members.rename(key, id);
+            if let Some(until) = self.clock.forgotten.remove(&id) {
+                self.clock.readmitted.insert(id, until + FORGET_SPREAD);
+            }
             out.log(Level::Debug, format_args!("Handshake with node {id} completed."));
             self.refresh_known_peer(now, key, header);
             return true;

@@ -247,3 +247,23 @@ fn nodes_conf_is_written_only_when_it_changes() {
         files(rig).iter().all(|conf| kept(conf))
     });
 }
+
+#[test]
+fn a_forgotten_node_stays_once_it_is_met_again_and_until_it_is_forgotten_again() {
+    let mut rig = Rig::formed(22);
+    let id = rig.id(5);
+    let knows = |rig: &Rig, index: usize| {
+        let seen = rig.servers[index].seen.borrow();
+        seen.topology.iter().flat_map(|it| &it.nodes).any(|node| node.id.to_string() == id)
+    };
+    assert_eq!(rig.say(0, &format!("FORGET {id}")), "+OK");
+    rig.wait("all forget it", Span::secs(5), |rig| (0..5).all(|index| !knows(rig, index)));
+    assert_eq!(rig.say(5, "RESET"), "+OK");
+    assert_eq!(rig.say(5, "MEET 10.0.0.1 7000"), "+OK");
+    rig.wait("the handshake", Span::secs(2), |rig| knows(rig, 0));
+    assert!(!rig.until(Span::secs(10), |rig| !knows(rig, 0)), "the old removal applies again");
+    assert_eq!(rig.say(5, "MEET 10.0.0.2 7000"), "+OK");
+    rig.wait("another handshake", Span::secs(2), |rig| knows(rig, 1));
+    assert_eq!(rig.say(1, &format!("FORGET {id}")), "+OK");
+    rig.wait("the new removal spreads", Span::secs(5), |rig| !knows(rig, 0));
+}

@@ -33,4 +33,16 @@ fn slots_migrate_between_holdfast_nodes() {
     nodes.expect(0, &back, "Ready to move 20 slots.");
     nodes.expect(0, &remove, ">>> Sending CLUSTER RESET SOFT to the deleted node.");
     assert_eq!(nodes.keys(&[0, 1, 2]), all);
+    nodes.expect(0, &format!("add-node {} {seed}", nodes.at(3)), "[OK] New node added correctly.");
+    nodes.expect(0, &reshard(&new), "Ready to move 20 slots.");
+    nodes.expect(0, &format!("check {seed}"), "(20 slots)");
+}
+
+#[test]
+fn a_dry_run_of_call_sends_no_command() {
+    let nodes = Nodes::cluster(Program::Holdfast, 3);
+    nodes.fill(30);
+    nodes.expect(0, &format!("call --dry-run {} FLUSHALL", nodes.at(0)), ": FLUSHALL");
+    assert_eq!(nodes.keys(&[0, 1, 2]), 30);
+    nodes.expect(0, "call --help", "Cluster Manager Commands");
 }
