@@ -41,6 +41,17 @@ const BUS_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_BUS_PAUSE: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const PASSWORD_DIRECTIVES: &[&str] = &["requirepass", "masterauth"];
+/// Options of `up` that must not reach the servers as directives.
+const OWN_OPTIONS: &[&str] = &[
+    "--sentinel",
+    "--primaries",
+    "--replicas",
+    "--port",
+    "--dir",
+    "--node-timeout",
+    "--no-restart",
+    "--dashboard-port",
+];
 
 /// Options of `holdfast up`.
 #[derive(clap::Args, Debug)]
@@ -57,8 +68,8 @@ pub struct Options {
     /// Number of replicas per primary
     #[arg(long, default_value_t = 1, conflicts_with = "sentinel")]
     replicas: u16,
-    /// Port of the first node (6379 with --sentinel); the others use the next ports. Cluster bus
-    /// ports are 10000 higher, Sentinel ports 20000 higher
+    /// Port of the first node (6379 with --sentinel); the others use the next ports. Cluster proxy
+    /// ports are 500 higher, cluster bus ports 10000 higher, and Sentinel ports 20000 higher
     #[arg(long, default_value_t = 30001, default_value_if("sentinel", "true", "6379"))]
     port: u16,
     /// Data directory for all nodes (holdfast-data/sentinel with --sentinel)
@@ -90,9 +101,8 @@ pub fn run(options: &Options) -> Result<(), String> {
     let mut later = options.directives.windows(2).filter(values).map(|pair| &pair[1]);
     let is_directive =
         |word: &str| ["--user", "--tls-ciphers", "--tls-ciphersuites"].contains(&word);
-    if let Some(option) =
-        later.find(|word| !is_directive(word) && ConnectionOptions::is_option(word))
-    {
+    let is_option = |word: &str| OWN_OPTIONS.contains(&word) || ConnectionOptions::is_option(word);
+    if let Some(option) = later.find(|word| !is_directive(word) && is_option(word)) {
         return Err(format!("put {option} before the server directives"));
     }
     if options.lossless && options.directives.first().is_some_and(|word| !word.starts_with('-')) {

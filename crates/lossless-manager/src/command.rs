@@ -2,7 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::{Manager, Settings, witnesses};
-use doctor::{Deployment, Kind, Risk, Severity};
+use doctor::{Deployment, Kind, Risk, Severity, Shard};
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -126,7 +126,14 @@ fn json(deployment: &Deployment, risks: &[Risk]) -> Value {
 fn text(deployment: &Deployment, risks: &[Risk]) -> Vec<String> {
     let total = deployment.serving().count();
     let on = deployment.serving().filter(|shard| deployment.lossless(shard).is_some()).count();
+    let is_unknown =
+        |shard: &&Shard| shard.servers().all(|it| deployment.nodes[it].reading().is_none());
+    let unknown = deployment.serving().filter(is_unknown).count();
     let summary = match on {
+        _ if unknown > 0 => format!(
+            "Lossless mode is on in {on} of {}, and unknown in {unknown} that cannot be reached.",
+            plural(total as u64, "shard")
+        ),
         0 => String::from("Lossless mode is off."),
         _ if on == total => String::from("Lossless mode is on."),
         _ => format!("Lossless mode is on in {on} of {}.", plural(total as u64, "shard")),

@@ -127,6 +127,7 @@ fn a_group_with_a_password_fails_over_and_restarts_only_with_it() {
     process.output();
     assert!(refused(&dir.data(), old, &[]).contains("sets a password"));
     assert!(refused(&dir.data(), old, &["--save", "", "-a", "x"]).contains("put -a before"));
+    assert!(refused(&dir.data(), old, &["--save", "", "--dir", "x"]).contains("put --dir before"));
     for file in [format!("{old}/server.conf"), format!("{}/sentinel.conf", old + OFFSET)] {
         assert_eq!(fs::metadata(dir.file(&file)).expect("a file").mode() & 0o777, 0o600, "{file}");
     }
