@@ -207,6 +207,10 @@ impl Cluster {
         match then {
             Deferred::Announce(announcement) => {
                 let promoted = announcement.primary && !self.announcer.announced.primary;
+                let had_none = !promoted && self.announcer.announced.slots.is_empty();
+                if had_none && !announcement.slots.is_empty() {
+                    self.drop_unchecked_lease(now, out);
+                }
                 // Slots that the new claim omits need no masking. If they are regained, a later
                 // announcement includes them.
                 let settled = self.announcer.lost.without(&announcement.slots);

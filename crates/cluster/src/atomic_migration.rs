@@ -73,6 +73,9 @@ impl Cluster {
         let slots: SlotSet =
             foreign.iter().filter(|slot| self.is_free(*slot, &job, is_offered)).collect();
         if is_decided && !slots.is_empty() {
+            if self.members.me().slots() == 0 {
+                self.drop_unchecked_lease(now, out);
+            }
             for slot in slots.iter() {
                 // A SETSLOT IMPORTING may have arrived together with the offer.
                 self.slots.open.importing.remove(slot);
@@ -97,6 +100,16 @@ impl Cluster {
         let is_decided = is_decided
             && foreign.without(&slots).iter().all(|slot| self.slots.claimant(slot).is_some());
         self.after_apply_and_save(Deferred::Notify(ToNode::Claimed { number, is_decided }));
+    }
+
+    /// A successor without slots gets its lease without waiting for that of its predecessor, which
+    /// may have claimed the same import. The voters make it wait once they see its first claim.
+    /// Called when that claim is made, and again when it is announced.
+    pub(crate) fn drop_unchecked_lease(&mut self, now: Now, out: &mut Out) {
+        if self.members.me().failover.successor_of.is_some() {
+            self.grants.reset(now.mono);
+            self.revoke_lease(out);
+        }
     }
 
     /// Whether a slot has had no other owner since the job's GIVE. An owner that does not claim it
