@@ -155,7 +155,10 @@ impl Cluster {
     /// Sends a vote once it is saved.
     pub(crate) fn send_vote(&mut self, candidate: MemberKey, epoch: u64, out: &mut Out) {
         let Some(member) = self.members.get(candidate) else { return };
-        let (id, Some(conn)) = (member.id(), member.conn()) else { return };
+        // The link to a new replica may not be up yet, and Redis voters do not vote again soon.
+        let id = member.id();
+        let inbound = || self.links.iter().filter(|(_, link)| link.from == Some(id)).last();
+        let Some(conn) = member.conn().or_else(|| Some(inbound()?.0)) else { return };
         let mut packet = self.packet(Body::AuthAck);
         // The current epoch may have risen since the vote was cast.
         packet.header.current_epoch = epoch;

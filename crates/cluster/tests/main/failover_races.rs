@@ -338,3 +338,16 @@ fn a_slow_disk_does_not_let_a_replica_with_less_data_win_a_fast_failover() {
         assert_eq!(rig.writer(0), Some(ahead));
     }
 }
+
+#[test]
+fn a_voter_without_a_link_to_the_candidate_votes_over_the_inbound_link() {
+    let mut rig = Rig::formed(23);
+    let candidate = rig.servers[3].host;
+    rig.world.set_inbound_policy(candidate, sim::InboundPolicy::Shut);
+    for voter in [1, 2] {
+        rig.world.reset(rig.servers[voter].host, candidate);
+    }
+    rig.run(Span::millis(500));
+    rig.command(3, &["FAILOVER", "FORCE"]);
+    rig.wait("the election", Span::millis(500), |rig| rig.servers[3].seen.borrow().promotions > 0);
+}
