@@ -83,6 +83,8 @@ enum Trigger {
     Fail,
     /// Its process has exited, which allows a fast failover.
     Exit,
+    /// The same in lossless mode.
+    LosslessExit,
     Operator,
 }
 
@@ -309,7 +311,7 @@ impl Cluster {
     fn rank_delay(&self) -> u64 {
         match self.election.trigger {
             Trigger::Operator => 0,
-            Trigger::Exit if self.data.lossless != Lossless::Off => LOSSLESS_RANK_DELAY,
+            Trigger::LosslessExit => LOSSLESS_RANK_DELAY,
             Trigger::Exit | Trigger::Fail => RANK_DELAY,
         }
     }
@@ -354,7 +356,7 @@ impl Cluster {
 
     fn update_rank(&mut self, at: Instant, out: &mut Out) {
         let turn = self.members.my_primary().map_or(0, |(key, _)| self.shard_rank(key));
-        let fast = self.election.trigger == Trigger::Exit;
+        let fast = matches!(self.election.trigger, Trigger::Exit | Trigger::LosslessExit);
         let mut at = at;
         if fast && turn > self.election.shard_rank {
             // More primaries have exited than was known when the delay was chosen.
@@ -402,7 +404,9 @@ impl Cluster {
             self.election.shard_rank =
                 self.members.my_primary().map_or(0, |(key, _)| self.shard_rank(key));
             let delay = EXCHANGE + self.election.shard_rank * SHARD_DELAY;
-            return self.delay(now, delay, Trigger::Exit, out);
+            let is_lossless = self.data.lossless != Lossless::Off;
+            let trigger = if is_lossless { Trigger::LosslessExit } else { Trigger::Exit };
+            return self.delay(now, delay, trigger, out);
         }
         if self.election.stage != ElectionStage::Freezing {
             return;
@@ -414,6 +418,10 @@ impl Cluster {
             (self.election.stage, self.election.since) = (ElectionStage::AskingWitnesses, now.mono);
             let is_manual = self.manual.is_ready();
             return self.send_to_data_plane(ToNode::AskWitnesses { is_manual }, out);
+        }
+        if self.election.trigger == Trigger::LosslessExit {
+            // The mode has been disabled, so no witness stops a replica that lacks writes.
+            return self.delay(now, 0, Trigger::Exit, out);
         }
         if let Some(epoch) = self.prepared_epoch() {
             self.election.epoch = epoch;
