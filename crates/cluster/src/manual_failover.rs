@@ -88,6 +88,16 @@ impl ManualFailover {
 }
 
 impl Cluster {
+    /// Whether a fast failover has promoted this node while a Redis replica would still wait for
+    /// FAIL. An operator who forces the failover then has merely been overtaken.
+    fn has_just_replaced_exited_primary(&self, now: Now) -> bool {
+        let me = self.members.me();
+        let old = me.failover.replaces.and_then(|old| self.members.get(old));
+        me.is_primary()
+            && old.is_some_and(|old| old.exit_evidence.is_held())
+            && now.mono.since(self.grants.since) < self.config.timeout()
+    }
+
     /// CLUSTER FAILOVER, with its option in lower case.
     pub(crate) fn fail_over(
         &mut self,
@@ -100,6 +110,9 @@ impl Cluster {
         }
         if option == b"takeover" && self.is_recovering() {
             return self.override_recovery(now, out);
+        }
+        if !option.is_empty() && self.has_just_replaced_exited_primary(now) {
+            return Ok(());
         }
         if self.members.me().is_primary() {
             return Err("You should send CLUSTER FAILOVER to a replica");

@@ -351,3 +351,14 @@ fn a_voter_without_a_link_to_the_candidate_votes_over_the_inbound_link() {
     rig.command(3, &["FAILOVER", "FORCE"]);
     rig.wait("the election", Span::millis(500), |rig| rig.servers[3].seen.borrow().promotions > 0);
 }
+
+#[test]
+fn a_takeover_that_a_fast_failover_has_overtaken_succeeds() {
+    let mut rig = Rig::formed(24);
+    rig.kill(0);
+    rig.wait("a fast failover", Span::secs(1), |rig| rig.writer(0) == Some(3));
+    assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
+    rig.run(Span::millis(TIMEOUT));
+    let refusal = "-ERR You should send CLUSTER FAILOVER to a replica";
+    assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), refusal);
+}
