@@ -16,10 +16,10 @@ use wire::bus::{Body, Header, HeartbeatKind, flag, own_flag, packet_flag};
 const DELAY: u64 = 500;
 /// Jitter that separates the elections of different shards, and of siblings with equal offsets.
 /// Redis uses 500 ms, which adds downtime to every failover although a vote takes milliseconds.
-const RANDOM_DELAY: u64 = 200;
+pub(crate) const RANDOM_DELAY: u64 = 200;
 /// Added for each sibling with a higher replication offset. Its writes are lost if a slow disk or a
 /// busy host delays its election for longer.
-const RANK_DELAY: u64 = 1000;
+pub(crate) const RANK_DELAY: u64 = 1000;
 /// The same in a fast failover in lossless mode, where every candidate has all acknowledged writes.
 const LOSSLESS_RANK_DELAY: u64 = 100;
 /// Added for each earlier shard whose primary has also exited.
@@ -34,7 +34,7 @@ const SIBLING_TIMEOUT: Span = Span::millis(500);
 /// How often those offsets are checked meanwhile.
 const SIBLING_STEP: Span = Span::millis(10);
 /// Between a failed attempt and the next.
-const RETRY: Span = Span::millis(1000);
+pub(crate) const RETRY: Span = Span::millis(1000);
 
 /// The data plane answers a request to ask the witnesses sooner than this.
 const WITNESS_TIMEOUT: Span = Span::secs(6);
@@ -187,6 +187,8 @@ impl Cluster {
             ElectionStage::Delayed(at) => {
                 self.update_rank(at, out);
                 let ElectionStage::Delayed(at) = self.election.stage else { return };
+                let yields_until = self.yields_until().filter(|_| !self.manual.is_ready());
+                let at = at.max(yields_until.unwrap_or(at));
                 if now.mono < at {
                     self.clock.arm(at);
                 } else if !self.defers_to_sibling(now, out) {
@@ -250,22 +252,6 @@ impl Cluster {
         true
     }
 
-    /// The other replicas of this node's primary that may stand for election.
-    fn siblings(&self) -> impl Iterator<Item = &Member> {
-        let primary = self.members.me().primary();
-        self.members.others().map(|(_, member)| member).filter(move |member| {
-            member.primary() == primary
-                && member.is_replica()
-                && !member.is(flag::NO_FAILOVER | flag::FAIL)
-                && !member.exit_evidence.is_held()
-        })
-    }
-
-    /// Those that are Redis or Valkey nodes.
-    fn redis_siblings(&self) -> impl Iterator<Item = &Member> {
-        self.siblings().filter(|sibling| sibling.boot.is_none())
-    }
-
     fn data_is_fresh(&mut self, now: Now, out: &mut Out) -> bool {
         let factor = self.config.replica_validity_factor;
         if self.data.lossless == Lossless::OutOfSync && !self.manual.is_ready() {
@@ -294,17 +280,6 @@ impl Cluster {
             self.report_abort("the data is older than cluster-replica-validity-factor allows", out);
         }
         fresh
-    }
-
-    fn rank(&self) -> u64 {
-        // In-sync replicas usually tie, and the loser's promise would stall the winner for seconds.
-        let breaks_ties = self.data.lossless == Lossless::InSync;
-        let own = (self.data.offset, self.members.me().id());
-        let is_ahead = |sibling: &&Member| {
-            sibling.data.offset > own.0
-                || breaks_ties && sibling.data.offset == own.0 && sibling.id() < own.1
-        };
-        self.siblings().filter(is_ahead).count() as u64
     }
 
     /// The delay for each sibling that is ahead.
@@ -598,7 +573,7 @@ impl Cluster {
             );
             self.election.failures += 1;
             let quiet = match self.election.failures % ATTEMPTS {
-                0 => self.config.node_timeout * 2,
+                0 if !self.voters_may_be_waiting(now.mono) => self.config.node_timeout * 2,
                 _ => 0,
             };
             // Not at once: siblings that split the votes would do so again and again.

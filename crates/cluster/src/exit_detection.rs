@@ -15,7 +15,7 @@ use crate::link::Probe;
 use crate::members::{Member, MemberKey};
 use crate::message::FailoverCause;
 use alloc::collections::BTreeMap;
-use machine::{CloseReason, Instant, Level, NetError, Now, Out, Span};
+use machine::{CloseReason, ConnId, Instant, Level, NetError, Now, Out, Span};
 use wire::bus::{HeartbeatKind, flag};
 
 /// The interval between probes.
@@ -47,8 +47,8 @@ enum Stage {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ExitEvidence {
     stage: Stage,
-    /// Whether the peer closed the outbound link, and the inbound link.
-    ended: [bool; 2],
+    /// When the peer closed the outbound link, and the inbound link.
+    ended: [Option<Instant>; 2],
     /// When the last three probes were refused.
     refusals: [Option<Instant>; 3],
     /// The client port refused a probe too.
@@ -64,7 +64,14 @@ pub(crate) struct ExitEvidence {
 impl ExitEvidence {
     /// Whether this node holds evidence itself.
     pub(crate) fn is_held(&self) -> bool {
-        matches!(self.stage, Stage::Held(_))
+        self.held_since().is_some()
+    }
+
+    pub(crate) fn held_since(&self) -> Option<Instant> {
+        match self.stage {
+            Stage::Held(since) => Some(since),
+            Stage::None | Stage::Probing(_) => None,
+        }
     }
 
     /// How this node has learnt of the exit, if it has.
@@ -84,8 +91,7 @@ impl ExitEvidence {
 
 /// Collecting exit evidence.
 impl Cluster {
-    /// Handles a closed link; `outbound` means outbound. Starts probing once the peer has closed
-    /// both.
+    /// Handles a closed link. Starts probing once the peer has closed both.
     pub(crate) fn link_ended(
         &mut self,
         now: Now,
@@ -101,8 +107,9 @@ impl Cluster {
         if !orderly || others || !enabled {
             return;
         }
-        member.exit_evidence.ended[usize::from(!outbound)] = true;
-        if member.exit_evidence.ended == [true, true] && member.exit_evidence.stage == Stage::None {
+        member.exit_evidence.ended[usize::from(!outbound)] = Some(now.mono);
+        let both_ended = member.exit_evidence.ended.iter().all(Option::is_some);
+        if both_ended && member.exit_evidence.stage == Stage::None {
             member.exit_evidence.stage = Stage::Probing(now.mono);
             member.exit_evidence.next = Some(now.mono);
             self.clock.arm(now.mono);
@@ -239,11 +246,19 @@ impl Cluster {
         self.reconsider_vote(now, key, out);
     }
 
-    /// Discards the evidence because a packet arrived from the process.
-    pub(crate) fn clear_exit_evidence(&mut self, key: MemberKey) {
+    /// Discards the evidence because a packet arrived from the process on `conn`.
+    pub(crate) fn clear_exit_evidence(&mut self, now: Now, conn: ConnId, key: MemberKey) {
+        let outbound = self.links.get(conn).is_some_and(|link| link.to.is_some());
         let Some(member) = self.members.get_mut(key) else { return };
         member.exit_evidence.restarted = false;
-        if member.exit_evidence.stage != Stage::None || member.exit_evidence.ended != [false; 2] {
+        if member.exit_evidence.stage == Stage::None && member.exit_evidence.ended != [None; 2] {
+            // The links are not ordered: the packet may have been sent before the other one closed.
+            let other = usize::from(outbound);
+            let ended = member.exit_evidence.ended[other];
+            member.exit_evidence = ExitEvidence::default();
+            member.exit_evidence.ended[other] =
+                ended.filter(|at| now.mono.since(*at) <= PROBE_TIMEOUT);
+        } else if member.exit_evidence.stage != Stage::None {
             let held = member.exit_evidence.is_held();
             member.exit_evidence = ExitEvidence::default();
             if held && member.is(flag::PFAIL) {
@@ -303,7 +318,7 @@ impl Cluster {
     pub(crate) fn postpones_fail(&self, now: Now, key: MemberKey) -> bool {
         self.members.get(key).is_some_and(|member| {
             let evidence = &member.exit_evidence;
-            matches!(evidence.stage, Stage::Held(since) if now.mono.since(since) < GRACE)
+            evidence.held_since().is_some_and(|since| now.mono.since(since) < GRACE)
                 || self.may_be_restarting(now, member)
         })
     }

@@ -35,6 +35,7 @@ mod missed_slots;
 mod nodes_conf;
 mod open_slots;
 mod pubsub;
+mod ranking;
 mod receive;
 mod recovery;
 mod replica_migration;

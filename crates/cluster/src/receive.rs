@@ -48,7 +48,7 @@ impl Cluster {
         }
         self.set_peer_id(conn, NodeId(header.sender), &body, out);
         if let Some(key) = sender {
-            self.process_header(now, key, &header, out);
+            self.process_header(now, conn, key, &header, out);
             self.pause_seen(now, key, &header, out);
         }
         match (body, sender) {
@@ -64,7 +64,12 @@ impl Cluster {
                 let text = "Ignoring FAIL message from unknown node";
                 out.log(Level::Notice, format_args!("{text} {from} about {about}"));
             }
-            (Body::AuthRequest, Some(key)) => self.consider_vote(now, key, &header, out),
+            (Body::AuthRequest, Some(key)) => {
+                if let Some(candidate) = self.members.get_mut(key) {
+                    candidate.times.requested_votes = Some(now.mono);
+                }
+                self.consider_vote(now, key, &header, out);
+            }
             (Body::AuthAck, Some(key)) => self.handle_vote(now, key, &header),
             (Body::ManualStart, Some(key)) => self.handle_mfstart(now, key, out),
             (Body::Update { config_epoch, name, slots }, Some(_)) => {
@@ -136,7 +141,14 @@ impl Cluster {
         known.or(named).filter(|key| *key != self.members.my_key())
     }
 
-    fn process_header(&mut self, now: Now, key: MemberKey, header: &Header, out: &mut Out) {
+    fn process_header(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        key: MemberKey,
+        header: &Header,
+        out: &mut Out,
+    ) {
         let Some(member) = self.members.get_mut(key) else { return };
         if member.is(flag::HANDSHAKE) {
             member.times.last_received = Some(now.mono);
@@ -154,7 +166,7 @@ impl Cluster {
             if member.conn().is_some_and(|conn| !self.grants.awaits(conn)) {
                 member.times.ping_sent = None;
             }
-            self.clear_exit_evidence(key);
+            self.clear_exit_evidence(now, conn, key);
         }
         let Some(member) = self.members.get_mut(key) else { return };
         if !is_current(member, header) {

@@ -70,6 +70,8 @@ pub(crate) struct Times {
     pub(crate) pong_wall: UnixMicros,
     /// When the last packet arrived from it, on either link.
     pub(crate) last_received: Option<Instant>,
+    /// When its last vote request arrived.
+    pub(crate) requested_votes: Option<Instant>,
     pub(crate) failed: Instant,
     /// Since when it has been an orphaned primary.
     pub(crate) orphaned: Option<Instant>,

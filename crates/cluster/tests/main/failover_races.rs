@@ -4,21 +4,6 @@ use crate::rig::{Rig, TIMEOUT};
 use cluster::message::PacketFilter;
 use machine::Span;
 
-/// Server 4 leaves server 1 for server 0, which has two replicas then.
-fn two_replicas(seed: u64) -> Rig {
-    let mut rig = Rig::formed(seed);
-    let id = rig.id(0);
-    rig.command(4, &["REPLICATE", &id]);
-    rig.wait("it is a replica", Span::secs(5), |rig| {
-        rig.servers.iter().all(|server| {
-            let seen = server.seen.borrow();
-            let nodes = &seen.topology.as_ref().expect("it has started").nodes;
-            nodes.iter().filter(|n| n.primary.is_some_and(|p| p.to_string() == id)).count() == 2
-        })
-    });
-    rig
-}
-
 /// The primary is the only voter, and its own vote follows the usual rules.
 #[test]
 fn manual_failover_of_a_single_shard_never_has_two_writers() {
@@ -104,7 +89,7 @@ fn the_epoch_of_a_manual_failover_is_not_gossiped_before_the_election() {
 /// An election winner accepts no writes while votes may still elect the next candidate.
 #[test]
 fn an_election_winner_that_announces_late_waits_for_its_rival() {
-    let mut rig = two_replicas(3);
+    let mut rig = Rig::formed(3).with_two_replicas();
     let granted = |rig: &Rig, index: usize| {
         let text = format!("Failover auth granted to {}", rig.id(index));
         rig.logged(1, &text) > 0 && rig.logged(2, &text) > 0
@@ -225,14 +210,14 @@ fn no_replica_migrates_away_from_a_dead_primary() {
     const NOTED: &str = "is gone";
     const BACK: &str = "Failover election won";
     let seed = 6;
-    let mut twin = two_replicas(seed);
+    let mut twin = Rig::formed(seed).with_two_replicas();
     let start = twin.world.time();
     assert_eq!(logged_at(&twin, MOVES), None, "too early to be told apart");
     twin.wait("it migrates", Span::secs(7), |rig| logged_at(rig, MOVES).is_some());
     let due = twin.world.time();
     let mut between = 0;
     for before in (40..=160).step_by(40) {
-        let mut rig = two_replicas(seed);
+        let mut rig = Rig::formed(seed).with_two_replicas();
         assert_eq!(rig.world.time(), start);
         rig.run(Span::millis((due - start) / 1_000_000 - before));
         rig.kill(0);
@@ -324,22 +309,6 @@ fn a_delayed_claim_of_the_old_primary_does_not_undo_a_takeover() {
 }
 
 #[test]
-fn a_slow_disk_does_not_let_a_replica_with_less_data_win_a_fast_failover() {
-    for (ahead, behind) in [(3, 4), (4, 3)] {
-        let mut rig = two_replicas(21);
-        rig.servers[behind].seen.borrow_mut().frozen = true;
-        rig.run(Span::secs(3));
-        let host = rig.servers[ahead].host;
-        rig.world.fill_disk(host, true);
-        rig.kill(0);
-        rig.run(Span::millis(400));
-        rig.world.fill_disk(host, false);
-        rig.wait("a failover", Span::secs(2), |rig| rig.writer(0).is_some());
-        assert_eq!(rig.writer(0), Some(ahead));
-    }
-}
-
-#[test]
 fn a_voter_without_a_link_to_the_candidate_votes_over_the_inbound_link() {
     let mut rig = Rig::formed(23);
     let candidate = rig.servers[3].host;
@@ -361,4 +330,19 @@ fn a_takeover_that_a_fast_failover_has_overtaken_succeeds() {
     rig.run(Span::millis(TIMEOUT));
     let refusal = "-ERR You should send CLUSTER FAILOVER to a replica";
     assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), refusal);
+}
+
+/// The two links are not ordered, so the last packet on one may follow the close of the other.
+#[test]
+fn a_packet_in_flight_at_the_exit_does_not_prevent_a_fast_failover() {
+    for seed in 0..20 {
+        let mut rig = Rig::formed(seed);
+        let (primary, voter) = (rig.servers[0].host, rig.servers[1].host);
+        rig.world.link(primary, voter).jitter = Span::millis(300).0;
+        rig.run(Span::millis(1000 + 25 * seed));
+        rig.world.link(primary, voter).jitter = 0;
+        rig.kill(0);
+        let promoted = |rig: &Rig| rig.servers[3].seen.borrow().promotions > 0;
+        assert!(rig.until(Span::secs(1), promoted), "seed {seed}");
+    }
 }

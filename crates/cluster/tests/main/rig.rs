@@ -36,10 +36,10 @@ fn ip(index: usize) -> IpAddr {
 impl Rig {
     /// Six servers that have not met.
     pub(crate) fn apart(seed: u64) -> Self {
-        Self::apart_with(seed, true)
+        Self::apart_with(seed, |_| {})
     }
 
-    fn apart_with(seed: u64, fast_failover: bool) -> Self {
+    fn apart_with(seed: u64, configure: fn(&mut Config)) -> Self {
         let mut world = World::new(seed);
         let mut servers = Vec::new();
         let streams = Streams::default();
@@ -51,13 +51,13 @@ impl Rig {
             let first = world
                 .start(host, move |_| Box::new(Stub::new(shared.clone(), ends.clone(), cluster)));
             let second = world.start(host, move |seed| {
-                let config = Config {
+                let mut config = Config {
                     port: 7000,
                     bus_port: 17000,
                     node_timeout: TIMEOUT,
-                    fast_failover,
                     ..Config::default()
                 };
+                configure(&mut config);
                 Box::new(Cluster::new(Setup { config, seed, node: stub }))
             });
             assert_eq!((first, second), (stub, cluster));
@@ -68,12 +68,12 @@ impl Rig {
 
     /// Three primaries, each with a replica: server 3 of 0, 4 of 1, 5 of 2.
     pub(crate) fn formed(seed: u64) -> Self {
-        Self::formed_with(seed, true)
+        Self::formed_with(seed, |_| {})
     }
 
-    /// The same, with `cluster-fast-failover` as given.
-    pub(crate) fn formed_with(seed: u64, fast_failover: bool) -> Self {
-        let mut rig = Self::apart_with(seed, fast_failover);
+    /// The same, with other settings.
+    pub(crate) fn formed_with(seed: u64, configure: fn(&mut Config)) -> Self {
+        let mut rig = Self::apart_with(seed, configure);
         rig.wait("all nodes started", Span::secs(5), |rig| {
             rig.servers.iter().all(|s| s.seen.borrow().topology.is_some())
         });
@@ -106,6 +106,20 @@ impl Rig {
             assert!(seen.replies.iter().all(|r| r == "+OK\r\n"), "{:?}", seen.replies);
         }
         rig
+    }
+
+    /// Server 4 leaves server 1 for server 0, which then has two replicas.
+    pub(crate) fn with_two_replicas(mut self) -> Self {
+        let id = self.id(0);
+        self.command(4, &["REPLICATE", &id]);
+        self.wait("it is a replica", Span::secs(5), |rig| {
+            rig.servers.iter().all(|server| {
+                let seen = server.seen.borrow();
+                let nodes = &seen.topology.as_ref().expect("it has started").nodes;
+                nodes.iter().filter(|n| n.primary.is_some_and(|p| p.to_string() == id)).count() == 2
+            })
+        });
+        self
     }
 
     pub(crate) fn command(&mut self, index: usize, words: &[&str]) {

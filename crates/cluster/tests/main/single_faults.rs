@@ -40,7 +40,7 @@ fn a_killed_primary_is_replaced_within_half_a_second() {
 
 #[test]
 fn without_fast_failover_a_killed_primary_is_not_replaced_before_node_timeout() {
-    let mut rig = Rig::formed_with(1, false);
+    let mut rig = Rig::formed_with(1, |config| config.fast_failover = false);
     rig.kill(0);
     rig.run(Span::millis(TIMEOUT - 100));
     assert_eq!(rig.writer(0), None);
@@ -121,7 +121,7 @@ fn without_a_majority_nothing_is_written_and_nobody_promoted() {
 
 #[test]
 fn a_restart_keeps_name_epochs_and_slots() {
-    let mut rig = Rig::formed_with(5, false);
+    let mut rig = Rig::formed_with(5, |config| config.fast_failover = false);
     let (id, before) = (rig.id(1), rig.conf(1));
     rig.kill(1);
     rig.run(Span::millis(300));

@@ -1,0 +1,68 @@
+//! The replica with the most data wins the election whenever it can.
+
+use crate::rig::{Rig, TIMEOUT};
+use machine::Span;
+
+/// Lets replica `behind` of server 0 miss three seconds of writes.
+fn with_outdated_replica(rig: Rig, behind: usize) -> Rig {
+    let mut rig = rig.with_two_replicas();
+    rig.servers[behind].seen.borrow_mut().frozen = true;
+    rig.run(Span::secs(3));
+    rig
+}
+
+/// Kills server 0 so that all nodes but the voters notice. Those refuse until the node timeout.
+fn kill_unnoticed_by_voters(rig: &mut Rig) {
+    for voter in [1, 2] {
+        rig.world.cut(rig.servers[0].host, rig.servers[voter].host);
+    }
+    rig.kill(0);
+}
+
+#[test]
+fn a_slow_disk_does_not_let_a_replica_with_less_data_win_a_fast_failover() {
+    for (ahead, behind) in [(3, 4), (4, 3)] {
+        let mut rig = with_outdated_replica(Rig::formed(21), behind);
+        let host = rig.servers[ahead].host;
+        rig.world.fill_disk(host, true);
+        rig.kill(0);
+        rig.run(Span::millis(400));
+        rig.world.fill_disk(host, false);
+        rig.wait("a failover", Span::secs(2), |rig| rig.writer(0).is_some());
+        assert_eq!(rig.writer(0), Some(ahead));
+    }
+}
+
+#[test]
+fn refused_attempts_do_not_let_a_replica_with_less_data_win() {
+    for seed in 0..20 {
+        let mut rig = with_outdated_replica(Rig::formed(seed), 4);
+        kill_unnoticed_by_voters(&mut rig);
+        rig.wait("a failover", Span::millis(TIMEOUT + 2500), |rig| rig.writer(0).is_some());
+        assert_eq!(rig.writer(0), Some(3), "seed {seed}");
+        assert!(rig.logged(3, "Failover attempt expired") > 0, "seed {seed}: nothing was refused");
+    }
+}
+
+/// More attempts fit into the default node timeout than a candidate normally makes without a break.
+#[test]
+fn refused_attempts_do_not_delay_the_failover_beyond_the_node_timeout() {
+    let rig = Rig::formed_with(1, |config| config.node_timeout = 15_000);
+    let mut rig = with_outdated_replica(rig, 4);
+    kill_unnoticed_by_voters(&mut rig);
+    rig.wait("a failover", Span::millis(15_000 + 2500), |rig| rig.writer(0).is_some());
+    assert_eq!(rig.writer(0), Some(3));
+    assert!(rig.logged(3, "Failover attempt expired") > 8);
+}
+
+#[test]
+fn a_replica_with_less_data_wins_if_the_better_one_cannot_reach_the_voters() {
+    let mut rig = with_outdated_replica(Rig::formed(2), 4);
+    rig.kill(0);
+    rig.wait("a candidate", Span::secs(1), |rig| rig.logged(3, "Start of election") > 0);
+    for voter in [1, 2] {
+        rig.world.cut(rig.servers[3].host, rig.servers[voter].host);
+    }
+    rig.wait("a failover", Span::millis(TIMEOUT + 6000), |rig| rig.writer(0) == Some(4));
+    assert!(rig.logged(3, "Failover attempt expired") > 0);
+}
