@@ -78,12 +78,19 @@ pub(crate) struct ReplicationState {
     pub(crate) last_report: Instant,
     /// Whether the replication link is up.
     pub(crate) linked: bool,
+    /// When it was first reported as down.
+    pub(crate) unlinked_since: Option<Instant>,
     /// Whether this replica is still loading and cannot serve.
     pub(crate) loading: bool,
     pub(crate) lossless: Lossless,
 }
 
 impl ReplicationState {
+    fn record_link(&mut self, now: Now, linked: bool) {
+        self.linked = linked;
+        self.unlinked_since = (!linked).then(|| self.unlinked_since.unwrap_or(now.mono));
+    }
+
     fn record_report(&mut self, now: Now, offset: u64, age: Option<u64>) {
         self.offset = offset;
         self.age = age;
@@ -192,7 +199,8 @@ impl Cluster {
             }
             ToCluster::State { offset, data_age_ms, linked, loading, lossless } => {
                 self.data.record_report(now, offset, data_age_ms);
-                (self.data.linked, self.data.lossless) = (linked, lossless);
+                self.data.record_link(now, linked);
+                self.data.lossless = lossless;
                 self.members.me_mut().failover.is_lossless = lossless != Lossless::Off;
                 self.set_loading(now, loading, out);
                 self.members.me_mut().data.offset = offset;
@@ -204,7 +212,7 @@ impl Cluster {
             ToCluster::PausedAt { offset } => self.paused_at(now, offset, out),
             ToCluster::Loading => {
                 self.data.last_report = now.mono;
-                self.data.linked = false;
+                self.data.record_link(now, false);
                 self.set_loading(now, true, out);
             }
             ToCluster::Leaving => self.leave(now, out),

@@ -298,6 +298,14 @@ impl Cluster {
         if self.manual.is_ready() {
             return self.delay(now, 0, Trigger::Operator, out);
         }
+        if self.awaits_restart(now) {
+            if !core::mem::replace(&mut self.election.logged_stale_data, true) {
+                let reason = "this replica was disconnected before its primary exited, which has \
+                              cluster-node-timeout to restart";
+                self.log_rejection(reason, out);
+            }
+            return;
+        }
         if self.primary_has_exited(now) {
             // Redis and Valkey siblings report their offsets only when pinged.
             for conn in self.redis_siblings().filter_map(Member::conn).collect::<Vec<_>>() {

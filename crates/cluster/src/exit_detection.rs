@@ -74,6 +74,11 @@ impl ExitEvidence {
         }
     }
 
+    /// When the process last closed a link.
+    pub(crate) fn last_close(&self) -> Option<Instant> {
+        self.ended[0].max(self.ended[1])
+    }
+
     /// How this node has learnt of the exit, if it has.
     pub(crate) fn cause(&self) -> Option<FailoverCause> {
         match self.restarted {

@@ -429,6 +429,14 @@ impl Cluster {
         out.close(conn);
     }
 
+    /// The link to a member, or else the latest one from it.
+    pub(crate) fn link_with(&self, key: MemberKey) -> Option<ConnId> {
+        let member = self.members.get(key)?;
+        let inbound =
+            || self.links.iter().filter(|(_, link)| link.from == Some(member.id())).last();
+        member.conn().or_else(|| Some(inbound()?.0))
+    }
+
     /// Queues a packet.
     pub(crate) fn send(&mut self, conn: ConnId, packet: &Packet, out: &mut Out) {
         let mut bytes = Vec::new();

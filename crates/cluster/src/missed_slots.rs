@@ -1,34 +1,76 @@
 //! A replica learns of slots that its primary got while the replica was away.
 //!
 //! A successor claims only the slots that it knows of, and the others would stay unserved. Redis's
-//! UPDATE corrects a replica only if the primary's config epoch has risen, and the target of a
-//! resharding raises it once for all of its new slots. So Holdfast nodes also send and accept an
-//! UPDATE with an unchanged epoch, which can only add slots.
+//! UPDATE corrects a replica only if it knows one of the slots and the primary's config epoch has
+//! risen, and the target of a resharding raises it once for all of its new slots. So Holdfast nodes
+//! send one in any case, and accept one with an unchanged epoch, which can only add slots.
 
 use crate::cluster::Cluster;
-use crate::members::MemberKey;
+use crate::members::{Member, MemberKey};
 use machine::{Level, Now, Out};
 use wire::bus::{Body, Header, SlotSet, flag};
 
 impl Cluster {
     /// Sends a Holdfast replica the slots of its unavailable primary, if its header lacks some.
     pub(crate) fn send_missed_slots(&mut self, replica: MemberKey, header: &Header, out: &mut Out) {
-        let Some(member) = self.members.get(replica).filter(|_| header.holdfast.is_some()) else {
+        let Some((key, primary)) = self.unavailable_primary(replica, header) else { return };
+        let slots = self.slots.claimed(key);
+        if primary.config_epoch() >= header.config_epoch && !slots.without(&header.slots).is_empty()
+        {
+            self.send_update(replica, key, slots, out);
+        }
+    }
+
+    /// The same before a vote, including the slots that the primary was giving away. If their
+    /// target has not claimed them and the candidate does not know them, no node ever would.
+    pub(crate) fn send_inheritance(
+        &mut self,
+        candidate: MemberKey,
+        header: &Header,
+        out: &mut Out,
+    ) {
+        let Some((key, primary)) = self.unavailable_primary(candidate, header) else { return };
+        // Otherwise this node may have missed the target's claim.
+        let is_known = |(other, it): (MemberKey, &Member)| {
+            other == key
+                || !it.is_primary()
+                || it.is(flag::FAIL)
+                || it.times.last_received > primary.times.last_received
+        };
+        let slots = match self.members.others().all(is_known) {
+            true => self.slots.of(key),
+            false => self.slots.claimed(key),
+        };
+        if primary.config_epoch() < header.config_epoch || slots.without(&header.slots).is_empty() {
+            return;
+        }
+        if primary.config_epoch() > header.config_epoch {
+            // An UPDATE with a new epoch counts as a claim, which would beat the target's.
+            self.send_update(candidate, key, self.slots.claimed(key), out);
+        }
+        self.send_update(candidate, key, slots, out);
+    }
+
+    /// The primary of a Holdfast replica, if this node cannot reach it.
+    fn unavailable_primary(
+        &self,
+        replica: MemberKey,
+        header: &Header,
+    ) -> Option<(MemberKey, &Member)> {
+        let replica = self.members.get(replica).filter(|_| header.holdfast.is_some())?;
+        let key = self.members.key(replica.primary()?)?;
+        let primary = self.members.get(key)?;
+        let unavailable = primary.is(flag::PFAIL | flag::FAIL) || primary.exit_evidence.is_held();
+        unavailable.then_some((key, primary))
+    }
+
+    fn send_update(&mut self, to: MemberKey, about: MemberKey, slots: SlotSet, out: &mut Out) {
+        let (Some(conn), Some(owner)) = (self.link_with(to), self.members.get(about)) else {
             return;
         };
-        let key = member.primary().and_then(|id| self.members.key(id));
-        let (Some(key), Some(conn)) = (key, member.conn()) else { return };
-        let Some(primary) = self.members.get(key) else { return };
-        let unavailable = primary.is(flag::PFAIL | flag::FAIL) || primary.exit_evidence.is_held();
-        if !unavailable || primary.config_epoch() != header.config_epoch {
-            return;
-        }
-        let slots = self.slots.claimed(key);
-        if !slots.without(&header.slots).is_empty() {
-            let (config_epoch, name) = (primary.config_epoch(), primary.id().0);
-            let packet = self.packet(Body::Update { config_epoch, name, slots });
-            self.send(conn, &packet, out);
-        }
+        let (config_epoch, name) = (owner.config_epoch(), owner.id().0);
+        let packet = self.packet(Body::Update { config_epoch, name, slots });
+        self.send(conn, &packet, out);
     }
 
     /// An UPDATE about `key` has the config epoch that this node knows already.

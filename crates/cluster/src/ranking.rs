@@ -1,14 +1,19 @@
-//! Which replica of a failed primary goes first: the one with the most data.
+//! Which copy of a failed primary's data goes first: the most complete one.
 
 use crate::cluster::Cluster;
 use crate::election::{RANDOM_DELAY, RANK_DELAY, RETRY};
 use crate::members::Member;
 use crate::message::Lossless;
-use machine::{Instant, Span};
+use crate::voting::VOTE_EXCLUSION;
+use machine::{Instant, Now, Span};
 use wire::bus::flag;
 
 /// Time for two attempts. A candidate that willing voters do not elect in it cannot reach them.
 const FAIR_CHANCE: Span = Span::millis(2500);
+/// Milliseconds by which a vote request may reach a voter later than this node.
+const TRANSIT: u64 = 100;
+/// A replication link that was down for longer than this was not closed by the primary's exit.
+const EXIT_SPREAD: Span = Span::millis(1000);
 
 impl Cluster {
     /// The other replicas of this node's primary that may stand for election.
@@ -42,6 +47,18 @@ impl Cluster {
         self.better_siblings().count() as u64
     }
 
+    /// Whether this replica was disconnected before its primary exited. It then leaves the primary
+    /// the node timeout to restart with the missing writes, as a Redis replica does.
+    pub(crate) fn awaits_restart(&self, now: Now) -> bool {
+        let Some((_, primary)) = self.members.my_primary() else { return false };
+        let (evidence, heard) = (&primary.exit_evidence, primary.times.last_received);
+        let last_alive = heard.max(evidence.last_close());
+        evidence.is_held()
+            && self.data.lossless == Lossless::Off
+            && self.data.unlinked_since.is_some_and(|since| Some(since + EXIT_SPREAD) < last_alive)
+            && heard.is_some_and(|at| now.mono.since(at) < self.config.timeout())
+    }
+
     /// Whether a refused attempt at this time says nothing about the candidate. A voter without
     /// exit evidence refuses every request until the primary has timed out.
     pub(crate) fn voters_may_be_waiting(&self, at: Instant) -> bool {
@@ -56,8 +73,12 @@ impl Cluster {
     /// Until when this node leaves the election to a better sibling that is requesting votes.
     /// Otherwise whichever of them retries first once the voters are willing would win.
     pub(crate) fn yields_until(&self) -> Option<Instant> {
-        let requests = self.better_siblings().filter_map(|it| it.times.requested_votes);
-        let latest = requests.filter(|at| self.voters_may_be_waiting(*at)).max()?;
-        Some(latest + RETRY + Span::millis(RANDOM_DELAY + self.rank() * RANK_DELAY))
+        let latest = self.better_siblings().filter_map(|it| it.times.requested_votes).max()?;
+        let delay = match self.voters_may_be_waiting(latest) {
+            true => RETRY.as_millis() + RANDOM_DELAY + self.rank() * RANK_DELAY,
+            // The sibling cannot win, but the votes that it does get exclude others for a while.
+            false => VOTE_EXCLUSION.as_millis() + TRANSIT,
+        };
+        Some(latest + Span::millis(delay))
     }
 }

@@ -441,6 +441,9 @@ impl Cluster {
             // Its own packets from before that epoch may still be on their way.
             member.announced_epoch = member.announced_epoch.max(epoch);
         }
-        self.claim(now, key, epoch, slots, out);
+        let is_own_primary = self.members.my_primary().is_some_and(|(own, _)| own == key);
+        if self.claim(now, key, epoch, slots, out) && is_own_primary {
+            self.restart_election(now);
+        }
     }
 }

@@ -11,7 +11,7 @@ const EVIDENCE_TIMEOUT: Span = Span::millis(1000);
 /// How long a vote excludes other candidates of the same shard: time for the winner's claim to
 /// arrive. Redis uses twice the node timeout; with candidates that retry every second, two voters
 /// could then stay out of step forever.
-const VOTE_EXCLUSION: Span = Span::millis(500);
+pub(crate) const VOTE_EXCLUSION: Span = Span::millis(500);
 
 /// Why a vote waits for evidence.
 const NO_EVIDENCE: &str = "its master is not known to be gone";
@@ -38,7 +38,7 @@ impl Cluster {
             out.log(Level::Warning, format_args!("Failover auth denied to {id}: {why}"));
             return;
         }
-        self.send_missed_slots(from, header, out);
+        self.send_inheritance(from, header, out);
         self.config_store.epochs.last_vote = epoch;
         let primary = self.members.get(from).and_then(|member| member.primary());
         if let Some(member) =
@@ -154,11 +154,9 @@ impl Cluster {
 
     /// Sends a vote once it is saved.
     pub(crate) fn send_vote(&mut self, candidate: MemberKey, epoch: u64, out: &mut Out) {
-        let Some(member) = self.members.get(candidate) else { return };
+        let Some(id) = self.members.get(candidate).map(Member::id) else { return };
         // The link to a new replica may not be up yet, and Redis voters do not vote again soon.
-        let id = member.id();
-        let inbound = || self.links.iter().filter(|(_, link)| link.from == Some(id)).last();
-        let Some(conn) = member.conn().or_else(|| Some(inbound()?.0)) else { return };
+        let Some(conn) = self.link_with(candidate) else { return };
         let mut packet = self.packet(Body::AuthAck);
         // The current epoch may have risen since the vote was cast.
         packet.header.current_epoch = epoch;

@@ -56,13 +56,40 @@ fn refused_attempts_do_not_delay_the_failover_beyond_the_node_timeout() {
 }
 
 #[test]
-fn a_replica_with_less_data_wins_if_the_better_one_cannot_reach_the_voters() {
+fn a_replica_with_less_data_wins_if_the_better_one_cannot_reach_a_quorum() {
     let mut rig = with_outdated_replica(Rig::formed(2), 4);
     rig.kill(0);
     rig.wait("a candidate", Span::secs(1), |rig| rig.logged(3, "Start of election") > 0);
-    for voter in [1, 2] {
-        rig.world.cut(rig.servers[3].host, rig.servers[voter].host);
-    }
+    rig.world.cut(rig.servers[3].host, rig.servers[1].host);
     rig.wait("a failover", Span::millis(TIMEOUT + 6000), |rig| rig.writer(0) == Some(4));
     assert!(rig.logged(3, "Failover attempt expired") > 0);
+}
+
+/// Kills server 0 after its only replica has been disconnected for two seconds.
+fn killed_with_disconnected_replica(seed: u64) -> Rig {
+    let mut rig = Rig::formed_with(seed, |config| config.node_timeout = 15_000);
+    rig.servers[3].seen.borrow_mut().unlinked = true;
+    rig.run(Span::secs(2));
+    rig.kill(0);
+    rig
+}
+
+#[test]
+fn a_disconnected_replica_does_not_replace_a_primary_that_restarts_in_time() {
+    for seed in 0..5 {
+        let mut rig = killed_with_disconnected_replica(seed);
+        rig.run(Span::secs(3));
+        rig.restart(0);
+        rig.wait("a primary", Span::secs(5), |rig| rig.writer(0).is_some());
+        rig.run(Span::secs(20));
+        assert_eq!(rig.writer(0), Some(0), "seed {seed}");
+        assert!(rig.is_settled(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_disconnected_replica_replaces_its_primary_after_the_node_timeout() {
+    let mut rig = killed_with_disconnected_replica(1);
+    rig.wait("a failover", Span::secs(16), |rig| rig.writer(0) == Some(3));
+    assert_eq!(rig.logged(3, "was disconnected before its primary exited"), 1);
 }

@@ -2,6 +2,9 @@
 
 use crate::migration::opened;
 use crate::rig::{Rig, TIMEOUT};
+use cluster::NodeId;
+use cluster::markers::Job;
+use cluster::message::MigrationReport;
 use machine::{Instant, Span};
 
 const SECOND: Span = Span::secs(1);
@@ -192,4 +195,78 @@ fn a_replaced_primary_wins_no_unclaimed_slot_after_its_successor_has_left_the_sh
     rig.run(Span::secs(3));
     rig.world.heal_all();
     assert!(!rig.until(Span::secs(10), |rig| rig.writer(7) == Some(4)), "it serves stale keys");
+}
+
+/// Server 0 imports slot 6000 and begins to give `slots` to server 2, all unnoticed by its replica.
+/// It dies before the target has taken them.
+fn give_unnoticed_and_die(rig: &mut Rig, slots: impl Iterator<Item = u16>) {
+    rig.cut(&[3]);
+    rig.servers[3].seen.borrow_mut().unlinked = true;
+    let [primary, previous, target] = [0, 1, 2].map(|index| rig.id(index));
+    assert_eq!(rig.set_slot(0, &format!("6000 importing {previous}")), "+OK");
+    assert_eq!(rig.set_slot(1, &format!("6000 migrating {primary}")), "+OK");
+    assert_eq!(rig.set_slot(0, &format!("6000 node {primary}")), "+OK");
+    rig.run(SECOND);
+    let [source, target] = [primary, target].map(|id| NodeId(id.as_bytes().try_into().unwrap()));
+    let (name, epoch, slots) = (NodeId([b'a'; 40]), rig.epoch(0), slots.collect());
+    let given = Some(Job { name, source, target, target_shard: target, epoch, slots });
+    rig.servers[0].seen.borrow_mut().migration = Some(MigrationReport { given, ..<_>::default() });
+    rig.run(SECOND);
+    rig.kill(0);
+    // The packets that it has missed must not arrive late.
+    for index in [0, 1, 2, 4, 5] {
+        rig.world.reset(rig.servers[3].host, rig.servers[index].host);
+    }
+    rig.run(SECOND);
+    rig.world.heal_all();
+}
+
+#[test]
+fn a_successor_takes_the_slots_of_a_cutover_that_it_has_never_heard_of() {
+    for seed in 0..5 {
+        for with_own_slots in [false, true] {
+            let mut rig = Rig::formed(seed);
+            give_unnoticed_and_die(&mut rig, (0..5461).filter(|_| with_own_slots).chain([6000]));
+            rig.wait("a failover", Span::secs(10), |rig| rig.writer(6000) == Some(3));
+            all_agree(&mut rig, 6000, 3);
+            rig.wait("all slots are served", Span::secs(3), Rig::is_settled);
+        }
+    }
+}
+
+/// The source's epoch has overtaken the target's, so epochs do not show who has the slot.
+#[test]
+fn a_voter_that_missed_a_claim_does_not_give_the_slot_to_the_successor_of_its_source() {
+    let mut rig = Rig::formed(3);
+    rig.world.cut(rig.servers[1].host, rig.servers[2].host);
+    let [source, target] = [0, 2].map(|index| rig.id(index));
+    assert_eq!(rig.set_slot(2, &format!("7 importing {source}")), "+OK");
+    assert_eq!(rig.set_slot(0, &format!("7 migrating {target}")), "+OK");
+    assert_eq!(rig.set_slot(2, &format!("7 node {target}")), "+OK");
+    rig.run(SECOND);
+    assert!(rig.say(0, "BUMPEPOCH").starts_with("+BUMPED"));
+    rig.run(SECOND);
+    assert_eq!(rig.owner(1, 7), source, "the voter has heard of the claim");
+    rig.kill(0);
+    rig.wait("a failover", Span::secs(10), |rig| rig.writer(0) == Some(3));
+    rig.world.heal_all();
+    all_agree(&mut rig, 7, 2);
+}
+
+#[test]
+fn a_replica_that_missed_the_first_slot_of_its_shard_takes_it_over() {
+    let mut rig = with_empty_shard(12);
+    rig.cut(&[5]);
+    rig.servers[5].seen.borrow_mut().unlinked = true;
+    let (source, target) = (rig.id(0), rig.id(4));
+    assert_eq!(rig.set_slot(4, &format!("7 importing {source}")), "+OK");
+    assert_eq!(rig.set_slot(0, &format!("7 migrating {target}")), "+OK");
+    assert!(rig.say(0, "BUMPEPOCH").starts_with("+BUMPED"));
+    assert_eq!(rig.set_slot(4, &format!("7 node {target}")), "+OK");
+    rig.run(SECOND);
+    rig.kill(4);
+    (0..5).for_each(|index| rig.world.reset(rig.servers[5].host, rig.servers[index].host));
+    rig.run(SECOND);
+    rig.world.heal_all();
+    rig.wait("a failover", Span::secs(10), |rig| rig.writer(7) == Some(5));
 }

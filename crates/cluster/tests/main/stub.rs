@@ -1,7 +1,9 @@
 //! A stub data plane without data: it replies to the control plane and records its messages.
 
 use cluster::Config;
-use cluster::message::{DataPlaneState, PacketFilter, RecoveryReport, ToCluster, ToNode};
+use cluster::message::{
+    DataPlaneState, MigrationReport, PacketFilter, RecoveryReport, ToCluster, ToNode,
+};
 use cluster::topology::{Lease, Topology};
 use machine::{Address, Event, Instant, Machine, Now, Out, Span};
 use restart::StartupData;
@@ -30,6 +32,10 @@ pub(crate) struct Seen {
     /// If set, the replication stream never reaches EOF, and last carried data this many
     /// milliseconds ago.
     pub(crate) endless: Option<u64>,
+    /// The replication link is down.
+    pub(crate) unlinked: bool,
+    /// A report about atomic migrations to send.
+    pub(crate) migration: Option<MigrationReport>,
     pub(crate) following: Option<String>,
     pub(crate) offset: u64,
     /// The key count to report for any slot.
@@ -88,7 +94,7 @@ impl Stub {
             self.move_on(now, &mut seen, out);
         }
         let offset = seen.offset;
-        let (linked, loading, data_age_ms) = (true, false, seen.endless.or(Some(0)));
+        let (linked, loading, data_age_ms) = (!seen.unlinked, false, seen.endless.or(Some(0)));
         let state =
             ToCluster::State { offset, linked, data_age_ms, loading, lossless: Default::default() };
         out.send_message(self.cluster, Box::new(state));
@@ -106,6 +112,9 @@ impl Stub {
         if let Some(filter) = seen.filter.take() {
             out.send_message(self.cluster, Box::new(ToCluster::Filter(filter)));
         }
+        if let Some(report) = seen.migration.take().map(Box::new) {
+            out.send_message(self.cluster, Box::new(ToCluster::Migration { number: 1, report }));
+        }
         if let Some(config) = seen.config.take() {
             out.send_message(self.cluster, Box::new(ToCluster::Settings(Box::new(config))));
         }
@@ -122,7 +131,7 @@ impl Stub {
     fn move_on(&mut self, now: Now, seen: &mut Seen, out: &mut Out) {
         let mut streams = self.streams.borrow_mut();
         if let Some(primary) = &seen.following {
-            let Some(stream) = streams.get(primary) else { return };
+            let Some(stream) = streams.get(primary).filter(|_| !seen.unlinked) else { return };
             seen.offset = stream.end;
             if self.heeded.0 != *primary {
                 self.heeded = (primary.clone(), 0);
