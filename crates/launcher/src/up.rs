@@ -41,17 +41,6 @@ const BUS_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_BUS_PAUSE: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const PASSWORD_DIRECTIVES: &[&str] = &["requirepass", "masterauth"];
-/// Options of `up` that must not reach the servers as directives.
-const OWN_OPTIONS: &[&str] = &[
-    "--sentinel",
-    "--primaries",
-    "--replicas",
-    "--port",
-    "--dir",
-    "--node-timeout",
-    "--no-restart",
-    "--dashboard-port",
-];
 
 /// Options of `holdfast up`.
 #[derive(clap::Args, Debug)]
@@ -95,14 +84,20 @@ pub struct Options {
     connection: ConnectionOptions,
 }
 
+/// Whether `word` is an option of `up`, and not also a server directive.
+fn is_only_an_option(word: &str) -> bool {
+    let also_directives = ["--lossless", "--user", "--tls-ciphers", "--tls-ciphersuites"];
+    let command = <Options as clap::Args>::augment_args(clap::Command::new("up"));
+    let mut names = command.get_arguments().filter_map(clap::Arg::get_long);
+    let is_own = names.any(|name| word.strip_prefix("--") == Some(name));
+    (is_own || ConnectionOptions::is_option(word)) && !also_directives.contains(&word)
+}
+
 /// Runs until Ctrl-C.
 pub fn run(options: &Options) -> Result<(), String> {
     let values = |pair: &&[String]| !["--requirepass", "--masterauth"].contains(&pair[0].as_str());
     let mut later = options.directives.windows(2).filter(values).map(|pair| &pair[1]);
-    let is_directive =
-        |word: &str| ["--user", "--tls-ciphers", "--tls-ciphersuites"].contains(&word);
-    let is_option = |word: &str| OWN_OPTIONS.contains(&word) || ConnectionOptions::is_option(word);
-    if let Some(option) = later.find(|word| !is_directive(word) && is_option(word)) {
+    if let Some(option) = later.find(|word| is_only_an_option(word)) {
         return Err(format!("put {option} before the server directives"));
     }
     if options.lossless && options.directives.first().is_some_and(|word| !word.starts_with('-')) {

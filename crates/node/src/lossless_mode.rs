@@ -350,13 +350,16 @@ impl LosslessMode {
         self.due = Some(Instant(0));
     }
 
-    /// What a replica reports to its primary. A new link needs the node ID in any case, because the
-    /// primary may have removed this copy from the record.
-    pub(crate) fn copy_report(&self, is_handshake: bool) -> CopyReport {
+    /// What a replica reports with an acknowledgement. The record has the IDs of listed nodes.
+    pub(crate) fn copy_report(&self) -> CopyReport {
         let is_listed = self.protocol.record().is_some_and(|it| it.lists(self.copy.id()));
-        let is_known = is_listed && !is_handshake;
-        let node_id =
-            self.identity.as_ref().and_then(|it| it.node_id.as_ref()).filter(|_| !is_known);
+        let report = self.handshake_report();
+        CopyReport { node_id: report.node_id.filter(|_| !is_listed), ..report }
+    }
+
+    /// What it reports on a new link, whose primary may have removed this copy from the record.
+    pub(crate) fn handshake_report(&self) -> CopyReport {
+        let node_id = self.identity.as_ref().and_then(|it| it.node_id.as_ref());
         CopyReport {
             id: self.copy.id().0,
             offset: self.acknowledged.filter(|_| self.protocol.may_acknowledge()),

@@ -61,15 +61,18 @@ impl Node {
         }
         let reason = match self.lossless.upstream().has_stale_data {
             true => Some("This node has been replaced and has not resynced yet".into()),
-            false => self.lossless.state(&self.lossless_context(now)).1,
+            false => self.lossless_reason(now),
         };
         format!("MASTERDOWN Lossless mode: {}", reason.as_deref().unwrap_or("try again"))
     }
 
     /// Why lossless mode has stopped this primary's writes, if it has.
     pub(crate) fn lossless_outage(&self, now: machine::Instant) -> Option<String> {
-        let is_stopped = self.lossless.has_timed_out();
-        is_stopped.then(|| self.lossless.state(&self.lossless_context(now)).1).flatten()
+        self.lossless.has_timed_out().then(|| self.lossless_reason(now)).flatten()
+    }
+
+    fn lossless_reason(&self, now: machine::Instant) -> Option<String> {
+        self.lossless.state(&self.lossless_context(now)).1
     }
 
     /// `min-replicas-to-write`, which `min-replicas-max-lag 0` disables.

@@ -12,7 +12,7 @@ use wire::request::Batch;
 impl Node {
     fn link_options(&self) -> LinkOptions {
         let (asks, returned) = (self.failover.requests_promotion(), self.recovery.is_copying());
-        let copy = self.needs_election().then(|| self.lossless.copy_report(true));
+        let copy = self.needs_election().then(|| self.lossless.handshake_report());
         let record = self.lossless.record_of_primary().filter(|_| !self.primary_link.is_up());
         let options = link_options(&self.config, (asks, returned), self.claim(), copy);
         LinkOptions { record: record.map(ToString::to_string), ..options }
@@ -47,7 +47,7 @@ impl Node {
         AckOffsets {
             applied,
             fsynced: self.files.aof().fsynced_offset().map(|synced| synced.min(applied)),
-            copy: self.lossless.is_enrolled().then(|| self.lossless.copy_report(false)),
+            copy: self.lossless.is_enrolled().then(|| self.lossless.copy_report()),
         }
     }
 
