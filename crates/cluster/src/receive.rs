@@ -64,12 +64,7 @@ impl Cluster {
                 let text = "Ignoring FAIL message from unknown node";
                 out.log(Level::Notice, format_args!("{text} {from} about {about}"));
             }
-            (Body::AuthRequest, Some(key)) => {
-                if let Some(candidate) = self.members.get_mut(key) {
-                    candidate.times.requested_votes = Some(now.mono);
-                }
-                self.consider_vote(now, key, &header, out);
-            }
+            (Body::AuthRequest, Some(key)) => self.handle_vote_request(now, key, &header, out),
             (Body::AuthAck, Some(key)) => self.handle_vote(now, key, &header),
             (Body::ManualStart, Some(key)) => self.handle_mfstart(now, key, out),
             (Body::Update { config_epoch, name, slots }, Some(_)) => {

@@ -17,14 +17,21 @@ pub(crate) const VOTE_EXCLUSION: Span = Span::millis(500);
 const NO_EVIDENCE: &str = "its master is not known to be gone";
 
 impl Cluster {
-    /// Handles a vote request.
-    pub(crate) fn consider_vote(
+    /// Handles a vote request, which the candidate's siblings receive too.
+    pub(crate) fn handle_vote_request(
         &mut self,
         now: Now,
         from: MemberKey,
         header: &Header,
         out: &mut Out,
     ) {
+        if let Some(candidate) = self.members.get_mut(from) {
+            candidate.times.requested_votes = Some(now.mono);
+        }
+        self.consider_vote(now, from, header, out);
+    }
+
+    fn consider_vote(&mut self, now: Now, from: MemberKey, header: &Header, out: &mut Out) {
         if !self.members.me().is_voter() || !self.announcer.announced.primary || self.health.leaving
         {
             return;

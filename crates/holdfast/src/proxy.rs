@@ -31,6 +31,7 @@ const SIGNALS: Address = Address(1);
 
 /// Options of `holdfast proxy`.
 #[derive(clap::Args, Debug)]
+#[command(mut_arg("insecure", |arg| arg.hide(true)), mut_arg("sni", |arg| arg.hide(true)))]
 pub(crate) struct Options {
     /// Server pool configuration in twemproxy's nutcracker.yml format
     #[arg(required_unless_present_any = ["cluster", "sentinel", "uri"])]

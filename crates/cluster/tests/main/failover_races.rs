@@ -1,7 +1,7 @@
 //! Races and double faults between the end of one owner's lease and the start of the next.
 
 use crate::rig::{Rig, TIMEOUT};
-use cluster::message::PacketFilter;
+use cluster::message::{PacketFilter, ToCluster};
 use machine::Span;
 
 /// The primary is the only voter, and its own vote follows the usual rules.
@@ -247,7 +247,7 @@ fn a_candidate_applies_the_writes_received_during_its_election() {
     rig.wait("a candidate", Span::secs(5), |rig| rig.logged(3, "Start of election") > 0);
     // The replica must not learn that its primary has a lease.
     let filter = PacketFilter { packet_type: Some(PONG), closes: false };
-    rig.servers[3].seen.borrow_mut().filter = Some(filter);
+    rig.send(3, ToCluster::Filter(filter));
     rig.run(Span::millis(300));
     rig.world.heal_all();
     let end = |rig: &Rig| rig.streams.borrow()[&id].end;

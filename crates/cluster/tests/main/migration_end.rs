@@ -4,7 +4,7 @@ use crate::migration::opened;
 use crate::rig::{Rig, TIMEOUT};
 use cluster::NodeId;
 use cluster::markers::Job;
-use cluster::message::MigrationReport;
+use cluster::message::{MigrationReport, ToCluster};
 use machine::{Instant, Span};
 
 const SECOND: Span = Span::secs(1);
@@ -210,7 +210,8 @@ fn give_unnoticed_and_die(rig: &mut Rig, slots: impl Iterator<Item = u16>) {
     let [source, target] = [primary, target].map(|id| NodeId(id.as_bytes().try_into().unwrap()));
     let (name, epoch, slots) = (NodeId([b'a'; 40]), rig.epoch(0), slots.collect());
     let given = Some(Job { name, source, target, target_shard: target, epoch, slots });
-    rig.servers[0].seen.borrow_mut().migration = Some(MigrationReport { given, ..<_>::default() });
+    let report = Box::new(MigrationReport { given, ..<_>::default() });
+    rig.send(0, ToCluster::Migration { number: 1, report });
     rig.run(SECOND);
     rig.kill(0);
     // The packets that it has missed must not arrive late.

@@ -2,6 +2,7 @@
 
 use crate::checkers::{Checkers, PROBES};
 use crate::stub::{Seen, Streams, Stub};
+use cluster::message::ToCluster;
 use cluster::{Cluster, Config, Setup};
 use machine::{Address, Span};
 use sim::{HostId, World};
@@ -120,6 +121,11 @@ impl Rig {
             })
         });
         self
+    }
+
+    /// Sends a message to a control plane as its data plane would.
+    pub(crate) fn send(&mut self, index: usize, message: ToCluster) {
+        self.servers[index].seen.borrow_mut().outbox.push(message);
     }
 
     pub(crate) fn command(&mut self, index: usize, words: &[&str]) {

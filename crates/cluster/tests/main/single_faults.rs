@@ -2,6 +2,7 @@
 
 use crate::rig::{BOUND, Rig, TIMEOUT};
 use cluster::Config;
+use cluster::message::ToCluster;
 use machine::Span;
 
 #[test]
@@ -240,7 +241,7 @@ fn nodes_conf_is_written_only_when_it_changes() {
     rig.run(Span::secs(10));
     assert!(files(&rig) == before, "nothing has changed");
     let config = Config { node_timeout: TIMEOUT, replica_no_failover: true, ..Config::default() };
-    rig.servers[3].seen.borrow_mut().config = Some(config);
+    rig.send(3, ToCluster::Settings(Box::new(config)));
     let id = rig.id(3);
     let kept = |conf: &str| conf.lines().any(|l| l.starts_with(&id) && l.contains("nofailover"));
     rig.wait("all keep what it says of itself", Span::secs(3), |rig| {

@@ -1,9 +1,6 @@
 //! A stub data plane without data: it replies to the control plane and records its messages.
 
-use cluster::Config;
-use cluster::message::{
-    DataPlaneState, MigrationReport, PacketFilter, RecoveryReport, ToCluster, ToNode,
-};
+use cluster::message::{DataPlaneState, RecoveryReport, ToCluster, ToNode};
 use cluster::topology::{Lease, Topology};
 use machine::{Address, Event, Instant, Machine, Now, Out, Span};
 use restart::StartupData;
@@ -21,10 +18,8 @@ pub(crate) struct Seen {
     /// What clients of other nodes have published.
     pub(crate) messages: Vec<cluster::message::Message>,
     pub(crate) commands: VecDeque<Vec<String>>,
-    /// Which packets are to be dropped from now on.
-    pub(crate) filter: Option<PacketFilter>,
-    /// A new configuration to apply.
-    pub(crate) config: Option<Config>,
+    /// Messages to send to the control plane at the next tick.
+    pub(crate) outbox: Vec<ToCluster>,
     pub(crate) promotions: usize,
     pub(crate) freezes: usize,
     /// The replication stream is not being applied.
@@ -34,8 +29,6 @@ pub(crate) struct Seen {
     pub(crate) endless: Option<u64>,
     /// The replication link is down.
     pub(crate) unlinked: bool,
-    /// A report about atomic migrations to send.
-    pub(crate) migration: Option<MigrationReport>,
     pub(crate) following: Option<String>,
     pub(crate) offset: u64,
     /// The key count to report for any slot.
@@ -109,15 +102,7 @@ impl Stub {
                 failed: false,
             })),
         );
-        if let Some(filter) = seen.filter.take() {
-            out.send_message(self.cluster, Box::new(ToCluster::Filter(filter)));
-        }
-        if let Some(report) = seen.migration.take().map(Box::new) {
-            out.send_message(self.cluster, Box::new(ToCluster::Migration { number: 1, report }));
-        }
-        if let Some(config) = seen.config.take() {
-            out.send_message(self.cluster, Box::new(ToCluster::Settings(Box::new(config))));
-        }
+        seen.outbox.drain(..).for_each(|it| out.send_message(self.cluster, Box::new(it)));
         while let Some(words) = seen.commands.pop_front() {
             let words = words.into_iter().map(String::into_bytes).collect();
             let held =

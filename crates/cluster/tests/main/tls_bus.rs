@@ -1,13 +1,14 @@
 //! Switching the bus of a running cluster to TLS.
 
 use crate::rig::{Rig, TIMEOUT};
+use cluster::message::ToCluster;
 use cluster::{Config, Transport};
 use machine::Span;
 
 fn configure(rig: &mut Rig, index: usize, tls: bool) {
     let transport = Transport { tls, tls_port: 7100, ..Transport::default() };
     let config = Config { port: 7000, transport, node_timeout: TIMEOUT, ..Config::default() };
-    rig.servers[index].seen.borrow_mut().config = Some(config);
+    rig.send(index, ToCluster::Settings(Box::new(config)));
 }
 
 fn knows_both_ports(rig: &Rig) -> bool {

@@ -491,6 +491,29 @@ fn a_lossless_shard_without_slots_imports_after_it_has_lost_its_files() {
     wait_for(&empty, "GET {b}key", "1");
 }
 
+/// The first job begins while the target still has its lease, the second one after it has expired.
+#[test]
+fn a_job_fails_with_the_reason_why_its_lossless_target_accepts_no_writes() {
+    let pair = Pair::start(&[]);
+    let replica = pair.add_replica(&pair.target);
+    let third = Server::start();
+    let witnesses = [&pair.target, &replica, &third].map(|it| format!("127.0.0.1:{}", it.port));
+    let enable = ["CONFIG", "SET", "lossless-witnesses", &witnesses.join(" "), "lossless", "yes"];
+    assert_eq!(client(&pair.target).call(&enable), "+OK");
+    wait_for(&pair.target, "INFO", "lossless_copies:2");
+    ok(&pair.source, "SET {b}key 1");
+    [&replica, &third].into_iter().for_each(|it| it.process.signal(Signal::STOP));
+    for node in [&pair.source, &pair.target] {
+        ok(node, "CONFIG SET cluster-node-timeout 3000");
+    }
+    for _ in 0..2 {
+        let outcome = pair.migrate();
+        let reason = "Lossless mode has stopped writes on the target node";
+        assert!(outcome.starts_with("failed") && outcome.contains(reason), "{outcome}");
+    }
+    wait_for(&pair.source, "GET {b}key", "1");
+}
+
 #[test]
 fn reshard_waits_for_the_replicas_of_a_new_node() {
     let pair = Pair::start(&[]);

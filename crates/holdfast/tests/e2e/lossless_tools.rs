@@ -164,6 +164,22 @@ fn other_cluster_nodes_get_a_message_only_after_the_write_before_it_is_committed
 }
 
 #[test]
+fn the_mode_of_an_unreachable_shard_is_reported_as_unknown() {
+    let [first, mut second] =
+        [(); 2].map(|()| ServerOptions::new(Program::Holdfast).cluster_node(60_000).start());
+    first.client().line("CLUSTER ADDSLOTSRANGE 0 8191");
+    second.client().line("CLUSTER ADDSLOTSRANGE 8192 16383");
+    first.client().line(&format!("CLUSTER MEET 127.0.0.1 {}", second.port));
+    let is_up = || first.client().line("CLUSTER INFO").contains("cluster_state:ok");
+    until("the cluster is up", || is_up().then_some(()));
+    lossless("status", first.port, (0, "Lossless mode is off."));
+    second.process.kill();
+    let summary = "is on in 0 of 2 shards, and unknown in 1 that cannot be reached.";
+    let table = lossless("status", first.port, (1, summary));
+    assert_eq!(table.lines().filter(|line| line.contains("  unknown  ")).count(), 1, "{table}");
+}
+
+#[test]
 fn a_cluster_stays_lossless_while_nodes_come_and_go() {
     let nodes = Nodes::start(Program::Holdfast, 5);
     let (seed, first) = (nodes.at(0), [0, 1, 2].map(|it| nodes.at(it)).join(" "));
