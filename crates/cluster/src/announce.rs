@@ -268,6 +268,7 @@ impl Cluster {
         let is_giving = announcement.primary && self.slots.atomic.given.is_some();
         let own_flags = own_flags
             | if is_giving { own_flag::GIVING } else { 0 }
+            | if me.failover.awaits_restart { own_flag::AWAITS_RESTART } else { 0 }
             | lossless
             | recovering
             | busy

@@ -158,6 +158,7 @@ impl Cluster {
 
     /// Advances the election as far as possible.
     pub(crate) fn elect(&mut self, now: Now, out: &mut Out) {
+        self.update_restart_wait(now, out);
         if !self.may_elect(now) {
             if self.election.stage != ElectionStage::Idle || self.election.frozen {
                 let had_votes = self.election.counts_votes() || self.election.failures > 0;
@@ -298,7 +299,7 @@ impl Cluster {
         if self.manual.is_ready() {
             return self.delay(now, 0, Trigger::Operator, out);
         }
-        if self.awaits_restart(now) {
+        if self.members.me().failover.awaits_restart {
             if !core::mem::replace(&mut self.election.logged_stale_data, true) {
                 let reason = "this replica was disconnected before its primary exited, which has \
                               cluster-node-timeout to restart";

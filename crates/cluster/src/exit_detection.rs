@@ -79,6 +79,11 @@ impl ExitEvidence {
         self.ended[0].max(self.ended[1])
     }
 
+    /// When a peer last reported evidence.
+    pub(crate) fn last_confirmation(&self) -> Option<Instant> {
+        self.confirmed.values().max().copied()
+    }
+
     /// How this node has learnt of the exit, if it has.
     pub(crate) fn cause(&self) -> Option<FailoverCause> {
         match self.restarted {
@@ -325,6 +330,7 @@ impl Cluster {
             let evidence = &member.exit_evidence;
             evidence.held_since().is_some_and(|since| now.mono.since(since) < GRACE)
                 || self.may_be_restarting(now, member)
+                || self.is_awaited(key)
         })
     }
 

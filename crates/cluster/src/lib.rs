@@ -39,6 +39,7 @@ mod ranking;
 mod receive;
 mod recovery;
 mod replica_migration;
+mod restart_wait;
 mod setslot_replication;
 mod slot_handoff;
 mod slot_migration;

@@ -1,19 +1,17 @@
-//! Which copy of a failed primary's data goes first: the most complete one.
+//! Which replica of a failed primary goes first: the one with the most data.
 
 use crate::cluster::Cluster;
 use crate::election::{RANDOM_DELAY, RANK_DELAY, RETRY};
 use crate::members::Member;
 use crate::message::Lossless;
 use crate::voting::VOTE_EXCLUSION;
-use machine::{Instant, Now, Span};
+use machine::{Instant, Span};
 use wire::bus::flag;
 
 /// Time for two attempts. A candidate that willing voters do not elect in it cannot reach them.
 const FAIR_CHANCE: Span = Span::millis(2500);
 /// Milliseconds by which a vote request may reach a voter later than this node.
 const TRANSIT: u64 = 100;
-/// A replication link that was down for longer than this was not closed by the primary's exit.
-const EXIT_SPREAD: Span = Span::millis(1000);
 
 impl Cluster {
     /// The other replicas of this node's primary that may stand for election.
@@ -45,18 +43,6 @@ impl Cluster {
 
     pub(crate) fn rank(&self) -> u64 {
         self.better_siblings().count() as u64
-    }
-
-    /// Whether this replica was disconnected before its primary exited. It then leaves the primary
-    /// the node timeout to restart with the missing writes, as a Redis replica does.
-    pub(crate) fn awaits_restart(&self, now: Now) -> bool {
-        let Some((_, primary)) = self.members.my_primary() else { return false };
-        let (evidence, heard) = (&primary.exit_evidence, primary.times.last_received);
-        let last_alive = heard.max(evidence.last_close());
-        evidence.is_held()
-            && self.data.lossless == Lossless::Off
-            && self.data.unlinked_since.is_some_and(|since| Some(since + EXIT_SPREAD) < last_alive)
-            && heard.is_some_and(|at| now.mono.since(at) < self.config.timeout())
     }
 
     /// Whether a refused attempt at this time says nothing about the candidate. A voter without

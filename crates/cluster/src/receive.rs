@@ -173,6 +173,9 @@ impl Cluster {
         member.failover.supports_handoff = has_own_flag(header, own_flag::HANDOFF);
         member.failover.lacks_atomic_migration = !has_own_flag(header, own_flag::ATOMIC_MIGRATION);
         member.failover.is_lossless = has_own_flag(header, own_flag::LOSSLESS);
+        member.failover.awaits_restart = has_own_flag(header, own_flag::AWAITS_RESTART);
+        let is_ahead = has_own_flag(header, own_flag::LOADING) || header.offset > self.data.offset;
+        member.times.restarted_ahead = (is_recovering(header) && is_ahead).then_some(now.mono);
         member.light = header.flags & flag::LIGHT != 0;
         let offset = header.offset;
         // Redis and Valkey send offset 0 while loading.

@@ -92,7 +92,7 @@ pub mod own_flag {
     pub const WITHHELD: u16 = 16;
     /// The sender of this PONG holds a lease from a majority of the voters.
     pub const LEASED: u16 = 32;
-    /// The sender is a replica that is loading, or waiting for its first snapshot.
+    /// The sender is loading, or is a replica that waits for its first snapshot.
     pub const LOADING: u16 = 64;
     /// The sender understands [`Body::Handoff`](super::Body::Handoff).
     pub const HANDOFF: u16 = 256;
@@ -109,6 +109,8 @@ pub mod own_flag {
     pub const ATOMIC_MIGRATION: u16 = 8192;
     /// The sender is a primary with slots that it has given away, and does not claim.
     pub const GIVING: u16 = 16384;
+    /// The sender is a replica that lacks writes, and waits for its primary to restart.
+    pub const AWAITS_RESTART: u16 = 32768;
 }
 
 /// Holdfast's fields in the reserved bytes of the header.

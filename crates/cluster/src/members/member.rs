@@ -72,6 +72,8 @@ pub(crate) struct Times {
     pub(crate) last_received: Option<Instant>,
     /// When its last vote request arrived.
     pub(crate) requested_votes: Option<Instant>,
+    /// When it last announced that it has restarted, and is loading or has more data.
+    pub(crate) restarted_ahead: Option<Instant>,
     pub(crate) failed: Instant,
     /// Since when it has been an orphaned primary.
     pub(crate) orphaned: Option<Instant>,
@@ -96,6 +98,8 @@ pub(crate) struct FailoverState {
     pub(crate) provisional: Option<crate::takeover::Provisional>,
     /// Its last PONG announced its exit.
     pub(crate) leaving: bool,
+    /// It is a replica that waits for its primary to restart: see [`crate::restart_wait`].
+    pub(crate) awaits_restart: bool,
     /// The owner from which it took most of its first slots.
     pub(crate) took_from: Option<MemberKey>,
     /// It says [`CONCEDED`](wire::bus::own_flag::CONCEDED).

@@ -1,6 +1,7 @@
 //! The replica with the most data wins the election whenever it can.
 
 use crate::rig::{Rig, TIMEOUT};
+use crate::stub::Link;
 use machine::Span;
 
 /// Lets replica `behind` of server 0 miss three seconds of writes.
@@ -68,7 +69,7 @@ fn a_replica_with_less_data_wins_if_the_better_one_cannot_reach_a_quorum() {
 /// Kills server 0 after its only replica has been disconnected for two seconds.
 fn killed_with_disconnected_replica(seed: u64) -> Rig {
     let mut rig = Rig::formed_with(seed, |config| config.node_timeout = 15_000);
-    rig.servers[3].seen.borrow_mut().unlinked = true;
+    rig.servers[3].seen.borrow_mut().link = Link::Down;
     rig.run(Span::secs(2));
     rig.kill(0);
     rig
@@ -78,12 +79,13 @@ fn killed_with_disconnected_replica(seed: u64) -> Rig {
 fn a_disconnected_replica_does_not_replace_a_primary_that_restarts_in_time() {
     for seed in 0..5 {
         let mut rig = killed_with_disconnected_replica(seed);
-        rig.run(Span::secs(3));
+        rig.run(Span::millis(14_500));
         rig.restart(0);
         rig.wait("a primary", Span::secs(5), |rig| rig.writer(0).is_some());
         rig.run(Span::secs(20));
         assert_eq!(rig.writer(0), Some(0), "seed {seed}");
         assert!(rig.is_settled(), "seed {seed}");
+        assert_eq!(rig.logged(1, "Cluster state changed: fail"), 0, "seed {seed}");
     }
 }
 
@@ -92,4 +94,43 @@ fn a_disconnected_replica_replaces_its_primary_after_the_node_timeout() {
     let mut rig = killed_with_disconnected_replica(1);
     rig.wait("a failover", Span::secs(16), |rig| rig.writer(0) == Some(3));
     assert_eq!(rig.logged(3, "was disconnected before its primary exited"), 1);
+}
+
+/// The primary's recovery lasts for the node timeout, because the replica makes no handshake.
+#[test]
+fn a_disconnected_replica_waits_while_its_restarted_primary_has_more_data() {
+    let mut rig = killed_with_disconnected_replica(2);
+    rig.run(Span::secs(10));
+    rig.restart(0);
+    rig.run(Span::millis(1));
+    rig.servers[0].seen.borrow_mut().link = Link::Down;
+    rig.wait("a primary", Span::secs(20), |rig| rig.writer(0).is_some());
+    assert_eq!(rig.writer(0), Some(0));
+    assert_eq!(rig.logged(3, "Start of election"), 0);
+}
+
+#[test]
+fn the_better_of_two_disconnected_replicas_wins() {
+    for seed in 0..10 {
+        let mut rig = Rig::formed_with(seed, |config| {
+            (config.node_timeout, config.migration_barrier) = (15_000, None);
+        })
+        .with_two_replicas();
+        for replica in [4, 3] {
+            rig.servers[replica].seen.borrow_mut().link = Link::Down;
+            rig.run(Span::secs(8));
+        }
+        rig.kill(0);
+        rig.wait("a failover", Span::secs(17), |rig| rig.writer(0).is_some());
+        assert_eq!(rig.writer(0), Some(3), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_replica_that_has_only_just_connected_does_not_wait() {
+    let mut rig = Rig::formed(3);
+    rig.servers[3].seen.borrow_mut().link = Link::Brief;
+    rig.run(Span::secs(3));
+    rig.kill(0);
+    rig.wait("a fast failover", Span::millis(500), |rig| rig.writer(0) == Some(3));
 }

@@ -2,6 +2,7 @@
 
 use crate::migration::opened;
 use crate::rig::{Rig, TIMEOUT};
+use crate::stub::Link;
 use cluster::NodeId;
 use cluster::markers::Job;
 use cluster::message::{MigrationReport, ToCluster};
@@ -201,7 +202,7 @@ fn a_replaced_primary_wins_no_unclaimed_slot_after_its_successor_has_left_the_sh
 /// It dies before the target has taken them.
 fn give_unnoticed_and_die(rig: &mut Rig, slots: impl Iterator<Item = u16>) {
     rig.cut(&[3]);
-    rig.servers[3].seen.borrow_mut().unlinked = true;
+    rig.servers[3].seen.borrow_mut().link = Link::Down;
     let [primary, previous, target] = [0, 1, 2].map(|index| rig.id(index));
     assert_eq!(rig.set_slot(0, &format!("6000 importing {previous}")), "+OK");
     assert_eq!(rig.set_slot(1, &format!("6000 migrating {primary}")), "+OK");
@@ -258,7 +259,7 @@ fn a_voter_that_missed_a_claim_does_not_give_the_slot_to_the_successor_of_its_so
 fn a_replica_that_missed_the_first_slot_of_its_shard_takes_it_over() {
     let mut rig = with_empty_shard(12);
     rig.cut(&[5]);
-    rig.servers[5].seen.borrow_mut().unlinked = true;
+    rig.servers[5].seen.borrow_mut().link = Link::Down;
     let (source, target) = (rig.id(0), rig.id(4));
     assert_eq!(rig.set_slot(4, &format!("7 importing {source}")), "+OK");
     assert_eq!(rig.set_slot(0, &format!("7 migrating {target}")), "+OK");

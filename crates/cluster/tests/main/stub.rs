@@ -9,6 +9,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
+/// The state of the replication link.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Link {
+    #[default]
+    Up,
+    Down,
+    /// It is up only between two reports.
+    Brief,
+}
+
 /// State shared with the test: what the stub has received, and what it is to send.
 #[derive(Default)]
 pub(crate) struct Seen {
@@ -27,8 +37,7 @@ pub(crate) struct Seen {
     /// If set, the replication stream never reaches EOF, and last carried data this many
     /// milliseconds ago.
     pub(crate) endless: Option<u64>,
-    /// The replication link is down.
-    pub(crate) unlinked: bool,
+    pub(crate) link: Link,
     pub(crate) following: Option<String>,
     pub(crate) offset: u64,
     /// The key count to report for any slot.
@@ -60,6 +69,8 @@ pub(crate) struct Stub {
     streams: Streams,
     cluster: Address,
     next: Instant,
+    /// When the replication link was last up.
+    linked_at: Instant,
     /// Writes are paused.
     paused: bool,
     /// The primary's ID, and how many of its notes were forwarded to the control plane.
@@ -76,7 +87,15 @@ impl Stub {
             let lives = seen.lives + 1;
             *seen = Seen { offset, lives, ..Seen::default() };
         }
-        Stub { seen, streams, cluster, next: Instant(0), paused: false, heeded: Default::default() }
+        Stub {
+            seen,
+            streams,
+            cluster,
+            next: Instant(0),
+            linked_at: Instant(0),
+            paused: false,
+            heeded: Default::default(),
+        }
     }
 
     fn tick(&mut self, now: Now, out: &mut Out) {
@@ -87,17 +106,21 @@ impl Stub {
             self.move_on(now, &mut seen, out);
         }
         let offset = seen.offset;
-        let (linked, loading, data_age_ms) = (!seen.unlinked, false, seen.endless.or(Some(0)));
+        if seen.link != Link::Down {
+            self.linked_at = now.mono;
+        }
+        let age = seen.endless.unwrap_or(now.mono.since(self.linked_at).as_millis());
+        let (linked, loading, data_age_ms) = (seen.link == Link::Up, false, Some(age));
         let state =
             ToCluster::State { offset, linked, data_age_ms, loading, lossless: Default::default() };
         out.send_message(self.cluster, Box::new(state));
-        // It has no replication handshakes to wait for, and nothing to copy.
+        // It waits for no replication handshake unless its link is down, and copies nothing.
         out.send_message(
             self.cluster,
             Box::new(ToCluster::Recovery(RecoveryReport {
                 start: if offset == 0 { StartupData::Missing } else { StartupData::Incomplete },
                 persistent: true,
-                answered: usize::MAX,
+                answered: if seen.link == Link::Down { 0 } else { usize::MAX },
                 source: false,
                 failed: false,
             })),
@@ -116,7 +139,9 @@ impl Stub {
     fn move_on(&mut self, now: Now, seen: &mut Seen, out: &mut Out) {
         let mut streams = self.streams.borrow_mut();
         if let Some(primary) = &seen.following {
-            let Some(stream) = streams.get(primary).filter(|_| !seen.unlinked) else { return };
+            let Some(stream) = streams.get(primary).filter(|_| seen.link != Link::Down) else {
+                return;
+            };
             seen.offset = stream.end;
             if self.heeded.0 != *primary {
                 self.heeded = (primary.clone(), 0);
