@@ -83,7 +83,7 @@ fn certificates_that_redis_accepts_work_on_both_sides() {
         "openssl genpkey -algorithm ed25519 -out node.key; root ca; sign node ca",
         "openssl ecparam -genkey -name secp521r1 -out ca.key; cp ca.key node.key; \
          root ca; DIGEST=-sha512 sign node ca",
-        "request ca | openssl x509 -req -signkey ca.key -out ca.crt; sign node ca",
+        "key ca; request ca | openssl x509 -req -signkey ca.key -out ca.crt; sign node ca",
         "root node; cp node.crt ca.crt",
         "root ca; sign mid ca $CA; sign node mid; cat mid.crt ca.crt >> node.crt",
         "root ca; sign mid ca $CA; sign node mid; cat mid.crt >> ca.crt",
