@@ -1,64 +1,67 @@
 //! Output: order among connections, gates, drained queues.
 
-use super::probe::{Cx, client, server};
+use super::probe::{Cx, client, say, server, word};
 use crate::{Event, FileOp, Machine, Out, OutputBarrier, Span};
 use alloc::{boxed::Box, vec::Vec};
 use core::net::IpAddr;
 
 type Machines = Vec<Box<dyn Machine + Send>>;
 
+/// The server greets both connections, and then answers each request on both. The one that carries
+/// the requests is the unmarked one.
 pub(super) fn first(ips: &[IpAddr]) -> Machines {
-    const ROUNDS: u32 = 20;
-    let (mut plain, mut marked) = (None, None);
-    let mut ready = 0;
+    let mut conns = Vec::new();
     let script = move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
         Event::Started => out.hold_writes(true),
-        Event::Received { conn, bytes } => {
-            // Each connection says which one it is, and then asks for each round.
-            match bytes[0] {
-                b'p' => plain = Some(conn),
-                b'm' => {
-                    marked = Some(conn);
-                    out.set_first(conn, true);
-                }
-                _ => {}
-            }
-            ready += bytes.len();
+        Event::Accepted { conn, .. } => {
+            conns.push(conn);
+            out.queue(conn, b"?");
+        }
+        Event::Received { conn: plain, bytes } => {
             out.consumed(bytes.len());
-            if let (2, Some(plain), Some(marked)) = (ready, plain, marked) {
-                ready = 0;
-                out.queue(plain, b"!");
-                out.queue(marked, b"!");
+            out.queue(plain, b"!");
+            for marked in conns.iter().filter(|conn| **conn != plain) {
+                out.set_first(*marked, true);
+                out.queue(*marked, b"!");
             }
         }
         Event::Closed { .. } => cx.pass(),
         _ => {}
     };
+    alloc::vec![server(ips[0], script), order_observer()]
+}
+
+/// A client that checks which of its two connections receives an answer first.
+///
+/// The order of its reads is that of the server's writes only if nothing else makes it read the
+/// unmarked connection early, or delays the marked one. So each request waits for a message to
+/// itself, which consumes earlier readiness events. And it never writes to the marked connection:
+/// the kernel holds back input for a socket while a write to it is in progress.
+fn order_observer() -> Box<dyn Machine + Send> {
+    const ROUNDS: u32 = 20;
     let (mut conns, mut seen, mut round) = (Vec::new(), Vec::new(), 0);
-    let requester = client(2, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
-        Event::Connected { conn, .. } => {
-            conns.push(conn);
-            out.queue(conn, if conns.len() == 1 { b"p" } else { b"m" });
-        }
+    client(2, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+        Event::Connected { conn, .. } => conns.push(conn),
         Event::Received { conn, bytes } => {
             out.consumed(bytes.len());
             seen.push(conn);
             if seen.len() == 2 {
-                cx.check(seen == [conns[1], conns[0]], "the unmarked one was written first");
+                let is_ordered = bytes == b"?" || seen == [conns[1], conns[0]];
+                cx.check(is_ordered, "the unmarked one was written first");
                 seen.clear();
-                round += 1;
-                for conn in conns.iter().filter(|_| round < ROUNDS) {
-                    out.queue(*conn, b".");
-                }
-                if round == ROUNDS {
-                    conns.iter().for_each(|conn| out.close(*conn));
-                    cx.pass();
-                }
+                say(1, 0, out);
             }
         }
+        event if word(&event).is_some() && round < ROUNDS => {
+            round += 1;
+            out.queue(conns[0], b".");
+        }
+        event if word(&event).is_some() => {
+            conns.iter().for_each(|conn| out.close(*conn));
+            cx.pass();
+        }
         _ => {}
-    });
-    alloc::vec![server(ips[0], script), requester]
+    })
 }
 
 /// A client that answers each byte it gets, and passes at the end if it got `all`.
