@@ -38,8 +38,8 @@ pub enum Motive {
     Operator,
     /// LOSSLESS TAKEOVER: the copy replaces the in-sync set, even if it is not in it.
     Takeover,
-    /// The same for a shard without data, but only while it has no primary and this server was its
-    /// last one.
+    /// The same for a shard without data, but only while it has no primary and this server has been
+    /// its only one.
     Empty,
 }
 
@@ -355,6 +355,7 @@ impl Election {
         let is_exempt = !record.is_enabled
             || self.motive == Motive::Takeover
             || self.motive == Motive::Empty
+                && record.has_had_one_primary()
                 && facts.identity.is_some_and(|me| me.name() == record.primary().identity.name());
         let is_current = facts.final_term.is_none_or(|term| term == record.term);
         is_exempt || record.lists(facts.copy) && is_current || !Rule::Listed.applies()

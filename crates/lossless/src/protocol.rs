@@ -187,10 +187,11 @@ impl Protocol {
         self.vacant_since.is_some()
     }
 
-    /// Whether the shard has no primary, and no other copy of the in-sync set is taking over.
+    /// Whether the shard's only primary so far is not serving, and no other copy is taking over.
     pub fn is_deserted(&self, now: Instant) -> bool {
-        let has_others = self.record.as_ref().is_some_and(|record| record.members.len() > 1);
-        let wait = if has_others { Span(2 * ELECTION_TIME.0) } else { Span(0) };
+        let record = self.record.as_ref().filter(|record| record.has_had_one_primary());
+        let Some(record) = record else { return false };
+        let wait = if record.members.len() > 1 { Span(2 * ELECTION_TIME.0) } else { Span(0) };
         now >= self.quiet_until && self.vacant_since.is_some_and(|since| now.since(since) >= wait)
     }
 
@@ -614,6 +615,21 @@ mod tests {
         (1..=3).for_each(|witness| answer(&mut protocol, witness, successors.clone()));
         let refusal = Event::NotElected(Motive::Empty, Failure::NotInSync);
         assert_eq!(advance(&mut protocol), Some(refusal));
+    }
+
+    #[test]
+    fn only_a_founder_can_know_that_its_shard_is_empty() {
+        for (former, is_founder) in [("-", true), ("h:2", true), ("h:2,h:3", false)] {
+            let former = former.split(',').filter(|it| *it != "-").map(String::from).collect();
+            let own = Record { former, ..record("2.1 1", "9@h:2,1@h:1") };
+            let mut protocol = Protocol::new(Some(own.clone()), Vec::new(), 1);
+            protocol.stand(Motive::Empty, Instant(1));
+            advance(&mut protocol);
+            (1..=3).for_each(|witness| answer(&mut protocol, witness, own.clone()));
+            // An eligible copy gets as far as the lease that these witnesses report.
+            let failure = if is_founder { Failure::Superseded } else { Failure::NotInSync };
+            assert_eq!(advance(&mut protocol), Some(Event::NotElected(Motive::Empty, failure)));
+        }
     }
 
     #[test]

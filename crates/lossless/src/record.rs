@@ -76,6 +76,13 @@ impl Record {
         self.members.len() == 1 && self.version <= 1 && self.former.is_empty()
     }
 
+    /// Whether no other server has been the primary. A successor may not know all of its
+    /// predecessor's slots.
+    pub(crate) fn has_had_one_primary(&self) -> bool {
+        let name = self.primary().identity.name();
+        self.former.iter().all(|former| *former == name)
+    }
+
     pub(crate) fn has_member(&self, name: &str) -> bool {
         self.members.iter().any(|member| member.identity.name() == name)
     }
