@@ -116,7 +116,7 @@ pub(crate) struct Election {
     /// The longest time a vote has taken.
     slowest: Span,
     /// The reason why no election can start has been logged.
-    logged_stale_data: bool,
+    logged_obstacle: bool,
     /// The data plane was asked to pause the replication stream.
     frozen: bool,
     /// A won election that the data plane has not been notified of.
@@ -256,7 +256,7 @@ impl Cluster {
     fn data_is_fresh(&mut self, now: Now, out: &mut Out) -> bool {
         let factor = self.config.replica_validity_factor;
         if self.data.lossless == Lossless::OutOfSync && !self.manual.is_ready() {
-            if !core::mem::replace(&mut self.election.logged_stale_data, true) {
+            if !core::mem::replace(&mut self.election.logged_obstacle, true) {
                 self.log_rejection("this node is not in the shard's in-sync set", out);
             }
             return false;
@@ -269,7 +269,7 @@ impl Cluster {
         let age = self.data.age.map(|age| age.saturating_add(since_report).saturating_sub(timeout));
         let limit = self.config.replica_ping_period * 1000 + timeout * factor;
         let fresh = age.is_some_and(|age| age <= limit);
-        if !fresh && !core::mem::replace(&mut self.election.logged_stale_data, true) {
+        if !fresh && !core::mem::replace(&mut self.election.logged_obstacle, true) {
             out.log(
                 Level::Warning,
                 format_args!(
@@ -300,7 +300,7 @@ impl Cluster {
             return self.delay(now, 0, Trigger::Operator, out);
         }
         if self.members.me().failover.awaits_restart {
-            if !core::mem::replace(&mut self.election.logged_stale_data, true) {
+            if !core::mem::replace(&mut self.election.logged_obstacle, true) {
                 let reason = "this replica was disconnected before its primary exited, which has \
                               cluster-node-timeout to restart";
                 self.log_rejection(reason, out);

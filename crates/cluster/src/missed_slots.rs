@@ -7,58 +7,76 @@
 
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey};
+use core::cmp::Ordering;
 use machine::{Level, Now, Out};
-use wire::bus::{Body, Header, SlotSet, flag};
+use wire::bus::{Body, Handoff, Header, SlotSet, flag};
 
 impl Cluster {
-    /// Sends a Holdfast replica the slots of its unavailable primary, if its header lacks some.
+    /// Sends a replica the claim of its unavailable primary, if its header is behind. With an old
+    /// config epoch, it would get no vote even for the right slots.
     pub(crate) fn send_missed_slots(&mut self, replica: MemberKey, header: &Header, out: &mut Out) {
-        let Some((key, primary)) = self.unavailable_primary(replica, header) else { return };
+        let Some((key, primary)) = self.unavailable_primary(replica) else { return };
         let slots = self.slots.claimed(key);
-        if primary.config_epoch() >= header.config_epoch && !slots.without(&header.slots).is_empty()
-        {
+        let is_behind = match primary.config_epoch().cmp(&header.config_epoch) {
+            Ordering::Greater => !slots.is_empty(),
+            Ordering::Equal => {
+                header.holdfast.is_some() && !slots.without(&header.slots).is_empty()
+            }
+            Ordering::Less => false,
+        };
+        if is_behind {
             self.send_update(replica, key, slots, out);
         }
     }
 
-    /// The same before a vote, including the slots that the primary was giving away. If their
-    /// target has not claimed them and the candidate does not know them, no node ever would.
+    /// The same before a vote, and then the slots that the primary was giving away. If their target
+    /// has not claimed them and the candidate does not know them, no node ever would.
     pub(crate) fn send_inheritance(
         &mut self,
         candidate: MemberKey,
         header: &Header,
         out: &mut Out,
     ) {
-        let Some((key, primary)) = self.unavailable_primary(candidate, header) else { return };
-        // Otherwise this node may have missed the target's claim.
+        let Some((key, primary)) = self.unavailable_primary(candidate) else { return };
+        // Otherwise this node may have missed the target's claim, even if the target has failed.
         let is_known = |(other, it): (MemberKey, &Member)| {
-            other == key
-                || !it.is_primary()
-                || it.is(flag::FAIL)
-                || it.times.last_received > primary.times.last_received
+            other == key || !it.is_primary() || it.times.last_received > primary.times.last_received
         };
-        let slots = match self.members.others().all(is_known) {
-            true => self.slots.of(key),
-            false => self.slots.claimed(key),
-        };
-        if primary.config_epoch() < header.config_epoch || slots.without(&header.slots).is_empty() {
+        let (config_epoch, claimed) = (primary.config_epoch(), self.slots.claimed(key));
+        let slots = self.slots.of(key).without(&claimed).without(&header.slots);
+        // A candidate with the whole replication stream knows better than this node.
+        let inherits = !slots.is_empty()
+            && header.offset < primary.data.offset
+            && self.members.others().all(is_known);
+        if config_epoch < header.config_epoch || header.holdfast.is_none() {
             return;
         }
-        if primary.config_epoch() > header.config_epoch {
-            // An UPDATE with a new epoch counts as a claim, which would beat the target's.
-            self.send_update(candidate, key, self.slots.claimed(key), out);
+        if inherits || !claimed.without(&header.slots).is_empty() {
+            self.send_update(candidate, key, claimed, out);
         }
-        self.send_update(candidate, key, slots, out);
+        if let Some(conn) = self.link_with(candidate).filter(|_| inherits) {
+            let body = Body::Handoff { step: Handoff::Inheritance, config_epoch, slots };
+            self.send(conn, &self.packet(body), out);
+        }
     }
 
-    /// The primary of a Holdfast replica, if this node cannot reach it.
-    fn unavailable_primary(
-        &self,
-        replica: MemberKey,
-        header: &Header,
-    ) -> Option<(MemberKey, &Member)> {
-        let replica = self.members.get(replica).filter(|_| header.holdfast.is_some())?;
-        let key = self.members.key(replica.primary()?)?;
+    /// Takes the slots from [`Handoff::Inheritance`], unless the voter has missed their claim.
+    pub(crate) fn handle_inheritance(
+        &mut self,
+        now: Now,
+        epoch: u64,
+        slots: &SlotSet,
+        out: &mut Out,
+    ) {
+        let primary = self.members.my_primary().filter(|(_, it)| it.config_epoch() == epoch);
+        let Some((key, _)) = primary else { return };
+        let unclaimed = slots.iter().filter(|slot| self.slots.claimant(*slot).is_none()).collect();
+        self.handle_missed_slots(now, key, &unclaimed, out);
+    }
+
+    /// The primary of a replica, if this node cannot reach it.
+    fn unavailable_primary(&self, replica: MemberKey) -> Option<(MemberKey, &Member)> {
+        let key = self.members.key(self.members.get(replica)?.primary()?)?;
         let primary = self.members.get(key)?;
         let unavailable = primary.is(flag::PFAIL | flag::FAIL) || primary.exit_evidence.is_held();
         unavailable.then_some((key, primary))

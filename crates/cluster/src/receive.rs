@@ -9,7 +9,7 @@ use crate::topology::Progress;
 use core::cmp::Ordering;
 use machine::{ConnId, Level, Now, Out};
 use wire::bus::{
-    Body, Gossip, Header, HeartbeatKind, Packet, SlotSet, decode_light, flag, own_flag,
+    Body, Gossip, Handoff, Header, HeartbeatKind, Packet, SlotSet, decode_light, flag, own_flag,
 };
 
 /// Whether the sender has just started and does not know whether its data is its shard's.
@@ -70,19 +70,13 @@ impl Cluster {
             (Body::Update { config_epoch, name, slots }, Some(_)) => {
                 self.handle_update(now, NodeId(name), config_epoch, &slots, out);
             }
-            (Body::Handoff { step, config_epoch, slots }, Some(key)) => {
-                let newest = self.config_store.epochs.current.saturating_add(MAX_EPOCH_JUMP);
-                // Another slot's handoff may have changed the sender's claim since.
-                let is_valid = |sender: &Member| header.current_epoch >= sender.announced_epoch;
-                if self.members.get(key).is_some_and(is_valid) && config_epoch <= newest {
-                    self.handle_handoff(
-                        now,
-                        key,
-                        (step, config_epoch),
-                        (&slots, &header.slots),
-                        out,
-                    );
-                }
+            (Body::Handoff { step: Handoff::Inheritance, config_epoch, slots }, Some(_)) => {
+                self.handle_inheritance(now, config_epoch, &slots, out);
+            }
+            (Body::Handoff { step, config_epoch, slots }, Some(key))
+                if self.is_valid_handoff(key, &header, config_epoch) =>
+            {
+                self.handle_handoff(now, key, (step, config_epoch), (&slots, &header.slots), out);
             }
             (Body::Unknown(kind), _) => {
                 out.log(Level::Warning, format_args!("Received unknown packet type: {kind}"));
@@ -90,9 +84,16 @@ impl Cluster {
             (Body::Publish { sharded, channel, message }, Some(_)) => {
                 self.handle_published(Message { sharded, channel, message }, out);
             }
-            // Other packets from unknown nodes are ignored.
+            // Outdated handoffs and other packets from unknown nodes are ignored.
             _ => {}
         }
+    }
+
+    fn is_valid_handoff(&self, key: MemberKey, header: &Header, config_epoch: u64) -> bool {
+        let newest = self.config_store.epochs.current.saturating_add(MAX_EPOCH_JUMP);
+        // Another slot's handoff may have changed the sender's claim since.
+        let is_valid = |sender: &Member| header.current_epoch >= sender.announced_epoch;
+        self.members.get(key).is_some_and(is_valid) && config_epoch <= newest
     }
 
     /// Handles a light packet. It has no full header, so the link identifies the sender.
@@ -341,6 +342,8 @@ impl Cluster {
                 }
             }
             self.send_update_if_stale(key, header, out);
+        }
+        if !primary {
             self.send_missed_slots(key, header, out);
         }
         if primary && !is_recovering(header) {

@@ -230,6 +230,9 @@ pub enum Handoff {
     Released,
     /// The source is not migrating them to the receiver.
     Declined,
+    /// From a voter to a candidate: its primary, in this epoch, was giving these slots away, and
+    /// the voter knows of no claim to them.
+    Inheritance,
 }
 
 /// The type-specific part of a packet.
@@ -381,6 +384,7 @@ mod kind {
     pub(super) const HANDOFF_REQUEST: u16 = 0x4800;
     pub(super) const HANDOFF_RELEASED: u16 = 0x4801;
     pub(super) const HANDOFF_DECLINED: u16 = 0x4802;
+    pub(super) const HANDOFF_INHERITANCE: u16 = 0x4803;
 }
 
 /// Numbers of the extensions.

@@ -20,9 +20,20 @@ fn has_lease(rig: &Rig, index: usize) -> bool {
     rig.servers[index].seen.borrow().lease.allows(Instant(rig.world.time()))
 }
 
+fn move_slot(rig: &mut Rig, slot: u16, from: usize, to: usize) {
+    let (source, target) = (rig.id(from), rig.id(to));
+    assert_eq!(rig.set_slot(to, &format!("{slot} importing {source}")), "+OK");
+    assert_eq!(rig.set_slot(from, &format!("{slot} migrating {target}")), "+OK");
+    assert_eq!(rig.set_slot(to, &format!("{slot} node {target}")), "+OK");
+    rig.run(SECOND);
+}
+
 /// Server 4 is a primary without slots and server 5 its replica.
 fn with_empty_shard(seed: u64) -> Rig {
-    let mut rig = Rig::formed(seed);
+    form_empty_shard(Rig::formed(seed))
+}
+
+fn form_empty_shard(mut rig: Rig) -> Rig {
     for index in [4, 5] {
         assert_eq!(rig.say(index, "RESET"), "+OK");
         assert_eq!(rig.say(index, "MEET 10.0.0.1 7000"), "+OK");
@@ -182,11 +193,8 @@ fn a_last_slot_gets_its_owner_when_only_the_source_gets_setslot_node() {
 fn a_replaced_primary_wins_no_unclaimed_slot_after_its_successor_has_left_the_shard() {
     let mut rig = with_empty_shard(11);
     let migrate = |rig: &mut Rig, from: usize, to: usize| {
-        let (source, target) = (rig.id(from), rig.id(to));
-        assert_eq!(rig.set_slot(to, &format!("7 importing {source}")), "+OK");
-        assert_eq!(rig.set_slot(from, &format!("7 migrating {target}")), "+OK");
-        assert_eq!(rig.set_slot(to, &format!("7 node {target}")), "+OK");
-        rig.run(Span::secs(3));
+        move_slot(rig, 7, from, to);
+        rig.run(Span::secs(2));
     };
     migrate(&mut rig, 0, 4);
     rig.cut(&[4]);
@@ -203,12 +211,8 @@ fn a_replaced_primary_wins_no_unclaimed_slot_after_its_successor_has_left_the_sh
 fn give_unnoticed_and_die(rig: &mut Rig, slots: impl Iterator<Item = u16>) {
     rig.cut(&[3]);
     rig.servers[3].seen.borrow_mut().link = Link::Down;
-    let [primary, previous, target] = [0, 1, 2].map(|index| rig.id(index));
-    assert_eq!(rig.set_slot(0, &format!("6000 importing {previous}")), "+OK");
-    assert_eq!(rig.set_slot(1, &format!("6000 migrating {primary}")), "+OK");
-    assert_eq!(rig.set_slot(0, &format!("6000 node {primary}")), "+OK");
-    rig.run(SECOND);
-    let [source, target] = [primary, target].map(|id| NodeId(id.as_bytes().try_into().unwrap()));
+    move_slot(rig, 6000, 1, 0);
+    let [source, target] = [0, 2].map(|at| NodeId(rig.id(at).as_bytes().try_into().unwrap()));
     let (name, epoch, slots) = (NodeId([b'a'; 40]), rig.epoch(0), slots.collect());
     let given = Some(Job { name, source, target, target_shard: target, epoch, slots });
     let report = Box::new(MigrationReport { given, ..<_>::default() });
@@ -241,18 +245,88 @@ fn a_successor_takes_the_slots_of_a_cutover_that_it_has_never_heard_of() {
 fn a_voter_that_missed_a_claim_does_not_give_the_slot_to_the_successor_of_its_source() {
     let mut rig = Rig::formed(3);
     rig.world.cut(rig.servers[1].host, rig.servers[2].host);
-    let [source, target] = [0, 2].map(|index| rig.id(index));
-    assert_eq!(rig.set_slot(2, &format!("7 importing {source}")), "+OK");
-    assert_eq!(rig.set_slot(0, &format!("7 migrating {target}")), "+OK");
-    assert_eq!(rig.set_slot(2, &format!("7 node {target}")), "+OK");
-    rig.run(SECOND);
+    move_slot(&mut rig, 7, 0, 2);
     assert!(rig.say(0, "BUMPEPOCH").starts_with("+BUMPED"));
     rig.run(SECOND);
-    assert_eq!(rig.owner(1, 7), source, "the voter has heard of the claim");
+    assert_eq!(rig.owner(1, 7), rig.id(0), "the voter has heard of the claim");
     rig.kill(0);
     rig.wait("a failover", Span::secs(10), |rig| rig.writer(0) == Some(3));
     rig.world.heal_all();
     all_agree(&mut rig, 7, 2);
+}
+
+/// Server 0 gives `slots` to server 4, whose claim server 1 misses, and takes a higher epoch.
+fn give_behind_a_voter(rig: &mut Rig, slots: &[u16]) {
+    rig.kill(5);
+    rig.world.cut(rig.servers[1].host, rig.servers[4].host);
+    slots.iter().for_each(|slot| move_slot(rig, *slot, 0, 4));
+    assert!(rig.say(0, "BUMPEPOCH").starts_with("+BUMPED"));
+    rig.run(SECOND);
+    assert_eq!(rig.owner(1, slots[0]), rig.id(0), "the voter has heard of the claim");
+}
+
+#[test]
+fn a_failed_target_keeps_its_slot_although_a_voter_and_the_successor_missed_its_claim() {
+    let mut rig = with_empty_shard(13);
+    rig.cut(&[3]);
+    rig.servers[3].seen.borrow_mut().link = Link::Down;
+    move_slot(&mut rig, 6000, 1, 0);
+    give_behind_a_voter(&mut rig, &[6000]);
+    rig.kill(4);
+    rig.run(Span::millis(2 * TIMEOUT));
+    rig.kill(0);
+    // The packets that they have missed must not arrive late.
+    for (one, other) in [(3, 0), (3, 1), (3, 2), (3, 4), (1, 4)] {
+        rig.world.reset(rig.servers[one].host, rig.servers[other].host);
+    }
+    rig.world.heal_all();
+    rig.wait("a failover", Span::secs(20), |rig| rig.logged(3, "Failover election won") > 0);
+    rig.restart(4);
+    rig.wait("the target serves the slot", Span::secs(10), |rig| rig.writer(6000) == Some(4));
+}
+
+/// Server 1 has missed the reset of server 4, and still takes it for a replica.
+fn with_target_unknown_to_a_voter(seed: u64) -> Rig {
+    let mut rig = Rig::formed(seed);
+    rig.world.cut(rig.servers[1].host, rig.servers[4].host);
+    rig = form_empty_shard(rig);
+    give_behind_a_voter(&mut rig, &[7, 8]);
+    rig
+}
+
+fn assert_successor_leaves_slot_7(mut rig: Rig) {
+    rig.run(Span::secs(3));
+    rig.kill(0);
+    rig.wait("a failover", Span::secs(20), |rig| rig.logged(3, "Failover election won") > 0);
+    rig.run(SECOND);
+    assert_eq!(rig.owner(3, 0), rig.id(3));
+    assert_ne!(rig.owner(3, 7), rig.id(3), "the slot is served without its keys");
+}
+
+#[test]
+fn a_stale_replica_inherits_no_slot_whose_claim_it_knows() {
+    let rig = with_target_unknown_to_a_voter(14);
+    rig.servers[3].seen.borrow_mut().link = Link::Down;
+    assert_successor_leaves_slot_7(rig);
+}
+
+#[test]
+fn a_current_replica_inherits_no_slot_that_its_shard_has_given_away() {
+    let mut rig = with_target_unknown_to_a_voter(15);
+    assert_eq!(rig.say(4, "DELSLOTS 7"), "+OK");
+    assert_successor_leaves_slot_7(rig);
+}
+
+#[test]
+fn a_replica_that_missed_only_a_new_epoch_of_its_primary_is_elected() {
+    let mut rig = Rig::formed(16);
+    rig.cut(&[3]);
+    assert!(rig.say(0, "BUMPEPOCH").starts_with("+BUMPED"));
+    rig.run(SECOND);
+    rig.kill(0);
+    rig.world.reset(rig.servers[3].host, rig.servers[0].host);
+    rig.world.heal_all();
+    rig.wait("a failover", Span::secs(10), |rig| rig.writer(0) == Some(3));
 }
 
 #[test]

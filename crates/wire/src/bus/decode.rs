@@ -165,6 +165,7 @@ pub(super) fn body_of(kind: u16, data: &[u8], whole: usize) -> Result<Body, BusE
         kind::HANDOFF_REQUEST => handoff(Handoff::Request),
         kind::HANDOFF_RELEASED => handoff(Handoff::Released),
         kind::HANDOFF_DECLINED => handoff(Handoff::Declined),
+        kind::HANDOFF_INHERITANCE => handoff(Handoff::Inheritance),
         kind::MODULE => {
             // Module, length, type; the content begins unaligned.
             exactly((u32_at(data, 8) as usize).saturating_add(13))?;

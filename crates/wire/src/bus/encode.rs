@@ -99,6 +99,7 @@ pub(super) fn put_body(body: &Body, out: &mut Vec<u8>) -> (u16, u16, u16) {
                 Handoff::Request => kind::HANDOFF_REQUEST,
                 Handoff::Released => kind::HANDOFF_RELEASED,
                 Handoff::Declined => kind::HANDOFF_DECLINED,
+                Handoff::Inheritance => kind::HANDOFF_INHERITANCE,
             }
         }
         Body::Module(content) => {

@@ -162,7 +162,8 @@ fn bodies() -> impl Strategy<Value = Body> {
         Just(Body::AuthAck),
         Just(Body::ManualStart),
         any::<(u64, u8)>().prop_map(|(config_epoch, digit)| Body::Handoff {
-            step: [Handoff::Request, Handoff::Released, Handoff::Declined][usize::from(digit % 3)],
+            step: [Handoff::Request, Handoff::Released, Handoff::Declined, Handoff::Inheritance]
+                [usize::from(digit % 4)],
             config_epoch,
             slots: (0..u16::from(digit)).collect(),
         }),
