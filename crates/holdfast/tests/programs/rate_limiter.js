@@ -1,28 +1,31 @@
 // A rate limiter, of two kinds: a counter for each window, and a log of what was let through.
 //
 // Neither ever lets through more than the limit. The counter lets through less only by the attempts
-// that were repeated because no answer came.
+// that were repeated because no answer came. Time is counted in requests, so that the limits are
+// reached on a machine of any speed.
 
 "use strict";
 
 const { attempt, connect, finish, replies, tags, throughAKill, untilDone } = require("./program");
 
 // A window of the counter, and how many it lets through.
-const WINDOW_MS = 2000;
+const WINDOW = 300;
 const LIMIT = 40;
 // The same of the log.
-const SPAN_MS = 500;
+const SPAN = 25;
 const LOGGED = 10;
 
 const redis = connect();
 const windows = new Map();
+let requests = 0;
 let refused = 0;
 
 /** Several share these windows. */
 async function* counted(places) {
   for (;;) {
     for (const tag of places) {
-      const key = `${tag}:${Math.floor(performance.now() / WINDOW_MS)}`;
+      requests += 1;
+      const key = `${tag}:${Math.floor(requests / WINDOW)}`;
       const [[hits], repeated] = await attempt(() =>
         replies(redis.multi().incr(key).expire(key, 60)),
       );
@@ -38,21 +41,20 @@ async function* counted(places) {
 
 /** Alone with its keys, so that its clock orders the hits. */
 async function* logged(logs) {
-  for (let n = 0; ; n += 1) {
+  for (let now = 0; ; now += 1) {
     for (const { key, times } of logs) {
-      const now = performance.now();
       const hit = () =>
         redis
           .multi()
-          .zremrangebyscore(key, "-inf", now - SPAN_MS)
+          .zremrangebyscore(key, "-inf", now - SPAN)
           .zcard(key)
-          .zadd(key, now, n)
+          .zadd(key, now, now)
           .expire(key, 60);
       const [, before] = await untilDone(() => replies(hit()));
       if (before < LOGGED) {
         times.push(now);
       } else {
-        await untilDone(() => redis.zrem(key, n));
+        await untilDone(() => redis.zrem(key, now));
         refused += 1;
       }
     }
@@ -63,7 +65,7 @@ async function* logged(logs) {
 /** The most hits within any span. */
 function mostWithin(times) {
   const within = times.map(
-    (now, n) => times.slice(0, n + 1).filter((each) => each > now - SPAN_MS).length,
+    (now, n) => times.slice(0, n + 1).filter((each) => each > now - SPAN).length,
   );
   return Math.max(...within);
 }

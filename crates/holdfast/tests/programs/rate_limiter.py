@@ -1,13 +1,14 @@
 """A rate limiter, of two kinds: a counter for each window, and a log of what was let through.
 
 Neither ever lets through more than the limit. The counter lets through less only by the attempts
-that were repeated because no answer came.
+that were repeated because no answer came. Time is counted in requests, so that the limits are
+reached on a machine of any speed.
 """
 
 import collections
+import itertools
 import sys
 import threading
-import time
 
 from redis.exceptions import AskError, ConnectionError, MovedError, TryAgainError
 
@@ -15,14 +16,15 @@ from program import Client, figures, tags, through_a_kill
 
 PORT = int(sys.argv[1])
 TAGS = tags("limit")
-# A window of the counter, in seconds, and how many it lets through.
-WINDOW, LIMIT = 2, 40
+# A window of the counter, and how many it lets through.
+WINDOW, LIMIT = 300, 40
 # The same of the log.
-SPAN, LOGGED = 0.5, 10
+SPAN, LOGGED = 25, 10
 
 lock = threading.Lock()
 asked, passed, repeated = (collections.Counter() for _ in range(3))
 logged = {tag: [] for tag in TAGS}
+requests = itertools.count()
 refused = 0
 
 
@@ -30,7 +32,7 @@ def counted(client):
     """Several threads share these windows."""
     while True:
         for tag in TAGS:
-            key = "%s:%d" % (tag, time.monotonic() // WINDOW)
+            key = "%s:%d" % (tag, next(requests) // WINDOW)
             hits = client.call("incr", key)
             unanswered = client.unanswered
             if hits == 1:
@@ -61,11 +63,9 @@ def transact(client, key, now, name):
 def window_log(client):
     """Alone with its keys, so that its clock orders the hits."""
     global refused
-    n = 0
-    while True:
+    for now in itertools.count():
         for tag in TAGS:
-            key, now, n = tag + "log", time.monotonic(), n + 1
-            name = "hit:%d" % n
+            key, name = tag + "log", "hit:%d" % now
             before = client.until_done(lambda: transact(client, key, now, name))
             if before < LOGGED:
                 logged[tag].append(now)
