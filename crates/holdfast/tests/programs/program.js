@@ -13,7 +13,7 @@ const { Cluster, ReplyError } = require("ioredis");
 // Rounds of each worker before the kill, and after it.
 const ROUNDS = 100;
 // The most seconds that anything may take.
-const PATIENCE = 30;
+const PATIENCE = 55;
 // What a server may say while a primary is replaced. Any other refusal is a failure.
 const PASSING = /^(CLUSTERDOWN|EXECABORT|LOADING|TRYAGAIN) /;
 

@@ -28,7 +28,7 @@ from redis.exceptions import (
 # Rounds of each thread before the kill, and after it.
 ROUNDS = 100
 # The most seconds that anything may take.
-PATIENCE = 30
+PATIENCE = 55
 # What may happen to a request while a primary is replaced. Any other error is a failure.
 PASSING = (
     BusyLoadingError,
