@@ -6,7 +6,7 @@ use machine::{
     Now, Out, Peer, Stopwatch, Ticket, Token, UnixMicros,
 };
 use node::config::Config;
-use node::{Node, Setup, Stages};
+use node::{Node, Setup};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -34,7 +34,6 @@ impl Bench {
             run_id: "0123456789".repeat(4),
             control: Address(1),
             proxy: None,
-            stages: Stages::ALL,
         })))
     }
 

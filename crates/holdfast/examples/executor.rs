@@ -9,7 +9,7 @@ use machine::{
     OpenMode, Out, Parsed, Parser, Peer, READ_BATCH, Rng, Token,
 };
 use node::config::Config;
-use node::{Node, Setup, Stages};
+use node::{Node, Setup};
 use std::ops::Range;
 use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::time::{Duration, Instant};
@@ -84,8 +84,8 @@ impl Executor {
     /// A node with 500 connections and all keys.
     fn start() -> Self {
         let (config, run_id) = (Config::default(), "0".repeat(40));
-        let (secret, control, stages) = ([7; 16], Address(1), Stages::ALL);
-        let node = Node::new(Setup { config, secret, run_id, control, proxy: None, stages });
+        let (secret, control) = ([7; 16], Address(1));
+        let node = Node::new(Setup { config, secret, run_id, control, proxy: None });
         let mut executor = Executor { node, out: Out::new(shell::stopwatch()), touched: vec![] };
         executor.out.set_memory(Some(shell::allocator::ALLOCATOR.allocated));
         let listener = executor.load_nothing();

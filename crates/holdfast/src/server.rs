@@ -8,6 +8,7 @@ mod sentinel;
 mod settings;
 mod supervisor;
 mod syslog;
+mod test_switches;
 mod tls;
 
 use crate::metrics_port;
@@ -16,7 +17,7 @@ use crate::proxy::embedded;
 use data_files::DataFiles;
 use machine::Level;
 use node::config::{self, Config, CpuLists};
-use node::{Node, Setup, Stages};
+use node::{Node, Setup};
 use shell::affinity::{self, Group};
 use shell::{Driver, LogSink, LogStyle, Mailboxes, Options, RedisLog, SPARE_FILES};
 use std::os::unix::ffi::OsStringExt;
@@ -48,10 +49,6 @@ Sentinel saves its state there. A minimal one:
 pub(crate) fn main(args: &[Vec<u8>]) -> ExitCode {
     let first = args.first().map(|arg| String::from_utf8_lossy(arg));
     let first = first.as_deref().unwrap_or_default();
-    if args.iter().any(|arg| arg == b"--bench-stages") {
-        Stages::NAMES.iter().for_each(|name| println!("{name}"));
-        return ExitCode::SUCCESS;
-    }
     if first == "--list-directives" {
         print!("{}", config::reference_page());
         return ExitCode::SUCCESS;
@@ -99,14 +96,6 @@ fn begin(args: &[Vec<u8>]) -> Result<i32, Box<dyn std::error::Error>> {
         false => run(config),
     };
     result.map_err(|error| format!("holdfast: {error}").into())
-}
-
-/// The stages of command processing to run. A benchmark disables one to measure its cost.
-fn stages() -> Result<Stages, String> {
-    match std::env::var("HOLDFAST_BENCH_WITHOUT") {
-        Ok(name) => Stages::without(&name).ok_or_else(|| format!("no such stage: {name}")),
-        Err(_) => Ok(Stages::ALL),
-    }
 }
 
 /// Whether the binary was invoked by a Redis name, which scripts then look for in `ps`.
@@ -242,7 +231,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let _ = shell::preallocate_fd_table(files + proxy_files.unwrap_or(0));
     let (secret, seed) = (random_bytes()?, u64::from_le_bytes(random_bytes()?));
     let run_id = random_bytes::<20>()?.iter().map(|byte| format!("{byte:02x}")).collect();
-    let (stages, post) = (stages()?, Mailboxes::new());
+    let post = Mailboxes::new();
     let control = config.cluster.enabled.then(|| cluster_bus::setup(&config, seed));
     prepare_threads(&config, &mut log()?);
     if let Some(setup) = &control {
@@ -256,9 +245,8 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let (shared, proxy_log) = ((post.clone(), tls.clone()), log()?);
     let proxy = proxy_files.map(|files| embedded::start(&config, files, shared, proxy_log));
     let proxy = proxy.transpose().inspect_err(warn)?;
-    let node =
-        Node::new(Setup { config, secret, run_id, control: cluster_bus::CONTROL, proxy, stages })
-            .with_certificates(certificates);
+    let node = Node::new(Setup { config, secret, run_id, control: cluster_bus::CONTROL, proxy })
+        .with_certificates(certificates);
     let options = Options {
         keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),
         // The node filters by level itself, because `loglevel` can change at run time.
@@ -270,7 +258,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         address: cluster_bus::NODE,
         memory: Some(shell::allocator::ALLOCATOR),
         signals: true,
-        io_threads: least_io_threads(),
+        io_threads: test_switches::least_io_threads(),
         tls: tls.clone(),
         ..Options::default()
     };
@@ -291,12 +279,6 @@ fn enter_data_dir(config: &mut Config) -> Result<(), Box<dyn std::error::Error>>
         config.process.dir = dir.into_os_string().into_vec();
     }
     Ok(())
-}
-
-/// Lets a test suite run all its servers with I/O threads, whatever their configuration.
-fn least_io_threads() -> usize {
-    let count = std::env::var("HOLDFAST_TEST_IO_THREADS").ok().and_then(|it| it.parse::<u8>().ok());
-    count.map_or(1, usize::from)
 }
 
 /// Applies the `*-cpulist` directives to this thread and to later ones, and starts the first.

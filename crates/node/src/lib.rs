@@ -38,11 +38,9 @@ mod scripting;
 mod shutdown;
 mod slot_jobs;
 mod snapshot;
-mod stages;
 mod statistics;
 
 pub use node::{Node, Setup};
 pub use recovery::restart_record_name;
-pub use stages::Stages;
 
 use wire::{REDIS_VERSION, VERSION};

@@ -23,7 +23,6 @@ use crate::scripting::Scripting;
 use crate::shutdown::Shutdown;
 use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJobs, SlotPause};
 use crate::snapshot::Snapshot;
-use crate::stages::Stages;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
 use front::acl::AclState;
 use front::event_log::EventLog;
@@ -53,8 +52,6 @@ pub struct Setup {
     pub control: Address,
     /// The address of the proxy at `cluster-proxy-port`, if there is one.
     pub proxy: Option<Address>,
-    /// The command stages to run. Benchmarks disable some.
-    pub stages: Stages,
 }
 
 /// One server and all its components.
@@ -72,7 +69,6 @@ pub struct Node {
     pub(crate) next_cron: Instant,
 
     // Requests.
-    pub(crate) stages: Stages,
     pub(crate) specs: Vec<CommandDispatch>,
     pub(crate) sessions: Sessions,
     /// The admission checks that are active for every session, as `gate` bits.
@@ -173,7 +169,6 @@ impl Node {
             metrics: ProcessMetrics::default(),
             turn_began: Instant::default(),
             next_cron: Instant::default(),
-            stages: setup.stages,
             specs: specs(),
             sessions: Sessions::default(),
             active_gates: 0,

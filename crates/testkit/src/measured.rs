@@ -12,8 +12,6 @@ pub struct CommandLine {
     pub name: String,
     /// The executable and its arguments. `{port}` and `{bus}` are replaced by reserved ports.
     pub command: Vec<String>,
-    /// Environment variables to set.
-    pub environment: Vec<(String, String)>,
 }
 
 impl CommandLine {
@@ -22,7 +20,7 @@ impl CommandLine {
         let mut command = vec![path.to_string_lossy().into_owned()];
         let arguments = ["--port", "{port}", "--save", "", "--appendonly", "no"];
         command.extend(program.subcommand().into_iter().chain(arguments).map(String::from));
-        Self { name: program.name().into(), command, environment: Vec::new() }
+        Self { name: program.name().into(), command }
     }
 
     /// The same command line with more arguments, which are separated by spaces.
@@ -40,7 +38,6 @@ impl CommandLine {
             let fill = |word: &String| word.replace("{port}", &port).replace("{bus}", &bus);
             let mut command = Command::new(&self.command[0]);
             command.args(self.command[1..].iter().map(fill)).current_dir(dir.data());
-            command.envs(self.environment.iter().cloned());
             command
         })?;
         Ok(Server { name: self.name.clone(), ..server })

@@ -22,7 +22,6 @@ mod proxies;
 mod redirected_writer;
 mod replicas;
 mod report;
-mod stages;
 mod tail_latency;
 mod threads;
 mod transport;
@@ -75,9 +74,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     if let Some(threads) = options.instead.threads {
         return threads::run(options, &cases, threads);
-    }
-    if options.stages {
-        return stages::run(options, &cases);
     }
     if options.cluster {
         return cluster::run(options, &cases);

@@ -30,7 +30,7 @@ impl Node {
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
             config: _, run_id: _, random: _, started: _, metrics: _, turn_began: _, next_cron: _,
-            stages: _, specs: _, active_gates: _, average_reply_len: _, statistics: _,
+            specs: _, active_gates: _, average_reply_len: _, statistics: _,
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
             failover: _, recovery: _, rescue: _, has_redirect_clients: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
@@ -85,7 +85,7 @@ impl Node {
             statistics: _, certificates: _, event_log: _, held: _, slot_export: _, slot_import: _,
             slot_claims: _, slot_pause: _,
             // These have no timeout.
-            run_id: _, random: _, started: _, metrics: _, turn_began: _, stages: _, specs: _,
+            run_id: _, random: _, started: _, metrics: _, turn_began: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
             rewriting: _, oom: _, file_ids: _, rescue: _, has_redirect_clients: _, slot_stats: _,

@@ -56,9 +56,7 @@ impl Node {
         {
             self.advance_clock(cx.out.ticks(), session, cx);
             self.serve_waiters(cx.now, cx.out);
-            if self.stages.clock {
-                cx.ticks = cx.out.ticks();
-            }
+            cx.ticks = cx.out.ticks();
         }
     }
 

@@ -54,7 +54,7 @@ impl Node {
         let before = buffer.len();
         session.activity.active = now.mono;
         self.current_client = session.id;
-        let ticks = if self.stages.clock { out.ticks() } else { 0 };
+        let ticks = out.ticks();
         let stamp = self.config.stamp(now);
         let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
         // Counted first, so that CLIENT INFO includes its own request. The rest is delivered again.
@@ -267,7 +267,7 @@ impl Node {
     ) -> Option<&'a [u8]> {
         let before = cx.buffer.len();
         let streaming = self.stream.has_backlog();
-        if self.stages.prefetch && batch.len() > 1 {
+        if batch.len() > 1 {
             self.prefetch_batch(batch, ahead);
         }
         for (i, ahead) in ahead.iter().enumerate() {

@@ -190,7 +190,7 @@ impl Node {
             .map_err(CommandRejection::Error)?;
         let mut demands = self.specs[spec.id as usize].demands;
         let closed = session.closed_gates | self.active_gates;
-        let mut shut = self.stages.admit && closed & (demands | gate::RESTRICTED) != 0;
+        let mut shut = closed & (demands | gate::RESTRICTED) != 0;
         if shut && session.is_restricted() {
             if let Err(denial) = self.check_user(spec, args, session) {
                 return Err(self.deny(denial, (spec, args), session, (cx.now, cx.out)));
@@ -304,9 +304,7 @@ impl Node {
         if session.modes.replica {
             self.silence_replica(session, spec, start, cx);
         }
-        if self.stages.clock {
-            cx.ticks = cx.out.ticks();
-        }
+        cx.ticks = cx.out.ticks();
     }
 
     /// The slow path for an admitted request: pauses, MULTI queueing, MONITOR and client modes.
@@ -591,10 +589,7 @@ impl Node {
         start: usize,
         cx: &mut RequestContext<'_>,
     ) {
-        if !self.stages.statistics {
-            return;
-        }
-        let now = if self.stages.clock { cx.out.ticks() } else { 0 };
+        let now = cx.out.ticks();
         let spent = now.wrapping_sub(cx.ticks);
         cx.ticks = now;
         self.statistics.processed += 1;
@@ -623,7 +618,7 @@ impl Node {
     /// too early. As in Redis, time is frozen within a transaction or script.
     #[cold]
     pub(super) fn advance_clock(&self, ticks: u64, session: &Session, cx: &mut RequestContext<'_>) {
-        if session.transaction.running.is_none() && self.stages.clock {
+        if session.transaction.running.is_none() {
             let micros = self.statistics.micros(ticks.wrapping_sub(cx.read_at)) as u64;
             cx.now.mono = cx.now.mono + machine::Span::micros(micros);
             cx.now.wall.0 += micros;

@@ -159,9 +159,7 @@ impl Node {
                 self.take_parsed((bytes, &mut parsed), session.db, (&mut batch, &mut ahead));
             }
         }
-        if self.stages.prefetch {
-            self.prefetch_batch(&batch, &ahead[..batch.len()]);
-        }
+        self.prefetch_batch(&batch, &ahead[..batch.len()]);
         slow
     }
 }

@@ -26,9 +26,6 @@ impl Node {
     /// a bit for each input that may be slow: a pipeline, or a command whose cost is not bounded by
     /// the request's size.
     pub(crate) fn prefetch_requests(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
-        if !self.stages.prefetch {
-            return !0;
-        }
         // Sessions miss the cache too, so they are loaded in one pass.
         let mut databases = [None; BATCH];
         for (db, (conn, _)) in databases.iter_mut().zip(inputs) {

@@ -126,7 +126,7 @@ impl Host for ScriptHost<'_> {
             Reply::new(reply, self.session.protocol).error(&why);
             return self.node.statistics.rejected(Some(spec.id), reply);
         }
-        let ticks = if self.node.stages.clock { self.out.ticks() } else { 0 };
+        let ticks = self.out.ticks();
         // A script may wait for TIME to advance.
         let wall = if spec.id == CommandId::Time { self.wall } else { self.now.wall };
         let (now, stamp) = (Now { wall, ..self.now }, self.stamp);

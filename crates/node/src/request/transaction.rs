@@ -66,9 +66,7 @@ impl Node {
         let databases = self.databases_of(session);
         let Some(queue) = &mut session.transaction.queue else { return };
         Reply::new(cx.buffer, session.protocol).simple("QUEUED");
-        if self.stages.clock {
-            cx.ticks = cx.out.ticks();
-        }
+        cx.ticks = cx.out.ticks();
         if queue.aborted {
             // It will not run, so it need not be kept.
             return;

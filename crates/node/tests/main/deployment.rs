@@ -2,7 +2,7 @@
 
 use machine::{Address, Span};
 use node::config::{Admission, Config, Repl};
-use node::{Node, Setup, Stages};
+use node::{Node, Setup};
 use sim::local_client::{ClientQueue, LocalClient};
 use sim::{HostId, World};
 use std::cell::RefCell;
@@ -49,7 +49,6 @@ fn machine(number: usize, seed: u64, adjust: fn(&mut Config)) -> Box<Node> {
         run_id: format!("{seed:040x}"),
         control: Address(0),
         proxy: None,
-        stages: Stages::ALL,
     }))
 }
 

@@ -33,9 +33,6 @@ pub(crate) struct Options {
     /// Fail when a target against Valkey is missed
     #[arg(long)]
     pub(crate) gate: bool,
-    /// Print the CPU cost of each request-processing stage, measured by disabling it
-    #[arg(long)]
-    pub(crate) stages: bool,
     /// Compare Holdfast in cluster mode with standalone Holdfast
     #[arg(long)]
     pub(crate) cluster: bool,
@@ -77,7 +74,7 @@ pub(crate) struct Instead {
     #[arg(long, value_name = "N", conflicts_with = "tls")]
     pub(crate) threads: Option<u8>,
     /// Compare lossless mode with asynchronous replication, and with Valkey's SET and WAIT
-    #[arg(long, conflicts_with_all = ["acl", "tls", "stages", "cluster", "proxies", "messages"])]
+    #[arg(long, conflicts_with_all = ["acl", "tls", "cluster", "proxies", "messages"])]
     #[arg(conflicts_with_all = ["latency", "collections", "memory", "floor", "peers_only"])]
     pub(crate) lossless: bool,
 }
@@ -105,7 +102,7 @@ pub(crate) struct Shape {
     pub(crate) acl: bool,
     /// Connect to every server with TLS 1.3 and a client certificate, at depths 1 and 16
     #[arg(long, conflicts_with_all = ["proxies", "messages", "latency", "collections", "memory"])]
-    #[arg(conflicts_with_all = ["stages", "cluster", "floor", "build_peers"])]
+    #[arg(conflicts_with_all = ["cluster", "floor", "build_peers"])]
     pub(crate) tls: bool,
 }
 

@@ -31,7 +31,7 @@ pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
         if command.is_empty() {
             bail!("--floor is empty");
         }
-        programs.push(CommandLine { name: "floor".into(), command, environment: Vec::new() });
+        programs.push(CommandLine { name: "floor".into(), command });
     }
     Ok(programs)
 }

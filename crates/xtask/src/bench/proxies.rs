@@ -44,7 +44,7 @@ fn proxy(name: &str, command: &str, servers: [u16; 2]) -> CommandLine {
          END\nexec {command} nutcracker.yml"
     );
     let command = ["sh", "-c", &script].map(String::from).to_vec();
-    CommandLine { name: name.into(), command, environment: Vec::new() }
+    CommandLine { name: name.into(), command }
 }
 
 /// Prints a line per case, and returns the number of missed targets.

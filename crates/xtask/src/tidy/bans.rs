@@ -23,6 +23,26 @@ const SLEEPERS: &[&str] = &[
     "xtask",
 ];
 
+/// The only files of the binary that read environment variables. None of them may let a variable
+/// weaken a check that the configuration asks for.
+const ENVIRONMENT_READERS: &[&str] = &[
+    "crates/cli/src/options.rs",
+    "crates/cli/src/prompt/history.rs",
+    "crates/cluster-manager/src/arguments.rs",
+    "crates/cluster-manager/src/console.rs",
+    "crates/dashboard/src/lib.rs",
+    "crates/holdfast/src/process.rs",
+    "crates/holdfast/src/proxy/nutcracker/daemon.rs",
+    "crates/holdfast/src/server/supervisor.rs",
+    "crates/holdfast/src/server/test_switches.rs",
+    "crates/lossless/src/simulation.rs",
+    "crates/tls/src/client.rs",
+    "crates/tool-client/src/options.rs",
+];
+
+/// The crates that are not part of the binary.
+const DEVELOPMENT_CRATES: &[&str] = &["sim", "systest", "testkit", "xtask"];
+
 /// Checks the code of one file.
 pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     let mut ban = |rule, word: &str, why: &str, applies: &dyn Fn(usize) -> bool| {
@@ -36,6 +56,13 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     let may_sleep = source.crate_name().is_some_and(|name| SLEEPERS.contains(&name));
     ban("sleep", "thread::sleep", why, &|line| !may_sleep || source.in_tests(line));
     ban("ignore", "#[ignore", "fix or delete the test instead", &|_| true);
+    if source.crate_name().is_some_and(|name| !DEVELOPMENT_CRATES.contains(&name))
+        && !ENVIRONMENT_READERS.iter().any(|file| source.path.starts_with(file))
+    {
+        for word in ["env::var", "env::var_os", "env::vars", "env::vars_os"] {
+            ban("environment", word, "use a directive or an option", &|it| !source.in_tests(it));
+        }
+    }
     if !UNSAFE_MODULES.iter().any(|module| source.path.starts_with(module)) {
         ban(
             "unsafe",

@@ -16,7 +16,7 @@ const UPPER_LAYERS: &[&str] = &["lib", "node", "flows", "request", "command"];
 /// Field types of `Node` that are not components: configuration, statistics and the dataset, whose
 /// fields commands borrow separately.
 const SHARED_TYPES: &[&str] =
-    &["Config", "Stages", "CommandDispatch", "Statistics", "Store", "DebugSwitches"];
+    &["Config", "CommandDispatch", "Statistics", "Store", "DebugSwitches"];
 
 /// Checks the crate.
 pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {

@@ -6,8 +6,8 @@ use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
 use cluster::{Cluster, NodeId};
 use machine::{Address, ConnId, Event, Instant, Machine, Now, Out, Parsed, Parser};
+use node::Node;
 use node::config::{Admission, Aof, Config, Repl};
-use node::{Node, Stages};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -196,7 +196,6 @@ impl Settings {
             secret: u128::from(seed).to_le_bytes(),
             run_id: format!("{seed:040x}"),
             control,
-            stages: Stages::ALL,
         });
         let (epoch, share) = (view.borrow().epoch, view.borrow().share);
         let starts = view.borrow().starts + 1;

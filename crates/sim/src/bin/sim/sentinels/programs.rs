@@ -4,8 +4,8 @@ use super::plan::DeploymentSpec;
 use crate::lossless::Directives;
 use crate::server::{PORT, ip};
 use machine::{Address, ListenOn, Machine};
+use node::Node;
 use node::config::{self, Config};
-use node::{Node, Stages};
 use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -85,7 +85,6 @@ pub(super) fn server(text: &[u8], file: bool, seed: u64) -> Box<dyn Machine> {
         // Outside a cluster it writes to nobody.
         control: Address(u32::MAX),
         proxy: None,
-        stages: Stages::ALL,
     }))
 }
 
