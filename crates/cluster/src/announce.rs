@@ -294,6 +294,7 @@ impl Cluster {
                 boot_id: self.announcer.boot,
                 flags: own_flags,
                 announcement: self.announcer.number,
+                lease_ms: self.config_store.grant_duration.stated().as_millis() as u32,
             }),
             flags: role | kept | flag::LIGHT,
             down: !self.health.ok,

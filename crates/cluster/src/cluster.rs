@@ -7,6 +7,7 @@ use crate::cluster_view::ClusterView;
 use crate::config::{Config, Setup};
 use crate::config_store::ConfigStore;
 use crate::election::Election;
+use crate::grant_duration::GrantDuration;
 use crate::health::Health;
 use crate::lease::LeaseGrants;
 use crate::link::Links;
@@ -141,6 +142,9 @@ impl Cluster {
         self.health.first = now.mono;
         self.data.last_report = now.mono;
         self.grants.since = now.mono;
+        let saved = self.config_store.epochs.longest_grant;
+        self.config_store.grant_duration =
+            GrantDuration::new(self.config.timeout(), saved, now.mono);
         self.warn_of_timeout(out);
         self.listen(out);
         self.begin_recovery(out);
@@ -159,6 +163,8 @@ impl Cluster {
         if self.clock.next.is_none() {
             return;
         }
+        self.config_store.grant_duration.expire(now.mono);
+        self.config_store.epochs.longest_grant = Some(self.config_store.grant_duration.longest());
         if core::mem::take(&mut self.election.due) {
             self.elect(now, out);
         }
@@ -216,7 +222,7 @@ impl Cluster {
                 self.set_loading(now, true, out);
             }
             ToCluster::Leaving => self.leave(now, out),
-            ToCluster::Settings(config) => self.apply_config(*config, out),
+            ToCluster::Settings(config) => self.apply_config(now, *config, out),
             ToCluster::Command { number, words, held } => {
                 self.handle_command(now, Command { number, words, held }, out);
             }
@@ -254,7 +260,7 @@ impl Cluster {
     }
 
     /// Applies changed directives. The bind address, bus port and config file stay as they are.
-    fn apply_config(&mut self, config: Config, out: &mut Out) {
+    fn apply_config(&mut self, now: Now, config: Config, out: &mut Out) {
         let old = core::mem::take(&mut self.config);
         self.config = Config {
             bind: old.bind,
@@ -266,6 +272,7 @@ impl Cluster {
             self.switch_transport(out);
         }
         if self.config.node_timeout != old.node_timeout {
+            self.config_store.grant_duration.set_timeout(self.config.timeout(), now.mono);
             self.warn_of_timeout(out);
         }
         let (address, label) =

@@ -113,6 +113,7 @@ impl Cluster {
                 .members
                 .iter()
                 .any(|(_, it)| it.is_voter() && it.boot.is_none()),
+            is_unsaved: self.config_store.failing,
             size: self.health.size,
             last_vote_epoch: self.config_store.epochs.last_vote,
             traffic: self.links.traffic,

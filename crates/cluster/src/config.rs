@@ -134,8 +134,13 @@ impl Config {
 
     /// For how long an election is valid after votes were asked for.
     pub(crate) fn auth_timeout(&self) -> Span {
-        Span::millis((self.node_timeout * 2).max(2000))
+        vote_validity(self.timeout())
     }
+}
+
+/// For how long the vote of a node with this timeout counts.
+pub(crate) fn vote_validity(node_timeout: Span) -> Span {
+    Span(node_timeout.0 * 2).max(Span::secs(2))
 }
 
 /// The arguments of [`Cluster::new`](crate::Cluster::new).

@@ -2,6 +2,7 @@
 //! time.
 
 use crate::cluster::Cluster;
+use crate::grant_duration::GrantDuration;
 use crate::members::{NodeAddress, NodeLabels};
 use crate::nodes_conf::{parse, render};
 use crate::version::Version;
@@ -17,13 +18,15 @@ pub const FILES: u32 = 1 << 24;
 const CONFIG: FileId = FileId(FILES);
 const LOCK: FileId = FileId(FILES + 1);
 
-/// The epochs that must survive a restart.
+/// The epochs and promises that must survive a restart.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Epochs {
     pub(crate) current: u64,
     pub(crate) last_vote: u64,
     /// The config epoch of this node's claim, once that is acknowledged: see [`crate::lease`].
     pub(crate) acknowledged: Option<u64>,
+    /// The longest duration of an outstanding grant: see [`crate::grant_duration`].
+    pub(crate) longest_grant: Option<Span>,
 }
 
 #[derive(Debug, Default)]
@@ -33,8 +36,8 @@ enum Step {
     Locking(Ticket),
     Opening(Ticket),
     Reading(Ticket),
-    /// Saves this version, with this epoch.
-    Saving(Ticket, u64, u64),
+    /// Saves this version, with these epochs.
+    Saving(Ticket, u64, Epochs),
 }
 
 /// Slot migrations that nodes.conf does not have yet.
@@ -72,6 +75,7 @@ pub(crate) struct ConfigStore {
     moved: Option<UnsavedMigrations>,
     /// The highest saved epoch. No higher one is announced.
     pub(crate) durable_epoch: u64,
+    pub(crate) grant_duration: GrantDuration,
 }
 
 impl ConfigStore {
@@ -147,17 +151,20 @@ impl Cluster {
                 self.fresh(now, out);
             }
             (Step::Reading(_), Ok(FileOutput::Bytes(text))) => self.load(now, &text, out),
-            (Step::Saving(_, version, epoch), Ok(_)) => {
-                self.config_store.failing = false;
+            (Step::Saving(_, version, epochs), Ok(_)) => {
+                self.cluster_view.dirty |= core::mem::take(&mut self.config_store.failing);
                 self.config_store.mark_saved(now.mono, version);
-                self.config_store.durable_epoch = self.config_store.durable_epoch.max(epoch);
+                self.config_store.durable_epoch =
+                    self.config_store.durable_epoch.max(epochs.current);
+                self.config_store.grant_duration.on_saved(epochs.longest_grant.unwrap_or_default());
             }
             (Step::Saving(..), Err(why)) => {
                 // Deferred actions keep waiting, and the cron retries within a second.
                 let text = "Could not save the cluster config file";
                 out.log(Level::Warning, format_args!("{text}: {why}"));
                 self.config_store.dirty = true;
-                self.config_store.failing = true;
+                self.cluster_view.dirty |=
+                    !core::mem::replace(&mut self.config_store.failing, true);
                 self.config_store.retry_delayed = true;
             }
             (step, result) => self.refuse(&step, result.err(), out),
@@ -259,7 +266,8 @@ impl Cluster {
                 .into_bytes();
         let path = self.config.config_file.clone();
         let ticket = out.file(FileOp::Replace { path, data });
-        self.config_store.step =
-            Step::Saving(ticket, self.config_store.version, self.config_store.epochs.current);
+        let ConfigStore { version, epochs, .. } = self.config_store;
+        self.config_store.grant_duration.on_saving(epochs.longest_grant.unwrap_or_default());
+        self.config_store.step = Step::Saving(ticket, version, epochs);
     }
 }

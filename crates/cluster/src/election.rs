@@ -463,7 +463,8 @@ impl Cluster {
     pub(crate) fn handle_vote(&mut self, now: Now, from: MemberKey, header: &Header) {
         let ElectionStage::Voting(asked) = self.election.stage else { return };
         let voter = self.members.get(from).is_some_and(|member| member.is_voter());
-        let in_time = now.mono.since(asked) <= self.config.auth_timeout();
+        let timeout = self.stated_duration(header).min(self.config.timeout());
+        let in_time = now.mono.since(asked) <= crate::config::vote_validity(timeout);
         if !voter || !in_time || header.current_epoch != self.election.epoch {
             return;
         }

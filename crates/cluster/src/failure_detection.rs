@@ -35,8 +35,9 @@ impl Cluster {
             self.ping_at_random(now, out);
             self.config_store.retry_delayed = false;
         }
-        // A fiftieth of node-timeout more or less does not matter.
-        let share = (self.config.node_timeout / 5000).clamp(1, self.round());
+        // A fiftieth of a timeout more or less does not matter.
+        let shortest = self.grants.shortest(self.config.timeout());
+        let share = (shortest.as_millis() / 5000).clamp(1, self.round());
         for (key, turn) in self.members.keys().into_iter().zip(self.clock.iteration..) {
             if turn.is_multiple_of(share) {
                 self.check_member(now, key, out);
@@ -67,9 +68,12 @@ impl Cluster {
 
     fn reconnect(&mut self, now: Now, key: MemberKey, out: &mut Out) {
         let timeout = Span::millis(self.config.node_timeout.max(1000));
-        let Some(member) = self.members.get(key) else { return };
-        if member.is(flag::MYSELF | flag::NO_ADDRESS) {
+        let Some(member) = self.members.get_mut(key).filter(|it| !it.is(flag::MYSELF)) else {
             return;
+        };
+        if member.is(flag::NO_ADDRESS) {
+            // It cannot be pinged, and times out like any other node that does not answer.
+            return member.await_pong(now);
         }
         if member.is(flag::HANDSHAKE) && now.mono.since(member.times.created) > timeout {
             if !matches!(member.link, LinkState::Up(..)) {
@@ -140,7 +144,7 @@ impl Cluster {
         let timeout = self.config.timeout();
         let leasing = self.members.me().is_primary();
         let Some(member) = self.members.get(key) else { return };
-        if member.is(flag::MYSELF | flag::NO_ADDRESS | flag::HANDSHAKE) {
+        if member.is(flag::MYSELF | flag::HANDSHAKE) {
             return;
         }
         let times = &member.times;

@@ -18,8 +18,12 @@ impl Cluster {
                 && (member.conn().is_some() || member.slots() > 0)
         };
         let suspect = |member: &Member| {
-            let known = !member.is(flag::HANDSHAKE | flag::NO_ADDRESS);
-            member.is(flag::PFAIL) && known || member.exit_evidence.is_held()
+            // A node without an address is not picked at random, yet its failure has to spread.
+            let is_displaced =
+                member.is(flag::NO_ADDRESS) && member.is(flag::FAIL) && member.is_voter();
+            member.is(flag::PFAIL) && !member.is(flag::HANDSHAKE)
+                || is_displaced
+                || member.exit_evidence.is_held()
         };
         let (mut keys, mut suspects) = (Vec::with_capacity(self.members.len()), Vec::new());
         for (key, member) in self.members.others() {

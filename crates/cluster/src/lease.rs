@@ -1,11 +1,13 @@
 //! The write lease: until when this primary may accept writes.
 //!
-//! A voter's PONG is a *grant* of a lease of one node timeout, counted from when the PING was
-//! *sent*. Three rules keep the leases of an old and a new owner from overlapping:
+//! A voter's PONG is a *grant* of a lease for the [duration](crate::grant_duration) that it states,
+//! counted from when the PING was *sent*.
+//!
+//! Three rules keep the leases of an old and a new owner from overlapping:
 //! 1. A voter withholds its grant from a node that claims slots which the voter knows to be another
 //!    node's, or has announced as its own.
-//! 2. A voter that learns of a failover withholds its grant from the new owner until the old one
-//!    has been silent for the node timeout, or has conceded.
+//! 2. A voter that learns of a failover withholds its grant from the new owner until its grants
+//!    to the old one have expired, or that one has conceded.
 //! 3. A primary's own grant counts only once its claim is *acknowledged*: so many other voters have
 //!    granted it a lease that a rival for its slots, also counting itself, cannot find a majority
 //!    among the rest. Fewer voters suffice if each of them saw the slots pass directly from a
@@ -22,6 +24,7 @@
 //! A primary's own grant also obeys rule 2: it is the only grant if no other node has slots.
 
 use crate::cluster::{CRON, Cluster};
+use crate::config::vote_validity;
 use crate::members::{FailoverState, Member, MemberKey};
 use crate::message::ToNode;
 use crate::topology::Lease;
@@ -56,13 +59,21 @@ pub(crate) enum LeaseReply {
     GrantedToSuccessor,
 }
 
+/// A lease that one voter has granted.
+#[derive(Clone, Copy, Debug)]
+struct Grant {
+    /// When the PING was sent.
+    sent: Instant,
+    duration: Span,
+}
+
 /// The lease grants that this node has received.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseGrants {
     /// When this node's claim was announced. Earlier PINGs earn no grant.
     pub(crate) since: Instant,
-    /// Per voter, the send time of the last granted PING on a link that is still up.
-    granted: BTreeMap<MemberKey, Instant>,
+    /// Per voter, the last grant on a link that is still up.
+    granted: BTreeMap<MemberKey, Grant>,
     /// The nodes that have acknowledged this node's claim.
     acknowledged: BTreeSet<MemberKey>,
     /// The nodes that have answered [`LeaseReply::GrantedToSuccessor`].
@@ -104,13 +115,13 @@ impl LeaseGrants {
         &mut self,
         conn: ConnId,
         from: MemberKey,
-        answer: LeaseReply,
+        (answer, duration): (LeaseReply, Span),
     ) -> Option<Instant> {
         let sent = self.pending_pings.get_mut(&conn).and_then(VecDeque::pop_front)?;
         self.changed = true;
         if answer != LeaseReply::Withheld && sent >= self.since {
             self.inherited.extend((answer == LeaseReply::GrantedToSuccessor).then_some(from));
-            self.granted.insert(from, sent);
+            self.granted.insert(from, Grant { sent, duration });
             self.acknowledged.insert(from);
             self.refused.remove(&from);
         } else {
@@ -160,8 +171,15 @@ impl LeaseGrants {
 
     /// Whether less than half of the lease is left and this voter's grant needs renewing.
     pub(crate) fn is_due(&self, voter: MemberKey, timeout: Span, now: Instant) -> bool {
-        let old = |sent: &Instant| now.since(*sent).0 > timeout.0 / 4;
-        !self.last.allows(now + Span(timeout.0 / 2)) && self.granted.get(&voter).is_none_or(old)
+        let grant = self.granted.get(&voter);
+        let duration = grant.map_or(timeout, |grant| grant.duration.min(timeout));
+        let is_old = grant.is_none_or(|grant| now.since(grant.sent).0 > duration.0 / 4);
+        !self.last.allows(now + Span(duration.0 / 2)) && is_old
+    }
+
+    /// The shortest duration of any grant, or `timeout` if that is shorter.
+    pub(crate) fn shortest(&self, timeout: Span) -> Span {
+        self.granted.values().map(|grant| grant.duration).fold(timeout, Span::min)
     }
 
     /// Whether this voter's grant is missing, so that it should be pinged again soon.
@@ -297,10 +315,11 @@ impl Cluster {
     /// Whether witnesses may have replaced this primary. They do not wait for its lease or for the
     /// node timeout, so only a lease that has just been renewed rules that out.
     pub(crate) fn may_be_deposed(&self, now: Now) -> bool {
-        let fresh = Span(self.config.timeout().0.saturating_sub(FRESH_LEASE.0));
+        let is_fresh = |sent: Instant| now.mono.since(sent) < FRESH_LEASE;
         self.members.me().failover.is_lossless
             && self.my_replicas().next().is_some()
-            && !self.grants.has_lease(now.mono + fresh)
+            && !(self.grants.has_lease(now.mono)
+                && self.majority_time(now.mono, |grant| grant.sent).is_some_and(is_fresh))
     }
 
     /// Whether the lease is known to be unchanged without recomputing it. A sole primary's lease
@@ -354,23 +373,39 @@ impl Cluster {
         if !me.is_primary() || !self.announcer.announced.primary || self.is_recovering() {
             return None;
         }
+        debug_assert_eq!(self.grants.voters.len(), self.members.voters(), "an unrecorded change");
+        let duration = |grant: Grant| grant.duration.min(self.config.timeout());
+        let expiry = |grant: Grant| grant.sent + Span(duration(grant).0.saturating_sub(MARGIN.0));
+        self.majority_time(now, expiry).filter(|until| *until > now)
+    }
+
+    /// The latest `time` that the grants of a majority of the voters reach.
+    fn majority_time(&self, now: Instant, time: impl Fn(Grant) -> Instant) -> Option<Instant> {
         let LeaseGrants { voters, granted, .. } = &self.grants;
-        debug_assert_eq!(voters.len(), self.members.voters(), "a change was not recorded");
         let (size, quorum) = (voters.len(), voters.len() / 2 + 1);
-        let voter = |key: &MemberKey| voters.binary_search(key).is_ok();
-        let granted = granted.iter().filter(|(key, _)| voter(key));
-        let mut grounds: Vec<Instant> = granted.map(|(_, sent)| *sent).collect();
+        let granted = granted.iter().filter(|(key, _)| voters.binary_search(key).is_ok());
+        let mut times: Vec<Instant> = granted.map(|(_, grant)| time(*grant)).collect();
         if self.config_store.epochs.acknowledged.is_some() && self.grants_itself(now) {
             // Rounded, so that a sole primary's lease does not change in every iteration.
-            grounds.push(if size == 1 { Instant(now.0 / TICK * TICK) } else { now });
+            let sent = if size == 1 { Instant(now.0 / TICK * TICK) } else { now };
+            times.push(time(Grant { sent, duration: self.config.timeout() }));
         }
-        if grounds.len() < quorum {
-            return None;
-        }
-        let (_, sent, _) = grounds.select_nth_unstable_by(quorum - 1, |a, b| b.cmp(a));
-        let sent = *sent;
-        let until = sent + Span(self.config.timeout().0.saturating_sub(MARGIN.0));
-        (until > now).then_some(until)
+        (times.len() >= quorum)
+            .then(|| *times.select_nth_unstable_by(quorum - 1, |a, b| b.cmp(a)).1)
+    }
+
+    /// The duration that a grant or vote states. Redis, Valkey and older versions state none, and
+    /// are assumed to have this node's timeout.
+    pub(crate) fn stated_duration(&self, header: &Header) -> Span {
+        let stated = header.holdfast.map(|own| own.lease_ms).filter(|millis| *millis > 0);
+        stated.map_or(self.config.timeout(), |millis| Span::millis(millis.into()))
+    }
+
+    /// When this node's grants to `member` have expired. Those of an earlier process are unknown,
+    /// so they count from the start of this one.
+    pub(crate) fn grants_expire(&self, member: &Member) -> Instant {
+        let last_received = member.times.last_received.unwrap_or(self.clock.started);
+        self.config_store.grant_duration.expiry(last_received.max(self.clock.started))
     }
 
     /// Whether this node's own grant counts towards its lease.
@@ -381,9 +416,9 @@ impl Cluster {
 
     /// Whether this node has voted for a replica of that primary. The replica has stopped applying
     /// the stream and may already be elected, so writes acknowledged now would be lost.
-    fn may_be_replaced(&self, trust: &FailoverState, now: Instant) -> bool {
-        let elected_until = |at| at + self.config.auth_timeout();
-        trust.voted.is_some_and(|(at, _)| now < elected_until(at))
+    pub(crate) fn may_be_replaced(&self, trust: &FailoverState, now: Instant) -> bool {
+        let validity = vote_validity(self.config_store.grant_duration.longest());
+        trust.voted.is_some_and(|(at, _)| now < at + validity)
     }
 
     /// Whether this node's PONG grants `sender` a lease.
@@ -442,13 +477,11 @@ impl Cluster {
     /// owner: its former primary, or a sibling that was elected just before it.
     pub(crate) fn withhold_from(&mut self, now: Now, sender: MemberKey, owner: Option<MemberKey>) {
         let Some(old) = owner.and_then(|key| self.members.get(key)) else { return };
-        let last_received =
-            old.times.last_received.unwrap_or(self.clock.started).max(self.clock.started);
         // While the old owner waited for its own predecessor, this node granted it nothing.
         let inherited = old.failover.withheld_until.filter(|until| now.mono < *until);
         let (until, of) = match inherited {
             Some(until) => (until, old.failover.successor_of),
-            None => (last_received + self.config.timeout(), owner),
+            None => (self.grants_expire(old), owner),
         };
         let gone = inherited.is_none()
             && (old.exit_evidence.is_held() || old.failover.stepping_down.is_some());

@@ -22,6 +22,7 @@ mod exit_detection;
 mod extensions;
 mod failure_detection;
 mod gossip;
+mod grant_duration;
 mod handshake;
 mod health;
 mod lease;

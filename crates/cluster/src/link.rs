@@ -259,10 +259,7 @@ impl Cluster {
             && let Some(member) = self.members.get_mut(key)
         {
             member.link = LinkState::None;
-            if member.times.ping_sent.is_none() {
-                member.times.ping_sent = Some(now.mono);
-                member.times.ping_wall = now.wall;
-            }
+            member.await_pong(now);
         }
         self.probe_failed(now, key, port, why, out);
     }
@@ -282,10 +279,7 @@ impl Cluster {
         let Some(member) = self.members.get_mut(key) else { return };
         if member.conn() == Some(conn) {
             member.link = LinkState::None;
-            if member.times.ping_sent.is_none() {
-                member.times.ping_sent = Some(now.mono);
-                member.times.ping_wall = now.wall;
-            }
+            member.await_pong(now);
             self.cluster_view.dirty = true;
         }
     }
@@ -326,10 +320,7 @@ impl Cluster {
         if let Some(member) = self.members.get_mut(key) {
             member.link = LinkState::Connecting(now.mono);
             // Count the attempt as a PING, so that an unreachable node times out.
-            if member.times.ping_sent.is_none() {
-                member.times.ping_sent = Some(now.mono);
-                member.times.ping_wall = now.wall;
-            }
+            member.await_pong(now);
         }
     }
 

@@ -9,7 +9,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::Write;
-use machine::Instant;
+use machine::{Instant, Span};
 use wire::bus::{SlotSet, flag};
 use wire::slot::SLOTS;
 
@@ -55,7 +55,10 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs, tls_bus: 
     if let Some(job) = slots.atomic.given.as_ref().filter(|_| members.me().is_primary()) {
         let _ = writeln!(text, "vars givenSlots {job}");
     }
-    let Epochs { current, last_vote, acknowledged } = epochs;
+    let Epochs { current, last_vote, acknowledged, longest_grant } = epochs;
+    if let Some(duration) = longest_grant {
+        let _ = writeln!(text, "vars longestGrant {}", duration.as_millis());
+    }
     if let Some(epoch) = acknowledged {
         let _ = writeln!(text, "vars acknowledgedEpoch {epoch}");
     }
@@ -171,6 +174,10 @@ fn vars(words: &[&str], loaded: &mut Loaded, tls_bus: bool) -> Option<()> {
             "currentEpoch" => loaded.epochs.current = value.parse().ok()?,
             "lastVoteEpoch" => loaded.epochs.last_vote = value.parse().ok()?,
             "acknowledgedEpoch" => loaded.epochs.acknowledged = Some(value.parse().ok()?),
+            "longestGrant" => {
+                let millis: u32 = value.parse().ok()?;
+                loaded.epochs.longest_grant = Some(Span::millis(millis.into()));
+            }
             "givenSlots" => loaded.slots.atomic.given = Some(Job::parse(value)?),
             "shards" | "names" | "ports" => {
                 for fact in value.split(',') {
@@ -335,6 +342,18 @@ vars currentEpoch 9 lastVoteEpoch 8
         let file = FILE.replace("vars currentEpoch", "vars acknowledgedEpoch 3\nvars currentEpoch");
         let loaded = read(&file);
         assert_eq!(loaded.epochs.acknowledged, Some(3));
+        let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
+        assert_eq!(text, file.replace("1700000000000", "0"));
+    }
+
+    /// Files of 7703b4fe lack the variable, and that release skips it.
+    #[test]
+    fn the_longest_grant_outlives_the_process() {
+        let read = |text: &str| parse(text.as_bytes(), &new_myself(), false, Instant(5)).unwrap();
+        assert_eq!(read(FILE).epochs.longest_grant, None);
+        let file = FILE.replace("vars currentEpoch", "vars longestGrant 15000\nvars currentEpoch");
+        let loaded = read(&file);
+        assert_eq!(loaded.epochs.longest_grant, Some(Span::secs(15)));
         let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
         assert_eq!(text, file.replace("1700000000000", "0"));
     }

@@ -261,7 +261,7 @@ impl Cluster {
             // A Redis or Valkey voter grants every lease, so waiting for more protects nothing.
             _ => LeaseReply::GrantedToSuccessor,
         };
-        let asked = self.grants.pong_received(conn, key, answer);
+        let asked = self.grants.pong_received(conn, key, (answer, self.stated_duration(header)));
         if !is_recovering(header) {
             self.mark_reachable(
                 now,

@@ -113,8 +113,7 @@ impl Cluster {
 
     /// Whether a replica may yet be elected with this node's vote.
     fn awaits_own_vote(&self, now: Now) -> bool {
-        let voted = self.members.me().failover.voted;
-        voted.is_some_and(|(at, _)| now.mono < at + self.config.auth_timeout())
+        self.may_be_replaced(&self.members.me().failover, now.mono)
     }
 
     fn situation(&self, now: Now, report: RecoveryReport, since: Instant) -> RecoveryState {

@@ -186,6 +186,8 @@ pub struct Topology {
     pub has_foreign_voters: bool,
     /// The nodes that have been heard from, and do not support atomic slot migration.
     pub key_by_key_nodes: Vec<NodeId>,
+    /// The last save of nodes.conf has failed, so this node can neither vote nor be elected.
+    pub is_unsaved: bool,
     /// `cluster_size`: primaries with slots.
     pub size: usize,
     /// Epoch of the last vote.
@@ -207,6 +209,7 @@ impl Topology {
             recovering: false,
             has_foreign_voters: false,
             key_by_key_nodes: Vec::new(),
+            is_unsaved: false,
             size: 0,
             last_vote_epoch: 0,
             traffic: BusStats::default(),

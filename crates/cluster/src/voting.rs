@@ -102,7 +102,6 @@ impl Cluster {
         header: &Header,
     ) -> Result<(), alloc::string::String> {
         let epoch = self.config_store.epochs.current;
-        let timeout = self.config.timeout();
         if header.current_epoch < epoch {
             let asked = header.current_epoch;
             return Err(alloc::format!("reqEpoch ({asked}) < curEpoch({epoch})"));
@@ -128,12 +127,8 @@ impl Cluster {
         if !primary.is(flag::FAIL) && !forced {
             return Err("its master is up".into());
         }
-        // A lease granted by this node must have expired. Grants made before this process started
-        // are unknown, so count from its start.
-        let last_received =
-            primary.times.last_received.unwrap_or(self.clock.started).max(self.clock.started);
         let manual = forced && !gone;
-        if now.mono.since(last_received) < timeout && !manual && !proven {
+        if now.mono < self.grants_expire(primary) && !manual && !proven {
             return Err("its master was heard from too recently".into());
         }
         if let Some((at, voted_for)) = primary.failover.voted

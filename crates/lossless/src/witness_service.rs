@@ -51,6 +51,11 @@ impl WitnessService {
         }
     }
 
+    /// Whether the last write of the file has failed.
+    pub fn cannot_save(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| file.error().is_some())
+    }
+
     /// Handles a command. Returns the encoded reply, or `None` if the client has to wait for
     /// [`WitnessService::file_done`].
     pub fn request(

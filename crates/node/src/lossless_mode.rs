@@ -470,6 +470,11 @@ impl LosslessMode {
         }
     }
 
+    /// Whether the last write of the state file has failed.
+    pub(crate) fn cannot_save(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| file.error().is_some())
+    }
+
     /// Whether the state file is being written.
     pub(crate) fn is_writing(&self) -> bool {
         self.file.as_ref().is_some_and(StateFile::is_busy)

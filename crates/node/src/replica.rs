@@ -11,6 +11,7 @@ pub(crate) use stream_decoder::{CommandEnd, CommandSink, StreamDecoder, changes_
 pub(crate) use translate::translate;
 
 use crate::config::Config;
+use cluster::NodeId;
 use core::net::IpAddr;
 use divergence::Backoff;
 use machine::{Action, CloseReason, ConnId, Instant, NetError, Out, Span, Token};
@@ -50,6 +51,8 @@ pub(crate) struct PrimaryLink {
     divergence: Backoff,
     /// `master_sync_error`: why the last snapshot could not be loaded.
     unreadable: Option<String>,
+    /// In a cluster, the node that the link has to lead to.
+    primary_id: Option<NodeId>,
 }
 
 /// The replication role.
@@ -100,7 +103,17 @@ impl PrimaryLink {
             link.drop_link(now, out);
         }
         self.abort_snapshot(out);
-        self.applier = None;
+        (self.applier, self.primary_id) = (None, None);
+    }
+
+    /// Makes the link replicate only from the cluster node with this ID.
+    pub(crate) fn expect_node(&mut self, id: NodeId) {
+        self.primary_id = Some(id);
+    }
+
+    /// The node ID that the next handshake has to verify.
+    pub(crate) fn unverified_id(&self) -> Option<String> {
+        self.primary_id.filter(|_| !self.is_up()).map(|id| id.to_string())
     }
 
     /// The data was loaded at startup, and is related to the link's primary in this way.
@@ -406,5 +419,6 @@ pub(crate) fn link_options(
         claim,
         copy,
         record: None,
+        primary_id: None,
     }
 }

@@ -51,6 +51,8 @@ pub struct LinkOptions {
     pub copy: Option<CopyReport>,
     /// The record of its lossless shard, if that names the peer as the primary.
     pub record: Option<String>,
+    /// In a cluster, the node ID that the peer must have.
+    pub primary_id: Option<String>,
 }
 
 /// What the primary has reported about its lossless shard in the last handshake.
@@ -181,6 +183,10 @@ enum PendingReply {
     Auth,
     Replconf,
     Copy,
+    /// `REPLCONF primary-id`.
+    PrimaryId,
+    /// CLUSTER MYID, to a peer that does not know that option.
+    MyId,
 }
 
 /// The delay between connection attempts.
@@ -202,6 +208,8 @@ const FAST_ACK_DURATION: Span = Span::secs(3);
 const HOLDFAST_MARKER: &[u8] = b"holdfast";
 /// Prefix of the capability that reports the replica's replication ID and offset before PSYNC.
 const OFFSET_CAPA_PREFIX: &str = "at:";
+/// Logged if a different server has taken the address of a cluster primary.
+const OTHER_NODE: &str = "The server at the primary's address has not confirmed its node ID";
 /// The length limit of a handshake line.
 const LINE_MAX: usize = 16 << 10;
 
@@ -576,29 +584,10 @@ impl Link {
                 self.state = State::AwaitReplconf { conn, awaited };
                 LinkEvent::Again
             }
-            State::AwaitReplconf { conn, awaited } => {
-                let conn = *conn;
-                // A recovering primary only guesses that its replica has a password.
-                let required = awaited.first() == Some(&PendingReply::Auth) && !options.recovering;
-                if line.first() == Some(&b'-') && required {
-                    return self.refused("Unable to AUTH to MASTER", line, now, out);
-                }
-                if line.starts_with(b"-NOPERM") && awaited.len() == 1 {
-                    let why = String::from_utf8_lossy(&line[1..]);
-                    let text =
-                        format_args!("Master denied REPLCONF: {why}. Grant 'masteruser' +replconf");
-                    out.log(Level::Warning, text);
-                }
-                // An old primary may not know a REPLCONF; it still can replicate.
-                if awaited.remove(0) == PendingReply::Copy {
-                    self.shard.record = line.strip_prefix(b"+").unwrap_or_default().into();
-                }
-                if awaited.is_empty() {
-                    send_psync(conn, at, options.failover, out);
-                    self.state = State::AwaitPsync(conn);
-                }
-                LinkEvent::Again
-            }
+            State::AwaitReplconf { .. } => match self.handshake_reply(line, options, at, out) {
+                Ok(()) => LinkEvent::Again,
+                Err(what) => self.refused(what, line, now, out),
+            },
             State::AwaitPsync(_) if line.is_empty() => LinkEvent::Again,
             State::AwaitPsync(conn) => {
                 let conn = *conn;
@@ -606,6 +595,48 @@ impl Link {
             }
             _ => LinkEvent::NeedMore,
         }
+    }
+
+    /// Handles a line of the replies to the handshake, and sends PSYNC after the last.
+    fn handshake_reply(
+        &mut self,
+        line: &[u8],
+        options: &LinkOptions,
+        at: Option<(ReplicationId, u64)>,
+        out: &mut Out,
+    ) -> Result<(), &'static str> {
+        let State::AwaitReplconf { conn, awaited } = &mut self.state else { return Ok(()) };
+        let (conn, is_error) = (*conn, line.starts_with(b"-"));
+        let is_denied = line.starts_with(b"-NOPERM") || line.starts_with(b"-NOAUTH");
+        let is_primary_id = options.primary_id.as_ref().is_none_or(|id| id.as_bytes() == line);
+        match awaited.remove(0) {
+            // A recovering primary only guesses that its replica has a password.
+            PendingReply::Auth if is_error && !options.recovering => {
+                return Err("Unable to AUTH to MASTER");
+            }
+            PendingReply::Copy => self.shard.record = line.strip_prefix(b"+").unwrap_or(&[]).into(),
+            PendingReply::PrimaryId if line.starts_with(b"-ERR Unrecognized") => {
+                out.queue(conn, b"*2\r\n$7\r\nCLUSTER\r\n$4\r\nMYID\r\n");
+                awaited.push(PendingReply::MyId);
+            }
+            PendingReply::PrimaryId if is_error && !is_denied => return Err(OTHER_NODE),
+            PendingReply::MyId if line.starts_with(b"$") => awaited.push(PendingReply::MyId),
+            PendingReply::MyId if !is_error && !is_primary_id => return Err(OTHER_NODE),
+            PendingReply::MyId if line.ends_with(b"support disabled") => return Err(OTHER_NODE),
+            PendingReply::Replconf if line.starts_with(b"-NOPERM") && awaited.is_empty() => {
+                let why = String::from_utf8_lossy(&line[1..]);
+                let text =
+                    format_args!("Master denied REPLCONF: {why}. Grant 'masteruser' +replconf");
+                out.log(Level::Warning, text);
+            }
+            // An old primary may not know a REPLCONF; it still can replicate.
+            _ => {}
+        }
+        if awaited.is_empty() {
+            send_psync(conn, at, options.failover, out);
+            self.state = State::AwaitPsync(conn);
+        }
+        Ok(())
     }
 
     /// Handles the primary's reply to PSYNC.
@@ -704,6 +735,10 @@ fn send_handshake(
         let credentials = Credentials { user: options.user.clone(), password: password.clone() };
         credentials.encode(&mut request);
         awaited.push(PendingReply::Auth);
+    }
+    if let Some(id) = &options.primary_id {
+        encode(&["REPLCONF", "primary-id", id], &mut request);
+        awaited.push(PendingReply::PrimaryId);
     }
     encode(&["REPLCONF", "listening-port", &options.port.to_string()], &mut request);
     awaited.push(PendingReply::Replconf);

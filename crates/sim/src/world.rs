@@ -64,6 +64,11 @@ impl World {
         Address(id)
     }
 
+    /// The address that the next machine will get.
+    pub fn next_address(&self) -> Address {
+        Address(self.processes.len() as u32)
+    }
+
     /// Groups state machines into one process: when one exits, all end.
     pub fn group_as_process(&mut self, machines: &[Address]) {
         self.core.process_groups.push(machines.iter().map(|machine| machine.0).collect());

@@ -123,6 +123,9 @@ pub struct HoldfastFields {
     /// How often this process has changed the role or the claim that it announces. It orders the
     /// packets of the two links to a peer. Older versions send zero.
     pub announcement: u64,
+    /// For how many milliseconds the sender honours a lease or vote that this packet grants. Older
+    /// versions send zero.
+    pub lease_ms: u32,
 }
 
 /// The packet header, which describes the sender.

@@ -9,7 +9,7 @@ use crate::topology::Progress;
 use crate::{Announce, NodeId};
 use alloc::collections::BTreeMap;
 use alloc::string::String;
-use machine::{ConnId, Instant, UnixMicros};
+use machine::{ConnId, Instant, Now, UnixMicros};
 use wire::bus::flag;
 
 /// A node's IP address and ports.
@@ -240,6 +240,13 @@ impl Member {
     /// Whether it is a primary with slots.
     pub(crate) fn is_voter(&self) -> bool {
         self.is_primary() && self.saved.slots > 0
+    }
+
+    /// Starts the timeout for a PONG, unless it is running.
+    pub(crate) fn await_pong(&mut self, now: Now) {
+        if self.times.ping_sent.is_none() {
+            (self.times.ping_sent, self.times.ping_wall) = (Some(now.mono), now.wall);
+        }
     }
 
     pub(crate) fn conn(&self) -> Option<ConnId> {

@@ -68,6 +68,14 @@ const SYMPTOMS: &[Symptom] = &[
     Symptom {
         check: "persistence",
         severity: Severity::Critical,
+        field: "unsaved_state_files",
+        is_bad: |_| true,
+        message: "cannot save its cluster or lossless state, so it takes no part in failovers",
+        remedy: DISK,
+    },
+    Symptom {
+        check: "persistence",
+        severity: Severity::Critical,
         field: "aof_last_write_status",
         is_bad: |value| value != "ok",
         message: "cannot write its AOF and rejects writes",

@@ -93,6 +93,10 @@ impl Node {
             "memory" => memory.section(&self.config, &mut field),
             "persistence" => {
                 self.persistence_section(now, &mut field);
+                let unsaved = self.unsaved_state_files();
+                if !unsaved.is_empty() {
+                    field("unsaved_state_files", &unsaved.join(","));
+                }
             }
             "stats" => self.stats_section(now, &mut field),
             "replication" => {

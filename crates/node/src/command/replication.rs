@@ -135,11 +135,13 @@ impl Node {
     pub(super) fn replconf(
         &mut self,
         args: &[&[u8]],
-        session: &Session,
+        session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) {
-        if let [_, b"shard", record] = args {
-            return self.replconf_shard(record, session, cx);
+        match args {
+            [_, b"shard", record] => return self.replconf_shard(record, session, cx),
+            [_, b"primary-id", id] => return self.verify_node_id(id, session, cx),
+            _ => {}
         }
         let answer = self.replica_links.replconf(session.conn, &args[1..], cx.now.mono);
         let mut reply = Reply::new(cx.buffer, session.protocol);
@@ -156,6 +158,19 @@ impl Node {
             ReplconfReply::NoReply | ReplconfReply::Acknowledge => {}
         }
         self.replica_introduced(session, cx.now, cx.out);
+    }
+
+    /// REPLCONF PRIMARY-ID. The rest of a handshake that is meant for another node must not run,
+    /// because this node would act on what it reports.
+    fn verify_node_id(&self, id: &[u8], session: &mut Session, cx: &mut RequestContext<'_>) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        match self.clustering.as_ref().map(|it| it.topology().map(|it| it.me().id)) {
+            Some(Some(own)) if own.0 == id => return reply.ok(),
+            Some(Some(own)) => reply.error(&format!("ERR This node has the ID {own}")),
+            Some(None) => reply.error("LOADING this node has not read its ID yet"),
+            None => reply.error("ERR This instance has cluster support disabled"),
+        }
+        session.closing = true;
     }
 
     /// PSYNC: accepts a partial resync, or queues the replica for a full one.

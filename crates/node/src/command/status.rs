@@ -45,8 +45,9 @@ impl Node {
             && self.stream.is_synced()
             && link.last_primary_contact().is_some();
         let is_syncing = link.link().is_some_and(Link::is_syncing);
-        // A new node is ready, because the tools that create a cluster wait for its nodes.
-        let is_down = topology.is_some_and(|it| !it.ok && it.size > 0) || self.is_unleased(now);
+        // A rolling update must not continue after a node that has lost its directory.
+        let is_alone = self.clustering.is_some() && topology.is_none_or(|it| it.size == 0);
+        let is_down = topology.is_some_and(|it| !it.ok) || self.is_unleased(now);
         let reasons = [
             (!self.listeners.is_listening(), "starting"),
             (self.shutdown.is_in_progress(), "shutting down"),
@@ -58,11 +59,24 @@ impl Node {
             (self.stream.has_diverged(), "diverged"),
             (is_syncing || self.is_loading(), "syncing"),
             (link.is_replica() && !link.is_up() && !may_serve_stale, "primary link down"),
+            (is_alone, "not in a cluster"),
             (is_down, "cluster down"),
+            (topology.is_some_and(|it| it.is_unsaved), "cannot save nodes.conf"),
             (self.lossless.has_timed_out(), "no lossless lease"),
             (self.scripting.is_slow(), "busy script"),
         ];
         reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
+    }
+
+    /// The files that a failover depends on, and whose last write has failed.
+    pub(super) fn unsaved_state_files(&self) -> Vec<&'static str> {
+        let topology = self.clustering.as_ref().and_then(ClusterState::topology);
+        let files = [
+            (topology.is_some_and(|it| it.is_unsaved), "cluster"),
+            (self.lossless.cannot_save(), "lossless"),
+            (self.witness.cannot_save(), "witness"),
+        ];
+        files.into_iter().filter_map(|(has_failed, name)| has_failed.then_some(name)).collect()
     }
 
     /// CLUSTER INFO, and conditions that INFO shows only while they hold.
@@ -76,6 +90,7 @@ impl Node {
             status.field("owns_slots", u8::from(topology.owners.contains(&0)));
         }
         status.field("databases", self.data.keyspace.databases());
+        status.field("unsaved_state_file_count", self.unsaved_state_files().len());
         status.field("script_busy", u8::from(self.scripting.is_slow()));
         status.field("replica_diverged", u8::from(self.stream.has_diverged()));
         status.field("replica_refused", u8::from(self.primary_link.refused().is_some()));

@@ -132,6 +132,7 @@ impl Node {
             self.record_demotion(now, out);
             self.defer_to_primary(now, out);
         }
+        self.primary_link.expect_node(id);
     }
 
     fn become_primary(&mut self, reason: &str, now: Now, out: &mut Out) {

@@ -15,7 +15,8 @@ impl Node {
         let copy = self.needs_election().then(|| self.lossless.handshake_report());
         let record = self.lossless.record_of_primary().filter(|_| !self.primary_link.is_up());
         let options = link_options(&self.config, (asks, returned), self.claim(), copy);
-        LinkOptions { record: record.map(ToString::to_string), ..options }
+        let primary_id = self.primary_link.unverified_id();
+        LinkOptions { record: record.map(ToString::to_string), primary_id, ..options }
     }
 
     /// What this replica reports about its data in a handshake.

@@ -107,6 +107,7 @@ fn header(bytes: &[u8]) -> Result<Header, BusError> {
             boot_id: u64_at(bytes, at::OWN + 4),
             flags: u16_at(bytes, at::OWN + 12),
             announcement: u64_at(bytes, at::OWN + 14),
+            lease_ms: u32::from_be_bytes(array(bytes, at::OWN + 22)),
         }),
         flags: u16_at(bytes, at::FLAGS),
         down: bytes[at::STATE] != 0,

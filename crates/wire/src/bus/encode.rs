@@ -51,6 +51,7 @@ fn put_header(header: &Header, into: &mut [u8]) {
         put(into, at::OWN + 4, &own.boot_id.to_be_bytes());
         put(into, at::OWN + 12, &own.flags.to_be_bytes());
         put(into, at::OWN + 14, &own.announcement.to_be_bytes());
+        put(into, at::OWN + 22, &own.lease_ms.to_be_bytes());
     }
     put(into, at::PLAIN_PORT, &header.plain_port.to_be_bytes());
     put(into, at::BUS_PORT, &header.bus_port.to_be_bytes());

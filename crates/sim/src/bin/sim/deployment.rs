@@ -1,6 +1,7 @@
 //! A simulated deployment: servers, clients, fault injection and continuous invariant checks.
 
 use crate::counter_client::{CounterClient, Journal, Workload};
+use crate::displacement::Occupant;
 use crate::invariants::Invariants;
 use crate::lossless::{Directives, Lossless, Spec};
 use crate::pubsub::PubSubRecord;
@@ -41,6 +42,7 @@ pub(crate) struct Server {
     client_machines: [Address; 2],
     /// The lossless directives with which it starts.
     pub(crate) directives: Rc<RefCell<Directives>>,
+    pub(crate) occupant: Option<Occupant>,
 }
 
 /// The size, latencies and settings of a deployment.
@@ -288,12 +290,13 @@ impl Server {
         let view = Rc::new(RefCell::new(NodeView::new(share)));
         let first = 4 * number as u32;
         let (node, bus) = (Address(first), Address(first + 1));
-        let (settings, eye, told) = (shape.settings.clone(), Rc::clone(&view), Rc::clone(told));
+        let (settings, eye, told) =
+            (shape.settings.of_server(number), Rc::clone(&view), Rc::clone(told));
         let directives = shape.lossless.as_ref().map(|spec| spec.directives(number));
         let directives = Rc::new(RefCell::new(directives.unwrap_or_default()));
         let saved = Rc::clone(&directives);
         world.start(host, move |seed| settings.node((seed, &saved.borrow()), bus, &eye, &told));
-        let (settings, saved) = (shape.settings.clone(), Rc::clone(&directives));
+        let (settings, saved) = (shape.settings.of_server(number), Rc::clone(&directives));
         world.start(host, move |seed| settings.bus((seed, &saved.borrow()), node));
         world.group_as_process(&[node, bus]);
         let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
@@ -313,6 +316,7 @@ impl Server {
             info_client: watch,
             client_machines: clerks,
             directives,
+            occupant: None,
         }
     }
 
@@ -524,6 +528,7 @@ impl Deployment {
 
     /// Starts a process again.
     pub(crate) fn restart(&mut self, number: usize) {
+        self.end_displacement(number);
         let server = &mut self.servers[number];
         if server.health != Health::Dead {
             return;
@@ -537,6 +542,13 @@ impl Deployment {
         }
         self.world.restart(server.node);
         self.world.restart(server.bus);
+    }
+
+    /// Kills a process, and starts it again on a full disk.
+    pub(crate) fn restart_on_full_disk(&mut self, number: usize) {
+        self.kill(number);
+        self.world.fill_disk(self.servers[number].host, true);
+        self.restart(number);
     }
 
     /// Removes the RDB file and the AOF of a dead server.

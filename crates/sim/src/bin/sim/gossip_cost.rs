@@ -39,6 +39,7 @@ pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
         tuning: Tuning::default(),
         aof: Aof::default(),
         standalone: false,
+        overrides: Vec::new(),
     };
     let shape = DeploymentSpec {
         primaries: nodes.div_ceil(2).max(1),

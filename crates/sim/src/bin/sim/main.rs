@@ -6,6 +6,7 @@
 
 mod counter_client;
 mod deployment;
+mod displacement;
 mod final_views;
 mod gossip_cost;
 mod invariants;

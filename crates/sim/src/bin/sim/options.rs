@@ -18,6 +18,8 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --sentinels      a primary and its replicas, monitored by Sentinels, under faults
   --lossless       with lossless mode, checking linearizability; combines with the above
   --replication    with --lossless: a primary and its replicas, without Sentinels
+  --mixed          different settings per node, reused addresses and restarts on full disks;
+                   combines with all but --outages
   --transcript     print what happened, with virtual times
   --keep-going     do not stop at a seed that fails
   --threads N      1 or 2 (the default)
@@ -62,14 +64,21 @@ impl Mode {
     }
 }
 
+/// Everything but the seed that selects a plan.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Variant {
+    pub(crate) mode: Mode,
+    pub(crate) lossless: bool,
+    pub(crate) mixed: bool,
+}
+
 /// The parsed options; see [`USAGE`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Options {
     pub(crate) first: u64,
     pub(crate) count: Option<u64>,
     pub(crate) time: Option<Duration>,
-    pub(crate) mode: Mode,
-    pub(crate) lossless: bool,
+    pub(crate) variant: Variant,
     pub(crate) transcript: bool,
     pub(crate) keep_going: bool,
     pub(crate) threads: u64,
@@ -85,8 +94,7 @@ impl Options {
             first: 0,
             count: None,
             time: None,
-            mode: Mode::Usual,
-            lossless: false,
+            variant: Variant { mode: Mode::Usual, lossless: false, mixed: false },
             transcript: false,
             keep_going: false,
             threads: 2,
@@ -100,14 +108,15 @@ impl Options {
             let mut value = || rest.next().ok_or_else(|| format!("{name} needs a value"));
             match name.as_str() {
                 "-h" | "--help" => return Ok(None),
-                "--migrations" => options.mode = Mode::Migrations,
-                "--outages" => options.mode = Mode::Outages,
-                "--listeners" => options.mode = Mode::Listeners,
-                "--proxies" => options.mode = Mode::Proxies,
-                "--replication" => options.mode = Mode::Replication,
-                "--lossless" => options.lossless = true,
-                "--sentinels" => options.mode = Mode::Sentinels,
-                "--streams" => options.mode = Mode::Streams,
+                "--migrations" => options.variant.mode = Mode::Migrations,
+                "--outages" => options.variant.mode = Mode::Outages,
+                "--listeners" => options.variant.mode = Mode::Listeners,
+                "--proxies" => options.variant.mode = Mode::Proxies,
+                "--replication" => options.variant.mode = Mode::Replication,
+                "--lossless" => options.variant.lossless = true,
+                "--mixed" => options.variant.mixed = true,
+                "--sentinels" => options.variant.mode = Mode::Sentinels,
+                "--streams" => options.variant.mode = Mode::Streams,
                 "--transcript" => options.transcript = true,
                 "--keep-going" => options.keep_going = true,
                 "--seed" => (options.first, alone) = (number(value()?)?, true),
@@ -121,8 +130,11 @@ impl Options {
                 _ => return Err(format!("what is '{name}'?")),
             }
         }
-        if options.mode == Mode::Replication && !options.lossless {
+        if options.variant.mode == Mode::Replication && !options.variant.lossless {
             return Err(String::from("--replication needs --lossless"));
+        }
+        if options.variant.mode == Mode::Outages && options.variant.mixed {
+            return Err(String::from("--mixed does not combine with --outages"));
         }
         if options.count.is_none() && options.time.is_none() {
             match alone {

@@ -81,6 +81,12 @@ pub(crate) enum FaultKind {
     Flush { replica_away: bool },
     /// An operator restores a backup of the shard.
     Restore,
+    /// An operator sets `cluster-node-timeout`, which lasts until the server restarts.
+    SetTimeout { millis: u64 },
+    /// The process is killed, and a new node has its address until it returns.
+    Displace,
+    /// The process is killed, and restarts on a disk that stays full for a while.
+    RestartOnFullDisk,
 }
 
 impl Plan {
@@ -162,6 +168,35 @@ impl Plan {
         self.faults.insert(0, fault);
     }
 
+    /// Gives the servers different settings, and adds the faults that change a server's settings
+    /// or surroundings.
+    pub(crate) fn with_mixed_settings(mut self) -> Self {
+        let rng = &mut SimRng::new(self.seed ^ 0x6469_6666);
+        let timeout = self.shape.settings.node_timeout;
+        let other_timeout = |rng: &mut SimRng| timeout * pick(rng, &[1, 1, 2, 4]);
+        let shape = &self.shape;
+        let servers = shape.primaries * (1 + shape.replicas) + shape.spare + shape.joiners;
+        let directives = |_| {
+            vec![
+                ("cluster-node-timeout", other_timeout(rng).to_string()),
+                ("repl-backlog-size", pick(rng, &["16kb", "1mb"]).into()),
+                ("repl-ping-replica-period", pick(rng, &["1", "10"]).into()),
+            ]
+        };
+        self.shape.settings.overrides = (0..servers).map(directives).collect();
+        let mut kinds = vec![FaultKind::Displace, FaultKind::RestartOnFullDisk];
+        kinds.extend((0..3).map(|_| FaultKind::SetTimeout { millis: other_timeout(rng) }));
+        // Two things go wrong in the others, which a run of single faults does not allow.
+        kinds.retain(|kind| !self.single || matches!(kind, FaultKind::SetTimeout { .. }));
+        for kind in kinds {
+            if rng.one_in(2) {
+                let fault = Fault { kind, ..fault(rng, &self.shape, self.single) };
+                self.faults.insert(rng.between(0, self.faults.len() as u64 + 1) as usize, fault);
+            }
+        }
+        self
+    }
+
     /// Adds what operators do: other settings, a new shard, restarts, FLUSHALL and restores.
     fn add_operations(&mut self, chance: &mut SimRng) {
         if chance.one_in(4) {
@@ -198,6 +233,7 @@ fn shape(chance: &mut SimRng) -> DeploymentSpec {
         tuning: Tuning::default(),
         aof: Aof::default(),
         standalone: false,
+        overrides: Vec::new(),
     };
     // Most are small: a larger one costs by the square of its size.
     let primaries = if chance.one_in(6) { chance.between(4, 10) as usize } else { 3 };
@@ -294,6 +330,9 @@ impl fmt::Display for Plan {
         if settings.tuning != Tuning::default() || settings.validity == 0 {
             writeln!(f, "validity factor {}, {:?}", settings.validity, settings.tuning)?;
         }
+        for (server, directives) in settings.overrides.iter().enumerate() {
+            writeln!(f, "server {server}: {directives:?}")?;
+        }
         if shape.joiners > 0 {
             writeln!(f, "an empty shard of {} is added", shape.joiners)?;
         }
@@ -344,6 +383,9 @@ impl fmt::Display for Fault {
             FaultKind::Flush { replica_away: true } => "disconnect a replica and flush",
             FaultKind::Flush { replica_away: false } => "flush",
             FaultKind::Restore => "restore a backup of",
+            FaultKind::SetTimeout { millis } => &format!("set a node timeout of {millis} ms on"),
+            FaultKind::Displace => "start another node at the address of",
+            FaultKind::RestartOnFullDisk => "kill -9, fill the disk and restart",
             FaultKind::Clock { forward: true } => "step the clock forward at",
             FaultKind::Clock { forward: false } => "step the clock back at",
         };

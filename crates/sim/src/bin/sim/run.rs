@@ -241,6 +241,11 @@ impl Run {
                 d.terminate(server)?;
                 d.kill(server);
             }
+            FaultKind::SetTimeout { millis } => {
+                d.send(server, &format!("CONFIG SET cluster-node-timeout {millis}"));
+            }
+            FaultKind::Displace => d.displace(server),
+            FaultKind::RestartOnFullDisk => d.restart_on_full_disk(server),
             FaultKind::Flush { .. } | FaultKind::Restore => return self.operate(fault),
             FaultKind::Clock { forward } => {
                 d.world.step_clock(host, if forward { STEP } else { -STEP })
@@ -274,7 +279,7 @@ impl Run {
     fn end(&mut self, trouble: &ActiveFault) {
         let (d, server) = (&mut self.deployment, trouble.server);
         match trouble.kind {
-            FaultKind::Kill { .. } | FaultKind::Restart => d.restart(server),
+            FaultKind::Kill { .. } | FaultKind::Restart | FaultKind::Displace => d.restart(server),
             FaultKind::Pause => d.resume(server),
             FaultKind::Stall => {
                 let node = d.servers[server].node;
@@ -288,7 +293,7 @@ impl Run {
                 let host = d.servers[server].host;
                 d.world.slow_disk(host, 1);
             }
-            FaultKind::FullDisk => {
+            FaultKind::FullDisk | FaultKind::RestartOnFullDisk => {
                 let host = d.servers[server].host;
                 d.world.fill_disk(host, false);
             }
@@ -301,6 +306,7 @@ impl Run {
             FaultKind::Reset
             | FaultKind::Clock { .. }
             | FaultKind::ManualFailover { .. }
+            | FaultKind::SetTimeout { .. }
             | FaultKind::Takeover => {}
             FaultKind::Flush { .. } | FaultKind::Restore => {}
         }

@@ -2,7 +2,7 @@
 
 use crate::deployment::Outcome;
 use crate::lossless::LosslessStats;
-use crate::options::{Mode, Options};
+use crate::options::{Mode, Options, Variant};
 use crate::outage;
 use crate::plan::Plan;
 use crate::pubsub::PubSubStats;
@@ -50,7 +50,7 @@ struct Total {
 
 /// Runs the seeds that the options select.
 pub(crate) fn run(options: &Options) -> ExitCode {
-    let mode = (options.mode, options.lossless);
+    let mode = options.variant;
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
         usual(info);
@@ -84,7 +84,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
 
 /// One thread: a seed after the other.
 fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
-    let mode = (options.mode, options.lossless);
+    let mode = options.variant;
     loop {
         let seed = {
             let mut swarm = lock(swarm);
@@ -121,7 +121,10 @@ fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
 }
 
 /// Runs one seed and returns its plan as text, its world and its outcome.
-fn run_seed(seed: u64, (mode, lossless): (Mode, bool)) -> (String, World, Outcome<RunStats>) {
+fn run_seed(
+    seed: u64,
+    Variant { mode, lossless, mixed }: Variant,
+) -> (String, World, Outcome<RunStats>) {
     if mode == Mode::Outages {
         let plan = outage::Plan::new(seed);
         let plan = if lossless { plan.with_lossless() } else { plan };
@@ -131,6 +134,7 @@ fn run_seed(seed: u64, (mode, lossless): (Mode, bool)) -> (String, World, Outcom
     }
     if matches!(mode, Mode::Sentinels | Mode::Replication) {
         let plan = sentinels::Plan::new(seed);
+        let plan = if mixed { plan.with_full_disks() } else { plan };
         let plan = if lossless { plan.with_lossless(mode == Mode::Replication) } else { plan };
         let mut story = sentinels::Run::new(&plan);
         let outcome = story.execute(&plan);
@@ -140,6 +144,7 @@ fn run_seed(seed: u64, (mode, lossless): (Mode, bool)) -> (String, World, Outcom
     let plan =
         Plan { pubsub: audience, proxies, streams: mode == Mode::Streams, ..Plan::new(seed) };
     let plan = if mode == Mode::Migrations { Plan::of_migrations(seed) } else { plan };
+    let plan = if mixed { plan.with_mixed_settings() } else { plan };
     let plan = if lossless { plan.with_lossless() } else { plan };
     let mut story = Run::new(&plan);
     let outcome = story.execute(&plan);
@@ -150,8 +155,9 @@ fn lock(swarm: &Mutex<Runner>) -> std::sync::MutexGuard<'_, Runner> {
     swarm.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-fn failure_message(seed: u64, (mode, lossless): (Mode, bool), why: &str) -> String {
-    let argument = format!("{}{}", if lossless { " --lossless" } else { "" }, mode.argument());
+fn failure_message(seed: u64, Variant { mode, lossless, mixed }: Variant, why: &str) -> String {
+    let flags = [(lossless, " --lossless"), (mixed, " --mixed"), (true, mode.argument())];
+    let argument: String = flags.iter().filter_map(|(is_set, it)| is_set.then_some(*it)).collect();
     format!(
         "FAILED: seed {seed} {why}\nto play it again:\n  \
          cargo run --release -p sim --bin sim --{argument} --seed {seed} --transcript"
@@ -242,9 +248,11 @@ mod tests {
         let seeds = lines.filter_map(|line| {
             let words: Vec<String> = line.split_whitespace().map(String::from).collect();
             let options = Options::parse(&words).expect("valid arguments").expect("a seed");
-            ((options.mode, options.lossless) == (mode, lossless)).then_some(options.first)
+            let variant = options.variant;
+            (variant.mode == mode && variant.lossless == lossless)
+                .then_some((options.first, variant))
         });
-        seeds.map(|seed| pass(seed, (mode, lossless))).collect()
+        seeds.map(|(seed, variant)| pass(seed, variant)).collect()
     }
 
     #[test]
@@ -283,12 +291,13 @@ mod tests {
     /// What once failed has tests of its own in crate `sentinel`.
     #[test]
     fn sentinel_invariants_hold() {
-        let written = (1..=12).map(|seed| pass(seed, (Mode::Sentinels, false)).acknowledged);
+        let variant = Variant { mode: Mode::Sentinels, lossless: false, mixed: false };
+        let written = (1..=12).map(|seed| pass(seed, variant).acknowledged);
         assert!(written.sum::<u64>() > 1000, "little happened");
     }
 
-    fn pass(seed: u64, mode: (Mode, bool)) -> RunStats {
-        let (_, _, outcome) = run_seed(seed, mode);
-        outcome.unwrap_or_else(|why| panic!("{}", failure_message(seed, mode, &why)))
+    fn pass(seed: u64, variant: Variant) -> RunStats {
+        let (_, _, outcome) = run_seed(seed, variant);
+        outcome.unwrap_or_else(|why| panic!("{}", failure_message(seed, variant, &why)))
     }
 }

@@ -66,6 +66,7 @@ pub(crate) fn deployment(line: &str) -> Outcome<(u64, DeploymentSpec)> {
             tuning: Tuning::default(),
             aof: Aof::default(),
             standalone: false,
+            overrides: Vec::new(),
         },
     };
     for word in words.split_whitespace() {
@@ -218,6 +219,7 @@ impl Scenario {
         let d = &mut self.deployment;
         let count = d.servers.len();
         match words {
+            ["displace", server] => d.displace(number(server, count)?),
             ["terminate", server] => d.terminate(number(server, count)?)?,
             ["send", server, command @ ..] => {
                 d.expect_reply(number(server, count)?, &command.join(" "))?;

@@ -120,6 +120,8 @@ pub(crate) struct Settings {
     pub(crate) aof: Aof,
     /// Cluster mode is off, and clients shard the keys themselves.
     pub(crate) standalone: bool,
+    /// By server, directives that override these settings.
+    pub(crate) overrides: Vec<Vec<(&'static str, String)>>,
 }
 
 /// The `cluster-*` directives that most deployments leave alone.
@@ -146,9 +148,15 @@ impl Default for Tuning {
 }
 
 impl Settings {
+    /// The settings of one server, which have only its own overrides.
+    pub(crate) fn of_server(&self, number: usize) -> Settings {
+        let overrides = self.overrides.get(number).cloned().into_iter().collect();
+        Settings { overrides, ..self.clone() }
+    }
+
     fn config(&self, lossless: &Directives) -> Config {
         let mut config = self.plain_config();
-        for (name, value) in lossless.lines() {
+        for (name, value) in self.overrides.iter().flatten().cloned().chain(lossless.lines()) {
             config.apply(name, &[&value]).expect("a valid directive");
         }
         config

@@ -109,6 +109,7 @@ fn deployment(chance: &mut SimRng) -> DeploymentSpec {
         tuning: Tuning::default(),
         aof,
         standalone: apart,
+        overrides: Vec::new(),
     };
     DeploymentSpec {
         primaries: if apart { chance.between(1, 3) as usize } else { 3 },

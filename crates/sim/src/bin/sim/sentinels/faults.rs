@@ -91,6 +91,11 @@ impl Faults {
                 }
             }
             FaultKind::Restart => site.kill(program),
+            FaultKind::RestartOnFullDisk => {
+                site.kill(program);
+                site.world.fill_disk(host, true);
+                site.restart(program);
+            }
             FaultKind::Pause => site.pause(program),
             FaultKind::Power => site.crash(host),
             FaultKind::Partition { with } => {
@@ -125,7 +130,13 @@ impl Faults {
 
     /// Records whether a fault begins before the deployment has recovered from the last one.
     fn record_overlap(&mut self, kind: FaultKind, host: HostId, is_whole: bool, site: &Deployment) {
-        let dies = matches!(kind, FaultKind::Kill { .. } | FaultKind::Restart | FaultKind::Power);
+        let dies = matches!(
+            kind,
+            FaultKind::Kill { .. }
+                | FaultKind::Restart
+                | FaultKind::RestartOnFullDisk
+                | FaultKind::Power
+        );
         self.orphaned |= dies && !is_whole && site.on(host).iter().any(|n| *n < site.shape.servers);
         self.is_recovering &= !is_whole;
         self.orphaned |= self.is_recovering;
@@ -167,6 +178,7 @@ impl Faults {
     fn end(&self, trouble: &ActiveFault, site: &mut Deployment) {
         match trouble.kind {
             FaultKind::Kill { .. } | FaultKind::Restart => site.restart(trouble.program),
+            FaultKind::RestartOnFullDisk => site.world.fill_disk(trouble.host, false),
             FaultKind::Pause => site.resume(trouble.program),
             FaultKind::Power => site.power_on(trouble.host),
             FaultKind::Slow => {

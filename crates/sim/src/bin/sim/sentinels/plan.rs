@@ -77,6 +77,8 @@ pub(super) enum FaultKind {
     Kill { wiped: bool },
     /// The process is killed and starts again within 200 ms, in the middle of its failover.
     Restart,
+    /// The process is killed, and restarts on a disk that stays full for a while.
+    RestartOnFullDisk,
     /// The process is paused.
     Pause,
     /// The host loses power.
@@ -114,6 +116,17 @@ impl Plan {
         let count = chance.between(1, 5);
         let faults = (0..count).map(|_| fault(&mut chance, &shape, calm)).collect();
         Plan { seed, shape, single: calm, faults }
+    }
+
+    /// Adds a restart of the primary on a full disk, unless faults must come one at a time.
+    pub(crate) fn with_full_disks(mut self) -> Self {
+        let rng = &mut SimRng::new(self.seed ^ 0x6675_6c6c);
+        let (kind, target) = (FaultKind::RestartOnFullDisk, Target::Primary);
+        let fault = Fault { kind, target, ..fault(rng, &self.shape, false) };
+        if !self.single {
+            self.faults.insert(rng.between(0, self.faults.len() as u64 + 1) as usize, fault);
+        }
+        self
     }
 }
 
@@ -215,6 +228,7 @@ impl fmt::Display for Fault {
             FaultKind::Kill { wiped: false } => "kill -9",
             FaultKind::Kill { wiped: true } => "kill -9, and take the disk from",
             FaultKind::Restart => "kill -9 and restart",
+            FaultKind::RestartOnFullDisk => "kill -9, fill the disk and restart",
             FaultKind::Pause => "stop",
             FaultKind::Power => "crash the machine of",
             FaultKind::Partition { with: 0 } => "cut off alone",
