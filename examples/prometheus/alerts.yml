@@ -162,6 +162,13 @@ groups:
         annotations:
           summary: "The primary {{ $labels.instance }} has no replica"
           description: "Restart or add a replica."
+      - alert: HoldfastStateFileUnsaved
+        expr: holdfast_unsaved_state_files > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot save its state, and takes no part in failovers"
+          description: "Free disk space or repair the permissions of its directory."
       - alert: HoldfastOpenSlots
         expr: holdfast_cluster_open_slots > 0
         for: 1h

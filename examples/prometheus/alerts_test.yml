@@ -298,6 +298,19 @@ tests:
             exp_annotations:
               summary: "The primary bad has no replica"
               description: "Restart or add a replica."
+  - name: HoldfastStateFileUnsaved
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_unsaved_state_files{job="holdfast", instance="bad"}', values: 1x10}
+      - {series: 'holdfast_unsaved_state_files{job="holdfast", instance="good"}', values: 0x10}
+    alert_rule_test:
+      - alertname: HoldfastStateFileUnsaved
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "bad cannot save its state, and takes no part in failovers"
+              description: "Free disk space or repair the permissions of its directory."
   - name: HoldfastOpenSlots
     interval: 1m
     input_series:

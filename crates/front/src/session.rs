@@ -110,9 +110,37 @@ pub struct LastWrite {
     pub commit: u64,
     /// The batch that its replies wait for in lossless mode, which also covers what it has read.
     pub lossless: u64,
+    /// The last `offset` that the client has waited for.
+    awaited: Option<u64>,
+    /// A write has been discarded before the client waited for it. Later writes do not hide that.
+    has_unreported_loss: bool,
 }
 
 impl LastWrite {
+    /// The `offset` of a write that the replication stream no longer has.
+    const DISCARDED: Option<u64> = Some(u64::MAX);
+
+    /// The session's writes so far are not part of the replication stream, which reuses their
+    /// offsets.
+    pub fn discard(&mut self) {
+        self.has_unreported_loss |= self.offset != self.awaited;
+        self.offset = self.offset.and(Self::DISCARDED);
+        self.awaited = self.offset;
+    }
+
+    /// Whether WAIT and WAITAOF must not confirm the session's writes.
+    pub fn is_discarded(&self) -> bool {
+        self.has_unreported_loss || self.offset == Self::DISCARDED
+    }
+
+    /// The client has waited for its writes. Its next write can be confirmed again.
+    pub fn on_wait(&mut self) {
+        if core::mem::take(&mut self.has_unreported_loss) {
+            self.offset = Self::DISCARDED;
+        }
+        self.awaited = self.offset;
+    }
+
     /// The barriers that a reply has to wait behind. `released` is the last AOF batch whose replies
     /// may be sent.
     #[inline]
@@ -466,7 +494,8 @@ impl Sessions {
         self.by_id.values().filter_map(|conn| self.by_conn.get(conn.0 as usize)?.as_deref())
     }
 
-    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Session> {
+    /// The same in any order, mutably.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Session> {
         self.by_conn.iter_mut().flatten().map(|session| &mut **session)
     }
 

@@ -108,6 +108,8 @@ pub struct WatchedKey {
     pub touched: u64,
     /// The key existed and had not expired at WATCH.
     pub live: bool,
+    /// In a cluster, the node's shard owned the key's slot at WATCH.
+    pub was_owned: bool,
 }
 
 /// A session's transaction.
@@ -117,6 +119,8 @@ pub struct Transaction {
     pub queue: Option<Box<Queue>>,
     /// Keys on which the next EXEC depends.
     pub watched: Vec<WatchedKey>,
+    /// The node has missed changes of the watched keys, or may have.
+    pub is_watch_broken: bool,
     /// The number of requests that the running EXEC has. None of them may block.
     pub running: Option<usize>,
 }

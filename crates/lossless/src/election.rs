@@ -8,6 +8,7 @@
 //! Reading first keeps a copy that cannot win from disturbing the primary with a promise.
 
 use crate::address::Address;
+use crate::data_term::DataTerm;
 use crate::facts::{Facts, Identity, Role};
 use crate::id::{CopyId, ShardId, Term};
 use crate::message::{ANY_NAME, LEASE, Request};
@@ -37,7 +38,10 @@ pub enum Motive {
     /// replace a primary that is serving.
     Operator,
     /// LOSSLESS TAKEOVER: the copy replaces the in-sync set, even if it is not in it.
-    Takeover,
+    Takeover {
+        /// It does so even if another primary has been elected since its data was written.
+        is_forced: bool,
+    },
     /// The same for a shard without data, but only while it has no primary and this server has been
     /// its only one.
     Empty,
@@ -48,6 +52,8 @@ pub enum Motive {
 pub enum Failure {
     /// The copy is not in the in-sync set.
     NotInSync,
+    /// This server has been the primary since the copy's data was written.
+    Outdated(Address),
     /// Another copy has a higher term or is serving.
     Superseded,
     /// The primary keeps renewing its lease.
@@ -77,6 +83,14 @@ impl fmt::Display for Failure {
             Failure::OtherShard => "the witnesses have a shard that does not name this node",
             Failure::NoWitnesses => "too few witnesses have answered",
             Failure::NotReady => "this node is still loading or writing its files",
+            Failure::Outdated(primary) => {
+                return write!(
+                    f,
+                    "its data is from before the election of {primary}, whose writes would be \
+                     lost. holdfast lossless recover finds the best copy. To keep this one \
+                     regardless, send LOSSLESS TAKEOVER FORCE"
+                );
+            }
             Failure::SameWitness(a, b) => return write!(f, "{a} and {b} are the same witness"),
         })
     }
@@ -97,6 +111,8 @@ pub(crate) struct Election {
     /// The terms of the records that it had seen before it began. Reading may ignore one of them as
     /// an interrupted change, which the promises then show again.
     known_terms: Option<Vec<Term>>,
+    /// The term in which this process was last the primary with its present copy.
+    pub(crate) led: Option<Term>,
 }
 
 #[derive(Clone, Debug)]
@@ -137,7 +153,16 @@ impl Election {
 
     fn at(stage: Stage, motive: Motive, now: Instant) -> Self {
         let (was_primary, predecessor, known_terms) = (false, None, None);
-        Election { motive, began: now, stage, since: now, was_primary, predecessor, known_terms }
+        Election {
+            motive,
+            began: now,
+            stage,
+            since: now,
+            was_primary,
+            predecessor,
+            known_terms,
+            led: None,
+        }
     }
 
     /// The record that is being stored.
@@ -249,7 +274,7 @@ impl Election {
             if is_any {
                 return Progress::Failed(Failure::OtherShard);
             }
-            if is_foreign(record) && self.motive != Motive::Takeover {
+            if is_foreign(record) && !matches!(self.motive, Motive::Takeover { .. }) {
                 // The fastest witness may be the one that lacks a later record.
                 let is_final = 2 * views.answers().count() > witnesses.len();
                 return if is_final {
@@ -284,6 +309,7 @@ impl Election {
             members: vec![Member { copy: facts.copy, identity: me.clone() }],
             witness_sets: vec![set],
             former: Vec::new(),
+            reserve: None,
         });
         Progress::Waiting
     }
@@ -304,7 +330,7 @@ impl Election {
                 (Motive::PrimaryFailed, Role::Replica { primary: failed, .. }) => {
                     primary.identity.name() == failed
                 }
-                (motive, _) => matches!(motive, Motive::Requested | Motive::Takeover),
+                (motive, _) => matches!(motive, Motive::Requested | Motive::Takeover { .. }),
             };
         let is_vacant = |answer: &Answer| is_fresh(answer) && answer.reply.lease_left == Span(0);
         if may_depose || views.has_quorum(record, is_vacant) {
@@ -334,6 +360,12 @@ impl Election {
         {
             return Err(Failure::ForeignPrimary);
         }
+        if self.motive == (Motive::Takeover { is_forced: false })
+            && !record.admits(facts.copy, self.led)
+            && is_outdated(record, facts)
+        {
+            return Err(Failure::Outdated(record.primary().identity.address.clone()));
+        }
         if self.is_eligible(record, facts) {
             // Its founder abandons a first record that is incomplete.
             return Ok(!views.is_incomplete(record));
@@ -353,12 +385,12 @@ impl Election {
     fn is_eligible(&self, record: &Record, facts: &Facts<'_>) -> bool {
         // Any copy may complete the disabling of a shard.
         let is_exempt = !record.is_enabled
-            || self.motive == Motive::Takeover
+            || matches!(self.motive, Motive::Takeover { .. })
             || self.motive == Motive::Empty
                 && record.has_had_one_primary()
                 && facts.identity.is_some_and(|me| me.name() == record.primary().identity.name());
         let is_current = facts.final_term.is_none_or(|term| term == record.term);
-        is_exempt || record.lists(facts.copy) && is_current || !Rule::Listed.applies()
+        is_exempt || record.admits(facts.copy, self.led) && is_current || !Rule::Listed.applies()
     }
 
     fn collect_promises(
@@ -389,14 +421,27 @@ impl Election {
         }
         self.was_primary = old.primary().copy == facts.copy;
         let me = Member { copy: facts.copy, identity: me.clone() };
-        Ok(Some(Stage::Store(self.first_record(old, term, me))))
+        let mut record = self.first_record(old, term, me);
+        record.reserve = self.keeps_reserve((old, &record), facts).then_some(old.term);
+        Ok(Some(Stage::Store(record)))
+    }
+
+    /// Whether the replaced primary stays electable. It has all of this copy's data if that came
+    /// from it, and `min-replicas-to-write` lets no write be acknowledged before a replica joins.
+    fn keeps_reserve(&self, (old, new): (&Record, &Record), facts: &Facts<'_>) -> bool {
+        new.members.len() <= facts.min_replicas
+            && old.lists(facts.copy)
+            && new.is_enabled
+            && !self.was_primary
+            && !matches!(self.motive, Motive::Takeover { .. } | Motive::Empty)
+            && facts.data_term == Some(DataTerm::of(old))
     }
 
     /// The record with which `me` begins its term.
     fn first_record(&self, old: &Record, term: Term, me: Member) -> Record {
         // Replies would wait for a failed primary, which `min-replicas-to-write` may keep listed.
         let kept = match self.motive {
-            Motive::Takeover | Motive::Empty => &[][..],
+            Motive::Takeover { .. } | Motive::Empty => &[][..],
             _ => &old.members[1..],
         };
         let others = kept.iter().filter(|member| member.copy != me.copy).cloned();
@@ -423,6 +468,13 @@ impl Election {
             Progress::Waiting
         }
     }
+}
+
+/// Whether another server may have acknowledged writes after the term of this one's data.
+fn is_outdated(record: &Record, facts: &Facts<'_>) -> bool {
+    let data_term = facts.data_term.and_then(|it| it.in_shard(record.shard));
+    data_term.is_some_and(|term| term < record.term)
+        && facts.identity.is_some_and(|me| me.name() != record.primary().identity.name())
 }
 
 /// A term above all that the witnesses have reported.

@@ -1,6 +1,7 @@
 //! What a server tells the [`Protocol`](crate::Protocol) about itself.
 
 use crate::address::Address;
+use crate::data_term::DataTerm;
 use crate::id::{CopyId, Term};
 
 /// The current state of the server.
@@ -12,6 +13,8 @@ pub struct Facts<'f> {
     pub copy: CopyId,
     /// If the ID may be another server's: the last term whose writes this copy is known to have.
     pub final_term: Option<Term>,
+    /// The term to which its data belongs, if that is known.
+    pub data_term: Option<DataTerm>,
     /// Its replication role.
     pub role: Role<'f>,
     /// The offset that its copy acknowledges; `None` while the copy must not be elected.

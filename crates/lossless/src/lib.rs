@@ -15,6 +15,7 @@
 #![forbid(unsafe_code)]
 
 mod address;
+mod data_term;
 mod election;
 mod facts;
 #[cfg(test)]
@@ -37,6 +38,7 @@ mod witness;
 mod witness_service;
 
 pub use address::{Address, parse_witnesses};
+pub use data_term::DataTerm;
 pub use election::{Failure, Motive};
 pub use facts::{Facts, Identity, ReplicaProgress, Role};
 pub use id::{CopyId, ShardId, Term, WitnessId};

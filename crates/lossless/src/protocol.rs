@@ -7,7 +7,7 @@
 use crate::address::Address;
 use crate::election::{Election, Failure, Motive, Progress};
 use crate::facts::{Facts, Role};
-use crate::id::{CopyId, ShardId};
+use crate::id::{CopyId, ShardId, Term};
 use crate::message::{Reply, Request};
 use crate::record::{Member, Record, WitnessRef};
 use crate::rule::Rule;
@@ -79,6 +79,9 @@ pub struct Protocol {
     poll: Span,
     /// The last election failed with [`Failure::OtherShard`].
     has_met_other_shard: bool,
+    /// The copy and term with which this process was last the primary. Unlike a restarted process,
+    /// it has everything that it sent to its replicas.
+    led: Option<(CopyId, Term)>,
 }
 
 #[derive(Clone, Debug)]
@@ -105,6 +108,7 @@ impl Protocol {
             quiet_until: Instant(0),
             poll: FAST_POLL,
             has_met_other_shard: false,
+            led: None,
         }
     }
 
@@ -179,7 +183,13 @@ impl Protocol {
                     || self.views.records().any(|it| it.position() == own.position())
             })
         };
-        read.filter(is_current).or(self.record.as_ref()).is_some_and(|record| record.lists(copy))
+        read.filter(is_current)
+            .or(self.record.as_ref())
+            .is_some_and(|it| it.admits(copy, self.led_with(copy)))
+    }
+
+    fn led_with(&self, copy: CopyId) -> Option<Term> {
+        self.led.filter(|(own, _)| *own == copy).map(|(_, term)| term)
     }
 
     /// Whether a majority of the witnesses reports that no copy holds a lease.
@@ -338,8 +348,10 @@ impl Protocol {
     }
 
     fn elect(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
+        let led = self.led_with(facts.copy);
         let Activity::Electing(election) = &mut self.activity else { return None };
         let motive = election.motive;
+        election.led = led;
         match election.advance((&self.views, facts), &mut self.rng, now) {
             Progress::Waiting => None,
             Progress::Found(record) => {
@@ -352,6 +364,7 @@ impl Protocol {
             }
             Progress::Won { record, .. } if !record.is_enabled => Some(self.end_shard(false)),
             Progress::Won { record, resumed } => {
+                self.led = Some((facts.copy, record.term));
                 self.record = Some(record.clone());
                 self.activity = Activity::Leading(Box::new(Tenure::new(record, resumed, now)));
                 Some(Event::Elected(motive))
@@ -459,7 +472,10 @@ impl Protocol {
             _ if facts.acknowledged.is_none() => false,
             // An interrupted disabling is completed by any copy.
             _ if !record.is_enabled => is_vacant_for(ELECTION_TIME),
-            (None, _) => false,
+            // No failover selects the reserve, which may never have replicated from its successor.
+            (None, _) => {
+                record.admits(facts.copy, self.led_with(facts.copy)) && is_vacant_for(ELECTION_TIME)
+            }
             (Some(0), Role::Primary) => true,
             (Some(0), Role::Replica { .. }) | (Some(_), Role::Primary) => {
                 is_vacant_for(ELECTION_TIME)
@@ -565,6 +581,7 @@ mod tests {
             identity: identity.as_ref(),
             copy: CopyId(2),
             final_term: None,
+            data_term: None,
             role: Role::Replica { primary: "h:1", is_linked: false, is_invited: false },
             acknowledged: Some(0),
             end: 0,

@@ -9,6 +9,9 @@ use std::fmt;
 pub(crate) const MAX_MEMBERS: usize = 16;
 /// How many former primaries a record remembers.
 pub(crate) const MAX_FORMER: usize = 8;
+/// Begins the entry of the reserve among the former primaries, where older versions keep it as a
+/// name. It ends with the record's own term, because they copy it to later records.
+const RESERVE: &str = "reserve=";
 /// An upper bound on the length of a record's text.
 pub(crate) const MAX_LEN: usize = 12 << 10;
 
@@ -29,6 +32,9 @@ pub struct Record {
     pub witness_sets: Vec<Vec<WitnessRef>>,
     /// The names of earlier primaries. One that restarts without files must not found a new shard.
     pub former: Vec<String>,
+    /// The previous term, while its primary has everything that this one has revealed. The process
+    /// that was that primary may be elected like a member. Only a term's first record has this.
+    pub reserve: Option<Term>,
 }
 
 /// A copy in the in-sync set.
@@ -63,6 +69,11 @@ impl Record {
     /// Whether this copy may be promoted.
     pub fn lists(&self, copy: CopyId) -> bool {
         self.is_enabled && self.members.iter().any(|member| member.copy == copy)
+    }
+
+    /// Whether this copy may be promoted, in a process that was the primary of term `led`.
+    pub(crate) fn admits(&self, copy: CopyId, led: Option<Term>) -> bool {
+        self.lists(copy) || self.reserve.is_some() && self.reserve == led
     }
 
     /// Whether a server with this [name](Identity::name) is a member or was a primary.
@@ -107,7 +118,11 @@ impl Record {
     pub fn parse(text: &str) -> Option<Self> {
         let words: Vec<&str> = text.split_whitespace().take(8).collect();
         let [shard, term, version, mode, members, sets, former] = words[..] else { return None };
-        let former = former.split(',').filter(|name| *name != "-");
+        let entries = former.split(',').filter(|name| *name != "-");
+        let reserve = |entry: &str| {
+            let (previous, own) = entry.strip_prefix(RESERVE)?.split_once('/')?;
+            Term::parse(previous).filter(|_| own == term && version == "1")
+        };
         let record = Record {
             shard: ShardId::parse(shard)?,
             term: Term::parse(term)?,
@@ -115,7 +130,8 @@ impl Record {
             is_enabled: ["off", "on"].iter().position(|word| *word == mode)? == 1,
             members: members.split(',').map(Member::parse).collect::<Option<_>>()?,
             witness_sets: sets.split('/').map(parse_set).collect::<Option<_>>()?,
-            former: former.map(String::from).collect(),
+            reserve: entries.clone().find_map(reserve),
+            former: entries.filter(|it| !it.starts_with(RESERVE)).map(String::from).collect(),
         };
         (text.len() <= MAX_LEN && record.witness_sets.len() <= 2).then_some(record)
     }
@@ -156,7 +172,9 @@ impl fmt::Display for Record {
         let Record { shard, term, version, .. } = self;
         let mode = if self.is_enabled { "on" } else { "off" };
         let sets: Vec<String> = self.witness_sets.iter().map(|set| list(set)).collect();
-        let (members, sets, former) = (list(&self.members), sets.join("/"), list(&self.former));
+        let reserve = self.reserve.map(|previous| format!("{RESERVE}{previous}/{term}"));
+        let former: Vec<&String> = self.former.iter().chain(&reserve).collect();
+        let (members, sets, former) = (list(&self.members), sets.join("/"), list(&former));
         write!(f, "{shard} {term} {version} {mode} {members} {sets} {former}")
     }
 }
@@ -184,6 +202,17 @@ mod tests {
         assert!(record.lists(CopyId(2)) && !record.lists(CopyId(3)));
         assert!(record.names("a:1") && record.names("ab12") && record.names("b:9"));
         assert!(!record.names("[::1]:2"), "a cluster node is known by its ID only");
+    }
+
+    #[test]
+    fn a_reserve_counts_only_in_the_record_that_it_was_written_for() {
+        let text = format!("{},reserve=2.e/3.f", TEXT.replace(" 7 ", " 1 "));
+        let record = Record::parse(&text).unwrap();
+        assert_eq!((record.reserve, record.to_string()), (Term::parse("2.e"), text.clone()));
+        for later in [text.replace(" 1 ", " 2 "), text.replace(" 3.f ", " 4.a ")] {
+            let record = Record::parse(&later).unwrap();
+            assert_eq!((record.reserve, record.former), (None, vec!["b:9".into()]));
+        }
     }
 
     #[test]

@@ -29,6 +29,8 @@ pub enum Rule {
     Fsync,
     /// A new primary waits until the old one's lease has ended.
     Lease,
+    /// It acknowledges no write while the old one can be elected again.
+    Reserve,
 }
 
 #[cfg(test)]

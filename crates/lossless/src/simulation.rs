@@ -153,7 +153,7 @@ fn every_rule_is_needed() {
     use Fault::*;
     use Violation::*;
     // Selecting the faults only shortens the search.
-    let cases: [(Rule, &[Fault], Violation); 13] = [
+    let cases: [(Rule, &[Fault], Violation); 14] = [
         (Rule::Reply, &[Kill, Partition, CutLink], LostWrite),
         (Rule::Join, &[Kill, Partition, CutLink, Promote], LostWrite),
         (Rule::Strike, &[Partition], LostWrite),
@@ -167,6 +167,7 @@ fn every_rule_is_needed() {
         (Rule::Disk, &[Partition, WitnessCrash], LostWrite),
         (Rule::Fsync, &[Kill, TotalPowerLoss], LostWrite),
         (Rule::Lease, &[Partition, Promote], StaleRead),
+        (Rule::Reserve, &[Kill, Partition, Promote], LostWrite),
     ];
     for (rule, faults, expected) in cases {
         let seed = seed_without(rule, faults, expected);

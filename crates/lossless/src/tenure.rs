@@ -45,6 +45,8 @@ pub struct Tenure {
     is_disabling: bool,
     /// Since when writes have been paused.
     paused_since: Option<Instant>,
+    /// Something other than a client's write has to be committed, which the reserve would lack.
+    drops_reserve: bool,
 }
 
 /// A replica's progress.
@@ -80,6 +82,7 @@ impl Tenure {
             new_witnesses: None,
             is_disabling: false,
             paused_since: None,
+            drops_reserve: false,
         }
     }
 
@@ -102,6 +105,21 @@ impl Tenure {
     pub fn replicas_in_sync(&self) -> usize {
         let stays = |copy| self.proposed.as_ref().is_none_or(|next| next.lists(copy));
         self.agreed.members[1..].iter().filter(|member| stays(member.copy)).count()
+    }
+
+    /// Whether a write may be acknowledged once it is committed.
+    pub fn may_write(&self, min_replicas: usize) -> bool {
+        self.replicas_in_sync() >= min_replicas && !self.has_reserve()
+    }
+
+    /// Whether the previous primary, which receives nothing, can still be elected.
+    pub fn has_reserve(&self) -> bool {
+        self.agreed.reserve.is_some() && Rule::Reserve.applies()
+    }
+
+    /// Starts to remove the previous primary from the record.
+    pub fn drop_reserve(&mut self) {
+        self.drops_reserve = true;
     }
 
     /// The replicas in the set that are connected and not late.
@@ -228,12 +246,15 @@ impl Tenure {
         if self.proposed.is_some() {
             return Ok(());
         }
-        let mut next = Record { version: self.agreed.version + 1, ..self.agreed.clone() };
+        let mut next =
+            Record { version: self.agreed.version + 1, reserve: None, ..self.agreed.clone() };
         next.is_enabled = !self.is_disabling;
         if next.is_enabled {
             self.update_members(&mut next.members, facts, now);
         }
-        if next.is_enabled && next.members == self.agreed.members {
+        let needs_writes = self.drops_reserve || self.replicas_in_sync() >= facts.min_replicas;
+        let drops_reserve = self.agreed.reserve.is_some() && needs_writes;
+        if next.is_enabled && next.members == self.agreed.members && !drops_reserve {
             let Some(sets) = self.next_witness_sets(views, now)? else { return Ok(()) };
             next.witness_sets = sets;
         }

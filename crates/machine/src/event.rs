@@ -106,6 +106,8 @@ pub enum FileOutput {
         len: u64,
         /// When its content was written, in nanoseconds. Only equality has a meaning.
         modified_ns: u64,
+        /// Tells the file or directory from a copy of it, and survives a reboot.
+        identity: u64,
     },
 }
 

@@ -121,7 +121,7 @@ impl Node {
                 self.witness_request(args, session, cx)
             }
             CommandId::Replconf => self.replconf(args, session, cx),
-            CommandId::LosslessTakeover => self.lossless_takeover(session, cx),
+            CommandId::LosslessTakeover => self.lossless_takeover(args, session, cx),
             CommandId::LosslessForget => self.lossless_forget(session, cx),
             CommandId::Psync => self.psync(args, session, cx),
             CommandId::Sync => self.sync(session, cx),

@@ -19,8 +19,8 @@ use crate::file_owner::FileOwner;
 use cluster::message::Lossless;
 use copy::Provenance;
 use lossless::{
-    Address, CopyId, DataOffsets, Event, Facts, Identity, Links, LoadedData, LocalCopy, Member,
-    Motive, Origin, Protocol, Record, Role, ShardId, State, StateFile, Tenure,
+    Address, CopyId, DataOffsets, DataTerm, Event, Facts, Identity, Links, LoadedData, LocalCopy,
+    Member, Motive, Origin, Protocol, Record, Role, ShardId, State, StateFile, Tenure,
 };
 use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Peer, Rng, Span, Ticket};
 use replicas::Followers;
@@ -135,6 +135,7 @@ pub(crate) struct Situation {
     /// On a replica: whether its link is up, and whether its primary has invited it to take over.
     pub(crate) link: Option<(bool, bool)>,
     pub(crate) data: DataOffsets,
+    pub(crate) data_term: Option<DataTerm>,
     pub(crate) end: u64,
     pub(crate) min_replicas: usize,
     pub(crate) has_held_replies: bool,
@@ -270,6 +271,14 @@ impl LosslessMode {
     /// Whether this node's copy is in the in-sync set, as far as it knows.
     pub(crate) fn is_in_sync(&self) -> bool {
         self.protocol.is_listed(self.copy.id())
+    }
+
+    /// Whether the copy acknowledges nothing and is unlikely to do so soon, as on a full disk. It
+    /// cannot be elected, even if it is in sync.
+    pub(crate) fn is_unable_to_stand(&self) -> bool {
+        self.acknowledged.is_none()
+            && self.tenure().is_none()
+            && (self.cannot_save() || self.lease.has_timed_out)
     }
 
     /// Whether this replica may lack writes that lossless mode has acknowledged.
@@ -414,7 +423,7 @@ impl LosslessMode {
 
     /// Starts an election, unless one is running for the same reason.
     pub(crate) fn stand(&mut self, motive: Motive, now: Instant) {
-        if matches!(motive, Motive::Takeover | Motive::Empty)
+        if matches!(motive, Motive::Takeover { .. } | Motive::Empty)
             && (self.is_tainted() || self.may_be_cloned())
         {
             self.renew_copy();
@@ -541,6 +550,7 @@ impl LosslessMode {
             identity: self.identity.as_ref(),
             copy: self.copy.id(),
             final_term: self.provenance.origin.final_term(),
+            data_term: situation.data_term,
             role: match situation.link {
                 Some((is_linked, is_invited)) => Role::Replica { primary, is_linked, is_invited },
                 None => Role::Primary,

@@ -166,7 +166,8 @@ impl Recovery {
         (self.start, self.stage) = (self.classify_files(stream, has_keys), Stage::Done);
     }
 
-    fn classify_files(&self, stream: &ReplicationStream, has_keys: bool) -> StartupData {
+    fn classify_files(&mut self, stream: &ReplicationStream, has_keys: bool) -> StartupData {
+        self.loaded.into_iter().for_each(|it| self.disk.recognize(it, stream.restored_position()));
         let files =
             Files { unchanged: self.is_unchanged(), blank: !has_keys && !stream.is_synced() };
         restart::classify(self.mode, self.disk.shutdown(self.loaded), files)

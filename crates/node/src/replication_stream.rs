@@ -5,6 +5,7 @@
 //! Until there is a reader, only the offset is kept.
 
 use crate::pubsub_ranges::PubsubRanges;
+use lossless::DataTerm;
 use machine::{Instant, Span};
 use replication::{Backlog, Replicas, ReplicationId, ReplicationIds};
 use std::ops::Range;
@@ -64,6 +65,8 @@ struct ApplyState {
     db: u32,
     /// The next command's name, as given by the last note.
     rename: Option<(Vec<u8>, CommandId)>,
+    /// In lossless mode, the term of the last note in the stream.
+    term: Option<DataTerm>,
 }
 
 #[derive(Default)]
@@ -177,6 +180,16 @@ impl ReplicationStream {
     /// Records a SELECT in the primary's stream.
     pub(crate) fn set_applied_db(&mut self, db: u32) {
         self.apply_state.db = db;
+    }
+
+    /// The term of lossless mode to which the data belongs.
+    pub(crate) fn term(&self) -> Option<DataTerm> {
+        self.apply_state.term
+    }
+
+    /// Records the term of a note in the stream, or of a loaded snapshot.
+    pub(crate) fn set_term(&mut self, term: Option<DataTerm>) {
+        self.apply_state.term = term;
     }
 
     /// Makes the next write emit a SELECT, for a new reader.
@@ -314,6 +327,12 @@ impl ReplicationStream {
     /// Marks a range that is about to be forwarded from the primary as a pub/sub message.
     pub(crate) fn note_message(&mut self, range: Range<u64>) {
         self.pubsub_ranges.add(range);
+    }
+
+    /// The offset that a data file has reached if it holds every write. An AOF omits messages.
+    pub(crate) fn end_of_data(&self) -> u64 {
+        let last = self.next_pubsub_range(self.end().saturating_sub(1));
+        last.map_or(self.end(), |messages| messages.start)
     }
 
     /// Returns the first range of pub/sub messages that ends after `position`.

@@ -18,6 +18,7 @@ use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::num::NonZeroU64;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -155,7 +156,13 @@ impl Worker {
                 let metadata = fs::metadata(self.folder.join(path))?;
                 let modified = metadata.modified()?.duration_since(std::time::UNIX_EPOCH);
                 let modified_ns = modified.map_or(0, |since| since.as_nanos() as u64);
-                return Ok(FileOutput::Metadata { len: metadata.len(), modified_ns });
+                // The roots of two file systems have the same inode number.
+                let created = metadata
+                    .created()
+                    .ok()
+                    .and_then(|it| it.duration_since(std::time::UNIX_EPOCH).ok());
+                let identity = metadata.ino() ^ created.map_or(0, |since| since.as_nanos() as u64);
+                return Ok(FileOutput::Metadata { len: metadata.len(), modified_ns, identity });
             }
             FileOp::CreateDir { path } => {
                 let path = self.folder.join(path);

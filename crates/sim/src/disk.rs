@@ -22,6 +22,8 @@ pub(crate) struct Disk {
     pub(crate) failing: bool,
     /// How many times longer everything takes, beyond the usual.
     pub(crate) slower: u64,
+    /// How often the files have been copied to a new directory, which changes their times.
+    pub(crate) copies: u64,
     /// A separate RNG, so that disk faults do not shift other random choices.
     rng: SimRng,
 }
@@ -70,6 +72,7 @@ impl Disk {
             free_bytes: None,
             failing: false,
             slower: 0,
+            copies: 0,
             rng: SimRng::new(seed),
         }
     }
@@ -117,11 +120,18 @@ impl Disk {
             FileOp::Remove { path } => {
                 self.names.take(&path).ok_or_else(|| error(FileErrorKind::NotFound))?;
             }
+            FileOp::Stat { path } if path == "." => {
+                return Ok(FileOutput::Metadata { len: 0, modified_ns: 0, identity: self.copies });
+            }
             FileOp::Stat { path } => {
                 let node = self.open(&path, OpenMode::Read)?;
                 // Replacing a file makes a new node, so its number serves as the time.
                 let len = self.files[&node].bytes().len() as u64;
-                return Ok(FileOutput::Metadata { len, modified_ns: node });
+                return Ok(FileOutput::Metadata {
+                    len,
+                    modified_ns: node + (self.copies << 32),
+                    identity: node,
+                });
             }
             durable => return self.perform_durably(durable),
         }

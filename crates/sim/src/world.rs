@@ -293,6 +293,12 @@ impl World {
         to.disk.copy_from(&from.disk);
     }
 
+    /// Moves a host's files to a new directory, as `cp -r` does.
+    pub fn copy_directory(&mut self, host: HostId) {
+        self.core.record(Some(host), "the files are copied to a new directory".into());
+        self.core.hosts[host.0].disk.copies += 1;
+    }
+
     /// Removes a file of a host, if it is there.
     pub fn remove_file(&mut self, host: HostId, path: &str) {
         self.core.record(Some(host), format!("{path} is removed"));

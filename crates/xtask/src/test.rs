@@ -97,7 +97,7 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
 
 /// Returns the simulation steps and their output file. They use virtual time, so they run at the
 /// lowest priority and do not disturb tests of real servers.
-fn simulations() -> Result<([Step; 12], PathBuf)> {
+fn simulations() -> Result<([Step; 16], PathBuf)> {
     let path = tree::target_dir().join("simulation.txt");
     let output = File::create(&path).with_context(|| format!("{}", path.display()))?;
     let seeds = |name, arguments: &[&str]| -> Result<Step> {
@@ -119,6 +119,10 @@ fn simulations() -> Result<([Step; 12], PathBuf)> {
         seeds("outages", &["--outages", "--seed", "1", "--count", "60"])?,
         seeds("sentinels", &["--sentinels", "--seed", "1", "--count", "200"])?,
         seeds("migrations", &["--migrations", "--seed", "1", "--count", "40"])?,
+        seeds("mixed settings", &["--mixed", "--seed", "1", "--count", "100"])?,
+        seeds("mixed sentinels", &["--mixed", "--sentinels", "--seed", "1", "--count", "60"])?,
+        lossless("lossless mixed", &["--mixed"], "3")?,
+        lossless("lossless mixed sentinels", &["--mixed", "--sentinels"], "12")?,
         lossless("lossless clusters", &[], "6")?,
         lossless("lossless migrations", &["--migrations"], "4")?,
         lossless("lossless outages", &["--outages"], "8")?,

@@ -197,11 +197,11 @@ fn a_replica_is_ready_once_it_has_synced() {
 }
 
 #[test]
-fn a_new_cluster_node_is_ready_and_its_proxy_waits_for_slots() {
+fn a_new_cluster_node_and_its_proxy_are_ready_once_there_are_slots() {
     let node = Monitored::start(ServerOptions::new(Program::Holdfast).cluster_node(15_000));
     let seed = format!("127.0.0.1:{}", node.server.port);
     let proxy = Monitored::run(|arguments| proxy(&[arguments, &["--cluster", &seed]].concat()));
-    expect_readiness(node.port, "ok");
+    expect_readiness(node.port, "not in a cluster");
     expect_readiness(proxy.port, "no slot map");
     assert_eq!(node.server.client().line("CLUSTER ADDSLOTSRANGE 0 99"), "+OK");
     expect_readiness(node.port, "cluster down");
@@ -219,6 +219,24 @@ fn a_new_cluster_node_is_ready_and_its_proxy_waits_for_slots() {
     let text = proxy.metrics();
     assert!(text.contains(&format!("holdfast_proxy_server_replies_total{{server=\"{seed}\"}}")));
     assert!(!text.contains("redis_"), "{text}");
+}
+
+#[test]
+fn a_cluster_node_that_cannot_save_its_configuration_reports_that() {
+    let options = ServerOptions::new(Program::Holdfast).cluster_node(15_000);
+    let node = Monitored::start(options.args(&["--cluster-config-file", "nodes.conf"]));
+    let mut client = node.server.client();
+    assert_eq!(client.line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
+    expect_readiness(node.port, "ok");
+    // A file cannot be renamed over a directory.
+    let path = node.server.dir.data().join("nodes.conf");
+    until("it is replaced", || fs::remove_file(&path).and_then(|()| fs::create_dir(&path)).ok());
+    assert_eq!(client.line("CONFIG SET cluster-node-timeout 20000"), "+OK");
+    expect_readiness(node.port, "cannot save nodes.conf");
+    expect_samples(&node, &["holdfast_unsaved_state_files 1"]);
+    assert_eq!(client.info("unsaved_state_files"), "cluster");
+    fs::remove_dir(&path).unwrap();
+    expect_readiness(node.port, "ok");
 }
 
 #[test]

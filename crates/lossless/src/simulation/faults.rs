@@ -193,7 +193,9 @@ impl World {
                 world.schedule.interrupt_after = (!world.net.one_in(3)).then_some(stores);
             }
             (Fault::Disable, Some(tenure)) => tenure.disable(),
-            (Fault::Takeover, None) => process.protocol.stand(Motive::Takeover, now),
+            (Fault::Takeover, None) => {
+                process.protocol.stand(Motive::Takeover { is_forced: true }, now)
+            }
             (Fault::Promote, None) if is_replica => {
                 let motive = if world.net.one_in(4) { Motive::Operator } else { Motive::Requested };
                 process.protocol.stand(motive, now);

@@ -16,7 +16,7 @@ impl World {
         let has_recovered = self.schedule.has_ended() && self.is_complete(&processes);
         if let Some(server) = self.takeover_needed(&processes) {
             let (now, process) = (self.net.now, self.servers[server].process.as_mut().unwrap());
-            process.protocol.stand(Motive::Takeover, now);
+            process.protocol.stand(Motive::Takeover { is_forced: true }, now);
             self.log(format_args!("the operator runs LOSSLESS TAKEOVER on server {server}"));
         }
         self.checker.has_recovered = has_recovered;
@@ -50,7 +50,7 @@ impl World {
     fn takeover_needed(&self, processes: &[&Process]) -> Option<usize> {
         let is_busy = |process: &&Process| {
             process.protocol.tenure().is_some()
-                || process.protocol.electing() == Some(Motive::Takeover)
+                || matches!(process.protocol.electing(), Some(Motive::Takeover { .. }))
         };
         if processes.iter().any(is_busy) {
             return None;

@@ -65,7 +65,7 @@ impl World {
         process.copy.renew(CopyId(self.net.random()));
         process.protocol.step_down();
         process.upstream.close(self.net.now);
-        process.base = self.net.random();
+        (process.base, process.data_term) = (self.net.random(), None);
         self.log(format_args!("server {server} has the new copy {}", process.copy.id()));
     }
 
@@ -163,6 +163,9 @@ impl World {
         let missing = &source.log[process.log.len()..];
         let len = if self.net.one_in(3) { self.net.pick(missing.len() + 1) } else { missing.len() };
         process.log.extend_from_slice(&missing[..len]);
+        if process.log.len() as u64 >= source.promoted_at {
+            process.data_term = source.data_term;
+        }
         if let Some(record) = source.protocol.tenure().map(|tenure| tenure.record())
             && process.protocol.record() != Some(record)
             && process.protocol.learn(record.clone())

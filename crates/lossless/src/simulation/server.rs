@@ -5,7 +5,9 @@ use super::checker::Violation;
 use super::network::{MAX_SERVERS, Message, WITNESSES};
 use super::replication::Upstream;
 use super::witnesses::Link;
-use crate::{Address, CopyId, DataOffsets, Event, Facts, Identity, LoadedData, LocalCopy, Motive};
+use crate::{
+    Address, CopyId, DataOffsets, DataTerm, Event, Facts, Identity, LoadedData, LocalCopy, Motive,
+};
 use crate::{Protocol, ReplicaProgress, Role, State, Tenure};
 use machine::{ConnId, Instant};
 
@@ -49,6 +51,8 @@ pub(super) struct Process {
     pub(super) replica_conns: [Option<ConnId>; MAX_SERVERS],
     /// The length of the log at the last promotion.
     pub(super) promoted_at: u64,
+    /// The term of the primary whose log this one was last known to be a prefix of.
+    pub(super) data_term: Option<DataTerm>,
     held: Vec<HeldReply>,
 }
 
@@ -56,6 +60,8 @@ pub(super) struct Process {
 struct HeldReply {
     offset: u64,
     is_stale_read: bool,
+    /// It reveals a write of this term.
+    has_write: bool,
 }
 
 impl Server {
@@ -178,6 +184,7 @@ impl World {
             replicas: Vec::new(),
             replica_conns: [None; MAX_SERVERS],
             promoted_at: 0,
+            data_term: None,
             held: Vec::new(),
         }));
         let primary = self.servers[server].primary;
@@ -213,10 +220,12 @@ impl World {
         }
         let offset = match is_write || self.net.one_in(2) {
             true => process.log.len() as u64,
+            false if tenure.has_reserve() => process.promoted_at,
             false => tenure.committed().unwrap_or(0).max(process.promoted_at),
         };
         let is_stale_read = !is_write && self.checker.is_stale(&process.log);
-        process.held.push(HeldReply { offset, is_stale_read });
+        let has_write = offset > process.promoted_at;
+        process.held.push(HeldReply { offset, is_stale_read, has_write });
     }
 
     /// Runs the protocol, and sends the replies and requests that are due.
@@ -233,6 +242,7 @@ impl World {
             identity: Some(&own.identity),
             copy: process.copy.id(),
             final_term: None,
+            data_term: process.data_term,
             role,
             acknowledged,
             end: process.log.len() as u64,
@@ -257,13 +267,15 @@ impl World {
         match event {
             Event::Elected(motive) => {
                 // Like a new replication ID, the entry prevents a partial resync from the old log.
+                // It is no data, so a read need not reveal it.
+                process.promoted_at = process.log.len() as u64;
                 if self.servers[server].primary.take().is_some() {
                     process.log.push(self.net.random());
                 }
-                process.promoted_at = process.log.len() as u64;
                 process.held.clear();
                 let record = process.protocol.tenure().unwrap().record();
-                if *motive == Motive::Takeover {
+                process.data_term = Some(DataTerm::of(record));
+                if matches!(*motive, Motive::Takeover { .. }) {
                     self.checker.on_takeover(record.term);
                 }
                 self.checker.on_elected(server, record, &process.log);
@@ -280,7 +292,10 @@ impl World {
     fn release_replies(&mut self, server: usize, process: &mut Process) {
         let Some(tenure) = process.protocol.tenure() else { return process.held.clear() };
         let (term, committed) = (tenure.record().term, tenure.committed());
-        for reply in process.held.extract_if(.., |reply| Some(reply.offset) <= committed) {
+        let has_reserve = tenure.has_reserve();
+        let is_due =
+            |it: &mut HeldReply| Some(it.offset) <= committed && !(it.has_write && has_reserve);
+        for reply in process.held.extract_if(.., is_due) {
             if reply.is_stale_read {
                 self.checker.report(Violation::StaleRead);
             }

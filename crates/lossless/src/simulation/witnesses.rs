@@ -159,7 +159,7 @@ impl World {
                 && let address = &self.witnesses[witness].address
                 && let Some(request) = process.protocol.next_request(address, now)
             {
-                if let (Request::Store(record), Some(Motive::Takeover)) =
+                if let (Request::Store(record), Some(Motive::Takeover { .. })) =
                     (&request, process.protocol.electing())
                 {
                     self.checker.on_takeover(record.term);

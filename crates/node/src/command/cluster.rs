@@ -84,10 +84,22 @@ impl Node {
                 self.ask_cluster(&[b"cluster", b"links", version.as_bytes()], session, cx.out);
             }
             CommandId::ClusterHelp => drop(front::command(id, args, Mode::Cluster, &mut reply)),
-            _ => match without_timeout(args) {
-                Ok(args) => self.ask_cluster(args, session, cx.out),
-                Err(error) => reply.error(error),
-            },
+            _ => self.change_cluster(args, &topology, session, cx),
+        }
+    }
+
+    /// Forwards any other subcommand to the control plane.
+    fn change_cluster(
+        &mut self,
+        args: &[&[u8]],
+        topology: &Topology,
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        match without_timeout(args) {
+            Ok(args) if gains_slot(args, topology) && self.guard_new_slot(args, session, cx) => {}
+            Ok(args) => self.ask_cluster(args, session, cx.out),
+            Err(error) => Reply::new(cx.buffer, session.protocol).error(error),
         }
     }
 
@@ -201,6 +213,19 @@ impl Node {
 pub(super) fn syntax_error(name: &[u8]) -> String {
     let name = String::from_utf8_lossy(name);
     format!("ERR unknown subcommand or wrong number of arguments for '{name}'. Try CLUSTER HELP.")
+}
+
+/// Whether CLUSTER SETSLOT begins the move of another node's slot to this one.
+fn gains_slot(args: &[&[u8]], topology: &Topology) -> bool {
+    let [_, name, slot, how, node] = args else { return false };
+    let is_foreign = |slot| topology.owner(slot).is_some() && !topology.is_mine(slot);
+    // Once keys may have moved, the slot is better off with them.
+    let is_importing =
+        |slot| topology.moving.as_ref().is_some_and(|it| it.from.contains_key(&slot));
+    name.eq_ignore_ascii_case(b"setslot")
+        && slot_number(slot).is_some_and(|slot| is_foreign(slot) && !is_importing(slot))
+        && (how.eq_ignore_ascii_case(b"importing")
+            || how.eq_ignore_ascii_case(b"node") && *node == topology.me().id.0)
 }
 
 /// Copies the arguments after CLUSTER.

@@ -1,14 +1,17 @@
 //! LOSSLESS, REPLCONF WITNESS, and what CONFIG SET and REPLICAOF do in lossless mode.
 
+use crate::blocked::DelayedRequest;
 use crate::config::{Change, Config};
 use crate::lossless_mode::{Answer, Goal, RollCall};
 use crate::node::Node;
 use crate::request::RequestContext;
 use cluster::message::FailoverCause;
-use front::{Awaited, Session};
+use front::{Awaited, Requests, Session};
 use lossless::{Address, Failure, Motive, Record};
 use machine::Level;
 use replication::Target;
+use restart::StartupData;
+use wire::command::{self, CommandId};
 use wire::reply::Reply;
 
 const NOT_IN_SYNC: &str = "ERR Cannot promote this node: this node is not in the shard's in-sync \
@@ -64,18 +67,31 @@ impl Node {
         }
     }
 
-    /// LOSSLESS TAKEOVER.
-    pub(super) fn lossless_takeover(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
+    /// LOSSLESS TAKEOVER [FORCE].
+    pub(super) fn lossless_takeover(
+        &mut self,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
+        let is_forced = match args {
+            // A backup is meant to be older.
+            [_, _] => {
+                self.recovery.startup_data() == StartupData::Restored && self.is_acting_primary()
+            }
+            [_, _, word] if word.eq_ignore_ascii_case(b"force") => true,
+            _ => return reply.error("ERR syntax error"),
+        };
         if !self.lossless.is_enrolled() && !self.config.lossless.on {
             return reply.error("ERR This node is not in lossless mode");
         }
         if self.is_acting_primary() && (self.lossless.is_serving() || !self.is_guarded()) {
             return reply.ok();
         }
-        let text = "LOSSLESS TAKEOVER: this node's data replaces that of all other copies";
+        let text = "LOSSLESS TAKEOVER: this node's data is to replace that of all other copies";
         cx.out.log(Level::Warning, format_args!("{text}"));
-        self.lossless.stand(Motive::Takeover, cx.now.mono);
+        self.lossless.stand(Motive::Takeover { is_forced }, cx.now.mono);
         self.await_witnesses(Goal::Promotion(FailoverCause::LosslessTakeover), session, cx);
     }
 
@@ -91,6 +107,34 @@ impl Node {
         self.end_lossless(cx.now, cx.out);
         self.primary_link.retry_now(cx.now.mono);
         Reply::new(cx.buffer, session.protocol).ok();
+    }
+
+    /// Keeps CLUSTER SETSLOT from giving a slot to a primary that could not serve it. Returns
+    /// whether the command has been rejected, or waits until the shard is founded.
+    pub(super) fn guard_new_slot(
+        &mut self,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> bool {
+        if !self.config.lossless.on || !self.is_acting_primary() {
+            return false;
+        }
+        if let Some(reason) = self.lossless_outage(cx.now.mono) {
+            let error = format!("ERR Cannot take a slot: {reason}");
+            Reply::new(cx.buffer, session.protocol).error(&error);
+            return true;
+        }
+        if self.lossless.is_enrolled() {
+            return false;
+        }
+        let mut requests = Requests::default();
+        requests.push(command::get(CommandId::ClusterSetslot), args, &[]);
+        let answer = Answer::Run(DelayedRequest { conn: session.conn, requests, waited: None });
+        self.lossless.stand(Motive::Vacancy, cx.now.mono);
+        self.lossless.add_request((session.conn, Goal::Shard, answer), cx.now.mono);
+        session.waiting.begin(Awaited::Witnesses);
+        true
     }
 
     /// Makes the client wait for the witnesses. In a transaction, only its later commands wait.

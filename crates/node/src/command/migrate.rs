@@ -4,7 +4,7 @@ use crate::clustering::ClusterState;
 use crate::migrate::{MigrateOptions, MigrateResult};
 use crate::node::Node;
 use crate::request::RequestContext;
-use front::{Awaited, LastWrite, Session};
+use front::{Awaited, Session};
 use machine::{ConnId, Now, Out};
 use std::sync::Arc;
 use store::events::Event;
@@ -116,9 +116,10 @@ impl Node {
             if self.files.aof().is_on() { self.files.aof_mut().record_write(None) } else { 0 };
         let commit = self.clustering.as_mut().map_or(0, ClusterState::keys_migrated);
         let lossless = self.held.record_change();
-        let written = LastWrite { offset: Some(self.stream.end()), batch, commit, lossless };
         if let Some(session) = requester.and_then(|requester| self.sessions.get_mut(requester)) {
-            session.written = written;
+            let written = &mut session.written;
+            (written.offset, written.batch) = (Some(self.stream.end()), batch);
+            (written.commit, written.lossless) = (commit, lossless);
             if let Some(clustering) = &mut self.clustering {
                 clustering.note_writer(session.conn);
             }

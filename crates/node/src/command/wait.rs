@@ -9,6 +9,10 @@ use machine::{ConnId, Now, Out, Span};
 use wire::number;
 use wire::reply::Reply;
 
+/// A count would not do: a client that waits without a timeout may not look at it.
+const DISCARDED: &str = "ERR Cannot confirm this connection's writes: a full resync has replaced \
+                         this node's data since one of them";
+
 impl Node {
     /// WAIT.
     pub(super) fn wait(
@@ -80,6 +84,14 @@ impl Node {
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) {
+        let is_discarded = session.written.is_discarded();
+        // A transaction restores the offset after each of its commands.
+        if session.transaction.running.is_none() {
+            session.written.on_wait();
+        }
+        if is_discarded {
+            return Reply::new(cx.buffer, session.protocol).error(DISCARDED);
+        }
         let holders = AckSources::new(&self.replica_links, &self.files, &self.config);
         if goal.is_settled(holders) || session.transaction.running.is_some() {
             cx.buffer.extend_from_slice(goal.reply(holders).as_bytes());

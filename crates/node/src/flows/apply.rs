@@ -1,6 +1,7 @@
 //! Applies a command of the replication stream or of the AOF.
 
 use super::delete_slots::is_flushslot;
+use crate::lossless_mode::LosslessMode;
 use crate::node::Node;
 use crate::replica::{changes_no_keys, translate};
 use front::Topic;
@@ -88,6 +89,7 @@ impl Node {
         match spec.id {
             CommandId::Ping => {
                 self.stream.note_rename(args);
+                LosslessMode::apply_term(args, &mut self.stream);
                 self.apply_markers(args, now, out);
                 if let Some(clustering) = &self.clustering {
                     clustering.apply_replicated_note(args, out);

@@ -69,12 +69,20 @@ impl Node {
         if in_use || protected || self.recovery.is_copying() {
             return;
         }
-        self.record_full_resync(now, out);
-        self.abort_save(out);
-        self.replica_links.drop_all(out);
-        self.stream.mark_unsynced();
+        self.abandon_dataset(now, out);
         self.data.clear();
         self.notify_dataset_replaced();
+    }
+
+    /// Ends everything that refers to the dataset which a full resync is about to replace.
+    fn abandon_dataset(&mut self, now: Now, out: &mut Out) {
+        self.record_full_resync(now, out);
+        self.abort_save(out);
+        // The replication ID changes, so sub-replicas need a full sync too.
+        self.replica_links.drop_all(out);
+        self.stream.mark_unsynced();
+        self.stream.set_term(None);
+        self.sessions.iter_mut().for_each(|session| session.written.discard());
     }
 
     /// Rejects the full sync. The link reconnects with increasing delays.
@@ -208,12 +216,7 @@ impl Node {
             return self.drop_link(now, out);
         }
         out.log(Level::Notice, format_args!("MASTER <-> REPLICA sync: Flushing old data"));
-        self.record_full_resync(now, out);
-        // A save of the old data is obsolete.
-        self.abort_save(out);
-        // The replication ID changes, so sub-replicas need a full sync too.
-        self.replica_links.drop_all(out);
-        self.stream.mark_unsynced();
+        self.abandon_dataset(now, out);
         match self.primary_link.switch(out) {
             None => {}
             Some(NewDataset::Data(keyspace, loaded, settled)) => {
@@ -240,6 +243,7 @@ impl Node {
         // If the primary is itself a replica, its stream continues without a new SELECT.
         let limit = self.config.repl_backlog_size;
         self.stream.adopt(offer.id, offer.offset, origin.db(), limit);
+        self.stream.set_term(origin.term);
         self.data.effects.record(false);
         self.primary_link.loaded(offer.offset, now.mono, out);
         out.log(Level::Notice, format_args!("MASTER <-> REPLICA sync: Finished with success"));

@@ -182,6 +182,8 @@ impl Node {
 
     /// Restores the replication ID and offset from the loaded file.
     fn restore_replication_id(&mut self, origin: SavedReplInfo, now: Now, out: &mut Out) {
+        // The notes in an AOF are later than its base.
+        self.stream.set_term(self.stream.term().or(origin.term));
         let Some(position) = origin.offset.filter(|_| !self.stream.is_restored()) else {
             return;
         };

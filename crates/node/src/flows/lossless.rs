@@ -209,7 +209,7 @@ impl Node {
         self.lossless.read_acknowledgements(self.replica_links.replicas());
         self.lossless.commit(&self.situation(now), now.mono);
         if let Some(tenure) = self.lossless.tenure().filter(|_| self.lossless.is_serving()) {
-            let may_write = tenure.replicas_in_sync() >= self.min_replicas();
+            let may_write = tenure.may_write(self.min_replicas());
             self.held.release(tenure.committed(), may_write, out);
         }
         self.held.update(&mut self.sessions, now.mono, out);
@@ -239,7 +239,11 @@ impl Node {
         }
         self.lossless.read_acknowledgements(self.replica_links.replicas());
         self.lossless.commit(&self.situation(now), now.mono);
-        let tenure = self.lossless.tenure().filter(|_| self.lossless.is_serving());
+        if self.lossless.tenure().is_some_and(Tenure::has_reserve) {
+            self.lossless.tenure_mut().into_iter().for_each(Tenure::drop_reserve);
+        }
+        let tenure =
+            self.lossless.tenure().filter(|it| self.lossless.is_serving() && !it.has_reserve());
         let has_replicas = tenure.is_some_and(|tenure| tenure.replicas_in_sync() > 0);
         Some(InSyncSet { committed: tenure.and_then(Tenure::committed), has_replicas })
     }
@@ -272,6 +276,7 @@ impl Node {
                 fsynced: self.files.aof().fsynced_offset(),
                 fsyncs_always: aof.on && aof.fsync == "always" && !aof.no_fsync_on_rewrite,
             },
+            data_term: self.stream.term(),
             end: self.stream.end(),
             min_replicas: self.min_replicas(),
             has_held_replies: self.held.is_waiting()
@@ -288,7 +293,7 @@ impl Node {
     /// Restored data waits for the operator instead.
     pub(crate) fn invites_replicas(&self) -> bool {
         self.lossless.is_enrolled()
-            && !self.lossless.is_in_sync()
+            && (!self.lossless.is_in_sync() || self.lossless.is_unable_to_stand())
             && self.lossless.protocol().electing().is_none()
             && self.recovery.startup_data() != StartupData::Restored
     }
@@ -353,6 +358,7 @@ impl Node {
                 && self.replica_links.replicas().iter().any(|(_, it)| is_foreign(it)),
             min_replicas: self.min_replicas(),
             end: self.stream.end(),
+            data_term: self.stream.term(),
             now,
         }
     }

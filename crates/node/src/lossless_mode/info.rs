@@ -1,7 +1,7 @@
 //! Reports the state of lossless mode in INFO, in error replies and in the log.
 
 use super::{HeldReplies, LosslessMode};
-use lossless::{Member, Record, Tenure, WitnessState};
+use lossless::{Address, DataTerm, Member, Record, Tenure, WitnessState};
 use machine::{Instant, Level, Out};
 use std::fmt::Display;
 
@@ -20,12 +20,12 @@ pub(crate) struct InfoContext<'n> {
     pub(crate) has_foreign_replica: bool,
     pub(crate) min_replicas: usize,
     pub(crate) end: u64,
+    pub(crate) data_term: Option<DataTerm>,
     pub(crate) now: Instant,
 }
 
-const TAKEOVER: &str = "Start one, or promote one that is running as a replica. Only if none has \
-                        its data, send LOSSLESS TAKEOVER to the node whose data the shard should \
-                        keep";
+const RECOVER: &str = "Start one. If none has its data, run holdfast lossless recover, which sends \
+                       LOSSLESS TAKEOVER to the best copy";
 const OTHER_SHARD: &str = "The witnesses have a shard that does not name this node. If this node \
                            was in it at another address, make it a replica of that shard's \
                            primary. To start a new shard, send LOSSLESS TAKEOVER";
@@ -46,6 +46,15 @@ impl LosslessMode {
         if let Some(record) = record {
             line("lossless_shard", &record.shard);
             line("lossless_term", &record.term.number);
+            let data_term = cx.data_term.and_then(|it| it.in_shard(record.shard));
+            line("lossless_data_term", &data_term.map_or(0, |term| term.number));
+            // In a cluster, the names are node IDs.
+            if let Some(former) = record.former.first().and_then(|name| Address::parse(name)) {
+                line(
+                    "lossless_former",
+                    &format_args!("ip={},port={}", former.host(), former.port()),
+                );
+            }
         }
         line("lossless_copy", &self.copy.id());
         line("lossless_in_sync", &u8::from(self.is_in_sync()));
@@ -141,7 +150,7 @@ impl LosslessMode {
         } else if self.protocol.is_vacant() && !self.is_in_sync() {
             let record = self.protocol.record()?;
             let members = addresses(&record.members);
-            Some(("lost", format!("No copy of the in-sync set ({members}) is serving. {TAKEOVER}")))
+            Some(("lost", format!("No copy of the in-sync set ({members}) is serving. {RECOVER}")))
         } else if cx.is_primary {
             blocked("The witnesses have not confirmed this node as the primary")
         } else if self.upstream.is_asynchronous {

@@ -4,7 +4,7 @@ use super::{LosslessMode, RollCall};
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
 use front::Sessions;
-use lossless::{Address, CopyId, Identity, Record, ReplicaProgress, ShardId, Term};
+use lossless::{Address, CopyId, DataTerm, Identity, Record, ReplicaProgress, ShardId, Term};
 use machine::{ConnId, Instant, Span};
 use replication::{ReplicaState, Replicas};
 use wire::request::encode;
@@ -114,9 +114,8 @@ impl LosslessMode {
         let has_newcomer = record.is_some() && online.iter().any(|conn| !audience.contains(conn));
         if std::mem::replace(announced, current) != current || has_newcomer {
             let text = record.map_or_else(|| "-".into(), Record::to_string);
-            let mut note = Vec::new();
-            encode(&["PING", &format!("{NOTE_PREFIX}{text}")], &mut note);
-            stream.append_raw(&note);
+            stream.append_raw(&Self::note(&text));
+            stream.set_term(record.map(DataTerm::of));
             *announced_at = now;
         }
         *audience = online;
@@ -135,6 +134,20 @@ impl LosslessMode {
     /// This node has become a replica, whose replication stream is its primary's.
     pub(crate) fn stop_announcing(&mut self) {
         self.followers.announced = None;
+    }
+
+    /// Encodes the PING that carries a record or a term.
+    pub(crate) fn note(text: &impl std::fmt::Display) -> Vec<u8> {
+        let mut note = Vec::new();
+        encode(&["PING", &format!("{NOTE_PREFIX}{text}")], &mut note);
+        note
+    }
+
+    /// Takes the term from a PING of the primary or the AOF, if that is a note.
+    pub(crate) fn apply_term(ping: &[&[u8]], stream: &mut ReplicationStream) {
+        if let Some(text) = ping.get(1).and_then(|it| it.strip_prefix(NOTE_PREFIX.as_bytes())) {
+            stream.set_term(DataTerm::parse(text));
+        }
     }
 
     /// Reads a replicated PING. Returns the record in it, or `Some(None)` if the primary has none.

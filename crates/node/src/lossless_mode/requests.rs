@@ -31,8 +31,17 @@ pub(crate) enum Goal {
     Disable,
     /// CONFIG SET `lossless-witnesses`.
     Witnesses(Vec<Address>),
+    /// CLUSTER SETSLOT, on a primary that has to found its shard before it takes a slot.
+    Shard,
     /// REPLICAOF NO ONE, PSYNC FAILOVER or LOSSLESS TAKEOVER.
     Promotion(FailoverCause),
+}
+
+impl Goal {
+    /// Whether this node's election meets it.
+    pub(crate) fn is_election(&self) -> bool {
+        matches!(self, Goal::Promotion(_) | Goal::Enable { .. } | Goal::Shard)
+    }
 }
 
 /// How a command is answered.

@@ -381,7 +381,7 @@ impl Loading {
     fn end_commands(&mut self) -> Result<(), LoadFailure> {
         let Format::Commands(replay) = &self.part.format else { return Ok(()) };
         if let Some(origin) = replay.origin() {
-            self.origin = origin;
+            self.origin = origin.in_term(self.origin.term);
         }
         let lenient = matches!(self.source, LoadSource::Aof { lenient: true });
         let (path, last) = (&self.part.path, self.parts.is_empty());

@@ -5,6 +5,7 @@
 //! after that may be lost, and their offsets will be reused.
 
 use crate::replication_stream::ReplicationStream;
+use lossless::DataTerm;
 use replication::ReplicationId;
 use store::rdb::Item;
 use wire::number;
@@ -15,12 +16,13 @@ pub(crate) struct SavedReplInfo {
     pub(crate) id: Option<ReplicationId>,
     pub(crate) offset: Option<u64>,
     db: u32,
+    pub(crate) term: Option<DataTerm>,
 }
 
 impl SavedReplInfo {
     /// Creates the record. `db` is the database that the replication stream has selected.
     pub(crate) fn new(id: Option<ReplicationId>, position: u64, db: u32) -> Self {
-        SavedReplInfo { id, offset: Some(position), db }
+        SavedReplInfo { id, offset: Some(position), db, term: None }
     }
 
     /// Advances the offset by `bytes`.
@@ -35,12 +37,18 @@ impl SavedReplInfo {
         self
     }
 
-    /// Reads an AUX field, if it is one of the `repl-*` fields.
+    /// Replaces the term.
+    pub(crate) fn in_term(self, term: Option<DataTerm>) -> Self {
+        SavedReplInfo { term, ..self }
+    }
+
+    /// Reads an AUX field, if it is one of those that [`SavedReplInfo::fields`] returns.
     pub(crate) fn note(&mut self, item: &Item) {
         let Item::Aux { key, value } = item else { return };
         match key.as_slice() {
             b"repl-id" => self.id = ReplicationId::parse(value),
             b"repl-offset" => self.offset = number::parse_u64(value),
+            b"lossless-term" => self.term = DataTerm::parse(value),
             b"repl-stream-db" => {
                 let db = number::parse_u64(value).and_then(|db| u32::try_from(db).ok());
                 self.db = db.unwrap_or(0);
@@ -63,10 +71,12 @@ impl SavedReplInfo {
             return came_far.then(|| ("repl-offset", position.to_string())).into_iter().collect();
         }
         let db = if replica { stream.applied_db() } else { stream.db() };
-        vec![
+        let mut fields = vec![
             ("repl-stream-db", db.to_string()),
             ("repl-id", stream.identity().id.to_string()),
             ("repl-offset", stream.end().to_string()),
-        ]
+        ];
+        fields.extend(stream.term().map(|term| ("lossless-term", term.to_string())));
+        fields
     }
 }

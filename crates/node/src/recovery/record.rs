@@ -34,8 +34,8 @@ impl DataFile {
     }
 }
 
-/// Identifies a version of a file. A checksum would not do: a backup that is copied over the dump
-/// it was made from has the same content, and is a restore all the same.
+/// Identifies a version of a file that has not been copied. After a shutdown that saved nothing,
+/// content alone would not do: a backup that is copied over the dump it was made from is a restore.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Stamp {
     pub(super) len: u64,
@@ -71,6 +71,10 @@ pub(super) struct Record {
     pub(super) dump_from_sync: bool,
     /// After a clean shutdown: the files that hold every write.
     pub(super) shutdown: Option<Vec<DataFile>>,
+    /// The replication offset that those files reach, which identifies their content.
+    pub(super) final_offset: Option<u64>,
+    /// The identity of the directory, which shows whether it has been copied.
+    pub(super) directory: Option<u64>,
 }
 
 /// Why a file is not a record.
@@ -135,6 +139,8 @@ impl Record {
                 self.files[DataFile::parse(words.get(1)?)? as usize] = Some(version);
             }
             "dump-from-sync" => self.dump_from_sync = true,
+            "directory" => self.directory = Some(number(words, 1)?),
+            "final-offset" => self.final_offset = Some(number(words, 1)?),
             "shutdown" => {
                 let complete = words[1..].iter().filter_map(|word| DataFile::parse(word));
                 self.shutdown = Some(complete.collect());
@@ -192,7 +198,9 @@ impl fmt::Display for Record {
         if self.dump_from_sync {
             writeln!(f, "dump-from-sync")?;
         }
+        self.directory.iter().try_for_each(|identity| writeln!(f, "directory {identity}"))?;
         let Some(complete) = &self.shutdown else { return Ok(()) };
+        self.final_offset.iter().try_for_each(|offset| writeln!(f, "final-offset {offset}"))?;
         f.write_str("shutdown")?;
         complete.iter().try_for_each(|file| write!(f, " {}", file.name()))?;
         writeln!(f)
@@ -247,6 +255,8 @@ mod tests {
         // Written since `d36e2163` and `958d74dc`.
         let text = SECOND.replace("db-1 6379\n", "db-1 6379\nsentinels\n");
         let text = text.replace("shutdown", "dump-from-sync\nshutdown");
+        // Not written by `7703b4fe`, which ignores them.
+        let text = text.replace("shutdown", "directory 77\nfinal-offset 2600\nshutdown");
         let record = Record::parse(text.as_bytes()).expect("a record");
         assert!(record.monitored && record.dump_from_sync);
         assert_eq!(record.to_string(), text);

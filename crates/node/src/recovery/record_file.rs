@@ -7,6 +7,7 @@ use super::record::{DataFile, FileVersion, Record, Stamp};
 use crate::config::Config;
 use crate::file_owner::FileOwner;
 use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
+use replication::ReplicationId;
 use restart::Shutdown;
 
 /// A record is shorter than this.
@@ -17,6 +18,7 @@ const MAX_LEN: usize = 64 << 10;
 enum Operation {
     Open,
     Read,
+    StatDirectory,
     /// The version of a data file as it was found at startup.
     FirstStat(DataFile),
     Stat(DataFile),
@@ -38,6 +40,8 @@ pub(super) struct RecordFile {
     previous_shutdown: Option<Vec<DataFile>>,
     /// By [`DataFile`]: it was at startup as the previous process left it.
     unchanged: [bool; 2],
+    /// The directory is a copy of the one that the previous process used.
+    is_copy: bool,
     /// What was last written, or is being written.
     written: Option<Record>,
     /// The file's path. It changes when the port does.
@@ -71,6 +75,7 @@ impl RecordFile {
         self.request(open, Operation::Open, out);
         self.request(FileOp::Read { file, len: MAX_LEN }, Operation::Read, out);
         FileOwner::Recovery.submit(FileOp::Close { file }, out);
+        self.request(FileOp::Stat { path: ".".into() }, Operation::StatDirectory, out);
         for file in DataFile::ALL {
             self.request(stat(file, config), Operation::FirstStat(file), out);
         }
@@ -105,6 +110,20 @@ impl RecordFile {
     /// Whether a file was at startup as the previous process left it.
     pub(super) fn was_unchanged(&self, file: DataFile) -> bool {
         self.unchanged[file as usize]
+    }
+
+    /// Counts the loaded file as unchanged if it has the content that the previous process left,
+    /// whatever its time. `position` is the replication ID and offset in it.
+    pub(super) fn recognize(&mut self, file: DataFile, position: Option<(ReplicationId, u64)>) {
+        let final_offset = self.record.final_offset.take();
+        let has_every_write = |(id, offset)| {
+            self.record.history.is_some_and(|history| history.shares(id, offset))
+                && final_offset.is_some_and(|end| offset >= end)
+        };
+        if self.shutdown(Some(file)) == Shutdown::Saved && position.is_some_and(has_every_write) {
+            self.unchanged[file as usize] = true;
+            self.take_external(file);
+        }
     }
 
     /// Returns whether the operator supplied the file, and clears that flag.
@@ -172,6 +191,11 @@ impl RecordFile {
                 Err(error) => self.unreadable(&error, out),
             },
             (Operation::Read, _) => self.unreadable(&"it cannot be opened or read", out),
+            (Operation::StatDirectory, Ok(FileOutput::Metadata { identity, .. })) => {
+                let before = self.record.directory.replace(*identity);
+                self.is_copy = before.is_some_and(|before| before != *identity);
+            }
+            (Operation::StatDirectory, _) => {}
             (Operation::FirstStat(file), _) => {
                 self.unchanged[file as usize] = self.note_version(file, result, true);
                 self.record.dump_from_sync &= self.was_unchanged(DataFile::Rdb);
@@ -201,17 +225,19 @@ impl RecordFile {
         result: &Result<FileOutput, FileError>,
         external: bool,
     ) -> bool {
+        // Nothing identifies the content of a dump that lacks writes. In a copied directory it is
+        // taken for the same one, so that replicas with more data keep theirs.
+        let is_incomplete = self.shutdown(Some(file)) == Shutdown::Unsaved;
+        let ignores_time = external && self.is_copy && file == DataFile::Rdb && is_incomplete;
         let known = &mut self.record.files[file as usize];
-        let Ok(FileOutput::Metadata { len, modified_ns }) = *result else {
+        let Ok(FileOutput::Metadata { len, modified_ns, .. }) = *result else {
             *known = None;
             return false;
         };
         let stamp = Stamp { len, modified_ns };
-        let same = known.is_some_and(|known| known.stamp == stamp);
-        if !same {
-            *known = Some(FileVersion { stamp, external });
-        }
-        same
+        let same = known.filter(|it| it.stamp == stamp || ignores_time && it.stamp.len == len);
+        *known = Some(FileVersion { stamp, external: same.map_or(external, |it| it.external) });
+        same.is_some()
     }
 
     fn unreadable(&mut self, why: &dyn std::fmt::Display, out: &mut Out) {

@@ -101,10 +101,14 @@ impl Recovery {
         self.disk.wanted && !self.is_loading() && !self.is_closing()
     }
 
-    /// Records a clean shutdown, with the files that hold every write. The AOF does so only after
-    /// `aof_sync`.
-    pub(crate) fn close(&mut self, complete: Vec<DataFile>, aof_sync: Option<Ticket>) {
-        self.disk.record.shutdown = Some(complete);
+    /// Records a clean shutdown, with the files that hold every write, up to offset `end`. The AOF
+    /// does so only after `aof_sync`.
+    pub(crate) fn close(
+        &mut self,
+        (complete, end): (Vec<DataFile>, u64),
+        aof_sync: Option<Ticket>,
+    ) {
+        (self.disk.record.shutdown, self.disk.record.final_offset) = (Some(complete), Some(end));
         self.disk.allow_retry();
         aof_sync.into_iter().for_each(|ticket| self.disk.await_aof_sync(ticket));
     }

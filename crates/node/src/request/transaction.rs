@@ -11,11 +11,12 @@ use crate::data::is_live;
 use crate::node::Node;
 use crate::scripting::PendingTransaction;
 use front::acl::Context;
-use front::{Awaited, Queue, Session, WatchedKey};
+use front::{Awaited, Queue, Session, WatchedKey, gate};
 use machine::Now;
 use store::command::Request;
 use wire::command::{Command, CommandId};
 use wire::reply::Reply;
+use wire::slot::slot;
 
 impl Node {
     /// Runs MULTI, EXEC, DISCARD, WATCH or UNWATCH.
@@ -34,7 +35,9 @@ impl Node {
             CommandId::Watch if queueing => reply.error("ERR WATCH inside MULTI is not allowed"),
             CommandId::Discard if !queueing => reply.error("ERR DISCARD without MULTI"),
             CommandId::Multi => {
-                session.transaction.queue = Some(Box::default());
+                let queue = session.transaction.queue.insert(Box::default());
+                // The outcome of EXEC tells whether the watched keys have changed.
+                queue.demands = if session.transaction.watched.is_empty() { 0 } else { gate::DATA };
                 session.set_gates();
                 reply.ok();
             }
@@ -83,6 +86,9 @@ impl Node {
 
     fn exec(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
         let changed = self.has_changed(session, cx.now);
+        if self.held.is_on() && !session.transaction.watched.is_empty() {
+            self.held.record_read(0, session);
+        }
         let Some(queue) = self.end_transaction(session) else {
             return Reply::new(cx.buffer, session.protocol).error("ERR EXEC without MULTI");
         };
@@ -173,10 +179,20 @@ impl Node {
         }
         let touched = self.data.keyspace.watch(db, key);
         let live = is_live(&self.data.keyspace, db, key, now);
-        watched.push(WatchedKey { db, key: key.into(), touched, live });
+        let was_owned =
+            self.clustering.as_ref().is_some_and(|it| it.shard_slots().contains(slot(key)));
+        watched.push(WatchedKey { db, key: key.into(), touched, live, was_owned });
+    }
+
+    /// Fails the pending WATCHes of a lossless primary that is demoted, because a replica lags.
+    pub(crate) fn break_watches(&mut self) {
+        for session in self.sessions.iter_mut() {
+            session.transaction.is_watch_broken |= !session.transaction.watched.is_empty();
+        }
     }
 
     fn unwatch(&mut self, session: &mut Session) {
+        session.transaction.is_watch_broken = false;
         for watching in session.transaction.watched.drain(..) {
             self.data.keyspace.unwatch(watching.db, &watching.key);
         }
@@ -184,15 +200,32 @@ impl Node {
 
     /// Whether a watched key has been modified or has expired.
     pub(crate) fn has_changed(&self, session: &Session, now: Now) -> bool {
-        session.transaction.watched.iter().any(|watching| {
-            let (db, key) = (watching.db, &*watching.key);
-            let touches = self.data.keyspace.touched(db, key).saturating_sub(watching.touched);
-            if watching.live {
-                return touches > 0 || !is_live(&self.data.keyspace, db, key, now);
-            }
-            // Removing a key that had already expired at WATCH is not a change.
-            let removed = touches == 1 && self.data.keyspace.find(db, key).is_none();
-            touches > 0 && !removed
-        })
+        session.transaction.is_watch_broken
+            || session.transaction.watched.iter().any(|watching| {
+                let (db, key) = (watching.db, &*watching.key);
+                if watching.was_owned && self.may_have_moved(watching) {
+                    return true;
+                }
+                let touches = self.data.keyspace.touched(db, key).saturating_sub(watching.touched);
+                if watching.live {
+                    return touches > 0 || !is_live(&self.data.keyspace, db, key, now);
+                }
+                // Removing a key that had already expired at WATCH is not a change.
+                let removed = touches == 1 && self.data.keyspace.find(db, key).is_none();
+                // Loading a file touches no key.
+                touches > 0 && !removed || is_live(&self.data.keyspace, db, key, now)
+            })
+    }
+
+    /// Whether another shard may have changed a watched key. During a key-by-key migration, the
+    /// target creates the keys that this node lacks.
+    fn may_have_moved(&self, watching: &WatchedKey) -> bool {
+        let (Some(clustering), slot) = (&self.clustering, slot(&watching.key)) else {
+            return false;
+        };
+        let moving = clustering.topology().and_then(|it| it.moving.as_ref());
+        !clustering.shard_slots().contains(slot)
+            || self.slot_pause.is_closed(slot)
+            || !watching.live && moving.is_some_and(|it| it.to.contains_key(&slot))
     }
 }

@@ -446,3 +446,63 @@ fn a_writable_replica_keeps_a_write_that_makes_a_command_of_its_primary_fail() {
     assert_eq!(d.ask(1, "GET clash"), "text");
     assert_eq!(d.logged(1, "== CRITICAL =="), 1);
 }
+
+#[test]
+fn a_write_that_a_recovery_has_discarded_is_not_confirmed() {
+    for command in ["WAIT 1 0", "WAITAOF 1 0 0"] {
+        let mut d = deployment(2, with_aof);
+        d.world.pause(d.machines[1]);
+        kill_and_wipe(&mut d);
+        d.world.remove_directory(d.hosts[0], "appendonlydir");
+        d.restart(0);
+        assert_eq!(d.ask(0, "SET new 1"), "OK");
+        d.world.resume(d.machines[1]);
+        d.wait(0, "connected_slaves", "1");
+        // Neither a later write nor a second attempt hides the loss.
+        assert_eq!([d.ask(0, "GET new"), d.ask(0, "SET later 1")], ["(null)", "OK"]);
+        (0..2).for_each(|_| assert!(d.ask(0, command).starts_with("-ERR Cannot confirm")));
+        replicate(&mut d, "SET later 2", 1);
+    }
+}
+
+#[test]
+fn a_connection_that_has_waited_for_its_writes_can_wait_again_after_a_full_resync() {
+    let mut d = deployment(3, |_| {});
+    assert_eq!(d.ask(2, "REPLICAOF NO ONE"), "OK");
+    replicate(&mut d, "SET new 1", 1);
+    d.attach(0, 2);
+    assert_eq!(d.ask(0, "REPLICAOF NO ONE"), "OK");
+    assert!(d.ask(0, "WAIT 1 0").starts_with("-ERR Cannot confirm"));
+    d.attach(0, 2);
+    assert_eq!(d.ask(0, "REPLICAOF NO ONE"), "OK");
+    replicate(&mut d, "SET new 2", 1);
+}
+
+#[test]
+fn a_copied_directory_is_no_restore() {
+    let cases: [(fn(&mut Config), _, _); 3] = [
+        (with_aof, "SHUTDOWN", "clean"),
+        (|_| {}, "SHUTDOWN SAVE", "clean"),
+        (|_| {}, "SHUTDOWN NOSAVE", "incomplete"),
+    ];
+    for (adjust, shutdown, expected) in cases {
+        let mut d = deployment(2, adjust);
+        backup(&mut d, 1);
+        assert_eq!(d.ask(0, "PUBLISH news 1"), ":0");
+        d.shut_down(0, shutdown);
+        d.world.copy_directory(d.hosts[0]);
+        d.restart(0);
+        assert_eq!([d.info(0, "startup_data"), d.ask(0, "GET new")], [expected, "1"]);
+    }
+}
+
+#[test]
+fn a_backup_in_a_copied_directory_is_a_restore() {
+    let mut d = deployment(2, |_| {});
+    let backup = backup(&mut d, 1);
+    d.shut_down(0, "SHUTDOWN SAVE");
+    d.world.copy_directory(d.hosts[0]);
+    put_backup(&mut d, &backup);
+    d.restart(0);
+    assert_eq!([d.info(0, "startup_data"), d.ask(0, "GET new")], ["restored", "(null)"]);
+}

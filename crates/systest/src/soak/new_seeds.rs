@@ -17,15 +17,19 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     // The usual faults, with and without subscribers, streams and proxies; outages of servers with
     // AOF; servers that Sentinels monitor; and lossless mode.
     for (mode, share) in [
-        ("", 0.1),
+        ("", 0.05),
+        ("--mixed", 0.05),
         ("--migrations", 0.05),
         ("--lossless --migrations", 0.05),
         ("--proxies", 0.1),
         ("--listeners", 0.1),
         ("--streams", 0.1),
         ("--outages", 0.1),
-        ("--sentinels", 0.1),
-        ("--lossless", 0.15),
+        ("--sentinels", 0.05),
+        ("--mixed --sentinels", 0.05),
+        ("--lossless", 0.05),
+        ("--lossless --mixed", 0.05),
+        ("--lossless --mixed --sentinels", 0.05),
         ("--lossless --outages", 0.05),
         ("--lossless --sentinels", 0.05),
         ("--lossless --replication", 0.05),

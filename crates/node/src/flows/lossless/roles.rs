@@ -72,12 +72,11 @@ impl Node {
             self.report_replication_state(now, out);
         }
         match motive {
-            Motive::Takeover | Motive::Empty => self.recovery.make_authoritative(),
+            Motive::Takeover { .. } | Motive::Empty => self.recovery.make_authoritative(),
             _ => self.recovery.end_attempt(),
         }
         self.update_record(now, out);
-        let is_met = |goal: &Goal| matches!(goal, Goal::Promotion(_) | Goal::Enable { .. });
-        let requests = self.lossless.take_requests(is_met);
+        let requests = self.lossless.take_requests(Goal::is_election);
         self.complete_requests(requests, now, out);
     }
 
@@ -98,8 +97,7 @@ impl Node {
 
     fn on_not_elected(&mut self, (motive, failure): (Motive, &Failure), now: Now, out: &mut Out) {
         let reason = self.lossless.explain(&failure.to_string());
-        let waits = |goal: &Goal| matches!(goal, Goal::Promotion(_) | Goal::Enable { .. });
-        let requests = self.lossless.take_requests(waits);
+        let requests = self.lossless.take_requests(Goal::is_election);
         let is_requested = !requests.is_empty();
         self.fail_requests(requests, &failure.to_string(), out);
         match &self.clustering {
@@ -256,6 +254,9 @@ impl Node {
         let name = node_id.map(String::from).or(address).unwrap_or_default();
         let was_primary = self.is_acting_primary() && !self.recovery.starts_as_replica();
         let is_deposed = was_primary && self.lossless.is_enrolled() && !self.lossless.is_serving();
+        if was_primary && self.lossless.is_enrolled() {
+            self.break_watches();
+        }
         let has_stale_data =
             is_deposed && !self.failover.is_on() || self.lossless.upstream().has_stale_data;
         // In a cluster, a primary leaves for another shard when it has no slots left.
@@ -396,8 +397,7 @@ impl Node {
             self.complete_requests(requests, now, out);
         }
         if self.lossless.protocol().electing().is_none() {
-            let waits = |goal: &Goal| matches!(goal, Goal::Promotion(_) | Goal::Enable { .. });
-            let requests = self.lossless.take_requests(waits);
+            let requests = self.lossless.take_requests(Goal::is_election);
             let why = match self.lossless.is_enrolled() && self.is_acting_primary() {
                 true => "the witnesses already have a shard with this node. See INFO replication",
                 false => "the election was interrupted",
@@ -427,6 +427,9 @@ impl Node {
         for Request { conn, goal, answer, .. } in requests {
             let what = match goal {
                 Goal::Promotion(_) => "Cannot promote this node:",
+                Goal::Shard => {
+                    "Cannot take a slot, as founding a lossless shard needs all witnesses:"
+                }
                 Goal::Witnesses(_) => {
                     "CONFIG SET failed (possibly related to argument 'lossless-witnesses') -"
                 }

@@ -5,6 +5,7 @@
 //! replication stream.
 
 use super::super::SavedReplInfo;
+use crate::lossless_mode::LosslessMode;
 use crate::replication_stream::ReplicationStream;
 use replication::ReplicationId;
 use wire::number;
@@ -21,8 +22,8 @@ pub(super) fn line(stream: &ReplicationStream, at: u64, db: u32) -> String {
     format!("#HISTORY:{id} {at} {db}\r\n")
 }
 
-/// Returns the trailer of a base file in command format. It carries the replication ID and offset
-/// that an RDB file has in its AUX fields.
+/// Returns the trailer of a base file in command format. It carries the replication ID, offset and
+/// term that an RDB file has in its AUX fields.
 pub(crate) fn base_trailer(stream: &ReplicationStream, replica: bool) -> String {
     let db = if replica { stream.applied_db() } else { stream.db() };
     let repl_position = match stream.can_partial_resync() && stream.has_backlog() {
@@ -30,9 +31,9 @@ pub(crate) fn base_trailer(stream: &ReplicationStream, replica: bool) -> String 
         false if stream.confirmed() == 0 => return String::new(),
         false => format!("#HISTORY:? {} {db}\r\n", stream.confirmed()),
     };
-    let mut select = Vec::new();
-    encode::<[u8]>(&[b"SELECT", db.to_string().as_bytes()], &mut select);
-    String::from_utf8_lossy(&select).into_owned() + &repl_position
+    let mut commands = stream.term().iter().flat_map(LosslessMode::note).collect();
+    encode::<[u8]>(&[b"SELECT", db.to_string().as_bytes()], &mut commands);
+    String::from_utf8_lossy(&commands).into_owned() + &repl_position
 }
 
 /// Parses the words of an annotation. Returns `None` for any other line.

@@ -157,3 +157,27 @@ fn an_uncommitted_library_is_not_revealed() {
     d.world.run_for(Span::millis(100));
     assert_eq!(replies(&clients[2]), [":7"]);
 }
+
+#[test]
+fn a_replaced_primary_confirms_no_watch() {
+    let mut d = shard(with_replica);
+    let watcher = send(&mut d, 0, &["WATCH old", "MULTI"]);
+    cut(&mut d, 0, &[1, 2, 3, 4]);
+    assert_eq!([d.ask(1, "REPLICAOF NO ONE"), d.ask(1, "INCR old")], ["OK", ":2"]);
+    watcher.borrow_mut().outgoing.push_back(line("EXEC"));
+    d.world.run_for(Span::secs(3));
+    assert!(replies(&watcher)[2].contains("MASTERDOWN"), "{:?}", replies(&watcher));
+}
+
+#[test]
+fn a_demoted_primary_confirms_no_watch_although_it_lags() {
+    let mut d = shard(with_replica);
+    let watcher = send(&mut d, 0, &["WATCH old", "MULTI"]);
+    assert_eq!(d.ask(0, "FAILOVER"), "OK");
+    d.wait(0, "master_link_status", "up");
+    cut(&mut d, 0, &[1]);
+    assert_eq!(d.ask(1, "INCR old"), ":2");
+    watcher.borrow_mut().outgoing.push_back(line("EXEC"));
+    d.world.run_for(Span::millis(100));
+    assert_eq!(replies(&watcher), ["OK", "OK", "(null)"]);
+}

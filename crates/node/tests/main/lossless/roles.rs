@@ -2,7 +2,7 @@
 
 use super::{WITNESSES, assert_error, assert_serves, cut, durable, replies, send, shard};
 use super::{configured, with_replica, with_two_replicas};
-use crate::deployment::{ip, line};
+use crate::deployment::{Deployment, ip, line};
 use machine::Span;
 
 #[test]
@@ -262,4 +262,85 @@ fn the_role_returns_although_the_interim_primary_restarts_too() {
     d.world.run_for(Span::secs(1));
     d.restart(1);
     assert_serves(&mut d, 0, "GET old", "1");
+}
+
+#[test]
+fn a_shard_resumes_from_copied_directories() {
+    let mut d = shard(with_replica);
+    for server in [0, 1] {
+        d.shut_down(server, "SHUTDOWN SAVE");
+        d.world.copy_directory(d.hosts[server]);
+    }
+    [1, 0].into_iter().for_each(|server| d.restart(server));
+    assert_serves(&mut d, 0, "INCR old", ":2");
+}
+
+#[test]
+fn a_primary_that_restarts_on_a_full_disk_is_replaced() {
+    for shutdown in [Some("SHUTDOWN SAVE"), None] {
+        let mut d = shard(with_replica);
+        shutdown.iter().for_each(|command| d.shut_down(0, command));
+        d.world.fill_disk(d.hosts[0], true);
+        d.restart(0);
+        assert_serves(&mut d, 1, "INCR old", ":2");
+        assert_eq!(d.info(0, "unsaved_state_files"), "lossless");
+    }
+}
+
+/// Server 0 is paused, and server 1 has replaced it. Both need a replica to write.
+fn with_paused_primary() -> Deployment {
+    let mut d = shard(with_replica);
+    (0..2).for_each(|it| assert_eq!(d.ask(it, "CONFIG SET min-replicas-to-write 1"), "OK"));
+    d.world.pause(d.machines[0]);
+    assert_eq!([d.ask(1, "REPLICAOF NO ONE"), d.ask(1, "GET old")], ["OK", "1"]);
+    assert_error(&mut d, 1, "INCR old", "NOREPLICAS");
+    d
+}
+
+#[test]
+fn a_replaced_primary_is_elected_again_if_its_successor_has_acknowledged_nothing() {
+    let mut d = with_paused_primary();
+    d.world.kill(d.machines[1]);
+    d.world.resume(d.machines[0]);
+    d.wait(0, "lossless_term", "3");
+    assert_serves(&mut d, 0, "GET old", "1");
+}
+
+#[test]
+fn it_is_not_once_its_successor_has_acknowledged_a_write() {
+    let mut d = with_paused_primary();
+    assert_eq!(
+        [d.ask(1, "CONFIG SET min-replicas-to-write 0"), d.ask(1, "INCR old")],
+        ["OK", ":2"]
+    );
+    d.world.kill(d.machines[1]);
+    d.world.resume(d.machines[0]);
+    d.wait(0, "lossless", "lost");
+    assert_error(&mut d, 0, "LOSSLESS TAKEOVER", "before the election of 10.0.0.2:6379");
+    assert_eq!([d.ask(0, "LOSSLESS TAKEOVER FORCE"), d.ask(0, "GET old")], ["OK", "1"]);
+}
+
+#[test]
+fn every_kind_of_data_file_records_its_term() {
+    let cases: [&[&str]; 4] = [
+        &["SAVE"],
+        &["CONFIG SET aof-use-rdb-preamble no", "BGREWRITEAOF"],
+        &["BGREWRITEAOF"],
+        &["PING"],
+    ];
+    for commands in cases {
+        let mut d = shard(if commands == ["SAVE"] { with_replica } else { durable });
+        assert_eq!(d.ask(0, "FAILOVER"), "OK");
+        assert_serves(&mut d, 1, "INCR old", ":2");
+        d.wait(0, "lossless_data_term", "2");
+        for server in [0, 1] {
+            commands.iter().for_each(|command| assert!(!d.ask(server, command).starts_with('-')));
+        }
+        d.world.run_for(Span::secs(1));
+        [0, 1].iter().chain(&WITNESSES).for_each(|it| d.world.kill(d.machines[*it]));
+        for server in [0, 1] {
+            d.restart(server);
+            assert_eq!(d.info(server, "lossless_data_term"), "2", "{commands:?}");
+        }
+    }
 }

@@ -18,7 +18,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --sentinels      a primary and its replicas, monitored by Sentinels, under faults
   --lossless       with lossless mode, checking linearizability; combines with the above
   --replication    with --lossless: a primary and its replicas, without Sentinels
-  --mixed          different settings per node, reused addresses and restarts on full disks;
+  --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
                    combines with all but --outages
   --transcript     print what happened, with virtual times
   --keep-going     do not stop at a seed that fails

@@ -134,7 +134,7 @@ fn run_seed(
     }
     if matches!(mode, Mode::Sentinels | Mode::Replication) {
         let plan = sentinels::Plan::new(seed);
-        let plan = if mixed { plan.with_full_disks() } else { plan };
+        let plan = if mixed { plan.with_full_disks_and_waits() } else { plan };
         let plan = if lossless { plan.with_lossless(mode == Mode::Replication) } else { plan };
         let mut story = sentinels::Run::new(&plan);
         let outcome = story.execute(&plan);

@@ -11,6 +11,7 @@ mod partitions;
 mod plan;
 mod programs;
 mod run;
+mod wait_client;
 
 pub(crate) use plan::Plan;
 pub(crate) use run::Run;

@@ -303,7 +303,7 @@ pub(super) const ROWS: [Command; 88] = [
         .about("7.2.4", "O(1)", "Describes the subcommands.")
         .implemented()
         .within(Id::Lossless),
-    command(Id::LosslessTakeover, "takeover", 2, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
+    command(Id::LosslessTakeover, "takeover", -2, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
         .about("7.2.4", "O(1)", "Becomes the primary, discarding what other copies have.")
         .implemented()
         .within(Id::Lossless),

@@ -44,6 +44,8 @@ pub(super) struct Client {
     unconfirmed: Vec<(usize, i64)>,
     /// The server that an ASK has named, and the counter.
     redirect: Option<(usize, usize)>,
+    /// The counter that is watched, and its value once that has been read.
+    watched: Option<(usize, Option<i64>)>,
     failed: bool,
     next: Instant,
 }
@@ -51,8 +53,21 @@ pub(super) struct Client {
 #[derive(Clone, Copy)]
 enum Request {
     Role,
-    Asking,
-    Counter { operation: usize, tag: usize, is_write: bool },
+    /// ASKING, UNWATCH or MULTI.
+    Ignored,
+    Watch,
+    /// The GET after WATCH.
+    WatchedValue,
+    /// An empty transaction. If it succeeds, that is a read of the value at WATCH.
+    Exec {
+        operation: usize,
+        value: i64,
+    },
+    Counter {
+        operation: usize,
+        tag: usize,
+        is_write: bool,
+    },
 }
 
 impl Client {
@@ -70,6 +85,7 @@ impl Client {
             is_primary: false,
             unconfirmed: Vec::new(),
             redirect: None,
+            watched: None,
             failed: false,
             next: Instant(0),
         }
@@ -85,6 +101,7 @@ impl Client {
             || !self.connection.is_busy() && self.connection.server() != server
         {
             self.connection.connect(now, server, out);
+            self.watched = None;
             self.next = now.mono + self.timeout();
         } else if self.connection.is_busy() {
             self.abandon(now, out);
@@ -98,14 +115,14 @@ impl Client {
         self.connection.close(out);
         self.pending.clear();
         self.unconfirmed.clear();
-        self.redirect = None;
+        (self.redirect, self.watched) = (None, None);
         self.next = now.mono + PAUSE;
     }
 
     fn send_pipeline(&mut self, now: Now, out: &mut Out) {
         (self.next, self.failed) = (now.mono + self.timeout(), false);
         if let Some((_, tag)) = self.redirect.take() {
-            self.send(now, "ASKING", Request::Asking, out);
+            self.send(now, "ASKING", Request::Ignored, out);
             return self.send_operation(now, tag, out);
         }
         let tags: Vec<usize> = match &self.view {
@@ -122,12 +139,38 @@ impl Client {
                 return;
             }
         }
+        self.send_exec(now, out);
         for _ in 0..self.rng.between(1, MAX_PIPELINE + 1) {
             let tag = tags[self.rng.between(0, tags.len() as u64) as usize];
             self.send_operation(now, tag, out);
         }
+        if !self.writes && self.rng.one_in(2) {
+            let tag = tags[self.rng.between(0, tags.len() as u64) as usize];
+            self.watched = Some((tag, None));
+            self.send(now, "UNWATCH", Request::Ignored, out);
+            self.send(now, &format!("WATCH shared:{{t{tag}}}"), Request::Watch, out);
+            self.send(now, &format!("GET shared:{{t{tag}}}"), Request::WatchedValue, out);
+        }
         if self.view.is_none() {
             self.send(now, "ROLE", Request::Role, out);
+        }
+    }
+
+    /// Ends the WATCH of an earlier pipeline.
+    fn send_exec(&mut self, now: Now, out: &mut Out) {
+        let Some((tag, Some(value))) = self.watched.take() else { return };
+        let server = self.connection.server();
+        let operation = self.history.borrow_mut().on_request(tag, false, server, now.mono.0);
+        self.send(now, "MULTI", Request::Ignored, out);
+        self.send(now, "EXEC", Request::Exec { operation, value }, out);
+    }
+
+    /// Records a read, which counts only on a primary.
+    fn on_read(&mut self, operation: usize, value: i64, now: Now) {
+        if self.view.is_some() {
+            self.history.borrow_mut().on_value(operation, value, now.mono.0);
+        } else if self.is_primary {
+            self.unconfirmed.push((operation, value));
         }
     }
 
@@ -146,39 +189,50 @@ impl Client {
 
     fn on_reply(&mut self, now: Now, reply: &Value) {
         self.connection.answered();
-        let mut history = self.history.borrow_mut();
+        let history = Rc::clone(&self.history);
         match (self.pending.pop_front().expect("a reply has a request"), reply) {
-            (Request::Asking, _) => {}
+            (Request::Ignored, _) => {}
             (Request::Role, _) => {
                 self.is_primary = matches!(reply, Value::Array(role) if show(&role[0]) == "master");
                 self.failed |= !self.is_primary;
                 for (operation, value) in self.unconfirmed.drain(..).filter(|_| self.is_primary) {
-                    history.on_value(operation, value, now.mono.0);
+                    history.borrow_mut().on_value(operation, value, now.mono.0);
                 }
             }
+            (Request::Watch | Request::WatchedValue, Value::Error(_)) => self.watched = None,
+            (Request::Watch, _) => {}
+            (Request::WatchedValue, _) => {
+                self.watched = self.watched.map(|(tag, _)| (tag, Some(counter_value(reply))));
+            }
+            (Request::Exec { operation, value }, Value::Array(_)) => {
+                self.on_read(operation, value, now)
+            }
+            (Request::Exec { operation, .. }, _) => history.borrow_mut().on_error(operation),
             (Request::Counter { operation, tag, .. }, Value::Error(text)) => {
-                history.on_error(operation);
+                history.borrow_mut().on_error(operation);
                 match parse_redirect(text) {
                     Some((server, true)) => self.redirect = Some((server, tag)),
                     _ => self.failed = true,
                 }
             }
-            (Request::Counter { operation, is_write, .. }, _) => {
-                let value = match reply {
-                    Value::Null => 0,
-                    _ => show(reply).parse().expect("a counter is a number"),
-                };
-                if is_write || self.view.is_some() {
-                    history.on_value(operation, value, now.mono.0);
-                } else if self.is_primary {
-                    self.unconfirmed.push((operation, value));
-                }
+            (Request::Counter { operation, is_write: true, .. }, _) => {
+                history.borrow_mut().on_value(operation, counter_value(reply), now.mono.0);
+            }
+            (Request::Counter { operation, .. }, _) => {
+                self.on_read(operation, counter_value(reply), now)
             }
         }
         if self.pending.is_empty() {
             let rest = if self.failed { PAUSE } else { Span(self.rng.between(1, REST.0)) };
             self.next = if self.redirect.is_some() { now.mono } else { now.mono + rest };
         }
+    }
+}
+
+fn counter_value(reply: &Value) -> i64 {
+    match reply {
+        Value::Null => 0,
+        _ => show(reply).parse().expect("a counter is a number"),
     }
 }
 

@@ -1,11 +1,12 @@
 //! The operator's connection to one server: it sends commands and polls INFO, in that order.
 
 use crate::pubsub::{Connection, ConnectionEvent};
-use crate::server::server_at;
+use crate::server::{PORT, server_at};
 use machine::{Event, Instant, Machine, Now, Out, Span};
 use sim::local_client::show;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::rc::Rc;
 use wire::value::Value;
 
@@ -78,7 +79,6 @@ pub(super) struct ProbeState {
 
 /// A client on the server's own host.
 pub(super) struct Probe {
-    server: usize,
     state: Rc<RefCell<ProbeState>>,
     /// The server's configuration file, which is updated as CONFIG REWRITE would.
     saved: Rc<RefCell<Directives>>,
@@ -91,13 +91,9 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    pub(super) fn new(
-        server: usize,
-        state: Rc<RefCell<ProbeState>>,
-        saved: Rc<RefCell<Directives>>,
-    ) -> Self {
+    pub(super) fn new(state: Rc<RefCell<ProbeState>>, saved: Rc<RefCell<Directives>>) -> Self {
         let (connection, replies, next) = (Connection::new(), Vec::new(), Instant(0));
-        Probe { server, state, saved, connection, losses: 0, requested: 0, replies, next }
+        Probe { state, saved, connection, losses: 0, requested: 0, replies, next }
     }
 
     fn poll(&mut self, now: Now, out: &mut Out) {
@@ -155,7 +151,8 @@ impl Machine for Probe {
             None if matches!(event, Event::Wake) => {
                 self.next = now.mono + POLL_INTERVAL;
                 if self.connection.is_down() {
-                    self.connection.connect(now, self.server, out);
+                    // Another node may have the server's address.
+                    self.connection.connect_to(now, (Ipv4Addr::LOCALHOST, PORT).into(), out);
                 } else if !self.connection.is_busy() {
                     self.poll(now, out);
                 }

@@ -59,11 +59,11 @@ impl Servers {
         processes: Vec<Process>,
     ) -> (Self, Vec<(HostId, Address)>) {
         let (mut probes, mut machines) = (Vec::new(), Vec::new());
-        for (server, process) in processes.iter().take(spec.witnesses.len()).enumerate() {
+        for process in processes.iter().take(spec.witnesses.len()) {
             let state: Rc<RefCell<ProbeState>> = Rc::default();
             let (shared, saved) = (Rc::clone(&state), Rc::clone(&process.directives));
             let machine = world.start(process.host, move |_| {
-                Box::new(Probe::new(server, Rc::clone(&shared), Rc::clone(&saved)))
+                Box::new(Probe::new(Rc::clone(&shared), Rc::clone(&saved)))
             });
             probes.push((machine, state));
             machines.push((process.host, machine));

@@ -20,6 +20,8 @@ pub(crate) struct Plan {
     /// Faults come one at a time into a healthy group, and are of those that must lose nothing.
     pub(super) single: bool,
     pub(super) faults: Vec<Fault>,
+    /// Further clients check the results of WAIT.
+    pub(super) waits: bool,
 }
 
 /// The size, latencies and settings of a Sentinel deployment.
@@ -115,11 +117,13 @@ impl Plan {
         }
         let count = chance.between(1, 5);
         let faults = (0..count).map(|_| fault(&mut chance, &shape, calm)).collect();
-        Plan { seed, shape, single: calm, faults }
+        Plan { seed, shape, single: calm, faults, waits: false }
     }
 
-    /// Adds a restart of the primary on a full disk, unless faults must come one at a time.
-    pub(crate) fn with_full_disks(mut self) -> Self {
+    /// Adds a restart of the primary on a full disk, unless faults must come one at a time, and
+    /// clients that send WAIT, unless an operator deletes their keys.
+    pub(crate) fn with_full_disks_and_waits(mut self) -> Self {
+        self.waits = !self.faults.iter().any(|it| matches!(it.kind, FaultKind::Flush { .. }));
         let rng = &mut SimRng::new(self.seed ^ 0x6675_6c6c);
         let (kind, target) = (FaultKind::RestartOnFullDisk, Target::Primary);
         let fault = Fault { kind, target, ..fault(rng, &self.shape, false) };

@@ -8,6 +8,7 @@ use super::invariants::{
 };
 use super::operations;
 use super::plan::{CLIENTS, DeploymentSpec, Fault, FaultKind, Plan};
+use super::wait_client::{Violation, WaitClient};
 use crate::counter_client::key;
 use crate::deployment::Outcome;
 use crate::invariants::{Acknowledged, check_history};
@@ -54,7 +55,14 @@ impl Run {
 
     /// Runs the plan and checks the invariants.
     pub(crate) fn execute(&mut self, plan: &Plan) -> Outcome<RunStats> {
+        let violation = Violation::default();
+        for server in (0..plan.shape.servers).filter(|_| plan.waits) {
+            let shared = violation.clone();
+            let make = move |seed| Box::new(WaitClient::new(server, seed, shared.clone())) as _;
+            self.site.world.start(self.site.clients[0], make);
+        }
         let outcome = self.run_faults(plan);
+        violation.take().map_or(Ok(()), Err)?;
         // Whatever else went wrong may have come from that.
         check_one_leader_per_epoch(self.site.world.transcript(), plan.shape.sentinels)?;
         match &self.site.lossless {
