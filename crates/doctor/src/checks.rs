@@ -3,6 +3,7 @@
 mod configuration;
 mod health;
 mod lossless;
+mod outage;
 mod placement;
 
 pub(crate) use configuration::{SECRETS, directives};

@@ -32,6 +32,12 @@ pub struct Status {
     pub reason: Option<String>,
     /// Why this replica cannot join the in-sync set.
     pub exclusion: Option<String>,
+    /// The ID of its shard.
+    pub shard: Option<String>,
+    /// The term to which its data belongs, or zero if that is unknown.
+    pub data_term: u64,
+    /// Outside a cluster, the primary before the last one.
+    pub former: Option<Address>,
     /// The term of the newest record; `None` before the first.
     pub term: Option<u64>,
     /// Whether this server's copy is in the in-sync set.
@@ -91,6 +97,9 @@ impl Status {
             state: State::ALL.into_iter().find(|state| state.name() == name)?,
             reason: info.field("lossless_reason").map(String::from),
             exclusion: info.field("lossless_excluded").map(String::from),
+            shard: info.field("lossless_shard").map(String::from),
+            data_term: info.number("lossless_data_term").unwrap_or(0),
+            former: addresses(info, "lossless_former").map(|(address, _)| address).next(),
             term: info.number("lossless_term"),
             is_in_sync: flag("lossless_in_sync"),
             is_serving: flag("lossless_serving"),

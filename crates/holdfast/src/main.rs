@@ -98,7 +98,7 @@ enum Tool {
     Dashboard(dashboard::Options),
     /// Report the risks of a deployment, with their remedies, and explain recent failovers
     Doctor(doctor::Options),
-    /// Enable, disable or show lossless mode, in which a failover loses no acknowledged write
+    /// Enable, disable, show or recover lossless mode, in which no acknowledged write is lost
     Lossless(lossless_manager::Options),
     /// Report what would block a migration from a running Redis or Valkey server or cluster
     Preflight(preflight::Options),

@@ -1,14 +1,16 @@
 //! The command line and the report of `holdfast lossless`.
 
 use crate::error::{Error, Result};
+use crate::recovery::{RecoverOptions, Recovery};
 use crate::{Manager, Settings, witnesses};
+use doctor::lossless::State;
 use doctor::{Deployment, Kind, Risk, Severity, Shard};
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 use tool_client::table::plural;
-use tool_client::{Address, Credentials};
+use tool_client::{Address, Credentials, wait_until};
 use wire::words::one_line;
 
 /// Keeps clap from taking the list for a repeated option.
@@ -17,7 +19,8 @@ type WitnessList = Vec<Address>;
 /// The arguments of `holdfast lossless`.
 #[derive(clap::Args)]
 pub struct Options {
-    /// What to do. 'enable' also changes the witnesses, and can be repeated safely
+    /// What to do. 'enable' also changes the witnesses, and can be repeated safely. 'wait' returns
+    /// once every shard is 'ok'. 'recover' ends the outage of a shard that is 'lost' or 'blocked'
     action: Action,
     /// Three or five Holdfast servers or Sentinels, at the addresses by which all servers reach
     /// them. By default, they are chosen from the deployment, on different hosts
@@ -40,6 +43,8 @@ pub struct Options {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
+    recover: RecoverOptions,
+    #[command(flatten)]
     target: doctor::Target,
 }
 
@@ -48,10 +53,12 @@ enum Action {
     Enable,
     Disable,
     Status,
+    Wait,
+    Recover,
 }
 
 /// Performs the action and prints the resulting state. Returns false if `status` finds a critical
-/// risk.
+/// risk, `wait` times out, or `recover` leaves a shard down.
 ///
 /// # Errors
 /// The arguments are invalid, the given node cannot be read, or the change was refused or failed.
@@ -62,24 +69,48 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
         true => eprintln!("{}", one_line(line)),
         false => println!("{}", one_line(line)),
     };
-    if options.action != Action::Status {
-        let mut manager = Manager::new(&seed, &access, &report);
-        manager.timeout = Duration::from_secs(options.timeout.into());
-        options.select(&mut manager.deployment)?;
-        match options.action {
-            Action::Enable => manager.enable(&settings)?,
-            _ => manager.disable()?,
+    let timeout = Duration::from_secs(options.timeout.into());
+    let survey = || {
+        let mut deployment = doctor::survey(&seed, &access);
+        options.select(&mut deployment).map(|()| deployment)
+    };
+    match options.action {
+        Action::Status => {}
+        Action::Wait => drop(wait_until(timeout, || survey().ok().is_none_or(|it| is_ok(&it)))),
+        Action::Recover => {
+            let (access, is_json, report) = (&access, options.json, &report);
+            let recovery = Recovery { options: &options.recover, access, timeout, is_json, report };
+            return Ok(recovery.run(survey)?);
+        }
+        Action::Enable | Action::Disable => {
+            let mut manager = Manager::new(&seed, &access, &report);
+            manager.timeout = timeout;
+            options.select(&mut manager.deployment)?;
+            match options.action {
+                Action::Enable => manager.enable(&settings)?,
+                _ => manager.disable()?,
+            }
         }
     }
-    let mut deployment = doctor::survey(&seed, &access);
-    options.select(&mut deployment)?;
+    let deployment = survey()?;
     let mut risks = doctor::risks(&deployment);
     risks.retain(|risk| risk.check.starts_with("lossless") || risk.check == "unreachable");
     match options.json {
         true => println!("{:#}", json(&deployment, &risks)),
         false => text(&deployment, &risks).iter().for_each(|line| report(line)),
     }
-    Ok(options.action != Action::Status || risks.iter().all(|it| it.severity != Severity::Critical))
+    Ok(match options.action {
+        Action::Status => risks.iter().all(|it| it.severity != Severity::Critical),
+        Action::Wait => is_ok(&deployment),
+        _ => true,
+    })
+}
+
+/// Whether every shard has a serving primary and an in-sync replica.
+fn is_ok(deployment: &Deployment) -> bool {
+    let is_ok =
+        |shard| deployment.lossless(shard).is_some_and(|it| it.state == State::Ok && it.is_serving);
+    deployment.serving().next().is_some() && deployment.serving().all(is_ok)
 }
 
 impl Options {
@@ -90,6 +121,11 @@ impl Options {
         });
         if self.action != Action::Enable && (credentials.is_some() || self.witnesses.is_some()) {
             return Err(Error::Refused("Only 'enable' takes options for the witnesses.".into()));
+        }
+        if self.action != Action::Recover && self.recover != RecoverOptions::default() {
+            let text =
+                "Only 'recover' takes --dry-run, --yes, --keep, --also and --witnesses-lost.";
+            return Err(Error::Refused(text.into()));
         }
         Ok(Settings { witnesses: self.witnesses.clone(), credentials })
     }
@@ -106,7 +142,9 @@ impl Options {
                 deployment.shards.is_empty().then_some(unknown)
             }
             (Some(_), _) => Some(String::from("--master needs the address of a Sentinel.")),
-            (None, Kind::Sentinel) if count > 1 && self.action != Action::Status => {
+            (None, Kind::Sentinel)
+                if count > 1 && !matches!(self.action, Action::Status | Action::Wait) =>
+            {
                 Some(format!("The Sentinels monitor {names}. Choose one with --master."))
             }
             (None, _) => None,

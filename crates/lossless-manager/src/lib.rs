@@ -1,4 +1,4 @@
-//! `holdfast lossless`: enables, disables and shows lossless mode in a running deployment.
+//! `holdfast lossless`: enables, disables, shows and recovers lossless mode in a deployment.
 //!
 //! A [`Manager`] surveys the deployment as `doctor` does, and changes each shard with CONFIG SET on
 //! its primary. Every operation can be repeated, and then does only what is still missing.
@@ -8,6 +8,7 @@
 mod command;
 mod error;
 mod manager;
+mod recovery;
 mod server;
 pub mod witnesses;
 

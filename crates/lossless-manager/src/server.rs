@@ -8,7 +8,7 @@ use tool_client::info::Info;
 use tool_client::{Address, Code, Connector, wait_until};
 
 /// A primary replies to a change within 5 s, once its witnesses have stored it.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Sends one CONFIG SET with these directives and values.
 pub(crate) fn set(

@@ -1,6 +1,6 @@
 //! Faults that exist now: unreachable nodes, slots, replication links and disks.
 
-use super::{Report, Severity};
+use super::{Report, Severity, outage};
 use crate::deployment::{Kind, Role};
 use crate::reading::Reading;
 use crate::topology::short;
@@ -63,7 +63,7 @@ const SYMPTOMS: &[Symptom] = &[
         field: "cluster_state",
         is_bad: |value| value != "ok",
         message: "reports cluster_state:fail and rejects commands",
-        remedy: "Restore the unreachable primaries or the network, and assign any uncovered slots.",
+        remedy: "Restore the network, or follow the remedies for unreachable primaries and slots.",
     },
     Symptom {
         check: "persistence",
@@ -188,7 +188,8 @@ fn rejected_writes(report: &mut Report<'_>) {
         lacks_replicas,
         ("min-replicas", Severity::Critical),
         "has fewer good replicas than min-replicas-to-write, and rejects writes",
-        "Restore its replicas, or lower min-replicas-to-write.",
+        "Restore its replicas. To end the outage now, send it CONFIG SET min-replicas-to-write 0. \
+         Its writes then have no second copy.",
     );
 }
 
@@ -212,7 +213,8 @@ fn unreachable(report: &mut Report<'_>) {
     let deployment = report.deployment;
     for (index, node) in deployment.nodes.iter().enumerate() {
         let Some(error) = &node.error else { continue };
-        let serves = report.serving().any(|shard| shard.primary == index);
+        let shard = report.serving().find(|shard| shard.primary == index);
+        let serves = shard.is_some();
         let role = match node.role {
             Role::Primary if serves => "Primary",
             Role::Replica => "Replica",
@@ -233,7 +235,9 @@ fn unreachable(report: &mut Report<'_>) {
             Kind::Replication => "Restart it, or repair the network.",
         };
         let message = format!("{role} {} cannot be read: {error}", node.name());
-        report.add("unreachable", Severity::critical_if(serves), message, remedy);
+        let command = shard.filter(|_| node.is_down()).map(|it| outage::remedy(deployment, it));
+        let remedy = [Some(remedy.into()), command].into_iter().flatten().collect::<Vec<_>>();
+        report.add("unreachable", Severity::critical_if(serves), message, &remedy.join(" "));
     }
 }
 

@@ -1,6 +1,6 @@
 //! Whether the shards in lossless mode serve, keep their guarantee, and survive the loss of a host.
 
-use super::{Report, Severity};
+use super::{Report, Severity, outage};
 use crate::deployment::Shard;
 use crate::lossless::{State, Status};
 use crate::units::name;
@@ -8,8 +8,12 @@ use std::collections::BTreeSet;
 use tool_client::Address;
 
 const CHANGE_WITNESSES: &str = "holdfast lossless enable --witnesses";
-const NO_MAJORITY: &str = "Start the witnesses with their files. If a majority is gone for good, \
-                           follow 'Witnesses lost' in docs/deploy/lossless.md.";
+const NO_MAJORITY: &str = "Start the witnesses with their files.";
+const RESTORED: &str = "The primary has started from restored files. To keep them and discard the \
+                        data of its replicas, send it LOSSLESS TAKEOVER.";
+const NO_COMMIT: &str = "Restore the replicas or the disk that writes wait for. If they wait for \
+                         min-replicas-to-write, send the primary CONFIG SET min-replicas-to-write \
+                         0. Its writes then have no second copy.";
 const UPGRADE: &str = "Replace that replica with this version of Holdfast, or set replica-priority \
                        0 on it (in a cluster, cluster-replica-no-failover yes).";
 
@@ -49,41 +53,23 @@ fn asynchronous_primary(report: &mut Report<'_>, shard: &Shard) {
 
 fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
     let deployment = report.deployment;
-    let is_read =
-        |copy| deployment.find(copy).is_some_and(|it| deployment.nodes[it].lossless().is_some());
     let primary = deployment.nodes[shard.primary].reading().filter(|_| !status.is_in_sync);
     let is_restored = primary.is_some_and(|it| it.info.field("startup_data") == Some("restored"));
-    let is_manual = deployment.kind == crate::Kind::Replication;
-    let (severity, remedy) = match status.state {
+    let recover = |first: &str| format!("{first} {}", outage::recover(deployment, shard));
+    let remedy = match status.state {
         State::Off | State::Ok => return,
-        State::Degraded => (Severity::Warning, "Restore a replica, or add one."),
-        State::Blocked if !status.has_witness_majority() => (Severity::Critical, NO_MAJORITY),
-        State::Blocked if is_manual && deployment.nodes[shard.primary].is_down() => (
-            Severity::Critical,
-            "Start the primary, or send REPLICAOF NO ONE to an in-sync replica.",
-        ),
-        State::Lost | State::Blocked if is_restored && status.has_witness_majority() => (
-            Severity::Critical,
-            "The primary has started from restored files. To keep them and discard the data of \
-             its replicas, send it LOSSLESS TAKEOVER.",
-        ),
-        State::Blocked => (Severity::Critical, "Restore the unreachable servers."),
-        State::Lost if status.copies.iter().all(is_read) => (
-            Severity::Critical,
-            "All servers of the in-sync set are running. If the shard stays lost, send LOSSLESS \
-             TAKEOVER to the one with the highest master_repl_offset.",
-        ),
-        State::Lost => (
-            Severity::Critical,
-            "Start a server of the in-sync set, or promote one that is running as a replica. Only \
-             if all are lost, send LOSSLESS TAKEOVER to the server with the best data.",
-        ),
-        State::Unguarded => (Severity::Critical, UPGRADE),
+        State::Degraded => "Restore a replica, or add one.".into(),
+        State::Unguarded => UPGRADE.into(),
+        _ if !status.has_witness_majority() => recover(NO_MAJORITY),
+        _ if is_restored => RESTORED.into(),
+        State::Blocked if status.is_serving => NO_COMMIT.into(),
+        State::Blocked | State::Lost => recover("Start every server of the shard."),
     };
+    let severity = Severity::critical_if(status.state != State::Degraded);
     let reason = status.reason.as_deref().map(|it| format!(": {}", it.trim_end_matches('.')));
     let (state, reason) = (status.state.name(), reason.unwrap_or_default());
     let message = format!("Shard {} is {state}{reason}.", shard.name);
-    report.add("lossless-state", severity, message, remedy);
+    report.add("lossless-state", severity, message, &remedy);
 }
 
 fn replicas(report: &mut Report<'_>, shard: &Shard, status: &Status) {

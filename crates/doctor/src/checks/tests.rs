@@ -214,7 +214,7 @@ fn the_state_and_the_witnesses_of_a_lossless_shard_are_checked() {
     let expected = ["critical lossless-witness: 2 of the 3 witnesses are on a,"];
     expect(&with("ok", ["a:1", "a:9", "c:9"]), "a:9", &expected);
     let lost = risks(&with("lost", all).down("a:1").assemble("a:9"));
-    assert!(lost.iter().any(|risk| risk.remedy.contains("LOSSLESS TAKEOVER")), "{lost:#?}");
+    assert!(lost.iter().any(|risk| risk.remedy.contains("lossless recover a:9")), "{lost:#?}");
 }
 
 #[test]
@@ -243,11 +243,11 @@ fn the_remedy_for_a_lossless_shard_depends_on_what_is_running() {
     let with = |state| lossless(group(&[], 0), state, "b:1", ["a:1", "b:1", "c:1"]);
     let has_remedy = |fixture: Fixture, start: &str| {
         let risks = risks(&fixture.assemble("b:1"));
-        assert!(risks.iter().any(|risk| risk.remedy.starts_with(start)), "{risks:#?}");
+        assert!(risks.iter().any(|risk| risk.remedy.contains(start)), "{risks:#?}");
     };
-    has_remedy(with("lost"), "All servers of the in-sync set are running");
-    has_remedy(with("lost").down("a:1"), "Start a server of the in-sync set");
-    has_remedy(with("blocked").down("a:1"), "Start the primary, or send REPLICAOF NO ONE");
+    has_remedy(with("lost").down("a:1"), "recover b:1, which shows its plan first. Acknowledged");
+    has_remedy(with("blocked").down("a:1").info("b:1", "lossless_in_sync:1"), "no write is lost");
+    has_remedy(with("blocked").info("a:1", "lossless_serving:1"), "min-replicas-to-write 0");
     let restored = with("lost").info("a:1", "startup_data:restored").change("a:1", |reading| {
         reading.info.0 = reading.info.0.replace("lossless_in_sync:1", "lossless_in_sync:0");
     });
@@ -255,6 +255,27 @@ fn the_remedy_for_a_lossless_shard_depends_on_what_is_running() {
     let alone = lossless(group(&[], 0), "blocked", "b:1", ["a:1", "b:1 down", "c:1 down"]);
     has_remedy(alone, "Start the witnesses with their files");
     has_remedy(with("degraded").info("b:1", "lossless_excluded:It has writes"), "It has writes.");
+}
+
+#[test]
+fn an_outage_has_a_command_that_ends_it() {
+    let cases = [
+        (good_cluster().down("a:1"), "b:1", "CLUSTER FAILOVER FORCE to b:2. Writes that"),
+        (good_cluster().down("a:1").down("c:1"), "b:1", "CLUSTER FAILOVER TAKEOVER to b:2"),
+        (good_cluster().down("a:1").down("b:2"), "b:1", "All keys of the shard are lost"),
+        (group(&["a:9", "b:9", "c:9"], 2).down("a:1"), "a:9", "SENTINEL FAILOVER db"),
+        (group(&[], 0).down("a:1"), "b:1", "REPLICAOF NO ONE to b:1"),
+    ];
+    for (fixture, seed, command) in cases {
+        let risks = risks(&fixture.assemble(seed));
+        assert!(risks.iter().any(|risk| risk.remedy.contains(command)), "{command}: {risks:#?}");
+    }
+}
+
+#[test]
+fn a_state_file_that_cannot_be_saved_is_critical() {
+    let fixture = good_cluster().info("c:1", "unsaved_state_files:cluster");
+    expect(&fixture, "a:1", &["critical persistence: c:1 cannot save its cluster"]);
 }
 
 #[test]

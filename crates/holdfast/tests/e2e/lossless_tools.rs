@@ -1,5 +1,7 @@
 //! `holdfast lossless`, and lossless mode in `cluster`, `up` and `doctor`.
 
+mod recovery;
+
 use crate::support::admin::Nodes;
 use crate::support::cluster::{NODES, Up, cli};
 use crate::support::dashboard::{column, doctor, local};
@@ -208,6 +210,48 @@ fn a_cluster_stays_lossless_while_nodes_come_and_go() {
     assert_eq!(found, [(); 4].map(|()| first.clone()));
     assert_eq!(Client::connect(nodes.port + 4).info("lossless"), "off");
     assert_eq!(nodes.keys(&[0, 1, 2, 3]), 200);
+}
+
+#[test]
+fn a_new_primary_takes_no_slot_until_it_has_founded_its_shard() {
+    let (nodes, mut witness) = (Nodes::cluster(Program::Holdfast, 4), Server::start());
+    let witnesses = [nodes.at(0), nodes.at(1), local(witness.port)].join(",");
+    lossless(&format!("enable --witnesses {witnesses}"), nodes.port, ON);
+    nodes.expect(0, &format!("add-node {} {}", nodes.at(3), nodes.at(0)), "Enabling lossless mode");
+    let import = format!("CLUSTER SETSLOT 0 IMPORTING {}", nodes.id(0));
+    until("it knows the owner", || {
+        nodes.query(3, "CLUSTER INFO").contains("state:ok").then_some(())
+    });
+    witness.process.kill();
+    for command in [&import, &format!("CLUSTER SETSLOT 0 NODE {}", nodes.id(3))] {
+        let reply = nodes.query(3, command);
+        assert!(
+            reply.starts_with("-ERR Cannot take a slot") && reply.contains(&local(witness.port)),
+            "{reply}"
+        );
+    }
+    witness.restart();
+    assert_eq!(nodes.query(3, &import), "+OK");
+    assert_ne!(Client::connect(nodes.port + 3).info("lossless_shard"), "");
+}
+
+#[test]
+fn a_watch_fails_once_its_slot_may_have_been_written_elsewhere() {
+    let nodes = Nodes::cluster(Program::Holdfast, 3);
+    let (target, source) = (nodes.id(0), nodes.id(2));
+    let mut watchers = [(); 2].map(|()| Client::connect(nodes.port + 2));
+    for watcher in &mut watchers {
+        until("it serves", || (watcher.line("WATCH foo") == "+OK").then_some(()));
+        assert_eq!(watcher.line("MULTI"), "+OK");
+    }
+    assert_eq!(nodes.query(0, &format!("CLUSTER SETSLOT 12182 IMPORTING {source}")), "+OK");
+    assert_eq!(nodes.query(2, &format!("CLUSTER SETSLOT 12182 MIGRATING {target}")), "+OK");
+    assert_ne!(watchers[0].line("EXEC"), "[]");
+    for node in [0, 2] {
+        assert_eq!(nodes.query(node, &format!("CLUSTER SETSLOT 12182 NODE {target}")), "+OK");
+    }
+    assert_ne!(watchers[1].line("EXEC"), "[]");
+    assert_eq!(["MULTI", "EXEC"].map(|line| watchers[1].line(line)), ["+OK", "[]"]);
 }
 
 #[test]

@@ -1,0 +1,142 @@
+//! `holdfast lossless recover` and `holdfast lossless wait`.
+
+use super::ON;
+use crate::support::admin::Nodes;
+use crate::support::dashboard::{column, doctor, local};
+use crate::support::lossless_tools::{lossless, primary, replica};
+use serde_json::Value;
+use testkit::client::Client;
+use testkit::{Program, Server, until};
+
+/// A primary and its replica with an AOF and the key `old`, and their witnesses.
+fn shard() -> (Server, Server, [Server; 3]) {
+    let (primary, witnesses) = (primary(), [(); 3].map(|()| Server::start()));
+    let replica = replica(Program::Holdfast, &primary);
+    for server in [&primary, &replica] {
+        assert_eq!(server.client().line("CONFIG SET appendonly yes"), "+OK");
+        wait_for(server, "aof_rewrite_in_progress", "0");
+        wait_for(server, "aof_rewrite_scheduled", "0");
+    }
+    let list = witnesses.each_ref().map(|it| local(it.port)).join(",");
+    lossless(&format!("enable --witnesses {list}"), primary.port, ON);
+    assert_eq!(primary.client().line("SET old 1"), "+OK");
+    (primary, replica, witnesses)
+}
+
+#[track_caller]
+fn wait_for(server: &Server, field: &str, value: &str) {
+    until(field, || (server.client().info(field) == value).then_some(()));
+}
+
+/// The plan for the only shard that is down.
+fn plan(port: u16) -> Value {
+    let report = lossless("recover --dry-run --json", port, (0, "Plan: "));
+    let report: Value = serde_json::from_str(&report).unwrap();
+    assert_eq!(
+        (&report["applied"], report["shards"].as_array().unwrap().len()),
+        (&false.into(), 1)
+    );
+    report["shards"][0].clone()
+}
+
+#[test]
+fn the_copy_of_the_latest_term_is_kept_although_another_has_a_higher_offset() {
+    let (mut old, mut new, _witnesses) = shard();
+    // A write that is never acknowledged, because the replica is paused and stays in the set.
+    assert_eq!(
+        old.client().line("CONFIG SET min-replicas-to-write 1 min-replicas-max-lag 600"),
+        "+OK"
+    );
+    assert_eq!(new.client().line("CLIENT PAUSE 600000 WRITE"), "+OK");
+    let mut writer = old.client();
+    writer.send(format!("SET unacknowledged {}\r\n", "x".repeat(50_000)).as_bytes());
+    let size = || old.client().info("aof_current_size").parse::<u64>().unwrap();
+    until("it is in the AOF", || (size() > 50_000).then_some(()));
+    old.process.kill();
+    wait_for(&new, "master_link_status", "down");
+    for line in ["CLIENT KILL TYPE master", "CLIENT UNPAUSE"] {
+        new.client().line(line);
+    }
+    let mut client = new.client();
+    for line in ["REPLICAOF NO ONE", "CONFIG REWRITE", "SET new 1"] {
+        assert_eq!(client.line(line), "+OK");
+    }
+    assert_eq!(client.line("WAITAOF 1 0 0"), "[:1 :0]");
+    assert_eq!(client.line("EXISTS unacknowledged"), ":0");
+    new.process.kill();
+    for server in [&mut old, &mut new] {
+        server.restart();
+        wait_for(server, "lossless", "lost");
+    }
+
+    let refusal = old.client().line("LOSSLESS TAKEOVER");
+    assert!(refusal.contains(&format!("before the election of {}", local(new.port))), "{refusal}");
+    let remedies = column(&doctor(old.port, &[]).1["risks"], "remedy").join(" ");
+    assert!(remedies.contains("holdfast lossless recover"), "{remedies}");
+    for seed in [old.port, new.port] {
+        let plan = plan(seed);
+        assert_eq!((&plan["action"], &plan["keep"]), (&"takeover".into(), &local(new.port).into()));
+        assert!(plan["copies"][0]["offset"].as_u64() < plan["copies"][1]["offset"].as_u64());
+    }
+    lossless(&format!("recover --dry-run --keep {}", local(old.port)), old.port, (0, "is better"));
+    lossless("recover", old.port, (1, "nothing was changed"));
+    lossless("wait --timeout 0", new.port, (1, "lost"));
+    lossless("recover --yes", old.port, (0, "is served by"));
+    lossless("wait", new.port, ON);
+    assert_eq!([&old, &new].map(|it| it.client().line("MGET old new")), ["[1 1]"; 2]);
+    lossless("recover", new.port, (0, "No lossless shard is down."));
+}
+
+#[test]
+fn an_in_sync_replica_is_promoted_without_a_loss() {
+    let (mut primary, replica, _witnesses) = shard();
+    primary.process.kill();
+    wait_for(&replica, "lossless", "blocked");
+    assert_eq!(plan(replica.port)["may_lose_writes"], false);
+    lossless("recover --yes", replica.port, (0, "May be missing: nothing."));
+    assert_eq!(replica.client().line("INCR old"), ":2");
+    lossless("status", replica.port, (0, "degraded"));
+    lossless("wait --timeout 0", replica.port, (1, "degraded"));
+}
+
+#[test]
+fn a_shard_without_witnesses_leaves_the_mode() {
+    for is_primary_lost in [false, true] {
+        let (mut primary, replica, mut witnesses) = shard();
+        witnesses[1..].iter_mut().for_each(|witness| witness.process.kill());
+        if is_primary_lost {
+            primary.process.kill();
+        }
+        let survivor = if is_primary_lost { &replica } else { &primary };
+        [survivor, &replica]
+            .iter()
+            .for_each(|it| wait_for(it, "lossless_witnesses_reachable", "1"));
+        lossless("recover --yes", replica.port, (1, "add --witnesses-lost"));
+        lossless(
+            "recover --yes --witnesses-lost",
+            replica.port,
+            (0, "with asynchronous replication"),
+        );
+        assert_eq!(survivor.client().line("INCR old"), ":2");
+        until("the replica has it", || (replica.client().line("GET old") == "2").then_some(()));
+        assert_eq!(replica.client().info("lossless"), "off");
+    }
+}
+
+#[test]
+fn a_cluster_is_recovered_after_the_death_of_all_nodes() {
+    let mut nodes = Nodes::start(Program::Holdfast, 6);
+    let all: Vec<String> = (0..6).map(|node| nodes.at(node)).collect();
+    nodes.expect(0, &format!("create --yes --replicas 1 --lossless {}", all.join(" ")), "covered");
+    nodes.fill(200);
+    // Only the replicas have the keys on disk.
+    (3..6).for_each(|node| assert_eq!(nodes.query(node, "SAVE"), "+OK"));
+    nodes.nodes.iter().for_each(|node| node.process.signal(rustix::process::Signal::STOP));
+    nodes.nodes.iter_mut().for_each(|node| node.process.kill());
+    nodes.nodes.iter_mut().for_each(Server::restart);
+    nodes.nodes.iter().for_each(|node| wait_for(node, "lossless", "lost"));
+    lossless("recover --yes", nodes.port, (0, "is served by"));
+    lossless("wait", nodes.port, ON);
+    assert_eq!([nodes.keys(&[0, 1, 2]), nodes.keys(&[3, 4, 5])], [200; 2]);
+    assert_eq!(Client::connect(nodes.port + 3).info("role"), "master");
+}
