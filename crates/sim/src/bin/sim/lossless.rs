@@ -23,7 +23,7 @@ use crate::counter_client::Journal;
 use crate::deployment::Outcome;
 use crate::invariants::{History, Tags};
 use crate::run::RunStats;
-use client::Client;
+use client::{Client, Kind};
 use machine::{Address, Span};
 use operator::Operator;
 use servers::Servers;
@@ -80,11 +80,12 @@ impl Lossless {
             // The reader stays on its server's side of every partition.
             let remote = client_hosts[number % client_hosts.len()];
             let writer_host = if spec.remote_writers { remote } else { process.host };
-            for (host, writes) in [(process.host, false), (writer_host, true)] {
+            let watchers = [(process.host, Kind::Watcher); 3];
+            let clients = [(process.host, Kind::Reader), (writer_host, Kind::Writer)];
+            for (host, kind) in clients.into_iter().chain(watchers) {
                 let shared = (Rc::clone(&history), Rc::clone(journal), process.view.clone());
-                let make = move |seed| {
-                    Box::new(Client::new(number, writes, seed, shared.clone())) as Box<_>
-                };
+                let make =
+                    move |seed| Box::new(Client::new(number, kind, seed, shared.clone())) as Box<_>;
                 machines.push((host, world.start(host, make)));
             }
         }

@@ -173,7 +173,7 @@ impl Plan {
     pub(crate) fn with_mixed_settings(mut self) -> Self {
         let rng = &mut SimRng::new(self.seed ^ 0x6469_6666);
         let timeout = self.shape.settings.node_timeout;
-        let other_timeout = |rng: &mut SimRng| timeout * pick(rng, &[1, 1, 2, 4]);
+        let other_timeout = |rng: &mut SimRng| timeout * pick(rng, &[1, 1, 1, 8]);
         let shape = &self.shape;
         let servers = shape.primaries * (1 + shape.replicas) + shape.spare + shape.joiners;
         let directives = |_| {
@@ -186,11 +186,16 @@ impl Plan {
         self.shape.settings.overrides = (0..servers).map(directives).collect();
         let mut kinds = vec![FaultKind::Displace, FaultKind::RestartOnFullDisk];
         kinds.extend((0..3).map(|_| FaultKind::SetTimeout { millis: other_timeout(rng) }));
-        // Two things go wrong in the others, which a run of single faults does not allow.
-        kinds.retain(|kind| !self.single || matches!(kind, FaultKind::SetTimeout { .. }));
+        kinds.extend([FaultKind::Partition { shard: false, client: true }; 2]);
+        let may_lose = |kind: &FaultKind| {
+            matches!(kind, FaultKind::Partition { .. } | FaultKind::RestartOnFullDisk)
+        };
+        kinds.retain(|kind| !self.single || !may_lose(kind));
+        self.shape.settings.tuning.fast_failover &= rng.one_in(2);
         for kind in kinds {
             if rng.one_in(2) {
-                let fault = Fault { kind, ..fault(rng, &self.shape, self.single) };
+                let lasts = Span::millis(rng.between(timeout, 8 * timeout));
+                let fault = Fault { kind, lasts, ..fault(rng, &self.shape, self.single) };
                 self.faults.insert(rng.between(0, self.faults.len() as u64 + 1) as usize, fault);
             }
         }

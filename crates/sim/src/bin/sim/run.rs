@@ -125,6 +125,16 @@ impl Run {
             }
             self.begin(fault)?;
             if plan.single {
+                let may_fail_over = !plan.shape.settings.tuning.replica_no_failover;
+                if fault.kind == FaultKind::Displace && may_fail_over {
+                    let is_served =
+                        |d: &Deployment| d.shards().iter().all(|it| d.writer(*it).is_some());
+                    self.deployment.wait(
+                        "the displaced server is replaced",
+                        bound(plan),
+                        is_served,
+                    )?;
+                }
                 self.pass(Span(fault.lasts.0 + 1))?;
                 self.deployment.if_lossless(Lossless::disturb);
                 self.deployment.wait("it is whole again", bound(plan), Deployment::is_healthy)?;

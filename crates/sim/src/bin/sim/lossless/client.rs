@@ -1,6 +1,6 @@
 //! A client that stays with one server and uses the shared counters whenever that is a primary.
 //!
-//! Every server has two such clients, so a replaced primary and its successor are both in use.
+//! Every server has a client of each [`Kind`], so a replaced primary and its successor are both in use.
 
 use crate::counter_client::{Journal, TAGS, parse_redirect, slot_of};
 use crate::invariants::History;
@@ -22,15 +22,26 @@ const PAUSE: Span = Span::millis(80);
 const WRITER_TIMEOUT: Span = Span::secs(3);
 /// Short, so that one key with an uncommitted write does not keep a reader from the others.
 const READER_TIMEOUT: Span = Span::millis(250);
+/// The longest time between WATCH and EXEC, in which a primary can be replaced.
+const WATCH_TIME: Span = Span::secs(5);
 const MAX_PIPELINE: u64 = 3;
 /// How many counters are used if the server has no slots.
 const UNSHARDED_TAGS: usize = 6;
 
 type Shared = (Rc<RefCell<History>>, Rc<RefCell<Journal>>, Option<Rc<RefCell<NodeView>>>);
 
+/// What a client sends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Reader,
+    Writer,
+    /// WATCH and GET, and after a long pause an empty transaction.
+    Watcher,
+}
+
 pub(super) struct Client {
     home: usize,
-    writes: bool,
+    kind: Kind,
     rng: SimRng,
     history: Rc<RefCell<History>>,
     journal: Rc<RefCell<Journal>>,
@@ -71,11 +82,11 @@ enum Request {
 }
 
 impl Client {
-    pub(super) fn new(home: usize, writes: bool, seed: u64, shared: Shared) -> Self {
+    pub(super) fn new(home: usize, kind: Kind, seed: u64, shared: Shared) -> Self {
         let (history, journal, view) = shared;
         Client {
             home,
-            writes,
+            kind,
             rng: SimRng::new(seed),
             history,
             journal,
@@ -92,7 +103,7 @@ impl Client {
     }
 
     fn timeout(&self) -> Span {
-        if self.writes { WRITER_TIMEOUT } else { READER_TIMEOUT }
+        if self.kind == Kind::Writer { WRITER_TIMEOUT } else { READER_TIMEOUT }
     }
 
     fn wake(&mut self, now: Now, out: &mut Out) {
@@ -139,26 +150,28 @@ impl Client {
                 return;
             }
         }
-        self.send_exec(now, out);
-        for _ in 0..self.rng.between(1, MAX_PIPELINE + 1) {
+        let count =
+            if self.kind == Kind::Watcher { 1 } else { self.rng.between(1, MAX_PIPELINE + 1) };
+        for _ in 0..count {
             let tag = tags[self.rng.between(0, tags.len() as u64) as usize];
-            self.send_operation(now, tag, out);
-        }
-        if !self.writes && self.rng.one_in(2) {
-            let tag = tags[self.rng.between(0, tags.len() as u64) as usize];
-            self.watched = Some((tag, None));
-            self.send(now, "UNWATCH", Request::Ignored, out);
-            self.send(now, &format!("WATCH shared:{{t{tag}}}"), Request::Watch, out);
-            self.send(now, &format!("GET shared:{{t{tag}}}"), Request::WatchedValue, out);
+            match self.kind {
+                Kind::Watcher => self.watch_or_exec(now, tag, out),
+                _ => self.send_operation(now, tag, out),
+            }
         }
         if self.view.is_none() {
             self.send(now, "ROLE", Request::Role, out);
         }
     }
 
-    /// Ends the WATCH of an earlier pipeline.
-    fn send_exec(&mut self, now: Now, out: &mut Out) {
-        let Some((tag, Some(value))) = self.watched.take() else { return };
+    /// Ends the WATCH of the last pipeline, or else watches counter `next`.
+    fn watch_or_exec(&mut self, now: Now, next: usize, out: &mut Out) {
+        let Some((tag, Some(value))) = self.watched.take() else {
+            self.watched = Some((next, None));
+            self.send(now, "UNWATCH", Request::Ignored, out);
+            self.send(now, &format!("WATCH shared:{{t{next}}}"), Request::Watch, out);
+            return self.send(now, &format!("GET shared:{{t{next}}}"), Request::WatchedValue, out);
+        };
         let server = self.connection.server();
         let operation = self.history.borrow_mut().on_request(tag, false, server, now.mono.0);
         self.send(now, "MULTI", Request::Ignored, out);
@@ -175,7 +188,9 @@ impl Client {
     }
 
     fn send_operation(&mut self, now: Now, tag: usize, out: &mut Out) {
-        let is_write = self.writes && !self.journal.borrow().writes_paused && !self.rng.one_in(4);
+        let is_write = self.kind == Kind::Writer
+            && !self.journal.borrow().writes_paused
+            && !self.rng.one_in(4);
         let server = self.connection.server();
         let operation = self.history.borrow_mut().on_request(tag, is_write, server, now.mono.0);
         let words = format!("{} shared:{{t{tag}}}", if is_write { "INCR" } else { "GET" });
@@ -223,7 +238,8 @@ impl Client {
             }
         }
         if self.pending.is_empty() {
-            let rest = if self.failed { PAUSE } else { Span(self.rng.between(1, REST.0)) };
+            let longest = if self.watched.is_some() { WATCH_TIME } else { REST };
+            let rest = if self.failed { PAUSE } else { Span(self.rng.between(1, longest.0)) };
             self.next = if self.redirect.is_some() { now.mono } else { now.mono + rest };
         }
     }

@@ -120,15 +120,21 @@ impl Plan {
         Plan { seed, shape, single: calm, faults, waits: false }
     }
 
-    /// Adds a restart of the primary on a full disk, unless faults must come one at a time, and
-    /// clients that send WAIT, unless an operator deletes their keys.
+    /// Adds restarts of the primary on a full and on an empty disk, unless faults must come one at
+    /// a time, and clients that send WAIT, unless an operator deletes their keys.
     pub(crate) fn with_full_disks_and_waits(mut self) -> Self {
         self.waits = !self.faults.iter().any(|it| matches!(it.kind, FaultKind::Flush { .. }));
         let rng = &mut SimRng::new(self.seed ^ 0x6675_6c6c);
-        let (kind, target) = (FaultKind::RestartOnFullDisk, Target::Primary);
-        let fault = Fault { kind, target, ..fault(rng, &self.shape, false) };
-        if !self.single {
-            self.faults.insert(rng.between(0, self.faults.len() as u64 + 1) as usize, fault);
+        let quick = Span::millis(rng.between(0, 50));
+        let wiped = Fault {
+            kind: FaultKind::Kill { wiped: true },
+            lasts: quick,
+            ..fault(rng, &self.shape, false)
+        };
+        let full = Fault { kind: FaultKind::RestartOnFullDisk, ..fault(rng, &self.shape, false) };
+        for fault in [full, wiped].into_iter().filter(|_| !self.single) {
+            let at = rng.between(0, self.faults.len() as u64 + 1) as usize;
+            self.faults.insert(at, Fault { target: Target::Primary, ..fault });
         }
         self
     }

@@ -35,7 +35,7 @@ impl WaitClient {
     }
 
     fn send(&mut self, now: Now, out: &mut Out) {
-        let key = format!("wait:{}", self.server);
+        let key = format!("wait:{}:{}", self.server, self.connection.connection());
         self.next = now.mono + LONGEST_PAUSE;
         match self.written {
             None => self.connection.send(now, &format!("INCR {key}"), out),
@@ -54,9 +54,8 @@ impl WaitClient {
                 self.next = now.mono + Span(self.rng.between(0, LONGEST_PAUSE.0));
             }
             (Some(written), Value::Array(replies)) => {
-                // A write from a connection that has been closed may still increment it.
                 if let [Value::Integer(1..), found] = &replies[..]
-                    && show(found).parse().unwrap_or(0) < written
+                    && show(found).parse().ok() != Some(written)
                 {
                     let (server, found) = (self.server, show(found));
                     let text = format!("server {server} confirmed {written} and has {found}");
