@@ -23,7 +23,7 @@ pub(super) struct WaitClient {
     rng: SimRng,
     violation: Violation,
     connection: Connection,
-    /// The value that the server has accepted, until WAIT has been answered.
+    /// The value that the server has accepted, until WAIT confirms it or fails.
     written: Option<i64>,
     next: Instant,
 }
@@ -48,20 +48,21 @@ impl WaitClient {
 
     fn on_last_reply(&mut self, now: Now, reply: &Value) {
         self.next = now.mono + RETRY;
-        match (self.written.take(), reply) {
+        match (self.written, reply) {
             (None, Value::Integer(value)) => {
                 self.written = Some(*value);
                 self.next = now.mono + Span(self.rng.between(0, LONGEST_PAUSE.0));
             }
-            (Some(written), Value::Array(replies)) => {
-                if let [Value::Integer(1..), found] = &replies[..]
-                    && show(found).parse().ok() != Some(written)
-                {
+            (Some(written), Value::Array(replies)) => match &replies[..] {
+                // Replicas take a moment to attach after the data was replaced.
+                [Value::Integer(0), _] => {}
+                [Value::Integer(_), found] if show(found).parse().ok() != Some(written) => {
                     let (server, found) = (self.server, show(found));
                     let text = format!("server {server} confirmed {written} and has {found}");
                     self.violation.borrow_mut().get_or_insert(text);
                 }
-            }
+                _ => self.written = None,
+            },
             _ => {}
         }
     }
