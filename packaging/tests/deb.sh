@@ -78,6 +78,27 @@ systemctl start holdfast-sentinel
 eventually grep -q '^sentinel myid' /etc/holdfast/sentinel.conf
 eventually grep -q 10.0.0.1 /var/lib/holdfast/sentinel/notified
 
+step "the virtual IP is renewed in the sandbox, and removed when the Sentinel stops"
+dpkg-deb --fsys-tarfile /mnt/new/*.deb | tar -xO ./usr/share/holdfast/holdfast-vip |
+  install /dev/stdin /usr/local/bin/holdfast-vip
+printf 'vip 10.0.0.100\nsentinel -p 26390\n' >/etc/holdfast/vip.conf
+mkdir /etc/systemd/system/holdfast-sentinel@vip.service.d
+printf '[Service]\nAmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW\n' \
+  >/etc/systemd/system/holdfast-sentinel@vip.service.d/override.conf
+install -o holdfast -m 640 /dev/stdin /etc/holdfast/sentinel-vip.conf <<'END'
+port 26390
+sentinel monitor vip 10.0.0.1 6390 1
+sentinel notification-script vip /usr/local/bin/holdfast-vip
+END
+systemctl start holdfast-sentinel@vip
+eventually prints 10.0.0.100 ip -o address show dev lan
+# Longer than the lifetime of the address.
+sleep 9
+eventually prints 10.0.0.100 ip -o address show dev lan
+systemctl stop holdfast-sentinel@vip
+expect '' ip -o address show to 10.0.0.100
+rm -r /etc/holdfast/{vip,sentinel-vip}.conf /etc/systemd/system/holdfast-sentinel@vip.service.d
+
 step "a cluster and its proxy run as the service user"
 for port in "${ports[@]}"; do
   install -o holdfast -m 640 /usr/share/holdfast/server.conf "/etc/holdfast/server-$port.conf"

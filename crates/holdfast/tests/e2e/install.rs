@@ -2,7 +2,17 @@
 
 use std::fs;
 use std::process::Command;
-use testkit::{TestDir, holdfast};
+use testkit::{Process, TestDir, holdfast, tree};
+
+#[test]
+fn the_virtual_ip_needs_a_current_majority() {
+    let (dir, package) = (TestDir::new(), tree::root().join("crates/holdfast"));
+    let mut command = Command::new("sh");
+    command.arg(package.join("tests/e2e/virtual_ip.sh"));
+    command.arg(package.join("src/share/holdfast-vip")).current_dir(dir.data());
+    let output = Process::capture(&mut command).output();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
 
 #[test]
 fn install_creates_the_links_and_files() {

@@ -53,20 +53,19 @@ pub(crate) fn run() -> Result<()> {
     Ok(())
 }
 
-/// The script and its settings for all hosts.
+/// Gives each host its own script and configuration file, because the script locks that file.
 fn prepare(dir: &Path) -> Result<()> {
-    let script = dir.join("holdfast-vip");
-    fs::write(&script, SCRIPT)?;
-    fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
     symlink(holdfast(), dir.join("holdfast"))?;
-    // Sentinel sets the environment of scripts, so the script itself names its configuration file.
-    let settings = dir.join("vip.conf");
-    fs::write(&settings, format!("{NAME} {ADDRESS}\n"))?;
-    let named = format!("settings={}", settings.display());
-    let text = SCRIPT.replace("settings=${HOLDFAST_VIP_CONF:-/etc/holdfast/vip.conf}", &named);
-    ensure!(text != SCRIPT, "the script reads its settings elsewhere");
-    fs::write(&script, text)?;
     for host in 1..=3 {
+        // Sentinel sets the environment of scripts, so the script itself names its file.
+        let settings = dir.join(format!("vip{host}.conf"));
+        fs::write(&settings, format!("{NAME} {ADDRESS}\n"))?;
+        let named = format!("settings={}", settings.display());
+        let text = SCRIPT.replace("settings=${HOLDFAST_VIP_CONF:-/etc/holdfast/vip.conf}", &named);
+        ensure!(text != SCRIPT, "the script reads its settings elsewhere");
+        let script = dir.join(format!("holdfast-vip{host}"));
+        fs::write(&script, text)?;
+        fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
         let file = dir.join(format!("host{host}/sentinel.conf"));
         let mut file = OpenOptions::new().append(true).open(file)?;
         for kind in ["notification-script", "client-reconfig-script"] {
@@ -90,15 +89,15 @@ fn holder(deployment: &Deployment) -> Option<Host> {
     }
 }
 
-/// Waits until a request to the address reaches another server than this one's.
+/// Waits until another host answers at the address, and `old` has removed it, even if partitioned.
 fn moved(deployment: &Deployment, old: Host) -> Result<()> {
     try_until("another host answers at the address", || {
         let answers = deployment.lan.inside(Host::D, || {
             let mut connection = connect(&format!("{ADDRESS}:{SERVER}"))?;
             Ok(connection.info("role")? == "master" && connection.ask("SET moved 1")? == "OK")
         });
-        let is_old = holder(deployment) == Some(old);
-        Ok((answers.unwrap_or(false) && !is_old).then_some(()))
+        let has_moved = holder(deployment).is_some_and(|host| host != old);
+        Ok((answers.unwrap_or(false) && has_moved).then_some(()))
     })
 }
 
