@@ -57,6 +57,16 @@ check_data() {
   seq 2000 | sed 's/^/GET key:/' | cli "$1" -c | grep -v '^-> Redirected' | cmp - <(seq 2000)
 }
 
+# Succeeds if file $1 has the licence texts of a crate, of the bundled C and C++ libraries, and of the
+# Rust standard library.
+has_licenses() {
+  local text
+  for text in '^rustls .*: LICENSE-ISC$' 'Jason Evans' 'Roblox Corporation' 'Lua.org, PUC-Rio' \
+    'The OpenSSL Project' 'the fiat-crypto authors' '^Rust standard library: Unicode'; do
+    grep -q -- "$text" "$1" || { echo "$1: no '$text'" >&2 && return 1; }
+  done
+}
+
 # Prints the checksum of every file in the given paths.
 checksums() {
   find "$@" -type f -print0 | sort -z | xargs -0 sha256sum

@@ -27,6 +27,11 @@ for unit in "${others[@]}"; do
   systemd-analyze security --offline=yes --threshold=25 "$unit.service" >/dev/null
 done
 
+step "the package has the licences of the linked libraries"
+# Minimal systems do not unpack /usr/share/doc.
+dpkg-deb --fsys-tarfile /mnt/new/*.deb | tar -xO ./usr/share/doc/holdfast/THIRD-PARTY-LICENSES >licenses
+has_licenses licenses
+
 step "every subcommand has a man page and completions"
 # shellcheck source=/dev/null
 source /usr/share/bash-completion/completions/holdfast

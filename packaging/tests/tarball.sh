@@ -15,6 +15,7 @@ step "installation"
 touch old/share/holdfast/obsolete
 old/install >/dev/null
 prints '^ *holdfast cli' man holdfast-cli
+has_licenses /usr/local/share/doc/holdfast/THIRD-PARTY-LICENSES
 systemctl enable --quiet --now holdfast-server holdfast-sentinel
 expect holdfast ps -o user= -p "$(main_pids holdfast-server)"
 expect PONG /usr/local/lib/holdfast/bin/redis-cli PING
