@@ -21,7 +21,8 @@ impl ProxyFeed {
     }
 
     pub(crate) fn send_settings(&self, config: &Config, out: &mut Out) {
-        out.send_message(self.address, Box::new(config.admission.clone()));
+        // A clone would share the users, and the next change would have to copy all of them.
+        out.send_message(self.address, Box::new(config.admission.for_proxy()));
         out.send_message(self.address, Box::new(config.proxy_transport()));
     }
 
