@@ -16,6 +16,7 @@ mod login;
 mod merge;
 mod migration;
 mod parse;
+mod permission;
 mod probe;
 mod pubsub;
 mod redirect;
@@ -46,7 +47,7 @@ use machine::{
     Token,
 };
 use migration::Migration;
-use reply_queue::ReplyQueue;
+use reply_queue::{ReplyQueue, RequestId};
 use reply_writer::ReplyWriter;
 use retry::Retries;
 use statistics::ProcessCounters;
@@ -155,8 +156,6 @@ struct Client {
     paused: bool,
     /// The cluster's nodes have been asked whether it needs a password.
     probed: bool,
-    /// It has caused a protocol error.
-    protocol_error: bool,
     /// Maximum number of unanswered requests.
     window: u16,
     /// A request to dispatch when the client resumes: a large one, or one that may be retried.
@@ -169,12 +168,18 @@ struct Client {
     /// Its pub/sub connections to servers.
     pubsub_links: Vec<LinkId>,
     pending_auth: Option<Box<auth::PendingAuth>>,
+    /// A node's verdict on the held request.
+    verdict: Option<permission::Verdict>,
+    /// The connection on which a node checks the commands of its transaction.
+    check_link: Option<LinkId>,
 }
 
 /// The context in which one client's requests are dispatched.
 struct ClientContext<'v> {
     session: &'v mut Session,
     client: &'v mut Client,
+    /// The input that is being decoded.
+    input: &'v [u8],
     now: Now,
     out: &'v mut Out,
 }
@@ -197,6 +202,14 @@ impl ClientContext<'_> {
             line.fenced.clear();
         }
         !slots.iter().any(|slot| line.fenced.contains(slot)) || self.is_answered()
+    }
+
+    /// Reserves the place of a server's reply.
+    #[inline]
+    fn expect(&mut self) -> RequestId {
+        let replies = &mut self.client.replies;
+        let (conn, generation) = (self.session.conn, replies.generation);
+        RequestId { conn, generation, number: replies.expect(), part: 0 }
     }
 
     /// Saves a request in case it has to be dispatched again.

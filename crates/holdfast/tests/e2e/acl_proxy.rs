@@ -1,5 +1,7 @@
 //! A client of a proxy port has the permissions that its user has on the servers.
 
+mod random_users;
+
 use crate::acl::{KEY_DENIED, log_in, ok};
 use crate::support::proxy::{proxy, start_pool};
 use testkit::client::Client;
@@ -107,6 +109,38 @@ fn a_pool_has_the_permissions_of_the_default_user() {
     ok(&mut client, "SET a 1");
     ok(&mut admin, "ACL SETUSER default resetkeys");
     assert_eq!(client.line("GET a"), KEY_DENIED);
+}
+
+#[test]
+fn users_that_have_left_do_not_fill_maxclients() {
+    let (node, mut admin) = cluster_node(&["--maxclients", "20"]);
+    let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", node.port)]);
+    for user in (0..100).map(|n| format!("user{n}")) {
+        ok(&mut admin, &format!("ACL SETUSER {user} on >pw ~* +@all"));
+        let mut client = log_in(proxy.port, &user);
+        ok(&mut client, "SET a 1");
+        ok(&mut client, "QUIT");
+        assert_eq!(client.rest(), "");
+    }
+}
+
+#[test]
+fn a_transaction_does_not_run_after_its_user_has_lost_multi() {
+    let port = ports::reserve();
+    let (_node, mut admin) = cluster_node(&["--cluster-proxy-port", &port.to_string()]);
+    for watch in ["UNWATCH", "WATCH n"] {
+        ok(&mut admin, "ACL SETUSER app on >pw ~* +@all");
+        let mut app = log_in(port, "app");
+        let replies = [watch, "MULTI", "INCR n"].map(|line| app.line(line));
+        assert_eq!(replies, ["+OK", "+OK", "+QUEUED"]);
+        ok(&mut admin, "ACL SETUSER app -multi");
+        let reply = app.line("EXEC");
+        assert!(
+            reply.starts_with("-EXECABORT Transaction discarded because of: NOPERM"),
+            "{reply}"
+        );
+        assert_eq!(app.line("GET n"), "(null)");
+    }
 }
 
 #[test]

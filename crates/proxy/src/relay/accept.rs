@@ -51,7 +51,6 @@ impl Relay {
             full: false,
             paused,
             probed: false,
-            protocol_error: false,
             window: INITIAL_WINDOW,
             held: None,
             transaction: None,
@@ -59,6 +58,8 @@ impl Relay {
             watched: None,
             pubsub_links: Vec::new(),
             pending_auth: None,
+            verdict: None,
+            check_link: None,
         };
         let at = conn.0 as usize;
         if self.clients.len() <= at {
@@ -106,7 +107,7 @@ impl Relay {
             self.release_login(client.login, now);
             self.count_departure(
                 client.front,
-                client.protocol_error || matches!(why, CloseReason::Error(_)),
+                client.replies.ends_with_protocol_error || matches!(why, CloseReason::Error(_)),
             );
         }
     }

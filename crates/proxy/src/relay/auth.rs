@@ -23,6 +23,9 @@ pub(super) struct PendingAuth {
 
 /// Delay after which unused server connections are closed.
 const IDLE_TIMEOUT: Span = Span::secs(10);
+/// So many logins without clients keep their connections until then, for clients that reconnect
+/// often. More would fill the servers' `maxclients`.
+const MAX_UNUSED_LOGINS: usize = 4;
 
 impl Relay {
     /// Runs a connection command in the proxy. Returns `None` for any other command, and
@@ -67,7 +70,7 @@ impl Relay {
             return Some(true);
         }
         if id == CommandId::Reset {
-            cx.client.transaction = None;
+            self.end_queue(cx);
             cx.client.watched = None;
             self.close_dedicated(cx);
             for stream in std::mem::take(&mut cx.client.pubsub_links) {
@@ -162,11 +165,10 @@ impl Relay {
         let mut request = Vec::new();
         encode_auth(&credentials, self.renames_at(server), &mut request);
         let login = self.logins.acquire(&Login::new(credentials, cx.session.protocol));
+        self.close_unused_logins(MAX_UNUSED_LOGINS, cx.out);
         cx.client.pending_auth = Some(Box::new(PendingAuth { login, hello }));
         cx.client.waits = true;
-        let (conn, birth) = (cx.session.conn, cx.client.replies.generation);
-        let number = cx.client.replies.expect();
-        let recipient = Recipient::Auth(RequestId { conn, generation: birth, number, part: 0 });
+        let recipient = Recipient::Auth(cx.expect());
         let sending = OutgoingRequest { shard: any, writes: false, request: &request };
         let expected = PendingRequest::new(recipient, &sending, cx.now.mono);
         self.send_to(server, login, expected, &request, cx.out);
@@ -233,6 +235,15 @@ impl Relay {
         }
     }
 
+    /// Closes the connections of unused logins, except for the `kept` that were used last.
+    fn close_unused_logins(&mut self, kept: usize, out: &mut Out) {
+        for login in self.logins.unused().into_iter().rev().skip(kept) {
+            if self.links.close_of(login, out) {
+                self.logins.forget(login);
+            }
+        }
+    }
+
     /// Schedules the closing of unused connections.
     pub(super) fn sweep_after(&mut self, now: Instant) {
         self.links.sweep.get_or_insert(now + IDLE_TIMEOUT);
@@ -241,11 +252,7 @@ impl Relay {
     /// Closes idle connections and those of unused logins.
     pub(super) fn sweep(&mut self, out: &mut Out) {
         self.links.close_idle(out);
-        for login in self.logins.unused() {
-            if self.links.close_of(login, out) {
-                self.logins.forget(login);
-            }
-        }
+        self.close_unused_logins(0, out);
     }
 }
 

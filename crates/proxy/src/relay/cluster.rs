@@ -199,7 +199,7 @@ pub(crate) enum Redirect {
 }
 
 /// Prefix of the error with which EXEC is rejected.
-const DISCARDED: &str = "-EXECABORT Transaction discarded because of: ";
+pub(crate) const DISCARDED: &str = "-EXECABORT Transaction discarded because of: ";
 
 /// Transient errors. They must match exactly: a script may return a similar error after writing.
 const TRANSIENT_ERRORS: [&str; 11] = [

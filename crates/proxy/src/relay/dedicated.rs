@@ -1,7 +1,7 @@
 //! Dedicated server connections, for blocking commands and WATCH.
 
 use super::dispatch::OutgoingRequest;
-use super::link::{Owner, PendingRequest, Recipient};
+use super::link::{Framing, Owner, PendingRequest, Recipient};
 use super::links::LinkId;
 use super::reply_queue::RequestId;
 use super::{ClientContext, Relay};
@@ -13,8 +13,10 @@ use machine::{ConnId, Instant, Out};
 pub(super) enum DedicatedReason {
     /// It may block.
     Blocks,
-    /// It involves watched keys. The value is the number of replies to skip.
-    Watches(u32),
+    /// It is WATCH.
+    Watches,
+    /// It is a transaction after WATCH.
+    Executes(Framing),
 }
 
 impl Relay {
@@ -35,14 +37,14 @@ impl Relay {
             return true;
         }
         let (conn, birth) = (cx.session.conn, cx.client.replies.generation);
-        let number = cx.client.replies.expect();
-        let recipient = Recipient::Client(RequestId { conn, generation: birth, number, part: 0 });
-        let expected = PendingRequest {
+        let mut expected = PendingRequest {
             dedicated: true,
             blocks: why == DedicatedReason::Blocks,
-            skip_replies: if let DedicatedReason::Watches(passed) = why { passed } else { 0 },
-            ..PendingRequest::new(recipient, sending, cx.now.mono)
+            ..PendingRequest::new(Recipient::Client(cx.expect()), sending, cx.now.mono)
         };
+        if let DedicatedReason::Executes(framing) = why {
+            expected = expected.of_transaction(framing);
+        }
         cx.client.waits = true;
         let front = cx.client.front;
         let Some((server, _)) = owner else {
@@ -122,7 +124,7 @@ impl Relay {
     pub(super) fn release_dedicated(
         &mut self,
         id: LinkId,
-        owner: Owner,
+        (owner, is_refused): (Owner, bool),
         now: Instant,
         out: &mut Out,
     ) {
@@ -130,22 +132,25 @@ impl Relay {
             .client_mut(owner.conn)
             .filter(|client| client.replies.generation == owner.generation)
         {
-            Some(client) if client.dedicated == Some(id) => match &mut client.watched {
-                Some(watched) => watched.link = watched.link.or(Some(id)),
-                None => {
-                    client.dedicated = None;
-                    self.links.release(id);
-                    self.sweep_after(now);
+            Some(client) if client.dedicated == Some(id) => {
+                // The first WATCH has failed.
+                client.watched.take_if(|watched| is_refused && watched.link.is_none());
+                if let Some(watched) = &mut client.watched {
+                    watched.link = watched.link.or(Some(id));
+                    return;
                 }
-            },
+                client.dedicated = None;
+                self.links.release(id);
+                self.sweep_after(now);
+            }
             _ => drop(self.links.remove(id, out)),
         }
     }
 
-    /// Closes a client's dedicated and pub/sub connections.
+    /// Closes a client's connections that other clients do not share.
     pub(super) fn close_client_links(&mut self, conn: ConnId, out: &mut Out) {
         let Some(client) = self.client_mut(conn) else { return };
-        let own = client.dedicated.take();
+        let own = client.dedicated.take().into_iter().chain(client.check_link.take());
         let ids: Vec<LinkId> = client.pubsub_links.drain(..).chain(own).collect();
         ids.into_iter().for_each(|id| drop(self.links.remove(id, out)));
     }

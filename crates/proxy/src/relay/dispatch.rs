@@ -1,6 +1,7 @@
 //! Request dispatch: admission checks, routing by key and choice of server connection.
 
 use super::backend::Backend;
+use super::keyless;
 use super::large::LARGE;
 use super::link::{PendingRequest, Recipient};
 use super::reply_queue::RequestId;
@@ -9,7 +10,7 @@ use super::{ClientContext, Relay};
 use crate::pools::filter;
 use front::{admission, gate};
 use machine::{Instant, Out};
-use wire::command::{self, Command, flag};
+use wire::command::{self, Command, CommandId, flag};
 
 /// A request that is sent to a server.
 pub(super) struct OutgoingRequest<'r> {
@@ -116,25 +117,7 @@ impl Relay {
     /// Forwards a request to the owner of its shard.
     #[inline]
     pub(super) fn forward(&mut self, sending: &OutgoingRequest<'_>, cx: &mut ClientContext<'_>) {
-        self.forward_group(sending, 0, cx);
-    }
-
-    /// Forwards a group of requests. The first `passed` replies are not sent to the client.
-    #[inline]
-    pub(super) fn forward_group(
-        &mut self,
-        sending: &OutgoingRequest<'_>,
-        passed: u32,
-        cx: &mut ClientContext<'_>,
-    ) {
-        let number = cx.client.replies.expect();
-        let request_id = RequestId {
-            conn: cx.session.conn,
-            generation: cx.client.replies.generation,
-            number,
-            part: 0,
-        };
-        self.send_for(request_id, sending, passed, cx);
+        self.send_for(cx.expect(), sending, cx);
     }
 
     /// Forwards one fragment of a client's request.
@@ -143,13 +126,9 @@ impl Relay {
         &mut self,
         request_id: RequestId,
         sending: &OutgoingRequest<'_>,
-        passed: u32,
         cx: &mut ClientContext<'_>,
     ) {
-        let expected = PendingRequest {
-            skip_replies: passed,
-            ..PendingRequest::new(Recipient::Client(request_id), sending, cx.now.mono)
-        };
+        let expected = PendingRequest::new(Recipient::Client(request_id), sending, cx.now.mono);
         let (front, login) = (cx.client.front, cx.client.login);
         self.send((front, login), expected, sending.request, cx.now.mono, cx.out);
     }
@@ -191,7 +170,10 @@ impl Relay {
         request: &[u8],
         out: &mut Out,
     ) {
-        if expected.words.is_some() || expected.is_large() && self.has_files() {
+        if expected.words.is_some()
+            || expected.held_back > 0
+            || expected.is_large() && self.has_files()
+        {
             let link = self.borrow_link(server, login, out);
             return self.links.push(link, expected, request);
         }
@@ -212,10 +194,15 @@ impl Relay {
         raw: &[u8],
         cx: &mut ClientContext<'_>,
     ) -> bool {
+        if cx.client.transaction.as_mut().is_some_and(|it| it.skips_request()) {
+            return true;
+        }
         let Some(parent) = spec else { return self.unknown(args, raw, cx) };
         let spec = match self.admit(parent, args, cx) {
             Ok(spec) => spec,
             Err(why) => {
+                // The settings may have changed while a node checked the request.
+                cx.client.verdict = None;
                 cx.reject(&why);
                 return true;
             }
@@ -225,13 +212,20 @@ impl Relay {
             self.enqueue(spec, args, raw, cx);
             return true;
         }
+        if spec.id == CommandId::Multi && self.begin_pipelined(raw, cx) {
+            return true;
+        }
+        if let Some(done) = self.check_permission(spec, args, cx) {
+            return done;
+        }
         if let Some(done) = self.transact(spec, args, raw, cx) {
             return done;
         }
         if gate::is_subscription(spec) {
             return self.subscription_command(spec, args, raw, cx);
         }
-        if let Some(done) = self.connection_command(spec.id, args, cx) {
+        let is_forwarded = spec.name == "help" && keyless::unsupported_error(spec).is_none();
+        if !is_forwarded && let Some(done) = self.connection_command(spec.id, args, cx) {
             return done;
         }
         let keys = command::key_positions(spec, args);
@@ -248,7 +242,7 @@ impl Relay {
     }
 
     /// The command or subcommand of a request that the client may send, or the error reply.
-    fn admit(
+    pub(super) fn admit(
         &self,
         parent: &'static Command,
         args: &[&[u8]],

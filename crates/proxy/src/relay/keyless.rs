@@ -34,8 +34,11 @@ impl Relay {
         let any =
             if spec.flags.has(flag::PUBSUB) { backend.pubsub_shard() } else { self.any_shard(cx) };
         let writes = !spec.flags.has(flag::READONLY) && !is_side_effect_free(spec);
-        if spec.id == CommandId::Scan {
-            self.scan(args, &shards, cx);
+        // A server rejects an invalid cursor.
+        if spec.id == CommandId::Scan
+            && let Some(cursor) = number::parse_u64(args[1])
+        {
+            self.scan(cursor, args, &shards, cx);
         } else if let Some(how) = merge_policy(spec) {
             let is_log = matches!(spec.id, CommandId::SlowlogGet | CommandId::CommandlogGet);
             let how = if is_log { newest(args) } else { how };
@@ -67,20 +70,15 @@ impl Relay {
         let (conn, birth) = (cx.session.conn, cx.client.replies.generation);
         for (spot, part) in shards.iter().zip(0..) {
             let request_id = RequestId { conn, generation: birth, number, part };
-            self.send_for(request_id, &OutgoingRequest { shard: *spot, ..*sending }, 0, cx);
+            self.send_for(request_id, &OutgoingRequest { shard: *spot, ..*sending }, cx);
         }
     }
 
     /// Forwards SCAN, which iterates over the servers in turn.
-    fn scan(&mut self, args: &[&[u8]], shards: &[u16], cx: &mut ClientContext<'_>) {
-        let Some(cursor) = number::parse_u64(args[1]) else {
-            return cx.reply_error("ERR invalid cursor");
-        };
+    fn scan(&mut self, cursor: u64, args: &[&[u8]], shards: &[u16], cx: &mut ClientContext<'_>) {
         let (server, cursor) = ScanPosition::split(cursor, shards.len() as u64);
-        let Some(spot) = shards.get(server as usize) else {
-            // There were more servers when the scan began.
-            return cx.reply(b"*2\r\n$1\r\n0\r\n*0\r\n");
-        };
+        // If there were more servers when the scan began, any one provides its last reply.
+        let (spot, cursor) = shards.get(server as usize).map_or((&shards[0], 0), |it| (it, cursor));
         let cursor = cursor.to_string();
         let mut words = args.to_vec();
         words[1] = cursor.as_bytes();

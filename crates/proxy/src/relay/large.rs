@@ -8,7 +8,6 @@ use super::dispatch::OutgoingRequest;
 use super::link::{PendingRequest, Recipient};
 use super::links::LinkId;
 use super::login::LoginId;
-use super::reply_queue::RequestId;
 use super::{ClientContext, Relay};
 use machine::{Now, Out};
 use std::sync::Arc;
@@ -42,9 +41,7 @@ impl Relay {
         let spec = self.admission(cx.client.front).renames.find(args[0]);
         let (key, writes) = self.single_key(spec, args, cx).filter(|_| self.has_files())?;
         let send = |relay: &mut Self, spot, cx: &mut ClientContext<'_>| {
-            let (conn, birth, now) = (cx.session.conn, cx.client.replies.generation, cx.now.mono);
-            let request_id =
-                RequestId { conn, generation: birth, number: cx.client.replies.expect(), part: 0 };
+            let (request_id, now) = (cx.expect(), cx.now.mono);
             let sending = OutgoingRequest { shard: spot, writes, request: &[] };
             let mut expected = PendingRequest::new(Recipient::Client(request_id), &sending, now);
             expected.words = Some(Arc::new(words.to_vec()));
@@ -53,7 +50,7 @@ impl Relay {
         Some(cx.in_isolation(|cx| self.route_by(key, cx, send)))
     }
 
-    /// A connection for one large request. It is released when that is answered.
+    /// A connection for one request. It is released when that is answered.
     #[cold]
     pub(super) fn borrow_link(&mut self, server: u32, login: LoginId, out: &mut Out) -> LinkId {
         let id = self.links.take_idle(server, login).unwrap_or_else(|| {

@@ -24,6 +24,12 @@ pub(crate) enum Recipient {
     Lookup(RequestId),
     /// A client whose script returned what looks like a redirect, which is being verified.
     Verify(RequestId),
+    /// A client whose request is being checked for [permission](super::permission).
+    Permission(RequestId),
+    /// A client whose queued command is being checked for permission.
+    Queued(RequestId),
+    /// The proxy, which has ended such checks with DISCARD.
+    Discard,
     /// The clients that wait for a [probe](super::probe).
     Probe(Step),
     /// The slot map refresh of this frontend.
@@ -48,6 +54,9 @@ pub(crate) struct PendingRequest {
     pub(crate) tries: u8,
     /// Number of replies to skip before the final one.
     pub(crate) skip_replies: u32,
+    /// For a transaction, [`Framing::before_exec`] and [`Framing::held_back`]; otherwise 0.
+    pub(crate) before_exec: u32,
+    pub(crate) held_back: u32,
     /// Length of the request.
     pub(crate) len: usize,
     /// Start of the retry timeout, and time of the last send.
@@ -55,6 +64,16 @@ pub(crate) struct PendingRequest {
     pub(crate) sent: Instant,
     /// A large request as it was read. It is sent after the `len` bytes.
     pub(crate) words: Option<Words>,
+}
+
+/// How a transaction is sent. If a server refuses MULTI, it runs the commands one by one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Framing {
+    /// The number of requests before EXEC.
+    pub(crate) before_exec: u32,
+    /// The bytes after MULTI, which are sent only once the server has accepted it, because the
+    /// client has been told that they are queued. 0: the client gets all of the server's replies.
+    pub(crate) held_back: u32,
 }
 
 /// The arguments of a request.
@@ -77,11 +96,23 @@ impl PendingRequest {
             blocks: false,
             tries: 0,
             skip_replies: 0,
+            before_exec: 0,
+            held_back: 0,
             len: sending.request.len(),
             since: now,
             sent: now,
             words: None,
         }
+    }
+
+    /// Makes it the entry of a transaction.
+    pub(crate) fn of_transaction(self, Framing { before_exec, held_back }: Framing) -> Self {
+        PendingRequest { skip_replies: before_exec, before_exec, held_back, ..self }
+    }
+
+    /// The number of replies before that to MULTI, or before the only one: 1 after ASKING.
+    pub(crate) fn leading_replies(&self) -> u32 {
+        self.skip_replies - self.before_exec
     }
 
     /// Whether a server might close the connection because of its size.
@@ -145,16 +176,26 @@ pub(crate) struct Link {
     pub(crate) proven: bool,
     /// Its handshake is a PING, for which any reply is accepted.
     pub(crate) is_probing: bool,
-    /// Number of replies skipped so far for the oldest request.
-    pub(crate) skipped: u32,
+    /// The replies skipped so far for the oldest request.
+    pub(crate) skipped: Skipped,
     /// Counters for the stats port.
     pub(crate) traffic: Traffic,
-    /// The first error among the skipped replies, which is more specific than the final reply.
-    pub(crate) first_error: Option<Vec<u8>>,
     /// `None` if the connection is shared or idle.
     pub(crate) owner: Option<Owner>,
     /// It is a subscriber's pub/sub connection.
     pub(crate) is_pubsub: bool,
+    /// Whether it is subscribed to any channel or pattern, and to any shard channel.
+    pub(crate) subscribed: [bool; 2],
+}
+
+/// The replies that precede the final one of a request.
+#[derive(Default)]
+pub(crate) struct Skipped {
+    pub(crate) count: u32,
+    /// The first error among them, which is more specific than the final reply.
+    pub(crate) first_error: Option<Vec<u8>>,
+    /// Those that the client of a transaction gets.
+    pub(crate) replies: Vec<u8>,
 }
 
 impl Link {
@@ -178,12 +219,21 @@ impl Link {
     pub(crate) fn send(&mut self, out: &mut Out) {
         if let LinkState::Ready(conn) = self.stage {
             let kept = self.resend_buffer.all();
-            out.queue(conn, &kept[kept.len() - self.unsent..]);
-            self.unsent = 0;
+            let held_back = self.held_back();
+            out.queue(conn, &kept[kept.len() - self.unsent..kept.len() - held_back]);
+            self.unsent = held_back;
             if let Some(words) = self.resend_buffer.unsent_words.take() {
                 send_words(conn, &words, out);
             }
         }
+    }
+
+    /// The bytes that wait for the reply to MULTI. Such a request has the connection to itself.
+    #[inline]
+    pub(crate) fn held_back(&self) -> usize {
+        let request = self.pending.front();
+        let waiting = request.filter(|request| self.skipped.count <= request.leading_replies());
+        waiting.map_or(0, |request| request.held_back as usize)
     }
 
     /// Returns whether replies can take the fast path for shared connections.

@@ -1,6 +1,6 @@
 //! The pool of connections to servers.
 
-use super::link::{Link, LinkState, PendingRequest, Traffic};
+use super::link::{Link, LinkState, PendingRequest, Skipped, Traffic};
 use super::login::LoginId;
 use super::status::ServerTotals;
 use client::{ConnectAttempt, Target};
@@ -119,11 +119,11 @@ impl Links {
             last_received: Instant(0),
             proven: false,
             is_probing: false,
-            skipped: 0,
+            skipped: Skipped::default(),
             traffic: Traffic::default(),
-            first_error: None,
             owner: None,
             is_pubsub: false,
+            subscribed: [false; 2],
         };
         let at = self.free.pop().unwrap_or(self.all.len() as u32);
         if at as usize == self.all.len() {

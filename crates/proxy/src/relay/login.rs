@@ -64,6 +64,8 @@ pub(crate) struct LoginId(pub(crate) u32);
 #[derive(Default)]
 pub(crate) struct Logins {
     all: Vec<Option<(Login, u32)>>,
+    /// Those without references, in the order in which they lost their last.
+    unused: Vec<LoginId>,
 }
 
 impl Logins {
@@ -83,27 +85,28 @@ impl Logins {
             self.all[free] = Some((login.clone(), 1));
             free
         });
-        LoginId(at as u32)
+        let id = LoginId(at as u32);
+        self.unused.retain(|unused| *unused != id);
+        id
     }
 
     /// Drops a reference. Returns whether it was the last one.
     pub(crate) fn release(&mut self, id: LoginId) -> bool {
         let Some(Some((_, users))) = self.all.get_mut(id.0 as usize) else { return false };
+        self.unused.extend((*users == 1).then_some(id));
         *users = users.saturating_sub(1);
         *users == 0
     }
 
-    /// Returns the logins without references.
+    /// Returns the logins without references, the most recently used last.
     pub(crate) fn unused(&self) -> Vec<LoginId> {
-        let unused = |(entry, id): (&Option<(Login, u32)>, u32)| {
-            entry.as_ref().is_some_and(|(_, users)| *users == 0).then_some(LoginId(id))
-        };
-        self.all.iter().zip(0..).filter_map(unused).collect()
+        self.unused.clone()
     }
 
     /// Removes a login, so that its ID can be reused.
     pub(crate) fn forget(&mut self, id: LoginId) {
         self.all[id.0 as usize] = None;
+        self.unused.retain(|unused| *unused != id);
     }
 
     pub(crate) fn get(&self, id: LoginId) -> Login {

@@ -1,5 +1,6 @@
 //! Merges the replies of several servers into one.
 
+use super::permission::QUEUED;
 use wire::number;
 use wire::reply::Reply;
 use wire::reply_scanner::ReplyScanner;
@@ -29,6 +30,9 @@ pub(crate) enum MergePolicy {
     Info,
     /// A single SCAN reply, whose cursor is rewritten.
     Scan(ScanPosition),
+    /// All replies to a transaction of this many commands. If the proxy has answered EXEC itself,
+    /// the earlier ones are added.
+    Transaction(u32),
 }
 
 /// The server that a SCAN is currently on.
@@ -64,7 +68,7 @@ impl ScanPosition {
     fn next(self, cursor: u64) -> Option<u64> {
         let (server, cursor) =
             if cursor == 0 { (self.server + 1, 0) } else { (self.server, cursor) };
-        if server == self.servers {
+        if server >= self.servers {
             return Some(0);
         }
         Some(cursor.checked_mul(ScanPosition::radix(self.servers))? + server)
@@ -91,6 +95,7 @@ impl ReplyMerger {
         let error = self.parts.iter().find(|part| is_error(part));
         let good = self.parts.iter().find(|part| !is_error(part));
         let whole = match (&self.how, error) {
+            (MergePolicy::Transaction(count), _) => good.or(error).map(|it| complete(*count, it)),
             (MergePolicy::OneSucceeds, _) => good.or(error).cloned(),
             (_, Some(error)) => Some(error.clone()),
             (MergePolicy::AllSucceed, _) => good.cloned(),
@@ -167,6 +172,14 @@ impl ReplyMerger {
 /// Whether a reply is an error.
 pub(crate) fn is_error(reply: &[u8]) -> bool {
     matches!(reply.first(), Some(b'-' | b'!'))
+}
+
+/// The replies to MULTI, to `count` commands and to EXEC, from either all of them or the last.
+pub(crate) fn complete(count: u32, replies: &[u8]) -> Vec<u8> {
+    if ReplyScanner::default().find(replies).is_ok_and(|len| len != Some(replies.len())) {
+        return replies.to_vec();
+    }
+    [b"+OK\r\n", &QUEUED.repeat(count as usize)[..], replies].concat()
 }
 
 fn integer(value: i64) -> Vec<u8> {

@@ -8,8 +8,8 @@ use wire::value::{self, Value};
 #[derive(Default)]
 pub(super) struct Parsed {
     pub(super) keys: Vec<Vec<u8>>,
-    /// It is EVAL or FCALL, whose errors can have any text.
-    pub(super) is_script: bool,
+    /// The command if it is EVAL or FCALL, whose errors can have any text.
+    pub(super) script: Option<CommandId>,
     /// It changes keys without naming them, as FLUSHALL does.
     pub(super) writes_all: bool,
 }
@@ -28,7 +28,7 @@ impl Relay {
             let is_script =
                 matches!(spec.id, Eval | EvalRo | Evalsha | EvalshaRo | Fcall | FcallRo);
             // In a transaction its error is an element of the reply.
-            parsed.is_script |= is_script && !in_transaction;
+            parsed.script = (is_script && !in_transaction).then_some(spec.id);
             parsed.writes_all |= spec.keys.is_empty() && spec.flags.has(flag::WRITE);
             let keys = command::key_positions(spec, &words);
             parsed.keys.extend(keys.iter().map(|key| words[key.index].clone()));
@@ -49,7 +49,7 @@ fn subcommand(spec: &'static Command, words: &[Vec<u8>]) -> &'static Command {
 }
 
 /// Takes the first request off `bytes`, in either form.
-fn next_request(bytes: &mut &[u8]) -> Option<Vec<Vec<u8>>> {
+pub(super) fn next_request(bytes: &mut &[u8]) -> Option<Vec<Vec<u8>>> {
     if *bytes.first()? != b'*' {
         let (line, rest) = bytes.split_at(memchr::memchr(b'\n', bytes)? + 1);
         *bytes = rest;

@@ -1,9 +1,9 @@
 //! Pub/sub: forwards server messages to subscribers as they arrive.
 //!
 //! Each subscriber has a dedicated server connection. Every subscription command is followed by a
-//! marker PING, whose reply shows that the command is fully answered and whether the client is
-//! still subscribed.
+//! marker PING, whose reply, even an error, shows that the command is fully answered.
 
+use super::backend::Backend;
 use super::dispatch::OutgoingRequest;
 use super::link::{Owner, PendingRequest, Recipient};
 use super::links::LinkId;
@@ -38,7 +38,7 @@ impl Relay {
         let keys = command::key_positions(spec, args);
         let shards: Vec<Option<u16>> =
             keys.iter().map(|key| backend.shard_of(args[key.index], birth)).collect();
-        if shards.iter().any(|spot| *spot != shards[0]) {
+        if matches!(backend, Backend::Pool(_)) && shards.iter().any(|spot| *spot != shards[0]) {
             cx.reply_error("CROSSSLOT Keys in request don't hash to the same slot");
             return true;
         }
@@ -99,15 +99,13 @@ impl Relay {
                 _ => out.queue(owner.conn, received),
             };
         }
-        if is_error(received) && link.skipped == 0 {
-            link.skipped = 1;
-            link.first_error = Some(received.to_vec());
+        if is_error(received) && link.skipped.count == 0 {
+            link.skipped.count = 1;
+            link.skipped.first_error = Some(received.to_vec());
         } else if is_error(received) || kind == b"pong" || received.starts_with(b"$") {
             link.pop_request();
-            link.skipped = 0;
-            let refusal = link.first_error.take();
-            // A rejected PING does not reveal the subscription state.
-            let listens = if is_error(received) { refusal.is_none() } else { kind == b"pong" };
+            let refusal = std::mem::take(&mut link.skipped).first_error;
+            let listens = link.subscribed.contains(&true);
             let again = refusal.as_ref().and_then(|why| self.apply_redirect(id, why, now.mono));
             self.set_subscribed(id, owner, listens, out);
             if again.is_some() {
@@ -119,7 +117,11 @@ impl Relay {
             });
             self.resume(owner.conn, now, out);
         } else {
-            link.skipped |= u32::from(kind.ends_with(b"subscribe"));
+            if kind.ends_with(b"subscribe") {
+                link.skipped.count = 1;
+                let is_sharded = matches!(kind, b"ssubscribe" | b"sunsubscribe");
+                link.subscribed[usize::from(is_sharded)] = !received.ends_with(b"\r\n:0\r\n");
+            }
             out.queue(owner.conn, received);
         }
     }

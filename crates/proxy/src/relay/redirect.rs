@@ -40,8 +40,8 @@ impl Relay {
         let recipient =
             self.links.get_mut(id).and_then(|link| Some(link.pending.front()?.recipient));
         let Some(Recipient::Client(request_id)) = recipient else {
-            // The error of a verification is read by `verified`.
-            if !matches!(recipient, Some(Recipient::Verify(_))) {
+            // The error of a verification is read by `verified`. Queued commands go to any node.
+            if !matches!(recipient, Some(Recipient::Verify(_) | Recipient::Queued(_))) {
                 self.apply_redirect(id, error, now.mono);
             }
             return false;
@@ -50,8 +50,8 @@ impl Relay {
             return true;
         };
         let parsed = self.parse(retry.front, &retry.bytes);
-        if parsed.is_script {
-            self.verify((server, request_id), &retry, &parsed.keys, was_asking, out);
+        if let Some(script) = parsed.script {
+            self.verify((server, request_id), &retry, (script, &parsed.keys), was_asking, out);
             self.retry_later(retry, Cause::Unverified(error.to_vec()), now.mono, out);
         } else {
             self.redirect(id, request_id, retry, error, now, out);
@@ -173,19 +173,21 @@ impl Relay {
     }
 
     /// A script can return any error, also one that looks like a redirect, after it has written.
-    /// It is believed only if the same node rejects a read of the script's keys too.
+    /// It is believed only if the same node rejects the same command with an empty script too,
+    /// which needs no further permission.
     fn verify(
         &mut self,
         (server, request_id): (u32, RequestId),
         script: &Retry,
-        keys: &[Vec<u8>],
+        (id, keys): (CommandId, &[Vec<u8>]),
         with_asking: bool,
         out: &mut Out,
     ) {
         let mut request = if with_asking { self.asking(script.front) } else { Vec::new() };
-        let id = if keys.is_empty() { CommandId::Dbsize } else { CommandId::Exists };
-        let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
-        self.renames_at(server).encode(id, &keys, &mut request);
+        let count = keys.len().to_string();
+        let keys = keys.iter().map(Vec::as_slice);
+        let args: Vec<&[u8]> = [b"", count.as_bytes()].into_iter().chain(keys).collect();
+        self.renames_at(server).encode(id, &args, &mut request);
         let sending =
             OutgoingRequest { shard: script.expected.shard, writes: false, request: &request };
         let mut expected =
@@ -194,7 +196,7 @@ impl Relay {
         self.send_to(server, script.login, expected, &request, out);
     }
 
-    /// The node has answered that read, or the connection to it was lost (an empty `reply`).
+    /// The node has answered that request, or the connection to it was lost (an empty `reply`).
     #[cold]
     pub(super) fn verified(
         &mut self,
@@ -281,7 +283,8 @@ impl Relay {
         };
         self.backends[usize::from(front)].lost(&link, why, now, out);
         // Bytes queued in this event-loop iteration have not been sent.
-        let mut sent = if ready { link.resend_buffer.len() - link.unsent } else { 0 };
+        let has_sent = ready && link.held_back() == 0;
+        let mut sent = if has_sent { link.resend_buffer.len() - link.unsent } else { 0 };
         let (server, login, sent_words) =
             (link.server, link.login, link.resend_buffer.unsent_words.is_none());
         for (mut expected, bytes) in link.drain() {
@@ -314,6 +317,11 @@ impl Relay {
                     self.looked_up(request_id, &error, now, out)
                 }
                 Recipient::Verify(request_id) => self.verified(id, request_id, b"", now, out),
+                Recipient::Permission(request_id) => {
+                    self.permission_checked(request_id, b"", now, out)
+                }
+                Recipient::Queued(request_id) => self.queued_checked(request_id, b"", now, out),
+                Recipient::Discard => {}
                 Recipient::Probe(step) => self.probed((server, id), step, None, now, out),
             }
         }

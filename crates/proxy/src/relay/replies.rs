@@ -1,9 +1,10 @@
 //! Reads server replies and delivers them to clients.
 
 use super::backend::Backend;
-use super::link::{LinkState, PendingRequest, Recipient};
+use super::link::{LinkState, PendingRequest, Recipient, Skipped};
 use super::links::LinkId;
 use super::merge::is_error;
+use super::permission::is_denial;
 use super::reply_queue::RequestId;
 use super::retry::Cause;
 use super::{Relay, cluster};
@@ -12,9 +13,6 @@ use machine::{ConnId, Instant, Level, Now, Out, Token};
 /// In place of WRONGPASS, for which a client would blame its own password.
 const POOL_REFUSED: &[u8] =
     b"-NOAUTH Authentication required: the servers refuse the pool's redis_auth\r\n";
-
-const NO_MULTI: &[u8] =
-    b"-NOPERM The server has refused MULTI: the commands may have run one by one\r\n";
 
 impl Relay {
     /// Handles an established server connection.
@@ -102,17 +100,20 @@ impl Relay {
         // Unsolicited data is a push message, and shared connections have no subscribers.
         let Some(expected) = link.pending.front().filter(|_| reply[0] != b'>') else { return };
         let recipient = expected.recipient;
-        if link.skipped < expected.skip_replies {
-            link.skipped += 1;
-            if is_error(reply) && link.first_error.is_none() {
-                link.first_error = Some(reply.to_vec());
-            }
-            return;
+        if link.skipped.count < expected.skip_replies {
+            return self.skipped_reply(id, reply, now, out);
         }
-        link.skipped = 0;
-        let omen = link.first_error.take();
-        let mut errors = omen.as_deref().into_iter().chain([reply]);
-        if is_error(reply) && errors.any(|error| self.handle_redirect(id, error, now, out)) {
+        let has_asking = expected.leading_replies() > 0;
+        let Skipped { first_error, replies: mut collected, .. } = std::mem::take(&mut link.skipped);
+        // The server has refused MULTI and run the commands, which must not be sent again.
+        let ran_singly = is_error(&collected);
+        let is_denied = first_error.as_deref().is_some_and(is_denial);
+        let mut errors = first_error.as_deref().into_iter().chain([reply]);
+        if is_error(reply)
+            && !ran_singly
+            && !is_denied
+            && errors.any(|error| self.handle_redirect(id, error, now, out))
+        {
             return;
         }
         if let Recipient::Client(request_id) = recipient
@@ -120,17 +121,50 @@ impl Relay {
         {
             return;
         }
-        let apart = omen.is_some() && reply.starts_with(b"-ERR EXEC without MULTI");
         self.finish_request(id, now.mono);
-        if let Some(owner) = owner {
-            self.release_dedicated(id, owner, now.mono, out);
+        match (owner, recipient) {
+            // Its keys are still watched.
+            (Some(_), _) if ran_singly => drop(self.links.remove(id, out)),
+            (Some(owner), Recipient::Client(_)) => {
+                self.release_dedicated(id, (owner, is_error(reply)), now.mono, out);
+            }
+            _ => {}
         }
-        let reply = match recipient {
-            Recipient::Migration(_) => omen.as_deref().unwrap_or(reply),
-            _ if apart => NO_MULTI,
-            _ => reply,
+        let is_rejected = reply.starts_with(b"-MOVED ") || reply.starts_with(b"-EXECABORT ");
+        let reply = match (recipient, &first_error) {
+            (Recipient::Migration(_), Some(error)) => error,
+            // Without permission for ASKING the node has redirected the request.
+            (_, Some(error)) if has_asking && is_denied && !ran_singly && is_rejected => error,
+            _ if collected.is_empty() => reply,
+            _ => {
+                collected.extend_from_slice(reply);
+                &collected
+            }
         };
         self.route_reply(recipient, (server, id), reply, now, out);
+    }
+
+    /// Handles a reply that precedes the final one of the oldest request.
+    fn skipped_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+        let Some(link) = self.links.get_mut(id) else { return };
+        let Some(request) = link.pending.front() else { return };
+        let (skipped, leading) = (&mut link.skipped, request.leading_replies());
+        let is_awaited = request.held_back > 0 && skipped.count == leading;
+        if request.held_back == 0 && skipped.count >= leading {
+            skipped.replies.extend_from_slice(reply);
+        }
+        skipped.count += 1;
+        if is_error(reply) && skipped.first_error.is_none() {
+            skipped.first_error = Some(reply.to_vec());
+        }
+        if is_awaited && is_error(reply) {
+            let (recipient, server) = (request.recipient, link.server);
+            self.links.remove(id, out);
+            let reply = [cluster::DISCARDED.as_bytes(), &reply[1..]].concat();
+            self.route_reply(recipient, (server, id), &reply, now, out);
+        } else if is_awaited {
+            link.send(out);
+        }
     }
 
     /// Passes a reply received on `link` to its recipient.
@@ -147,6 +181,11 @@ impl Relay {
             Recipient::Auth(request_id) => self.auth_replied(request_id, reply, now, out),
             Recipient::Lookup(request_id) => self.looked_up(request_id, reply, now, out),
             Recipient::Verify(request_id) => self.verified(link.1, request_id, reply, now, out),
+            Recipient::Permission(request_id) => {
+                self.permission_checked(request_id, reply, now, out)
+            }
+            Recipient::Queued(request_id) => self.queued_checked(request_id, reply, now, out),
+            Recipient::Discard => self.discarded(link.1, reply, now, out),
             Recipient::Probe(step) => self.probed(link, step, Some(reply), now, out),
             Recipient::SlotMap(_) => self.slots_received(link.0, reply, now.mono, out),
             Recipient::Migration(front) => self.markers_checked(front, reply, now.mono, out),
@@ -158,10 +197,10 @@ impl Relay {
     pub(super) fn finish_request(&mut self, id: LinkId, now: Instant) {
         let Some(link) = self.links.get_mut(id) else { return };
         let (server, login) = (link.server, link.login);
-        let is_large =
-            link.owner.is_none() && link.pending.front().is_some_and(PendingRequest::is_large);
+        let borrows = |request: &PendingRequest| request.is_large() || request.held_back > 0;
+        let is_borrowed = link.owner.is_none() && link.pending.front().is_some_and(borrows);
         link.pop_request();
-        if is_large && self.links.shared(server, login) != Some(id) {
+        if is_borrowed && self.links.shared(server, login) != Some(id) {
             self.links.release(id);
             self.sweep_after(now);
         }

@@ -43,6 +43,8 @@ pub(crate) struct ReplyQueue {
     /// Slots with a multi-key request sent since the queue was last empty. During slot migration
     /// such a request may be rejected and retried, and must not be overtaken.
     pub(crate) fenced: BTreeSet<u16>,
+    /// The last reply is a protocol error.
+    pub(crate) ends_with_protocol_error: bool,
 }
 
 impl ReplyQueue {
@@ -88,6 +90,13 @@ impl ReplyQueue {
     /// Adds an entry for a merged reply and returns its sequence number.
     pub(crate) fn expect_parts(&mut self, join: ReplyMerger) -> u32 {
         self.push(PendingReply::Joined(Box::new(join)))
+    }
+
+    /// Passes the reply for the last entry through `merger`.
+    pub(crate) fn merge_last(&mut self, merger: ReplyMerger) {
+        if let Some(last @ PendingReply::Awaited) = self.answers.back_mut() {
+            *last = PendingReply::Joined(Box::new(merger));
+        }
     }
 
     /// Adds a reply from the proxy itself.

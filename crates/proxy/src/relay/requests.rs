@@ -23,7 +23,8 @@ impl Relay {
             return out.consumed(bytes.len());
         };
         session.activity.active = now.mono;
-        let mut cx = ClientContext { session: &mut session, client: &mut client, now, out };
+        let mut cx =
+            ClientContext { session: &mut session, client: &mut client, input: bytes, now, out };
         let consumed = self.decode(bytes, &mut cx);
         out.consumed(consumed);
         // The connection closes once all earlier requests are answered.
@@ -56,7 +57,16 @@ impl Relay {
     ) {
         let client = self.clients.get_mut(conn.0 as usize).and_then(Option::take);
         if let (Some(mut client), Some(mut session)) = (client, self.sessions.take(conn)) {
-            work(self, &mut ClientContext { session: &mut session, client: &mut client, now, out });
+            work(
+                self,
+                &mut ClientContext {
+                    session: &mut session,
+                    client: &mut client,
+                    input: &[],
+                    now,
+                    out,
+                },
+            );
             self.put_back(session, client, out);
         }
     }
@@ -85,7 +95,12 @@ impl Relay {
                 Ok(Progress::More { consumed }) => {
                     for index in 0..batch.len() {
                         let raw = batch.raw(index);
-                        if !can_dispatch(cx) || !self.request(batch.args(index), raw, cx) {
+                        // After RESET the nodes decide again whether a password is needed.
+                        let is_reset = index > 0 && !cx.session.is_authenticated();
+                        if !can_dispatch(cx)
+                            || is_reset && self.awaits_probe(raw, cx)
+                            || !self.request(batch.args(index), raw, cx)
+                        {
                             // The rest is offered again when the client resumes.
                             cx.session.decoder.rewind();
                             return raw.as_ptr() as usize - bytes.as_ptr() as usize;
@@ -104,7 +119,8 @@ impl Relay {
                     self.assembled(request.args, cx);
                 }
                 Err(error) => {
-                    (cx.session.closing, cx.client.protocol_error) = (true, true);
+                    cx.session.closing = true;
+                    cx.client.replies.ends_with_protocol_error = true;
                     if !error.is_silent() {
                         cx.reply_error(&format!("ERR Protocol error: {error}"));
                     }

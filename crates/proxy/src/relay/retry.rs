@@ -179,7 +179,7 @@ impl Relay {
             earlier.filter(|entry| matches!(entry.cause, Cause::Rejected(_))).peekable();
         let Some(first) = rejected.peek() else { return false };
         let later = self.parse(first.retry.front, bytes);
-        if !later.is_script && REFUSALS.iter().any(|refusal| reply.starts_with(refusal)) {
+        if later.script.is_none() && REFUSALS.iter().any(|refusal| reply.starts_with(refusal)) {
             return false;
         }
         let conflicts = |entry: &&Entry| {

@@ -32,8 +32,10 @@ impl Relay {
             return false;
         }
         let writes = spec.flags.has(flag::WRITE) || !spec.flags.has(flag::READONLY);
+        // A node of a cluster replies CROSSSLOT itself, or NOPERM, which takes precedence.
+        let is_pool = matches!(backend, Backend::Pool(_));
         if may_block(spec, args) {
-            if shards.iter().any(|spot| *spot != shards[0]) {
+            if is_pool && shards.iter().any(|spot| *spot != shards[0]) {
                 cx.reply_error("CROSSSLOT Keys in request don't hash to the same slot");
                 return true;
             }
@@ -47,9 +49,7 @@ impl Relay {
             self.forward(&OutgoingRequest { shard: shards[0], writes, request: raw }, cx);
         } else if can_be_split(spec) {
             self.split(spec, args, &shards, cx);
-        } else if matches!(backend, Backend::Pool(_))
-            && !matches!(spec.id, CommandId::Msetnx | CommandId::Msetex)
-        {
+        } else if !is_pool || !matches!(spec.id, CommandId::Msetnx | CommandId::Msetex) {
             // Like nutcracker, route by the first key and rely on the client to use hash tags.
             self.forward(&OutgoingRequest { shard: shards[0], writes, request: raw }, cx);
         } else {
@@ -103,7 +103,6 @@ impl Relay {
             self.send_for(
                 request_id,
                 &OutgoingRequest { shard: spot, writes, request: &request },
-                0,
                 cx,
             );
         }
@@ -111,7 +110,7 @@ impl Relay {
 }
 
 /// Returns whether a command can be split by key. MSETNX cannot, because it is all-or-nothing.
-fn can_be_split(spec: &Command) -> bool {
+pub(super) fn can_be_split(spec: &Command) -> bool {
     use CommandId::{Del, Exists, Mget, Mset, Touch, Unlink};
     matches!(spec.id, Mget | Mset | Del | Unlink | Exists | Touch)
 }

@@ -147,9 +147,7 @@ impl Relay {
         let mut request = Vec::new();
         let name = &args[0][..args[0].len().min(1024)];
         self.admission(front).renames.encode(CommandId::Command, &[b"INFO", name], &mut request);
-        let (conn, birth) = (cx.session.conn, cx.client.replies.generation);
-        let request_id =
-            RequestId { conn, generation: birth, number: cx.client.replies.expect(), part: 0 };
+        let request_id = cx.expect();
         let sending = OutgoingRequest { shard: spot, writes: false, request: &request };
         let expected = PendingRequest::new(Recipient::Lookup(request_id), &sending, cx.now.mono);
         self.send_to(server, cx.client.login, expected, &request, cx.out);

@@ -78,7 +78,7 @@ fn a_transaction_runs_only_where_its_keys_were_watched_all_the_time() {
     let mut rig = Rig::cluster();
     let client = rig.client();
     let transaction = "WATCH {a}2; MULTI; INCR a; EXEC";
-    assert_eq!(rig.ask(&client, transaction), "1; OK; QUEUED; 1");
+    assert_eq!(rig.ask(&client, transaction), "1; 1; 1; 1");
     rig.ask(&client, "WATCH a");
     rig.world.kill(rig.servers[0]);
     rig.owner(2);
@@ -95,16 +95,17 @@ fn a_transaction_is_retried_after_tryagain_and_follows_ask() {
     let client = rig.client();
     rig.answers(1, "MGET", "-TRYAGAIN Multiple keys request during rehashing of slot");
     rig.answers(1, "EXEC", "-EXECABORT");
-    assert_eq!(rig.ask(&client, "MULTI; MGET a {a}2; EXEC"), "OK; QUEUED");
+    assert_eq!(rig.ask(&client, "MULTI; MGET a {a}2; EXEC"), "");
     rig.answers(1, "MGET", "-ASK 15495 :2");
-    assert_eq!((rig.after(100, &client), rig.heard(2, "ASKING")), ("2".into(), 1));
+    assert_eq!((rig.after(100, &client), rig.heard(2, "ASKING")), ("2; 2; 2".into(), 1));
 }
 
 #[test]
 fn atomic_requests_that_span_servers_are_rejected() {
     let mut rig = Rig::cluster();
     let client = rig.client();
-    assert!(rig.ask(&client, "MSETNX a 1 b 2").starts_with("-CROSSSLOT"));
+    rig.answers(1, "MSETNX a 1 b 2", "-CROSSSLOT");
+    assert_eq!(rig.ask(&client, "MSETNX a 1 b 2"), "-CROSSSLOT");
     let mut rig = Rig::pool("");
     let client = rig.client();
     let pairs: String = (0..20).map(|n| format!(" key{n}x 1")).collect();
@@ -130,13 +131,44 @@ fn a_retried_request_is_not_overtaken() {
 }
 
 #[test]
-fn a_client_without_permission_for_asking_waits_for_the_migration_to_end() {
+fn a_client_without_permission_for_asking_gets_noperm() {
     let mut rig = Rig::cluster();
     let client = rig.client();
     rig.answers(1, "GET", "-ASK 15495 :2");
     rig.answers(2, "ASKING", "-NOPERM no");
     rig.answers(2, "GET", "-MOVED 15495 :1");
-    assert_eq!(rig.ask(&client, "GET a"), "");
+    assert_eq!(rig.ask(&client, "GET a"), "-NOPERM no");
     rig.answers(2, "GET", "+here");
-    assert_eq!(rig.after(100, &client), "here");
+    assert_eq!(rig.ask(&client, "GET a"), "here");
+}
+
+#[test]
+fn commands_are_sent_only_after_multi_is_accepted_unless_the_client_sees_its_reply() {
+    for mut rig in [Rig::cluster(), Rig::pool("")] {
+        let client = rig.client();
+        assert_eq!(rig.ask(&client, "MULTI; INCR a"), "OK; QUEUED");
+        (1..=2).for_each(|server| rig.answers(server, "MULTI", "-ERR no"));
+        let reply = rig.ask(&client, "EXEC");
+        assert_eq!(reply, "-EXECABORT Transaction discarded because of: ERR no");
+        assert_eq!(rig.heard(1, "INCR") + rig.heard(2, "INCR"), 0);
+    }
+}
+
+#[test]
+fn commands_that_ran_without_multi_are_not_retried() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "MULTI", "-ERR no");
+    rig.answers(1, "EXEC", "-CLUSTERDOWN The cluster is down");
+    rig.ask(&client, "MULTI; INCR a; EXEC");
+    assert_eq!(rig.heard(1, "INCR"), 1);
+}
+
+#[test]
+fn the_proxy_answers_ping_while_no_node_can_check_it() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.ask(&client, "GET a");
+    rig.world.kill(rig.servers[0]);
+    assert_eq!(rig.ask(&client, "PING; MULTI; INCR a; DISCARD"), "PONG; OK; QUEUED; OK");
 }

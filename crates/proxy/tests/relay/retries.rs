@@ -23,7 +23,7 @@ fn a_script_follows_the_redirect_of_its_keys_and_is_not_overtaken() {
         let mut rig = Rig::cluster();
         let client = rig.client();
         rig.answers(1, "EVAL", "-MOVED 15495 :3");
-        ["EXISTS a", "SET"].into_iter().for_each(|head| rig.answers(1, head, redirect));
+        ["EVAL  1 a", "SET"].into_iter().for_each(|head| rig.answers(1, head, redirect));
         assert_eq!(rig.ask(&client, "EVAL x 1 a; SET a 1"), "2; 2");
         assert_eq!(rig.log(2, &["EVAL", "SET"]), ["EVAL x 1 a", "SET a 1"]);
         assert_eq!(rig.heard(3, ""), 0);

@@ -1,0 +1,189 @@
+//! Every command through every proxy port, as users with random rules, compared with a direct
+//! connection.
+
+use super::cluster_node;
+use crate::acl::{log_in, ok};
+use crate::support::proxy::proxy;
+use machine::Rng;
+use testkit::client::{Client, requests, show};
+use testkit::{Program, Server, ServerOptions, ports, until, wait_for_port};
+use wire::command::{self, Command, CommandId};
+
+/// These stop a server, take over a connection, wait or connect to other hosts. The nodes of a
+/// cluster have the subcommands of CLUSTER, and a standalone server does not.
+const NEVER: &str =
+    "-@admin -migrate -cluster -lossless -wait -waitaof -client|reply -script|debug";
+
+/// For these the direct connection is to the node, and for all others to a standalone server.
+const DIFFER_IN_A_CLUSTER: [&str; 3] = ["move 1 1", "clusterscan 1", "pubsub channels"];
+
+const CATEGORIES: &str = "@read @write @fast @slow @connection @transaction @pubsub @scripting \
+    @keyspace @string multi exec discard watch unwatch ping echo select incr mset del command \
+    client|setname subscribe unsubscribe config|get";
+
+/// The keys of these requests are in different slots.
+const SPLIT: [&str; 7] =
+    ["MSET 1 x 2 y", "MSET 2 x 1", "DEL 1 2", "UNLINK 2 1", "MGET 1 2", "EXISTS 2 1", "TOUCH 1 2"];
+
+const TRANSACTIONS: &str = "MULTI,MULTI,EXEC,EXEC,DISCARD,WATCH 1,WATCH {1}b,UNWATCH,INCR 1,\
+    INCR {1}b,GET 1,PING,ECHO a,SELECT 0,PUBLISH 1 a,INCR";
+const SUBSCRIPTIONS: &str = "SUBSCRIBE 1,SUBSCRIBE 2,UNSUBSCRIBE 1,UNSUBSCRIBE 2,PSUBSCRIBE 1,\
+    PUNSUBSCRIBE 1,PING,GET 1";
+
+/// Requests that one new connection sends.
+#[derive(Debug)]
+struct Case {
+    lines: Vec<String>,
+    is_pipelined: bool,
+    /// The last reply, unless it is an error, differs between connections or servers.
+    varies: bool,
+}
+
+/// A port, and an unrestricted client of the server behind it.
+struct Port {
+    name: &'static str,
+    number: u16,
+    admin: Client,
+}
+
+impl Port {
+    fn new(name: &'static str, number: u16, server: &Server) -> Self {
+        Port { name, number, admin: server.client() }
+    }
+
+    /// Returns the replies, and a digest of the data afterwards.
+    fn run(&mut self, user: &str, case: &Case) -> (Vec<String>, String) {
+        self.admin.send(&requests(["FLUSHALL", "SET 1 5", "SET 2 5", "SET {1}b 5"]));
+        (0..4).for_each(|_| assert_eq!(show(&self.admin.read()), "+OK"));
+        let mut client = log_in(self.number, user);
+        let lines = case.lines.iter().map(String::as_str);
+        let mut replies: Vec<String> = if case.is_pipelined {
+            client.send(&requests(lines.clone()));
+            lines.map(|_| show(&client.read())).collect()
+        } else {
+            lines.map(|line| client.line(line)).collect()
+        };
+        if let Some(last) = replies.last_mut().filter(|it| case.varies && !it.starts_with('-')) {
+            last.clear();
+        }
+        (replies, self.admin.line("DEBUG DIGEST"))
+    }
+}
+
+#[test]
+fn replies_and_effects_equal_those_of_a_direct_connection() {
+    let common = ["--enable-debug-command", "yes", "--save", ""];
+    let server = Server::with(&[&common[..], &["--databases", "1"]].concat());
+    let (embedded, forwarded) = (ports::reserve(), ports::reserve());
+    let (node, mut admin) =
+        cluster_node(&[&common[..], &["--cluster-proxy-port", &embedded.to_string()]].concat());
+    let config = format!(
+        "sentinel monitor db 127.0.0.1 {} 1\nsentinel proxy-port db {forwarded}\n\
+         sentinel down-after-milliseconds db 600000",
+        server.port
+    );
+    let sentinel = ServerOptions::new(Program::Holdfast).sentinel(&config).start();
+    let of_cluster = proxy(&["--cluster", &format!("127.0.0.1:{}", node.port)]);
+    let of_sentinel =
+        proxy(&["--sentinel", &format!("127.0.0.1:{}", sentinel.port), "--master", "db"]);
+    wait_for_port(forwarded);
+    until("the node serves", || (admin.line("SET 1 5") == "+OK").then_some(()));
+    let mut direct = Port::new("server", server.port, &server);
+    let mut direct_node = Port::new("node", node.port, &node);
+    let mut proxies = [
+        Port::new("cluster-proxy-port", embedded, &node),
+        Port::new("proxy --cluster", of_cluster.port, &node),
+        Port::new("sentinel proxy-port", forwarded, &server),
+        Port::new("proxy --sentinel", of_sentinel.port, &server),
+    ];
+    proxies.iter().for_each(|port| ok(&mut Client::connect(port.number), "SET 1 5"));
+    let nothing = Case { lines: Vec::new(), is_pipelined: false, varies: false };
+    let (_, unchanged) = direct.run("default", &nothing);
+
+    for seed in 0..12 {
+        let (mut rng, user) = (Rng::new(seed), format!("user{seed}"));
+        let rules = format!("ACL SETUSER {user} on >pw {}", random_rules(&mut rng));
+        [&mut direct, &mut direct_node].into_iter().for_each(|it| ok(&mut it.admin, &rules));
+        for case in cases(seed, &mut rng) {
+            let expected = direct.run(&user, &case);
+            for port in &mut proxies {
+                let found = port.run(&user, &case);
+                let mut expected = expected.clone();
+                if port.name.contains("cluster") {
+                    if case.lines.iter().any(|line| DIFFER_IN_A_CLUSTER.contains(&&**line)) {
+                        expected = direct_node.run(&user, &case);
+                    }
+                    allow_refusals(&found.0, &mut expected, &unchanged);
+                }
+                assert_eq!(found, expected, "{}: {case:?} after {rules}", port.name);
+            }
+        }
+    }
+}
+
+/// A cluster proxy refuses some requests to every user, without asking a node.
+fn allow_refusals(found: &[String], expected: &mut (Vec<String>, String), unchanged: &str) {
+    if found.iter().any(|reply| reply.contains("through a proxy")) {
+        *expected = (found.to_vec(), unchanged.into());
+    }
+    for (found, expected) in found.iter().zip(&mut expected.0) {
+        if found.ends_with("are allowed in this context") && expected.starts_with("-NOPERM") {
+            expected.clone_from(found);
+        }
+    }
+}
+
+fn random_rules(rng: &mut Rng) -> String {
+    let mut rules = vec![
+        pick(rng, ["~*", "~*", "~1", "~1 ~{1}b", "%R~* %W~1", "%W~*"]).to_string(),
+        pick(rng, ["&*", "&1", "&2"]).into(),
+        pick(rng, ["+@all", "+@all", "+@read +@write"]).into(),
+        NEVER.into(),
+    ];
+    for _ in 0..rng.below(9) {
+        rules.push(format!("{}{}", pick(rng, ["+", "-", "-"]), pick(rng, CATEGORIES.split(' '))));
+    }
+    rules.extend(
+        [NEVER, pick(rng, ["-@admin", "+config|get", "(+@write +multi ~2)"])].map(Into::into),
+    );
+    rules.join(" ").replace("(+@write", &format!("(+@write {NEVER}"))
+}
+
+/// Each user sends a sixth of all commands, alone and in a transaction, and random sequences.
+fn cases(seed: u64, rng: &mut Rng) -> Vec<Case> {
+    let case =
+        |lines, varies, rng: &mut Rng| Case { lines, is_pipelined: rng.below(2) == 0, varies };
+    let mut cases = Vec::from(SPLIT.map(|line| case(vec![line.into()], false, rng)));
+    let commands = command::all().iter().filter(|spec| spec.implemented);
+    for spec in commands.skip(seed as usize % 6).step_by(6) {
+        let line = request_for(spec);
+        cases.push(case(vec![line.clone()], varies(spec), rng));
+        if !varies(spec) && spec.id != CommandId::Quit && rng.below(2) == 0 {
+            cases.push(case(vec!["MULTI".into(), line, "EXEC".into()], false, rng));
+        }
+    }
+    cases.push(case(["MULTI", "INCR 1", "EXEC"].map(Into::into).into(), false, rng));
+    for choices in [TRANSACTIONS, TRANSACTIONS, TRANSACTIONS, SUBSCRIPTIONS].repeat(4) {
+        let lines = (0..8).map(|_| pick(rng, choices.split(',')).into()).collect();
+        cases.push(case(lines, false, rng));
+    }
+    cases
+}
+
+/// The shortest request. `1` is valid as a key, a channel, a number of keys and most values.
+fn request_for(spec: &Command) -> String {
+    let name = spec.full_name().to_string().replace('|', " ");
+    let given = name.split(' ').count();
+    name + &" 1".repeat(usize::from(spec.arity.unsigned_abs()).saturating_sub(given))
+}
+
+fn varies(spec: &Command) -> bool {
+    use CommandId::{AclGenpass, ClientId, Hello, Lolwut, MemoryUsage};
+    spec.tips.iter().any(|tip| tip.starts_with("nondeterministic_output"))
+        || matches!(spec.id, AclGenpass | ClientId | Hello | Lolwut | MemoryUsage)
+}
+
+fn pick<'a>(rng: &mut Rng, choices: impl IntoIterator<Item = &'a str>) -> &'a str {
+    let choices = Vec::from_iter(choices);
+    choices[rng.below(choices.len() as u64) as usize]
+}

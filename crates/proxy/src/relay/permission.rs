@@ -1,0 +1,196 @@
+//! Asks a node whether a client's user may send a request that the proxy answers or splits.
+//!
+//! Only the nodes know the ACL rules, and ACL DRYRUN needs a permission of its own. So a node gets
+//! the request as that user, in a form that has no effect, and either replies NOPERM or does not.
+//! If no node answers, the request proceeds: the nodes still check everything that touches data.
+
+use super::backend::Backend;
+use super::dispatch::OutgoingRequest;
+use super::link::{Owner, PendingRequest, Recipient};
+use super::links::LinkId;
+use super::reply_queue::RequestId;
+use super::{ClientContext, Relay, keyless, split};
+use machine::{Now, Out};
+use wire::command::{self, Command, CommandId, flag};
+use wire::request::encode;
+
+/// The answer to a check: the node's error if it has denied the request.
+pub(super) type Verdict = Result<(), String>;
+
+/// How a request is checked.
+enum Check {
+    /// On the shared connection, as it is.
+    Verbatim,
+    /// On the shared connection, with these arguments for the subcommand, which change nothing.
+    Arguments(&'static [&'static [u8]]),
+    /// On a connection of its own, because it changes the connection's state.
+    Isolated,
+}
+
+impl Relay {
+    /// Checks a request if no node would otherwise see it whole. Returns `None` if it may proceed,
+    /// and otherwise whether it has been taken.
+    pub(super) fn check_permission(
+        &mut self,
+        spec: &Command,
+        args: &[&[u8]],
+        cx: &mut ClientContext<'_>,
+    ) -> Option<bool> {
+        if let Some(verdict) = cx.client.verdict.take() {
+            self.deny(spec, &verdict.err()?, cx);
+            return Some(true);
+        }
+        // The clients of a pool have no users.
+        let backend = &self.backends[usize::from(cx.client.front)];
+        let check = check_for(spec, args, cx).filter(|_| matches!(backend, Backend::Cluster(_)))?;
+        if !cx.is_answered() {
+            return Some(false);
+        }
+        let (server, _) = backend.owner(self.any_shard(cx))?;
+        let mut request = Vec::new();
+        match check {
+            Check::Arguments(rest) => encode(&[&args[..2], rest].concat(), &mut request),
+            _ => encode(args, &mut request),
+        }
+        let link = match check {
+            Check::Isolated => Some(self.isolated_link(server, cx)?),
+            _ => None,
+        };
+        cx.hold(args);
+        cx.client.waits = true;
+        let sending = OutgoingRequest { shard: 0, writes: false, request: &request };
+        let expected =
+            PendingRequest::new(Recipient::Permission(cx.expect()), &sending, cx.now.mono);
+        match link {
+            Some(link) => self.links.push(link, expected, &request),
+            None => self.send_to(server, cx.client.login, expected, &request, cx.out),
+        }
+        Some(true)
+    }
+
+    /// The client's connection for checks; a new one unless the client is in a transaction.
+    fn isolated_link(&mut self, server: u32, cx: &mut ClientContext<'_>) -> Option<LinkId> {
+        if cx.client.transaction.is_none() && self.can_acquire(server, cx) {
+            let owner = Owner { conn: cx.session.conn, generation: cx.client.replies.generation };
+            cx.client.check_link = Some(self.acquire(server, cx.client.login, owner, cx.out));
+        }
+        cx.client.check_link.filter(|link| self.links.server(*link).is_some())
+    }
+
+    /// Dispatches the held request again, with the node's verdict. An empty `reply` means that the
+    /// connection was lost.
+    #[cold]
+    pub(super) fn permission_checked(
+        &mut self,
+        request_id: RequestId,
+        reply: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
+        let Some(client) = self.client_of(request_id.conn, request_id.generation) else { return };
+        client.replies.take_back();
+        client.verdict = Some(match is_denial(reply) {
+            true => Err(String::from_utf8_lossy(reply[1..].trim_ascii_end()).into_owned()),
+            false => Ok(()),
+        });
+        // Commands that are sent over it later would run unless it is inside MULTI.
+        let is_refused = client.transaction.is_none() && reply != b"+OK\r\n";
+        if let Some(link) = client.check_link.take_if(|_| is_refused) {
+            self.links.remove(link, out);
+        }
+        self.resume(request_id.conn, now, out);
+        // Only a transaction keeps the connection.
+        let client = self.client_of(request_id.conn, request_id.generation);
+        let client = client.filter(|client| client.transaction.is_none());
+        if let Some(link) = client.and_then(|client| client.check_link.take()) {
+            self.links.remove(link, out);
+        }
+    }
+
+    /// Answers a request that has been queued: the node that has accepted MULTI queues it too.
+    pub(super) fn check_queued(&mut self, raw: &[u8], cx: &mut ClientContext<'_>) {
+        let Some(link) = cx.client.check_link.filter(|link| self.links.server(*link).is_some())
+        else {
+            return cx.reply(QUEUED);
+        };
+        let sending = OutgoingRequest { shard: 0, writes: false, request: raw };
+        let expected = PendingRequest::new(Recipient::Queued(cx.expect()), &sending, cx.now.mono);
+        self.links.push(link, expected, raw);
+    }
+
+    /// Redirects and the node's own condition do not count: another node may run the transaction.
+    #[cold]
+    pub(super) fn queued_checked(&mut self, id: RequestId, reply: &[u8], now: Now, out: &mut Out) {
+        let is_rejected = is_denial(reply) || reply.starts_with(b"-ERR ");
+        let client = self.client_of(id.conn, id.generation).filter(|_| is_rejected);
+        let transaction = client.and_then(|client| client.transaction.as_mut());
+        let reply = transaction.map_or(QUEUED, |transaction| {
+            transaction.aborted = true;
+            reply
+        });
+        self.deliver(id, reply, now, out);
+    }
+
+    /// Discards the copy of the client's transaction, so that its connection can be reused.
+    pub(super) fn end_checks(&mut self, cx: &mut ClientContext<'_>) {
+        let Some(link) = cx.client.check_link.take() else { return };
+        let mut request = Vec::new();
+        self.admission(cx.client.front).renames.encode(CommandId::Discard, &[], &mut request);
+        let sending = OutgoingRequest { shard: 0, writes: false, request: &request };
+        self.links.push(
+            link,
+            PendingRequest::new(Recipient::Discard, &sending, cx.now.mono),
+            &request,
+        );
+    }
+
+    /// Handles the reply to that DISCARD, which the user may lack the permission for.
+    #[cold]
+    pub(super) fn discarded(&mut self, link: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+        if reply == b"+OK\r\n" {
+            self.links.release(link);
+            self.sweep_after(now.mono);
+        } else {
+            self.links.remove(link, out);
+        }
+    }
+}
+
+pub(super) const QUEUED: &[u8] = b"+QUEUED\r\n";
+
+/// Whether an ACL rule has rejected a request.
+pub(super) fn is_denial(reply: &[u8]) -> bool {
+    reply.starts_with(b"-NOPERM ")
+        || reply.starts_with(b"-EXECABORT Transaction discarded because of: NOPERM ")
+}
+
+/// Returns `None` for a request that a node checks anyway, or that needs no permission.
+fn check_for(spec: &Command, args: &[&[u8]], cx: &ClientContext<'_>) -> Option<Check> {
+    use CommandId as Id;
+    Some(match spec.id {
+        Id::Exec if cx.client.transaction.as_ref().is_some_and(|it| !it.aborted) => return None,
+        Id::Watch if cx.client.transaction.is_none() => return None,
+        Id::Multi | Id::Watch | Id::Readonly | Id::Asking => Check::Isolated,
+        Id::Select if args[1] != b"0" => Check::Isolated,
+        Id::ClientSetname => Check::Arguments(&[b""]),
+        Id::ClientSetinfo => Check::Arguments(&[b"LIB-NAME", b""]),
+        Id::ClientCapa => Check::Arguments(&[b"none"]),
+        Id::ClientNoEvict | Id::ClientNoTouch => Check::Arguments(&[b"OFF"]),
+        Id::Ping | Id::Echo | Id::Select | Id::Readwrite => Check::Verbatim,
+        Id::Exec | Id::Discard | Id::Unwatch => Check::Verbatim,
+        Id::ClientId | Id::ClientGetname | Id::ClientCaching => Check::Verbatim,
+        Id::ClientGetredir | Id::ClientTrackinginfo => Check::Verbatim,
+        _ if spec.parent.unwrap_or(spec.id) == Id::Command => Check::Verbatim,
+        _ if spec.name == "help" && keyless::unsupported_error(spec).is_some() => Check::Verbatim,
+        // A node checks the permissions first, and then replies CROSSSLOT.
+        _ if is_split_write(spec, args) => Check::Verbatim,
+        _ => return None,
+    })
+}
+
+fn is_split_write(spec: &Command, args: &[&[u8]]) -> bool {
+    split::can_be_split(spec) && spec.flags.has(flag::WRITE) && {
+        let (keys, first) = (command::key_positions(spec, args), wire::slot::slot(args[1]));
+        keys.iter().any(|key| wire::slot::slot(args[key.index]) != first)
+    }
+}
