@@ -1,14 +1,13 @@
 //! The TLS configuration of a server process, which can be replaced while it runs.
 
-use crate::certificate::Certificate;
+use crate::chain::TrustStore;
 use crate::ciphers::Algorithms;
 use crate::error::{failure, from_rustls};
-use crate::files::{Identity, read_trusted};
+use crate::files::{Identity, info, read_trusted};
 use crate::tickets::ExpiringTickets;
 use crate::verifier::Verifier;
 use crate::{Client, Session};
 use machine::{ClientAuth, TlsInfo, TlsLoaded, TlsSettings};
-use rustls::pki_types::CertificateDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ServerConfig, ServerConnection};
@@ -42,8 +41,7 @@ impl Context {
         let accepting =
             server.as_ref().map(|own| server_config(settings, &algorithms, own, &trusted));
         let accepting = accepting.transpose().map_err(|error| error.to_string())?;
-        let cas = trusted.iter().filter_map(|der| Certificate::parse(der));
-        let ca = cas.min_by_key(|ca| ca.not_after_s).map(|ca| ca.info());
+        let ca = trusted.certificates().map(info).min_by_key(|ca| ca.not_after_s);
         let identity = client.as_ref().or(server.as_ref());
         let connecting = Client::new(&algorithms, Verifier::new(trusted, true), identity)?;
         *self.configs() = Configs { server: accepting.map(Arc::new), client: Some(connecting) };
@@ -79,14 +77,14 @@ fn server_config(
     settings: &TlsSettings,
     algorithms: &Algorithms,
     identity: &Identity,
-    trusted: &[CertificateDer<'static>],
+    trusted: &TrustStore,
 ) -> Result<ServerConfig, rustls::Error> {
     let builder = ServerConfig::builder_with_provider(algorithms.provider.clone())
         .with_protocol_versions(&algorithms.versions)?;
     let builder = match settings.auth_clients {
         ClientAuth::No => builder.with_no_client_auth(),
         auth => {
-            let verifier = Verifier::new(trusted.to_vec(), auth == ClientAuth::Yes);
+            let verifier = Verifier::new(trusted.clone(), auth == ClientAuth::Yes);
             builder.with_client_cert_verifier(Arc::new(verifier))
         }
     };

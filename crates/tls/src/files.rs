@@ -1,12 +1,11 @@
 //! Reads certificates and private keys from PEM files. Every error names the file.
 
-use crate::certificate::Certificate;
-use crate::chain::UNSUPPORTED_SIGNATURE;
-use crate::der::{Reader, SEQUENCE};
+use crate::chain::{TrustStore, UNSUPPORTED_SIGNATURE};
+use crate::x509::{self, Certificate, Trust};
 use machine::{CertificateInfo, TlsIdentity};
 use pem::Pem;
 use pkcs8::EncryptedPrivateKeyInfoRef;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{PrivateKeyDer, UnixTime};
 use rustls::sign::CertifiedKey;
 use std::fs;
 use std::path::Path;
@@ -14,8 +13,6 @@ use std::sync::Arc;
 
 /// Far more than a bundle of all public CAs.
 const MAX_FILE_BYTES: u64 = 16 << 20;
-
-type Certificates = Vec<CertificateDer<'static>>;
 
 /// A certificate chain with its key.
 pub(crate) struct Identity {
@@ -28,10 +25,7 @@ pub(crate) struct Identity {
 impl Identity {
     /// Loads the files, if any is set. If they hold no intermediates, those among `trusted` are
     /// sent, as OpenSSL does.
-    pub(crate) fn load(
-        files: &TlsIdentity,
-        trusted: &[CertificateDer<'static>],
-    ) -> Result<Option<Self>, String> {
+    pub(crate) fn load(files: &TlsIdentity, trusted: &TrustStore) -> Result<Option<Self>, String> {
         let TlsIdentity { cert_file, key_file, key_pass } = files;
         match (cert_file.is_empty(), key_file.is_empty()) {
             (true, true) => return Ok(None),
@@ -43,8 +37,9 @@ impl Identity {
             }
             (false, false) => {}
         }
-        let mut chain = read_certificates(Path::new(cert_file))
+        let chain = read_certificates(Path::new(cert_file))
             .map_err(|cause| format!("Failed to load certificate: {cert_file}: {cause}"))?;
+        let mut chain: Vec<_> = chain.into_iter().map(|(certificate, _)| certificate).collect();
         if chain.len() == 1 {
             append_intermediates(&mut chain, trusted);
         }
@@ -55,37 +50,45 @@ impl Identity {
                 "unsupported key; use RSA with 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519",
             )
         })?;
-        let leaf = Certificate::parse(&chain[0]).expect("it was parsed when it was read");
-        if key.public_key().is_some_and(|public| *public != *leaf.key_info) {
+        let leaf = &chain[0];
+        if key.public_key().is_some_and(|public| *public != leaf.key_info()) {
             return Err(failed(&format!("it does not match the first certificate in {cert_file}")));
         }
-        let algorithms = crate::ciphers::provider().signature_verification_algorithms.all;
-        let is_verifiable = trusted.contains(&chain[0])
-            || algorithms.iter().any(|it| *it.signature_alg_id() == *leaf.signature_algorithm);
+        let is_verifiable = !leaf.has_weak_digest() || trusted.certificates().any(|it| it == leaf);
         let warning = (!is_verifiable).then(|| {
             format!("Holdfast nodes and tools will reject {cert_file}: it {UNSUPPORTED_SIGNATURE}")
         });
-        Ok(Some(Identity {
-            info: leaf.info(),
-            warning,
-            key: Arc::new(CertifiedKey::new(chain, key)),
-        }))
+        let key = CertifiedKey::new(chain.iter().map(|it| it.der().into()).collect(), key);
+        Ok(Some(Identity { info: info(leaf), warning, key: Arc::new(key) }))
     }
 }
 
-fn append_intermediates(chain: &mut Certificates, trusted: &[CertificateDer<'static>]) {
-    while let Some(last) = chain.last().and_then(|der| Certificate::parse(der)) {
-        let is_issuer = |ca: Certificate<'_>| ca.subject == last.issuer && ca.subject != ca.issuer;
-        let mut unused = trusted.iter().filter(|der| !chain.contains(der));
-        let Some(issuer) = unused.find(|der| Certificate::parse(der).is_some_and(is_issuer)) else {
-            return;
-        };
+/// The fields of a certificate that INFO shows.
+pub(crate) fn info(certificate: &Certificate) -> CertificateInfo {
+    let digits = certificate.serial().iter().skip_while(|byte| **byte == 0);
+    let serial: String = digits.map(|byte| format!("{byte:02X}")).collect();
+    let serial = if serial.is_empty() { "0".into() } else { serial };
+    CertificateInfo { serial, not_after_s: certificate.validity_s()[1] }
+}
+
+/// Appends the issuers up to the root. Of a renewed issuer it prefers a certificate that is valid.
+fn append_intermediates(chain: &mut Vec<Certificate>, trusted: &TrustStore) {
+    let now_s = i64::try_from(UnixTime::now().as_secs()).unwrap_or(i64::MAX);
+    let is_outdated = |ca: &&Certificate| {
+        let [not_before_s, not_after_s] = ca.validity_s();
+        !(not_before_s..=not_after_s).contains(&now_s)
+    };
+    while let Some(last) = chain.last() {
+        let issuers =
+            trusted.certificates().filter(|ca| !chain.contains(ca) && ca.has_signed(last));
+        let intermediates = issuers.filter(|ca| !ca.has_signed(ca));
+        let Some(issuer) = intermediates.min_by_key(is_outdated) else { return };
         chain.push(issuer.clone());
     }
 }
 
 /// Reads the CA certificates of a file and of all files in a directory. Either may be empty.
-pub(crate) fn read_trusted(file: &str, dir: &str) -> Result<Certificates, String> {
+pub(crate) fn read_trusted(file: &str, dir: &str) -> Result<TrustStore, String> {
     let failed = |path: &str, cause: &str| {
         format!("Failed to configure CA certificate(s) file/directory: {path}: {cause}")
     };
@@ -111,23 +114,18 @@ pub(crate) fn read_trusted(file: &str, dir: &str) -> Result<Certificates, String
             return Err(failed(dir, "no certificate is indexed; run `openssl rehash` on it"));
         }
     }
-    Ok(trusted)
+    Ok(TrustStore::new(&trusted))
 }
 
 /// Returns at least one certificate, all well-formed.
-fn read_certificates(path: &Path) -> Result<Certificates, String> {
+fn read_certificates(path: &Path) -> Result<Vec<(Certificate, [Trust; 2])>, String> {
     let mut certificates = Vec::new();
     for section in read_pem(path)? {
-        let der = match section.tag() {
-            "CERTIFICATE" | "X509 CERTIFICATE" => Some(section.contents()),
-            // OpenSSL's trust settings follow the certificate.
-            "TRUSTED CERTIFICATE" => Reader(section.contents()).encoded(SEQUENCE),
-            _ => continue,
-        };
-        let der = der.filter(|der| Certificate::parse(der).is_some());
-        let der =
-            der.ok_or_else(|| format!("certificate {} is malformed", certificates.len() + 1))?;
-        certificates.push(der.to_vec().into());
+        if matches!(section.tag(), "CERTIFICATE" | "X509 CERTIFICATE" | "TRUSTED CERTIFICATE") {
+            let malformed = || format!("certificate {} is malformed", certificates.len() + 1);
+            let certificate = Certificate::parse_with_trust(section.contents());
+            certificates.push(certificate.ok_or_else(malformed)?);
+        }
     }
     if certificates.is_empty() {
         return Err("it contains no certificate in PEM format".into());
@@ -160,8 +158,11 @@ fn read_key(path: &Path, passphrase: &str) -> Result<PrivateKeyDer<'static>, Str
         "ENCRYPTED PRIVATE KEY" => {
             let encrypted = EncryptedPrivateKeyInfoRef::try_from(&der[..]).ok();
             let key = encrypted.and_then(|encrypted| encrypted.decrypt(passphrase).ok());
+            // Only `pkcs8` has scrypt, and only AWS-LC has the algorithms of PKCS#12.
+            let key = key.map(|key| key.as_bytes().to_vec());
+            let key = key.or_else(|| x509::decrypt_key(&der, passphrase));
             let key = key.ok_or_else(|| format!("wrong passphrase; if it is right, {convert}"))?;
-            Ok(PrivateKeyDer::Pkcs8(key.as_bytes().to_vec().into()))
+            Ok(PrivateKeyDer::Pkcs8(key.into()))
         }
         other => Err(format!("a key of type {other:?} is not supported")),
     }

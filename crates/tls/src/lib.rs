@@ -6,21 +6,19 @@
 //!
 //! A peer's certificate chain is verified against the configured CAs. As in Redis, its host name is
 //! not: nodes address each other by IP, and share certificates.
-#![forbid(unsafe_code)]
 
 mod authority;
-mod certificate;
 mod chain;
 mod ciphers;
 mod client;
 mod context;
-mod der;
 mod error;
 mod files;
 mod session;
 mod stream;
 mod tickets;
 mod verifier;
+mod x509;
 
 pub use authority::{Authority, Issued};
 pub use client::{Client, ClientOptions};

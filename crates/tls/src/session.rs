@@ -1,7 +1,7 @@
 //! The encryption of one connection, over a socket that the caller passes to each call.
 
-use crate::certificate::Certificate;
 use crate::error::{failure, from_rustls, is_plaintext};
+use crate::x509::Certificate;
 use machine::ClientCertificate;
 use rustls::Connection;
 use std::cell::RefCell;
@@ -75,7 +75,8 @@ impl Session {
 
     /// The names in the peer's verified certificate, if it presented one.
     pub fn peer_certificate(&self) -> Option<ClientCertificate> {
-        Some(Certificate::parse(self.connection.peer_certificates()?.first()?)?.names())
+        let leaf = Certificate::parse(self.connection.peer_certificates()?.first()?)?;
+        Some(ClientCertificate { common_name: leaf.common_name(), uris: leaf.uris() })
     }
 
     /// Passes at most `most` bytes to `sink` and returns their number; 0 means EOF.

@@ -1,7 +1,7 @@
 //! Connects [`chain`](crate::chain) to rustls, for both sides of a handshake.
 
-use crate::certificate::Certificate;
-use crate::chain::{Policy, Role};
+use crate::chain::TrustStore;
+use crate::x509::{Certificate, Role};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -24,7 +24,7 @@ pub(crate) fn take_rejection() -> Option<String> {
 #[derive(Debug)]
 pub(crate) struct Verifier {
     /// `None` accepts any chain. Only the tools' `--insecure` does that.
-    trusted: Option<Vec<CertificateDer<'static>>>,
+    trusted: Option<TrustStore>,
     algorithms: WebPkiSupportedAlgorithms,
     requires_client_certificate: bool,
 }
@@ -32,7 +32,7 @@ pub(crate) struct Verifier {
 type Signed = Result<HandshakeSignatureValid, Error>;
 
 impl Verifier {
-    pub(crate) fn new(trusted: Vec<CertificateDer<'static>>, is_required: bool) -> Self {
+    pub(crate) fn new(trusted: TrustStore, is_required: bool) -> Self {
         Verifier {
             trusted: Some(trusted),
             requires_client_certificate: is_required,
@@ -53,8 +53,7 @@ impl Verifier {
         now: UnixTime,
     ) -> Result<(), Error> {
         let Some(trusted) = &self.trusted else { return Ok(()) };
-        let policy = Policy { trusted, algorithms: self.algorithms.all, role, now };
-        policy.verify(leaf, intermediates).map_err(|rejection| {
+        trusted.verify(role, leaf, intermediates, now).map_err(|rejection| {
             REJECTION.set(Some(rejection.reason));
             rejection.kind.into()
         })
@@ -70,6 +69,9 @@ impl Verifier {
     ) -> Signed {
         use SignatureScheme::{RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512};
         let certificate = Certificate::parse(certificate).ok_or(CertificateError::BadEncoding)?;
+        let key_info = certificate.key_info().into();
+        let key = webpki::RawPublicKeyEntity::try_from(&key_info);
+        let key = key.map_err(|_| CertificateError::BadEncoding)?;
         let found = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
         let algorithms = found.map_or(&[][..], |(_, algorithms)| algorithms);
         // TLS 1.3 forbids PKCS#1 padding, and ties each ECDSA scheme to its first curve.
@@ -79,7 +81,9 @@ impl Verifier {
             _ => algorithms.len(),
         };
         let mut algorithms = algorithms.iter().take(allowed);
-        match algorithms.any(|each| certificate.has_signed(*each, message, signed.signature())) {
+        match algorithms
+            .any(|each| key.verify_signature(*each, message, signed.signature()).is_ok())
+        {
             true => Ok(HandshakeSignatureValid::assertion()),
             false => Err(CertificateError::BadSignature.into()),
         }

@@ -1,5 +1,8 @@
 //! Certificates and keys as the `openssl` command makes them, in real handshakes.
 
+#[path = "peers/generated_chains.rs"]
+mod generated_chains;
+
 use machine::{ClientAuth, TlsIdentity, TlsSettings};
 use std::io::{ErrorKind, IoSlice};
 use std::os::unix::net::UnixStream;
@@ -95,6 +98,12 @@ fn certificates_that_redis_accepts_work_on_both_sides() {
          mv k node.key",
         "root ca; sign node ca; openssl pkey -in node.key -des3 -passout pass:secret > k; \
          mv k node.key",
+        "root ca; sign node ca; openssl pkcs8 -topk8 -in node.key -v1 PBE-SHA1-3DES \
+         -passout pass:secret > k; mv k node.key",
+        "root ca; sign node ca; openssl pkcs8 -topk8 -in node.key -scrypt -passout pass:secret > k; \
+         mv k node.key",
+        "root ca; sign old ca $CA; mv old.crt stale; rm old.key; sign old ca $CA; sign node old; \
+         cat stale old.crt >> ca.crt",
         "root ca -addext 'nameConstraints=permitted;DNS:a.test'; \
          sign node ca subjectAltName=DNS:a.test",
     ] {
@@ -106,6 +115,33 @@ fn certificates_that_redis_accepts_work_on_both_sides() {
             assert_eq!(ends[0].0.peer_certificate().unwrap().common_name.unwrap(), "node");
         }
     }
+}
+
+#[test]
+fn a_ca_file_needs_no_root_and_may_repeat_a_name() {
+    for script in [
+        "root top; sign ca top $CA; sign node ca",
+        "root top; sign node top; cp node.crt ca.crt",
+        "root old -subj /CN=ca; root new -subj /CN=ca; sign node new; cat old.crt new.crt > ca.crt",
+        "selfsigned() { key $1; openssl req -new -key $1.key -subj /CN=node | \
+         openssl x509 -req -signkey $1.key -out $1.crt; }; selfsigned other; selfsigned node; \
+         cat other.crt node.crt > ca.crt",
+    ] {
+        let files = Files::make(script);
+        let settings = files.settings("node");
+        handshake(&settings, &settings).unwrap_or_else(|why| panic!("{script}: {why}"));
+    }
+}
+
+#[test]
+fn a_server_sends_the_intermediate_that_has_signed_its_certificate() {
+    let files = Files::make(
+        "root ca; cp ca.crt root.crt; sign mid ca $CA; mv mid.crt old; rm mid.key; \
+         sign mid ca $CA; sign node mid; cat old mid.crt >> ca.crt",
+    );
+    let server = TlsSettings { auth_clients: ClientAuth::No, ..files.settings("node") };
+    let client = TlsSettings { ca_cert_file: files.path("root.crt"), ..server.clone() };
+    handshake(&server, &client).unwrap();
 }
 
 #[test]
@@ -169,7 +205,7 @@ fn client_certificates_follow_tls_auth_clients() {
 
 #[test]
 fn a_certificate_that_peers_will_reject_loads_with_a_warning() {
-    let files = Files::make("root ca; sign good ca; DIGEST=-sha224; sign node ca");
+    let files = Files::make("root ca; sign good ca; DIGEST=-sha1; sign node ca");
     let warnings = |name| Context::default().load(&files.settings(name)).unwrap().warnings;
     assert_eq!(warnings("good"), [""; 0]);
     assert!(warnings("node").concat().contains(&files.path("node.crt")));

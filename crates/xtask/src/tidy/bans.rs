@@ -4,8 +4,13 @@ use super::Finding;
 use super::source::Source;
 
 /// The modules that may allow `unsafe_code`, which the workspace denies.
-const UNSAFE_MODULES: &[&str] =
-    &["crates/shell/", "crates/store/src/simd", "crates/store/src/table", "crates/script/src/raw"];
+const UNSAFE_MODULES: &[&str] = &[
+    "crates/shell/",
+    "crates/store/src/simd",
+    "crates/store/src/table",
+    "crates/script/src/raw",
+    "crates/tls/src/x509.rs",
+];
 
 /// The crates that wait in real time, outside their tests.
 const SLEEPERS: &[&str] = &[
