@@ -3,7 +3,8 @@
 //! After an attempt or a vote for another leader, a Sentinel waits twice `failover-timeout`, as
 //! redis-sentinel does. Holdfast makes its attempt as soon as a process has ended, often in the
 //! middle of a restart, so the wait must not outlast the reason for it: it is cut short when the
-//! primary has recovered, or when a replica becomes eligible after an attempt without one.
+//! primary has recovered, when a replica becomes eligible after an attempt without one, or when the
+//! vote was split, so that no leader is at work.
 
 use crate::failover::select_replica;
 use crate::group::Group;
@@ -29,6 +30,11 @@ pub(crate) struct Attempt {
 impl Attempt {
     pub(crate) fn new(began: Instant, jittered: Instant) -> Self {
         Attempt { began, jittered, lacked_replica: false, released: None, logged: false }
+    }
+
+    /// Ends the wait a little after `at`, a random time, so that the candidates do not tie again.
+    pub(crate) fn retry_after(&mut self, at: Instant) {
+        self.released = Some(at + MIN_WAIT);
     }
 }
 

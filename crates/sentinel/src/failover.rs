@@ -245,8 +245,13 @@ impl Sentinel {
         let leader = self.leader(group, epoch, now, out);
         if leader.as_ref() != Some(&self.settings.id) && (!forced || coordinated) {
             let timeout = self.periods.election.min(group.settings.failover_timeout);
-            if group.attempt.is_none_or(|attempt| now.since(attempt.jittered) > timeout) {
+            let is_split = group.is_vote_split(&self.settings.id, epoch);
+            let is_late = group.attempt.is_none_or(|attempt| now.since(attempt.jittered) > timeout);
+            if is_late || is_split && self.has_all_votes(group, epoch) {
                 self.abort_failover(group, "-failover-abort-not-elected", out);
+                if let Some(attempt) = group.attempt.as_mut().filter(|_| is_split) {
+                    attempt.retry_after(self.soon(now));
+                }
             }
             return;
         }

@@ -1,7 +1,7 @@
 //! Leader election for a failover: a majority of the group's Sentinels, one vote per epoch.
 
 use crate::backoff::Attempt;
-use crate::failover::select_replica;
+use crate::failover::{FailoverStage, select_replica};
 use crate::group::Group;
 use crate::sentinel::Sentinel;
 use machine::{Instant, Level, Out};
@@ -30,7 +30,11 @@ impl Sentinel {
         out: &mut Out,
     ) -> (Option<String>, u64) {
         self.adopt_epoch(epoch, group, out);
-        if group.vote.1 < epoch && self.settings.epoch <= epoch {
+        // A candidate that has missed this Sentinel's election may take the vote for split.
+        let is_promoting = group.failover.as_ref().is_some_and(|failover| {
+            failover.stage != FailoverStage::WaitStart && !failover.is_decided()
+        });
+        if group.vote.1 < epoch && self.settings.epoch <= epoch && !is_promoting {
             group.vote = (Some(candidate.into()), self.settings.epoch);
             self.state.save();
             let text = format!("{candidate} {}", group.vote.1);
@@ -73,12 +77,31 @@ impl Sentinel {
         let least = group.votes_needed();
         votes.into_iter().find(|(_, votes)| *votes >= least).map(|(leader, _)| leader)
     }
+
+    /// Whether every peer that is reachable has voted in an epoch.
+    pub(crate) fn has_all_votes(&self, group: &Group, epoch: u64) -> bool {
+        group.peers.iter().all(|(id, state)| {
+            state.vote.as_ref().is_some_and(|vote| vote.1 == epoch)
+                || state.sdown.now.is_some()
+                || self.peers.get(id).is_none_or(|peer| peer.link.is_down())
+        })
+    }
 }
 
 impl Group {
     /// The votes that elect a leader: a majority of the Sentinels, and at least the quorum.
     pub(crate) fn votes_needed(&self) -> usize {
         (self.voters() / 2 + 1).max(self.quorum)
+    }
+
+    /// Whether this Sentinel and another have votes in an epoch, and none is known to have enough.
+    pub(crate) fn is_vote_split(&self, own_id: &str, epoch: u64) -> bool {
+        let votes = self.peers.values().filter_map(|peer| peer.vote.as_ref());
+        let candidates = || votes.clone().filter(|vote| vote.1 == epoch).map(|vote| &*vote.0);
+        self.vote.0.as_deref() == Some(own_id)
+            && self.vote.1 == epoch
+            && candidates().any(|candidate| candidate != own_id)
+            && candidates().all(|candidate| self.votes_for(candidate, epoch) < self.votes_needed())
     }
 
     /// The known votes for `candidate` in an epoch, including this Sentinel's.
@@ -94,7 +117,51 @@ impl Group {
 mod tests {
     use super::*;
     use crate::hello::tests::sentinel;
-    use machine::Stopwatch;
+    use machine::{Span, Stopwatch};
+
+    /// This Sentinel is a candidate in epoch 1; one peer has voted as given, and one is gone.
+    fn with_election(vote: &str, test: impl FnOnce(&mut Sentinel, &mut Group, &mut Out)) {
+        let [own, one, other] = ["a", "b", "c"].map(|id| id.repeat(40));
+        let mut sentinel = sentinel(&format!(
+            "myid {own}\nmonitor db 10.0.0.1 1 2\nknown-sentinel db 10.0.0.7 1 {one}\n\
+             known-sentinel db 10.0.0.8 1 {other}"
+        ));
+        let mut out = Out::new(Stopwatch::Virtual(0));
+        sentinel.with_group("db", |sentinel, group| {
+            sentinel.start_failover(group, false, Instant(0), &mut out);
+            sentinel.leader(group, 1, Instant(0), &mut out);
+            group.peers.get_mut(&one).unwrap().vote = Some((vote.repeat(40), 1));
+            test(sentinel, group, &mut out);
+        });
+    }
+
+    #[test]
+    fn a_split_vote_is_repeated_within_seconds() {
+        with_election("b", |sentinel, group, out| {
+            sentinel.advance_failover(group, Instant(0), out);
+            assert!(group.failover.is_none());
+            assert!(group.next_attempt(Instant(0), out) <= Instant(0) + Span::secs(2));
+        });
+    }
+
+    #[test]
+    fn an_election_that_another_sentinel_has_won_is_not_repeated() {
+        with_election("b", |sentinel, group, out| {
+            group.peers.values_mut().for_each(|peer| peer.vote = Some(("b".repeat(40), 1)));
+            let now = Instant(0) + Span::secs(20);
+            sentinel.advance_failover(group, now, out);
+            assert!(group.next_attempt(now, out) >= Instant(0) + Span::secs(360));
+        });
+    }
+
+    #[test]
+    fn a_leader_at_work_votes_for_no_other() {
+        with_election("a", |sentinel, group, out| {
+            group.failover.as_mut().unwrap().enter(FailoverStage::WaitPromotion, Instant(0));
+            let vote = sentinel.vote(group, (2, &"b".repeat(40)), Instant(0), out);
+            assert_eq!(vote, (Some("a".repeat(40)), 1));
+        });
+    }
 
     #[test]
     fn votes_of_a_later_epoch_do_not_count() {
