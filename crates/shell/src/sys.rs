@@ -76,6 +76,7 @@ pub(crate) fn unshare_fd_table() {
     #[cfg(target_os = "linux")]
     // SAFETY: no pointer is handed over, and no other thread uses files that this one opens.
     if seccomp::own_files() && unsafe { libc::unshare(libc::CLONE_FILES) } == 0 {
+        leave_signals_to_other_threads();
         for file in open_descriptors().filter(|file| *file > 2) {
             // SAFETY: the table is private, and this thread uses no TCP socket.
             unsafe {
@@ -85,6 +86,21 @@ pub(crate) fn unshare_fd_table() {
                 }
             }
         }
+    }
+}
+
+/// A signal handler writes to a socket, which a private descriptor table may lack. The signals of a
+/// crash stay unblocked, because only the thread that has crashed can report them.
+#[cfg(target_os = "linux")]
+fn leave_signals_to_other_threads() {
+    let mut set = MaybeUninit::<libc::sigset_t>::uninit();
+    // SAFETY: `sigfillset` initializes the set.
+    unsafe {
+        libc::sigfillset(set.as_mut_ptr());
+        for signal in [libc::SIGSEGV, libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGABRT] {
+            libc::sigdelset(set.as_mut_ptr(), signal);
+        }
+        libc::pthread_sigmask(libc::SIG_BLOCK, set.as_ptr(), std::ptr::null_mut());
     }
 }
 

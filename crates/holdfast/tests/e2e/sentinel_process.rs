@@ -14,3 +14,17 @@ fn a_script_of_a_daemonized_sentinel_does_not_inherit_its_arguments() {
     let _daemon = Daemon(pid.expect("a pid"), Signal::KILL);
     assert_eq!(script_output(&sentinel, "inherited"), "0\n");
 }
+
+#[test]
+fn sigterm_ends_a_sentinel_whichever_thread_it_is_delivered_to() {
+    for index in 0.. {
+        let mut sentinel = ServerOptions::new(Program::Holdfast).sentinel("").start();
+        let threads = std::fs::read_dir(format!("/proc/{}/task", sentinel.pid())).unwrap();
+        let Some(thread) = threads.flatten().nth(index) else { return assert!(index > 1) };
+        // A signal for a thread's ID is one for the process, which Linux offers that thread first.
+        let id = thread.file_name().to_str().and_then(|id| Pid::from_raw(id.parse().ok()?));
+        if rustix::process::kill_process(id.expect("a thread ID"), Signal::TERM).is_ok() {
+            assert!(sentinel.process.wait().success());
+        }
+    }
+}
