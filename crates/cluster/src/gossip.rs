@@ -115,26 +115,27 @@ impl Cluster {
         self.members.add(member);
     }
 
-    /// Updates a member's address if it has changed, and reconnects.
+    /// Updates a member's address if it has changed, and reconnects if its bus has moved.
     pub(crate) fn update_address(&mut self, key: MemberKey, address: NodeAddress, out: &mut Out) {
         let Some(member) = self.members.get_mut(key) else { return };
         if *member.address() == address || address.ip.is_empty() {
             return;
         }
-        if member.address().ip == address.ip
-            && member.address().bus_port == address.bus_port
-            && member.address().port == address.port
-        {
-            // Adding or removing the other client port must not interrupt the link.
+        // A change of a client port must not interrupt the link: while `tls-cluster` differs
+        // between the two nodes, it could not be opened again.
+        let has_same_bus =
+            member.address().ip == address.ip && member.address().bus_port == address.bus_port;
+        if has_same_bus && member.address().port == address.port {
             return member.set_address(address);
         }
         let (id, NodeAddress { ip, port, .. }) = (member.id(), &address);
         out.log(Level::Warning, format_args!("Address updated for node {id}, now {ip}:{port}"));
         member.set_address(address);
         member.set(flag::NO_ADDRESS, false);
-        if member.link != LinkState::None {
+        if !has_same_bus && member.link != LinkState::None {
             self.unlink(key, out);
         }
+        self.cluster_view.dirty = true;
         let is_my_primary = self.members.my_primary().is_some_and(|(primary, _)| primary == key);
         if is_my_primary {
             self.send_replication_target(out);

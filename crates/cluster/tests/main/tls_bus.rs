@@ -39,3 +39,14 @@ fn nodes_switch_to_tls_one_at_a_time_without_an_outage() {
         rig.wait("rejoin", Span::secs(10), |rig| rig.is_replica(0));
     }
 }
+
+#[test]
+fn a_node_may_switch_before_it_knows_the_tls_ports_of_the_others() {
+    for seed in 0..3 {
+        let mut rig = Rig::formed(seed);
+        (0..6).for_each(|index| configure(&mut rig, index, index == 0));
+        let is_disturbed = |rig: &Rig| rig.writer(0) != Some(0);
+        assert!(!rig.until(Span::millis(3 * TIMEOUT), is_disturbed), "seed {seed}");
+        assert!(rig.is_settled() && knows_both_ports(&rig), "seed {seed}");
+    }
+}
