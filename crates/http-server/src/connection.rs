@@ -59,6 +59,7 @@ pub(crate) async fn serve(
         .timer(TokioTimer::new())
         .header_read_timeout(limits.timeout)
         .max_buf_size(limits.bytes)
+        .max_header_size(limits.bytes)
         .serve_connection(TokioIo::new(stream), service)
         .await;
 }

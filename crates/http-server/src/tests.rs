@@ -88,6 +88,20 @@ fn a_large_body_is_rejected() {
 }
 
 #[test]
+fn large_headers_are_rejected() {
+    let (_server, address) = start(PATIENT, Router::new());
+    let head = "GET /peer HTTP/1.1\r\nConnection: close\r\nX: ";
+    let status = |bytes: usize| {
+        let text = format!("{head}{}\r\n\r\n", "x".repeat(bytes - head.len() - 4));
+        response(send(address, &text))
+    };
+    assert!(status(LIMITS.bytes).starts_with("HTTP/1.1 200"));
+    for bytes in [LIMITS.bytes + 1, LIMITS.bytes + 4096] {
+        assert!(!status(bytes).starts_with("HTTP/1.1 200"), "{bytes}");
+    }
+}
+
+#[test]
 fn dropping_the_server_closes_its_sockets() {
     let (server, address) = start(PATIENT, Router::new());
     let idle = send(address, "");
