@@ -73,6 +73,19 @@ impl Session {
         self.exchange(node, timeout.unwrap_or(TIMEOUT), |link| link.call(words))
     }
 
+    /// As [`Session::call`], for a reply that may have any size.
+    pub(super) fn call_for_data(
+        &mut self,
+        node: &Address,
+        words: &[&[u8]],
+        timeout: Duration,
+    ) -> Result<Value> {
+        self.exchange(node, timeout, |link| {
+            link.allow_large_replies();
+            link.call(words)
+        })
+    }
+
     /// Sends a command and returns its reply as text. Fails on an error reply, but retries LOADING.
     pub(super) fn query_text(&mut self, node: &Address, words: &[&str]) -> Result<String> {
         let bytes: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();

@@ -4,6 +4,7 @@ use crate::Session;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 /// A connection whose handshake is complete. With [`Stream::try_clone`], one thread can read while
 /// another writes: the session is never locked during a blocking call.
@@ -28,10 +29,43 @@ impl Read for Received<'_> {
     }
 }
 
+/// A socket whose read timeout also covers a series of reads, so that a peer cannot prolong a
+/// handshake or a record by sending it byte by byte.
+struct Timed<'a> {
+    socket: &'a TcpStream,
+    first_read: Option<Instant>,
+}
+
+impl Read for Timed<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if let Some(first) = self.first_read
+            && self.socket.read_timeout()?.is_some_and(|timeout| first.elapsed() > timeout)
+        {
+            return Err(ErrorKind::WouldBlock.into());
+        }
+        self.first_read.get_or_insert_with(Instant::now);
+        self.socket.read(buffer)
+    }
+}
+
+impl Write for Timed<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.socket.write(bytes)
+    }
+
+    fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.socket.write_vectored(pieces)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 impl Stream {
     /// Performs the handshake, within the socket's timeouts.
-    pub fn new(mut socket: TcpStream, mut session: Session) -> io::Result<Self> {
-        session.handshake(&mut socket)?;
+    pub fn new(socket: TcpStream, mut session: Session) -> io::Result<Self> {
+        session.handshake(&mut Timed { socket: &socket, first_read: None })?;
         Ok(Self::sharing(socket, Arc::new(Mutex::new(session))))
     }
 
@@ -56,6 +90,7 @@ fn lock(session: &Mutex<Session>) -> MutexGuard<'_, Session> {
 
 impl Read for Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let mut socket = Timed { socket: &self.socket, first_read: None };
         loop {
             let (most, mut filled) = (buffer.len(), 0);
             let sink = |bytes: &[u8]| {
@@ -67,7 +102,7 @@ impl Read for Stream {
                 result => return result,
             }
             let mut received = [0; 16 * 1024];
-            let count = self.socket.read(&mut received)?;
+            let count = socket.read(&mut received)?;
             if count == 0 {
                 return Ok(0);
             }

@@ -4,7 +4,7 @@ use crate::{Endpoint, Error, ErrorReply, Result, Stream, TlsConnector, reason, r
 use rustix::net::sockopt;
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use wire::number;
 use wire::reply_scanner::ReplyScanner;
 use wire::value::{Value, decode};
@@ -17,6 +17,9 @@ pub struct Connection {
     /// Scan progress in the first buffered reply, so that a long reply is decoded only once.
     scanner: ReplyScanner,
     has_received: bool,
+    timeout: Duration,
+    /// The size of a reply is limited, and `timeout` applies to all of it rather than to each read.
+    is_bounded: bool,
 }
 
 /// Idle time before the first TCP keepalive probe.
@@ -24,6 +27,9 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(15);
 
 /// Strings of at least this length are streamed rather than buffered, where possible.
 const LONG_STRING_BYTES: usize = 1 << 20;
+
+/// The largest reply, unless [`Connection::allow_large_replies`] has been called.
+const MAX_REPLY_BYTES: usize = 64 << 20;
 
 /// The header of a long string reply whose body has not been read yet.
 pub struct LongString {
@@ -87,11 +93,19 @@ impl Connection {
             input: Vec::new(),
             scanner: ReplyScanner::default(),
             has_received: false,
+            timeout,
+            is_bounded: true,
         })
     }
 
-    /// Lets replies take any time. TCP keepalive detects a host that is gone.
+    /// Accepts replies of any size for as long as they keep arriving, for a tool that reads values.
+    pub fn allow_large_replies(&mut self) {
+        self.is_bounded = false;
+    }
+
+    /// Lets replies have any size and take any time. TCP keepalive detects a host that is gone.
     pub fn clear_timeout(&mut self) -> io::Result<()> {
+        self.allow_large_replies();
         self.stream.set_timeouts(None)?;
         if let stream @ (Stream::Tcp(_) | Stream::Tls(_)) = &self.stream {
             sockopt::set_socket_keepalive(stream, true)?;
@@ -119,6 +133,7 @@ impl Connection {
 
     /// Sets the read timeout for later replies.
     pub fn set_timeout(&mut self, timeout: Duration) -> io::Result<()> {
+        self.timeout = timeout;
         self.stream.set_read_timeout(Some(timeout))
     }
 
@@ -158,8 +173,9 @@ impl Connection {
 
     /// Waits for a reply; pushes in between are dropped.
     pub fn receive(&mut self) -> io::Result<Value> {
+        let began = Instant::now();
         loop {
-            let value = self.receive_any()?;
+            let (value, _) = self.receive_since(began)?;
             if !matches!(value, Value::Push(_)) {
                 return Ok(value);
             }
@@ -216,9 +232,13 @@ impl Connection {
 
     /// Waits for a reply or a push, and also returns its encoded length.
     pub fn receive_counted(&mut self) -> io::Result<(Value, usize)> {
+        self.receive_since(Instant::now())
+    }
+
+    fn receive_since(&mut self, began: Instant) -> io::Result<(Value, usize)> {
         loop {
             if let Ok(None) = self.scanner.find(&self.input) {
-                self.read_more()?;
+                self.read_within_bounds(began)?;
                 continue;
             }
             let decoded = decode(&self.input).map_err(|error| {
@@ -229,17 +249,26 @@ impl Connection {
                     self.input.drain(..taken);
                     return Ok((value, taken));
                 }
-                None => self.read_more()?,
+                None => self.read_within_bounds(began)?,
             }
         }
+    }
+
+    fn read_within_bounds(&mut self, began: Instant) -> io::Result<()> {
+        if self.is_bounded && self.input.len() > MAX_REPLY_BYTES {
+            let text = format!("the reply is larger than {} MiB", MAX_REPLY_BYTES >> 20);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, text));
+        }
+        if self.is_bounded && began.elapsed() > self.timeout {
+            return Err(timed_out());
+        }
+        self.read_more()
     }
 
     fn read_more(&mut self) -> io::Result<()> {
         let mut buffer = [0; 64 * 1024];
         let late = |error: io::Error| match error.kind() {
-            io::ErrorKind::WouldBlock => {
-                io::Error::new(io::ErrorKind::TimedOut, "no reply in time")
-            }
+            io::ErrorKind::WouldBlock => timed_out(),
             _ => error,
         };
         let read = self.stream.read(&mut buffer);
@@ -255,6 +284,10 @@ impl Connection {
             }
         }
     }
+}
+
+fn timed_out() -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, "no reply in time")
 }
 
 /// Fails if the first read of a plaintext connection suggests that the server expects TLS.
@@ -291,5 +324,46 @@ impl Write for Connection {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+    use std::thread;
+
+    /// The error of a request to a server that sends `head`, and then `piece` without end.
+    fn error_of_endless(head: &'static str, piece: String, timeout: Duration) -> io::Error {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let endpoint = Endpoint::Tcp(("127.0.0.1".into(), listener.local_addr().unwrap().port()));
+        let server = thread::spawn(move || {
+            let (mut client, _) = listener.accept().unwrap();
+            let _ = client.write_all(head.as_bytes());
+            // A client without limits gets an end of file instead of all memory.
+            let pieces = 0..2 * MAX_REPLY_BYTES / piece.len();
+            pieces.take_while(|_| client.write_all(piece.as_bytes()).is_ok()).count();
+        });
+        let mut connection = Connection::open(&endpoint, None, Duration::from_secs(600)).unwrap();
+        connection.set_timeout(timeout).unwrap();
+        let error = connection.receive().unwrap_err();
+        drop(connection);
+        server.join().unwrap();
+        error
+    }
+
+    #[test]
+    fn the_size_of_a_reply_is_bounded() {
+        let error =
+            error_of_endless("$3000000000\r\n", "x".repeat(1 << 20), Duration::from_secs(600));
+        assert_eq!(error.to_string(), "the reply is larger than 64 MiB");
+    }
+
+    #[test]
+    fn the_timeout_covers_the_whole_reply_and_the_pushes_before_it() {
+        for (head, piece) in [("$60000000\r\n", "x"), ("", ">1\r\n:1\r\n")] {
+            let error = error_of_endless(head, piece.into(), Duration::from_millis(50));
+            assert_eq!(error.kind(), io::ErrorKind::TimedOut, "{error}");
+        }
     }
 }

@@ -22,6 +22,7 @@ impl Peer {
 
     pub(super) fn connect(endpoint: &Endpoint, connector: &Connector) -> tool_client::Result<Self> {
         let mut link = connector.connect(endpoint.clone())?;
+        link.allow_large_replies();
         link.set_timeout(REPLY_TIMEOUT).map_err(|error| link.broken(error))?;
         Ok(Peer { name: endpoint.to_string(), link })
     }
