@@ -7,15 +7,16 @@ use crate::error::{Error, Result};
 use admin::{Address, Topology};
 use serde_json::json;
 use std::time::Duration;
-use tool_client::Connection;
+use store::rdb::payload;
 use tool_client::reply::info_field;
+use tool_client::{Code, Connection};
 use wire::slot::slot;
 use wire::value::Value;
 
 /// Added to MIGRATE's own timeout, which only limits idle time.
 const MIGRATE_EXTRA_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Moves or copies all keys of database 0.
+/// Copies the function libraries, and moves or copies all keys of database 0.
 pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
     let from = from(desk.options)?;
     if from.contains(',') || std::path::Path::new(from).is_file() {
@@ -39,15 +40,50 @@ pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
     }
     let size = query(&["DBSIZE"])?;
     desk.console.line(format!("*** Importing {size} keys from DB 0"));
+    source.allow_large_replies();
+    let libraries = libraries(&mut source).map_err(|error| failed(&from_text, &error))?;
+    if !libraries.is_empty() {
+        desk.console.line(format!("*** Importing {} function libraries", libraries.len()));
+    }
     if desk.options.output.dry_run {
         return Ok(true);
     }
+    load_libraries(desk, &topology, &libraries)?;
     let owners = owners(&desk.session, &topology);
     let mut import = Import { desk, owners: &owners, source, from_text: &from_text, moved: 0 };
     import.all()?;
     let moved = import.moved;
     desk.result(|| json!({ "imported": moved }));
     Ok(true)
+}
+
+/// The source code of a server's function libraries.
+pub(super) fn libraries(server: &mut Connection) -> tool_client::Result<Vec<Vec<u8>>> {
+    let dump = match server.query(&["FUNCTION", "DUMP"]) {
+        // It is older than Redis 7.
+        Err(error) if error.is(Code::UnknownCommand) => return Ok(Vec::new()),
+        dump => dump?,
+    };
+    payload::functions(dump.as_bytes().unwrap_or_default()).map_err(|why| {
+        let text = format!("FUNCTION DUMP: {why}");
+        tool_client::Error::Unexpected(server.endpoint().clone(), text)
+    })
+}
+
+/// Loads libraries on all primaries. Other code under the same name needs `--replace`, as a key does.
+fn load_libraries(cx: &Context<'_>, topology: &Topology, wanted: &[Vec<u8>]) -> Result<()> {
+    for node in topology.primaries().filter(|_| !wanted.is_empty()) {
+        let mut link = cx.session.connect(&node.address())?;
+        link.allow_large_replies();
+        let present = libraries(&mut link)?;
+        for code in wanted.iter().filter(|code| !present.contains(code)) {
+            let mut words: Vec<&[u8]> = vec![b"FUNCTION", b"LOAD"];
+            words.extend(cx.options.transfer.replace.then_some(&b"REPLACE"[..]));
+            words.push(code);
+            link.query(&words)?;
+        }
+    }
+    Ok(())
 }
 
 /// The value of `--cluster-from`, which is required.

@@ -9,7 +9,8 @@ use crate::error::{Error, Result};
 use admin::members::{self, Role};
 use admin::{Address, Node, Topology, text};
 use serde_json::json;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tool_client::reply::info_field;
 use tool_client::wait_until;
 use wire::value::Value;
 
@@ -17,6 +18,11 @@ use wire::value::Value;
 const GOSSIP_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a new node may take to know that the cluster serves.
 const SERVING_TIMEOUT: Duration = Duration::from_secs(10);
+/// A drained node that has clients is reset after this long without a redirect. The proxy reads the
+/// slot map as often.
+const QUIET_TIME: Duration = Duration::from_secs(10);
+/// Some clients follow redirects and never update their slot map.
+const MAX_REDIRECT_TIME: Duration = Duration::from_secs(60);
 /// The reply to FUNCTION DUMP without libraries: the RDB version and the checksum.
 const EMPTY_DUMP_LEN: usize = 10;
 
@@ -197,11 +203,32 @@ fn drain(
     let (dry_run, mut progress) = (cx.options.output.dry_run, Progress::new(&cx.console, 0)?);
     rebalance::run_transfers(cx, (seed, &topology), &transfers, dry_run, &mut progress)?;
     if !dry_run {
+        wait_for_clients(cx, &node.address());
         return cx.session.settled_topology(seed, SETTLE_TIMEOUT);
     }
     let members = topology.members.iter_mut().filter(|member| member.node.id == node.id);
     members.for_each(|member| member.node.slots = admin::Slots::default());
     Ok(topology)
+}
+
+/// Lets a drained node redirect the clients that have an older slot map. After its reset they would
+/// get CLUSTERDOWN, which does not make every client read the map again.
+fn wait_for_clients(cx: &mut Context<'_>, node: &Address) {
+    let (mut redirects, mut last_redirect, mut has_told) = (None, Instant::now(), false);
+    wait_until(MAX_REDIRECT_TIME, || {
+        let Ok(info) = cx.session.query_text(node, &["INFO"]) else { return true };
+        let count = info_field(&info, "errorstat_MOVED").map(String::from);
+        if count != redirects {
+            (redirects, last_redirect) = (count, Instant::now());
+        }
+        // This tool is one of them.
+        let has_clients = info_field(&info, "connected_clients") != Some("1");
+        if has_clients && !std::mem::replace(&mut has_told, true) {
+            let at = text(node);
+            cx.console.line(format!(">>> Waiting while {at} still redirects clients"));
+        }
+        last_redirect.elapsed() > if has_clients { QUIET_TIME } else { QUIET_TIME / 10 }
+    });
 }
 
 /// Removes a node from the cluster.

@@ -4,7 +4,7 @@ use super::changes::Changes;
 use super::peer::Peer;
 use super::plan::Plan;
 use super::target::{Expiry, Target};
-use crate::Error;
+use crate::{Error, import};
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -84,11 +84,8 @@ impl<'p> Source<'p> {
     /// Copies the last changes while clients are paused, and verifies that writes have stopped.
     pub(super) fn finish(&mut self) -> Result<(), String> {
         self.copy_changes()?;
-        // Servers from before Redis 7 have no functions, and answer with an error.
-        if let Value::Bulk(dump) = self.server.call(&["FUNCTION", "DUMP"])? {
-            let libraries = payload::functions(&dump).map_err(|why| self.server.error_text(why))?;
-            libraries.iter().try_for_each(|text| self.target.load_library(text))?;
-        }
+        let libraries = import::libraries(&mut self.server.link).map_err(|why| why.to_string())?;
+        libraries.iter().try_for_each(|text| self.target.load_library(text))?;
         check_databases(self.plan, &mut self.server)?;
         self.target.wait_for_replicas()?;
         // Keys still expire. A changed key that exists must have been written.

@@ -1,14 +1,16 @@
-//! `redis-cli --cluster`: passwords, and how often a slot migration saves nodes.conf.
+//! `redis-cli --cluster`: passwords, import, backup, del-node, and how often a slot migration saves
+//! nodes.conf.
 
 use crate::support::admin::Nodes;
 use crate::support::cluster_tool::output;
 use rustix::fs::inotify;
+use std::collections::BTreeMap;
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::Command;
 use testkit::client::{Client, requests, show};
-use testkit::{Program, Server, holdfast};
+use testkit::{Process, Program, Server, holdfast, until};
 
 /// Counts how often a node saves nodes.conf, which it replaces each time.
 struct Saves(OwnedFd);
@@ -106,4 +108,74 @@ fn the_password_can_be_given_in_several_ways() {
     assert_eq!(code, Some(1));
     let why = format!("[ERR] Node 127.0.0.1:{} NOAUTH Authentication required.\n", server.port);
     assert_eq!(said, why);
+}
+
+#[test]
+fn import_copies_function_libraries_or_fails() {
+    let (nodes, source) = (Nodes::cluster(Program::Holdfast, 3), Server::start());
+    let load = |value: u8| {
+        let function = format!("redis.register_function('f', function() return {value} end)");
+        let code = format!("#!lua name=lib\n{function}");
+        assert_eq!(source.client().call(&["FUNCTION", "LOAD", "REPLACE", &code]), "lib");
+    };
+    let results = || [0, 1, 2].map(|index| nodes.query(index, "FCALL f 0"));
+    let import = format!("import {} --from 127.0.0.1:{}", nodes.at(0), source.port);
+    load(1);
+    nodes.expect(0, &import, "Importing 1 function libraries");
+    nodes.expect(0, &import, "");
+    load(2);
+    source.client().line("SET a 1");
+    nodes.expect(1, &import, "Library 'lib' already exists");
+    assert_eq!((results(), nodes.keys(&[0, 1, 2])), ([":1"; 3].map(String::from), 0));
+    nodes.expect(0, &format!("{import} --replace"), "");
+    assert_eq!(results(), [":2"; 3]);
+    source.client().line("ACL SETUSER default -function");
+    nodes.expect(1, &import, "NOPERM");
+}
+
+#[test]
+fn a_backup_replaces_an_earlier_one_completely_or_not_at_all() {
+    let nodes = Nodes::cluster(Program::Holdfast, 3);
+    let dir = nodes.nodes[0].dir.path("backup");
+    let backup = format!("backup {} {}", nodes.at(0), dir.display());
+    let files = || {
+        let paths = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
+        paths.map(|path| (path.clone(), std::fs::read(path).unwrap())).collect::<BTreeMap<_, _>>()
+    };
+    nodes.expect(0, &backup, "[OK]");
+    // The snapshot of a node that had another address.
+    std::fs::write(dir.join(format!("redis-node-127.0.0.1-1-{}.rdb", nodes.id(1))), "old").unwrap();
+    nodes.expect(0, &backup, "[OK]");
+    let complete = files();
+    assert_eq!(complete.len(), 4, "{:?}", complete.keys());
+
+    nodes.fill(50);
+    for index in 0..3 {
+        nodes.query(index, "ACL SETUSER default -sync -psync");
+        nodes.expect(1, &backup, "NOPERM");
+        nodes.query(index, "ACL SETUSER default +@all");
+        assert!(files() == complete);
+    }
+    std::fs::write(dir.join(format!("redis-node-127.0.0.1-1-{}.rdb", "a".repeat(40))), "").unwrap();
+    nodes.expect(1, &backup, "Use an empty directory");
+}
+
+#[test]
+fn a_drained_node_redirects_its_clients_before_it_is_reset() {
+    let nodes = Nodes::cluster(Program::Holdfast, 3);
+    let mut client = Client::connect(nodes.port);
+    assert_eq!(client.line("GET b"), "(null)");
+    let mut command = Command::new(holdfast());
+    command.args(["cluster", "del-node", "--drain", &nodes.at(1), &nodes.id(0)]);
+    let mut tool =
+        Process::spawn_logged(&mut command, &nodes.nodes[0].dir.path("tool.log")).unwrap();
+    until("the tool waits for the client", || {
+        let reply = client.line("GET b");
+        assert!(reply == "(null)" || reply.starts_with("-MOVED"), "{reply}");
+        tool.log().contains("still redirects clients").then_some(())
+    });
+    assert!(client.line("GET b").starts_with("-MOVED"));
+    drop(client);
+    assert!(tool.wait().success());
+    assert_eq!(nodes.query(0, "CLUSTER NODES").lines().count(), 1);
 }
