@@ -42,3 +42,19 @@ impl ProxyFeed {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use machine::Stopwatch;
+    use std::sync::Arc;
+
+    #[test]
+    fn a_change_of_users_copies_none_while_the_proxy_has_the_settings() {
+        let (mut config, mut out) = (Config::default(), Out::new(Stopwatch::Virtual(0)));
+        config.admission.acl.set_user(b"first", &[]).unwrap();
+        ProxyFeed::new(Address(2)).send_settings(&config, &mut out);
+        config.admission.acl.set_user(b"second", &[]).unwrap();
+        assert_eq!(Arc::strong_count(config.admission.acl.user(b"first").unwrap()), 1);
+    }
+}
