@@ -55,6 +55,8 @@ pub(crate) struct Recovery {
     roster: KnownReplicas,
     /// The data file that was loaded at startup.
     loaded: Option<DataFile>,
+    /// The deliberate truncation of that file, if no earlier process has started from it.
+    new_restore: Option<u64>,
     start: StartupData,
     /// None after a start that needs no recovery, and once the operator has overridden it.
     attempt: Option<Attempt>,
@@ -136,6 +138,7 @@ impl Recovery {
             disk: RecordFile::default(),
             roster: KnownReplicas::default(),
             loaded: None,
+            new_restore: None,
             start: StartupData::Missing,
             attempt: None,
             suspended: None,
@@ -161,6 +164,11 @@ impl Recovery {
         self.loaded = Some(file);
     }
 
+    /// The loaded AOF may end with a deliberate truncation, which is a restore only once.
+    pub(crate) fn note_restore(&mut self, id: Option<u64>) {
+        self.new_restore = id.filter(|_| id != self.disk.record.restore);
+    }
+
     /// The data is loaded, on a node that is a replica and needs no recovery.
     pub(crate) fn skip(&mut self, stream: &ReplicationStream, has_keys: bool) {
         (self.start, self.stage) = (self.classify_files(stream, has_keys), Stage::Done);
@@ -168,6 +176,13 @@ impl Recovery {
 
     fn classify_files(&mut self, stream: &ReplicationStream, has_keys: bool) -> StartupData {
         self.loaded.into_iter().for_each(|it| self.disk.recognize(it, stream.restored_position()));
+        if self.new_restore.is_some() {
+            let record = &mut self.disk.record;
+            record.restore = self.new_restore;
+            // If this node has been replaced meanwhile, it keeps a copy of the data.
+            record.files[DataFile::Aof as usize].iter_mut().for_each(|it| it.external = true);
+            return StartupData::Restored;
+        }
         let files =
             Files { unchanged: self.is_unchanged(), blank: !has_keys && !stream.is_synced() };
         restart::classify(self.mode, self.disk.shutdown(self.loaded), files)
@@ -200,6 +215,7 @@ impl Recovery {
             StartupData::Restored => {
                 self.disk.record.gaps.clear();
                 let why = match self.disk.was_found() {
+                    _ if self.new_restore.is_some() => "The AOF was truncated to a timestamp".into(),
                     true => String::from("The data files were replaced after a clean shutdown"),
                     false => format!("There is no '{}'", self.disk.path()),
                 };

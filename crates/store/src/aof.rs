@@ -10,3 +10,7 @@ mod stream;
 
 pub use encoder::Encoder;
 pub use manifest::{AofFile, Manifest, ManifestError};
+
+/// Begins the annotation that `check-aof --truncate-to-timestamp` appends, so that the server can
+/// tell a deliberate truncation from lost writes. A unique number follows.
+pub const RESTORE_ANNOTATION: &str = "#RESTORE:";

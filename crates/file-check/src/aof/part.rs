@@ -7,7 +7,10 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::time::UNIX_EPOCH;
+use store::aof::RESTORE_ANNOTATION;
 use store::aof::check::{Checker, Reason, Stop};
 
 /// How much is read at a time, in bytes.
@@ -127,9 +130,19 @@ impl Part<'_> {
             );
         }
         self.delete_copy_id()?;
-        match file.set_len(valid_len) {
+        if file.set_len(valid_len).is_err() {
+            return about(failed, &format!(" to timestamp {time}"));
+        }
+        match mark_as_restore(file, valid_len) {
             Ok(()) => Ok(Verdict::EndsAt(time)),
-            Err(_) => about(failed, &format!(" to timestamp {time}")),
+            Err(error) => about(
+                "Truncated AOF ",
+                &format!(
+                    ", but cannot mark it as a restore: {}. A server that has crashed would copy \
+                     the removed writes back from its replicas.",
+                    why(&error)
+                ),
+            ),
         }
     }
 
@@ -159,6 +172,13 @@ impl Part<'_> {
     fn delete_copy_id(&self) -> Result<(), Failure> {
         Ok(copy_id::delete_stored(Path::new(OsStr::from_bytes(self.path)))?)
     }
+}
+
+/// Appends the annotation that makes the file, which ends at `len`, authoritative for replicas.
+fn mark_as_restore(file: &File, len: u64) -> io::Result<()> {
+    let id = UNIX_EPOCH.elapsed().map_or(0, |since| since.as_micros());
+    file.write_all_at(format!("{RESTORE_ANNOTATION}{id}\r\n").as_bytes(), len)?;
+    file.sync_all()
 }
 
 /// Feeds the file to `checker` until it stops or the file ends.

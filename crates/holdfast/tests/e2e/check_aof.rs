@@ -1,6 +1,6 @@
 //! Holdfast's `redis-check-aof`: its output, and its changes to the files.
 
-use crate::support::check_aof::{Files, commands, ours, run};
+use crate::support::check_aof::{Files, RESTORE, commands, ours, run};
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Write};
 use std::process::Stdio;
@@ -21,7 +21,7 @@ fn files_that_redis_check_aof_mishandles_are_checked() {
     let inside = commands(&["SET a b", "MULTI", "SET a c", "#TS:2", "SET a d", "EXEC"]);
     let args = ["--truncate-to-timestamp", "1", "a.aof"];
     let (code, _, files) = check(&[("a.aof", inside)], &args);
-    assert_eq!((code, &files[0]), (Some(0), &early.escape_ascii().to_string()));
+    assert_eq!((code, &files[0]), (Some(0), &format!("{}{RESTORE}", early.escape_ascii())));
     // A value is not mistaken for a manifest.
     let value = commands(&["SET a \nfile"]);
     assert_eq!(check(&[("a.aof", value)], &["a.aof"]).0, Some(0));

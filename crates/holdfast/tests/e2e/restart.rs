@@ -74,6 +74,37 @@ fn a_backup_copied_over_the_dump_it_came_from_is_restored() {
 }
 
 #[test]
+fn an_aof_truncated_to_a_timestamp_after_a_crash_is_restored_once() {
+    let mut primary = Installed::new(&["--appendonly", "yes", "--aof-timestamp-enabled", "yes"]);
+    let replica = Installed::replica_of(&primary);
+    primary.replicate("old");
+    let mut client = primary.client();
+    let mut seconds = || client.line("TIME")[1..11].to_owned();
+    let time = seconds();
+    until("a later second", || (seconds() != time).then_some(()));
+    assert_eq!(primary.client().line("FLUSHALL"), "+OK");
+    replica.wait_for_keys("[]");
+    primary.0.process.kill();
+    let file = primary.0.dir.file("appendonlydir/appendonly.aof.1.incr.aof");
+    let mut tool = crate::support::check_aof::ours();
+    tool.args(["--truncate-to-timestamp", &time]);
+    let manifest = primary.0.dir.file("appendonlydir/appendonly.aof.manifest");
+    assert!(tool.arg(manifest).output().expect("it runs").status.success());
+    let truncated = fs::read(&file).expect("the AOF");
+    primary.start();
+    assert_eq!(primary.client().info("startup_data"), "restored");
+    replica.wait_for_keys("[old]");
+
+    // A power failure loses all that was written to the file since.
+    primary.replicate("new");
+    primary.0.process.kill();
+    fs::write(&file, truncated).expect("the AOF");
+    primary.start();
+    assert_eq!(primary.client().info("startup_data"), "incomplete");
+    assert_eq!(primary.client().integer("EXISTS old new"), 2);
+}
+
+#[test]
 fn a_killed_primary_copies_its_data_back_and_keeps_the_operators_file() {
     let mut primary = Installed::new(&[]);
     let _replica = Installed::replica_of(&primary);

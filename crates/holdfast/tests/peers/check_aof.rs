@@ -2,15 +2,21 @@
 //! resulting files.
 
 use crate::check_rdb::saved;
-use crate::support::check_aof::{Ended, Files, commands, ours, run};
+use crate::support::check_aof::{Ended, Files, RESTORE, commands, ours, run};
 use std::process::Command;
 use testkit::Program;
 
-/// Runs both programs, which must agree, and returns Holdfast's result.
+/// Runs both programs, which must agree, and returns Holdfast's result. Only Holdfast's marks a
+/// file that it has truncated to a timestamp.
 fn both(files: &Files<'_>, args: &[&str], answer: &str) -> Ended {
-    let theirs = run(Command::new("redis-check-aof"), files, args, answer);
+    let mut theirs = run(Command::new("redis-check-aof"), files, args, answer);
     let ours = run(ours(), files, args, answer);
     let before: Vec<_> = files.iter().map(|(_, file)| file.escape_ascii().to_string()).collect();
+    for (after, before) in theirs.2.iter_mut().zip(&before) {
+        if after != before && args[0] == "--truncate-to-timestamp" {
+            after.push_str(RESTORE);
+        }
+    }
     assert_eq!(ours, theirs, "{args:?} {answer:?} {before:?}");
     ours
 }

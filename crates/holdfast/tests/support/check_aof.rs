@@ -10,6 +10,9 @@ pub(crate) type Files<'a> = [(&'a str, Vec<u8>)];
 /// A program's exit status and output, and the files afterwards.
 pub(crate) type Ended = (Option<i32>, Vec<String>, Vec<String>);
 
+/// The annotation after a truncation to a timestamp, as [`run`] returns it.
+pub(crate) const RESTORE: &str = "#RESTORE:N";
+
 pub(crate) fn ours() -> Command {
     let mut command = Command::new(holdfast());
     command.arg("check-aof");
@@ -25,8 +28,17 @@ pub(crate) fn run(mut command: Command, files: &Files<'_>, args: &[&str], answer
     let text = String::from_utf8_lossy(&output.stdout);
     let lines = text.lines().map(alike).filter(|line| !line.is_empty());
     let read = |name| fs::read(dir.file(name)).expect("it is still there");
-    let after = files.iter().map(|(name, _)| read(name).escape_ascii().to_string());
+    let after = files.iter().map(|(name, _)| without_restore_id(&read(name)));
     (output.status.code(), lines.collect(), after.collect())
+}
+
+fn without_restore_id(file: &[u8]) -> String {
+    let text = file.escape_ascii().to_string();
+    let is_id = |id: &str| id.strip_suffix("\\r\\n").is_some_and(|id| id.parse::<u64>().is_ok());
+    match text.rsplit_once("#RESTORE:") {
+        Some((before, id)) if is_id(id) => format!("{before}{RESTORE}"),
+        _ => text,
+    }
 }
 
 /// Strips the nondeterministic parts of a line of Redis's output: the pid and timestamp of a log

@@ -113,6 +113,7 @@ impl Node {
                 self.files.loaded_from(&mut loading);
                 let dump = loading.source() == LoadSource::Dump;
                 self.recovery.note_loaded(if dump { DataFile::Rdb } else { DataFile::Aof });
+                self.recovery.note_restore(loading.origin().restore);
                 self.restore_replication_id(loading.origin(), now, out);
                 self.saved_state_loaded(true, now, out);
             }

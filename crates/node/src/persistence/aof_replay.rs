@@ -7,6 +7,7 @@ use super::aof::offset_annotation;
 use super::repl_info::SavedReplInfo;
 use crate::replica::{CommandEnd, CommandSink, StreamDecoder, sink_fn};
 use std::sync::Arc;
+use store::aof::RESTORE_ANNOTATION;
 use wire::number;
 use wire::request::Batch;
 
@@ -30,6 +31,8 @@ pub(super) struct AofReplay {
     valid_len: u64,
     /// The last `#HISTORY` annotation and the file offset of its end.
     annotation: Option<(SavedReplInfo, u64)>,
+    /// The number of a `#RESTORE` annotation that no command follows.
+    restore: Option<u64>,
     /// The database selected last.
     db: Option<u32>,
     /// The data after the last complete command is invalid.
@@ -43,6 +46,7 @@ struct Checked<'r> {
     /// The file offset of `bytes`.
     at: u64,
     repl_position: &'r mut Option<(SavedReplInfo, u64)>,
+    restore: &'r mut Option<u64>,
     db: &'r mut Option<u32>,
     /// The end of the last complete command or transaction in `bytes`.
     whole: usize,
@@ -62,7 +66,7 @@ impl CommandSink for &mut Checked<'_> {
             return;
         }
         if !line {
-            *self.db = selected(args).or(*self.db);
+            (*self.db, *self.restore) = (selected(args).or(*self.db), None);
             self.to.apply(args, bodies, command_end);
             self.exact = self.to.may_continue();
             if !self.exact {
@@ -70,6 +74,11 @@ impl CommandSink for &mut Checked<'_> {
             }
         } else if let Some(origin) = offset_annotation::parse(args) {
             *self.repl_position = Some((origin, self.at + command_end.end as u64));
+        } else if let Some(id) = args[0].strip_prefix(RESTORE_ANNOTATION.as_bytes()) {
+            *self.restore = number::parse_u64(id);
+            // The line is not part of the replication stream.
+            let len = (args[0].len() + CRLF.len()) as u64;
+            self.repl_position.iter_mut().for_each(|(_, from)| *from += len);
         }
         self.whole = if command_end.more { self.whole } else { command_end.end };
     }
@@ -101,6 +110,7 @@ impl AofReplay {
                 bytes: &self.rest,
                 at: self.at,
                 repl_position: &mut self.annotation,
+                restore: &mut self.restore,
                 db: &mut self.db,
                 whole: 0,
                 exact: true,
@@ -187,7 +197,12 @@ impl AofReplay {
     /// Returns the replication ID and offset after the last complete command, if known.
     pub(super) fn origin(&self) -> Option<SavedReplInfo> {
         let (origin, from) = self.annotation?;
-        Some(origin.after(self.valid_len - from).selecting(self.db))
+        Some(origin.after(self.valid_len.saturating_sub(from)).selecting(self.db))
+    }
+
+    /// Identifies the deliberate truncation with which the file ends, if it does.
+    pub(super) fn restore(&self) -> Option<u64> {
+        self.restore
     }
 }
 
@@ -261,6 +276,17 @@ mod tests {
             assert_eq!(replay.ends_in_annotation(), line);
         }
         assert_eq!(replay.end(), FileEnd::Complete);
+    }
+
+    #[test]
+    fn a_restore_annotation_has_no_offset_and_ends_with_the_next_command() {
+        let mut replay = AofReplay::default();
+        let file = [b"#HISTORY:? 1000 0\r\n", SET, b"#RESTORE:17\r\n"].concat();
+        replay.take(&file, &mut sink_fn(|_, _, _| {}));
+        assert_eq!(replay.restore(), Some(17));
+        assert_eq!(replay.origin().and_then(|it| it.offset), Some(1000 + SET.len() as u64));
+        replay.take(SET, &mut sink_fn(|_, _, _| {}));
+        assert_eq!(replay.restore(), None);
     }
 
     #[test]

@@ -383,6 +383,7 @@ impl Loading {
         if let Some(origin) = replay.origin() {
             self.origin = origin.in_term(self.origin.term);
         }
+        self.origin.restore = replay.restore();
         let lenient = matches!(self.source, LoadSource::Aof { lenient: true });
         let (path, last) = (&self.part.path, self.parts.is_empty());
         let why = match replay.end() {

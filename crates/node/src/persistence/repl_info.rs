@@ -17,12 +17,14 @@ pub(crate) struct SavedReplInfo {
     pub(crate) offset: Option<u64>,
     db: u32,
     pub(crate) term: Option<DataTerm>,
+    /// Identifies the deliberate truncation with which an AOF ends.
+    pub(crate) restore: Option<u64>,
 }
 
 impl SavedReplInfo {
     /// Creates the record. `db` is the database that the replication stream has selected.
     pub(crate) fn new(id: Option<ReplicationId>, position: u64, db: u32) -> Self {
-        SavedReplInfo { id, offset: Some(position), db, term: None }
+        SavedReplInfo { id, offset: Some(position), db, term: None, restore: None }
     }
 
     /// Advances the offset by `bytes`.

@@ -69,6 +69,8 @@ pub(super) struct Record {
     pub(super) files: [Option<FileVersion>; 2],
     /// A full sync has left the dump; no save has replaced it.
     pub(super) dump_from_sync: bool,
+    /// The last deliberate truncation of the AOF that the node has started from.
+    pub(super) restore: Option<u64>,
     /// After a clean shutdown: the files that hold every write.
     pub(super) shutdown: Option<Vec<DataFile>>,
     /// The replication offset that those files reach, which identifies their content.
@@ -141,6 +143,7 @@ impl Record {
             "dump-from-sync" => self.dump_from_sync = true,
             "directory" => self.directory = Some(number(words, 1)?),
             "final-offset" => self.final_offset = Some(number(words, 1)?),
+            "restore" => self.restore = Some(number(words, 1)?),
             "shutdown" => {
                 let complete = words[1..].iter().filter_map(|word| DataFile::parse(word));
                 self.shutdown = Some(complete.collect());
@@ -199,6 +202,7 @@ impl fmt::Display for Record {
             writeln!(f, "dump-from-sync")?;
         }
         self.directory.iter().try_for_each(|identity| writeln!(f, "directory {identity}"))?;
+        self.restore.iter().try_for_each(|id| writeln!(f, "restore {id}"))?;
         let Some(complete) = &self.shutdown else { return Ok(()) };
         self.final_offset.iter().try_for_each(|offset| writeln!(f, "final-offset {offset}"))?;
         f.write_str("shutdown")?;
@@ -256,7 +260,7 @@ mod tests {
         let text = SECOND.replace("db-1 6379\n", "db-1 6379\nsentinels\n");
         let text = text.replace("shutdown", "dump-from-sync\nshutdown");
         // Not written by `7703b4fe`, which ignores them.
-        let text = text.replace("shutdown", "directory 77\nfinal-offset 2600\nshutdown");
+        let text = text.replace("shutdown", "directory 77\nrestore 17\nfinal-offset 2600\nshutdown");
         let record = Record::parse(text.as_bytes()).expect("a record");
         assert!(record.monitored && record.dump_from_sync);
         assert_eq!(record.to_string(), text);
