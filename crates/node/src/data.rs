@@ -92,5 +92,5 @@ impl Store {
 /// Whether a key is there and has not expired.
 pub(crate) fn is_live(keyspace: &Keyspace, db: u32, key: &[u8], now: Now) -> bool {
     let entry = keyspace.find(db, key);
-    entry.is_some_and(|entry| entry.expires().is_none_or(|at| at >= now.wall.millis()))
+    entry.is_some_and(|entry| !entry.is_expired(now.wall.millis()))
 }

@@ -41,6 +41,7 @@ pub use object::encoding_name;
 use crate::access::{AccessClock, LfuPolicy};
 use crate::effects::Effects;
 use crate::events::Event;
+use crate::hash::HashRef;
 use crate::keyspace::{DbSlot, Keyspace};
 use crate::string::{STRING_MAX, StringRef};
 use crate::table::{Edit, EntryRef, Hash};
@@ -259,7 +260,7 @@ impl Data<'_> {
             found => {
                 self.counters.misses += 1;
                 if found.is_some() && self.expired == Expired::Delete {
-                    expire_now(&mut edit, (self.db_slot, key), self.effects, self.counters);
+                    expire_now(&mut edit, (self.db_slot, self.now), self.effects, self.counters);
                 }
                 self.effects.notify(Event::KEYMISS, self.db_slot.db(), key);
                 return None;
@@ -274,7 +275,7 @@ impl Data<'_> {
         let mut edit = self.keyspace.edit_existing(self.db_slot, hash, key)?;
         if is_expired(edit.entry()?, self.now, self.expired) {
             if self.expired == Expired::Delete {
-                expire_now(&mut edit, (self.db_slot, key), self.effects, self.counters);
+                expire_now(&mut edit, (self.db_slot, self.now), self.effects, self.counters);
             }
             return None;
         }
@@ -313,7 +314,7 @@ impl Data<'_> {
         let mut edit = self.keyspace.edit_existing(self.db_slot, hash, key)?;
         let entry = edit.entry()?;
         if is_expired(entry, self.now, self.expired) {
-            expire_now(&mut edit, (self.db_slot, key), self.effects, self.counters);
+            expire_now(&mut edit, (self.db_slot, self.now), self.effects, self.counters);
             return None;
         }
         self.counters.frequency.touch(self.access, entry);
@@ -344,7 +345,7 @@ impl Data<'_> {
         edit.start_with_access(self.access.bits());
         if let Some(entry) = edit.entry() {
             if is_expired(entry, self.now, self.expired) {
-                expire_now(&mut edit, (self.db_slot, key), self.effects, self.counters);
+                expire_now(&mut edit, (self.db_slot, self.now), self.effects, self.counters);
             } else {
                 self.counters.frequency.touch(self.access, entry);
             }
@@ -356,19 +357,38 @@ impl Data<'_> {
 #[cold]
 fn expire_now(
     edit: &mut Edit<'_, '_>,
-    (db_slot, key): (DbSlot, &[u8]),
+    (db_slot, now): (DbSlot, u64),
     effects: &mut Effects,
     counters: &mut Counters,
 ) {
+    if let Some(entry) = edit.entry() {
+        note_expired(entry, (db_slot, now), effects, counters);
+        effects.command(1, &[b"DEL", entry.key()]);
+    }
     edit.remove();
-    counters.expired += 1;
-    effects.command(1, &[b"DEL", key]);
-    effects.notify(Event::EXPIRED, db_slot.db(), key);
+}
+
+/// Records the statistics and events of a key that is deleted because it or all its fields have
+/// expired.
+fn note_expired(
+    entry: EntryRef<'_>,
+    (db_slot, now): (DbSlot, u64),
+    effects: &mut Effects,
+    counters: &mut Counters,
+) {
+    if entry.expires().is_some_and(|at| at < now) {
+        counters.expired += 1;
+        effects.notify(Event::EXPIRED, db_slot.db(), entry.key());
+    } else {
+        counters.expired_fields += HashRef::of(entry.view(), 0).map_or(0, HashRef::len) as u64;
+        effects.notify(Event::HEXPIRED, db_slot.db(), entry.key());
+        effects.notify(Event::DEL, db_slot.db(), entry.key());
+    }
 }
 
 #[inline]
 fn is_expired(entry: EntryRef<'_>, now: u64, rule: Expired) -> bool {
-    entry.expires().is_some_and(|at| at < now) && rule != Expired::Ignore
+    entry.is_expired(now) && rule != Expired::Ignore
 }
 
 /// Strings of at least this length are sent without copying.

@@ -139,6 +139,16 @@ impl<'a> EntryRef<'a> {
     pub fn expires(self) -> Option<u64> {
         self.entry.expires()
     }
+    /// Whether the key has ceased to exist before `now`: it has expired, or all its fields have.
+    #[inline]
+    pub fn is_expired(self, now: u64) -> bool {
+        self.expires().is_some_and(|at| at < now)
+            || self.entry.is_large_hash() && self.has_only_expired_fields(now)
+    }
+    #[inline(never)]
+    fn has_only_expired_fields(self, now: u64) -> bool {
+        crate::hash::HashRef::of(self.view(), now).is_some_and(|hash| hash.live_len() == 0)
+    }
     /// The 24 bits of LRU clock or LFU counter.
     #[inline]
     pub fn access(self) -> u32 {

@@ -107,7 +107,7 @@ impl Keyspace {
             let hit = self.watched_where(from, |keyspace, hash, key| {
                 [from, to].into_iter().any(|db| {
                     let entry = keyspace.find_hashed(db, hash, key);
-                    entry.is_some_and(|entry| entry.expires().is_none_or(|at| at >= now))
+                    entry.is_some_and(|entry| !entry.is_expired(now))
                 })
             });
             self.touch_these(from, hit);

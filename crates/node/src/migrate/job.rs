@@ -184,7 +184,7 @@ impl MigrateJob {
             self.sent += 1;
             let Some(entry) = keyspace.find(self.db, key) else { continue };
             let expires = entry.expires();
-            if expires.is_some_and(|at| at < wall) {
+            if entry.is_expired(wall) {
                 continue;
             }
             self.awaited.push_back(Awaited::Key(self.sent - 1));

@@ -179,6 +179,12 @@ impl Entry {
         self.byte(META) & KIND == Kind::String as u8
     }
 
+    /// Whether the value is a hash that is not packed into the entry.
+    #[inline]
+    pub(super) fn is_large_hash(self) -> bool {
+        self.meta() == Kind::Hash as u8 | BIG << 4
+    }
+
     /// The bytes of a value that lies within the entry.
     #[inline]
     fn inline<'a>(self) -> &'a [u8] {

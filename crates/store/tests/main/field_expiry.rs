@@ -70,8 +70,7 @@ fn replies_match_a_model_and_a_replica_with_another_clock_has_the_same_fields() 
         for step in 0..2000 {
             primary.now += step % 3;
             let line = lines.valid(primary.now);
-            let exists = |key: &str| primary.keyspace.find(0, key.as_bytes()).is_some();
-            let expected = model.say(&line, primary.now, exists);
+            let expected = model.say(&line, primary.now);
             let outcome = primary.line(&line);
             assert_eq!(show(&value(&outcome.reply)), expected, "{seed}: {line}");
             assert_eq!(outcome.changes == 0, outcome.effects.is_empty(), "{line}");
@@ -120,6 +119,38 @@ fn expired_fields_are_hidden_from_every_read() {
         store.now += 99;
         assert_eq!(say(&mut store, "hrandfield a"), "(null)");
         assert_eq!(say(&mut store, "hrandfield a -3"), "[]");
+    }
+}
+
+#[test]
+fn a_hash_whose_fields_have_all_expired_is_absent_for_every_command() {
+    let lines = "hset a new v|hsetnx a new v|hincrby a new 1|hsetex a xx fields 1 new v|hlen a|\
+        hsetex a keepttl fields 1 new v|hscan a 0|httl a fields 1 f0|exists a|type a|ttl a|touch a|\
+        keys *|scan 0|randomkey|dump a|object encoding a|memory usage a|del a|unlink a|persist a|\
+        expire a 50|rename a c|renamenx b a|copy a c|copy b a|move a 1|get a|set a v nx|\
+        set a v keepttl|append a v|incr a|lpush a v|sadd a v|zadd a 1 v|xadd a 1 f v|sort a";
+    for (line, count) in lines.split('|').flat_map(|line| [(line, 1), (line, 100)]) {
+        for rule in [Expired::Delete, Expired::Hide] {
+            let [mut store, mut replica, mut without] = [(); 3].map(|()| Store::new(false));
+            for store in [&mut store, &mut replica] {
+                (0..count).for_each(|n| drop(store.line(&format!("hsetex a px 9 fields 1 f{n} v"))));
+                store.line("expire a 100");
+            }
+            for store in [&mut store, &mut replica, &mut without] {
+                store.line("set b v");
+                store.now += 10;
+            }
+            (store.expired, replica.expired) = (rule, Expired::Ignore);
+            let outcome = store.line(line);
+            assert_eq!(outcome.reply, without.line(line).reply, "{line}");
+            outcome.effects.iter().for_each(|effect| drop(replica.line(effect)));
+            replica.expired = Expired::Hide;
+            for check in ["type a", "ttl a"] {
+                let expected = say(&mut without, check);
+                assert_eq!(say(&mut store, check), expected, "{line}");
+                assert_eq!(say(&mut replica, check), expected, "{line}");
+            }
+        }
     }
 }
 

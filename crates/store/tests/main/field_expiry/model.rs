@@ -8,9 +8,8 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// The reply to a line of `HashLines::valid`. A key whose fields have all expired `exists`
-    /// until active expiry removes them.
-    pub(super) fn say(&mut self, line: &str, now: u64, exists: impl Fn(&str) -> bool) -> String {
+    /// The reply to a line of `HashLines::valid`.
+    pub(super) fn say(&mut self, line: &str, now: u64) -> String {
         self.fields.retain(|_, (_, expires)| expires.is_none_or(|at| at >= now));
         let words: Vec<&str> = line.split(' ').collect();
         let Some(at) = words.iter().position(|word| *word == "fields") else {
@@ -18,7 +17,8 @@ impl Model {
         };
         let (key, options, names) = (words[1], &words[2..at], &words[at + 2..]);
         if words[0] == "hsetex" {
-            return format!(":{}", u8::from(self.set(key, exists(key), options, names, now)));
+            let exists = self.fields.keys().any(|(other, _)| other == key);
+            return format!(":{}", u8::from(self.set(key, exists, options, names, now)));
         }
         let replies = names.iter().map(|name| self.on_field((words[0], key, name), options, now));
         format!("[{}]", replies.collect::<Vec<_>>().join(" "))
