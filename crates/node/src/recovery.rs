@@ -215,7 +215,9 @@ impl Recovery {
             StartupData::Restored => {
                 self.disk.record.gaps.clear();
                 let why = match self.disk.was_found() {
-                    _ if self.new_restore.is_some() => "The AOF was truncated to a timestamp".into(),
+                    _ if self.new_restore.is_some() => {
+                        "The AOF was truncated to a timestamp".into()
+                    }
                     true => String::from("The data files were replaced after a clean shutdown"),
                     false => format!("There is no '{}'", self.disk.path()),
                 };

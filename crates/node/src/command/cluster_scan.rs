@@ -113,8 +113,8 @@ impl Node {
         let mut visited = 0;
         let position = table.scan(at.position, |entry| {
             visited += 1;
-            let is_live = self.data.expired == Expired::Ignore
-                || !entry.is_expired(now.wall.millis());
+            let is_live =
+                self.data.expired == Expired::Ignore || !entry.is_expired(now.wall.millis());
             if is_live
                 && options.pattern.is_none_or(|pattern| glob::matches(pattern, entry.key()))
                 && options.kind.is_none_or(|kind| kind == entry.view().kind().name())

@@ -133,7 +133,8 @@ fn a_hash_whose_fields_have_all_expired_is_absent_for_every_command() {
         for rule in [Expired::Delete, Expired::Hide] {
             let [mut store, mut replica, mut without] = [(); 3].map(|()| Store::new(false));
             for store in [&mut store, &mut replica] {
-                (0..count).for_each(|n| drop(store.line(&format!("hsetex a px 9 fields 1 f{n} v"))));
+                (0..count)
+                    .for_each(|n| drop(store.line(&format!("hsetex a px 9 fields 1 f{n} v"))));
                 store.line("expire a 100");
             }
             for store in [&mut store, &mut replica, &mut without] {
