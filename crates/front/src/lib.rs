@@ -40,4 +40,4 @@ pub use session::{
     Waiting, is_local,
 };
 pub use tracking::{Tracking, TrackingMode, TrackingState};
-pub use transaction::{Queue, Requests, Transaction, WatchedKey};
+pub use transaction::{Queue, Requests, Transaction, WatchedKey, WatchedKeys};

@@ -1,5 +1,6 @@
 //! A session's transaction: what it has queued since MULTI, and the keys it watches.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use wire::command::Command;
 
@@ -98,7 +99,7 @@ pub struct Queue {
 }
 
 /// A key that a session watches.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct WatchedKey {
     /// Database.
     pub db: u32,
@@ -112,13 +113,53 @@ pub struct WatchedKey {
     pub was_owned: bool,
 }
 
+/// The keys that a session watches.
+#[derive(Default)]
+pub struct WatchedKeys {
+    keys: BTreeSet<WatchedKey>,
+    /// Their total length.
+    bytes: usize,
+}
+
+impl WatchedKeys {
+    /// Adds a key unless it is watched already. `state` gives its `touched` and `live`.
+    pub fn add(&mut self, db: u32, key: &[u8], was_owned: bool, state: impl FnOnce() -> (u64, bool)) {
+        let mut new = WatchedKey { db, key: key.into(), touched: 0, live: false, was_owned };
+        if self.keys.range(&new..).next().is_none_or(|next| next.db != db || next.key != new.key) {
+            (new.touched, new.live) = state();
+            self.bytes += key.len();
+            self.keys.insert(new);
+        }
+    }
+
+    /// Removes and returns all keys.
+    pub fn take(&mut self) -> impl Iterator<Item = WatchedKey> + use<> {
+        std::mem::take(self).keys.into_iter()
+    }
+
+    /// The keys, in no significant order.
+    pub fn iter(&self) -> impl Iterator<Item = &WatchedKey> {
+        self.keys.iter()
+    }
+
+    /// Returns the number of keys.
+    pub fn len(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+}
+
 /// A session's transaction.
 #[derive(Default)]
 pub struct Transaction {
     /// Between MULTI and EXEC.
     pub queue: Option<Box<Queue>>,
     /// Keys on which the next EXEC depends.
-    pub watched: Vec<WatchedKey>,
+    pub watched: WatchedKeys,
     /// The node has missed changes of the watched keys, or may have.
     pub is_watch_broken: bool,
     /// The number of requests that the running EXEC has. None of them may block.
@@ -133,8 +174,8 @@ impl Transaction {
 
     /// Returns the memory use in bytes.
     pub fn footprint(&self) -> usize {
-        let watched: usize =
-            self.watched.iter().map(|w| size_of::<WatchedKey>() + w.key.len()).sum();
+        // The keyspace stores a watched key too.
+        let watched = 2 * (self.watched.bytes + self.watched.len() * size_of::<WatchedKey>());
         watched + self.queue.as_ref().map_or(0, |queue| queue.requests.footprint())
     }
 
@@ -150,6 +191,21 @@ impl Transaction {
 mod tests {
     use super::*;
     use wire::command::{CommandId, get};
+
+    /// A search through all keys would take minutes.
+    #[test]
+    fn each_of_many_keys_is_watched_once_per_database() {
+        let (mut watched, mut added) = (WatchedKeys::default(), 0);
+        for (db, number) in [0, 1, 0].into_iter().flat_map(|db| (0..100_000).map(move |n| (db, n)))
+        {
+            watched.add(db, format!("{number:05}").as_bytes(), || {
+                added += 1;
+                (added, added % 2 == 0)
+            });
+        }
+        assert_eq!((added, watched.len(), watched.bytes), (200_000, 200_000, 1_000_000));
+        assert_eq!((watched.take().count(), watched.bytes), (200_000, 0));
+    }
 
     #[test]
     fn requests_come_back_as_they_were() {

@@ -172,16 +172,11 @@ impl Node {
     }
 
     fn watch(&mut self, session: &mut Session, key: &[u8], now: Now) {
-        let db = session.db;
-        let watched = &mut session.transaction.watched;
-        if watched.iter().any(|watching| watching.db == db && *watching.key == *key) {
-            return;
-        }
-        let touched = self.data.keyspace.watch(db, key);
-        let live = is_live(&self.data.keyspace, db, key, now);
         let was_owned =
             self.clustering.as_ref().is_some_and(|it| it.shard_slots().contains(slot(key)));
-        watched.push(WatchedKey { db, key: key.into(), touched, live, was_owned });
+        let (db, keyspace) = (session.db, &mut self.data.keyspace);
+        let state = || (keyspace.watch(db, key), is_live(keyspace, db, key, now));
+        session.transaction.watched.add(db, key, was_owned, state);
     }
 
     /// Fails the pending WATCHes of a lossless primary that is demoted, because a replica lags.
@@ -193,7 +188,7 @@ impl Node {
 
     fn unwatch(&mut self, session: &mut Session) {
         session.transaction.is_watch_broken = false;
-        for watching in session.transaction.watched.drain(..) {
+        for watching in session.transaction.watched.take() {
             self.data.keyspace.unwatch(watching.db, &watching.key);
         }
     }
