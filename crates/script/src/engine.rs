@@ -9,7 +9,7 @@ use machine::Level;
 use mlua::chunk::Compiler;
 use mlua::{Function, Lua, LuaString, Result, Table, Value};
 use sha1::{Digest, Sha1};
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::fmt::Write;
 use std::rc::Rc;
 use wire::reply::{Protocol, Reply};
@@ -23,6 +23,8 @@ pub(crate) const MAX_MEMORY: usize = 1 << 30;
 /// A sandboxed Luau VM that runs one script at a time. The field order is the required drop order.
 pub struct Engine {
     runner: Runner,
+    /// `register.luau`, once a library has needed it. Compiling it costs more than a small library.
+    pub(crate) register: OnceCell<Function>,
     pub(crate) lua: Lua,
     pub(crate) shared: Rc<Shared>,
     /// The protocol that the running script has selected with `redis.setresp`.
@@ -100,7 +102,8 @@ impl Engine {
             .set_disabled_builtins(["string.sub", "string.byte"])
             // Their fields are looked up each time.
             .set_mutable_globals(["KEYS", "ARGV"]);
-        Ok(Engine { runner, lua, shared, protocol: spoken, compiler, functions: false })
+        let register = OnceCell::new();
+        Ok(Engine { runner, register, lua, shared, protocol: spoken, compiler, functions: false })
     }
 
     /// Compiles a script, or returns the compiler's error message.

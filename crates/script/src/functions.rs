@@ -156,7 +156,14 @@ impl Engine {
             Ok(library) => library,
             Err(error) => return Ok(Err(format!("Error compiling function: {error}"))),
         };
-        let source = lua.load(include_str!("register.luau")).set_name("=redis");
+        let source = match self.register.get() {
+            Some(source) => source,
+            None => {
+                let source = lua.load(include_str!("register.luau")).set_name("=redis");
+                let source = source.into_function()?;
+                self.register.get_or_init(|| source)
+            }
+        };
         let (register, run): (LuaFunction, LuaFunction) =
             source.call(register(lua, registered, &self.shared)?)?;
         let api = load_time_api(lua, register)?;

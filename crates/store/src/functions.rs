@@ -2,13 +2,17 @@
 //! are still stored.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// Libraries by name. Clones are copy-on-write.
 #[derive(Clone, Debug, Default)]
 pub struct Functions {
     texts: Arc<BTreeMap<Vec<u8>, Arc<[u8]>>>,
 }
+
+/// Identifies a state of [`Functions`]. Unlike a clone, it does not make the next change copy them.
+#[derive(Default)]
+pub struct Version(Weak<BTreeMap<Vec<u8>, Arc<[u8]>>>);
 
 impl Functions {
     /// Stores a library, replacing any with the same name.
@@ -61,9 +65,14 @@ impl Functions {
         self.texts.get(name)
     }
 
-    /// Whether nothing has changed since the other was cloned from this one.
-    pub fn is(&self, other: &Functions) -> bool {
-        Arc::ptr_eq(&self.texts, &other.texts)
+    /// The current version. Any change moves the map to another allocation.
+    pub fn version(&self) -> Version {
+        Version(Arc::downgrade(&self.texts))
+    }
+
+    /// Whether nothing has changed since this version.
+    pub fn is(&self, version: &Version) -> bool {
+        Arc::as_ptr(&self.texts) == version.0.as_ptr()
     }
 
     /// How many there are.
@@ -118,16 +127,16 @@ mod tests {
     }
 
     #[test]
-    fn comparing_with_a_clone_detects_changes() {
+    fn comparing_with_a_version_detects_changes() {
         let mut functions = Functions::default();
         functions.put(b"#!lua name=a\n");
-        let seen = functions.clone();
+        let (seen, copy) = (functions.version(), functions.clone());
         assert!(functions.is(&seen) && !functions.remove(b"b") && functions.is(&seen));
         functions.put(b"#!lua name=a\n");
         assert!(!functions.is(&seen));
-        let seen = functions.clone();
+        let seen = functions.version();
         functions.clear();
-        assert!(!functions.is(&seen) && seen.has(b"a"));
+        assert!(!functions.is(&seen) && copy.has(b"a"));
     }
 
     fn functions_of(payload: &[u8]) -> Functions {

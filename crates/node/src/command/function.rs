@@ -93,7 +93,7 @@ impl Node {
                     Ok(None)
                 })
             }
-            (CommandId::FunctionDelete, [name]) => match texts.remove(name) {
+            (CommandId::FunctionDelete, [name]) => match libraries.delete(name, texts) {
                 true => Ok(None),
                 false => Err("Library not found".into()),
             },

@@ -5,9 +5,9 @@
 
 use machine::{Level, Out};
 use script::{Engine, Flags, Function, Script, library_header};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use store::functions::Functions;
+use store::functions::{Functions, Version};
 
 /// The compiled libraries and their Lua VM.
 #[derive(Default)]
@@ -15,7 +15,9 @@ pub(crate) struct Libraries {
     /// Created with the first library, and taken out while a function runs.
     engine: Option<Box<Engine>>,
     /// The sources that were last compiled.
-    seen: Functions,
+    seen: Version,
+    /// Some library may have failed to load, and is retried after a change.
+    has_failures: bool,
     ready: BTreeMap<Vec<u8>, Library>,
     /// Functions by lowercase name.
     names: BTreeMap<Vec<u8>, Callable>,
@@ -63,7 +65,7 @@ impl Libraries {
     /// Compiles new and changed libraries, and drops deleted ones.
     pub(crate) fn sync(&mut self, texts: &Functions, out: &mut Out) {
         let runs = self.engine.is_none() && !self.ready.is_empty();
-        if self.seen.is(texts) || runs {
+        if texts.is(&self.seen) || runs {
             return;
         }
         if texts.is_empty() {
@@ -78,12 +80,13 @@ impl Libraries {
         };
         let gone: Vec<_> = self.ready.iter().filter_map(gone).collect();
         gone.iter().for_each(|name| self.remove(name));
+        self.has_failures = false;
         for (name, text) in texts.iter() {
             if self.ready.contains_key(name) {
                 continue;
             }
             let mut batch = Batch::new();
-            let made = self.compile(text, &mut batch, out);
+            let made = self.compile(text, (&mut batch, &mut BTreeSet::new()), out);
             if let Err(why) = made.and_then(|_| self.check(&batch)) {
                 out.log(
                     Level::Warning,
@@ -93,12 +96,13 @@ impl Libraries {
                     ),
                 );
                 self.discard(batch.into_values());
+                self.has_failures = true;
                 let library = Library { text: text.clone(), functions: Vec::new() };
                 batch = Batch::from([(name.to_vec(), library)]);
             }
             self.add(batch);
         }
-        self.seen = texts.clone();
+        self.seen = texts.version();
     }
 
     /// FUNCTION LOAD. Returns the library's name or an error message.
@@ -125,9 +129,9 @@ impl Libraries {
         texts: &mut Functions,
         out: &mut Out,
     ) -> Result<(), String> {
-        let mut batch = Batch::new();
-        let made =
-            coming.iter().try_for_each(|text| self.compile(&Arc::from(*text), &mut batch, out));
+        let (mut batch, mut names) = (Batch::new(), BTreeSet::new());
+        let compile = |text: &&[u8]| self.compile(&Arc::from(*text), (&mut batch, &mut names), out);
+        let made = coming.iter().try_for_each(compile);
         let fits = made.and_then(|()| match policy {
             RestorePolicy::Flush => Ok(()),
             RestorePolicy::Append => match batch.keys().find(|name| texts.has(name)) {
@@ -153,15 +157,26 @@ impl Libraries {
             texts.put_shared(name, library.text.clone());
         }
         self.add(batch);
-        self.seen = texts.clone();
+        self.seen = texts.version();
         Ok(())
     }
 
-    /// Compiles a library into `batch`.
+    /// FUNCTION DELETE. Returns whether the library existed.
+    pub(crate) fn delete(&mut self, name: &[u8], texts: &mut Functions) -> bool {
+        let existed = texts.remove(name);
+        // Otherwise the next `sync` has more to do than this.
+        if existed && !self.has_failures && !texts.is_empty() {
+            self.remove(name);
+            self.seen = texts.version();
+        }
+        existed
+    }
+
+    /// Compiles a library into `batch`, whose functions have these lowercase `names`.
     fn compile(
         &mut self,
         text: &Arc<[u8]>,
-        batch: &mut Batch,
+        (batch, names): (&mut Batch, &mut BTreeSet<String>),
         out: &mut Out,
     ) -> Result<(), String> {
         let title = library_header(text)?;
@@ -177,10 +192,7 @@ impl Libraries {
             out.log(level, format_args!("{}", String::from_utf8_lossy(text)));
         };
         let functions = engine.load(&text[title.len..], &mut log)?;
-        let taken = |function: &&Function| {
-            let others = batch.values().flat_map(|library| &library.functions);
-            others.into_iter().any(|other| other.name.eq_ignore_ascii_case(&function.name))
-        };
+        let taken = |function: &&Function| !names.insert(function.name.to_ascii_lowercase());
         if let Some(function) = functions.iter().find(taken) {
             let why = format!("Function {} already exists", function.name);
             engine.unload(functions);
@@ -299,13 +311,29 @@ mod tests {
     }
 
     #[test]
+    fn a_change_neither_copies_nor_revisits_the_other_libraries() {
+        let (mut libraries, mut texts, mut out) =
+            (Libraries::default(), Functions::default(), out());
+        let mut places = BTreeSet::new();
+        for name in ["a", "b", "c", "d"] {
+            let text = library(name, &[name]);
+            libraries.load(&text, RestorePolicy::Append, &mut texts, &mut out).unwrap();
+            places.extend(texts.iter().next().map(|(name, _)| name.as_ptr()));
+        }
+        assert!(libraries.delete(b"c", &mut texts) && texts.is(&libraries.seen));
+        assert_eq!((places.len(), &*callable(&libraries, &["b", "c", "d"])), (1, "b d"));
+        texts.put(&library("c", &["c"]));
+        assert!(!texts.is(&libraries.seen));
+    }
+
+    #[test]
     fn a_rejected_request_changes_nothing() {
         let (mut libraries, mut texts, mut out) =
             (Libraries::default(), Functions::default(), out());
         let (a, b) = (library("a", &["f", "g"]), library("b", &["h"]));
         libraries.restore(&[&a, &b], RestorePolicy::Append, &mut texts, &mut out).unwrap();
         let mut refused = |coming: &[&[u8]], policy| {
-            let before = texts.clone();
+            let before = texts.version();
             let why = libraries.restore(coming, policy, &mut texts, &mut out).unwrap_err();
             assert!(texts.is(&before));
             assert_eq!(callable(&libraries, &["f", "g", "h", "new"]), "f g h");
