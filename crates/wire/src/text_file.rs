@@ -4,6 +4,11 @@ use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+/// The size of the largest configuration or ACL file that is read.
+pub const MAX_BYTES: u64 = 256 << 20;
+/// The error for a larger one.
+pub const TOO_LARGE: &str = "the file is larger than 256 MiB";
+
 /// Removes a byte order mark, converts UTF-16 to UTF-8, and converts CR-only line endings to `\n`.
 /// All other bytes are unchanged.
 pub fn normalize(text: &[u8]) -> Cow<'_, [u8]> {

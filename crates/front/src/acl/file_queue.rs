@@ -5,9 +5,7 @@ use crate::session::{Awaited, Sessions};
 use machine::{ConnId, FileError, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
 use std::collections::VecDeque;
 use wire::reply::{Protocol, Reply};
-
-/// The size of the largest ACL file that is loaded.
-const MAX_FILE_BYTES: usize = 256 << 20;
+use wire::text_file::{MAX_BYTES, TOO_LARGE};
 
 const SAVE_FAILED: &str = "There was an error trying to save the ACLs. Please check the server \
     logs for more information";
@@ -92,13 +90,17 @@ impl FileQueue {
         }
         *stage = match (&*stage, result) {
             (_, Err(error)) => Stage::Done(Err(error.text.clone())),
+            (_, Ok(FileOutput::Opened { len })) if *len > MAX_BYTES => {
+                (self.submit)(FileOp::Close { file }, out);
+                Stage::Done(Err(TOO_LARGE.into()))
+            }
             (_, Ok(FileOutput::Opened { len })) => {
-                let len = (*len as usize).min(MAX_FILE_BYTES) + 1;
+                let len = *len as usize + 1;
                 Stage::Reading((self.submit)(FileOp::Read { file, len }, out), len)
             }
             // A truncated line could lack the rule that restricts its user.
             (Stage::Reading(_, len), Ok(FileOutput::Bytes(bytes))) if bytes.len() >= *len => {
-                Stage::Done(Err("the file is too large, or is being written".into()))
+                Stage::Done(Err("the file is being written".into()))
             }
             (_, Ok(FileOutput::Bytes(bytes))) => Stage::Done(Ok(bytes.clone())),
             (Stage::Writing(_), Ok(_)) => Stage::Done(Ok(Vec::new())),

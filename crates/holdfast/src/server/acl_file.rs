@@ -8,7 +8,7 @@ pub(super) fn load(config: &mut Config) -> Result<(), String> {
     if acl.file.is_empty() {
         return Ok(());
     }
-    let text = std::fs::read(&acl.file).map_err(|error| {
+    let text = super::settings::read_text(acl.file.as_ref()).map_err(|error| {
         format!("Error loading ACLs, opening file '{}': {}", acl.file, tool_client::reason(&error))
     });
     text.and_then(|text| acl.load(&text))

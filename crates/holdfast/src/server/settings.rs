@@ -6,6 +6,7 @@ use std::ffi::OsStr;
 use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use wire::text_file::{MAX_BYTES, TOO_LARGE};
 
 /// The configuration and its origin.
 pub(crate) struct Settings {
@@ -44,9 +45,8 @@ pub(crate) fn read(args: &[Vec<u8>]) -> Result<Settings, String> {
     }
     if from_stdin {
         text.push(b'\n');
-        std::io::stdin()
-            .read_to_end(&mut text)
-            .map_err(|error| format!("Fatal error, can't read standard input: {error}"))?;
+        let input = read_limited(std::io::stdin());
+        text.extend(input.map_err(|why| format!("Fatal error, can't read standard input: {why}"))?);
     }
     // An empty line before the flags keeps the numbers of lines as Redis counts them.
     text.push(b'\n');
@@ -66,12 +66,29 @@ pub(crate) fn is_sentinel_flag(arg: &Vec<u8>) -> bool {
 
 fn read_file(file: &Path) -> Result<Vec<u8>, String> {
     let path = std::path::absolute(file).unwrap_or_else(|_| file.into());
-    let text = std::fs::read(&path).map_err(|error| {
+    let text = read_text(&path).map_err(|error| {
         let why = error.to_string();
         let why = why.split(" (os error").next().unwrap_or_default();
         format!("Fatal error, can't open config file '{}': {why}", path.display())
     })?;
     Ok(wire::text_file::normalize(&text).into_owned())
+}
+
+/// Reads a configuration or ACL file. The path may be that of a dump or a device by mistake.
+pub(super) fn read_text(path: &Path) -> std::io::Result<Vec<u8>> {
+    let file = std::fs::File::open(path)?;
+    match file.metadata()?.len() > MAX_BYTES {
+        true => Err(std::io::Error::other(TOO_LARGE)),
+        false => read_limited(file),
+    }
+}
+
+fn read_limited(input: impl Read) -> std::io::Result<Vec<u8>> {
+    let mut text = Vec::new();
+    match input.take(MAX_BYTES + 1).read_to_end(&mut text)? as u64 > MAX_BYTES {
+        true => Err(std::io::Error::other(TOO_LARGE)),
+        false => Ok(text),
+    }
 }
 
 /// Reads the files that an `include` pattern matches, sorted by name. A glob may match none.

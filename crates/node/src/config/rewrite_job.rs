@@ -90,6 +90,10 @@ impl ConfigRewriter {
         let mut step = self.step.take_if(|step| step.ticket == ticket)?;
         let file = step.file;
         let text = match (step.stage, result) {
+            (Stage::Open, Ok(FileOutput::Opened { len })) if *len > wire::text_file::MAX_BYTES => {
+                FileOwner::ConfigRewrite.submit(FileOp::Close { file }, out);
+                return Some(self.end(step, Err(wire::text_file::TOO_LARGE), out));
+            }
             (Stage::Open, Ok(FileOutput::Opened { len })) => {
                 // Read beyond the known size, in case the file has grown.
                 let len = *len as usize + (64 << 10);

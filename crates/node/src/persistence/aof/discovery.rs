@@ -94,6 +94,13 @@ impl Discovery {
                 | Stage::Inside(awaited, _),
                 _,
             ) if *awaited != ticket => Discovered::Foreign,
+            // A part of it could be a valid manifest that lacks files.
+            (Stage::Manifest(_), Ok(FileOutput::Opened { len }))
+                if *len > MAX_MANIFEST_LEN as u64 =>
+            {
+                FileOwner::Aof.submit(FileOp::Close { file }, out);
+                Discovered::Failed(format!("{} is larger than 16 MiB", config.manifest()))
+            }
             (Stage::Manifest(awaited), Ok(FileOutput::Opened { .. })) => {
                 *awaited = FileOwner::Aof.submit(FileOp::Read { file, len: MAX_MANIFEST_LEN }, out);
                 Discovered::Pending
