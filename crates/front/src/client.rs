@@ -55,7 +55,7 @@ pub struct ClientStats {
 }
 
 impl ClientStats {
-    /// Bytes of memory that the session takes.
+    /// Bytes of memory that the session takes, in constant time.
     pub fn footprint(&self, session: &Session) -> usize {
         let texts = [&session.label.name, &session.label.library[0], &session.label.library[1]];
         let input = session.decoder.held_bytes() + self.request.0 + self.request.1;
@@ -65,6 +65,7 @@ impl ClientStats {
             + session.transaction.footprint()
             + session.waiting.footprint()
             + session.push.subscribed.as_ref().map_or(0, |subscribed| subscribed.footprint())
+            + session.push.tracked.as_ref().map_or(0, |tracked| tracked.footprint())
             + self.held
     }
 }
@@ -100,7 +101,7 @@ pub fn describe(session: &Session, stats: &ClientStats, now: Instant, line: &mut
     }
     text(line, " multi=");
     number::write_i64(session.transaction.depth().map_or(-1, |depth| depth as i64), line);
-    number(line, " qbuf=", (session.decoder.held_bytes() + stats.request.0) as u64);
+    number(line, " qbuf=", (session.decoder.input_bytes() + stats.request.0) as u64);
     let arguments = stats.request.1 + session.waiting.kept_bytes();
     number(line, " qbuf-free=0 argv-mem=", arguments as u64);
     number(line, " multi-mem=", queue.map_or(0, |queue| queue.requests.bytes()) as u64);

@@ -41,6 +41,8 @@ impl Topic {
 #[derive(Clone, Default, Debug)]
 pub struct Subscribed {
     names: [BTreeSet<Arc<[u8]>>; 3],
+    /// Their total length.
+    bytes: usize,
 }
 
 impl Subscribed {
@@ -60,16 +62,23 @@ impl Subscribed {
         if topic == Topic::Shard { shards as i64 } else { (channels + patterns) as i64 }
     }
 
-    /// Removes and returns one subscription.
+    /// Removes a subscription, and returns whether it existed.
+    fn remove(&mut self, topic: Topic, name: &[u8]) -> bool {
+        let existed = self.names[topic as usize].remove(name);
+        self.bytes -= if existed { name.len() } else { 0 };
+        existed
+    }
+
+    /// Removes and returns one subscription of a client that has left.
     fn pop(&mut self) -> Option<(Topic, Arc<[u8]>)> {
         let topics = [Topic::Channel, Topic::Pattern, Topic::Shard];
         topics.into_iter().find_map(|topic| Some((topic, self.names[topic as usize].pop_first()?)))
     }
 
-    /// Returns the approximate memory use in bytes. Names are shared with other subscribers.
+    /// Returns the approximate memory use in bytes. A shared name counts for each subscriber.
     pub(crate) fn footprint(&self) -> usize {
         let names: usize = self.counts().iter().sum();
-        size_of::<Self>() + names * 2 * size_of::<Arc<[u8]>>()
+        size_of::<Self>() + self.bytes + names * 2 * size_of::<Arc<[u8]>>()
     }
 }
 
@@ -134,6 +143,7 @@ impl Subscriptions {
             let subscribed = session.push.subscribed.get_or_insert_default();
             if !subscribed.names[topic as usize].contains(*name) {
                 let name = self.add(topic, name, (session.id, session.protocol));
+                subscribed.bytes += name.len();
                 subscribed.names[topic as usize].insert(name);
             }
             confirm(topic.words()[0], Some(name), subscribed.count(topic), reply);
@@ -170,7 +180,7 @@ impl Subscriptions {
         let mut none = true;
         for name in names {
             none = false;
-            if subscribed.names[topic as usize].remove(name) {
+            if subscribed.remove(topic, name) {
                 self.remove(topic, name, session.id);
             }
             confirm(word, Some(name), subscribed.count(topic), reply);
@@ -258,7 +268,7 @@ impl Subscriptions {
                 let Some(conn) = sessions.conn(*id) else { continue };
                 let Some(session) = sessions.get_mut(conn) else { continue };
                 let Some(subscribed) = &mut session.push.subscribed else { continue };
-                subscribed.names[Topic::Shard as usize].remove(&name);
+                subscribed.remove(Topic::Shard, &name);
                 let mut text = Vec::new();
                 let mut reply = Reply::new(&mut text, session.protocol);
                 let count = subscribed.count(Topic::Shard);

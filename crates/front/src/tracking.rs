@@ -40,9 +40,17 @@ pub struct TrackingState {
     pub broken: bool,
     /// The key prefixes, with [`TrackingMode::Broadcast`].
     pub prefixes: BTreeSet<Box<[u8]>>,
+    /// Their total length, once [`Tracking::begin`] has registered them.
+    pub(crate) prefix_bytes: usize,
 }
 
 impl TrackingState {
+    /// Returns the approximate memory use in bytes. The session and the server both store a prefix.
+    pub(crate) fn footprint(&self) -> usize {
+        let entry = 2 * size_of::<Box<[u8]>>() + size_of::<PrefixClients>();
+        size_of::<Self>() + 2 * self.prefix_bytes + self.prefixes.len() * entry
+    }
+
     /// Whether the keys of its next read are tracked.
     fn remembers(&self) -> bool {
         match self.mode {
@@ -106,17 +114,20 @@ impl Tracking {
     /// Turns tracking on for a session, or updates its options.
     pub fn begin(&mut self, session: &mut Session, mut tracking_options: TrackingState) {
         let old = session.push.tracked.take().unwrap_or_default();
-        tracking_options.prefixes.extend(old.prefixes);
-        if tracking_options.mode == TrackingMode::Broadcast && tracking_options.prefixes.is_empty()
-        {
-            tracking_options.prefixes.insert(Box::default());
+        let mut added = std::mem::replace(&mut tracking_options.prefixes, old.prefixes);
+        tracking_options.prefix_bytes = old.prefix_bytes;
+        let has_none = added.is_empty() && tracking_options.prefixes.is_empty();
+        if tracking_options.mode == TrackingMode::Broadcast && has_none {
+            added.insert(Box::default());
         }
-        for prefix in &tracking_options.prefixes {
+        for prefix in added {
             let audience = self.prefixes.entry(prefix.clone()).or_insert_with(|| {
-                self.lengths.add(prefix);
+                self.lengths.add(&prefix);
                 PrefixClients::default()
             });
             audience.clients.insert(session.id);
+            tracking_options.prefix_bytes += prefix.len();
+            tracking_options.prefixes.insert(prefix);
         }
         self.clients.insert(session.id);
         session.push.tracked = Some(Box::new(tracking_options));

@@ -232,6 +232,11 @@ impl Out {
         self.outputs.get(conn.0 as usize).map_or(0, Output::footprint)
     }
 
+    /// The connections that have got output since the driver last took them, with repetitions.
+    pub fn touched(&self) -> &[ConnId] {
+        &self.touched
+    }
+
     /// Bytes of memory that only the queue of `conn` keeps: see [`Output::exclusive`].
     pub fn exclusive(&self, conn: ConnId) -> usize {
         self.outputs.get(conn.0 as usize).map_or(0, Output::exclusive)

@@ -45,8 +45,6 @@ pub(crate) struct Memory {
     exceeded_before: Span,
     /// How many more keys may be evicted in this event-loop iteration, beyond each command's own.
     eviction_budget: u32,
-    /// When client memory was last measured.
-    clients_measured_at: Instant,
     /// The memory of clients closed in this event-loop iteration and the previous one.
     leaving: [u64; 2],
     /// Bytes held by an aborted snapshot, and the allocator reports left until they count as freed.
@@ -113,7 +111,7 @@ impl Memory {
 
     /// Returns `mem_not_counted_for_evict`, the memory that eviction cannot reduce or that is
     /// released anyway: backlog retained for slow replicas, snapshot data, the AOF buffer, cluster
-    /// bus packets, spare reply buffers and pending frees.
+    /// bus packets, spare reply buffers, pending frees and, as in Redis, the Lua VMs.
     fn not_counted(&self, keyspace: &Keyspace, users: &MemoryUsers<'_>, out: &Out) -> u64 {
         let stream = users.stream.backlog().map_or(0, |backlog| {
             let kept = backlog.footprint() as u64;
@@ -133,7 +131,8 @@ impl Memory {
         let leaving: u64 = self.leaving.iter().sum();
         let spare = out.spare().saturating_sub(ORDINARY_SPARE) as u64;
         let links = users.cluster_links + users.export_link.map_or(0, |link| link.memory(out));
-        stream + snapshot + users.aof_buffer + links + freeing + leaving + spare
+        let lua = users.scripting.vm_bytes() as u64;
+        stream + snapshot + users.aof_buffer + links + freeing + leaving + spare + lua
     }
 }
 
@@ -158,16 +157,6 @@ impl Memory {
     /// Sets the remaining eviction budget.
     pub(crate) fn set_budget(&mut self, left: u32) {
         self.eviction_budget = left;
-    }
-
-    /// Whether client memory may be measured again. This is slow with many clients, so it is
-    /// rate-limited.
-    pub(crate) fn may_measure_clients(&mut self, clients: usize, now: Instant) -> bool {
-        let due = now.since(self.clients_measured_at) > Span::micros(clients as u64);
-        if due {
-            self.clients_measured_at = now;
-        }
-        due
     }
 
     /// Records the memory of clients that were just closed.

@@ -123,6 +123,11 @@ impl Scripting {
         Some(Callee { name, script, function: false })
     }
 
+    /// The memory of both Lua VMs in bytes, much of which may be garbage.
+    pub(crate) fn vm_bytes(&self) -> usize {
+        self.engine.as_ref().map_or(0, |engine| engine.memory()) + self.libraries.vm_bytes()
+    }
+
     /// The function libraries.
     pub(crate) fn libraries(&mut self) -> &mut Libraries {
         &mut self.libraries

@@ -192,7 +192,7 @@ impl Decoder {
             return;
         };
         debug_assert_eq!(assembly.want, Some(body.len()), "a body of another length");
-        assembly.want = None;
+        (assembly.want, self.unread) = (None, 0);
         assembly.trailer = true;
         assembly.push(body);
     }
@@ -216,10 +216,18 @@ impl Decoder {
         self.unread = bytes;
     }
 
+    /// Returns the length of the buffered input. A requested body counts in full, because it is
+    /// allocated before it arrives.
+    pub fn input_bytes(&self) -> usize {
+        // The unconsumed bytes are the beginning of that body.
+        self.assembly.as_ref().map_or(self.unread, |it| it.held + it.want.unwrap_or(self.unread))
+    }
+
     /// Returns the memory used by an incomplete request, including unconsumed bytes.
     pub fn held_bytes(&self) -> usize {
-        let assembled = self.assembly.as_ref().map_or(0, |a| a.held + a.args.capacity() * 16);
-        self.spans.capacity() * size_of::<(usize, usize)>() + assembled + self.unread
+        let args = self.assembly.as_ref().map_or(0, |it| it.args.capacity());
+        let lists = self.spans.capacity() * size_of::<(usize, usize)>();
+        self.input_bytes() + lists + args * size_of::<Arc<[u8]>>()
     }
 
     #[inline]

@@ -70,6 +70,7 @@ const FAST: &[&str] = &[
     "unit/introspection-2",
     "unit/limits",
     "unit/obuf-limits",
+    "unit/client-eviction",
     "unit/querybuf",
     "unit/networking",
     "unit/slowlog",

@@ -1,7 +1,10 @@
 //! `maxmemory` and memory reporting in a real process.
 
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::Command;
 use testkit::client::{Client, requests};
-use testkit::{Server, ports, until};
+use testkit::{Program, Server, ServerOptions, ports, until};
 
 const MIB: u64 = 1 << 20;
 
@@ -257,5 +260,63 @@ fn a_compressed_list_stays_compressed_when_it_is_loaded() {
         assert!(bytes < 50_000 * 8, "{bytes} bytes");
         assert_eq!(client.line("LINDEX jobs 20000"), "a job with the number 20001");
         assert_eq!(client.line("DEBUG RELOAD"), "+OK");
+    }
+}
+
+#[test]
+fn clients_are_evicted_instead_of_keys_whatever_their_memory_holds() {
+    let limits = ["--maxmemory", "20mb", "--maxmemory-clients", "3mb"];
+    let server = Server::with(&[&limits[..], &["--maxmemory-policy", "allkeys-lru"]].concat());
+    let mut admin = server.client();
+    fill(&mut admin, 0..2000, "");
+    let name = "n".repeat(30_000);
+    let repeat = |command: &str, count| {
+        let lines: Vec<String> = (0..count).map(|n| format!("{command} {n:04}{name}")).collect();
+        requests(lines.iter().map(String::as_str))
+    };
+    let inputs = [
+        b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$30000000\r\nunfinished".to_vec(),
+        repeat("CLIENT TRACKING ON BCAST PREFIX", 1000),
+        repeat("WATCH", 1000),
+        [requests(["HELLO 3", "CLIENT REPLY OFF"]), repeat("SUBSCRIBE", 1000)].concat(),
+        [requests(["BLPOP none 0"]), repeat("ECHO", 1000)].concat(),
+        requests(["EVAL return(string.rep('v',30000000)) 0", "SET key:0 v"]),
+    ];
+    for (input, evicted) in inputs.iter().zip(1..) {
+        let mut client = server.connect().expect("a connection");
+        // The server may close the connection before it has read everything.
+        let _ = client.write_bytes(input);
+        let counts = until("something is evicted", || {
+            let counts = numbers(&mut admin, ["evicted_clients", "evicted_keys"]);
+            (counts != [evicted - 1, 0]).then_some(counts)
+        });
+        assert_eq!(counts, [evicted, 0]);
+    }
+}
+
+#[test]
+fn oversized_text_files_are_refused_without_being_read() {
+    let mut server = ServerOptions::new(Program::Holdfast).config("aclfile /dev/null\n").start();
+    let (acl, config) = (server.dir.file("users.acl"), server.config_file());
+    let resize = |path: &Path, len| {
+        File::options().append(true).create(true).open(path).unwrap().set_len(len).unwrap();
+    };
+    resize(&acl, 0);
+    let text = fs::read_to_string(&config).unwrap().replace("/dev/null", acl.to_str().unwrap());
+    fs::write(&config, &text).unwrap();
+    server.process.kill();
+    server.restart();
+    for (path, line) in [(&acl, "ACL LOAD"), (&config, "CONFIG REWRITE")] {
+        resize(path, 257 * MIB);
+        let reply = server.client().line(line);
+        assert!(reply.ends_with("the file is larger than 256 MiB"), "{reply}");
+    }
+    assert!(server.peak_mebibytes() < 200);
+    for args in [vec![config.as_os_str()], vec!["--aclfile".as_ref(), acl.as_os_str()]] {
+        let mut command = Command::new(testkit::holdfast());
+        command.arg("server").args(args).args(["--port", "0"]).current_dir(server.dir.path(""));
+        let output = command.args(["--unixsocket", "socket"]).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(text.contains("the file is larger than 256 MiB"), "{text:.500}");
     }
 }

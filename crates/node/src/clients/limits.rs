@@ -4,7 +4,7 @@ use super::output::counted;
 use super::{client_stats, kind};
 use crate::config::{Config, OutputLimit};
 use crate::primary::ReplicaLinks;
-use front::{ClientType, Session, Sessions};
+use front::{Awaited, ClientType, Session, Sessions};
 use machine::{ConnId, Instant, Level, Out, Span};
 use replication::ReplicaState;
 use std::collections::BTreeMap;
@@ -21,6 +21,10 @@ pub(crate) struct ClientLimits {
     overflowed: u64,
     /// `evicted_clients`.
     evicted: u64,
+    /// With `maxmemory-clients`, the memory of each client when it was last measured, by
+    /// connection. A client is measured whenever it grows, so their total is an upper bound.
+    sizes: Vec<u64>,
+    total: u64,
     /// With `timeout`, the clients that had output at the last check, and their bytes sent by then.
     receiving: BTreeMap<ConnId, u64>,
     /// When idle clients were last looked for.
@@ -39,6 +43,22 @@ pub(crate) struct LimitContext<'n> {
 impl LimitContext<'_> {
     fn kind(&self, session: &Session) -> ClientType {
         kind(session, self.replica_links)
+    }
+
+    /// The effective `maxmemory-clients`, if it is set.
+    fn memory_limit(&self) -> u64 {
+        self.config.clients.max_memory.bytes(self.config.memory.limit).max(MIN_MAXMEMORY_CLIENTS)
+    }
+
+    /// The memory of a client, or 0 if it is exempt from `maxmemory-clients`.
+    fn evictable_size(&self, session: &Session, out: &Out) -> u64 {
+        match self.kind(session) {
+            _ if session.closing || session.modes.no_evict => 0,
+            // The link of a slot import carries values of any size, like that of a primary.
+            _ if session.waiting.is_for(Awaited::SlotImport) => 0,
+            ClientType::Primary | ClientType::Replica => 0,
+            kind => client_stats(session, kind, out).footprint(session) as u64,
+        }
     }
 
     fn limit(&self, kind: ClientType) -> OutputLimit {
@@ -74,7 +94,6 @@ impl ClientLimits {
     /// Runs the periodic checks, a few times a second.
     pub(crate) fn check(&mut self, clients: &mut LimitContext<'_>, now: Instant, out: &mut Out) {
         self.check_outputs(clients, now, out);
-        self.evict(clients, out);
         if clients.config.clients.timeout > 0 {
             self.note_receivers(clients.sessions, now, out);
         }
@@ -151,39 +170,58 @@ impl ClientLimits {
         sessions.disconnect(conn, out);
     }
 
-    /// Closes the largest clients until the total is within `maxmemory-clients`. Returns the bytes
-    /// that they used.
-    pub(crate) fn evict(&mut self, clients: &mut LimitContext<'_>, out: &mut Out) -> u64 {
-        let config = clients.config;
-        let limit = config.clients.max_memory.bytes(config.memory.limit);
-        if limit == 0 {
-            return 0;
+    /// Updates the memory use of one client. Returns whether the total may exceed
+    /// `maxmemory-clients`.
+    pub(crate) fn measure(&mut self, conn: ConnId, clients: &LimitContext<'_>, out: &Out) -> bool {
+        if let Some(session) = clients.sessions.get(conn) {
+            self.set_size(conn, clients.evictable_size(session, out));
         }
-        let limit = limit.max(MIN_MAXMEMORY_CLIENTS);
-        let mut closed = 0;
-        let may_go = |session: &&Session| {
-            let kind = clients.kind(session);
-            !session.closing
-                && !session.modes.no_evict
-                && matches!(kind, ClientType::Normal | ClientType::Pubsub)
+        self.total > clients.memory_limit()
+    }
+
+    /// By how many bytes the clients exceed `maxmemory-clients`, with `session`, whose requests are
+    /// running and whose reply buffer takes `replies` bytes.
+    pub(crate) fn surplus(
+        &self,
+        (session, replies): (&Session, usize),
+        clients: &LimitContext<'_>,
+        out: &Out,
+    ) -> u64 {
+        let size = match clients.evictable_size(session, out) {
+            0 => return 0,
+            size => size + replies as u64,
         };
-        let size =
-            |session: &Session| client_stats(session, ClientType::Normal, out).footprint(session);
-        let others = clients.sessions.iter().filter(may_go);
+        let others = self.total - self.sizes.get(session.conn.0 as usize).unwrap_or(&0);
+        (others + size).saturating_sub(clients.memory_limit())
+    }
+
+    fn set_size(&mut self, conn: ConnId, size: u64) {
+        let index = conn.0 as usize;
+        if index >= self.sizes.len() {
+            self.sizes.resize(index + 1, 0);
+        }
+        self.total = self.total + size - std::mem::replace(&mut self.sizes[index], size);
+    }
+
+    /// Measures all clients, and closes the largest until the total is within `maxmemory-clients`.
+    /// Returns the bytes that they used.
+    pub(crate) fn evict(&mut self, clients: &mut LimitContext<'_>, out: &mut Out) -> u64 {
         let mut sizes: Vec<(u64, ConnId)> =
-            others.map(|session| (size(session) as u64, session.conn)).collect();
-        let mut total: u64 = sizes.iter().map(|(size, _)| size).sum();
-        sizes.sort_unstable_by_key(|(size, _)| *size);
-        while total > limit
-            && let Some((size, conn)) = sizes.pop()
+            clients.sessions.iter().map(|it| (clients.evictable_size(it, out), it.conn)).collect();
+        sizes.iter().for_each(|(size, conn)| self.set_size(*conn, *size));
+        let (limit, before) = (clients.memory_limit(), self.total);
+        if before > limit {
+            sizes.sort_unstable_by_key(|(size, _)| *size);
+        }
+        while self.total > limit
+            && let Some((size @ 1.., conn)) = sizes.pop()
         {
-            total -= size;
-            closed += size;
+            self.set_size(conn, 0);
             out.log(Level::Notice, format_args!("Evicting client of {size} bytes"));
             self.evicted += 1;
             clients.sessions.disconnect(conn, out);
         }
-        closed
+        before - self.total
     }
 
     /// `client_output_buffer_limit_disconnections` and `evicted_clients`.
@@ -195,6 +233,7 @@ impl ClientLimits {
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.over.remove(&conn);
         self.receiving.remove(&conn);
+        self.total -= self.sizes.get_mut(conn.0 as usize).map_or(0, std::mem::take);
     }
 }
 

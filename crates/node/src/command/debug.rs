@@ -73,6 +73,8 @@ const HELP: &[&str] = &[
     "    Serialize the dataset in RDB format and load it again; no file is written.",
     "REPLICATE <command> [<arg> ...]",
     "    Send a command to the replicas without running it.",
+    "REPLYBUFFER RESIZING <0|1>",
+    "    Accepted for compatibility: clients have no reply buffer of their own to resize.",
     "SEGFAULT",
     "    Crash the process with SIGSEGV.",
     "SET-ACTIVE-EXPIRE <0|1>",
@@ -110,6 +112,9 @@ impl Node {
             }
             (DROP | CLOSE, [value]) => self.filter_packets(&word, value, session, cx),
             (b"loadaof", []) if session.transaction.running.is_none() && self.load_aof(session) => {
+            }
+            (b"replybuffer", [name, _]) if name.eq_ignore_ascii_case(b"resizing") => {
+                Reply::new(cx.buffer, session.protocol).ok();
             }
             (b"populate", _) => self.populate(words, session, cx),
             _ => self.debug_answer((args[1], &word), words, session, cx),

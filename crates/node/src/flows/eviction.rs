@@ -3,7 +3,8 @@
 use crate::clients::LimitContext;
 use crate::memory::{Memory, MemoryUsers, eviction_rule};
 use crate::node::Node;
-use front::gate;
+use crate::request::RequestContext;
+use front::{Session, gate};
 use machine::{ConnId, Level, Now, Out};
 use store::events::Event;
 use store::evict::EvictionOrder;
@@ -29,6 +30,7 @@ enum EvictionResult {
 impl Node {
     /// Applies the memory directives. Warns if a changed `maxmemory` is below the current usage.
     pub(crate) fn apply_memory_config(&mut self, changed: bool, out: &mut Out) {
+        self.evict_clients(out);
         let memory = &self.config.memory;
         let counters = &mut self.data.counters;
         counters.frequency.log_factor = memory.lfu_factor;
@@ -49,15 +51,21 @@ impl Node {
     }
 
     /// Evicts keys if needed, and returns whether a command that may allocate can run.
-    pub(crate) fn ensure_memory(&mut self, now: Now, out: &mut Out) -> bool {
-        let excess = self.excess(out);
+    pub(crate) fn ensure_memory(&mut self, session: &Session, cx: &mut RequestContext<'_>) -> bool {
+        let (now, out) = (cx.now, &mut *cx.out);
+        let mut excess = self.excess(out);
+        if excess > 0 && self.limits_client_memory() {
+            // Clients are evicted for this part when the session's requests have run.
+            let (limits, clients) = self.limited();
+            excess -= limits.surplus((session, cx.buffer.capacity()), &clients, out).min(excess);
+        }
         if excess == 0 {
             self.memory.set_exceeded(false, now);
             return true;
         }
         let left = self.memory.take_budget();
         let (room, keys) =
-            self.perform_evictions(excess, MIN_KEYS_PER_COMMAND.saturating_add(left), now, out);
+            self.perform_evictions(excess, MIN_KEYS_PER_COMMAND.saturating_add(left), now);
         self.memory.set_budget(left.saturating_sub(keys.saturating_sub(MIN_KEYS_PER_COMMAND)));
         room != EvictionResult::Exhausted
     }
@@ -65,6 +73,7 @@ impl Node {
     /// Evicts at the end of an event-loop iteration, whatever caused memory use to grow.
     pub(crate) fn enforce_maxmemory(&mut self, units: u32, now: Now, out: &mut Out) {
         let left = self.memory.next_turn(self.config.memory.tenacity);
+        self.check_output_memory(out);
         let excess = if self.active_gates & gate::MEMORY == 0 { 0 } else { self.excess(out) };
         if excess == 0 {
             return self.memory.set_exceeded(false, now);
@@ -81,7 +90,7 @@ impl Node {
             return;
         }
         let keys = left.saturating_add(units.saturating_mul(KEYS_PER_UNIT));
-        if self.perform_evictions(excess, keys, now, out).0 == EvictionResult::InProgress {
+        if self.perform_evictions(excess, keys, now).0 == EvictionResult::InProgress {
             out.more_work(25);
         }
     }
@@ -129,24 +138,11 @@ impl Node {
                 || self.memory.excess(limit - bytes, &self.data.keyspace, &users, out) > 0)
     }
 
-    /// Evicts clients, or up to `most` keys. Returns the result and the number of evicted keys.
-    fn perform_evictions(
-        &mut self,
-        excess: u64,
-        most: u32,
-        now: Now,
-        out: &mut Out,
-    ) -> (EvictionResult, u32) {
+    /// Evicts up to `most` keys. Returns the result and the number of evicted keys.
+    fn perform_evictions(&mut self, excess: u64, most: u32, now: Now) -> (EvictionResult, u32) {
         // The dataset must not change during a pause, and no key is evicted for a slot migration.
         if self.pause.is_on() || self.has_discardable_slots() {
             return (EvictionResult::WithinLimit, 0);
-        }
-        if self.memory.may_measure_clients(self.sessions.len(), now.mono) {
-            let closed = self.evict_clients(out);
-            self.memory.closed(closed);
-            if closed > 0 {
-                return (EvictionResult::InProgress, 0);
-            }
         }
         let Some(rule) = eviction_rule(&self.config, now).filter(|_| !self.is_importing()) else {
             self.memory.set_exceeded(true, now);
@@ -200,6 +196,7 @@ impl Node {
     pub(crate) fn check_clients(&mut self, now: Now, out: &mut Out) {
         let (limits, mut clients) = self.limited();
         limits.check(&mut clients, now.mono, out);
+        self.evict_clients(out);
     }
 
     /// Checks the hard output buffer limit right after a client's requests.
@@ -209,9 +206,43 @@ impl Node {
         limits.check_output(conn, &mut clients, out);
     }
 
-    fn evict_clients(&mut self, out: &mut Out) -> u64 {
-        let (limits, mut clients) = self.limited();
-        limits.evict(&mut clients, out)
+    #[inline]
+    fn limits_client_memory(&self) -> bool {
+        self.config.clients.max_memory.bytes(self.config.memory.limit) != 0
+    }
+
+    /// Enforces `maxmemory-clients` after a client's memory use may have grown. That has to precede
+    /// the eviction of keys, or they would make room for the client.
+    #[inline]
+    pub(crate) fn check_client_memory(&mut self, conn: ConnId, out: &mut Out) {
+        if self.limits_client_memory() {
+            let (limits, clients) = self.limited();
+            if limits.measure(conn, &clients, out) {
+                self.evict_clients(out);
+            }
+        }
+    }
+
+    /// The same for all clients that have got output, such as push messages.
+    #[inline]
+    pub(crate) fn check_output_memory(&mut self, out: &mut Out) {
+        if self.limits_client_memory() {
+            let (limits, clients) = self.limited();
+            let measure = |_, conn: &ConnId| limits.measure(*conn, &clients, out);
+            if out.touched().iter().fold(false, measure) {
+                self.evict_clients(out);
+            }
+        }
+    }
+
+    /// Measures all clients, and enforces `maxmemory-clients`.
+    #[cold]
+    pub(super) fn evict_clients(&mut self, out: &mut Out) {
+        if self.limits_client_memory() {
+            let (limits, mut clients) = self.limited();
+            let closed = limits.evict(&mut clients, out);
+            self.memory.closed(closed);
+        }
     }
 
     /// Advances the oldest pending CLIENT LIST.

@@ -39,6 +39,7 @@ impl Node {
                 self.tracking.send(&mut self.sessions, out);
             }
         }
+        self.check_output_memory(out);
     }
 
     /// Whether `overwritten` or `type_changed` notifications are enabled.

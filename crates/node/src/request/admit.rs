@@ -106,7 +106,7 @@ impl Node {
         if self.active_gates & gate::MEMORY == 0 || !(queued || demands & gate::MEMORY != 0) {
             return demands;
         }
-        if self.ensure_memory(cx.now, cx.out) {
+        if self.ensure_memory(session, cx) {
             demands & !gate::MEMORY
         } else {
             demands | gate::MEMORY

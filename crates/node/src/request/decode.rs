@@ -47,7 +47,8 @@ impl Node {
                 return self.import_received(conn, bytes, now, out);
             }
             self.buffer_while_waiting(&mut session, bytes.len(), out);
-            return self.sessions.put_back(session);
+            self.sessions.put_back(session);
+            return self.check_client_memory(conn, out);
         }
         self.statistics.traffic.reads += 1;
         let mut buffer = out.take_reply(conn);
@@ -130,6 +131,7 @@ impl Node {
         if self.config.clients.output.normal.hard != 0 {
             self.check_output(conn, out);
         }
+        self.check_client_memory(conn, out);
     }
 
     /// Runs a renamed command under its usual name.

@@ -95,7 +95,7 @@ impl Node {
         session: &Session,
         cx: &mut RequestContext<'_>,
     ) -> Result<ScriptRules, String> {
-        let short = self.active_gates & gate::MEMORY != 0 && !self.ensure_memory(cx.now, cx.out);
+        let short = self.active_gates & gate::MEMORY != 0 && !self.ensure_memory(session, cx);
         let mut demands = admit::demands_of_script(flags);
         if !flags.declared {
             demands |= gate::FRESH;

@@ -259,9 +259,13 @@ impl Libraries {
         FunctionSizes {
             libraries: self.ready.len(),
             functions: self.names.len(),
-            vm: self.engine.as_ref().map_or(0, |engine| engine.memory()),
+            vm: self.vm_bytes(),
             source: self.ready.values().map(|library| library.text.len()).sum(),
         }
+    }
+
+    pub(super) fn vm_bytes(&self) -> usize {
+        self.engine.as_ref().map_or(0, |engine| engine.memory())
     }
 
     pub(super) fn engine(&mut self) -> &mut Option<Box<Engine>> {
