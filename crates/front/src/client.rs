@@ -73,14 +73,24 @@ impl ClientStats {
 /// Appends a session's CLIENT LIST line. It does not allocate, because there may be very many
 /// sessions.
 pub fn describe(session: &Session, stats: &ClientStats, now: Instant, line: &mut Vec<u8>) {
+    client_info(session, stats, now, line);
+    line.pop();
+    // Newer fields go last, for parsers that expect the order of Redis 7.
+    number(line, " watch=", session.transaction.watched.len() as u64);
+    text(line, if session.modes.redirect { " capa=r" } else { " capa=" });
+    number(line, " tot-net-in=", session.activity.input_bytes);
+    number(line, " tot-net-out=", stats.sent);
+    number(line, " tot-cmds=", session.activity.commands);
+    line.push(b'\n');
+}
+
+/// Appends the line of CLIENT INFO and ACL LOG. It has only the fields of Redis 7.2, because
+/// clients such as go-redis reject any other.
+pub fn client_info(session: &Session, stats: &ClientStats, now: Instant, line: &mut Vec<u8>) {
     let seconds = |since| now.since(since).0 / 1_000_000_000;
     let (buffer, shared, pieces) = stats.output;
     let [library, version] = &session.label.library;
     let queue = session.transaction.queue.as_ref();
-    let number = |line: &mut Vec<u8>, name: &str, value: u64| {
-        text(line, name);
-        number::write_u64(value, line);
-    };
     number(line, "id=", session.id);
     text(line, " addr=");
     write_address(&session.peer, Side::Remote, line);
@@ -126,13 +136,12 @@ pub fn describe(session: &Session, stats: &ClientStats, now: Instant, line: &mut
     text(line, library);
     text(line, " lib-ver=");
     text(line, version);
-    // Newer fields go last, for parsers that expect the order of Redis 7.
-    number(line, " watch=", session.transaction.watched.len() as u64);
-    text(line, if session.modes.redirect { " capa=r" } else { " capa=" });
-    number(line, " tot-net-in=", session.activity.input_bytes);
-    number(line, " tot-net-out=", stats.sent);
-    number(line, " tot-cmds=", session.activity.commands);
     line.push(b'\n');
+}
+
+fn number(line: &mut Vec<u8>, name: &str, value: u64) {
+    text(line, name);
+    number::write_u64(value, line);
 }
 
 fn text(line: &mut Vec<u8>, text: &str) {

@@ -25,7 +25,7 @@ mod tracking;
 mod transaction;
 
 pub use admission::{Admission, Allowed};
-pub use client::{ClientStats, ClientType, describe};
+pub use client::{ClientStats, ClientType, client_info, describe};
 pub use client_filter::ClientFilter;
 pub use client_tracking::track;
 pub use connection::{

@@ -2,7 +2,7 @@
 
 use super::check::{Denial, Reason};
 use super::{Acl, DEFAULT_USER};
-use crate::client::{ClientStats, describe};
+use crate::client::{ClientStats, client_info};
 use crate::session::Session;
 use machine::Now;
 use std::collections::VecDeque;
@@ -105,7 +105,7 @@ impl Log {
     ) {
         self.counters[violation.reason as usize] += 1;
         let mut client = Vec::new();
-        describe(session, stats, now.mono, &mut client);
+        client_info(session, stats, now.mono, &mut client);
         client.pop();
         let updated_ms = now.wall.0 / 1000;
         let is_same = |entry: &Entry| {

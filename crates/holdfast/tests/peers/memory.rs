@@ -105,7 +105,6 @@ fn memory_stats_and_info_have_the_fields_of_redis() {
         for (name, before) in [
             ("overhead.db.hashtable.lut", "overhead.total"),
             ("overhead.db.hashtable.rehashing", "overhead.total"),
-            ("db.dict.rehashing.count", "keys.count"),
             ("allocator.muzzy", "allocator-fragmentation.ratio"),
         ] {
             let at = expected.iter().position(|other| other.starts_with(before)).expect(before);

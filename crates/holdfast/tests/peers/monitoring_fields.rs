@@ -1,5 +1,7 @@
 //! The fields that monitoring tools read by name, compared with Redis.
 
+use crate::applications::python;
+use crate::shard::{add_replica, node, wait_for_reply};
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
@@ -88,7 +90,7 @@ fn monitored_fields_have_correct_values() {
     until("it has the library", || (other.info("number_of_libraries") == "1").then_some(()));
 }
 
-/// The names in a reply of INFO, CLIENT INFO or MEMORY STATS.
+/// The names in a reply of INFO, CLIENT LIST or MEMORY STATS.
 fn names(server: &Server, line: &str) -> Vec<String> {
     let mut client = server.client();
     client.line("SET key value");
@@ -107,17 +109,42 @@ fn names(server: &Server, line: &str) -> Vec<String> {
 fn every_field_that_both_redis_8_and_valkey_have_is_reported() {
     let servers = [Program::Holdfast, Program::Redis88, Program::Valkey]
         .map(|program| ServerOptions::new(program).args(&["--save", ""]).start());
-    for line in ["INFO", "CLIENT INFO", "MEMORY STATS"] {
+    for line in ["INFO", "CLIENT LIST", "MEMORY STATS"] {
         let [ours, mut missing, valkey] = servers.each_ref().map(|server| names(server, line));
         assert!(missing.len() > 20, "{line}: {missing:?}");
-        // Both list a built-in module.
-        missing.retain(|name| valkey.contains(name) && !ours.contains(name) && name != "module");
+        // Both list a built-in module, and the other field breaks older clients.
+        let omitted = ["module", "db.dict.rehashing.count"];
+        missing.retain(|it| valkey.contains(it) && !ours.contains(it) && !omitted.contains(&&**it));
         assert_eq!(missing, [""; 0], "{line}");
     }
     for server in servers {
         let listener = format!("name=tcp,bind=127.0.0.1,port={}", server.port);
         assert_eq!(server.client().info("listener0"), listener);
     }
+}
+
+/// go-redis rejects a field that it does not know.
+#[test]
+fn client_info_has_exactly_the_fields_of_redis_7_2() {
+    let [ours, theirs] = [Program::Holdfast, Program::Redis72].map(|program| {
+        let server = ServerOptions::new(program).args(&["--save", ""]).start();
+        server.client().line("AUTH nobody wrong");
+        let log = server.client().line("ACL LOG");
+        let logged = log.split(' ').filter_map(|word| Some(word.split_once('=')?.0.to_owned()));
+        (names(&server, "CLIENT INFO"), logged.collect::<Vec<_>>())
+    });
+    assert_eq!(ours, theirs);
+}
+
+#[test]
+fn an_old_redis_py_parses_every_status_reply() {
+    let zone = ["--availability-zone", "east"];
+    let primary = node(Program::Holdfast, "0 16383", &zone);
+    let replica = add_replica(&primary, Program::Holdfast, &zone);
+    wait_for_reply(&primary, "DEL a", ":0");
+    let ports = [&primary, &replica].map(|server| server.port.to_string());
+    let output = python("status_replies").args(ports).output().expect("it runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]

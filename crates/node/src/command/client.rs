@@ -69,7 +69,7 @@ impl Node {
             CommandId::ClientInfo => {
                 let stats = self.own_client_stats(session, args, reply.position(), cx);
                 let mut text = Vec::new();
-                describe(session, &stats, cx.now.mono, &mut text);
+                front::client_info(session, &stats, cx.now.mono, &mut text);
                 Reply::new(cx.buffer, session.protocol).verbatim(*b"txt", &text);
             }
             CommandId::ClientList => self.client_list(session, args, cx),

@@ -185,7 +185,7 @@ impl MemoryStats {
             (0..keyspace.databases()).filter(|db| keyspace.len(*db) > 0).collect();
         let keys: usize = databases.iter().map(|db| keyspace.len(*db)).sum();
         let grown = self.used.saturating_sub(startup);
-        reply.map(31 + databases.len());
+        reply.map(30 + databases.len());
         number(reply, "peak.allocated", self.peak);
         number(reply, "total.allocated", self.used);
         number(reply, "startup.allocated", startup);
@@ -200,7 +200,7 @@ impl MemoryStats {
         number(reply, "overhead.db.hashtable.lut", tables);
         number(reply, "overhead.db.hashtable.rehashing", REHASHING);
         number(reply, "overhead.total", self.used.saturating_sub(dataset));
-        number(reply, "db.dict.rehashing.count", REHASHING);
+        // Redis 8's `db.dict.rehashing.count` is left out: older clients take it for a database.
         number(reply, "keys.count", keys as u64);
         number(reply, "keys.bytes-per-key", grown.checked_div(keys as u64).unwrap_or(0));
         number(reply, "dataset.bytes", dataset);
