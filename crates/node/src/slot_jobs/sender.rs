@@ -3,12 +3,13 @@
 
 use super::link_command;
 use machine::{ConnId, Instant, Out, Span};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use store::aof::Encoder;
 use store::keyspace::Keyspace;
 use store::rdb::{Encoded, Piece};
 use store::slot_copy::SlotCopy;
 use store::snapshot::Records;
+use store::table::Hash;
 use wire::bus::SlotSet;
 use wire::command::{self, Command};
 use wire::number::parse_usize;
@@ -26,9 +27,13 @@ const THROTTLE_BACKLOG: u64 = 32 << 20;
 const CATCH_UP_TIME: Span = Span::secs(2);
 /// The most that throttled writers may add at once.
 const MAX_CREDIT: i64 = 256 << 10;
-/// Writers do not wait for a target that has acknowledged nothing for this long.
-const STALL: Span = Span::millis(250);
-/// The job fails at this backlog, not counting its largest command.
+/// Writers do not wait for a target that has acknowledged nothing for this long. For one that has
+/// resumed after such a stall, they wait longer.
+const MIN_STALL: Span = Span::millis(250);
+const MAX_STALL: Span = Span::secs(5);
+/// Writers wait regardless of their credit at this backlog. It builds up behind a large value.
+const STOP_BACKLOG: u64 = 128 << 20;
+/// The job fails at this backlog, not counting its largest command. It takes a stalled target.
 pub(crate) const MAX_BACKLOG: u64 = 256 << 20;
 
 /// Data that waits for its turn on the link.
@@ -56,6 +61,9 @@ pub(crate) struct Sender {
     copy: SlotCopy,
     encoder: Encoder,
     queue: VecDeque<Item>,
+    /// The hashes of the keys that `queue` has yet to copy, and of those that commands behind them
+    /// write. Commands on other keys do not wait for the copy of a large value.
+    delayed_keys: BTreeSet<Hash>,
     stage: Stage,
     /// Bytes of the commands in `queue`.
     waiting: u64,
@@ -64,6 +72,8 @@ pub(crate) struct Sender {
     acknowledged: u64,
     /// When `acknowledged` last rose.
     progressed: Instant,
+    /// How long after that writers wait for the target.
+    max_stall: Span,
     /// For each unacknowledged piece of the copy, its end on the link and its length.
     in_flight: VecDeque<(u64, u64)>,
     in_flight_bytes: u64,
@@ -81,11 +91,13 @@ impl Sender {
             copy: SlotCopy::new(slots),
             encoder: Encoder::for_migration(),
             queue: VecDeque::new(),
+            delayed_keys: BTreeSet::new(),
             stage: Stage::Copying,
             waiting: 0,
             sent: 0,
             acknowledged: 0,
             progressed: now,
+            max_stall: MIN_STALL,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             largest: 0,
@@ -132,14 +144,21 @@ impl Sender {
     }
 
     fn send_piece(&mut self, conn: ConnId, keyspace: &mut Keyspace, out: &mut Out) {
-        let records = match self.queue.pop_front() {
-            Some(Item::Keys(records)) => records,
-            _ => self.copy.advance(keyspace),
+        let (records, is_new) = match self.queue.pop_front() {
+            Some(Item::Keys(records)) => (records, false),
+            _ => (self.copy.advance(keyspace), true),
         };
         let mut piece = Encoded::default();
-        match self.encoder.records(&records, &mut piece) {
-            true => keyspace.snapshot().discard(records),
-            false => self.queue.push_front(Item::Keys(records)),
+        if self.encoder.records(&records, &mut piece) {
+            keyspace.snapshot().discard(records);
+            if self.first_keys().is_none() {
+                self.delayed_keys.clear();
+            }
+        } else {
+            if is_new {
+                self.delay_keys(&records, keyspace);
+            }
+            self.queue.push_front(Item::Keys(records));
         }
         let len = piece.len() as u64;
         if len > 0 {
@@ -155,6 +174,15 @@ impl Sender {
                 }
             }
         }
+    }
+
+    fn delay_keys(&mut self, records: &Records, keyspace: &Keyspace) {
+        self.delayed_keys.extend(records.iter().map(|record| keyspace.hash(record.key)));
+    }
+
+    /// The position of the first keys in the queue.
+    fn first_keys(&self) -> Option<usize> {
+        self.queue.iter().position(|item| matches!(item, Item::Keys(_)))
     }
 
     /// Drops what has not been sent. It may hold the last reference to a large collection.
@@ -182,6 +210,7 @@ impl Sender {
     pub(crate) fn prepare(&mut self, keyspace: &Keyspace, spec: &'static Command, args: &[&[u8]]) {
         let records = self.copy.gather(keyspace, &keys_of(spec, args).collect::<Vec<_>>());
         if !records.is_empty() {
+            self.delay_keys(&records, keyspace);
             self.queue.push_back(Item::Keys(records));
         }
     }
@@ -207,17 +236,33 @@ impl Sender {
         if self.stage < Stage::Ended
             && keys_of(spec, args).any(|key| self.copy.covers(keyspace, key))
         {
-            let len = self.push(args) as i64;
+            let at = self.position_for(keys_of(spec, args).map(|key| keyspace.hash(key)));
+            let len = self.insert(at, args) as i64;
             self.credit = self.credit.map(|credit| (credit - len).max(-MAX_CREDIT));
         }
     }
 
-    /// Appends a command to the queue, and returns its length.
-    fn push(&mut self, args: &[&[u8]]) -> u64 {
-        if !matches!(self.queue.back(), Some(Item::Commands(bytes)) if bytes.len() < 1 << 20) {
-            self.queue.push_back(Item::Commands(Vec::new()));
+    /// Where in the queue a command on the keys with these hashes belongs.
+    fn position_for(&mut self, hashes: impl Iterator<Item = Hash>) -> usize {
+        if self.delayed_keys.is_empty() {
+            return self.queue.len();
         }
-        let Some(Item::Commands(bytes)) = self.queue.back_mut() else { return 0 };
+        let hashes: Vec<Hash> = hashes.collect();
+        if hashes.iter().any(|hash| self.delayed_keys.contains(hash)) {
+            self.delayed_keys.extend(hashes);
+            return self.queue.len();
+        }
+        self.first_keys().unwrap_or(self.queue.len())
+    }
+
+    /// Adds a command before position `at` of the queue, and returns its length.
+    fn insert(&mut self, at: usize, args: &[&[u8]]) -> u64 {
+        let has_room = |item: &Item| matches!(item, Item::Commands(it) if it.len() < 1 << 20);
+        let at = at.checked_sub(1).filter(|at| has_room(&self.queue[*at])).unwrap_or_else(|| {
+            self.queue.insert(at, Item::Commands(Vec::new()));
+            at
+        });
+        let Item::Commands(bytes) = &mut self.queue[at] else { return 0 };
         let before = bytes.len();
         encode(args, bytes);
         let len = (bytes.len() - before) as u64;
@@ -226,7 +271,7 @@ impl Sender {
     }
 
     fn push_control(&mut self, words: &[&[u8]]) {
-        self.push(&[&[b"CLUSTER", &b"SYNCSLOTS"[..]], words].concat());
+        self.insert(self.queue.len(), &[&[b"CLUSTER", &b"SYNCSLOTS"[..]], words].concat());
     }
 }
 
@@ -249,6 +294,10 @@ impl Sender {
     pub(super) fn acknowledge(&mut self, offset: u64, now: Instant) {
         let added = offset.min(self.sent).saturating_sub(self.acknowledged);
         if added > 0 {
+            if self.is_out_of_credit() {
+                let stall = Span(now.since(self.progressed).0.saturating_mul(2));
+                self.max_stall = stall.clamp(self.max_stall, MAX_STALL);
+            }
             (self.acknowledged, self.progressed) = (self.acknowledged + added, now);
             self.credit = self.credit.map(|credit| (credit + added as i64 / 2).min(MAX_CREDIT));
         }
@@ -269,14 +318,17 @@ impl Sender {
         if is_late || self.backlog() > THROTTLE_BACKLOG {
             self.credit.get_or_insert(MAX_CREDIT);
         }
-        self.credit.is_some_and(|credit| credit <= 0)
+        self.is_out_of_credit() && now.since(self.progressed) < self.max_stall
+    }
+
+    fn is_out_of_credit(&self) -> bool {
+        self.credit.is_some_and(|credit| credit <= 0 || self.backlog() > STOP_BACKLOG)
             && self.backlog() > CUTOVER_BACKLOG / 2
-            && now.since(self.progressed) < STALL
     }
 
     /// Whether the target is so close behind that a pause would be short.
     pub(crate) fn may_cut_over(&self) -> bool {
-        let has_keys = self.queue.iter().any(|item| matches!(item, Item::Keys(_)));
+        let has_keys = self.first_keys().is_some();
         matches!(self.stage, Stage::Ready(_)) && self.backlog() <= CUTOVER_BACKLOG && !has_keys
     }
 
@@ -328,6 +380,8 @@ fn split_command<'a>(mut bytes: &'a [u8], args: &mut Vec<&'a [u8]>) -> Option<&'
 mod tests {
     use super::*;
     use machine::Stopwatch;
+    use store::keyspace::DbSlot;
+    use store::value::{BigString, NewEntryValue};
 
     /// Writers want 300 KB per millisecond, and the target applies 100 KB.
     #[test]
@@ -350,5 +404,93 @@ mod tests {
             sender.may_cut_over()
         });
         assert!(caught_up.is_some());
+    }
+
+    /// A source whose link sends to nowhere.
+    struct Source {
+        sender: Sender,
+        keyspace: Keyspace,
+        out: Out,
+    }
+
+    impl Source {
+        /// With a string `{k}large` of this many MiB.
+        fn new(mebibytes: usize) -> Self {
+            let (mut keyspace, slot) = (Keyspace::new(1, true, [1; 16]), wire::slot::slot(b"k"));
+            let value = BigString::Shared(vec![0; mebibytes << 20].into());
+            let (hash, key) = (keyspace.hash(b"{k}large"), b"{k}large");
+            keyspace.edit(DbSlot::new(0, slot), hash, key).put(NewEntryValue::Big(value), None);
+            let sender = Sender::new([slot].into_iter().collect(), Instant(0));
+            Source { sender, keyspace, out: Out::new(Stopwatch::Virtual(0)) }
+        }
+
+        /// Returns the first bytes of each part of the output.
+        fn send(&mut self) -> Vec<String> {
+            self.sender.send(ConnId(0), &mut self.keyspace, MAX_STEPS, &mut self.out);
+            let (len, (output, pool)) = (self.out.queued(ConnId(0)), self.out.output_of(ConnId(0)));
+            let start = |part: &[u8]| String::from_utf8_lossy(&part[..part.len().min(200)]).into();
+            let parts = output.writable().map(start).collect();
+            output.advance(len, pool);
+            parts
+        }
+
+        /// Runs until the cutover. In each millisecond, writers want to append 500 KB to `key`, and
+        /// the target applies `rate` bytes. Returns the writers' longest wait, in milliseconds.
+        fn migrate(mut self, key: &[u8], rate: impl Fn(u64) -> u64) -> u64 {
+            let (value, mut wait, mut longest) = (vec![b'v'; 500_000], 0, 0);
+            for millis in 0..100_000 {
+                let now = Instant(0) + Span::millis(millis);
+                self.send();
+                let sender = &mut self.sender;
+                sender.acknowledge(sender.acknowledged + rate(millis), now);
+                if sender.queue.is_empty() {
+                    sender.on_ready(now);
+                }
+                if sender.may_cut_over() {
+                    return longest;
+                }
+                wait = if sender.throttles(now) { wait + 1 } else { 0 };
+                longest = wait.max(longest);
+                if wait == 0 {
+                    sender.forward(&self.keyspace, b"", Some(&[b"APPEND", key, &value]));
+                }
+                assert!(!sender.has_overflowed(), "after {millis} ms");
+            }
+            panic!("the target does not catch up");
+        }
+    }
+
+    #[test]
+    fn writes_do_not_fail_the_copy_of_a_large_value() {
+        assert!(Source::new(600).migrate(b"{k}other", |_| 500_000) < 10);
+        Source::new(600).migrate(b"{k}large", |_| 500_000);
+    }
+
+    #[test]
+    fn a_target_that_stalls_most_of_the_time_catches_up() {
+        Source::new(1).migrate(b"{k}other", |millis| if millis % 500 < 450 { 0 } else { 500_000 });
+    }
+
+    #[test]
+    fn only_commands_that_do_not_depend_on_a_large_value_overtake_it() {
+        let mut source = Source::new(20);
+        source.send();
+        for line in
+            ["SET {k}a 1", "RENAME {k}large {k}b", "DEL {k}c {k}b", "SET {k}c 1", "DEL {k}a"]
+        {
+            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            source.sender.forward(&source.keyspace, b"", Some(&args));
+        }
+        let words = |parts: Vec<String>| -> Vec<String> {
+            let words = parts.iter().flat_map(|part| part.lines());
+            words.filter(|it| it.starts_with("{k}") && *it != "{k}large").map(Into::into).collect()
+        };
+        assert_eq!(words(source.send()), ["{k}a", "{k}a"]);
+        let mut later = Vec::new();
+        while !source.sender.queue.is_empty() {
+            source.sender.acknowledge(u64::MAX >> 1, Instant(0));
+            later.extend(words(source.send()));
+        }
+        assert_eq!(later, ["{k}b", "{k}c", "{k}b", "{k}c"]);
     }
 }

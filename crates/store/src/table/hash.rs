@@ -3,7 +3,7 @@
 use siphasher::sip::SipHasher13;
 
 /// The hash of a key. Its leading bits are the key's position, its low ones the tag.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Hash(pub(crate) u64);
 
 impl Hash {
