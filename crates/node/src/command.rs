@@ -51,7 +51,6 @@ impl Node {
         let reply = &mut reply;
         match id {
             CommandId::Lolwut => lolwut::draw(&args[1..], reply),
-            CommandId::Dbsize => reply.integer(self.data.keyspace.count(session.db) as i64),
             CommandId::Time => {
                 reply.array(2);
                 reply.bulk(now.wall.secs().to_string().as_bytes());

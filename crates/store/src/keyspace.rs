@@ -76,6 +76,9 @@ pub struct MigrationState {
     pub markers: String,
     /// How often a database has been emptied or replaced, which invalidates a copy in progress.
     pub flushes: u64,
+    /// The hidden slots that DBSIZE, KEYS and SCAN still include, because the shard that they have
+    /// been given to may not do so yet.
+    pub given: SlotSet,
 }
 
 /// The name of the RDB AUX field with [`MigrationState::markers`].
@@ -243,6 +246,19 @@ impl Keyspace {
     /// Like [`Keyspace::table`], but a hidden slot has none.
     pub fn visible_table(&self, db_slot: DbSlot) -> Option<&Table> {
         self.table(db_slot).filter(|_| !self.is_hidden(db_slot.slot()))
+    }
+
+    /// Whether KEYS and SCAN return the keys of a slot.
+    pub(crate) fn is_listed(&self, slot: u16) -> bool {
+        !self.is_hidden(slot) || self.migration.given.contains(slot)
+    }
+
+    /// DBSIZE.
+    pub fn count_listed(&mut self, db: u32) -> u64 {
+        let given = self.migration.given.iter().filter(|slot| self.is_hidden(*slot));
+        let given: usize =
+            given.filter_map(|slot| Some(self.table(DbSlot::new(db, slot))?.len())).sum();
+        self.count(db) + given as u64
     }
 
     /// Whether a slot is hidden.

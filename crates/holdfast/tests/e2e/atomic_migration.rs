@@ -318,6 +318,25 @@ fn invalid_requests_start_no_job() {
 }
 
 #[test]
+fn the_keys_of_given_slots_are_listed_until_the_target_lists_them() {
+    let pair = Pair::start(&[]);
+    let replica = pair.add_replica(&pair.source);
+    ok(&pair.source, "SET {b}key 1");
+    // GIVE waits for the replica.
+    replica.process.signal(Signal::STOP);
+    start_job(&pair.source, &pair.target);
+    wait_for(&pair.source, "CLUSTER GETSLOTMIGRATIONS", "failover-granted");
+    let list =
+        |server| ["DBSIZE", "KEYS *", "KEYS {b}key", "SCAN 0"].map(|it| client(server).line(it));
+    let (all, none) =
+        ([":1", "[{b}key]", "[{b}key]", "[0 [{b}key]]"], [":0", "[]", "[]", "[0 []]"]);
+    assert_eq!([list(&pair.source), list(&pair.target)], [all, none]);
+    replica.process.signal(Signal::CONT);
+    assert_eq!(outcome(&pair.source), "success");
+    assert_eq!([list(&pair.source), list(&pair.target)], [none, all]);
+}
+
+#[test]
 fn the_source_takes_back_given_slots_when_their_target_is_forgotten() {
     let mut pair = Pair::start(&["--cluster-require-full-coverage", "no"]);
     let (replica, target) = (pair.add_replica(&pair.source), id(&pair.target));

@@ -80,6 +80,8 @@ impl ShardMarkers {
         (self.text, self.flushes) = (self.markers.to_string(), keyspace.migration.flushes);
         keyspace.migration.markers.clone_from(&self.text);
         keyspace.hide(self.markers.foreign_slots());
+        keyspace.migration.given =
+            self.markers.given.as_ref().map(|job| job.slots.clone()).unwrap_or_default();
         (self.is_report_due, self.purge_position) = (true, 0);
     }
 

@@ -10,7 +10,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] =
     &[(CommandId::Dbsize, dbsize), (CommandId::Swapdb, swapdb)];
 
 fn dbsize(cx: &mut Context<'_>, _request: &Request<'_>) {
-    let count = cx.data.keyspace.count(cx.data.db_slot.db());
+    let count = cx.data.keyspace.count_listed(cx.data.db_slot.db());
     cx.reply.integer(count as i64);
 }
 

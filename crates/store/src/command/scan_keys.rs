@@ -49,7 +49,7 @@ fn keys(cx: &mut Context<'_>, request: &Request<'_>) {
     let mut found = Found::new();
     if glob::is_literal(pattern) {
         let slot = if keyspace.is_slotted() { wire::slot::slot(pattern) } else { 0 };
-        let table = keyspace.visible_table(DbSlot::new(db, slot));
+        let table = keyspace.table(DbSlot::new(db, slot)).filter(|_| keyspace.is_listed(slot));
         let entry = table.and_then(|table| table.get(keyspace.hash(pattern), pattern));
         if entry.is_some_and(|entry| !hidden(entry)) {
             found.add(pattern);
@@ -57,7 +57,7 @@ fn keys(cx: &mut Context<'_>, request: &Request<'_>) {
         return found.reply(&mut cx.reply);
     }
     let every = pattern == b"*";
-    for (_, table) in keyspace.visible_tables(db) {
+    for (_, table) in keyspace.tables(db).filter(|(at, _)| keyspace.is_listed(at.slot())) {
         table.each(|entry| {
             if (every || glob::matches(pattern, entry.key())) && !hidden(entry) {
                 found.add(entry.key());
@@ -227,7 +227,7 @@ fn scan(cx: &mut Context<'_>, request: &Request<'_>) {
             if options.fits(entry) {
                 found.add(entry.key());
             }
-        } else if rule == Expired::Delete {
+        } else if rule == Expired::Delete && !cx.data.keyspace.is_hidden(slot) {
             expired.push((DbSlot::new(db, slot), entry.key().to_vec()));
         }
     });
@@ -253,7 +253,8 @@ fn walk(
     let (mut entries, mut buckets) = (0, count.saturating_mul(10));
     while at.slot < tables {
         let slot = at.slot as u16;
-        if let Some(table) = keyspace.visible_table(DbSlot::new(cx.data.db_slot.db(), slot)) {
+        let table = keyspace.table(DbSlot::new(cx.data.db_slot.db(), slot));
+        if let Some(table) = table.filter(|_| keyspace.is_listed(slot)) {
             loop {
                 if entries >= count || buckets == 0 {
                     return Some(at);
