@@ -231,10 +231,11 @@ impl ClusterState {
         served
     }
 
-    /// Records that a client has written in this event-loop iteration.
+    /// Records that a client has written in this event-loop iteration. A node without slots
+    /// accepts writes, such as FUNCTION LOAD, without a lease.
     #[inline]
     pub(crate) fn note_writer(&mut self, conn: ConnId) {
-        if self.writers.last() != Some(&conn) {
+        if self.serves.has_slots && self.writers.last() != Some(&conn) {
             self.writers.push(conn);
         }
     }
