@@ -26,14 +26,15 @@ pub(crate) use slot_notes::ReplicationContext;
 pub(crate) use takeover::takeover_request;
 
 use crate::config::Config;
-use cluster::Topology;
 use cluster::message::{Lossless, ToCluster};
 use cluster::topology::{Lease, SlotMigrations};
+use cluster::{NodeId, Topology};
 use commits::Commits;
 use machine::{Address, ConnId, Instant, Level, Out, Span};
 use pending_commands::PendingCommand;
 use proxy::ProxyFeed;
 use pubsub::BusMessages;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::bus::SlotSet;
 
@@ -85,6 +86,9 @@ struct Service {
     has_slots: bool,
     /// Its own slots or, on a replica, its primary's.
     shard_slots: SlotSet,
+    /// On a replica, the targets of the slots that its primary is migrating. The topology shows
+    /// them later, possibly after the first keys have been deleted.
+    noted_targets: BTreeMap<u16, NodeId>,
 }
 
 impl ClusterState {
@@ -192,7 +196,10 @@ impl ClusterState {
                 is_on: topology.serves(),
                 has_slots,
                 shard_slots: topology.shard_slots(),
+                noted_targets: std::mem::take(&mut self.serves.noted_targets),
             };
+            let (is_replica, slots) = (topology.me().primary.is_some(), &self.serves.shard_slots);
+            self.serves.noted_targets.retain(|slot, _| is_replica && slots.contains(*slot));
         }
         self.topology = Some(topology);
         (before, self.serves.is_on)

@@ -605,3 +605,35 @@ fn rebalance_evens_out_memory_and_del_node_drains_a_primary() {
     nodes.expect(0, &format!("check {seed}"), "[OK] All 16384 slots covered.");
     assert_eq!(nodes.keys(&[1, 2, 3]), 400);
 }
+
+#[test]
+fn a_replica_redirects_reads_of_keys_that_were_migrated_key_by_key() {
+    let pair = Pair::start(&[]);
+    let replica = pair.add_replica(&pair.source);
+    wait_for(&replica, "CLUSTER INFO", "cluster_state:ok");
+    ok(&pair.source, "MSET {b}moved 1 {b}kept 2");
+    ok(&pair.target, &format!("CLUSTER SETSLOT {SLOT} IMPORTING {}", id(&pair.source)));
+    ok(&pair.source, &format!("CLUSTER SETSLOT {SLOT} MIGRATING {}", id(&pair.target)));
+    ok(&pair.source, &format!("MIGRATE 127.0.0.1 {} {{b}}moved 0 60000", pair.target.port));
+    wait_for(&replica, "KEYS *", "[{b}kept]");
+    let mut reader = client(&replica);
+    let moved = format!("-MOVED {SLOT} 127.0.0.1:{}", pair.source.port);
+    assert_eq!(reader.line("GET {b}moved"), moved);
+    reader.line("READONLY");
+    assert_eq!(reader.line("GET {b}moved"), pair.moved().replace("MOVED", "ASK"));
+    assert_eq!([reader.line("GET {b}kept"), reader.line("SET {b}moved 2")], ["2", &moved]);
+    assert!(reader.line("MGET {b}moved {b}kept").starts_with("-TRYAGAIN"));
+    ok(&pair.source, &format!("CLUSTER SETSLOT {SLOT} STABLE"));
+    until("the slot is closed", || (reader.line("GET {b}other") == "(null)").then_some(()));
+}
+
+#[test]
+fn a_slow_write_on_a_node_without_slots_is_acknowledged() {
+    let server = node(&["--enable-debug-command", "yes"]).start();
+    let load = "#!lua name=shop\nredis.register_function('f', function() return 1 end)";
+    let mut client = client(&server);
+    client.line("MULTI");
+    client.call(&["FUNCTION", "LOAD", load]);
+    client.line("DEBUG SLEEP 0.2");
+    assert_eq!(client.line("EXEC"), "[shop +OK]");
+}

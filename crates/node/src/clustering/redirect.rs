@@ -171,6 +171,7 @@ impl ClusterState {
     fn is_open(&self, slot: u16) -> bool {
         self.moving()
             .is_some_and(|moving| moving.to.contains_key(&slot) || moving.from.contains_key(&slot))
+            || self.serves.noted_targets.contains_key(&slot)
     }
 
     /// Routes a request for a migrating or importing slot.
@@ -190,9 +191,14 @@ impl ClusterState {
             Err(RouteError::NotServed | RouteError::Down | RouteError::DownForWrites)
         );
         let Some(topology) = self.topology.as_ref().filter(|_| !down) else { return usual };
-        let Some(moving) = &topology.moving else { return usual };
-        let giving = moving.to.get(&slot).filter(|_| topology.is_mine(slot));
-        let taking = giving.is_none() && moving.from.contains_key(&slot);
+        let target = self.moving().and_then(|moving| moving.to.get(&slot));
+        let giving = match topology.is_mine(slot) {
+            true => target,
+            // A replica that would serve the read lacks the keys that have moved, too.
+            false => self.serves.noted_targets.get(&slot).or(target).filter(|_| usual.is_ok()),
+        };
+        let taking =
+            giving.is_none() && self.moving().is_some_and(|it| it.from.contains_key(&slot));
         let unleased = spec.flags.has(flag::WRITE) && !leased;
         if spec.id == CommandId::Migrate && (giving.is_some() || taking) {
             // MIGRATE must be able to move keys in either direction.

@@ -7,6 +7,7 @@ use super::ClusterState;
 use super::commits::{InSyncSet, Outcome, Shard};
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
+use cluster::NodeId;
 use cluster::message::ToCluster;
 use front::Sessions;
 use machine::{Instant, Level, Out, Span};
@@ -158,19 +159,32 @@ impl ClusterState {
     }
 
     /// Handles a CLUSTER command in the replication stream. Valkey 8 and later replicate SETSLOT
-    /// this way; their other subcommands concern imports that do not affect this node's data.
-    pub(crate) fn apply_replicated_setslot(&self, args: &[&[u8]], out: &mut Out) {
+    /// this way.
+    pub(crate) fn apply_replicated_setslot(&mut self, args: &[&[u8]], out: &mut Out) {
         if let Some(text) = note_of(args) {
-            self.send_to_control_plane(ToCluster::Note { text }, out);
+            self.apply_note(text, out);
         }
     }
 
     /// Handles a PING in the replication stream, and passes any note in it to the control plane.
-    pub(crate) fn apply_replicated_note(&self, args: &[&[u8]], out: &mut Out) {
+    pub(crate) fn apply_replicated_note(&mut self, args: &[&[u8]], out: &mut Out) {
         if let Some(text) = args.get(1).and_then(|word| word.strip_prefix(NOTE_PREFIX)) {
-            let text = String::from_utf8_lossy(text).into_owned();
-            self.send_to_control_plane(ToCluster::Note { text }, out);
+            self.apply_note(String::from_utf8_lossy(text).into_owned(), out);
         }
+    }
+
+    fn apply_note(&mut self, text: String, out: &mut Out) {
+        for note in text.split(',') {
+            let mut words = note.split(' ');
+            let (slot, action) = (words.next().and_then(|it| it.parse().ok()), words.next());
+            let target = words.next().and_then(|id| NodeId::parse(id.as_bytes()));
+            match (slot, target.filter(|_| action == Some("migrating"))) {
+                (Some(slot), Some(target)) => drop(self.serves.noted_targets.insert(slot, target)),
+                (Some(slot), None) => drop(self.serves.noted_targets.remove(&slot)),
+                (None, _) => self.serves.noted_targets.clear(),
+            }
+        }
+        self.send_to_control_plane(ToCluster::Note { text }, out);
     }
 }
 

@@ -91,14 +91,14 @@ impl Node {
                 self.stream.note_rename(args);
                 LosslessMode::apply_term(args, &mut self.stream);
                 self.apply_markers(args, now, out);
-                if let Some(clustering) = &self.clustering {
+                if let Some(clustering) = &mut self.clustering {
                     clustering.apply_replicated_note(args, out);
                 }
             }
             CommandId::Cluster if is_flushslot(args) => return self.apply_slot_deletion(args),
             CommandId::Trimslots => return self.apply_slot_deletion(args),
             CommandId::Cluster => {
-                if let Some(clustering) = &self.clustering {
+                if let Some(clustering) = &mut self.clustering {
                     clustering.apply_replicated_setslot(args, out);
                 }
             }
