@@ -51,6 +51,25 @@ impl Display for Job {
     }
 }
 
+/// An atomic import that a Valkey or Redis primary of this shard has begun.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PeerImport {
+    /// The name that the primary has given it.
+    pub name: NodeId,
+    /// Whether the primary runs Valkey.
+    pub is_valkey: bool,
+    /// The slots.
+    pub slots: SlotSet,
+}
+
+impl PeerImport {
+    fn parse(text: &str, is_valkey: bool) -> Option<PeerImport> {
+        let (name, slots) = text.split_once(',')?;
+        let (name, slots) = (NodeId::parse(name.as_bytes())?, parse_ranges(slots)?);
+        Some(PeerImport { name, is_valkey, slots })
+    }
+}
+
 /// Formats slots as `first-last` ranges.
 pub fn ranges(slots: &SlotSet, separator: &str) -> String {
     let ranges: Vec<String> = slots.runs().map(|(first, last)| format!("{first}-{last}")).collect();
@@ -80,6 +99,10 @@ pub enum Marker {
     Drop(SlotSet),
     /// Gossip alone decides who owns the slots.
     End(SlotSet),
+    /// Like [`Marker::Import`], from a Valkey or Redis primary, which may run several at once.
+    PeerImport(PeerImport),
+    /// [`Marker::End`] for the slots of the peer's import with this name.
+    Finish(NodeId),
 }
 
 impl Marker {
@@ -90,6 +113,9 @@ impl Marker {
             ("give", job) => Job::parse(job).map(Marker::Give),
             ("drop", slots) => parse_ranges(slots).map(Marker::Drop),
             ("end", slots) => parse_ranges(slots).map(Marker::End),
+            ("valkey-import", import) => PeerImport::parse(import, true).map(Marker::PeerImport),
+            ("redis-import", import) => PeerImport::parse(import, false).map(Marker::PeerImport),
+            ("finish", name) => NodeId::parse(name.as_bytes()).map(Marker::Finish),
             _ => None,
         }
     }
@@ -103,6 +129,11 @@ impl Display for Marker {
             Marker::Give(job) => write!(f, "give {job}"),
             Marker::Drop(slots) => write!(f, "drop {}", ranges(slots, ",")),
             Marker::End(slots) => write!(f, "end {}", ranges(slots, ",")),
+            Marker::PeerImport(PeerImport { name, is_valkey, slots }) => {
+                let vendor = if *is_valkey { "valkey" } else { "redis" };
+                write!(f, "{vendor}-import {name},{}", ranges(slots, ","))
+            }
+            Marker::Finish(name) => write!(f, "finish {name}"),
         }
     }
 }
@@ -118,6 +149,8 @@ pub struct Markers {
     pub given: Option<Job>,
     /// See [`Marker::Drop`].
     pub dropped: SlotSet,
+    /// See [`Marker::PeerImport`].
+    pub peer_imports: Vec<PeerImport>,
 }
 
 impl Markers {
@@ -127,11 +160,12 @@ impl Markers {
     }
 
     fn set(&mut self, marker: Marker) {
-        let (Marker::Import(Job { slots, .. })
-        | Marker::Take(Job { slots, .. })
-        | Marker::Give(Job { slots, .. })
-        | Marker::Drop(slots)
-        | Marker::End(slots)) = &marker;
+        let slots = match &marker {
+            Marker::Import(job) | Marker::Take(job) | Marker::Give(job) => &job.slots,
+            Marker::Drop(slots) | Marker::End(slots) => slots,
+            Marker::PeerImport(import) => &import.slots,
+            Marker::Finish(name) => return self.peer_imports.retain(|it| it.name != *name),
+        };
         let keeps_any = |job: &mut Job| {
             job.slots = job.slots.without(slots);
             !job.slots.is_empty()
@@ -140,12 +174,15 @@ impl Markers {
         self.given.take_if(|job| !keeps_any(job));
         self.taken.retain_mut(keeps_any);
         self.dropped = self.dropped.without(slots);
+        self.peer_imports.iter_mut().for_each(|it| it.slots = it.slots.without(slots));
+        self.peer_imports.retain(|it| !it.slots.is_empty());
         match marker {
             Marker::Import(job) => self.importing = Some(job),
             Marker::Take(job) => self.taken.push(job),
             Marker::Give(job) => self.given = Some(job),
             Marker::Drop(slots) => self.dropped = self.dropped.union(&slots),
-            Marker::End(_) => {}
+            Marker::PeerImport(import) => self.peer_imports.push(import),
+            Marker::End(_) | Marker::Finish(_) => {}
         }
     }
 
@@ -156,7 +193,9 @@ impl Markers {
 
     /// The slots whose data may be incomplete.
     pub fn incomplete_slots(&self) -> SlotSet {
-        self.importing.iter().fold(self.dropped.clone(), |all, job| all.union(&job.slots))
+        let peers = self.peer_imports.iter().map(|import| &import.slots);
+        let imports = self.importing.iter().map(|job| &job.slots).chain(peers);
+        imports.fold(self.dropped.clone(), |all, slots| all.union(slots))
     }
 
     /// The slots whose keys do not belong to the shard.
@@ -172,8 +211,9 @@ impl Display for Markers {
         let dropped = (!self.dropped.is_empty()).then(|| Marker::Drop(self.dropped.clone()));
         let others =
             [self.importing.clone().map(Marker::Import), self.given.clone().map(Marker::Give)];
-        for (index, marker) in taken.chain(others.into_iter().flatten()).chain(dropped).enumerate()
-        {
+        let peers = self.peer_imports.iter().cloned().map(Marker::PeerImport);
+        let all = taken.chain(others.into_iter().flatten()).chain(dropped).chain(peers);
+        for (index, marker) in all.enumerate() {
             write!(f, "{}{marker}", if index == 0 { "" } else { ";" })?;
         }
         Ok(())
@@ -204,6 +244,15 @@ mod tests {
         assert_eq!(state(&expected), markers);
         assert_eq!(ranges(&markers.foreign_slots(), " "), "2-3 9-9");
         assert_eq!(state(&format!("{expected};end 0-16383")), Markers::default());
+    }
+
+    #[test]
+    fn the_imports_of_a_peer_end_separately() {
+        let [a, b] = ["a", "b"].map(|digit| digit.repeat(40));
+        let text = format!("valkey-import {a},0-3;redis-import {b},7-7,9-9");
+        assert_eq!(state(&text).to_string(), text);
+        let rest = state(&format!("{text};finish {a};end 9-9"));
+        assert_eq!(ranges(&rest.incomplete_slots(), " "), "7-7");
     }
 
     #[test]

@@ -97,7 +97,7 @@ fn take(reader: &mut Reader, bytes: &mut &[u8], reporter: &mut Reporter) -> Resu
             Item::SelectDb(db) => reporter.line(offset, format!("Selecting DB ID {db}").as_bytes()),
             Item::Key(key) => reporter.key(key.expires),
             Item::Skipped { expires } => reporter.key(expires),
-            Item::ResizeDb { .. } | Item::Function(_) => {}
+            Item::ResizeDb { .. } | Item::SlotImport { .. } | Item::Function(_) => {}
             Item::End { checksum } => {
                 match checksum {
                     Checksum::Verified => reporter.line(offset, b"Checksum OK"),

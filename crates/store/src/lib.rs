@@ -25,6 +25,7 @@ pub mod lazy_free;
 pub mod list;
 pub mod map;
 pub mod pack;
+pub mod peer_import;
 pub mod random;
 pub mod rdb;
 pub mod set;

@@ -165,3 +165,50 @@ fn the_slots_that_redis_has_migrated_away_are_deleted() {
     let server = Server::of(Program::Holdfast, dir, &["--appendonly", "yes"]);
     assert_eq!(server.client().line("MGET {b}1 c"), "[(null) 2]");
 }
+
+#[test]
+fn a_promoted_replica_drops_the_partial_import_of_its_primary() {
+    let no_delay = ["--repl-diskless-sync-delay", "0"];
+    for program in [Program::Valkey, Program::Redis88] {
+        let (source, mut target) =
+            (node(program, "0 9999", &[]), node(program, "10000 16383", &no_delay));
+        meet(&source, &target);
+        let replica = add_replica(&target, Program::Holdfast, &[]);
+        meet(&source, &replica);
+        wait_for_reply(&target, "SET a 1", "+OK");
+        wait_for_reply(&source, "SET c 1", "+OK");
+        let id = target.client().line("CLUSTER MYID");
+        let migrate = |slot: u16| {
+            let (node, line) = match program {
+                Program::Valkey => {
+                    (&source, format!("MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {id}"))
+                }
+                _ => (&target, format!("MIGRATION IMPORT {slot} {slot}")),
+            };
+            assert!(!node.client().line(&format!("CLUSTER {line}")).starts_with('-'));
+        };
+        migrate(7365);
+        wait_for_reply(&replica, "DBSIZE", ":2");
+        wait_for_reply(&replica, "CLUSTER NODES", " 7365 10000-16383");
+
+        // Each key fills the source's buffer, and the copy lasts longer than the test.
+        let value = "v".repeat(100_000);
+        (0..500).for_each(|n| drop(source.client().call(&["SET", &format!("{{b}}{n}"), &value])));
+        source.client().line("CONFIG SET rdb-key-save-delay 500000");
+        migrate(3300);
+        let offset = || replica.client().info("slave_repl_offset").parse::<u64>().unwrap();
+        until("a key is copied", || (offset() > 100_000).then_some(()));
+        // This one learns of the import from its snapshot.
+        let late = add_replica(&target, Program::Holdfast, &[]);
+        for server in [&replica, &late] {
+            assert_eq!(server.client().line("DBSIZE"), ":2", "{}", source.name);
+        }
+        target.process.kill();
+        assert_eq!(replica.client().line("CLUSTER FAILOVER TAKEOVER"), "+OK");
+        until("the import is aborted", || {
+            replica.dir.log().contains("Aborted slot import").then_some(())
+        });
+        assert_eq!(replica.client().line("CLUSTER COUNTKEYSINSLOT 3300"), ":0");
+        assert_eq!(replica.client().line("DBSIZE"), ":2");
+    }
+}

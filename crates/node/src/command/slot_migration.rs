@@ -146,15 +146,11 @@ impl Node {
             job.slots.contains(slot) && find_target(topology, job).is_none_or(|it| it.fail)
         };
         let is_taken = markers.taken.iter().any(|job| job.slots.contains(slot));
-        let is_importing = markers.importing.as_ref().is_some_and(|job| job.slots.contains(slot));
         if node_is(topology.me().id) && markers.given.as_ref().is_some_and(is_lost) {
             self.slot_markers.request_end(slot);
         } else if self.is_exporting(slot) {
             return Err(EXPORT_IN_PROGRESS);
-        } else if is_importing
-            || markers.dropped.contains(slot)
-            || is_taken && !topology.is_mine(slot)
-        {
+        } else if markers.incomplete_slots().contains(slot) || is_taken && !topology.is_mine(slot) {
             return Err(IMPORT_IN_PROGRESS);
         } else if is_taken && is_setslot && !node_is(topology.me().id) {
             // A successor must not claim a slot that has moved on.

@@ -98,7 +98,9 @@ impl Node {
             CommandId::Cluster if is_flushslot(args) => return self.apply_slot_deletion(args),
             CommandId::Trimslots => return self.apply_slot_deletion(args),
             CommandId::Cluster => {
-                if let Some(clustering) = &mut self.clustering {
+                if let Some(marker) = store::peer_import::marker_of_command(args) {
+                    self.apply_marker_text(&marker, now, out);
+                } else if let Some(clustering) = &mut self.clustering {
                     clustering.apply_replicated_setslot(args, out);
                 }
             }

@@ -6,11 +6,11 @@ mod target;
 
 use crate::node::Node;
 use crate::slot_jobs::{JobEnd, MARKER_PREFIX, Phase};
-use cluster::NodeId;
 use cluster::markers::Marker;
 use cluster::message::ToCluster;
+use cluster::{NodeId, Topology};
 use front::{Awaited, gate};
-use machine::{Now, Out, Span};
+use machine::{Level, Now, Out, Span};
 use store::events::Event;
 use store::keyspace::DbSlot;
 use wire::bus::SlotSet;
@@ -72,6 +72,7 @@ impl Node {
         self.advance_import(&topology, now, out);
         if self.may_write_markers() {
             self.purge_dropped_slots(units, now, out);
+            self.abort_peer_imports(&topology, units, now, out);
         }
         self.sync_markers(now, out);
         self.update_slot_pause(now);
@@ -129,10 +130,17 @@ impl Node {
     /// Applies the markers in a PING of the primary or the AOF, if it has any.
     pub(super) fn apply_markers(&mut self, ping: &[&[u8]], now: Now, out: &mut Out) {
         let text = ping.get(1).and_then(|word| word.strip_prefix(MARKER_PREFIX));
-        let (Some(text), Some(clustering)) = (text, &self.clustering) else { return };
+        if let Some(text) = text {
+            self.apply_marker_text(&String::from_utf8_lossy(text), now, out);
+        }
+    }
+
+    /// Applies the text of markers that comes from the primary or the AOF.
+    pub(super) fn apply_marker_text(&mut self, text: &str, now: Now, out: &mut Out) {
+        let Some(clustering) = &self.clustering else { return };
         let given = self.slot_markers.given().map(|job| job.slots.clone()).unwrap_or_default();
         let taken = self.slot_markers.get().taken_slots();
-        self.slot_markers.apply(&String::from_utf8_lossy(text), &mut self.data.keyspace);
+        self.slot_markers.apply(text, &mut self.data.keyspace);
         self.stream.note_change(!self.files.is_loading());
         self.data.changes += 1;
         // The next marker may undo this one before the event, or the load of the AOF, ends.
@@ -207,20 +215,49 @@ impl Node {
 
 /// Deleting the keys of dropped slots.
 impl Node {
-    /// The deletions are propagated, so that any reader of the stream or the AOF can follow them.
     fn purge_dropped_slots(&mut self, units: u32, now: Now, out: &mut Out) {
         if self.slot_markers.get().dropped.is_empty() {
             return;
         }
         let dropped = self.slot_markers.get().dropped.clone();
+        if self.purge(&dropped, units, out) {
+            self.write_marker(&Marker::End(dropped), now, out);
+        }
+    }
+
+    /// Aborts the imports of a Valkey or Redis primary that this node has replaced. The keys stay
+    /// only in slots that the shard has gained meanwhile.
+    fn abort_peer_imports(&mut self, topology: &Topology, units: u32, now: Now, out: &mut Out) {
+        while let Some(import) = self.slot_markers.get().peer_imports.first().cloned() {
+            let kept = topology.shard_slots().union(&topology.importing_slots());
+            if !self.purge(&import.slots.without(&kept), units, out) {
+                return;
+            }
+            if import.is_valkey {
+                // Valkey replicas hide the slots until they get this.
+                let words = ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", "failed", "NAME"];
+                let mut command = Vec::new();
+                encode(&[&words[..], &[&import.name.to_string()]].concat(), &mut command);
+                self.stream.append_raw(&command);
+            }
+            self.write_marker(&Marker::Finish(import.name), now, out);
+            let text = "of the previous primary, and deleted its keys in slots of other shards";
+            out.log(Level::Warning, format_args!("Aborted slot import {} {text}", import.name));
+        }
+    }
+
+    /// Deletes some keys of these slots, and returns whether none is left. The deletions are
+    /// propagated, so that any reader of the stream or the AOF can follow them.
+    fn purge(&mut self, slots: &SlotSet, units: u32, out: &mut Out) -> bool {
         let mut budget = units.min(MAX_PURGE_STEPS) as usize * PURGE_KEYS;
-        for slot in dropped.iter() {
+        for slot in slots.iter() {
             loop {
                 let keys = self.data.keyspace.table(DbSlot::new(0, slot)).map_or(0, |it| it.len());
                 if keys == 0 {
                     break;
                 } else if budget == 0 {
-                    return out.more_work(25);
+                    out.more_work(25);
+                    return false;
                 } else if keys <= PURGE_KEYS {
                     // The table is freed in the background, with any huge strings.
                     self.delete_slots(&[slot].into_iter().collect());
@@ -231,7 +268,7 @@ impl Node {
                 budget = budget.saturating_sub(keys.min(PURGE_KEYS));
             }
         }
-        self.write_marker(&Marker::End(dropped), now, out);
+        true
     }
 
     fn delete_some_keys(&mut self, db_slot: DbSlot) {

@@ -4,6 +4,7 @@ use super::batch::{Batch, KeyRead, Read};
 use super::reader::Item;
 use crate::access::AccessClock;
 use crate::keyspace::{DbSlot, Keyspace, MARKERS_FIELD};
+use crate::peer_import;
 use crate::table::Hash;
 use std::fmt;
 
@@ -146,8 +147,11 @@ impl Loader {
                 keyspace.migration.markers.clear();
                 Ok(())
             }
-            Item::Aux { key, value } if key == MARKERS_FIELD.as_bytes() && self.options.slotted => {
-                keyspace.migration.markers = String::from_utf8_lossy(value).into_owned();
+            Item::Aux { .. } | Item::SlotImport { .. } if self.options.slotted => {
+                if let Some(text) = markers_of(item) {
+                    let markers = &mut keyspace.migration.markers;
+                    markers.extend([if markers.is_empty() { "" } else { ";" }, &text]);
+                }
                 Ok(())
             }
             Item::Function(text) => {
@@ -204,3 +208,16 @@ impl fmt::Display for LoadError {
 }
 
 impl std::error::Error for LoadError {}
+
+/// The slot markers that an item stands for.
+fn markers_of(item: &Item) -> Option<String> {
+    let text = |bytes| String::from_utf8_lossy(bytes);
+    match item {
+        Item::Aux { key, value } if key == MARKERS_FIELD.as_bytes() => Some(text(value).into()),
+        Item::Aux { key, value } if key == peer_import::REDIS_TASK_FIELD => {
+            peer_import::redis_marker(&text(value))
+        }
+        Item::SlotImport { name, ends } => Some(peer_import::valkey_marker(&text(name), ends)),
+        _ => None,
+    }
+}

@@ -150,6 +150,13 @@ pub enum Item {
         /// Value; numbers as text.
         value: Vec<u8>,
     },
+    /// An atomic slot import that Valkey was running. The keys of these slots are incomplete.
+    SlotImport {
+        /// The job's name.
+        name: Vec<u8>,
+        /// The first and last slot of each range.
+        ends: Vec<u64>,
+    },
     /// The following keys belong to this database.
     SelectDb(u32),
     /// A size hint for the database; not trusted.
@@ -260,10 +267,14 @@ enum State {
     Function,
     /// This many lengths to skip.
     Lengths(u64),
-    /// Valkey's slot import record: a name, then a range count. It is ignored: Holdfast has no such
-    /// state, and Valkey aborts the import if the source does not return.
+    /// Valkey's slot import record: a name, a range count, and the ends of the ranges.
     Import,
-    Ranges,
+    Ranges(Vec<u8>),
+    RangeEnds {
+        name: Vec<u8>,
+        ends: Vec<u64>,
+        count: usize,
+    },
     /// Skipping module data, with its key if it has one.
     Skipping(Option<Vec<u8>>, ModuleSkipper),
     Checksum,
@@ -446,21 +457,20 @@ impl Reader {
                 None => Ok(self.need_input(State::ModuleType(key))),
                 Some(id) => Err(self.unsupported(key, module_type(id))),
             },
-            State::AuxName | State::AuxValue(_) | State::Function => self.text(state, input),
+            State::AuxName | State::AuxValue(_) | State::Function | State::Import => {
+                self.text(state, input)
+            }
             State::ExpiresSeconds | State::ExpiresMillis | State::Freq => {
                 Ok(self.fixed(state, input))
             }
             State::Skipping(key, passage) => self.pass(key, passage, input),
-            State::Import => match self.fields.text(Target::Nothing, input)? {
-                None => Ok(self.need_input(state)),
-                Some(_) => Ok(Step::Next(State::Ranges)),
-            },
             State::Checksum | State::Done => Ok(self.need_input(state)),
             State::Database
             | State::Keys
             | State::Volatile { .. }
             | State::Idle
-            | State::Ranges
+            | State::Ranges(_)
+            | State::RangeEnds { .. }
             | State::Lengths(_) => match self.fields.number(input)? {
                 None => Ok(self.need_input(state)),
                 Some(n) => self.number(state, n),
@@ -496,7 +506,17 @@ impl Reader {
             }
             State::Keys => Step::Next(State::Volatile { keys: n }),
             State::Volatile { keys } => Step::Item(Item::ResizeDb { keys, volatile: n }),
-            State::Ranges if n > 0 => Step::Next(State::Lengths(n.saturating_mul(2))),
+            State::Ranges(_) if n > wire::slot::SLOTS as u64 => return Err(ErrorKind::BadLength),
+            State::Ranges(name) if n > 0 => {
+                Step::Next(State::RangeEnds { name, ends: Vec::new(), count: 2 * n as usize })
+            }
+            State::RangeEnds { name, mut ends, count } => {
+                ends.push(n);
+                match ends.len() == count {
+                    true => Step::Item(Item::SlotImport { name, ends }),
+                    false => Step::Next(State::RangeEnds { name, ends, count }),
+                }
+            }
             State::Lengths(left @ 2..) => Step::Next(State::Lengths(left - 1)),
             State::Idle => {
                 self.idle = Some(n);
@@ -532,6 +552,7 @@ impl Reader {
         Ok(match state {
             State::AuxName => Step::Next(State::AuxValue(text)),
             State::AuxValue(key) => Step::Item(Item::Aux { key, value: text }),
+            State::Import => Step::Next(State::Ranges(text)),
             _ => Step::Item(Item::Function(text)),
         })
     }

@@ -47,7 +47,7 @@ fn what_cannot_be_loaded_is_named() {
 
 /// Valkey 9 writes it while it imports slots.
 #[test]
-fn a_slot_import_record_is_skipped() {
+fn a_slot_import_record_becomes_a_marker() {
     let ranges = [&[243, 40][..], &[b'a'; 40], &[2, 0, 5, 0x41, 0, 0x41, 9]].concat();
     for none in [false, true] {
         let import = if none { [&ranges[..42], &[0]].concat() } else { ranges.clone() };
@@ -56,7 +56,10 @@ fn a_slot_import_record_is_skipped() {
         let end = body.len() - 8;
         body[end..].fill(0);
         let (loaded, _) = load(&body, &[1], LoadOptions::default());
-        assert_eq!(loaded.len(0), 1);
+        assert_eq!((loaded.len(0), &*loaded.migration.markers), (1, ""));
+        let (loaded, _) = load(&body, &[1], LoadOptions { slotted: true, ..Default::default() });
+        let marker = format!("valkey-import {},0-5,256-265", "a".repeat(40));
+        assert_eq!(loaded.migration.markers, if none { "" } else { &marker });
     }
     // For Redis 8.6 the byte means something else.
     let error = items(&file(13, &ranges), &[1]).expect_err("not Valkey's");
