@@ -289,6 +289,7 @@ impl Node {
     pub(crate) fn announce_if_ready(&mut self, out: &mut Out) {
         let whole = !self.files.is_loading() && !self.recovery.blocks_clients();
         if whole && self.listeners.announce() {
+            self.report_unowned_keys(out);
             out.act(Action::Ready);
         }
     }

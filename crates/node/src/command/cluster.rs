@@ -50,8 +50,11 @@ impl Node {
                 topology_replies::shards(&topology, prefer, self.own_offset(&topology), &mut reply);
             }
             CommandId::ClusterInfo => {
-                let unleased = self.is_unleased(cx.now);
-                reply.verbatim(*b"txt", info(&topology, unleased).as_bytes());
+                let mut text = info(&topology, self.is_unleased(cx.now));
+                if let count @ 1.. = self.unowned_keys() {
+                    text += &format!("cluster_unowned_keys:{count}\r\n");
+                }
+                reply.verbatim(*b"txt", text.as_bytes());
             }
             CommandId::ClusterKeyslot => reply.integer(i64::from(slot(args[2]))),
             // A tool that sees no keys would reassign the slot, losing the keys that replicas still

@@ -54,6 +54,7 @@ impl Node {
 
     fn promotion(&self, cause: FailoverCause, now: Now) -> Entry {
         let entry = Entry::new("promoted", now).with_some("old-primary", self.primary_address());
+        let entry = entry.with_some("slots", self.shard_label());
         let is_in_sync =
             self.lossless.tenure().is_some() && cause != FailoverCause::LosslessTakeover;
         let entry = entry.with_some("in-sync", is_in_sync.then_some("yes"));
@@ -82,8 +83,24 @@ impl Node {
     pub(crate) fn record_aborted_failover(&mut self, reason: &str, now: Now, out: &mut Out) {
         let entry = Entry::new("failover-aborted", now);
         let entry = entry.with_some("old-primary", self.primary_address());
-        self.event_log.record(entry.with("reason", reason));
+        self.event_log.record(entry.with("reason", reason).with_some("slots", self.shard_label()));
         self.save_history(now, out);
+    }
+
+    /// The first slot ranges of this node's shard, which name it.
+    fn shard_label(&self) -> Option<String> {
+        const SHOWN: usize = 3;
+        let slots = self.clustering.as_ref()?.shard_slots();
+        let range = |(first, last): (u16, u16)| match first == last {
+            true => first.to_string(),
+            false => format!("{first}-{last}"),
+        };
+        let shown = slots.runs().take(SHOWN).map(range).collect::<Vec<_>>().join(",");
+        match slots.runs().count() {
+            0 => None,
+            1..=SHOWN => Some(shown),
+            count => Some(format!("{shown} and {} more", count - SHOWN)),
+        }
     }
 
     fn primary_address(&self) -> Option<String> {

@@ -40,6 +40,27 @@ impl Node {
         self.slot_pause.is_closed(slot)
     }
 
+    /// The number of keys that this primary holds in slots that it neither serves nor is migrating.
+    pub(crate) fn unowned_keys(&self) -> usize {
+        let topology = self.clustering.as_ref().and_then(|clustering| clustering.topology());
+        let Some(topology) = topology.filter(|it| it.me().primary.is_none()) else { return 0 };
+        let arriving = topology.importing_slots().union(&self.slot_markers.get().taken_slots());
+        let is_unowned = |slot| !topology.is_mine(slot) && !arriving.contains(slot);
+        let tables = self.data.keyspace.visible_tables(0);
+        tables.filter(|(at, _)| is_unowned(at.slot())).map(|(_, table)| table.len()).sum()
+    }
+
+    /// Logs such keys, at startup.
+    pub(crate) fn report_unowned_keys(&self, out: &mut Out) {
+        if let count @ 1.. = self.unowned_keys() {
+            let text = format_args!(
+                "This node has loaded {count} keys in slots that it does not own, and does not \
+                 serve them. List the slots with 'holdfast cluster check --search-multiple-owners'."
+            );
+            out.log(Level::Warning, text);
+        }
+    }
+
     /// Advances the jobs and the commits that they and key-by-key migrations wait for.
     #[inline]
     pub(crate) fn advance_slot_migration(&mut self, units: u32, now: Now, out: &mut Out) {
