@@ -1,5 +1,6 @@
 //! The risks that `doctor` looks for. Each check is a function of the deployment.
 
+mod access;
 mod configuration;
 mod health;
 mod lossless;
@@ -54,6 +55,7 @@ pub fn risks(deployment: &Deployment) -> Vec<Risk> {
     lossless::check(&mut report);
     placement::check(&mut report);
     configuration::check(&mut report);
+    access::check(&mut report);
     report.risks.sort_by_key(|risk| risk.severity);
     report.risks
 }

@@ -202,6 +202,28 @@ impl Deployment {
         self.nodes.first().filter(|_| is_down)?.error.as_deref()
     }
 
+    /// Whether a replica is connected, and waits for its snapshot or is receiving it.
+    pub(crate) fn is_syncing(&self, replica: &Node) -> bool {
+        let primary = replica.primary.and_then(|primary| self.nodes[primary].reading());
+        replica.reading().is_some_and(|own| match own.link() {
+            Some("down") => {
+                primary.is_some_and(|it| it.syncing_replicas().any(|at| replica.is_at(&at)))
+            }
+            link => link == Some("syncing"),
+        })
+    }
+
+    /// Whether a shard's primary is reachable and accepts commands.
+    pub fn is_served(&self, shard: &Shard) -> bool {
+        let primary = &self.nodes[shard.primary];
+        let accepts = |reading: &Reading| {
+            !reading.is_loading() && reading.info.field("cluster_state").is_none_or(|it| it == "ok")
+        };
+        primary.role == Role::Primary
+            && primary.reading().is_some_and(accepts)
+            && primary.lossless().is_none_or(|status| !status.is_on() || status.is_serving)
+    }
+
     /// How many bytes of the replication stream a replica lacks.
     pub fn lag(&self, replica: &Node) -> Option<u64> {
         let primary = self.nodes[replica.primary?].reading()?;

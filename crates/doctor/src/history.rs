@@ -3,7 +3,7 @@
 //! The promoted replica records the promotion, a Sentinel the cause and the votes, and the old
 //! primary how far its data reached. Durations use one node's clock, never two.
 
-use crate::deployment::Deployment;
+use crate::deployment::{Deployment, Kind};
 use crate::loss::{self, Loss};
 use crate::record::Record;
 use crate::units::{duration, size};
@@ -20,7 +20,7 @@ const SAME_FAILOVER_MS: u64 = 300_000;
 pub struct Failover {
     /// Unix time in milliseconds.
     pub time: u64,
-    /// The current name of its shard.
+    /// The name of its shard. In a cluster, that is the slots that it had then.
     pub shard: Option<String>,
     /// The primary that was replaced.
     pub old_primary: Option<Address>,
@@ -77,7 +77,7 @@ pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
     for promotion @ (node, event) in promotions {
         let mut failover = read(deployment, event);
         failover.new_primary = Some(deployment.nodes[node].address.clone());
-        failover.shard = deployment.shard_of(node).map(|shard| shard.name.clone());
+        failover.shard = shard_name(deployment, event, Some(node));
         failover.set_loss(deployment, promotion);
         failovers.push(failover);
     }
@@ -99,13 +99,13 @@ pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
 fn read(deployment: &Deployment, event: &Record) -> Failover {
     let time = event.number("time").unwrap_or(0);
     let old_primary = event.address("old-primary");
-    let shard = || deployment.shard_of(deployment.find(old_primary.as_ref()?)?);
+    let server = old_primary.as_ref().and_then(|address| deployment.find(address));
     // REPLICAOF NO ONE says nothing about whether the old primary was serving.
     let last_contact =
         event.number("last-contact").filter(|_| event.text("cause") != Some("replicaof"));
     Failover {
         time,
-        shard: event.text("name").or_else(|| Some(&shard()?.name)).map(String::from),
+        shard: shard_name(deployment, event, server),
         new_primary: event.address("new-primary"),
         cause: event.text("cause").or(event.text("reason")).map(String::from),
         epoch: event.number("epoch"),
@@ -116,6 +116,13 @@ fn read(deployment: &Deployment, event: &Record) -> Failover {
         discarded: None,
         old_primary,
     }
+}
+
+/// The name of the shard at the time of an event. The current slots of `server` may be others.
+fn shard_name(deployment: &Deployment, event: &Record, server: Option<usize>) -> Option<String> {
+    let current = || deployment.shard_of(server.filter(|_| deployment.kind != Kind::Cluster)?);
+    let recorded = event.text("name").or(event.text("slots"));
+    recorded.or_else(|| Some(&current()?.name)).map(String::from)
 }
 
 /// Peers cannot tell a shutdown from a crash, but the old primary can at its next start.
@@ -217,6 +224,15 @@ mod tests {
             failovers(&fixture.assemble("b:1")).remove(0).cause.unwrap()
         };
         assert_eq!([cause("crash"), cause("shutdown")], ["crash", "shutdown"]);
+    }
+
+    #[test]
+    fn a_failover_keeps_the_slots_that_its_shard_had() {
+        let fixture = Fixture::cluster(&[("b:1", "0-16383"), ("a:1", "b:1")])
+            .event("b:1", &format!("{PROMOTED} slots=0-99"))
+            .event("b:1", "event=promoted time=1 old-primary=a:1");
+        let shards = failovers(&fixture.assemble("b:1")).into_iter().map(|it| it.shard);
+        assert_eq!(shards.collect::<Vec<_>>(), [Some("0-99".into()), None]);
     }
 
     #[test]

@@ -7,6 +7,7 @@
 //! Nothing here changes a server.
 #![forbid(unsafe_code)]
 
+mod access_rules;
 mod checks;
 mod deployment;
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! What one node reports about itself and its peers at one moment.
 
+use crate::access_rules::AccessRules;
 use crate::record::{Record, items};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tool_client::info::{Info, attribute, number};
 use tool_client::reply::text;
@@ -11,11 +13,26 @@ use wire::value::Value;
 pub(crate) const CLIENT_NAME: &str = "holdfast-doctor";
 /// How many slow log entries are read from each node.
 const SLOW_COMMANDS: &str = "20";
-/// Commands that monitoring and replication send. They would distort the load of a quiet server.
-const ADMINISTRATIVE: [&str; 10] = [
-    "auth", "cluster", "config", "eventlog", "info", "ping", "psync", "pubsub", "replconf",
+/// Commands that monitoring, replication and slot migration send. They would distort the load.
+const ADMINISTRATIVE: [&str; 13] = [
+    "acl",
+    "auth",
+    "cluster",
+    "config",
+    "eventlog",
+    "info",
+    "migrate",
+    "ping",
+    "psync",
+    "pubsub",
+    "replconf",
+    "restore-asking",
     "slowlog",
 ];
+/// The commands that start an atomic slot migration, on its source and its target.
+const STARTS_JOB: [&str; 3] = ["cluster|migrateslots", "cluster|migration", "cluster|syncslots"];
+/// Those of a key-by-key migration.
+const MOVES_KEYS: [&str; 2] = ["migrate", "restore-asking"];
 /// The weight of the latest interval in the write rate.
 const SMOOTHING: f64 = 0.2;
 
@@ -36,6 +53,10 @@ pub struct Reading {
     pub(crate) cluster_nodes: String,
     /// The atomic slot migrations that the node is sending.
     pub(crate) exports: Vec<Record>,
+    /// It is the source or the target of an atomic slot migration.
+    pub(crate) is_migrating: bool,
+    /// The ACL users, and the login for replication.
+    pub(crate) access: Arc<AccessRules>,
     /// CONFIG GET, with each secret reduced to whether it is set.
     pub(crate) config: Record,
     /// The event history; `None` for Redis, Valkey and older releases.
@@ -66,7 +87,8 @@ pub struct Load {
     pub commands: f64,
     /// Microseconds of command execution per second.
     pub busy_us: f64,
-    /// Bytes of the replication stream per second, smoothed; `None` unless this is a primary.
+    /// Bytes of the replication stream per second, smoothed; `None` unless this is a primary. It
+    /// is not measured during a slot migration.
     pub written: Option<f64>,
 }
 
@@ -109,7 +131,10 @@ impl Reading {
             reading.slow_log = items(&entries).iter().filter_map(SlowCommand::read).collect();
             reading.slow_log.retain(|entry| entry.client != CLIENT_NAME);
             match recent.filter(|recent| !recent.config.0.is_empty()) {
-                Some(recent) => reading.config = recent.config.clone(),
+                Some(recent) => {
+                    (reading.config, reading.access) =
+                        (recent.config.clone(), recent.access.clone());
+                }
                 None => reading.read_config(connection)?,
             }
         }
@@ -138,13 +163,15 @@ impl Reading {
 
     fn read_exports(&mut self, connection: &mut Connection) -> Result<()> {
         // The command is optional: a server may lack it, or a user the permission.
-        if self.info.field("cmdstat_cluster|migrateslots").is_some() {
-            self.exports =
+        if self.calls(&STARTS_JOB) > 0 && self.info.product().0 != "Redis" {
+            let mut jobs =
                 Record::read_all(&connection.request(&["CLUSTER", "GETSLOTMIGRATIONS"])?);
-            self.exports.retain(|job| {
-                job.text("operation") == Some("EXPORT")
-                    && !matches!(job.text("state"), Some("success" | "failed" | "cancelled"))
+            jobs.retain(|job| {
+                !matches!(job.text("state"), Some("success" | "failed" | "cancelled"))
             });
+            self.is_migrating = !jobs.is_empty();
+            jobs.retain(|job| job.text("operation") == Some("EXPORT"));
+            self.exports = jobs;
         }
         Ok(())
     }
@@ -155,7 +182,10 @@ impl Reading {
         let is_old = self.info.field("redis_version").is_some_and(|it| it.starts_with("6."));
         let patterns = if is_old { vec!["*"] } else { names.clone() };
         let words = [&["CONFIG", "GET"], &patterns[..]].concat();
-        self.config = Record::read(&self.ask(connection, &words)?);
+        let config = self.ask(connection, &words)?;
+        self.access =
+            Arc::new(AccessRules::read(&config, &self.ask(connection, &["ACL", "LIST"])?));
+        self.config = Record::read(&config);
         self.config.0.retain(|name, _| names.contains(&name.as_str()));
         for (name, value) in &mut self.config.0 {
             if crate::checks::SECRETS.contains(&name.as_str()) && !value.is_empty() {
@@ -187,13 +217,25 @@ impl Reading {
         let rate = |now: u64, before| now.saturating_sub(before) as f64 / elapsed.as_secs_f64();
         let offset = |it: &Reading| it.info.number("master_repl_offset").unwrap_or(0);
         let is_primary = !self.info.is_replica() && !earlier.info.is_replica();
-        let written = is_primary.then(|| {
-            let latest = rate(offset(self), offset(earlier));
-            let smoothed = earlier.load.and_then(|load| load.written).unwrap_or(latest);
+        let has_run = |commands: &[&str]| self.calls(commands) != earlier.calls(commands);
+        let has_migrated = self.is_migrating
+            || earlier.is_migrating
+            || has_run(&STARTS_JOB)
+            || has_run(&MOVES_KEYS);
+        let smoothed = earlier.load.and_then(|load| load.written);
+        let latest =
+            if has_migrated { smoothed } else { Some(rate(offset(self), offset(earlier))) };
+        let written = latest.filter(|_| is_primary).map(|latest| {
+            let smoothed = smoothed.unwrap_or(latest);
             smoothed + SMOOTHING * (latest - smoothed)
         });
         let counter = |name| rate(self.command_total(name), earlier.command_total(name));
         self.load = Some(Load { commands: counter("calls"), busy_us: counter("usec"), written });
+    }
+
+    fn calls(&self, commands: &[&str]) -> u64 {
+        let stats = commands.iter().filter_map(|name| self.info.field(&format!("cmdstat_{name}")));
+        stats.map(|value| number(value, "calls")).fold(0, u64::saturating_add)
     }
 
     fn command_total(&self, counter: &str) -> u64 {
@@ -237,6 +279,14 @@ impl Reading {
         self.info.with_prefix("slave").filter_map(|(_, value)| {
             let address = (attribute(value, "ip")?.into(), attribute(value, "port")?.parse().ok()?);
             Some((address, number(value, "offset")))
+        })
+    }
+
+    /// The replicas that are waiting for their snapshot or receiving it.
+    pub(crate) fn syncing_replicas(&self) -> impl Iterator<Item = Address> {
+        self.info.with_prefix("slave").filter_map(|(_, value)| {
+            attribute(value, "state").filter(|state| *state != "online")?;
+            Some((attribute(value, "ip")?.into(), attribute(value, "port")?.parse().ok()?))
         })
     }
 
@@ -289,5 +339,22 @@ mod tests {
         let mut restarted = reading("b", 9000, 500, 0);
         restarted.compare_with(&second, interval);
         assert!(restarted.load.is_none());
+    }
+
+    #[test]
+    fn migrated_keys_are_not_writes() {
+        let (first, interval) = (reading("a", 0, 0, 0), Duration::from_secs(1));
+        let mut steady = reading("a", 100, 1, 0);
+        steady.compare_with(&first, interval);
+        for command in ["restore-asking", "migrate", "cluster|syncslots", ""] {
+            let mut next = reading("a", 9_000_000, 2, 0);
+            next.info.0 +=
+                &format!("cmdstat_{command}:calls=500,usec=1\r\n").repeat(command.len().min(1));
+            next.is_migrating = command.is_empty();
+            next.compare_with(&steady, interval);
+            assert_eq!(next.load.map(|it| (it.commands, it.written)), Some((1.0, Some(100.0))));
+            next.compare_with(&first, interval);
+            assert_eq!(next.load.unwrap().written, None);
+        }
     }
 }

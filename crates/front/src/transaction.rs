@@ -198,7 +198,7 @@ mod tests {
         let (mut watched, mut added) = (WatchedKeys::default(), 0);
         for (db, number) in [0, 1, 0].into_iter().flat_map(|db| (0..100_000).map(move |n| (db, n)))
         {
-            watched.add(db, format!("{number:05}").as_bytes(), || {
+            watched.add(db, format!("{number:05}").as_bytes(), false, || {
                 added += 1;
                 (added, added % 2 == 0)
             });

@@ -32,7 +32,7 @@ const GOOD_BACKLOG_SECONDS: f64 = 60.0;
 
 /// All directives that the checks read.
 pub(crate) fn directives() -> Vec<&'static str> {
-    let others = [super::NO_FAILOVER, "lossless", "lossless-witnesses"];
+    let others = [super::NO_FAILOVER, "lossless", "lossless-witnesses", "masteruser"];
     [&SECRETS[..], &PER_SHARD, &PER_CLUSTER, &others].concat()
 }
 

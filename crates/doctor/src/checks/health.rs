@@ -1,7 +1,7 @@
 //! Faults that exist now: unreachable nodes, slots, replication links and disks.
 
 use super::{Report, Severity, outage};
-use crate::deployment::{Kind, Role};
+use crate::deployment::{Kind, Node, Role};
 use crate::reading::Reading;
 use crate::topology::short;
 use admin::Slots;
@@ -74,6 +74,16 @@ const SYMPTOMS: &[Symptom] = &[
         remedy: DISK,
     },
     Symptom {
+        check: "unowned-keys",
+        severity: Severity::Warning,
+        field: "cluster_unowned_keys",
+        is_bad: |value| value != "0",
+        message: "has keys in slots that it does not own, and does not serve them",
+        remedy: "List the slots with holdfast cluster check --search-multiple-owners. Move the \
+                 keys to their owners with holdfast cluster fix and the same option, or delete \
+                 outdated ones with CLUSTER FLUSHSLOT.",
+    },
+    Symptom {
         check: "persistence",
         severity: Severity::Critical,
         field: "aof_last_write_status",
@@ -104,13 +114,7 @@ pub(super) fn check(report: &mut Report<'_>) {
             symptom.remedy,
         );
     }
-    for_nodes(
-        report,
-        |reading| reading.link() == Some("down"),
-        ("link-down", Severity::Warning),
-        "is not connected to its primary",
-        "Check the primary, the network and masterauth. The replica's log names the error.",
-    );
+    links(report);
     for_nodes(
         report,
         certificate_expires,
@@ -124,6 +128,21 @@ pub(super) fn check(report: &mut Report<'_>) {
     }
     sentinel_views(report);
     not_checked(report);
+}
+
+fn links(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    let is_linked =
+        |node: &Node| node.reading().and_then(Reading::link).is_none_or(|it| it == "up");
+    let unlinked = (0..deployment.nodes.len()).filter(|it| !is_linked(&deployment.nodes[*it]));
+    let (syncing, down): (Vec<usize>, Vec<usize>) =
+        unlinked.partition(|it| deployment.is_syncing(&deployment.nodes[*it]));
+    let remedy =
+        "Check the primary, the network and masterauth. The replica's log names the error.";
+    let check = ("link-down", Severity::Warning);
+    add_for(report, &down, check, "is not connected to its primary", remedy);
+    let remedy = "Wait. The transfer starts after repl-diskless-sync-delay.";
+    add_for(report, &syncing, ("syncing", Severity::Warning), "is in a full resync", remedy);
 }
 
 /// Sentinels that cannot use the servers cannot fail over either.
@@ -150,16 +169,26 @@ fn sentinel_views(report: &mut Report<'_>) {
 fn for_nodes(
     report: &mut Report<'_>,
     matches: impl Fn(&Reading) -> bool,
-    (check, severity): (&'static str, Severity),
+    check: (&'static str, Severity),
     message: &str,
     remedy: &str,
 ) {
     let nodes = &report.deployment.nodes;
     let found: Vec<usize> =
         (0..nodes.len()).filter(|it| nodes[*it].reading().is_some_and(&matches)).collect();
-    if !found.is_empty() {
-        let each = if found.len() > 1 { "Each of " } else { "" };
-        report.add(check, severity, format!("{each}{} {message}.", report.names(&found)), remedy);
+    add_for(report, &found, check, message, remedy);
+}
+
+fn add_for(
+    report: &mut Report<'_>,
+    nodes: &[usize],
+    (check, severity): (&'static str, Severity),
+    message: &str,
+    remedy: &str,
+) {
+    if !nodes.is_empty() {
+        let each = if nodes.len() > 1 { "Each of " } else { "" };
+        report.add(check, severity, format!("{each}{} {message}.", report.names(nodes)), remedy);
     }
 }
 

@@ -71,10 +71,15 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
     let usable: Vec<usize> = shard.replicas.iter().copied().filter(is_usable).collect();
     let local: Vec<usize> =
         usable.iter().copied().filter(|index| nodes[*index].host == primary.host).collect();
-    if usable.is_empty() {
+    let is_syncing = shard.replicas.iter().any(|it| report.deployment.is_syncing(&nodes[*it]));
+    let is_empty = primary.reading().is_some_and(|it| it.info.databases().all(|db| db.keys == 0));
+    if usable.is_empty() && is_syncing && is_empty {
+        // A new shard has nothing to lose, and the resync is reported by itself.
+    } else if usable.is_empty() {
         let state = if shard.replicas.is_empty() { "" } else { " that is in sync" };
         let message = format!("Primary {} has no replica{state}.", primary.name());
         let remedy = match kind {
+            _ if is_syncing => "Wait for the full resync of its replica.",
             _ if !shard.replicas.is_empty() => "Restore its replica, or add another.",
             Kind::Cluster => "Add one on another host: holdfast cluster add-node --cluster-slave.",
             _ => "Start a server on another host with the directive replicaof.",

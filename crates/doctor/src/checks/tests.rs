@@ -55,6 +55,17 @@ fn replicas_are_missing_or_on_the_host_of_their_primary() {
 }
 
 #[test]
+fn the_first_resync_of_an_empty_shard_is_not_critical() {
+    let new = good_cluster()
+        .info("a:1", "slave0:ip=b,port=2,state=wait_bgsave,offset=0,lag=0")
+        .info("b:2", "master_link_status:down");
+    let syncing = "warning syncing: b:2 is in a full resync.";
+    expect(&new, "a:1", &[syncing]);
+    let filled = new.info("a:1", "db0:keys=1,expires=0,avg_ttl=0");
+    expect(&filled, "a:1", &["critical no-replica: Primary a:1", syncing]);
+}
+
+#[test]
 fn a_quorum_must_survive_the_loss_of_any_host() {
     let two_on_one = cluster(&["a:1", "a:2", "c:1", "b:1", "b:2", "b:3"]);
     let expected =
