@@ -61,11 +61,12 @@ function rangesView(shard) {
 /** @param {Shard} shard */
 function legendView(shard) {
   const isDown = !shard.isServed;
+  const problem = shard.primary && !shard.primary.error ? "Rejects commands" : "Unreachable";
   return h("li", { key: owner(shard) },
     isDown ? h("span", { class: "swatch unserved" }) : swatch(shard.color),
     `${owner(shard)} `,
     h("span", { class: "note" }, plural(shard.slotCount, "slot")),
-    isDown && status("critical", "Unreachable"));
+    isDown && status("critical", problem));
 }
 
 /** @param {[string, Migrations]} group */

@@ -79,12 +79,16 @@ function describeOutage(state, { shards }) {
   const stopped = shards.filter((shard) => isStopped(shard.lossless?.state ?? "")).length;
   if (stopped > 0) return `${format.plural(stopped, "shard")} without enough copies or witnesses`;
   const served = shards.filter((shard) => shard.isServed);
+  const rejects = shards.some(({ isServed, primary, slotCount }) => {
+    return !isServed && primary && !primary.error && (slotCount > 0 || state.kind !== "cluster");
+  });
+  const problem = rejects ? "not served" : "without a reachable primary";
   if (state.kind === "cluster") {
     const missing = served.reduce((rest, shard) => rest - shard.slotCount, SLOTS);
-    return missing > 0 && `${format.plural(missing, "slot")} without a reachable primary`;
+    return missing > 0 && `${format.plural(missing, "slot")} ${problem}`;
   }
   const missing = shards.length - served.length;
-  return missing > 0 && `${format.plural(missing, "shard")} without a reachable primary`;
+  return missing > 0 && `${format.plural(missing, "shard")} ${problem}`;
 }
 
 /**

@@ -11,7 +11,7 @@
  * @property {string} color A CSS value.
  * @property {Member[]} members The primary first.
  * @property {?Member} primary
- * @property {boolean} isServed Whether its primary is reachable.
+ * @property {boolean} isServed Whether its primary is reachable and accepts commands.
  * @property {?import("./types.js").Lossless} lossless
  */
 
@@ -46,14 +46,13 @@ let colorNumbers = new Map();
 export function buildTopology(state) {
   const byAddress = new Map(state.nodes.map((node) => [node.address, toMember(node)]));
   const colors = assignColors(state.shards);
-  const shards = state.shards.map(({ name, slots, nodes, lossless }, index) => {
+  const shards = state.shards.map(({ name, slots, nodes, served, lossless }, index) => {
     const members = nodes.flatMap((address) => byAddress.get(address) ?? []);
     const primary = members[0] && members[0].role !== "replica" ? members[0] : null;
     const slotCount = slots.reduce((sum, [first, last]) => sum + last - first + 1, 0);
-    const isServed = primary !== null && !primary.error;
     const isEmpty = state.kind === "cluster" && slotCount === 0;
     const label = isEmpty ? EMPTY_SHARD : { name, color: colors[index] };
-    const shard = { ...label, slots, slotCount, members, primary, isServed, lossless };
+    const shard = { ...label, slots, slotCount, members, primary, isServed: served, lossless };
     for (const member of members) {
       member.shard = shard;
       member.sharesHost = member !== primary && member.host === primary?.host;

@@ -22,6 +22,7 @@
  * @property {string} name
  * @property {[number, number][]} slots Inclusive ranges.
  * @property {string[]} nodes Addresses, the primary first.
+ * @property {boolean} served Whether its primary is reachable and accepts commands.
  * @property {?Lossless} lossless Null if replication is asynchronous.
  */
 

@@ -163,6 +163,21 @@ fn run_operation(
     })
 }
 
+/// A warning, if no reachable replica would remain in the shard of the node with this ID.
+fn last_replica(deployment: &Deployment, id: &str) -> Option<String> {
+    let index = deployment.nodes.iter().position(|node| node.id.as_deref() == Some(id))?;
+    let shard = deployment.serving().find(|shard| shard.replicas.contains(&index))?;
+    let remains = |other: &usize| *other != index && !deployment.nodes[*other].is_down();
+    (!shard.replicas.iter().any(remains)).then(|| {
+        format!(
+            "Warning: this leaves {} without a replica. If it fails, slots {} are down, and their \
+             data may be lost.",
+            deployment.nodes[shard.primary].name(),
+            shard.name
+        )
+    })
+}
+
 /// The result of a dry run as sentences.
 fn describe(
     operation: &Operation,
@@ -187,7 +202,9 @@ fn describe(
             };
             return Ok(vec![format!("{} is empty, and joins the cluster as {role}.", name(new))]);
         }
-        Operation::RemoveNode { .. } => return Ok(output.lines()),
+        Operation::RemoveNode { id, .. } => {
+            return Ok(output.lines().into_iter().chain(last_replica(deployment, id)).collect());
+        }
         Operation::MoveSlots { from, to, count } => {
             let slots = list("moves").filter_map(|it| u16::try_from(it["slot"].as_u64()?).ok());
             let slots: Slots = slots.collect();

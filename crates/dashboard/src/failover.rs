@@ -46,6 +46,7 @@ pub(crate) fn plan(
     if lossless.as_ref().is_some_and(|status| !deployment.is_in_sync(replica, status)) {
         return Err(refused(replica, "is not in the in-sync set, and cannot be promoted"));
     }
+    check_votes(deployment, replica)?;
     let loss = if lossless.is_some() { IN_SYNC } else { LOSS };
     let mut title = format!("Fail over from {} to {}", primary.name(), replica.name());
     let mut candidates = vec![replica.address.clone()];
@@ -84,6 +85,26 @@ pub(crate) fn plan(
     let lines = std::iter::once(first).chain(words(effects)).collect();
     let (recipient, election) = (recipient.address.clone(), election(deployment, replica));
     Ok((Promotion { recipient, command, candidates, election }, title, lines))
+}
+
+/// Refuses an election that cannot be won. In lossless mode the witnesses vote.
+fn check_votes(deployment: &Deployment, replica: &Node) -> Result<(), ActionError> {
+    if let Some(status) = replica.lossless().filter(|status| status.is_on()) {
+        let why = "cannot reach a majority of the witnesses, which elect the primary";
+        return if status.has_witness_majority() { Ok(()) } else { Err(refused(replica, why)) };
+    }
+    let voters: Vec<&Node> = deployment.serving().map(|it| &deployment.nodes[it.primary]).collect();
+    let (total, reachable) = (voters.len(), voters.iter().filter(|it| !it.is_down()).count());
+    if deployment.kind != Kind::Cluster || reachable > total / 2 {
+        return Ok(());
+    }
+    let why = format!(
+        "needs the votes of {} of the {total} primaries, and {reachable} can be reached. Restore \
+         the others. If they are lost, send it CLUSTER FAILOVER TAKEOVER, which needs no votes: if \
+         its primary is only partitioned, the writes that it accepts meanwhile are lost",
+        total / 2 + 1
+    );
+    Err(refused(replica, &why))
 }
 
 /// `None` outside a cluster.

@@ -25,6 +25,7 @@ pub(crate) fn survey(
             "name": shard.name,
             "slots": shard.slots.runs(),
             "nodes": Value::from_iter(shard.servers().map(name)),
+            "served": deployment.is_served(shard),
             "lossless": doctor::lossless_json(deployment, shard),
         })
     };

@@ -1,5 +1,7 @@
 //! `holdfast dashboard` through its HTTP interface. The page itself is tested in a browser.
 
+mod risks;
+
 use crate::support::admin::Nodes;
 use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up};
 use crate::support::dashboard::{Page, column, local, node};
@@ -148,4 +150,28 @@ fn a_replica_leads_to_its_primary_whose_load_is_shown() {
     });
     page.act(&json!({"action": "failover", "node": local(replica.port)}));
     page.wait("the roles change", |it| node(it, primary.port)["primary"] == local(replica.port));
+}
+
+#[test]
+fn a_cluster_that_loses_its_majority_is_not_shown_as_served_or_offered_an_election() {
+    let (mut nodes, dir) = (Nodes::cluster(Program::Holdfast, 4), TestDir::new());
+    let (_process, page) = Page::start(&dir, nodes.port, &["--actions"]);
+    page.act(&json!({"action": "add-node", "node": nodes.at(3), "replica_of": nodes.at(1)}));
+    let served = |state: &Value| {
+        state["shards"].as_array().unwrap().iter().filter(|it| it["served"] == true).count()
+    };
+    page.wait("it replicates", |it| node(it, nodes.port + 3)["link"] == "up" && served(it) == 3);
+    let plan = page.plan(&json!({"action": "remove-node", "node": nodes.at(3)})).to_string();
+    assert!(plan.contains(&format!("this leaves {} without a replica", nodes.at(1))), "{plan}");
+
+    assert_eq!(nodes.query(3, "CONFIG SET cluster-replica-no-failover yes"), "+OK");
+    assert_eq!(nodes.query(0, "CONFIG SET cluster-node-timeout 500"), "+OK");
+    nodes.nodes[1..3].iter_mut().for_each(|node| node.process.kill());
+    page.wait("no shard is served", |it| {
+        column(&it["nodes"], "error").len() == 2 && served(it) == 0
+    });
+    let failover = json!({"action": "failover", "node": nodes.at(3)});
+    let (status, refusal) = page.request("POST /api/plan", &failover);
+    let expected = "needs the votes of 2 of the 3 primaries, and 1 can be reached";
+    assert!(status == 409 && refusal.to_string().contains(expected), "{refusal}");
 }

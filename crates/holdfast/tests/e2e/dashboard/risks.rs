@@ -1,0 +1,50 @@
+//! Risks that `doctor` and the dashboard find in what real servers report.
+
+use crate::acl::{log_in, ok};
+use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
+use crate::support::dashboard::{column, doctor, local};
+use testkit::{Program, Server, ServerOptions, until};
+
+#[test]
+fn users_and_passwords_that_would_fail_later_are_found() {
+    let secure = ["--requirepass", "pw", "--masterauth", "pw", "--repl-diskless-sync-delay", "0"];
+    let primary = Server::with(&secure);
+    let port = primary.port.to_string();
+    let replica = Server::with(&[&secure[..], &["--replicaof", "127.0.0.1", &port]].concat());
+    let [mut first, mut second] = [&primary, &replica].map(|it| log_in(it.port, "default"));
+    until("it replicates", || (second.info("master_link_status") == "up").then_some(()));
+    let findings = || {
+        let (_, report) = doctor(primary.port, &["-a", "pw"]);
+        let mut messages = column(&report["risks"], "message");
+        messages.retain(|message| !message.starts_with("All 2 nodes"));
+        messages.join(" ").replace(&local(replica.port), "REPLICA")
+    };
+    assert_eq!(findings(), "");
+    ok(&mut first, "ACL SETUSER app on >pw +@all");
+    ok(&mut second, "CONFIG SET masterauth wrong");
+    let found = findings();
+    assert!(found.starts_with("User 'app' does not exist on REPLICA. Another server"), "{found}");
+    assert!(found.contains("rejects the masteruser or masterauth of REPLICA."), "{found}");
+    ok(&mut second, "ACL SETUSER app on >pw +@read");
+    ok(&mut second, "CONFIG SET masteruser app masterauth pw");
+    let differs = "User 'app' has other passwords or rules on REPLICA than on";
+    assert_eq!(findings(), format!("{differs} {}.", local(primary.port)));
+}
+
+#[test]
+fn keys_in_slots_that_a_node_does_not_own_are_logged_and_found() {
+    let mut server =
+        ServerOptions::new(Program::Holdfast).cluster_node(LONG_NODE_TIMEOUT_MS).start();
+    let mut client = server.client();
+    ok(&mut client, "CLUSTER ADDSLOTSRANGE 0 16383");
+    until("it serves", || (client.line("MSET {b}1 1 {b}2 2") == "+OK").then_some(()));
+    ok(&mut client, "SET c 1");
+    assert!(!client.line("CLUSTER INFO").contains("unowned"));
+    ok(&mut client, "CLUSTER DELSLOTS 3300");
+    server.shut_down(&mut client, "SHUTDOWN SAVE").unwrap();
+    server.restart();
+    let logged = "has loaded 2 keys in slots that it does not own";
+    until("it is logged", || server.dir.log().contains(logged).then_some(()));
+    let (_, report) = doctor(server.port, &[]);
+    assert!(column(&report["risks"], "check").contains(&"unowned-keys"), "{report:#}");
+}
