@@ -220,13 +220,13 @@ impl Executor<'_> {
         for key in keys {
             // Either may be the one that does not own the slot.
             self.session.call(from, &[b"ASKING"], None)?;
-            let here = self.session.call(from, &[b"DUMP", key], None)?;
+            let here = self.session.call_for_data(from, &[b"DUMP", key], None)?;
             if ErrorReply::of(&here).is_some_and(|error| error.code() == Code::Ask) {
                 // This key was migrated before another one failed.
                 continue;
             }
             self.session.call(to, &[b"ASKING"], None)?;
-            let there = self.session.call(to, &[b"DUMP", key], None)?;
+            let there = self.session.call_for_data(to, &[b"DUMP", key], None)?;
             if let Some(error) = [&here, &there].into_iter().find_map(ErrorReply::of) {
                 return Err(Error::Finding(format!("*** Value check failed! {error}")));
             }

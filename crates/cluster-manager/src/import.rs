@@ -70,7 +70,7 @@ pub(super) fn libraries(server: &mut Connection) -> tool_client::Result<Vec<Vec<
     })
 }
 
-/// Loads libraries on all primaries. Other code under the same name needs `--replace`, as a key does.
+/// Loads libraries on all primaries. Other code under the same name needs `--replace`.
 fn load_libraries(cx: &Context<'_>, topology: &Topology, wanted: &[Vec<u8>]) -> Result<()> {
     for node in topology.primaries().filter(|_| !wanted.is_empty()) {
         let mut link = cx.session.connect(&node.address())?;

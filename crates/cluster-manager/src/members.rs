@@ -83,7 +83,7 @@ fn added(node: &Node, primary: Option<&Node>) -> serde_json::Value {
 /// Copies the cluster's function libraries to a new primary; slot migration does not.
 fn functions(cx: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()> {
     cx.console.line(">>> Getting functions from cluster");
-    let dump = match cx.session.call(seed, &[b"FUNCTION", b"DUMP"], None)? {
+    let dump = match cx.session.call_for_data(seed, &[b"FUNCTION", b"DUMP"], None)? {
         Value::Bulk(dump) => dump,
         other => {
             let why = match other {

@@ -39,7 +39,7 @@ pub(super) fn call(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
             continue;
         }
         let mut reply = Vec::new();
-        match cx.session.call_for_data(&node.address(), &words, CALL_TIMEOUT) {
+        match cx.session.call_for_data(&node.address(), &words, Some(CALL_TIMEOUT)) {
             Ok(value) => write_raw(&value, b"\n", &mut reply).expect("writing to memory"),
             Err(_) => reply.extend_from_slice(b"Failed!"),
         }

@@ -78,9 +78,9 @@ impl Session {
         &mut self,
         node: &Address,
         words: &[&[u8]],
-        timeout: Duration,
+        timeout: Option<Duration>,
     ) -> Result<Value> {
-        self.exchange(node, timeout, |link| {
+        self.exchange(node, timeout.unwrap_or(TIMEOUT), |link| {
             link.allow_large_replies();
             link.call(words)
         })
