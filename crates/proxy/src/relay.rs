@@ -168,10 +168,7 @@ struct Client {
     /// Its pub/sub connections to servers.
     pubsub_links: Vec<LinkId>,
     pending_auth: Option<Box<auth::PendingAuth>>,
-    /// A node's verdict on the held request.
-    verdict: Option<permission::Verdict>,
-    /// The connection on which a node checks the commands of its transaction.
-    check_link: Option<LinkId>,
+    checks: permission::Checks,
 }
 
 /// The context in which one client's requests are dispatched.

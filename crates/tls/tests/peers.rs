@@ -100,8 +100,8 @@ fn certificates_that_redis_accepts_work_on_both_sides() {
          mv k node.key",
         "root ca; sign node ca; openssl pkcs8 -topk8 -in node.key -v1 PBE-SHA1-3DES \
          -passout pass:secret > k; mv k node.key",
-        "root ca; sign node ca; openssl pkcs8 -topk8 -in node.key -scrypt -passout pass:secret > k; \
-         mv k node.key",
+        "root ca; sign node ca; openssl pkcs8 -topk8 -in node.key -scrypt \
+         -passout pass:secret > k; mv k node.key",
         "root ca; sign old ca $CA; mv old.crt stale; rm old.key; sign old ca $CA; sign node old; \
          cat stale old.crt >> ca.crt",
         "root ca -addext 'nameConstraints=permitted;DNS:a.test'; \

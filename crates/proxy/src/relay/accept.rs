@@ -2,6 +2,7 @@
 
 use super::backend::Backend;
 use super::login::Login;
+use super::permission::Checks;
 use super::reply_queue::ReplyQueue;
 use super::requests::INITIAL_WINDOW;
 use super::statistics::STATISTICS;
@@ -58,8 +59,7 @@ impl Relay {
             watched: None,
             pubsub_links: Vec::new(),
             pending_auth: None,
-            verdict: None,
-            check_link: None,
+            checks: Checks::default(),
         };
         let at = conn.0 as usize;
         if self.clients.len() <= at {

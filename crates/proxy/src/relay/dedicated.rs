@@ -150,7 +150,7 @@ impl Relay {
     /// Closes a client's connections that other clients do not share.
     pub(super) fn close_client_links(&mut self, conn: ConnId, out: &mut Out) {
         let Some(client) = self.client_mut(conn) else { return };
-        let own = client.dedicated.take().into_iter().chain(client.check_link.take());
+        let own = client.dedicated.take().into_iter().chain(client.checks.link.take());
         let ids: Vec<LinkId> = client.pubsub_links.drain(..).chain(own).collect();
         ids.into_iter().for_each(|id| drop(self.links.remove(id, out)));
     }

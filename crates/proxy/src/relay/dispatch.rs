@@ -202,7 +202,7 @@ impl Relay {
             Ok(spec) => spec,
             Err(why) => {
                 // The settings may have changed while a node checked the request.
-                cx.client.verdict = None;
+                cx.client.checks.verdict = None;
                 cx.reject(&why);
                 return true;
             }

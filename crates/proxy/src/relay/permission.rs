@@ -14,8 +14,14 @@ use machine::{Now, Out};
 use wire::command::{self, Command, CommandId, flag};
 use wire::request::encode;
 
-/// The answer to a check: the node's error if it has denied the request.
-pub(super) type Verdict = Result<(), String>;
+/// The state of a client's checks.
+#[derive(Default)]
+pub(super) struct Checks {
+    /// The answer for the held request: the node's error if it has denied it.
+    pub(super) verdict: Option<Result<(), String>>,
+    /// The connection on which a node checks the commands of its transaction.
+    pub(super) link: Option<LinkId>,
+}
 
 /// How a request is checked.
 enum Check {
@@ -36,7 +42,7 @@ impl Relay {
         args: &[&[u8]],
         cx: &mut ClientContext<'_>,
     ) -> Option<bool> {
-        if let Some(verdict) = cx.client.verdict.take() {
+        if let Some(verdict) = cx.client.checks.verdict.take() {
             self.deny(spec, &verdict.err()?, cx);
             return Some(true);
         }
@@ -72,9 +78,9 @@ impl Relay {
     fn isolated_link(&mut self, server: u32, cx: &mut ClientContext<'_>) -> Option<LinkId> {
         if cx.client.transaction.is_none() && self.can_acquire(server, cx) {
             let owner = Owner { conn: cx.session.conn, generation: cx.client.replies.generation };
-            cx.client.check_link = Some(self.acquire(server, cx.client.login, owner, cx.out));
+            cx.client.checks.link = Some(self.acquire(server, cx.client.login, owner, cx.out));
         }
-        cx.client.check_link.filter(|link| self.links.server(*link).is_some())
+        cx.client.checks.link.filter(|link| self.links.server(*link).is_some())
     }
 
     /// Dispatches the held request again, with the node's verdict. An empty `reply` means that the
@@ -89,27 +95,27 @@ impl Relay {
     ) {
         let Some(client) = self.client_of(request_id.conn, request_id.generation) else { return };
         client.replies.take_back();
-        client.verdict = Some(match is_denial(reply) {
+        client.checks.verdict = Some(match is_denial(reply) {
             true => Err(String::from_utf8_lossy(reply[1..].trim_ascii_end()).into_owned()),
             false => Ok(()),
         });
         // Commands that are sent over it later would run unless it is inside MULTI.
         let is_refused = client.transaction.is_none() && reply != b"+OK\r\n";
-        if let Some(link) = client.check_link.take_if(|_| is_refused) {
+        if let Some(link) = client.checks.link.take_if(|_| is_refused) {
             self.links.remove(link, out);
         }
         self.resume(request_id.conn, now, out);
         // Only a transaction keeps the connection.
         let client = self.client_of(request_id.conn, request_id.generation);
         let client = client.filter(|client| client.transaction.is_none());
-        if let Some(link) = client.and_then(|client| client.check_link.take()) {
+        if let Some(link) = client.and_then(|client| client.checks.link.take()) {
             self.links.remove(link, out);
         }
     }
 
     /// Answers a request that has been queued: the node that has accepted MULTI queues it too.
     pub(super) fn check_queued(&mut self, raw: &[u8], cx: &mut ClientContext<'_>) {
-        let Some(link) = cx.client.check_link.filter(|link| self.links.server(*link).is_some())
+        let Some(link) = cx.client.checks.link.filter(|link| self.links.server(*link).is_some())
         else {
             return cx.reply(QUEUED);
         };
@@ -133,7 +139,7 @@ impl Relay {
 
     /// Discards the copy of the client's transaction, so that its connection can be reused.
     pub(super) fn end_checks(&mut self, cx: &mut ClientContext<'_>) {
-        let Some(link) = cx.client.check_link.take() else { return };
+        let Some(link) = cx.client.checks.link.take() else { return };
         let mut request = Vec::new();
         self.admission(cx.client.front).renames.encode(CommandId::Discard, &[], &mut request);
         let sending = OutgoingRequest { shard: 0, writes: false, request: &request };

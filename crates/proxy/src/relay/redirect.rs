@@ -303,27 +303,39 @@ impl Relay {
                 Recipient::Client(request_id) if clustered && !in_doubt => {
                     self.retry_lost(request_id, Retry { front, login, expected, bytes }, now, out);
                 }
-                Recipient::Client(request_id) => self.deliver(request_id, &error, now, out),
-                Recipient::SlotMap(front) => {
-                    if let Backend::Cluster(cluster) = &mut self.backends[usize::from(front)] {
-                        cluster.refresh_failed(now.mono);
-                    }
-                }
-                Recipient::Migration(front) => self.markers_checked(front, &error, now.mono, out),
                 Recipient::Auth(request_id) | Recipient::Lookup(request_id) if clustered => {
                     self.retry_query(request_id, now, out);
                 }
-                Recipient::Auth(request_id) | Recipient::Lookup(request_id) => {
-                    self.looked_up(request_id, &error, now, out)
-                }
-                Recipient::Verify(request_id) => self.verified(id, request_id, b"", now, out),
-                Recipient::Permission(request_id) => {
-                    self.permission_checked(request_id, b"", now, out)
-                }
-                Recipient::Queued(request_id) => self.queued_checked(request_id, b"", now, out),
-                Recipient::Discard => {}
-                Recipient::Probe(step) => self.probed((server, id), step, None, now, out),
+                recipient => self.fail_lost(recipient, (server, id), &error, now, out),
             }
+        }
+    }
+
+    /// Tells the recipient of a request that is not retried that its connection was lost.
+    fn fail_lost(
+        &mut self,
+        recipient: Recipient,
+        link: (u32, LinkId),
+        error: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
+        match recipient {
+            Recipient::Client(request_id) => self.deliver(request_id, error, now, out),
+            Recipient::SlotMap(front) => {
+                if let Backend::Cluster(cluster) = &mut self.backends[usize::from(front)] {
+                    cluster.refresh_failed(now.mono);
+                }
+            }
+            Recipient::Migration(front) => self.markers_checked(front, error, now.mono, out),
+            Recipient::Auth(request_id) | Recipient::Lookup(request_id) => {
+                self.looked_up(request_id, error, now, out);
+            }
+            Recipient::Verify(request_id) => self.verified(link.1, request_id, b"", now, out),
+            Recipient::Permission(request_id) => self.permission_checked(request_id, b"", now, out),
+            Recipient::Queued(request_id) => self.queued_checked(request_id, b"", now, out),
+            Recipient::Discard => {}
+            Recipient::Probe(step) => self.probed(link, step, None, now, out),
         }
     }
 

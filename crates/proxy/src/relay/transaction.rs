@@ -115,7 +115,7 @@ impl Relay {
 
     /// Begins a transaction if all of it follows `multi` in the input, and can be sent as it is.
     pub(super) fn begin_pipelined(&self, multi: &[u8], cx: &mut ClientContext<'_>) -> bool {
-        let is_first = cx.client.transaction.is_none() && cx.client.verdict.is_none();
+        let is_first = cx.client.transaction.is_none() && cx.client.checks.verdict.is_none();
         let Some(mut rest) = cx.input_after(multi).filter(|_| is_first) else { return false };
         let mut queue = Transaction::new(multi, cx.client);
         loop {

@@ -81,7 +81,8 @@ const OTHER_LAYOUTS: [&str; 10] = [
     "cp top.crt ca.crt",
     "cp good.crt ca.crt; cat mid.crt top.crt >> leaf.crt",
     "openssl x509 -in top.crt -addreject clientAuth | cat mid.crt - > ca.crt",
-    "openssl x509 -in mid.crt -addreject serverAuth | cat top.crt - > ca.crt; cat mid.crt >> leaf.crt",
+    "openssl x509 -in mid.crt -addreject serverAuth | cat top.crt - > ca.crt; \
+     cat mid.crt >> leaf.crt",
     "openssl x509 -in top.crt -addreject emailProtection | cat mid.crt - > ca.crt",
     "openssl x509 -in top.crt -addreject anyExtendedKeyUsage | cat mid.crt - > ca.crt",
     "openssl x509 -in top.crt -addtrust serverAuth | cat mid.crt - > ca.crt",
