@@ -123,7 +123,13 @@ pub struct WatchedKeys {
 
 impl WatchedKeys {
     /// Adds a key unless it is watched already. `state` gives its `touched` and `live`.
-    pub fn add(&mut self, db: u32, key: &[u8], was_owned: bool, state: impl FnOnce() -> (u64, bool)) {
+    pub fn add(
+        &mut self,
+        db: u32,
+        key: &[u8],
+        was_owned: bool,
+        state: impl FnOnce() -> (u64, bool),
+    ) {
         let mut new = WatchedKey { db, key: key.into(), touched: 0, live: false, was_owned };
         if self.keys.range(&new..).next().is_none_or(|next| next.db != db || next.key != new.key) {
             (new.touched, new.live) = state();

@@ -260,7 +260,8 @@ mod tests {
         let text = SECOND.replace("db-1 6379\n", "db-1 6379\nsentinels\n");
         let text = text.replace("shutdown", "dump-from-sync\nshutdown");
         // Not written by `7703b4fe`, which ignores them.
-        let text = text.replace("shutdown", "directory 77\nrestore 17\nfinal-offset 2600\nshutdown");
+        let text =
+            text.replace("shutdown", "directory 77\nrestore 17\nfinal-offset 2600\nshutdown");
         let record = Record::parse(text.as_bytes()).expect("a record");
         assert!(record.monitored && record.dump_from_sync);
         assert_eq!(record.to_string(), text);

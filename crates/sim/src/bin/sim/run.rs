@@ -214,17 +214,7 @@ impl Run {
         let mut cuts = Vec::new();
         let mut slowed = Vec::new();
         match fault.kind {
-            FaultKind::Kill { dump, writes } => {
-                if writes > 0 {
-                    d.world.kill_after_writes(node, writes);
-                    d.until(SOON, |d| !d.world.is_alive(node))?;
-                }
-                d.kill(server);
-                if !dump {
-                    d.lose_data(server);
-                    d.lossless.iter().for_each(|it| it.on_disk_lost(&mut d.world, server));
-                }
-            }
+            FaultKind::Kill { dump, writes } => kill(d, server, dump, writes)?,
             FaultKind::Pause => d.pause(server),
             FaultKind::Stall => d.world.pause(node),
             FaultKind::Partition { shard, client } => {
@@ -362,6 +352,21 @@ fn side(d: &Deployment, server: usize, shard: bool, client: bool) -> Vec<HostId>
         side.extend(d.clients.first());
     }
     side
+}
+
+/// Kills a server after it has made `writes` more disk writes, and removes its data unless `dump`.
+fn kill(d: &mut Deployment, server: usize, dump: bool, writes: u64) -> Outcome<()> {
+    let node = d.servers[server].node;
+    if writes > 0 {
+        d.world.kill_after_writes(node, writes);
+        d.until(SOON, |d| !d.world.is_alive(node))?;
+    }
+    d.kill(server);
+    if !dump {
+        d.lose_data(server);
+        d.lossless.iter().for_each(|it| it.on_disk_lost(&mut d.world, server));
+    }
+    Ok(())
 }
 
 /// Sends a command to the first replica of `primary`, if it has one.

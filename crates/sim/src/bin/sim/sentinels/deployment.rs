@@ -281,6 +281,13 @@ impl Deployment {
         self.if_lossless(|lossless, _| lossless.on_files_lost(number));
     }
 
+    /// Kills a process, and starts it again on a full disk.
+    pub(super) fn restart_on_full_disk(&mut self, number: usize) {
+        self.kill(number);
+        self.world.fill_disk(self.programs[number].host, true);
+        self.restart(number);
+    }
+
     /// Restarts a dead process. A server without a configuration file replicates from the primary
     /// that a Sentinel reports.
     pub(super) fn restart(&mut self, number: usize) {

@@ -91,11 +91,7 @@ impl Faults {
                 }
             }
             FaultKind::Restart => site.kill(program),
-            FaultKind::RestartOnFullDisk => {
-                site.kill(program);
-                site.world.fill_disk(host, true);
-                site.restart(program);
-            }
+            FaultKind::RestartOnFullDisk => site.restart_on_full_disk(program),
             FaultKind::Pause => site.pause(program),
             FaultKind::Power => site.crash(host),
             FaultKind::Partition { with } => {
