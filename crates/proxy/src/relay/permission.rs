@@ -9,8 +9,8 @@ use super::dispatch::OutgoingRequest;
 use super::link::{Owner, PendingRequest, Recipient};
 use super::links::LinkId;
 use super::reply_queue::RequestId;
-use super::{ClientContext, Relay, keyless, split};
-use machine::{Now, Out};
+use super::{Client, ClientContext, Relay, keyless, split};
+use machine::{NetError, Now, Out};
 use wire::command::{self, Command, CommandId, flag};
 use wire::request::encode;
 
@@ -21,7 +21,16 @@ pub(super) struct Checks {
     pub(super) verdict: Option<Result<(), String>>,
     /// The connection on which a node checks the commands of its transaction.
     pub(super) link: Option<LinkId>,
+    /// The `part` of the check whose answer counts. It changes when a check ends or is given up.
+    serial: u32,
+    /// How many nodes its checks have moved on from, because they were silent.
+    skipped_nodes: u16,
+    /// How often that has happened for the held request.
+    repeats: u8,
 }
+
+/// The last node that is asked may take its time, so that a slow network cannot prevent an answer.
+const MAX_REPEATS: usize = 3;
 
 /// How a request is checked.
 enum Check {
@@ -52,7 +61,10 @@ impl Relay {
         if !cx.is_answered() {
             return Some(false);
         }
-        let (server, _) = backend.owner(self.any_shard(cx))?;
+        let shards = backend.shards();
+        let turn =
+            cx.client.replies.generation as usize + usize::from(cx.client.checks.skipped_nodes);
+        let (server, _) = backend.owner(*shards.get(turn % shards.len().max(1))?)?;
         let mut request = Vec::new();
         match check {
             Check::Arguments(rest) => encode(&[&args[..2], rest].concat(), &mut request),
@@ -65,8 +77,8 @@ impl Relay {
         cx.hold(args);
         cx.client.waits = true;
         let sending = OutgoingRequest { shard: 0, writes: false, request: &request };
-        let expected =
-            PendingRequest::new(Recipient::Permission(cx.expect()), &sending, cx.now.mono);
+        let id = RequestId { part: cx.client.checks.serial, ..cx.expect() };
+        let expected = PendingRequest::new(Recipient::Permission(id), &sending, cx.now.mono);
         match link {
             Some(link) => self.links.push(link, expected, &request),
             None => self.send_to(server, cx.client.login, expected, &request, cx.out),
@@ -93,8 +105,9 @@ impl Relay {
         now: Now,
         out: &mut Out,
     ) {
-        let Some(client) = self.client_of(request_id.conn, request_id.generation) else { return };
-        client.replies.take_back();
+        let Some(client) = self.client_awaiting(request_id) else { return };
+        client.end_check();
+        client.checks.repeats = 0;
         client.checks.verdict = Some(match is_denial(reply) {
             true => Err(String::from_utf8_lossy(reply[1..].trim_ascii_end()).into_owned()),
             false => Ok(()),
@@ -110,6 +123,39 @@ impl Relay {
         let client = client.filter(|client| client.transaction.is_none());
         if let Some(link) = client.and_then(|client| client.checks.link.take()) {
             self.links.remove(link, out);
+        }
+    }
+
+    fn client_awaiting(&mut self, check: RequestId) -> Option<&mut Client> {
+        self.client_of(check.conn, check.generation).filter(|it| it.checks.serial == check.part)
+    }
+
+    /// Moves the checks that wait on a silent connection to other nodes, so that the loss of one
+    /// shard does not stall requests which do not need it.
+    #[cold]
+    pub(super) fn repeat_checks(&mut self, id: LinkId, shards: usize, now: Now, out: &mut Out) {
+        let Some(link) = self.links.get_mut(id).filter(|_| shards > 1) else { return };
+        if link.pending.front().is_some_and(|it| matches!(it.recipient, Recipient::Queued(_))) {
+            // The node that runs the transaction checks its commands anyway.
+            return self.lost(id, Some(NetError::TimedOut), now, out);
+        }
+        let checks = link.pending.iter().filter_map(|request| match request.recipient {
+            Recipient::Permission(check) => Some(check),
+            _ => None,
+        });
+        let most = (shards - 1).min(MAX_REPEATS);
+        for check in Vec::from_iter(checks) {
+            let client = self.client_awaiting(check);
+            let Some(client) = client.filter(|it| usize::from(it.checks.repeats) < most) else {
+                continue;
+            };
+            client.end_check();
+            client.checks.skipped_nodes = client.checks.skipped_nodes.wrapping_add(1);
+            client.checks.repeats += 1;
+            if let Some(link) = client.checks.link.take() {
+                self.links.remove(link, out);
+            }
+            self.resume(check.conn, now, out);
         }
     }
 
@@ -159,6 +205,13 @@ impl Relay {
         } else {
             self.links.remove(link, out);
         }
+    }
+}
+
+impl Client {
+    fn end_check(&mut self) {
+        self.replies.take_back();
+        self.checks.serial = self.checks.serial.wrapping_add(1);
     }
 }
 

@@ -33,6 +33,8 @@ impl Relay {
                     let front = self.servers[server as usize].1;
                     if let Backend::Cluster(cluster) = &mut self.backends[usize::from(front)] {
                         cluster.refresh_soon(now.mono);
+                        let shards = cluster.shards.len();
+                        self.repeat_checks(id, shards, now, out);
                     }
                 }
                 Verdict::Over => self.lost(id, Some(NetError::TimedOut), now, out),

@@ -143,6 +143,24 @@ fn a_client_without_permission_for_asking_gets_noperm() {
 }
 
 #[test]
+fn a_silent_node_does_not_stall_the_requests_that_the_proxy_answers() {
+    let range = |first, last, port| format!("*3\r\n:{first}\r\n:{last}\r\n*2\r\n$0\r\n\r\n:{port}");
+    let slots = format!("*2\r\n{}\r\n{}", range(0, 8000, 1), range(8001, 16383, 2));
+    let cases = [("", "PING", "PONG"), ("", "MULTI", "OK"), ("MULTI", "GET a", "QUEUED")];
+    for (silent, (before, line, reply)) in cases.into_iter().flat_map(|it| [(1, it), (2, it)]) {
+        let mut rig = Rig::cluster();
+        (1..=2).for_each(|server| rig.answers(server, "CLUSTER", &slots));
+        let client = rig.client();
+        rig.ask(&client, if before.is_empty() { "PING" } else { before });
+        rig.world.pause(rig.servers[silent - 1]);
+        assert_eq!(rig.ask(&client, line) + &rig.after(400, &client), reply, "{line}, {silent}");
+        // The late answer belongs to no request.
+        rig.world.resume(rig.servers[silent - 1]);
+        assert_eq!(rig.ask(&client, "RESET; ECHO next"), "RESET; next", "{line}, {silent}");
+    }
+}
+
+#[test]
 fn commands_are_sent_only_after_multi_is_accepted_unless_the_client_sees_its_reply() {
     for mut rig in [Rig::cluster(), Rig::pool("")] {
         let client = rig.client();
