@@ -20,6 +20,8 @@ pub(crate) struct Attempt {
     began: Instant,
     /// A random time shortly after `began`, so that Sentinels do not retry together.
     pub(crate) jittered: Instant,
+    /// This Sentinel considered the primary down.
+    saw_outage: bool,
     /// No replica could be promoted.
     pub(crate) lacked_replica: bool,
     /// When the reason for the long wait ended.
@@ -28,8 +30,16 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
-    pub(crate) fn new(began: Instant, jittered: Instant) -> Self {
-        Attempt { began, jittered, lacked_replica: false, released: None, logged: false }
+    pub(crate) fn new(group: &Group, began: Instant, jittered: Instant) -> Self {
+        let saw_outage = group.primary.sdown.now.is_some();
+        Attempt {
+            began,
+            jittered,
+            saw_outage,
+            lacked_replica: false,
+            released: None,
+            logged: false,
+        }
     }
 
     /// Ends the wait a little after `at`, a random time, so that the candidates do not tie again.
@@ -43,7 +53,9 @@ impl Group {
     pub(crate) fn review_backoff(&mut self, periods: &Periods, now: Instant) {
         let Some(attempt) = self.attempt.filter(|_| self.failover.is_none()) else { return };
         let is_same_outage = self.primary.sdown.now.is_some_and(|since| since <= attempt.began);
-        let recovered = !is_same_outage && self.primary.link.last_ok_reply > attempt.began;
+        // A primary may come back and yet fail every PING, as on a full disk.
+        let has_changed = attempt.saw_outage || self.primary.link.last_ok_reply > attempt.began;
+        let recovered = !is_same_outage && has_changed;
         let has_replica = || attempt.lacked_replica && select_replica(self, periods, now).is_some();
         if attempt.released.is_none() && (recovered || has_replica()) {
             self.attempt = Some(Attempt { released: Some(now), ..attempt });

@@ -177,7 +177,7 @@ impl Sentinel {
         let epoch = self.settings.epoch;
         self.report((Level::Warning, "+new-epoch"), group, &epoch.to_string(), out);
         self.event((Level::Warning, "+try-failover"), (group, PRIMARY), "", out);
-        group.attempt = Some(Attempt::new(now, self.soon(now)));
+        group.attempt = Some(Attempt::new(group, now, self.soon(now)));
         group.failover = Some(Failover {
             epoch,
             stage: FailoverStage::WaitStart,

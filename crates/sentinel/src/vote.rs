@@ -41,7 +41,7 @@ impl Sentinel {
             self.report((Level::Warning, "+vote-for-leader"), group, &text, out);
             if !candidate.eq_ignore_ascii_case(&self.settings.id) {
                 // Give the chosen leader time to complete the failover.
-                let mut attempt = Attempt::new(now, self.soon(now));
+                let mut attempt = Attempt::new(group, now, self.soon(now));
                 let is_down = group.primary.sdown.now.is_some();
                 attempt.lacked_replica =
                     is_down && select_replica(group, &self.periods, now).is_none();

@@ -54,6 +54,23 @@ fn a_failover_without_a_replica_is_retried_when_one_is_back() {
 }
 
 #[test]
+fn a_primary_that_is_back_but_fails_every_ping_is_replaced_without_the_long_wait() {
+    let mut world = World::new("");
+    world.pass(2000);
+    world.server(REPLICA).hangs = true;
+    world.kill(PRIMARY);
+    world.pass(150);
+    world.server(PRIMARY).pong = "-MISCONF Errors writing to the AOF file\r\n";
+    world.restart(PRIMARY);
+    world.pass(200);
+    assert!(world.has_logged("-failover-abort-master-is-back"));
+    world.server(REPLICA).hangs = false;
+    world.disconnect(REPLICA);
+    world.pass(40_000);
+    assert_eq!(world.primary(), REPLICA);
+}
+
+#[test]
 fn a_vote_does_not_delay_the_failover_of_a_later_outage() {
     let mut world = World::new("");
     world.ask("SENTINEL is-master-down-by-addr 10.0.0.1 1 1 other");

@@ -30,6 +30,8 @@ pub(crate) struct Server {
     pub(crate) follows: u16,
     /// Further lines of its INFO.
     pub(crate) says: &'static str,
+    /// The reply to PING.
+    pub(crate) pong: &'static str,
     /// Its error reply to FAILOVER; if empty, the command succeeds.
     pub(crate) failover: &'static str,
     /// It replies OK to FAILOVER and aborts it at once.
@@ -51,6 +53,7 @@ pub(crate) fn server(follows: u16) -> Server {
         run: 1,
         follows,
         says: "slave_repl_offset:100\r\n",
+        pong: "+PONG\r\n",
         failover: "",
         aborts_failover: false,
         paused: false,
@@ -229,7 +232,7 @@ impl World {
             let server = self.server(port);
             let answer = match words[0].as_str() {
                 _ if !server.busy.is_empty() => format!("-BUSY Call {}.\r\n", server.busy),
-                "PING" => "+PONG\r\n".into(),
+                "PING" => server.pong.into(),
                 "INFO" => server.info(port, &listed),
                 "SLAVEOF" if server.stubborn => "-LOADING\r\n".into(),
                 "SLAVEOF" => {
