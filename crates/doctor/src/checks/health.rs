@@ -148,7 +148,11 @@ fn links(report: &mut Report<'_>) {
 /// Sentinels that cannot use the servers cannot fail over either.
 fn sentinel_views(report: &mut Report<'_>) {
     let nodes = &report.deployment.nodes;
-    for shard in report.serving().filter(|shard| !nodes[shard.primary].is_down()) {
+    // A lossless primary that cannot serve is rightly considered down.
+    let is_up = |node: &Node| {
+        !node.is_down() && node.lossless().is_none_or(|it| !it.is_on() || it.is_serving)
+    };
+    for shard in report.serving().filter(|shard| is_up(&nodes[shard.primary])) {
         let sees_it_down = |sentinel: &usize| {
             let flags =
                 nodes[*sentinel].reading().and_then(|it| it.group(&shard.name)?.text("flags"));

@@ -1,6 +1,6 @@
 //! The command that ends the outage of a shard, and what it risks.
 
-use crate::deployment::{Deployment, Kind, Shard};
+use crate::deployment::{Deployment, Kind, Node, Shard};
 
 const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
 
@@ -71,6 +71,10 @@ fn without_replica(deployment: &Deployment) -> String {
 }
 
 fn has_majority(deployment: &Deployment) -> bool {
-    let running = deployment.serving().filter(|it| !deployment.nodes[it.primary].is_down());
-    2 * running.count() > deployment.serving().count()
+    let can_vote = |node: &Node| {
+        let unsaved = node.reading().and_then(|it| it.info.field("unsaved_state_files"));
+        !node.is_down() && unsaved.is_none()
+    };
+    let voters = deployment.serving().filter(|it| can_vote(&deployment.nodes[it.primary]));
+    2 * voters.count() > deployment.serving().count()
 }

@@ -159,7 +159,11 @@ fn sentinels_must_see_a_running_primary() {
     };
     let one = blind(group(&["a:9", "b:9", "c:9"], 2), "b:9");
     expect(&one, "a:9", &["warning sentinel-view: Primary a:1 is running, but down for b:9."]);
-    expect(&blind(one, "c:9"), "a:9", &["critical sentinel-view"]);
+    let two = blind(one, "c:9");
+    expect(&two, "a:9", &["critical sentinel-view"]);
+    let lost =
+        lossless(two, "lost", "b:1", ["a:9", "b:9", "c:9"]).info("a:1", "lossless_serving:0");
+    assert!(risks(&lost.assemble("a:9")).iter().all(|risk| risk.check != "sentinel-view"));
 }
 
 #[test]
@@ -270,8 +274,10 @@ fn the_remedy_for_a_lossless_shard_depends_on_what_is_running() {
 
 #[test]
 fn an_outage_has_a_command_that_ends_it() {
+    let full_disk = good_cluster().info("c:1", "unsaved_state_files:nodes.conf");
     let cases = [
         (good_cluster().down("a:1"), "b:1", "CLUSTER FAILOVER FORCE to b:2. Writes that"),
+        (full_disk.down("a:1"), "b:1", "CLUSTER FAILOVER TAKEOVER to b:2"),
         (good_cluster().down("a:1").down("c:1"), "b:1", "CLUSTER FAILOVER TAKEOVER to b:2"),
         (good_cluster().down("a:1").down("b:2"), "b:1", "All keys of the shard are lost"),
         (group(&["a:9", "b:9", "c:9"], 2).down("a:1"), "a:9", "SENTINEL FAILOVER db"),
