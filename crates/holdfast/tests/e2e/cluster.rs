@@ -1,11 +1,12 @@
 //! A local cluster under `holdfast up`, including the failure of a primary.
 
+use crate::support::admin::Nodes;
 use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up, metric, stop_check, wait_for_increments};
 use rustix::process::{Signal, kill_process};
 use std::fs;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::{Process, Server, holdfast, until};
+use testkit::{Process, Program, Server, holdfast, until};
 
 /// Starts `holdfast check` for this many seconds.
 fn check(up: &Up, seconds: &str, options: &[&str]) -> Process {
@@ -162,6 +163,16 @@ fn check_queries_other_nodes_when_one_has_left_the_cluster() {
     assert!(output.status.success(), "{output:?}");
     assert!(metric(&output, "writes") > 0.0);
     assert_eq!(metric(&output, "write_errors"), 0.0);
+}
+
+#[test]
+fn clients_are_not_redirected_to_a_node_without_an_address() {
+    let nodes = Nodes::cluster(Program::Holdfast, 3);
+    let owner = nodes.at(0);
+    assert_eq!(nodes.query(1, "GET b"), format!("-MOVED 3300 {owner}"));
+    assert_eq!(nodes.query(0, "CLUSTER RESET HARD"), "+OK");
+    until("noaddr", || nodes.query(1, "CLUSTER NODES").contains("noaddr").then_some(()));
+    assert!(nodes.query(1, "GET b").starts_with("-CLUSTERDOWN "));
 }
 
 /// Fails over and back, three times in every shard: no client sees an error.

@@ -330,11 +330,18 @@ impl ClusterState {
 }
 
 fn ask_redirect(slot: u16, to: &NodeView, prefer: &str, session: &Session) -> RouteError {
+    if to.no_address {
+        return RouteError::TryAgain;
+    }
     let host = endpoint(&to.at, prefer).to_owned();
     RouteError::Ask { slot, host, port: to.at.client_port(session.modes.tls) }
 }
 
 fn moved_redirect(slot: u16, owner: &NodeView, prefer: &str, session: &Session) -> RouteError {
+    // Another node has taken the owner's address, and clients cannot follow a redirect to `:0`.
+    if owner.no_address {
+        return RouteError::NotServed;
+    }
     let host = endpoint(&owner.at, prefer).to_owned();
     RouteError::Moved { slot, host, port: owner.at.client_port(session.modes.tls) }
 }
