@@ -172,6 +172,7 @@ impl Recovery {
     /// The data is loaded, on a node that is a replica and needs no recovery.
     pub(crate) fn skip(&mut self, stream: &ReplicationStream, has_keys: bool) {
         (self.start, self.stage) = (self.classify_files(stream, has_keys), Stage::Done);
+        self.disk.record.awaits_takeover = false;
     }
 
     fn classify_files(&mut self, stream: &ReplicationStream, has_keys: bool) -> StartupData {
@@ -203,11 +204,18 @@ impl Recovery {
         out: &mut Out,
     ) {
         self.start = self.classify_files(stream, has_keys);
+        let awaits_takeover = std::mem::take(&mut self.disk.record.awaits_takeover);
+        if awaits_takeover && is_lossless && self.start != StartupData::Missing {
+            self.start = StartupData::Restored;
+        }
         self.roster.update(self.disk.record.replicas.clone(), 0, now);
         self.stage = Stage::Recording;
         match self.start {
             StartupData::Clean if is_lossless => self.end_attempt(),
-            StartupData::Restored if is_lossless => self.make_authoritative(),
+            StartupData::Restored if is_lossless => {
+                self.make_authoritative();
+                self.disk.record.awaits_takeover = true;
+            }
             StartupData::Clean if self.disk.record.monitored && self.mode == Mode::Standalone => {
                 self.candidates = self.disk.record.replica_count;
             }
@@ -312,6 +320,7 @@ impl Recovery {
 
     /// Such a node has left its shard, so its replicas may have writes that it lacks.
     pub(crate) fn resume(&mut self, now: Instant, out: &mut Out) {
+        self.disk.record.awaits_takeover = false;
         if let Some(attempt) = self.suspended.take() {
             self.attempt = Some(attempt);
             if self.mode == Mode::Standalone && self.disk.record.replica_count == 0 {
@@ -327,6 +336,7 @@ impl Recovery {
     /// before the shard was founded, so a replica that holds those still refuses to resync.
     pub(crate) fn end_attempt(&mut self) {
         (self.attempt, self.suspended, self.window) = (None, None, None);
+        self.disk.record.awaits_takeover = false;
     }
 
     /// The operator has determined the data, so no replica holds anything that is missing.

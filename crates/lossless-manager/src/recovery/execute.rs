@@ -36,6 +36,8 @@ impl Recovery<'_> {
         let chosen = &plan.copies[plan.chosen];
         let forget = |copy| self.send(copy, &["LOSSLESS", "FORGET"]);
         if !chosen.is_primary {
+            // A replica that still has a link, if only to a silent host, refuses to take over.
+            self.send(chosen, &["CLIENT", "KILL", "TYPE", "master"])?;
             forget(chosen)?;
             match plan.kind {
                 Kind::Cluster => self.send(chosen, &["CLUSTER", "FAILOVER", "TAKEOVER"])?,

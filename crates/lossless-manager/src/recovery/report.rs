@@ -84,7 +84,7 @@ fn reason(plan: &Plan) -> String {
     let higher = plan.copies.iter().find(|other| other.offset > chosen.offset);
     match higher {
         _ if plan.chosen > 0 => {
-            format!("--keep names it, although {} is better.", plan.copies[0].node.name())
+            format!("--keep names it. The default is {}.", plan.copies[0].node.name())
         }
         _ if chosen.is_in_sync => "It is in the in-sync set.".into(),
         _ if plan.copies.len() == 1 => "It is the only one that is running.".into(),

@@ -109,6 +109,10 @@ impl Node {
             return Err("ERR PSYNC FAILOVER replid must match my replid.");
         }
         if self.needs_election() {
+            // A primary returns its role by itself, and must keep it if this node could not serve.
+            if self.lossless.cannot_save() || self.files.aof().write_error().is_some() {
+                return Err("ERR PSYNC FAILOVER refused: this node cannot write its files.");
+            }
             // The PSYNC runs again when the witnesses have elected this node.
             let mut requests = Requests::default();
             requests.push(command::get(CommandId::Psync), &args[..3], &[]);

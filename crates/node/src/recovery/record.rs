@@ -71,6 +71,8 @@ pub(super) struct Record {
     pub(super) dump_from_sync: bool,
     /// The last deliberate truncation of the AOF that the node has started from.
     pub(super) restore: Option<u64>,
+    /// The files of a lossless primary are restored ones, and the witnesses have not elected it.
+    pub(super) awaits_takeover: bool,
     /// After a clean shutdown: the files that hold every write.
     pub(super) shutdown: Option<Vec<DataFile>>,
     /// The replication offset that those files reach, which identifies their content.
@@ -141,6 +143,7 @@ impl Record {
                 self.files[DataFile::parse(words.get(1)?)? as usize] = Some(version);
             }
             "dump-from-sync" => self.dump_from_sync = true,
+            "awaits-takeover" => self.awaits_takeover = true,
             "directory" => self.directory = Some(number(words, 1)?),
             "final-offset" => self.final_offset = Some(number(words, 1)?),
             "restore" => self.restore = Some(number(words, 1)?),
@@ -201,6 +204,9 @@ impl fmt::Display for Record {
         if self.dump_from_sync {
             writeln!(f, "dump-from-sync")?;
         }
+        if self.awaits_takeover {
+            writeln!(f, "awaits-takeover")?;
+        }
         self.directory.iter().try_for_each(|identity| writeln!(f, "directory {identity}"))?;
         self.restore.iter().try_for_each(|id| writeln!(f, "restore {id}"))?;
         let Some(complete) = &self.shutdown else { return Ok(()) };
@@ -260,8 +266,10 @@ mod tests {
         let text = SECOND.replace("db-1 6379\n", "db-1 6379\nsentinels\n");
         let text = text.replace("shutdown", "dump-from-sync\nshutdown");
         // Not written by `7703b4fe`, which ignores them.
-        let text =
-            text.replace("shutdown", "directory 77\nrestore 17\nfinal-offset 2600\nshutdown");
+        let text = text.replace(
+            "shutdown",
+            "awaits-takeover\ndirectory 77\nrestore 17\nfinal-offset 2600\nshutdown",
+        );
         let record = Record::parse(text.as_bytes()).expect("a record");
         assert!(record.monitored && record.dump_from_sync);
         assert_eq!(record.to_string(), text);

@@ -284,7 +284,30 @@ fn a_primary_that_restarts_on_a_full_disk_is_replaced() {
         d.restart(0);
         assert_serves(&mut d, 1, "INCR old", ":2");
         assert_eq!(d.info(0, "unsaved_state_files"), "lossless");
+        d.wait(0, "lossless_in_sync", "1");
+        d.ask(1, "FAILOVER");
+        d.world.run_for(Span::secs(5));
+        assert_eq!([d.info(0, "role"), d.ask(1, "INCR old")], ["slave", ":3"]);
     }
+}
+
+#[test]
+fn a_restore_outlasts_a_crash_until_the_takeover() {
+    let mut d = shard(with_replica);
+    assert_eq!(d.ask(0, "SAVE"), "OK");
+    let backup = d.world.file(d.hosts[0], "dump.rdb").expect("a dump").to_vec();
+    assert_eq!(d.ask(0, "FLUSHALL"), "OK");
+    d.shut_down(0, "SHUTDOWN SAVE");
+    d.world.write_file(d.hosts[0], "dump.rdb", &backup);
+    for _ in 0..2 {
+        d.restart(0);
+        d.world.run_for(Span::secs(3));
+        assert_eq!([d.info(0, "startup_data"), d.info(1, "role")], ["restored", "slave"]);
+    }
+    assert_eq!([d.ask(0, "LOSSLESS TAKEOVER"), d.ask(0, "GET old")], ["OK", "1"]);
+    d.world.run_for(Span::secs(3));
+    d.restart(0);
+    d.wait(0, "startup_data", "incomplete");
 }
 
 /// Server 0 is paused, and server 1 has replaced it. Both need a replica to write.
