@@ -49,13 +49,7 @@ impl Node {
             CommandId::ClusterShards => {
                 topology_replies::shards(&topology, prefer, self.own_offset(&topology), &mut reply);
             }
-            CommandId::ClusterInfo => {
-                let mut text = info(&topology, self.is_unleased(cx.now));
-                if let count @ 1.. = self.unowned_keys() {
-                    text += &format!("cluster_unowned_keys:{count}\r\n");
-                }
-                reply.verbatim(*b"txt", text.as_bytes());
-            }
+            CommandId::ClusterInfo => self.cluster_info(&topology, cx.now, &mut reply),
             CommandId::ClusterKeyslot => reply.integer(i64::from(slot(args[2]))),
             // A tool that sees no keys would reassign the slot, losing the keys that replicas still
             // hold.
@@ -104,6 +98,14 @@ impl Node {
             Ok(args) => self.ask_cluster(args, session, cx.out),
             Err(error) => Reply::new(cx.buffer, session.protocol).error(error),
         }
+    }
+
+    fn cluster_info(&self, topology: &Topology, now: Now, reply: &mut Reply<'_>) {
+        let mut text = info(topology, self.is_unleased(now));
+        if let count @ 1.. = self.unowned_keys() {
+            text += &format!("cluster_unowned_keys:{count}\r\n");
+        }
+        reply.verbatim(*b"txt", text.as_bytes());
     }
 
     /// A replica that cannot be promoted reports 0, as it does to its peers.

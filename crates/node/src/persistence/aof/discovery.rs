@@ -94,17 +94,7 @@ impl Discovery {
                 | Stage::Inside(awaited, _),
                 _,
             ) if *awaited != ticket => Discovered::Foreign,
-            // A part of it could be a valid manifest that lacks files.
-            (Stage::Manifest(_), Ok(FileOutput::Opened { len }))
-                if *len > MAX_MANIFEST_LEN as u64 =>
-            {
-                FileOwner::Aof.submit(FileOp::Close { file }, out);
-                Discovered::Failed(format!("{} is larger than 16 MiB", config.manifest()))
-            }
-            (Stage::Manifest(awaited), Ok(FileOutput::Opened { .. })) => {
-                *awaited = FileOwner::Aof.submit(FileOp::Read { file, len: MAX_MANIFEST_LEN }, out);
-                Discovered::Pending
-            }
+            (Stage::Manifest(_), Ok(FileOutput::Opened { len })) => self.read(*len, config, out),
             (Stage::Manifest(_), Ok(FileOutput::Bytes(bytes))) => {
                 FileOwner::Aof.submit(FileOp::Close { file }, out);
                 match Manifest::parse(bytes) {
@@ -143,6 +133,18 @@ impl Discovery {
                 Discovered::Pending
             }
         }
+    }
+
+    /// Reads the manifest, unless it is too long: a part of it could be valid, and lack files.
+    fn read(&mut self, len: u64, config: &config::Aof, out: &mut Out) -> Discovered {
+        let file = self.file;
+        if len > MAX_MANIFEST_LEN as u64 {
+            FileOwner::Aof.submit(FileOp::Close { file }, out);
+            return Discovered::Failed(format!("{} is larger than 16 MiB", config.manifest()));
+        }
+        let read = FileOp::Read { file, len: MAX_MANIFEST_LEN };
+        self.stage = Stage::Manifest(FileOwner::Aof.submit(read, out));
+        Discovered::Pending
     }
 
     /// Handles a parsed manifest. One that lists only the single file may have been written before
