@@ -74,6 +74,11 @@ enum Stage {
 }
 
 impl Shutdown {
+    /// The number of clients that wait in SHUTDOWN.
+    pub(crate) fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
     /// Keeps a signal for later.
     pub(crate) fn postpone(&mut self, signal: Signal) {
         self.signal = Some(signal);

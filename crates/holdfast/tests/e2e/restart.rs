@@ -124,6 +124,20 @@ fn a_killed_primary_copies_its_data_back_and_keeps_the_operators_file() {
 }
 
 #[test]
+fn a_client_whose_shutdown_waits_for_a_replica_counts_as_blocked() {
+    let primary = Installed::new(&["--shutdown-timeout", "600"]);
+    let replica = Installed::replica_of(&primary);
+    primary.replicate("old");
+    replica.0.process.signal(rustix::process::Signal::STOP);
+    let mut client = primary.client();
+    assert_eq!(client.line("SET new 1"), "+OK");
+    client.send(b"SHUTDOWN\r\n");
+    primary.wait("blocked_clients", "1");
+    assert_eq!(primary.client().line("SHUTDOWN ABORT"), "+OK");
+    primary.wait("blocked_clients", "0");
+}
+
+#[test]
 fn a_primary_in_an_empty_directory_gets_its_data_back() {
     let mut primary = Installed::new(&[]);
     let replica = Installed::replica_of(&primary);

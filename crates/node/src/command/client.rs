@@ -40,6 +40,7 @@ impl Node {
                 + self.pause.waiting()
                 + self.migrations.waiting()
                 + self.slot_pause.waiting()
+                + self.shutdown.waiting()
                 + blocked,
             timed: bounded + timed,
             ..ClientCounts::default()
