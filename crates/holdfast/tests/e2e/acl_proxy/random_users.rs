@@ -53,8 +53,10 @@ impl Port {
 
     /// Returns the replies, and a digest of the data afterwards.
     fn run(&mut self, user: &str, case: &Case) -> (Vec<String>, String) {
-        let is_quiet = || self.admin.line("CLIENT LIST TYPE pubsub").is_empty().then_some(());
-        until("the last subscriber has left", is_quiet);
+        until("the last subscriber has left", || {
+            let subscribers = self.admin.line("CLIENT LIST TYPE pubsub");
+            subscribers.lines().all(|it| it.contains("name=sentinel")).then_some(())
+        });
         self.admin.send(&requests(["FLUSHALL", "SET 1 5", "SET 2 5", "SET {1}b 5"]));
         (0..4).for_each(|_| assert_eq!(show(&self.admin.read()), "+OK"));
         let mut client = log_in(self.number, user);

@@ -125,13 +125,16 @@ fn a_shard_without_witnesses_leaves_the_mode() {
 
 #[test]
 fn a_cluster_whose_witnesses_are_silent_leaves_the_mode() {
-    let mut nodes = Nodes::start(Program::Holdfast, 6);
+    let nodes = Nodes::start(Program::Holdfast, 6);
     let all: Vec<String> = (0..6).map(|node| nodes.at(node)).collect();
     nodes.expect(0, &format!("create --yes --replicas 1 --lossless {}", all.join(" ")), "covered");
     nodes.fill(200);
     nodes.nodes[1..3].iter().for_each(|node| node.process.signal(rustix::process::Signal::STOP));
     let survivors = [0, 3, 4, 5];
-    survivors.iter().for_each(|it| wait_for(&nodes.nodes[*it], "lossless", "blocked"));
+    for node in survivors.map(|it| &nodes.nodes[it]) {
+        wait_for(node, "lossless_witnesses_reachable", "1");
+        wait_for(node, "lossless", "blocked");
+    }
     lossless("recover --yes --witnesses-lost", nodes.port, (0, "with asynchronous replication"));
     let primaries =
         survivors.iter().filter(|it| nodes.nodes[**it].client().info("role") == "master");

@@ -4,6 +4,7 @@ use super::{WITNESSES, assert_error, assert_serves, cut, durable, replies, send,
 use super::{configured, with_replica, with_two_replicas};
 use crate::deployment::{Deployment, ip, line};
 use machine::Span;
+use node::config::Config;
 
 #[test]
 fn a_replaced_primary_acknowledges_nothing_and_follows_its_successor() {
@@ -277,15 +278,20 @@ fn a_shard_resumes_from_copied_directories() {
 
 #[test]
 fn a_primary_that_restarts_on_a_full_disk_is_replaced() {
-    for shutdown in [Some("SHUTDOWN SAVE"), None] {
-        let mut d = shard(with_replica);
+    let with_aof = |config: &mut Config| {
+        with_replica(config);
+        config.aof.on = true;
+    };
+    let cases: [(fn(&mut Config), _); 3] =
+        [(with_replica, Some("SHUTDOWN SAVE")), (with_replica, None), (with_aof, None)];
+    for (adjust, shutdown) in cases {
+        let mut d = shard(adjust);
         shutdown.iter().for_each(|command| d.shut_down(0, command));
         d.world.fill_disk(d.hosts[0], true);
         d.restart(0);
         assert_serves(&mut d, 1, "INCR old", ":2");
         assert_eq!(d.info(0, "unsaved_state_files"), "lossless");
-        d.wait(0, "lossless_in_sync", "1");
-        d.ask(1, "FAILOVER");
+        // The role does not return to it.
         d.world.run_for(Span::secs(5));
         assert_eq!([d.info(0, "role"), d.ask(1, "INCR old")], ["slave", ":3"]);
     }
