@@ -123,6 +123,7 @@ fn merge_policy(spec: &Command) -> Option<MergePolicy> {
         CommandId::Info => return Some(MergePolicy::Info),
         // EVAL caches a script on one server only.
         CommandId::ScriptShow => return Some(MergePolicy::OneSucceeds),
+        CommandId::Keys => return Some(MergePolicy::Union),
         CommandId::Randomkey => return Some(MergePolicy::NotNull),
         _ => {}
     }

@@ -20,6 +20,8 @@ pub(crate) enum MergePolicy {
     And,
     /// The concatenation of arrays.
     Concat,
+    /// The same without repeated elements. Both shards list a key at the end of its migration.
+    Union,
     /// SLOWLOG GET: this many of the newest entries.
     Newest(usize),
     /// Interleaved arrays: for each element of the result, the part that supplies it.
@@ -107,7 +109,7 @@ impl ReplyMerger {
                 self.numbers().and_then(|all| all.into_iter().min()).map(integer)
             }
             (MergePolicy::And, _) => self.all_true(),
-            (MergePolicy::Concat, _) => self.lists(),
+            (MergePolicy::Concat | MergePolicy::Union, _) => self.lists(),
             (MergePolicy::Newest(count), _) => self.newest(*count),
             (MergePolicy::Elements(order), _) => self.elements(order),
             (MergePolicy::NotNull, _) => {
@@ -144,9 +146,12 @@ impl ReplyMerger {
 
     fn lists(&self) -> Option<Vec<u8>> {
         let lists: Option<Vec<Vec<&[u8]>>> = self.parts.iter().map(|part| elements(part)).collect();
-        let lists = lists?;
-        let count = lists.iter().map(Vec::len).sum();
-        Some(array(count, lists.into_iter().flatten()))
+        let mut all = lists?.concat();
+        if self.how == MergePolicy::Union {
+            all.sort_unstable();
+            all.dedup();
+        }
+        Some(array(all.len(), all.into_iter()))
     }
 
     fn newest(&self, count: usize) -> Option<Vec<u8>> {
@@ -262,6 +267,7 @@ mod tests {
             &["*2\r\n:1\r\n:1\r\n", "*2\r\n:1\r\n:0\r\n"],
             "*2\r\n:1\r\n:0\r\n",
         );
+        joins(MergePolicy::Union, &["*2\r\n+b\r\n+a\r\n", "*1\r\n+b\r\n"], "*2\r\n+a\r\n+b\r\n");
         joins(MergePolicy::Concat, &["*1\r\n$1\r\na\r\n", "*0\r\n"], "*1\r\n$1\r\na\r\n");
         let logs = ["*1\r\n*2\r\n:9\r\n:100\r\n", "*1\r\n*2\r\n:1\r\n:200\r\n"];
         joins(MergePolicy::Newest(1), &logs, logs[1]);
