@@ -12,6 +12,7 @@ use machine::{
     Action, FileError, FileErrorKind, FileId, FileOp, FileOutput, Instant, Level, Now, OpenMode,
     Out, Span, Ticket,
 };
+use wire::text_file::{MAX_BYTES, TOO_LARGE};
 
 /// The first of the two file IDs that the control plane uses.
 pub const FILES: u32 = 1 << 24;
@@ -136,6 +137,10 @@ impl Cluster {
                 let mode = OpenMode::Read;
                 let ticket = out.file(FileOp::Open { file: CONFIG, path, mode });
                 self.config_store.step = Step::Opening(ticket);
+            }
+            (step @ Step::Opening(_), Ok(FileOutput::Opened { len })) if len > MAX_BYTES => {
+                let why = FileError { kind: FileErrorKind::Other, text: TOO_LARGE.into() };
+                self.refuse(&step, Some(why), out);
             }
             (Step::Opening(_), Ok(FileOutput::Opened { len })) if len > 0 => {
                 let len = len as usize;

@@ -277,7 +277,7 @@ fn cluster(options: &Options) -> Result<Frontend, String> {
 /// Reads a nutcracker.yml file.
 pub(crate) fn settings(file: &Path) -> Result<NutcrackerConfig, String> {
     let file_error = |why: &dyn Display| format!("{}: {why}", file.display());
-    let text = std::fs::read(file).map_err(|error| file_error(&error))?;
+    let text = crate::server::read_text(file).map_err(|error| file_error(&error))?;
     NutcrackerConfig::read(&text).map_err(|wrong| file_error(&wrong))
 }
 

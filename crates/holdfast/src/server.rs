@@ -11,6 +11,8 @@ mod syslog;
 mod test_switches;
 mod tls;
 
+pub(crate) use settings::read_text;
+
 use crate::metrics_port;
 use crate::process::{self, PidFile, path_of};
 use crate::proxy::embedded;

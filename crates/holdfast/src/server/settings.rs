@@ -75,7 +75,7 @@ fn read_file(file: &Path) -> Result<Vec<u8>, String> {
 }
 
 /// Reads a configuration or ACL file. The path may be that of a dump or a device by mistake.
-pub(super) fn read_text(path: &Path) -> std::io::Result<Vec<u8>> {
+pub(crate) fn read_text(path: &Path) -> std::io::Result<Vec<u8>> {
     let file = std::fs::File::open(path)?;
     match file.metadata()?.len() > MAX_BYTES {
         true => Err(std::io::Error::other(TOO_LARGE)),

@@ -312,11 +312,13 @@ fn oversized_text_files_are_refused_without_being_read() {
         assert!(reply.ends_with("the file is larger than 256 MiB"), "{reply}");
     }
     assert!(server.peak_mebibytes() < 200);
-    for args in [vec![config.as_os_str()], vec!["--aclfile".as_ref(), acl.as_os_str()]] {
+    let port = ports::reserve();
+    let cluster = format!("server --port {port} --cluster-enabled yes --cluster-config-file");
+    for line in ["server", "server --port 0 --unixsocket socket --aclfile", &cluster, "proxy"] {
         let mut command = Command::new(testkit::holdfast());
-        command.arg("server").args(args).args(["--port", "0"]).current_dir(server.dir.path(""));
-        let output = command.args(["--unixsocket", "socket"]).output().unwrap();
+        let output = command.args(line.split(' ')).arg(&acl).current_dir(server.dir.path(""));
+        let output = output.output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert!(text.contains("the file is larger than 256 MiB"), "{text:.500}");
+        assert!(text.contains("the file is larger than 256 MiB"), "{line}: {text:.500}");
     }
 }
