@@ -1,6 +1,7 @@
 //! A client that stays with one server and uses the shared counters whenever that is a primary.
 //!
-//! Every server has a client of each [`Kind`], so a replaced primary and its successor are both in use.
+//! Every server has a client of each [`Kind`], so a replaced primary and its successor are both in
+//! use.
 
 use crate::counter_client::{Journal, TAGS, parse_redirect, slot_of};
 use crate::invariants::History;
