@@ -346,7 +346,7 @@ vars currentEpoch 9 lastVoteEpoch 8
         assert_eq!(text, file.replace("1700000000000", "0"));
     }
 
-    /// Files of 7703b4fe lack the variable, and that release skips it.
+    /// Written since `3fac7752`. Files of `7703b4fe` lack the variable, and that release skips it.
     #[test]
     fn the_longest_grant_outlives_the_process() {
         let read = |text: &str| parse(text.as_bytes(), &new_myself(), false, Instant(5)).unwrap();

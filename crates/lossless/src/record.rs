@@ -204,6 +204,7 @@ mod tests {
         assert!(!record.names("[::1]:2"), "a cluster node is known by its ID only");
     }
 
+    /// Written since `8f7f4ed5`.
     #[test]
     fn a_reserve_counts_only_in_the_record_that_it_was_written_for() {
         let text = format!("{},reserve=2.e/3.f", TEXT.replace(" 7 ", " 1 "));

@@ -281,6 +281,7 @@ mod tests {
     #[test]
     fn a_restore_annotation_has_no_offset_and_ends_with_the_next_command() {
         let mut replay = AofReplay::default();
+        // Written since `7dddeb9b`.
         let file = [b"#HISTORY:? 1000 0\r\n", SET, b"#RESTORE:17\r\n"].concat();
         replay.take(&file, &mut sink_fn(|_, _, _| {}));
         assert_eq!(replay.restore(), Some(17));

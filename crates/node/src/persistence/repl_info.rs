@@ -82,3 +82,16 @@ impl SavedReplInfo {
         fields
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Written since `8f7f4ed5`.
+    #[test]
+    fn the_lossless_term_is_read_from_its_field() {
+        let (mut info, text) = (SavedReplInfo::default(), "220136ca945c8fb8 3.f");
+        info.note(&Item::Aux { key: b"lossless-term".to_vec(), value: text.into() });
+        assert_eq!(info.term.map(|term| term.to_string()).as_deref(), Some(text));
+    }
+}

@@ -265,7 +265,7 @@ mod tests {
         // Written since `d36e2163` and `958d74dc`.
         let text = SECOND.replace("db-1 6379\n", "db-1 6379\nsentinels\n");
         let text = text.replace("shutdown", "dump-from-sync\nshutdown");
-        // Not written by `7703b4fe`, which ignores them.
+        // Written since `8f7f4ed5`, `7dddeb9b` and `ccb96d39`. `7703b4fe` ignores them.
         let text = text.replace(
             "shutdown",
             "awaits-takeover\ndirectory 77\nrestore 17\nfinal-offset 2600\nshutdown",
