@@ -1,9 +1,9 @@
 //! Shutdown state: wait for replicas to catch up, save, then exit.
 //!
 //! ```text
-//! running ─► waiting for replicas ─► saving ─► exit
-//!    ▲               │                  │
-//!    └── SHUTDOWN ABORT, a failed save ─┘
+//! running ─► writing the initial AOF ─► waiting for replicas ─► saving ─► exit
+//!    ▲                  │                        │                 │
+//!    └──────────────────┴─ SHUTDOWN ABORT, a failed save ──────────┘
 //! ```
 
 use front::{Awaited, Sessions};
@@ -66,6 +66,8 @@ pub(crate) struct Shutdown {
 enum Stage {
     #[default]
     Running,
+    /// The shutdown goes on once the first base of the AOF is complete.
+    Rewriting(ShutdownOptions),
     /// Waiting until the deadline for a replica to take over, if the options ask for that, or else
     /// for the replicas to catch up.
     Waiting(ShutdownOptions, Instant),
@@ -87,6 +89,17 @@ impl Shutdown {
     /// Takes the postponed signal.
     pub(crate) fn take_signal(&mut self) -> Option<Signal> {
         self.signal.take()
+    }
+
+    /// Waits for the initial AOF.
+    pub(crate) fn await_rewrite(&mut self, exit: ShutdownOptions) {
+        self.stage = Stage::Rewriting(exit);
+    }
+
+    /// The options of a shutdown that waits for the initial AOF.
+    pub(crate) fn rewriting(&self) -> Option<ShutdownOptions> {
+        let Stage::Rewriting(exit) = self.stage else { return None };
+        Some(exit)
     }
 
     /// Waits for replicas.
@@ -131,9 +144,9 @@ impl Shutdown {
         Some(exit)
     }
 
-    /// Whether a shutdown is waiting for replicas or a save.
+    /// Whether a shutdown is waiting for the AOF, replicas or a save.
     pub(crate) fn is_in_progress(&self) -> bool {
-        matches!(self.stage, Stage::Waiting(..) | Stage::Saving(_))
+        !matches!(self.stage, Stage::Running)
     }
 
     /// Cancels the shutdown. Returns whether one was pending.

@@ -75,9 +75,17 @@ impl Node {
         }
         let exit = ShutdownOptions { failover: false, ..exit };
         if exit.safe && !self.is_safe_to_exit(exit.force, out) {
-            self.pause.hold(hold::SHUTDOWN, false);
-            self.shutdown.fail_waiters(&mut self.sessions, out);
-            return ExitTiming::Never;
+            return self.refuse_shutdown(out);
+        }
+        // A busy script would keep the rewrite from ending.
+        if !exit.force && self.writes_initial_aof() && self.scripting.paused().is_none() {
+            if self.files.aof().has_failed_rewrite() {
+                out.log(Level::Warning, format_args!("Writing initial AOF, can't exit."));
+                return self.refuse_shutdown(out);
+            }
+            out.log(Level::Notice, format_args!("Writing initial AOF before shutting down."));
+            self.shutdown.await_rewrite(exit);
+            return ExitTiming::Later;
         }
         if again || exit.now || timeout.0 == 0 || self.lagging_replicas().0 == 0 {
             return self.save_and_exit(exit, now, out);
@@ -87,6 +95,17 @@ impl Node {
         self.pause.hold(hold::SHUTDOWN, true);
         self.shutdown.await_replicas(exit, now.mono + timeout);
         ExitTiming::Later
+    }
+
+    fn refuse_shutdown(&mut self, out: &mut Out) -> ExitTiming {
+        self.pause.hold(hold::SHUTDOWN, false);
+        self.shutdown.fail_waiters(&mut self.sessions, out);
+        ExitTiming::Never
+    }
+
+    /// Whether the next start would find an outdated AOF or none. A replica would resync.
+    fn writes_initial_aof(&self) -> bool {
+        self.files.aof().lacks_base() && !self.primary_link.is_replica() && !self.files.is_loading()
     }
 
     /// Asks a replica to start a manual failover. Returns whether there was one to ask.
@@ -139,8 +158,16 @@ impl Node {
         self.replica_links.lagging(self.stream.end())
     }
 
-    /// Continues the shutdown once the replicas have caught up or the timeout has expired.
+    /// Continues the shutdown once the initial AOF is written, the replicas have caught up or the
+    /// timeout has expired.
     pub(crate) fn check_shutdown(&mut self, now: Now, out: &mut Out) {
+        if let Some(exit) = self.shutdown.rewriting()
+            && (!self.writes_initial_aof() || self.files.aof().has_failed_rewrite())
+            && self.scripting.paused().is_none()
+        {
+            self.shutdown.abort();
+            self.shut_down(exit, now, out);
+        }
         let Some(until) = self.shutdown.deadline() else { return };
         if self.shutdown.is_failing_over() {
             return self.check_takeover(until, now, out);
@@ -239,9 +266,8 @@ impl Node {
         if exit.force {
             self.exit(out);
         } else {
-            self.pause.hold(hold::SHUTDOWN, false);
             out.log(Level::Warning, format_args!("Error trying to save the DB, can't exit."));
-            self.shutdown.fail_waiters(&mut self.sessions, out);
+            self.refuse_shutdown(out);
         }
     }
 

@@ -517,6 +517,16 @@ impl Aof {
         matches!((&self.stage, &self.rewrite), (Stage::Off, Rewrite::None))
     }
 
+    /// Whether the AOF is being turned on, so that its files do not have the data yet.
+    pub(crate) fn lacks_base(&self) -> bool {
+        matches!(self.stage, Stage::AwaitingBase | Stage::ReadingManifest(_, DiscoveryGoal::On))
+    }
+
+    /// Whether the last rewrite has failed.
+    pub(crate) fn has_failed_rewrite(&self) -> bool {
+        self.rewrites.failures > 0
+    }
+
     /// Whether the AOF is on or being turned on (`aof_enabled`).
     pub(crate) fn is_enabled(&self) -> bool {
         !matches!(

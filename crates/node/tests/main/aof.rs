@@ -30,6 +30,26 @@ fn a_rewrite_that_was_never_finished_leaves_nothing_behind() {
 }
 
 #[test]
+fn a_shutdown_completes_the_initial_aof_or_is_refused() {
+    for is_disk_full in [false, true] {
+        KEPT.set(false);
+        let mut d = Deployment::with(1, 1, |config: &mut Config| config.aof.on = KEPT.get());
+        d.ask(0, "MSET a 1 b 2");
+        assert_eq!(d.ask(0, "CONFIG SET rdb-key-save-delay 1000000 appendonly yes"), "OK");
+        if is_disk_full {
+            d.world.fill_disk(d.hosts[0], true);
+            assert!(d.ask(0, "SHUTDOWN NOSAVE").contains("Errors trying to SHUTDOWN"));
+            d.world.fill_disk(d.hosts[0], false);
+            d.wait(0, "aof_last_bgrewrite_status", "ok");
+        }
+        d.shut_down(0, "SHUTDOWN NOSAVE");
+        KEPT.set(true);
+        d.restart(0);
+        assert_eq!(d.ask(0, "DBSIZE"), ":2");
+    }
+}
+
+#[test]
 fn a_replica_resyncs_partially_from_an_aof_with_timestamps() {
     for seed in 0..4 {
         let mut d = Deployment::with(seed, 2, |config: &mut Config| {
