@@ -84,8 +84,8 @@ impl ServerCopy {
 
     /// Offsets are comparable only within a term, and a later term has all acknowledged writes of
     /// an earlier one.
-    fn rank(&self) -> (bool, u64, u64, bool) {
-        (self.is_in_sync, self.status.data_term, self.offset, self.is_primary)
+    pub(super) fn progress(&self) -> (bool, u64, u64) {
+        (self.is_in_sync, self.status.data_term, self.offset)
     }
 
     fn has(&self, field: &str, value: &str) -> bool {
@@ -108,7 +108,7 @@ impl Plan {
         }
         // Without witnesses, a replaced primary does not learn that it is no longer listed.
         copies.iter_mut().for_each(|it| it.is_in_sync &= it.status.term == status.term);
-        copies.sort_by_key(|copy| Reverse(copy.rank()));
+        copies.sort_by_key(|copy| Reverse((copy.progress(), copy.is_primary)));
         let kept =
             options.keep.as_ref().and_then(|keep| copies.iter().position(|it| it.node.is_at(keep)));
         let shards =

@@ -83,9 +83,10 @@ fn reason(plan: &Plan) -> String {
     let (chosen, term) = (&plan.copies[plan.chosen], plan.copies[plan.chosen].status.data_term);
     let higher = plan.copies.iter().find(|other| other.offset > chosen.offset);
     match higher {
-        _ if plan.chosen > 0 => {
-            format!("--keep names it. The default is {}.", plan.copies[0].node.name())
+        _ if plan.copies[0].progress() > chosen.progress() => {
+            format!("--keep names it, although {} is better.", plan.copies[0].node.name())
         }
+        _ if plan.chosen > 0 => "--keep names it.".into(),
         _ if chosen.is_in_sync => "It is in the in-sync set.".into(),
         _ if plan.copies.len() == 1 => "It is the only one that is running.".into(),
         _ if chosen.offset == 0 => "No server has any data of the shard.".into(),
