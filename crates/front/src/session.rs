@@ -128,6 +128,11 @@ impl LastWrite {
         self.awaited = self.offset;
     }
 
+    /// WAIT and WAITAOF no longer cover the session's writes so far.
+    pub fn forget(&mut self) {
+        (self.offset, self.awaited, self.has_unreported_loss) = (None, None, false);
+    }
+
     /// Whether WAIT and WAITAOF must not confirm the session's writes.
     pub fn is_discarded(&self) -> bool {
         self.has_unreported_loss || self.offset == Self::DISCARDED

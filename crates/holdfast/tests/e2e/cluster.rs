@@ -5,7 +5,7 @@ use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up, metric, stop_check, wait
 use rustix::process::{Signal, kill_process};
 use std::fs;
 use std::process::Command;
-use testkit::client::Client;
+use testkit::client::{Client, show};
 use testkit::{Process, Program, Server, holdfast, until};
 
 /// Starts `holdfast check` for this many seconds.
@@ -173,6 +173,29 @@ fn clients_are_not_redirected_to_a_node_without_an_address() {
     assert_eq!(nodes.query(0, "CLUSTER RESET HARD"), "+OK");
     until("noaddr", || nodes.query(1, "CLUSTER NODES").contains("noaddr").then_some(()));
     assert!(nodes.query(1, "GET b").starts_with("-CLUSTERDOWN "));
+}
+
+#[test]
+fn a_new_replica_serves_wait_after_its_promotion_and_unsubscribes_when_it_leaves() {
+    let nodes = Nodes::cluster(Program::Holdfast, 4);
+    let (mut admin, mut subscriber) = (nodes.nodes[3].client(), nodes.nodes[3].client());
+    let join = |admin: &mut Client, node| {
+        let line = format!("CLUSTER REPLICATE {}", nodes.id(node));
+        until("it knows the node", || (admin.line(&line) == "+OK").then_some(()));
+    };
+    for line in ["FLUSHALL".into(), format!("CLUSTER MEET 127.0.0.1 {}", nodes.port)] {
+        assert_eq!(admin.line(&line), "+OK");
+    }
+    join(&mut admin, 0);
+    until("it subscribes", || {
+        (subscriber.line("SSUBSCRIBE b") == "[ssubscribe b :1]").then_some(())
+    });
+    join(&mut admin, 1);
+    assert_eq!(show(&subscriber.read()), "[sunsubscribe b :0]");
+    until("it is in sync", || (admin.info("master_link_status") == "up").then_some(()));
+    assert_eq!(admin.line("CLUSTER FAILOVER TAKEOVER"), "+OK");
+    until("it is promoted", || (admin.info("role") == "master").then_some(()));
+    assert!(admin.line("WAIT 0 0").starts_with(':'));
 }
 
 /// Fails over and back, three times in every shard: no client sees an error.

@@ -93,6 +93,11 @@ impl Node {
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) {
+        // A client that makes a blank node a replica loses nothing in the coming full resync.
+        let is_blank = || self.data.keyspace.is_empty() && topology.shard_slots().is_empty();
+        if args[1].eq_ignore_ascii_case(b"replicate") && is_blank() {
+            session.written.forget();
+        }
         match without_timeout(args) {
             Ok(args) if gains_slot(args, topology) && self.guard_new_slot(args, session, cx) => {}
             Ok(args) => self.ask_cluster(args, session, cx.out),

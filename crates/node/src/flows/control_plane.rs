@@ -176,17 +176,19 @@ impl Node {
         self.unsubscribe_moved_channels(before.as_deref(), out);
     }
 
-    /// Unsubscribes clients from shard channels whose slot has a new owner.
+    /// Unsubscribes clients from shard channels whose slot has a new owner, or whose shard this
+    /// replica has left.
     fn unsubscribe_moved_channels(&mut self, before: Option<&Topology>, out: &mut Out) {
         let Some(after) = self.clustering.as_ref().and_then(ClusterState::topology) else { return };
-        let Some(before) = before.filter(|before| !Arc::ptr_eq(&before.owners, &after.owners))
-        else {
-            return;
+        let is_different = |before: &&Topology| {
+            !Arc::ptr_eq(&before.owners, &after.owners) || before.me().primary != after.me().primary
         };
+        let Some(before) = before.filter(is_different) else { return };
+        let left = before.shard_slots().without(&after.shard_slots());
         let owner = |topology: &Topology, slot| topology.owner(slot).map(|owner| owner.id);
         let is_lost = |name: &[u8]| {
             let slot = slot(name);
-            owner(before, slot) != owner(after, slot)
+            left.contains(slot) || owner(before, slot) != owner(after, slot)
         };
         self.subscriptions.drop_shard_channels(is_lost, &mut self.sessions, out);
     }
