@@ -54,11 +54,11 @@ impl Node {
 
     fn promotion(&self, cause: FailoverCause, now: Now) -> Entry {
         let entry = Entry::new("promoted", now).with_some("old-primary", self.primary_address());
-        let entry = entry.with_some("slots", self.shard_label());
         let is_in_sync =
             self.lossless.tenure().is_some() && cause != FailoverCause::LosslessTakeover;
         let entry = entry.with_some("in-sync", is_in_sync.then_some("yes"));
         with_position(entry.with("cause", cause.name()), self.stream.position())
+            .with_some("slots", self.shard_label())
     }
 
     /// This primary has become a replica, and still has its own data.
