@@ -268,6 +268,9 @@ impl Node {
         let is_orphaned = self.lossless.upstream().awaits_removal
             && self.clustering.as_ref().is_some_and(|it| it.shard_slots().is_empty());
         let is_invited = |link: &Link| (link.shard().is_copy_lost || is_orphaned) && may_take_over;
+        // A replaced primary may not know yet that its slots have moved, but gets no write lease.
+        let has_current_slots =
+            |it: &ClusterState| !it.is_recovering() && !it.lacks_lease(now.mono);
         let aof = &self.config.aof;
         Situation {
             link: link.map(|link| (link.is_streaming(), is_invited(link))),
@@ -284,7 +287,7 @@ impl Node {
             needs_shard: self.needs_shard(),
             may_found: !self.recovery.is_undecided()
                 && !self.recovery.expects_replicas(now.mono)
-                && self.clustering.as_ref().is_none_or(|it| !it.is_recovering()),
+                && self.clustering.as_ref().is_none_or(has_current_slots),
             is_paused: self.pause.stops_stream(),
         }
     }
