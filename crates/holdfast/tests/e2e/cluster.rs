@@ -74,6 +74,16 @@ fn announced_addresses_are_shown_immediately() {
 
 /// A failed save is retried and logged; the client does not wait for it.
 #[test]
+fn an_announced_address_cannot_corrupt_nodes_conf() {
+    let nodes = Nodes::start(Program::Holdfast, 1);
+    let set = |address| nodes.query(0, &format!("CONFIG SET cluster-announce-ip {address}"));
+    for address in ["10.0.0.1\nx", "10.0.0.1,x", "10.0.0.1@1"] {
+        assert!(set(address).ends_with("contains an invalid character"), "{address}");
+    }
+    assert_eq!(["fe80::1%eth0", "db-1.example"].map(set), ["+OK"; 2]);
+}
+
+#[test]
 fn the_bus_uses_the_latest_configured_source_address() {
     let node = |more: &[&str]| {
         let all = ["--cluster-enabled", "yes", "--save", "", "--bind", "127.0.0.1", "127.0.0.2"];

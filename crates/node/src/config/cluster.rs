@@ -192,6 +192,15 @@ pub fn control(config: &Config) -> cluster::Config {
     }
 }
 
+/// Validates `cluster-announce-ip`, which every node writes to nodes.conf without quoting.
+pub(super) fn announced_ip(_: &str, words: &[&str]) -> Result<String, ConfigError> {
+    let address = one(words)?;
+    match address.bytes().all(|byte| byte.is_ascii_graphic() && !b",=@\"'\\".contains(&byte)) {
+        true => Ok(address.into()),
+        false => Err(String::from("cluster-announce-ip contains an invalid character")),
+    }
+}
+
 /// Validates a host name as Redis does.
 pub(super) fn hostname(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     let name = one(words)?;

@@ -1,6 +1,6 @@
 //! Cluster mode.
 
-use super::super::cluster::{hostname, human_name};
+use super::super::cluster::{announced_ip, hostname, human_name};
 use super::super::directive::{Access, Directive, INT, supported};
 use super::super::kind::Kind;
 
@@ -48,7 +48,13 @@ pub(super) const ROWS: &[Directive] = &[
         Access::Mutable,
         slot!(cluster.announce.human_name),
     ),
-    supported("cluster-announce-ip", Kind::Text, "", Access::Mutable, slot!(cluster.announce.ip)),
+    supported(
+        "cluster-announce-ip",
+        Kind::Special(announced_ip),
+        "",
+        Access::Mutable,
+        slot!(cluster.announce.ip),
+    ),
     supported(
         "cluster-announce-port",
         Kind::Int(0, 65535),
