@@ -3,9 +3,10 @@
 //! Silence means nothing before the node timeout. An exit shows at once: the OS closes both bus
 //! links and refuses new connections. This node holds *exit evidence* while nothing has arrived
 //! from the process since one of these:
-//! - Both links ended with FIN or RST; three connections to its bus port within 60 to 200 ms and
-//!   one to its client port were refused (a timeout or "unreachable" proves nothing); and a
-//!   majority of voters was heard from within the last second, so this node is not partitioned.
+//! - Both links ended with FIN or RST, or the outbound one was refused; three connections to its
+//!   bus port within 60 to 200 ms and one to its client port were refused (a timeout or
+//!   "unreachable" proves nothing); and a majority of voters was heard from within the last second,
+//!   so this node is not partitioned.
 //! - Both links ended, and a different node answers at its address.
 //! - It announces that it has restarted and that its data may be stale
 //!   ([`own_flag::RECOVERING`](wire::bus::own_flag::RECOVERING)).
@@ -118,6 +119,11 @@ impl Cluster {
             return;
         }
         member.exit_evidence.ended[usize::from(!outbound)] = Some(now.mono);
+        self.start_probing(now, key, out);
+    }
+
+    fn start_probing(&mut self, now: Now, key: MemberKey, out: &mut Out) {
+        let Some(member) = self.members.get_mut(key) else { return };
         let both_ended = member.exit_evidence.ended.iter().all(Option::is_some);
         if both_ended && member.exit_evidence.stage == Stage::None {
             member.exit_evidence.stage = Stage::Probing(now.mono);
@@ -147,8 +153,11 @@ impl Cluster {
                 continue;
             };
             if now.mono.since(since) > PROBE_TIMEOUT {
-                // Probing restarts if links end again.
-                member.exit_evidence = ExitEvidence::default();
+                // This node may have stalled, so the next refusal restarts probing, until the
+                // member has timed out.
+                let inbound = member.exit_evidence.ended[1];
+                let ended = [None, inbound.filter(|_| !member.is(flag::PFAIL | flag::FAIL))];
+                member.exit_evidence = ExitEvidence { ended, ..ExitEvidence::default() };
                 continue;
             }
             if now.mono < next {
@@ -178,10 +187,17 @@ impl Cluster {
         out: &mut Out,
     ) {
         let Some(member) = self.members.get_mut(key) else { return };
-        if !matches!(member.exit_evidence.stage, Stage::Probing(_)) {
+        let gone = &mut member.exit_evidence;
+        if let (Stage::None, [None, inbound @ Some(_)]) = (gone.stage, gone.ended)
+            && (probe, why) == (Probe::Bus, NetError::Refused)
+        {
+            // No outbound link was up that could have ended. The inbound one carried the grants.
+            gone.ended[0] = inbound;
+            return self.start_probing(now, key, out);
+        }
+        if !matches!(gone.stage, Stage::Probing(_)) {
             return;
         }
-        let gone = &mut member.exit_evidence;
         match (probe, why) {
             (Probe::Bus, NetError::Refused) => {
                 gone.refusals = [gone.refusals[1], gone.refusals[2], Some(now.mono)];

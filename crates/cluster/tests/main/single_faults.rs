@@ -39,6 +39,32 @@ fn a_killed_primary_is_replaced_within_half_a_second() {
     }
 }
 
+/// A shutdown can end that way: the bus thread reconnects after the sockets were shut down.
+#[test]
+fn an_exit_is_detected_by_voters_that_had_no_link_to_the_primary() {
+    let mut rig = Rig::formed(1);
+    let id = rig.servers[0].seen.borrow().topology.as_ref().expect("it has started").me().id;
+    let is_linked = |rig: &Rig, voter: usize| {
+        let seen = rig.servers[voter].seen.borrow();
+        seen.topology.iter().flat_map(|it| &it.nodes).any(|node| node.id == id && node.linked)
+    };
+    rig.send(1, ToCluster::Unlink { id, to: true, from: false });
+    rig.wait("the link is closed", BOUND, |rig| !is_linked(rig, 1));
+    rig.kill(0);
+    rig.wait("takeover", Span::millis(500), |rig| rig.writer(0) == Some(3));
+}
+
+#[test]
+fn a_voter_that_stalls_while_it_probes_still_detects_the_exit() {
+    let mut rig = Rig::formed_with(1, |config| config.node_timeout = 15_000);
+    rig.kill(0);
+    rig.run(Span::millis(20));
+    rig.pause(1);
+    rig.run(Span::millis(1500));
+    rig.resume(1);
+    rig.wait("takeover", Span::secs(2), |rig| rig.writer(0) == Some(3));
+}
+
 #[test]
 fn without_fast_failover_a_killed_primary_is_not_replaced_before_node_timeout() {
     let mut rig = Rig::formed_with(1, |config| config.fast_failover = false);
