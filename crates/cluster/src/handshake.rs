@@ -87,7 +87,7 @@ impl Cluster {
                 }
                 return false;
             }
-            member.set(flag::HANDSHAKE, false);
+            member.set(flag::HANDSHAKE | flag::MEET, false);
             member.set(header.flags & (flag::PRIMARY | flag::REPLICA), true);
             member.times.last_received = Some(now.mono);
             self.members.rename(key, id);

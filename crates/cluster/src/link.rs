@@ -230,8 +230,8 @@ impl Cluster {
         self.probe_answered(key);
         let Some(member) = self.members.get_mut(key) else { return out.close(conn) };
         member.link = LinkState::Up(conn, now.mono);
+        // A MEET may be lost with its link, so it is repeated until the handshake has ended.
         let meet = member.is(flag::MEET);
-        member.set(flag::MEET, false);
         let pending = (member.times.ping_sent, member.times.ping_wall);
         self.links.open.insert(conn, link(now, Some(key), peer, self.config.transport.tls));
         self.send_heartbeat(
@@ -363,15 +363,17 @@ impl Cluster {
                 Ok(Some(length)) if bytes.len() - at >= length => {
                     self.links.traffic.received(&bytes[at..at + length]);
                     let kind = packet_type(&bytes[at..at + length]);
+                    let filter = self.links.filter;
+                    let is_dropped = filter.drops_all || filter.packet_type == Some(kind);
                     let packet = &bytes[at..at + length];
                     at += length;
-                    if is_light(packet) && self.links.filter.packet_type != Some(kind) {
+                    if is_light(packet) && !is_dropped {
                         self.handle_light_packet(now, conn, packet, out);
                         continue;
                     }
                     let packet = decode(packet);
                     match packet {
-                        Ok(_) if self.links.filter.packet_type == Some(kind) => {
+                        Ok(_) if is_dropped => {
                             self.drop_packet(now, conn, kind, out);
                         }
                         Ok(mut packet) => {

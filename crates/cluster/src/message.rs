@@ -369,6 +369,8 @@ pub const REPORT_STEP: u64 = 256 << 10;
 pub struct PacketFilter {
     /// The packet type to drop, if any.
     pub packet_type: Option<u16>,
+    /// Whether to drop every type.
+    pub drops_all: bool,
     /// Whether to also close the link that the packet arrived on.
     pub closes: bool,
 }

@@ -246,7 +246,7 @@ fn a_candidate_applies_the_writes_received_during_its_election() {
     rig.cut(&[0]);
     rig.wait("a candidate", Span::secs(5), |rig| rig.logged(3, "Start of election") > 0);
     // The replica must not learn that its primary has a lease.
-    let filter = PacketFilter { packet_type: Some(PONG), closes: false };
+    let filter = PacketFilter { packet_type: Some(PONG), ..PacketFilter::default() };
     rig.send(3, ToCluster::Filter(filter));
     rig.run(Span::millis(300));
     rig.world.heal_all();

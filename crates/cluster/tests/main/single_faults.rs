@@ -2,7 +2,7 @@
 
 use crate::rig::{BOUND, Rig, TIMEOUT};
 use cluster::Config;
-use cluster::message::ToCluster;
+use cluster::message::{PacketFilter, ToCluster};
 use machine::Span;
 
 #[test]
@@ -11,6 +11,24 @@ fn a_cluster_forms() {
     assert_eq!(rig.logged(0, "Cluster state changed: ok"), 1);
     assert_eq!(rig.logged(0, "No cluster configuration found, I'm"), 1);
     assert!((3..6).all(|index| rig.is_replica(index)));
+}
+
+/// Otherwise only the sender would get to know the other node.
+#[test]
+fn a_meet_that_is_lost_with_its_link_is_repeated() {
+    const MEET: u16 = 2;
+    let known = |rig: &Rig, index: usize| {
+        let seen = rig.servers[index].seen.borrow();
+        seen.topology.iter().flat_map(|it| &it.nodes).filter(|node| !node.handshake).count()
+    };
+    let mut rig = Rig::apart(1);
+    let filter = PacketFilter { packet_type: Some(MEET), drops_all: false, closes: true };
+    rig.send(1, ToCluster::Filter(filter));
+    rig.run(Span::millis(200));
+    rig.command(0, &["MEET", "10.0.0.2", "7000"]);
+    rig.wait("a lost MEET", BOUND, |rig| rig.logged(1, "drop filter") > 0);
+    rig.send(1, ToCluster::Filter(PacketFilter::default()));
+    rig.wait("the handshake", BOUND, |rig| known(rig, 0) == 2 && known(rig, 1) == 2);
 }
 
 #[test]

@@ -200,7 +200,9 @@ impl Node {
         let number = number::parse_i64(value);
         let filter = &mut self.switches.filter;
         match number {
-            Some(number) if word == DROP => filter.packet_type = u16::try_from(number).ok(),
+            Some(number) if word == DROP => {
+                (filter.packet_type, filter.drops_all) = (u16::try_from(number).ok(), number == -2);
+            }
             None if word == DROP => {
                 let mut reply = Reply::new(cx.buffer, session.protocol);
                 return reply.error("ERR value is not an integer or out of range");
