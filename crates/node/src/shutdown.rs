@@ -6,6 +6,7 @@
 //!    └──────────────────┴─ SHUTDOWN ABORT, a failed save ──────────┘
 //! ```
 
+use cluster::NodeId;
 use front::{Awaited, Sessions};
 use machine::{ConnId, Instant, Out, Signal};
 
@@ -60,6 +61,8 @@ pub(crate) struct Shutdown {
     /// A signal received while cron was suspended.
     signal: Option<Signal>,
     waiting: Vec<ConnId>,
+    /// The replicas that have been asked to take over.
+    asked: Vec<NodeId>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -115,9 +118,21 @@ impl Shutdown {
         }
     }
 
-    /// Whether the shutdown is waiting for a replica to take over.
-    pub(crate) fn is_failing_over(&self) -> bool {
-        matches!(self.stage, Stage::Waiting(exit, _) if exit.failover)
+    /// Waits for a replica to take over.
+    pub(crate) fn await_takeover(&mut self, exit: ShutdownOptions, id: NodeId, until: Instant) {
+        self.asked.push(id);
+        self.await_replicas(exit, until);
+    }
+
+    /// The replicas that have been asked to take over.
+    pub(crate) fn asked(&self) -> &[NodeId] {
+        &self.asked
+    }
+
+    /// The options of a shutdown that waits for a replica to take over.
+    pub(crate) fn failing_over(&self) -> Option<ShutdownOptions> {
+        let Stage::Waiting(exit, _) = self.stage else { return None };
+        exit.failover.then_some(exit)
     }
 
     /// Stops waiting for replicas. Returns the options if the shutdown was in that stage.
@@ -151,6 +166,7 @@ impl Shutdown {
 
     /// Cancels the shutdown. Returns whether one was pending.
     pub(crate) fn abort(&mut self) -> bool {
+        self.asked.clear();
         let signalled = self.signal.take().is_some();
         !matches!(std::mem::take(&mut self.stage), Stage::Running) || signalled
     }

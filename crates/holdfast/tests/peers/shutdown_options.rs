@@ -49,3 +49,22 @@ fn a_replica_takes_over_when_its_primary_shuts_down() {
         wait_for_reply(&replica, "INCR b", ":2");
     }
 }
+
+/// The stalled replica is asked first, because the other one has `cluster-replica-no-failover`.
+#[test]
+fn a_shutdown_skips_a_stalled_replica() {
+    let mut primary = node(Program::Holdfast, "0 16383", &[]);
+    let stalled = add_replica(&primary, Program::Holdfast, &[]);
+    let other = add_replica(&primary, Program::Holdfast, &["--cluster-replica-no-failover", "yes"]);
+    let replicas = format!("CLUSTER REPLICAS {}", primary.client().line("CLUSTER MYID"));
+    for replica in [&stalled, &other] {
+        wait_for_reply(&primary, &replicas, &format!(":{}@", replica.port));
+    }
+    wait_for_reply(&primary, &replicas, "nofailover");
+    wait_for_reply(&primary, "SET b 1", "+OK");
+    wait_for_reply(&other, "DBSIZE", ":1");
+    stalled.process.signal(Signal::STOP);
+    primary.shut_down(&mut primary.client(), "SHUTDOWN FAILOVER SAFE").expect("an exit");
+    wait_for_reply(&other, "ROLE", "master");
+    assert_eq!(other.client().line("DBSIZE"), ":1");
+}

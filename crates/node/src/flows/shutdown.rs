@@ -12,6 +12,8 @@ use wire::sentinel::{HELLO_CHANNEL, SHUTDOWN_NOTICE};
 
 /// How long SHUTDOWN FAILOVER waits. A replica gives up on a manual failover after five seconds.
 const FAILOVER_TIMEOUT: Span = Span::secs(6);
+/// How long a replica has to start that failover before the next one is asked.
+const RESPONSE_TIMEOUT: Span = Span::secs(1);
 
 /// When the process exits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,9 +71,12 @@ impl Node {
         let timeout = Span::secs(self.config.process.shutdown_timeout);
         let again = self.shutdown.is_in_progress();
         self.shutdown.abort();
-        if exit.failover && !again && self.request_takeover(out) {
-            self.shutdown.await_replicas(exit, now.mono + FAILOVER_TIMEOUT);
-            return ExitTiming::Later;
+        if exit.failover && !again && self.clustering.as_ref().is_some_and(|it| it.owns_slots()) {
+            if self.request_takeover(exit, now, out) {
+                return ExitTiming::Later;
+            }
+            let text = "Unable to find a replica to perform the auto failover on shutdown.";
+            out.log(Level::Warning, format_args!("{text}"));
         }
         let exit = ShutdownOptions { failover: false, ..exit };
         if exit.safe && !self.is_safe_to_exit(exit.force, out) {
@@ -108,26 +113,31 @@ impl Node {
         self.files.aof().lacks_base() && !self.primary_link.is_replica() && !self.files.is_loading()
     }
 
-    /// Asks a replica to start a manual failover. Returns whether there was one to ask.
-    fn request_takeover(&mut self, out: &mut Out) -> bool {
-        let Some(clustering) = self.clustering.as_ref().filter(|it| it.owns_slots()) else {
-            return false;
-        };
+    /// Asks another replica to start a manual failover. Returns whether there was one to ask.
+    fn request_takeover(&mut self, exit: ShutdownOptions, now: Now, out: &mut Out) -> bool {
         // A script's transaction is open in the replication stream.
         let is_idle = self.scripting.paused().is_none() && !self.primary_link.is_replica();
-        let Some(id) = clustering.successor(&self.replica_links).filter(|_| is_idle) else {
-            let text = "Unable to find a replica to perform the auto failover on shutdown.";
-            out.log(Level::Warning, format_args!("{text}"));
+        let successor =
+            |it: &ClusterState| it.successor(&self.replica_links, self.shutdown.asked());
+        let Some(id) = self.clustering.as_ref().filter(|_| is_idle).and_then(successor) else {
             return false;
         };
         out.log(Level::Notice, format_args!("Perform auto failover to replica {id} on shutdown."));
         self.stream.append_raw(&takeover_request(id));
+        self.shutdown.await_takeover(exit, id, now.mono + FAILOVER_TIMEOUT);
         true
     }
 
     /// Continues a shutdown once this node replicates from its successor, or after the timeout.
     fn check_takeover(&mut self, until: Instant, now: Now, out: &mut Out) {
         let replaced = self.primary_link.is_replica();
+        let is_ignored =
+            !self.pause.is_failover() && now.mono + FAILOVER_TIMEOUT >= until + RESPONSE_TIMEOUT;
+        if let Some(exit) = self.shutdown.failing_over().filter(|_| is_ignored)
+            && self.request_takeover(exit, now, out)
+        {
+            return;
+        }
         if !(replaced && self.primary_link.is_up()) && now.mono < until {
             return;
         }
@@ -169,7 +179,7 @@ impl Node {
             self.shut_down(exit, now, out);
         }
         let Some(until) = self.shutdown.deadline() else { return };
-        if self.shutdown.is_failing_over() {
+        if self.shutdown.failing_over().is_some() {
             return self.check_takeover(until, now, out);
         }
         let (lagging, all) = self.lagging_replicas();
