@@ -258,7 +258,9 @@ impl Node {
         self.files.reply_to_save_clients(ok, &mut self.sessions, out);
         if !ok {
             self.last_save_failed(out);
-        } else if self.shutdown.take_saving().is_some() {
+        } else if let Some(exit) = self.shutdown.take_saving()
+            && self.await_initial_aof(exit, out).is_none()
+        {
             self.record_shutdown(true, now, out);
         }
     }

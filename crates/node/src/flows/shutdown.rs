@@ -82,15 +82,8 @@ impl Node {
         if exit.safe && !self.is_safe_to_exit(exit.force, out) {
             return self.refuse_shutdown(out);
         }
-        // A busy script would keep the rewrite from ending.
-        if !exit.force && self.writes_initial_aof() && self.scripting.paused().is_none() {
-            if self.files.aof().has_failed_rewrite() {
-                out.log(Level::Warning, format_args!("Writing initial AOF, can't exit."));
-                return self.refuse_shutdown(out);
-            }
-            out.log(Level::Notice, format_args!("Writing initial AOF before shutting down."));
-            self.shutdown.await_rewrite(exit);
-            return ExitTiming::Later;
+        if let Some(timing) = self.await_initial_aof(exit, out) {
+            return timing;
         }
         if again || exit.now || timeout.0 == 0 || self.lagging_replicas().0 == 0 {
             return self.save_and_exit(exit, now, out);
@@ -106,6 +99,26 @@ impl Node {
         self.pause.hold(hold::SHUTDOWN, false);
         self.shutdown.fail_waiters(&mut self.sessions, out);
         ExitTiming::Never
+    }
+
+    /// Delays or refuses the shutdown while the AOF has no base. Checked after every wait, because
+    /// CONFIG SET can enable the AOF at any time.
+    pub(super) fn await_initial_aof(
+        &mut self,
+        exit: ShutdownOptions,
+        out: &mut Out,
+    ) -> Option<ExitTiming> {
+        // A busy script would keep the rewrite from ending.
+        if exit.force || !self.writes_initial_aof() || self.scripting.paused().is_some() {
+            return None;
+        }
+        if self.files.aof().has_failed_rewrite() {
+            out.log(Level::Warning, format_args!("Writing initial AOF, can't exit."));
+            return Some(self.refuse_shutdown(out));
+        }
+        out.log(Level::Notice, format_args!("Writing initial AOF before shutting down."));
+        self.shutdown.await_rewrite(exit);
+        Some(ExitTiming::Later)
     }
 
     /// Whether the next start would find an outdated AOF or none. A replica would resync.
@@ -194,7 +207,9 @@ impl Node {
                 format_args!("{synced} of {all} replicas are in sync when shutting down."),
             );
         }
-        self.save_and_exit(exit, now, out);
+        if self.await_initial_aof(ShutdownOptions { now: true, ..exit }, out).is_none() {
+            self.save_and_exit(exit, now, out);
+        }
     }
 
     /// Ends the process, after a save if `exit` says so or save points are set.

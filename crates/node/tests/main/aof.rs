@@ -30,6 +30,26 @@ fn a_rewrite_that_was_never_finished_leaves_nothing_behind() {
 }
 
 #[test]
+fn an_aof_that_is_enabled_during_a_shutdown_is_completed() {
+    for (shutdown, is_replica_stalled) in [("SHUTDOWN NOSAVE", true), ("SHUTDOWN SAVE", false)] {
+        KEPT.set(false);
+        let mut d = Deployment::with(1, 2, |config: &mut Config| config.aof.on = KEPT.get());
+        if is_replica_stalled {
+            d.attach(1, 0);
+            d.world.pause(d.machines[1]);
+        }
+        d.ask(0, "MSET a 1 b 2");
+        assert_eq!(d.ask(0, "CONFIG SET rdb-key-save-delay 8000000"), "OK");
+        d.client(0).borrow_mut().outgoing.push_back(line(shutdown));
+        d.world.run_for(Span::secs(1));
+        assert_eq!(d.ask(0, "CONFIG SET appendonly yes"), "OK");
+        let machine = d.machines[0];
+        assert!(d.world.run_until(Span::secs(60), |world| !world.is_alive(machine)), "{shutdown}");
+        assert_eq!(d.logged(0, "Background AOF rewrite finished successfully"), 1, "{shutdown}");
+    }
+}
+
+#[test]
 fn a_shutdown_completes_the_initial_aof_or_is_refused() {
     for is_disk_full in [false, true] {
         KEPT.set(false);
