@@ -30,6 +30,8 @@ pub(crate) struct ClusterView {
     owners: Option<([u64; 2], Arc<[u16]>)>,
     /// The primary that the data plane was last told to replicate from.
     pub(crate) followed: Option<(NodeId, NodeAddress)>,
+    /// Its shard ID at that time.
+    pub(crate) followed_shard: Option<NodeId>,
 }
 
 impl ClusterView {

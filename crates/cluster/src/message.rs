@@ -54,6 +54,9 @@ pub enum ToNode {
         ip: String,
         /// Its client port.
         port: u16,
+        /// This node was a primary, or a replica in another shard. Its data counts for no election
+        /// until it has synced.
+        is_new_shard: bool,
     },
     /// A recovering primary is to copy lost writes from its best replica.
     CopyFromReplica,

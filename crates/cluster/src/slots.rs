@@ -461,10 +461,33 @@ impl Cluster {
             return;
         }
         let (ip, port) = (address.ip.clone(), address.port);
-        let message = crate::message::ToNode::ReplicateFrom { id, ip, port };
+        let is_new_shard = !self.continues_shard(id);
+        if is_new_shard {
+            (self.data.offset, self.data.age) = (0, None);
+        }
+        let message = crate::message::ToNode::ReplicateFrom { id, ip, port, is_new_shard };
+        self.cluster_view.followed_shard = self.members.by_id(id).and_then(|it| it.label().shard);
         self.cluster_view.followed = Some((id, address));
         self.data.linked = false;
         self.send_to_data_plane(message, out);
+    }
+
+    /// Whether primary `id` has the data of the one that this node has replicated from so far.
+    /// Redis 7.0 announces no shard ID, and a former primary's may have changed since.
+    fn continues_shard(&self, id: NodeId) -> bool {
+        let Some((old, _)) = self.cluster_view.followed else {
+            // A node that starts as a replica has the files of its shard.
+            return !self.announcer.announced.primary;
+        };
+        let shard = self.members.by_id(id).and_then(|it| it.label().shard);
+        match (self.cluster_view.followed_shard, shard) {
+            _ if old == id => true,
+            (Some(before), Some(now)) => before == now,
+            _ => {
+                let keys = self.members.key(id).zip(self.members.key(old));
+                keys.is_some_and(|(new, old)| self.members.succeeds(new, old))
+            }
+        }
     }
 }
 

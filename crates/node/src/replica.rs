@@ -41,6 +41,7 @@ pub(crate) struct PrimaryLink {
     paused: usize,
     /// When this process last received data on an established link.
     last_contact: Option<Instant>,
+    has_changed_shard: bool,
     /// When the primary last closed an established link.
     closed_by_primary: Option<Instant>,
     /// `master_refused`: why the last full resync was declined.
@@ -373,6 +374,16 @@ impl PrimaryLink {
         if let Some(link) = self.link.as_ref().filter(|link| link.is_streaming()) {
             self.last_contact = Some(link.last_io());
         }
+    }
+
+    /// The data is not that of the new primary's shard, so its age is unknown.
+    pub(crate) fn change_shard(&mut self) {
+        (self.last_contact, self.has_changed_shard) = (None, true);
+    }
+
+    /// Whether data of unknown age is from another shard, rather than from a file.
+    pub(crate) fn has_changed_shard(&self) -> bool {
+        self.has_changed_shard
     }
 
     /// Returns when the primary last sent data on an established link. `None` until the first sync,

@@ -55,6 +55,7 @@ mod sentinel;
 mod sentinel_clients;
 mod sentinel_process;
 mod shard;
+mod shard_change;
 mod shutdown_options;
 mod slot_migration;
 mod slow_scripts;

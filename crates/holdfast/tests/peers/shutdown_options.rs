@@ -46,7 +46,8 @@ fn a_replica_takes_over_when_its_primary_shuts_down() {
         assert_eq!(client.call(&["CONFIG", "SET", "shutdown-on-sigterm", options]), "+OK");
         primary.process.signal(Signal::TERM);
         assert!(primary.process.wait().success());
-        wait_for_reply(&replica, "INCR b", ":2");
+        wait_for_reply(&replica, "SET bar 1", "+OK");
+        assert_eq!(replica.client().line("INCR b"), ":2");
     }
 }
 

@@ -58,8 +58,11 @@ impl Node {
                 self.pause.hold(hold::MANUAL, false);
             }
             ToNode::ReportState => self.report_replication_state(now, out),
-            ToNode::ReplicateFrom { id, ip, port } => {
-                self.set_primary(id, Target { host: ip, port }, now, out)
+            ToNode::ReplicateFrom { id, ip, port, is_new_shard } => {
+                self.set_primary(id, Target { host: ip, port }, now, out);
+                if is_new_shard {
+                    self.primary_link.change_shard();
+                }
             }
             ToNode::CopyFromReplica => self.copy_from_replica(now, out),
             ToNode::RetryCopies => self.recovery.retry_copies(),
@@ -241,7 +244,9 @@ impl Node {
 impl Node {
     /// Stops applying the primary's stream and reports the offset reached.
     fn freeze(&mut self, epoch: u64, now: Now, out: &mut Out) {
-        let (offset, data_age_ms) = (self.stream.confirmed(), self.data_age(now));
+        let data_age_ms = self.data_age(now);
+        let is_foreign = data_age_ms.is_none() && self.primary_link.has_changed_shard();
+        let offset = if is_foreign { 0 } else { self.stream.confirmed() };
         self.primary_link.stop_reading(out);
         if let Some(clustering) = &mut self.clustering {
             clustering.freeze();
