@@ -2,7 +2,7 @@
 #![no_main]
 
 use arbitrary::Arbitrary;
-use client::Target;
+use connector::Target;
 use holdfast_fuzz::Bench;
 use libfuzzer_sys::fuzz_target;
 use machine::{ConnId, ListenOn};

@@ -86,8 +86,8 @@ impl Executor {
         let (config, run_id) = (Config::default(), "0".repeat(40));
         let (secret, control) = ([7; 16], Address(1));
         let node = Node::new(Setup { config, secret, run_id, control, proxy: None });
-        let mut executor = Executor { node, out: Out::new(shell::stopwatch()), touched: vec![] };
-        executor.out.set_memory(Some(shell::allocator::ALLOCATOR.allocated));
+        let mut executor = Executor { node, out: Out::new(driver::stopwatch()), touched: vec![] };
+        executor.out.set_memory(Some(driver::allocator::ALLOCATOR.allocated));
         let listener = executor.load_nothing();
         let address = ([127, 0, 0, 1], 6379).into();
         let peer = Peer::Tcp { remote: address, local: address };

@@ -12,8 +12,8 @@ mod proxy;
 mod server;
 
 use clap::{Parser, Subcommand};
-use consistency::{check, example};
-use launcher::{local, up};
+use cli::consistency::{check, example};
+use ops::launcher::{local, up};
 use std::error::Error;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
@@ -95,11 +95,11 @@ enum Tool {
         args: Vec<String>,
     },
     /// Serve a live web page for a cluster, a Sentinel group or a primary and its replicas
-    Dashboard(dashboard::Options),
+    Dashboard(ops::dashboard::Options),
     /// Report the risks of a deployment, with their remedies, and explain recent failovers
-    Doctor(doctor::Options),
+    Doctor(ops::doctor::Options),
     /// Enable, disable, show or recover lossless mode, in which no acknowledged write is lost
-    Lossless(lossless_manager::Options),
+    Lossless(ops::lossless::Options),
     /// Report what would block a migration from a running Redis or Valkey server or cluster
     Preflight(preflight::Options),
     /// Install the binary, symlinks with Redis's and Valkey's names, and sample configuration files
@@ -142,9 +142,9 @@ fn main() -> ExitCode {
     }
     match (program, args.get(1).map(String::as_str)) {
         (Some("create-cluster"), _) => return local::main("create-cluster", &args[1..]),
-        (Some("redis-trib.rb" | "redis-trib"), _) => return cluster_manager::main(&args[1..]),
+        (Some("redis-trib.rb" | "redis-trib"), _) => return ops::cluster::main(&args[1..]),
         (_, Some("local")) => return local::main("holdfast local", &args[2..]),
-        (_, Some("cluster")) => return cluster_manager::main(&args[2..]),
+        (_, Some("cluster")) => return ops::cluster::main(&args[2..]),
         _ => {}
     }
     run_tool(Cli::parse().command, &args)
@@ -167,14 +167,14 @@ fn run_tool(tool: Tool, args: &[String]) -> ExitCode {
         Tool::Up(options) => up::run(&options).map(|()| true).map_err(Box::from),
         Tool::Install(options) => install::run(&options).map(|()| true).map_err(Box::from),
         Tool::Check(options) => check::run(&options),
-        Tool::Dashboard(options) => dashboard::run(&options).map(|()| true),
-        Tool::Doctor(options) => doctor::run(&options),
-        Tool::Lossless(options) => lossless_manager::run(&options),
+        Tool::Dashboard(options) => ops::dashboard::run(&options).map(|()| true),
+        Tool::Doctor(options) => ops::doctor::run(&options),
+        Tool::Lossless(options) => ops::lossless::run(&options),
         Tool::Preflight(options) => preflight::run(&options),
         Tool::Proxy(options) => proxy::run(&options).map_err(Box::from),
         Tool::Example(options) => example::run(&options).map(|()| true),
         Tool::Local { args } => return local::main("holdfast local", &args),
-        Tool::Cluster { args } => return cluster_manager::main(&args),
+        Tool::Cluster { args } => return ops::cluster::main(&args),
     };
     match result {
         Ok(true) => ExitCode::SUCCESS,
@@ -215,15 +215,15 @@ fn run(tool: &str, args: &[Vec<u8>]) -> ExitCode {
         "sentinel" => server::main(&[args, &[Vec::from("--sentinel")]].concat()),
         "cli" => cli::cluster_arguments(args).map_or_else(|| cli::main(args), manage_cluster),
         "bench" => benchmark::main(args),
-        "check-rdb" => file_check::rdb::main(args),
-        _ => file_check::aof::main(args),
+        "check-rdb" => cli::file_check::rdb::main(args),
+        _ => cli::file_check::aof::main(args),
     }
 }
 
 /// `redis-cli --cluster`.
 fn manage_cluster(args: Vec<Vec<u8>>) -> ExitCode {
     match args.into_iter().map(String::from_utf8).collect::<Result<Vec<_>, _>>() {
-        Ok(args) => cluster_manager::main(&args),
+        Ok(args) => ops::cluster::main(&args),
         Err(_) => {
             eprintln!("The arguments of --cluster must be valid UTF-8");
             ExitCode::FAILURE

@@ -1,8 +1,8 @@
 //! Connects the metrics port to a state machine of this process.
 
-use exporter::{Exporter, Program, Server};
+use driver::{Mailboxes, MetricsServer};
+use http_server::exporter::{Exporter, Program, Server};
 use machine::{Address, NetError};
-use shell::{Mailboxes, MetricsServer};
 use std::net::{IpAddr, SocketAddr};
 
 /// Length of the accept queue.
@@ -26,7 +26,7 @@ pub(crate) fn start(
     let failed = |why| format!("Failed listening on port {port} (metrics-port): {why}");
     let mut listeners = Vec::new();
     for (ip, is_required) in addresses {
-        match shell::tcp_listener(SocketAddr::new(*ip, port), BACKLOG) {
+        match driver::tcp_listener(SocketAddr::new(*ip, port), BACKLOG) {
             Ok(listener) => listeners.push(listener),
             Err(NetError::AddressNotAvailable | NetError::Other(_)) if !is_required => {}
             Err(why) => return Err(failed(format!("{ip}: {why}"))),

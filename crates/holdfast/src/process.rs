@@ -23,7 +23,7 @@ pub(crate) fn hide_passwords(args: &[String]) {
         is_option || arg.starts_with("-a") || arg.contains("://") && arg.contains('@')
     };
     if let Some(first) = args.iter().position(is_secret) {
-        shell::set_title(&args[..first].join(" "));
+        driver::set_title(&args[..first].join(" "));
     }
 }
 

@@ -8,14 +8,15 @@ mod tls;
 
 use crate::addresses::resolve_host;
 use crate::metrics_port;
-use client::{Credentials, Target};
-use exporter::Program;
+use client::{ConnectionOptions, address};
+use connector::{Credentials, Target};
+use driver::{Driver, LogSink, Mailboxes, SPARE_FILES};
 use forwarding::{FORWARDER, SENTINEL};
+use http_server::exporter::Program;
 use lifecycle::StandaloneProxy;
 use machine::{Address, Level, ListenOn};
 use proxy::pools::{NutcrackerConfig, Pool, PoolAddress};
 use proxy::{BackendConfig, DiscoveryConfig, Frontend, PrimaryDiscovery, RelaySetup, Seeds};
-use shell::{Driver, LogSink, Mailboxes, SPARE_FILES};
 use std::fmt::Display;
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr};
@@ -23,7 +24,6 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::thread;
 use tls::ProxyTls;
-use tool_client::{ConnectionOptions, address};
 
 /// In-process addresses of the proxy and of its signal thread.
 const RELAY: Address = Address(0);
@@ -102,7 +102,7 @@ fn start_metrics(
     options: &Options,
     post: Mailboxes,
     machine: Address,
-) -> Result<Option<exporter::Server>, String> {
+) -> Result<Option<http_server::exporter::Server>, String> {
     let Some(port) = options.metrics_port else { return Ok(None) };
     let words = if options.metrics_bind.is_empty() { &options.bind } else { &options.metrics_bind };
     let addresses: Vec<_> = words.iter().map(|word| bound(word)).collect::<Result<_, _>>()?;
@@ -131,7 +131,7 @@ pub(crate) fn serve(
 ) -> Result<bool, String> {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     // The number of backend connections is unknown, so raise the limit to its maximum.
-    let files = shell::raise_open_files(shell::max_open_files());
+    let files = driver::raise_open_files(driver::max_open_files());
     let spare = 2 * SPARE_FILES + machine::io_thread_files(endpoints.io_threads);
     let files = files.map_err(|error| error.to_string())?.saturating_sub(spare);
     let tls = endpoints.tls;
@@ -143,7 +143,7 @@ pub(crate) fn serve(
         host,
     };
     let relay = StandaloneProxy::new(setup, tls.connects());
-    let options = shell::Options {
+    let options = driver::Options {
         log,
         ready: Box::new(ready),
         signals: true,
@@ -151,7 +151,7 @@ pub(crate) fn serve(
         address: RELAY,
         tls: tls.context.clone(),
         io_threads: endpoints.io_threads,
-        ..shell::Options::default()
+        ..driver::Options::default()
     };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
     let reloading = match endpoints.file {
@@ -230,13 +230,13 @@ fn run_sentinel_proxy(options: &Options, tls: ProxyTls, post: Mailboxes) -> Resu
         port: options.port,
         forwarder: FORWARDER,
     });
-    let options = shell::Options {
+    let options = driver::Options {
         log: log(),
         signals: true,
         mailboxes: post,
         address: SENTINEL,
         tls: tls.context.clone(),
-        ..shell::Options::default()
+        ..driver::Options::default()
     };
     let status = Driver::new(scout, options).and_then(|mut driver| {
         reload_tls_on_sighup(tls)?;
@@ -258,7 +258,7 @@ fn log() -> LogSink {
 fn client_capacity(clients: u32, io_threads: u8) -> Result<usize, String> {
     let spare = 2 * SPARE_FILES + machine::io_thread_files(io_threads.into());
     let wanted = 2 * u64::from(clients) + spare;
-    let limit = shell::raise_open_files(wanted).map_err(|error| error.to_string())?;
+    let limit = driver::raise_open_files(wanted).map_err(|error| error.to_string())?;
     Ok((limit.min(wanted).saturating_sub(spare) / 2) as usize)
 }
 

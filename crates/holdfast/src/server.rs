@@ -17,11 +17,11 @@ use crate::metrics_port;
 use crate::process::{self, PidFile, path_of};
 use crate::proxy::embedded;
 use data_files::DataFiles;
+use driver::affinity::{self, Group};
+use driver::{Driver, LogSink, LogStyle, Mailboxes, Options, RedisLog, SPARE_FILES};
 use machine::Level;
 use node::config::{self, Config, CpuLists};
 use node::{Node, Setup};
-use shell::affinity::{self, Group};
-use shell::{Driver, LogSink, LogStyle, Mailboxes, Options, RedisLog, SPARE_FILES};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 use std::process::ExitCode;
@@ -164,12 +164,12 @@ pub(crate) fn adjust_open_files_limit(
     log: &mut LogSink,
 ) -> Result<u64, String> {
     let clients = config.admission.max_clients;
-    config.clients.possible = shell::max_open_files().saturating_sub(SPARE_FILES);
+    config.clients.possible = driver::max_open_files().saturating_sub(SPARE_FILES);
     let spare = SPARE_FILES + machine::io_thread_files(config.clients.io_threads);
     let least = u64::from(clients) + spare;
     // Listeners, files and a cluster's links take some more.
     let wanted = least + 96;
-    let limit = shell::raise_open_files(wanted).map_err(|error| error.to_string())?;
+    let limit = driver::raise_open_files(wanted).map_err(|error| error.to_string())?;
     if limit >= least {
         return Ok(limit.min(wanted));
     }
@@ -216,8 +216,8 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     enter_data_dir(&mut config)?;
     let logs = Logs::new(&config, 'M');
     let log = || logs.sink(logs.min_level());
-    shell::crash::log_at(logs.file())?;
-    shell::crash::report(config.process.crash_log)?;
+    driver::crash::log_at(logs.file())?;
+    driver::crash::report(config.process.crash_log)?;
     let warn = |why: &String| log().into_iter().for_each(|mut log| log(Level::Warning, why));
     for notice in build_flags::notices() {
         log()?(Level::Notice, &notice);
@@ -230,7 +230,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let files = adjust_open_files_limit(&mut config, &mut log()?)?;
     let proxy_files = embedded::reserve_files(&mut config, &mut log()?)?;
     // Otherwise the kernel grows the descriptor table later, which stalls clients.
-    let _ = shell::preallocate_fd_table(files + proxy_files.unwrap_or(0));
+    let _ = driver::preallocate_fd_table(files + proxy_files.unwrap_or(0));
     let (secret, seed) = (random_bytes()?, u64::from_le_bytes(random_bytes()?));
     let run_id = random_bytes::<20>()?.iter().map(|byte| format!("{byte:02x}")).collect();
     let post = Mailboxes::new();
@@ -258,7 +258,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         serve_metrics: metrics_port::on_demand(post.clone(), cluster_bus::NODE),
         mailboxes: post.clone(),
         address: cluster_bus::NODE,
-        memory: Some(shell::allocator::ALLOCATOR),
+        memory: Some(driver::allocator::ALLOCATOR),
         signals: true,
         io_threads: test_switches::least_io_threads(),
         tls: tls.clone(),
@@ -270,7 +270,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     }
     let status = driver.run()?;
     data.mark_exiting();
-    shell::shutdown_sockets();
+    driver::shutdown_sockets();
     Ok(status)
 }
 
@@ -301,7 +301,7 @@ fn prepare_threads(config: &Config, log: &mut LogSink) {
     plan.install();
     affinity::join(Group::Server);
     // Otherwise page faults limit how fast the dataset can grow.
-    shell::allocator::start_prefaulting();
+    driver::allocator::start_prefaulting();
 }
 
 fn random_bytes<const N: usize>() -> Result<[u8; N], getrandom::Error> {

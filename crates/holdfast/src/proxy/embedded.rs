@@ -2,11 +2,11 @@
 
 use super::forwarding::available_files;
 use crate::addresses;
-use client::Target;
+use connector::Target;
+use driver::{Driver, LogSink, Mailboxes, TlsContext};
 use machine::{Address, Level, ListenOn};
 use node::config::Config;
 use proxy::{BackendConfig, Frontend, Relay, RelaySetup, Seeds};
-use shell::{Driver, LogSink, Mailboxes, TlsContext};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::thread;
 
@@ -49,7 +49,7 @@ pub(crate) fn start(
     let (port, bound) = (config.cluster.ports.proxy, addresses::bind_addresses(config));
     for (ip, _) in bound.iter().filter(|(_, must)| *must) {
         if let Err(error) = TcpListener::bind((*ip, port)) {
-            let why = tool_client::reason(&error);
+            let why = client::reason(&error);
             return Err(format!("Failed listening on port {port} (cluster-proxy-port): {why}"));
         }
     }
@@ -73,10 +73,10 @@ pub(crate) fn start(
     })
     .with_tls_to_servers(transport.connects_with_tls);
     let options =
-        shell::Options { log, mailboxes: post, address: PROXY, tls, ..shell::Options::default() };
+        driver::Options { log, mailboxes: post, address: PROXY, tls, ..driver::Options::default() };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
     let run = move || {
-        shell::allocator::excluded(|| {
+        driver::allocator::excluded(|| {
             let status = driver.run().unwrap_or_else(|error| {
                 eprintln!("holdfast: the proxy failed: {error}");
                 1

@@ -1,9 +1,9 @@
 //! Runs the forwarder, which connects clients of a Sentinel's proxy ports to the primary. It has
 //! its own thread and driver so that client traffic cannot delay monitoring.
 
+use driver::{Driver, LogSink, Mailboxes, Options, SPARE_FILES};
 use machine::Address;
 use proxy::{Forwarder, Setup};
-use shell::{Driver, LogSink, Mailboxes, Options, SPARE_FILES};
 use std::thread;
 
 /// The Sentinel's address in the process.
@@ -22,7 +22,7 @@ pub(crate) fn client_limit(maxclients: u32) -> Result<u32, std::io::Error> {
 
 /// Raises the open-file limit and returns how many of the `wanted` descriptors clients can use.
 pub(crate) fn available_files(wanted: u64) -> Result<u64, std::io::Error> {
-    let limit = shell::raise_open_files(wanted + SPARE_FILES + LINK_FILES)?;
+    let limit = driver::raise_open_files(wanted + SPARE_FILES + LINK_FILES)?;
     let available = limit.saturating_sub(SPARE_FILES);
     Ok((available - LINK_FILES.min(available / 4)).min(wanted))
 }
@@ -38,7 +38,7 @@ pub(crate) fn start(
         Options { log, mailboxes: post, address: FORWARDER, io_threads, ..Options::default() };
     let mut driver = Driver::new(Forwarder::new(setup), options)?;
     thread::Builder::new().name("forwarder".into()).spawn(move || {
-        shell::allocator::counted(|| {
+        driver::allocator::counted(|| {
             let status = driver.run().unwrap_or_else(|error| {
                 eprintln!("holdfast: the client forwarder failed: {error}");
                 1

@@ -119,7 +119,7 @@ fn serve(arguments: &Arguments, log: &Log) -> Result<bool, String> {
             std::process::exit(1);
         }
     };
-    super::serve(endpoints, MAX_CLIENTS, shell::Mailboxes::new(), log.sink(), ready)
+    super::serve(endpoints, MAX_CLIENTS, driver::Mailboxes::new(), log.sink(), ready)
 }
 
 /// Finishes startup once all ports are bound. The pid file is written last, so that a second proxy

@@ -1,8 +1,8 @@
 //! The TLS options of a standalone proxy, whose two sides use TLS independently.
 
+use driver::{LogSink, TlsContext};
 use machine::{ClientAuth, Level, ListenOn, TlsIdentity, TlsSettings};
 use proxy::Frontend;
-use shell::{LogSink, TlsContext};
 
 /// The options for the side that clients connect to.
 #[derive(clap::Args, Debug)]
@@ -31,7 +31,7 @@ impl ProxyTls {
     /// Reads the files that the options name.
     pub(super) fn load(
         clients: &ListenerOptions,
-        servers: &tool_client::TlsOptions,
+        servers: &client::TlsOptions,
     ) -> Result<Self, String> {
         if !servers.tls && clients.tls_cert_file.is_none() {
             return Ok(ProxyTls::default());

@@ -9,7 +9,7 @@ pub(super) fn load(config: &mut Config) -> Result<(), String> {
         return Ok(());
     }
     let text = super::settings::read_text(acl.file.as_ref()).map_err(|error| {
-        format!("Error loading ACLs, opening file '{}': {}", acl.file, tool_client::reason(&error))
+        format!("Error loading ACLs, opening file '{}': {}", acl.file, client::reason(&error))
     });
     text.and_then(|text| acl.load(&text))
         .map_err(|why| format!("Aborting Redis startup because of ACL errors: {why}"))

@@ -3,8 +3,8 @@
 
 use crate::addresses::bind_addresses;
 use cluster::{Cluster, Setup};
+use driver::{Driver, LogSink, Mailboxes, Options, TlsContext};
 use machine::{Address, Level};
-use shell::{Driver, LogSink, Mailboxes, Options, TlsContext};
 use std::io::ErrorKind;
 use std::net::{IpAddr, TcpListener};
 use std::thread;
@@ -62,7 +62,7 @@ pub(crate) fn await_port(
         match TcpListener::bind((bind, port)) {
             Ok(_) => return Ok(()),
             Err(error) if left == 0 || error.kind() != ErrorKind::AddrInUse => {
-                let why = tool_client::reason(&error);
+                let why = client::reason(&error);
                 let text = format!("Failed listening on port {port} (cluster): {why}, aborting.");
                 log(Level::Warning, &text);
                 return Err(text);
@@ -97,8 +97,8 @@ pub(crate) fn start(
     };
     let mut driver = Driver::new(Cluster::new(setup), options)?;
     thread::Builder::new().name("cluster bus".into()).spawn(move || {
-        shell::affinity::join(shell::affinity::Group::Background);
-        shell::allocator::counted(|| {
+        driver::affinity::join(driver::affinity::Group::Background);
+        driver::allocator::counted(|| {
             let status = driver.run().unwrap_or_else(|error| {
                 eprintln!("holdfast: the cluster bus failed: {error}");
                 1

@@ -21,11 +21,11 @@ mod search;
 mod temp_files;
 
 use claim::Claim;
+use driver::LogSink;
 use lock::Lock;
 use machine::Level;
 use node::config::Config;
 use search::{Obstacle, Search, WaitTimes};
-use shell::LogSink;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

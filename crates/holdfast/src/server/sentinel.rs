@@ -5,12 +5,12 @@ use crate::addresses::bind_addresses;
 use crate::metrics_port;
 use crate::process::{PRIVATE_VARIABLES, PidFile};
 use crate::proxy::forwarding;
-use exporter::Program;
+use driver::{ChildOptions, Driver, Mailboxes, Options};
+use http_server::exporter::Program;
 use machine::{Level, ListenOn, TlsInfo};
 use node::config::{Config, SentinelLine};
 use rustix::fs::{Access, access};
 use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
-use shell::{ChildOptions, Driver, Mailboxes, Options};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -62,7 +62,7 @@ pub(crate) fn run(
         ready: supervisor::ready_notifier(&config.process.system.supervised),
         mailboxes: post,
         address: forwarding::SENTINEL,
-        memory: Some(shell::allocator::ALLOCATOR),
+        memory: Some(driver::allocator::ALLOCATOR),
         signals: true,
         tls: context,
         children: ChildOptions { private_variables: PRIVATE_VARIABLES, reap_orphans: true },

@@ -1,7 +1,7 @@
 //! Logging to syslog in addition to the server's log.
 
+use driver::LogSink;
 use machine::Level;
-use shell::LogSink;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 

@@ -1,8 +1,8 @@
 //! The log, with nutcracker's levels, which may change while it runs.
 
 use super::daemon;
+use driver::{LogSink, LogStyle, RedisLog};
 use machine::{Level, LogFormat};
-use shell::{LogSink, LogStyle, RedisLog};
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,7 +29,7 @@ impl Log {
             file.map_err(|error| format!("opening log file '{}' failed: {error}", path.display()))
         };
         let file = path.map(open).transpose()?;
-        let reported = shell::crash::log_at(path).and_then(|()| shell::crash::report(true));
+        let reported = driver::crash::log_at(path).and_then(|()| driver::crash::report(true));
         reported.map_err(|error| error.to_string())?;
         let state = State { file, verbosity: verbosity.min(MOST_VERBOSE), starting: true };
         Ok(Log(Arc::new(Mutex::new(state))))

@@ -1,8 +1,8 @@
 //! Renames the files of lossless mode when a server has moved to another port.
 
+use driver::LogSink;
 use lossless::{StateFile, WitnessService};
 use machine::Level;
-use shell::LogSink;
 use std::path::Path;
 
 /// Gives the state of the server on port `old` to the one on port `new`, which has taken its data.

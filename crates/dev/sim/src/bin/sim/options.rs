@@ -1,0 +1,187 @@
+//! Command-line options.
+
+use std::time::Duration;
+
+/// What `--help` prints.
+pub(crate) const USAGE: &str = "\
+Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
+
+  --for 120s       run seeds for this long (s, m)
+  --count N        run N seeds
+  --seed N         the first seed; without --for or --count, the only one
+  --seed-from HEX  derive the first seed from this number, such as a commit hash
+  --outages        power failures, crashes and disk faults on servers with an AOF
+  --listeners      clusters with subscribers, publishers and client-side caching
+  --proxies        clusters with clients behind proxies
+  --streams        clusters with stream producers and blocking readers
+  --migrations     clusters whose slots are migrated atomically all the time
+  --sentinels      a primary and its replicas, monitored by Sentinels, under faults
+  --lossless       with lossless mode, checking linearizability; combines with the above
+  --replication    with --lossless: a primary and its replicas, without Sentinels
+  --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
+                   combines with all but --outages
+  --transcript     print what happened, with virtual times
+  --keep-going     do not stop at a seed that fails
+  --threads N      1 or 2 (the default)
+  --scenario FILE  run a scenario (crates/dev/sim/scenarios) and print its transcript
+  --crowd N        measure the gossip of an idle cluster of N nodes (2 to 250)
+  --virtual SECS   virtual duration of --crowd (default 3600)
+";
+
+/// The kind of simulation that each seed generates.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Mode {
+    /// Clusters under faults.
+    Usual,
+    /// Clusters under faults, with pub/sub and caching clients.
+    Listeners,
+    /// Clusters under faults, with atomic slot migration.
+    Migrations,
+    Outages,
+    /// Clusters under faults, with clients behind proxies.
+    Proxies,
+    /// A primary with replicas and witnesses, and nothing else.
+    Replication,
+    /// A primary with replicas that Sentinels watch.
+    Sentinels,
+    /// Clusters under faults, with producers and readers of streams.
+    Streams,
+}
+
+impl Mode {
+    /// The argument that asks for it.
+    pub(crate) fn argument(self) -> &'static str {
+        match self {
+            Mode::Usual => "",
+            Mode::Listeners => " --listeners",
+            Mode::Migrations => " --migrations",
+            Mode::Outages => " --outages",
+            Mode::Proxies => " --proxies",
+            Mode::Replication => " --replication",
+            Mode::Sentinels => " --sentinels",
+            Mode::Streams => " --streams",
+        }
+    }
+}
+
+/// Everything but the seed that selects a plan.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Variant {
+    pub(crate) mode: Mode,
+    pub(crate) lossless: bool,
+    pub(crate) mixed: bool,
+}
+
+/// The parsed options; see [`USAGE`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Options {
+    pub(crate) first: u64,
+    pub(crate) count: Option<u64>,
+    pub(crate) time: Option<Duration>,
+    pub(crate) variant: Variant,
+    pub(crate) transcript: bool,
+    pub(crate) keep_going: bool,
+    pub(crate) threads: u64,
+    pub(crate) scenario: Option<String>,
+    pub(crate) crowd: usize,
+    pub(crate) virtual_secs: u64,
+}
+
+impl Options {
+    /// Parses the arguments. Returns `None` for `--help`.
+    pub(crate) fn parse(arguments: &[String]) -> Result<Option<Self>, String> {
+        let mut options = Options {
+            first: 0,
+            count: None,
+            time: None,
+            variant: Variant { mode: Mode::Usual, lossless: false, mixed: false },
+            transcript: false,
+            keep_going: false,
+            threads: 2,
+            scenario: None,
+            crowd: 0,
+            virtual_secs: 3600,
+        };
+        let mut alone = false;
+        let mut rest = arguments.iter();
+        while let Some(name) = rest.next() {
+            let mut value = || rest.next().ok_or_else(|| format!("{name} needs a value"));
+            match name.as_str() {
+                "-h" | "--help" => return Ok(None),
+                "--migrations" => options.variant.mode = Mode::Migrations,
+                "--outages" => options.variant.mode = Mode::Outages,
+                "--listeners" => options.variant.mode = Mode::Listeners,
+                "--proxies" => options.variant.mode = Mode::Proxies,
+                "--replication" => options.variant.mode = Mode::Replication,
+                "--lossless" => options.variant.lossless = true,
+                "--mixed" => options.variant.mixed = true,
+                "--sentinels" => options.variant.mode = Mode::Sentinels,
+                "--streams" => options.variant.mode = Mode::Streams,
+                "--transcript" => options.transcript = true,
+                "--keep-going" => options.keep_going = true,
+                "--seed" => (options.first, alone) = (number(value()?)?, true),
+                "--seed-from" => options.first = seed_from(value()?)?,
+                "--count" => options.count = Some(number(value()?)?),
+                "--scenario" => options.scenario = Some(value()?.clone()),
+                "--threads" => options.threads = number(value()?)?.clamp(1, 2),
+                "--crowd" => options.crowd = number(value()?)?.clamp(2, 250) as usize,
+                "--virtual" => options.virtual_secs = number(value()?)?,
+                "--for" => options.time = Some(duration(value()?)?),
+                _ => return Err(format!("what is '{name}'?")),
+            }
+        }
+        if options.variant.mode == Mode::Replication && !options.variant.lossless {
+            return Err(String::from("--replication needs --lossless"));
+        }
+        if options.variant.mode == Mode::Outages && options.variant.mixed {
+            return Err(String::from("--mixed does not combine with --outages"));
+        }
+        if options.count.is_none() && options.time.is_none() {
+            match alone {
+                true => options.count = Some(1),
+                false => options.time = Some(Duration::from_secs(120)),
+            }
+        }
+        Ok(Some(options))
+    }
+}
+
+fn number(text: &str) -> Result<u64, String> {
+    text.parse().map_err(|_| format!("'{text}' is not a number"))
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    let (digits, unit) = match text.strip_suffix('m') {
+        Some(digits) => (digits, 60),
+        None => (text.strip_suffix('s').unwrap_or(text), 1),
+    };
+    Ok(Duration::from_secs(number(digits)?.saturating_mul(unit)))
+}
+
+/// The first digits of a commit's name, with room for the seeds that follow.
+fn seed_from(text: &str) -> Result<u64, String> {
+    let digits = text.get(..8).unwrap_or(text);
+    let base = u64::from_str_radix(digits, 16);
+    base.map(|base| base * 100_000).map_err(|_| format!("'{text}' is not hexadecimal"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(line: &str) -> Result<Option<Options>, String> {
+        Options::parse(&line.split_whitespace().map(String::from).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn seed_and_duration_options_are_parsed() {
+        let one = parse("--seed 7 --transcript").unwrap().unwrap();
+        assert_eq!((one.first, one.count, one.transcript), (7, Some(1), true));
+        let many = parse("--for 2m --seed-from ff0123456789").unwrap().unwrap();
+        assert_eq!(many.first, 0xff01_2345 * 100_000);
+        assert_eq!((many.time, many.count), (Some(Duration::from_secs(120)), None));
+        assert!(parse("--replication").is_err() && parse("--replication --lossless").is_ok());
+        assert_eq!(parse("--help"), Ok(None));
+        assert!(parse("--seed").is_err() && parse("--seed x").is_err() && parse("what").is_err());
+    }
+}

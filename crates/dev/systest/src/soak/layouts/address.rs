@@ -1,0 +1,135 @@
+//! The virtual IP that `holdfast-vip` moves. Requests to it, with a one-second timeout, must resume
+//! after a partition of its host, a kill of its server, or a manual failover.
+
+use super::deployment::{Deployment, NAME, Role, SENTINEL, SERVER, connect};
+use super::{Fault, LAYOUTS};
+use crate::lan::{Host, Lan};
+use anyhow::{Context, Result, anyhow, ensure};
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
+use std::process::Command;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+use testkit::{holdfast, try_until};
+
+const ADDRESS: &str = "10.0.0.100";
+const SCRIPT: &str = include_str!("../../../../../holdfast/src/share/holdfast-vip");
+/// The loop must go on within this.
+const TARGET: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Runs the three faults, and prints a row for each.
+pub(crate) fn run() -> Result<()> {
+    println!("\n{:<46} {:>11}", format!("requests to {ADDRESS}"), "no answer");
+    let mut deployment = Deployment::start(&LAYOUTS[3], prepare)?;
+    deployment.settle()?;
+    let mut slow = 0;
+    for what in ["its host is cut off", "its server is killed", "SENTINEL FAILOVER"] {
+        let old = try_until("one host has the address", || Ok(holder(&deployment)))?;
+        let gap = during(&deployment.lan.clone(), || {
+            let fault = match what {
+                "its host is cut off" => Fault::CutOff(old),
+                "its server is killed" => Fault::Killed(old, Role::Server),
+                _ => {
+                    deployment.connect(old, SENTINEL)?.ask(&format!("SENTINEL FAILOVER {NAME}"))?;
+                    return moved(&deployment, old);
+                }
+            };
+            deployment.inject(fault)?;
+            moved(&deployment, old)?;
+            deployment.repair(fault)?;
+            deployment.settle().map(drop)
+        })?;
+        let late = if gap > TARGET { "  <- too long" } else { "" };
+        slow += usize::from(gap > TARGET);
+        println!("{what:<46} {:>9.1} s{late}", gap.as_secs_f64());
+        deployment.settle()?;
+    }
+    ensure!(slow == 0, "{slow} times the address was away for more than {TARGET:?}");
+    Ok(())
+}
+
+/// Gives each host its own script and configuration file, because the script locks that file.
+fn prepare(dir: &Path) -> Result<()> {
+    symlink(holdfast(), dir.join("holdfast"))?;
+    for host in 1..=3 {
+        // Sentinel sets the environment of scripts, so the script itself names its file.
+        let settings = dir.join(format!("vip{host}.conf"));
+        fs::write(&settings, format!("{NAME} {ADDRESS}\n"))?;
+        let named = format!("settings={}", settings.display());
+        let text = SCRIPT.replace("settings=${HOLDFAST_VIP_CONF:-/etc/holdfast/vip.conf}", &named);
+        ensure!(text != SCRIPT, "the script reads its settings elsewhere");
+        let script = dir.join(format!("holdfast-vip{host}"));
+        fs::write(&script, text)?;
+        fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
+        let file = dir.join(format!("host{host}/sentinel.conf"));
+        let mut file = OpenOptions::new().append(true).open(file)?;
+        for kind in ["notification-script", "client-reconfig-script"] {
+            writeln!(file, "sentinel {kind} {NAME} {}", script.display())?;
+        }
+    }
+    Ok(())
+}
+
+/// The host that has the address, if only one has.
+fn holder(deployment: &Deployment) -> Option<Host> {
+    let has = |host: &&Host| {
+        let mut show = Command::new("ip");
+        show.args(["-o", "addr", "show", "to", ADDRESS]);
+        let shown = deployment.lan.command(**host, &show).output();
+        shown.is_ok_and(|shown| !shown.stdout.is_empty())
+    };
+    match deployment.layout.servers.iter().filter(has).collect::<Vec<_>>()[..] {
+        [host] => Some(*host),
+        _ => None,
+    }
+}
+
+/// Waits until another host answers at the address, and `old` has removed it, even if partitioned.
+fn moved(deployment: &Deployment, old: Host) -> Result<()> {
+    try_until("another host answers at the address", || {
+        let answers = deployment.lan.inside(Host::D, || {
+            let mut connection = connect(&format!("{ADDRESS}:{SERVER}"))?;
+            Ok(connection.info("role")? == "master" && connection.ask("SET moved 1")? == "OK")
+        });
+        let has_moved = holder(deployment).is_some_and(|host| host != old);
+        Ok((answers.unwrap_or(false) && has_moved).then_some(()))
+    })
+}
+
+/// The longest time without an answer at the address while `work` runs.
+fn during(lan: &Lan, work: impl FnOnce() -> Result<()>) -> Result<Duration> {
+    let (ended, answers) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let longest = Mutex::new(Duration::ZERO);
+    thread::scope(|scope| {
+        let asking = scope.spawn(|| {
+            lan.inside(Host::D, || {
+                let mut last = Instant::now();
+                while !ended.load(Relaxed) {
+                    let said = connect(&format!("{ADDRESS}:{SERVER}"))
+                        .and_then(|mut connection| connection.ask("SET asked 1"));
+                    if said.is_ok_and(|said| said == "OK") {
+                        let gap = last.elapsed();
+                        last = Instant::now();
+                        let mut longest = longest.lock().map_err(|_| anyhow!("a panic"))?;
+                        *longest = gap.max(*longest);
+                        answers.fetch_add(1, Relaxed);
+                    }
+                    thread::sleep(PAUSE);
+                }
+                Ok(())
+            })
+        });
+        let worked = work();
+        let before = answers.load(Relaxed);
+        let again = try_until("it answers", || Ok((answers.load(Relaxed) > before).then_some(())));
+        ended.store(true, Relaxed);
+        asking.join().map_err(|_| anyhow!("the loop panicked"))??;
+        worked.and(again)
+    })?;
+    longest.into_inner().ok().context("the loop panicked")
+}

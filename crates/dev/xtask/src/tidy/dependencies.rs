@@ -1,0 +1,94 @@
+//! Which crate may depend on which.
+//!
+//! The table is that of ARCHITECTURE.md. Every crate needs a row.
+
+use super::Finding;
+use anyhow::Result;
+use cargo_metadata::{DependencyKind, MetadataCommand};
+
+/// Each crate and its allowed dependencies. Dev-dependencies are unrestricted, so that tests can
+/// run a state machine on any driver.
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
+    ("wire", &[]),
+    ("machine", &[]),
+    ("connector", &["wire", "machine"]),
+    ("session", &["wire", "machine"]),
+    ("authority", &[]),
+    ("store", &["wire", "machine"]),
+    ("script", &["wire", "machine"]),
+    ("replication", &["wire", "machine", "connector", "authority"]),
+    ("lossless", &["wire", "machine", "connector"]),
+    ("cluster", &["wire", "machine", "authority"]),
+    (
+        "node",
+        &[
+            "wire",
+            "machine",
+            "connector",
+            "session",
+            "authority",
+            "store",
+            "script",
+            "replication",
+            "lossless",
+            "cluster",
+        ],
+    ),
+    ("sentinel", &["wire", "machine", "connector", "session", "lossless"]),
+    ("proxy", &["wire", "machine", "connector", "session"]),
+    ("tls", &["machine"]),
+    ("driver", &["machine", "tls"]),
+    ("http-server", &["machine"]),
+    ("planner", &["wire"]),
+    ("client", &["wire", "connector", "planner", "tls"]),
+    ("benchmark", &["wire", "client", "driver"]),
+    ("cli", &["wire", "client", "store"]),
+    ("preflight", &["wire", "client", "node"]),
+    ("ops", &["wire", "client", "planner", "cli", "store", "proxy", "tls", "http-server"]),
+    // The driver itself knows `machine` alone; its program `sim` runs whole servers.
+    ("sim", &["wire", "machine", "connector", "lossless", "node", "cluster", "sentinel", "proxy"]),
+    ("testkit", &["wire", "tls"]),
+    ("systest", &["wire", "testkit"]),
+    // Tidy counts the command table of `wire`, and the load generator uses `tls`.
+    ("xtask", &["wire", "testkit", "tls"]),
+];
+
+/// The binary crate, which may depend on every other crate.
+const UNRESTRICTED_CRATE: &str = "holdfast";
+
+/// Checks the dependencies of all crates of the workspace.
+pub(crate) fn check() -> Result<Vec<Finding>> {
+    let metadata = MetadataCommand::new().current_dir(testkit::tree::root()).no_deps().exec()?;
+    let mut findings = Vec::new();
+    for package in metadata.packages.iter().filter(|package| package.name != UNRESTRICTED_CRATE) {
+        let dependencies = package.dependencies.iter();
+        let own =
+            dependencies.filter(|it| it.path.is_some() && it.kind != DependencyKind::Development);
+        let own: Vec<&str> = own.map(|dependency| dependency.name.as_str()).collect();
+        let manifest = &package.manifest_path;
+        let path = manifest.strip_prefix(&metadata.workspace_root).unwrap_or(manifest).to_string();
+        let finding =
+            |message| Finding { path: path.clone(), rule: "edges", line: 0, size: None, message };
+        findings.extend(violations(&package.name, &own).into_iter().map(finding));
+    }
+    Ok(findings)
+}
+
+fn violations(name: &str, dependencies: &[&str]) -> Vec<String> {
+    let Some((_, allowed)) = ALLOWED_DEPENDENCIES.iter().find(|(row, _)| *row == name) else {
+        return vec![format!("{name} has no row in ALLOWED_DEPENDENCIES")];
+    };
+    let forbidden = dependencies.iter().filter(|dependency| !allowed.contains(dependency));
+    forbidden.map(|dependency| format!("{name} may not depend on {dependency}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forbidden_dependency_and_an_unknown_crate_are_found() {
+        assert_eq!(violations("store", &["wire", "node"]), ["store may not depend on node"]);
+        assert_eq!(violations("new", &[]).len(), 1);
+    }
+}

@@ -1,0 +1,293 @@
+//! A server's connections to its witnesses.
+
+use crate::address::Address;
+use crate::message::Reply;
+use crate::protocol::Protocol;
+use crate::record::MAX_LEN;
+use connector::{ConnectAttempt, Credentials};
+use machine::{CloseReason, ConnId, Instant, Level, NetError, Out, Peer, Span, Token};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use wire::request::encode;
+
+/// The high bits of the tokens of witness connections.
+const TOKENS: u64 = 0x7 << 56;
+/// How long connecting, or a reply, may take.
+const TIMEOUT: Span = Span::secs(3);
+/// The first and the longest delay before reconnecting.
+const FIRST_RETRY: Span = Span::millis(20);
+const MAX_RETRY: Span = Span::millis(500);
+
+/// How to connect to witnesses.
+#[derive(Clone, Debug, Default)]
+pub struct LinkOptions {
+    /// `tls-replication`.
+    pub tls: bool,
+    /// `bind-source-addr`, if it is an address.
+    pub source: Option<IpAddr>,
+    /// The credentials to try, in order. Servers and Sentinels often have different ones.
+    pub credentials: Vec<Credentials>,
+}
+
+/// One connection per witness.
+#[derive(Debug, Default)]
+pub struct Links {
+    links: BTreeMap<Address, Link>,
+    options: LinkOptions,
+    attempts: u64,
+    local_ip: Option<IpAddr>,
+}
+
+#[derive(Debug)]
+struct Link {
+    state: State,
+    /// When it is due to connect, or times out.
+    deadline: Option<Instant>,
+    retry: Span,
+    /// The index of the credentials in use.
+    credentials: usize,
+    /// Why the last attempt failed, until the witness answers again.
+    error: Option<String>,
+}
+
+#[derive(Debug)]
+enum State {
+    Closed,
+    Connecting(ConnectAttempt),
+    Authenticating(ConnId),
+    Open(ConnId),
+}
+
+impl Link {
+    fn conn(&self) -> Option<ConnId> {
+        match self.state {
+            State::Authenticating(conn) | State::Open(conn) => Some(conn),
+            State::Closed | State::Connecting(_) => None,
+        }
+    }
+}
+
+impl Links {
+    /// Sets the options for later connections.
+    pub fn configure(&mut self, options: LinkOptions) {
+        self.options = options;
+    }
+
+    /// Whether a token is that of a witness connection.
+    pub fn owns_token(token: Token) -> bool {
+        token.0 >> 56 == TOKENS >> 56
+    }
+
+    /// Whether a connection leads to a witness.
+    pub fn owns(&self, conn: ConnId) -> bool {
+        self.links.values().any(|link| link.conn() == Some(conn))
+    }
+
+    /// Whether there is no connection, and none is being attempted.
+    pub fn is_empty(&self) -> bool {
+        self.links.is_empty()
+    }
+
+    /// This host's address on the connections, preferably not a loopback address.
+    pub fn local_ip(&self) -> Option<IpAddr> {
+        self.local_ip
+    }
+
+    /// The witnesses that do not answer, each with the cause.
+    pub fn errors(&self) -> impl Iterator<Item = (&Address, &str)> {
+        self.links.iter().filter_map(|(address, link)| Some((address, link.error.as_deref()?)))
+    }
+
+    /// Opens and closes connections as the protocol needs them, and sends its requests.
+    pub fn advance(&mut self, protocol: &mut Protocol, now: Instant, out: &mut Out) {
+        self.links.retain(|address, link| {
+            let is_needed = protocol.contacts().any(|contact| contact == address);
+            link.conn().filter(|_| !is_needed).into_iter().for_each(|conn| out.close(conn));
+            is_needed
+        });
+        for address in protocol.contacts().cloned().collect::<Vec<_>>() {
+            let (deadline, retry) = (Some(now), FIRST_RETRY);
+            let new = Link { state: State::Closed, deadline, retry, credentials: 0, error: None };
+            let link = self.links.entry(address.clone()).or_insert(new);
+            let is_due = link.deadline.is_some_and(|deadline| deadline <= now);
+            match link.state {
+                State::Closed if is_due => {
+                    self.attempts += 1;
+                    let (token, LinkOptions { source, tls, .. }) =
+                        (Token(TOKENS | self.attempts), &self.options);
+                    let attempt =
+                        ConnectAttempt::begin_with(&address.target(), *source, *tls, token, out);
+                    (link.state, link.deadline) = (State::Connecting(attempt), Some(now + TIMEOUT));
+                }
+                _ if is_due => self.fail((&address, protocol), "timed out", now, out),
+                State::Open(conn) if link.deadline.is_none() => {
+                    if let Some(request) = protocol.next_request(&address, now) {
+                        let mut bytes = Vec::new();
+                        encode(&request.words().iter().collect::<Vec<_>>(), &mut bytes);
+                        out.queue(conn, &bytes);
+                        link.deadline = Some(now + TIMEOUT);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Ends an attempt or connection, and schedules the next.
+    fn fail(
+        &mut self,
+        (address, protocol): (&Address, &mut Protocol),
+        why: &str,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let Some(link) = self.links.get_mut(address) else { return };
+        protocol.on_disconnect(address);
+        link.conn().into_iter().for_each(|conn| out.close(conn));
+        // The first failure may be a restart, or a Sentinel's CLIENT KILL.
+        if link.retry > FIRST_RETRY && link.error.as_deref() != Some(why) {
+            let level = if link.error.is_none() { Level::Warning } else { Level::Verbose };
+            out.log(level, format_args!("Lossless witness {address} is unavailable: {why}"));
+            link.error = Some(why.into());
+        }
+        (link.state, link.deadline) = (State::Closed, Some(now + link.retry));
+        link.retry = Span(link.retry.0 * 2).min(MAX_RETRY);
+    }
+
+    fn attempt(&mut self, token: Token) -> Option<(Address, &mut ConnectAttempt)> {
+        self.links.iter_mut().find_map(|(address, link)| match &mut link.state {
+            State::Connecting(attempt) if attempt.token() == token => {
+                Some((address.clone(), attempt))
+            }
+            _ => None,
+        })
+    }
+
+    fn address_of(&self, conn: ConnId) -> Option<Address> {
+        let found = self.links.iter().find(|(_, link)| link.conn() == Some(conn));
+        found.map(|(address, _)| address.clone())
+    }
+}
+
+/// Events of the driver.
+impl Links {
+    /// Handles the result of resolving a witness's host name.
+    pub fn resolved(
+        &mut self,
+        (token, addresses): (Token, &[IpAddr]),
+        protocol: &mut Protocol,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        if let Some((_, attempt)) = self.attempt(token)
+            && let Err(why) = attempt.resolved(addresses, out)
+        {
+            self.connect_failed((token, why), protocol, now, out);
+        }
+    }
+
+    /// Handles a failed connection attempt.
+    pub fn connect_failed(
+        &mut self,
+        (token, why): (Token, NetError),
+        protocol: &mut Protocol,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        if let Some((address, _)) = self.attempt(token) {
+            self.fail((&address, protocol), &why.to_string(), now, out);
+        }
+    }
+
+    /// Handles a new connection.
+    pub fn connected(&mut self, token: Token, (conn, peer): (ConnId, &Peer), out: &mut Out) {
+        let Some((address, _)) = self.attempt(token) else { return out.close(conn) };
+        if let Peer::Tcp { local, .. } = peer
+            && self.local_ip.is_none_or(|known| known.is_loopback())
+        {
+            self.local_ip = Some(local.ip().to_canonical());
+        }
+        self.authenticate(&address, conn, out);
+    }
+
+    /// Tries the link's current credentials. After the last ones, it goes on without any.
+    fn authenticate(&mut self, address: &Address, conn: ConnId, out: &mut Out) {
+        let Some(link) = self.links.get_mut(address) else { return };
+        let Some(credentials) = self.options.credentials.get(link.credentials) else {
+            (link.state, link.deadline) = (State::Open(conn), None);
+            return;
+        };
+        let mut bytes = Vec::new();
+        credentials.encode(&mut bytes);
+        out.queue(conn, &bytes);
+        link.state = State::Authenticating(conn);
+    }
+
+    /// Handles the end of a connection.
+    pub fn closed(
+        &mut self,
+        (conn, why): (ConnId, CloseReason),
+        protocol: &mut Protocol,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let Some(address) = self.address_of(conn) else { return };
+        self.links.entry(address.clone()).and_modify(|link| link.state = State::Closed);
+        let why = match why {
+            CloseReason::Error(error) => error.to_string(),
+            CloseReason::Local | CloseReason::Remote => "the connection was closed".into(),
+        };
+        self.fail((&address, protocol), &why, now, out);
+    }
+
+    /// Handles input from a witness.
+    pub fn received(
+        &mut self,
+        (conn, bytes): (ConnId, &[u8]),
+        protocol: &mut Protocol,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let Some(address) = self.address_of(conn) else { return };
+        let line = match connector::line(bytes, 2 * MAX_LEN) {
+            Ok(None) => return,
+            Ok(Some((line, _))) => String::from_utf8_lossy(line),
+            Err(_) => "".into(),
+        };
+        // There is one request at a time, so nothing follows the reply.
+        out.consumed(bytes.len());
+        let Some(link) = self.links.get_mut(&address) else { return };
+        if let State::Authenticating(_) = link.state {
+            if line.starts_with('+') {
+                (link.state, link.deadline) = (State::Open(conn), None);
+                return;
+            }
+            link.credentials += 1;
+            return self.authenticate(&address, conn, out);
+        }
+        let Some(reply) = line.strip_prefix('+').and_then(Reply::parse) else {
+            if line.starts_with("-NOAUTH") || line.starts_with("-NOPERM") {
+                link.credentials = (link.credentials + 1) % (self.options.credentials.len() + 1);
+            }
+            return self.fail((&address, protocol), &describe(&line), now, out);
+        };
+        if link.error.take().is_some() {
+            out.log(Level::Notice, format_args!("Lossless witness {address} is available again"));
+        }
+        (link.deadline, link.retry) = (None, FIRST_RETRY);
+        protocol.on_reply(&address, reply);
+    }
+}
+
+/// Explains a line that is not a witness's reply.
+fn describe(line: &str) -> String {
+    let error = line.strip_prefix('-').unwrap_or_default();
+    let is_unsupported = ["ERR unknown command", "ERR Unrecognized REPLCONF", "ERR syntax error"];
+    if error.is_empty() || is_unsupported.iter().any(|start| error.starts_with(start)) {
+        "it is not a Holdfast server or Sentinel that supports lossless mode".into()
+    } else if error.starts_with("NOAUTH") {
+        "authentication failed; set lossless-witness-password".into()
+    } else {
+        wire::words::one_line(&error.chars().take(200).collect::<String>()).to_string()
+    }
+}

@@ -1,0 +1,66 @@
+//! ACL, and the effect of changed users on connected clients.
+
+use crate::node::Node;
+use crate::request::RequestContext;
+use machine::Out;
+use session::acl::{FileRequest, FollowUp};
+use session::{Awaited, Session};
+use wire::command::CommandId;
+use wire::reply::Reply;
+
+impl Node {
+    /// Runs a subcommand of ACL.
+    pub(super) fn acl_command(
+        &mut self,
+        id: CommandId,
+        session: &mut Session,
+        args: &[&[u8]],
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let mode = self.mode();
+        let server = (&mut self.config.admission, mode);
+        // A transaction must complete in one event-loop iteration, so it cannot wait for a file.
+        let in_transaction = session.transaction.running.is_some();
+        let client = (&*session, self.data.keyspace.databases());
+        match self.acl.run((id, args), client, server, cx.now, &mut reply) {
+            FollowUp::None => {}
+            FollowUp::UsersChanged => self.apply_users(Some(session), cx.out),
+            FollowUp::File(FileRequest::Load) if in_transaction => {
+                reply.error("ERR ACL LOAD is not possible inside a transaction");
+            }
+            FollowUp::File(request) if in_transaction => {
+                self.acl.files.push(request, None, self.file_ids.next());
+                reply.ok();
+            }
+            FollowUp::File(request) => {
+                self.acl.files.push(request, Some(session.conn), self.file_ids.next());
+                session.waiting.begin(Awaited::Rewrite);
+            }
+        }
+    }
+
+    /// Continues ACL LOAD and ACL SAVE. Not called while a script has yielded, whose permissions
+    /// must not change halfway.
+    #[inline]
+    pub(crate) fn advance_acl_file(&mut self, out: &mut Out) {
+        if !self.acl.files.is_empty()
+            && self.acl.files.advance(&mut self.config.admission.acl, &mut self.sessions, out)
+        {
+            self.apply_users(None, out);
+        }
+    }
+
+    /// Applies changed users to all clients, including the calling one, and to the proxy port.
+    fn apply_users(&mut self, own: Option<&mut Session>, out: &mut Out) {
+        for conn in self.config.admission.acl.update_sessions(&mut self.sessions, own) {
+            // Its waiting request must not run before the connection has closed.
+            self.pause.forget(conn);
+            self.blocking.forget(conn);
+            self.sessions.disconnect(conn, out);
+        }
+        if let Some(clustering) = &self.clustering {
+            clustering.send_proxy_settings(&self.config, out);
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! FUNCTION and FCALL.
+
+use crate::node::Node;
+use crate::request::RequestContext;
+use crate::scripting::{Callee, RestorePolicy, ScriptRules};
+use machine::Now;
+use script::Function;
+use session::Session;
+use store::rdb::payload;
+use wire::command::{self, CommandId};
+use wire::reply::Reply;
+use wire::{glob, number};
+
+impl Node {
+    /// FCALL and FCALL_RO.
+    pub(super) fn fcall(
+        &mut self,
+        id: CommandId,
+        session: &mut Session,
+        args: &[&[u8]],
+        cx: &mut RequestContext<'_>,
+    ) {
+        let shown = (&*session, args);
+        self.monitors.feed_always(command::get(id), shown, cx.now.wall, cx.buffer, cx.out);
+        match self.prepare_function(id, session, args, cx) {
+            Ok((callee, keys, rules)) => {
+                let spec = command::get(id);
+                self.begin_script(spec, callee, (keys, args), rules, session, cx);
+            }
+            Err(why) => Reply::new(cx.buffer, session.protocol).error(&why),
+        }
+    }
+
+    /// Returns the function, its number of keys and its restrictions, or the error reply.
+    fn prepare_function(
+        &mut self,
+        id: CommandId,
+        session: &Session,
+        args: &[&[u8]],
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(Callee, usize, ScriptRules), String> {
+        let libraries = self.scripting.libraries();
+        libraries.sync(&self.data.keyspace.functions, cx.out);
+        let function = libraries.find(args[1]).ok_or("ERR Function not found")?;
+        let (flags, script) = (function.flags, function.script);
+        let callee = Callee { name: function.name.clone(), script, function: true };
+        let keys = number::parse_i64(args[2]).ok_or("ERR Bad number of keys provided")?;
+        if keys > args.len() as i64 - 3 {
+            return Err("ERR Number of keys can't be greater than number of args".into());
+        }
+        let keys = usize::try_from(keys).map_err(|_| "ERR Number of keys can't be negative")?;
+        let rules = self.rules(flags, id == CommandId::FcallRo, session, cx)?;
+        Ok((callee, keys, rules))
+    }
+
+    /// FUNCTION.
+    pub(super) fn function_command(
+        &mut self,
+        id: CommandId,
+        session: &Session,
+        args: &[&[u8]],
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let reply = &mut reply;
+        if id == CommandId::FunctionKill {
+            return self.kill_script(true, reply);
+        }
+        let texts = &mut self.data.keyspace.functions;
+        let libraries = self.scripting.libraries();
+        libraries.sync(texts, cx.out);
+        let changed = match (id, &args[2..]) {
+            (CommandId::FunctionLoad, [options @ .., text]) => {
+                match options.iter().find(|word| !word.eq_ignore_ascii_case(b"replace")) {
+                    Some(word) => {
+                        Err(format!("Unknown option given: {}", String::from_utf8_lossy(word)))
+                    }
+                    None => {
+                        let policy = if options.is_empty() {
+                            RestorePolicy::Append
+                        } else {
+                            RestorePolicy::Replace
+                        };
+                        libraries.load(text, policy, texts, cx.out).map(Some)
+                    }
+                }
+            }
+            (CommandId::FunctionRestore, [payload, how @ ..]) => {
+                restore_policy(how).and_then(|policy| {
+                    let coming = payload::functions(payload)?;
+                    let coming: Vec<&[u8]> = coming.iter().map(|text| &text[..]).collect();
+                    libraries.restore(&coming, policy, texts, cx.out)?;
+                    Ok(None)
+                })
+            }
+            (CommandId::FunctionDelete, [name]) => match libraries.delete(name, texts) {
+                true => Ok(None),
+                false => Err("Library not found".into()),
+            },
+            (CommandId::FunctionFlush, how) => flushes(how).map(|()| {
+                texts.clear();
+                None
+            }),
+            (CommandId::FunctionDump, _) => {
+                return reply.bulk(&payload::encode_functions(texts));
+            }
+            (CommandId::FunctionStats, _) => return self.function_stats(cx.now, reply),
+            (_, words) => return self.function_list(words, reply),
+        };
+        match changed {
+            Ok(Some(loaded)) => reply.bulk(loaded.as_bytes()),
+            Ok(None) => reply.ok(),
+            Err(why) => return reply.error(&format!("ERR {why}")),
+        }
+        if id != CommandId::FunctionRestore {
+            return self.data.effects.verbatim(1);
+        }
+        let (payload, mut args) = (payload::functions_in_version_10(args[2]), args.to_vec());
+        args[2] = &payload;
+        self.data.effects.command(1, &args);
+    }
+
+    /// FUNCTION STATS.
+    fn function_stats(&mut self, now: Now, reply: &mut Reply<'_>) {
+        if self.scripting.paused().is_some_and(|run| !run.callee.function) {
+            return reply.error(self.busy_error());
+        }
+        reply.map(2);
+        reply.bulk(b"running_script");
+        match self.scripting.paused() {
+            None => reply.null(),
+            Some(run) => {
+                reply.map(3);
+                reply.bulk(b"name");
+                reply.bulk(run.callee.name.as_bytes());
+                reply.bulk(b"command");
+                let (_, args, _) = run.request.get(0);
+                reply.array(args.len());
+                args.iter().for_each(|arg| reply.bulk(arg));
+                reply.bulk(b"duration_ms");
+                reply.integer((now.mono.since(run.began.mono).0 / 1_000_000) as i64);
+            }
+        }
+        reply.bulk(b"engines");
+        reply.map(1);
+        reply.bulk(b"LUA");
+        reply.map(2);
+        let counts = self.scripting.function_sizes();
+        reply.bulk(b"libraries_count");
+        reply.integer(counts.libraries as i64);
+        reply.bulk(b"functions_count");
+        reply.integer(counts.functions as i64);
+    }
+
+    /// FUNCTION LIST.
+    fn function_list(&mut self, words: &[&[u8]], reply: &mut Reply<'_>) {
+        let (pattern, with_code) = match list_options(words) {
+            Ok(options) => options,
+            Err(why) => return reply.error(&format!("ERR {why}")),
+        };
+        let libraries = self.scripting.libraries().iter();
+        let shown: Vec<_> = libraries
+            .filter(|(name, ..)| pattern.is_none_or(|p| glob::matches_ignoring_case(p, name)))
+            .collect();
+        reply.array(shown.len());
+        for (name, text, functions) in shown {
+            reply.map(if with_code { 4 } else { 3 });
+            reply.bulk(b"library_name");
+            reply.bulk(name);
+            reply.bulk(b"engine");
+            reply.bulk(b"LUA");
+            reply.bulk(b"functions");
+            reply.array(functions.len());
+            functions.iter().for_each(|function| show(function, reply));
+            if with_code {
+                reply.bulk(b"library_code");
+                reply.bulk(text);
+            }
+        }
+    }
+}
+
+fn show(function: &Function, reply: &mut Reply<'_>) {
+    reply.map(3);
+    reply.bulk(b"name");
+    reply.bulk(function.name.as_bytes());
+    reply.bulk(b"description");
+    match &function.description {
+        Some(text) => reply.bulk(text),
+        None => reply.null(),
+    }
+    reply.bulk(b"flags");
+    reply.set(function.flags.names().count());
+    function.flags.names().for_each(|name| reply.simple(name));
+}
+
+/// LIBRARYNAME's pattern, and whether there is WITHCODE.
+fn list_options<'a>(words: &[&'a [u8]]) -> Result<(Option<&'a [u8]>, bool), String> {
+    let (mut pattern, mut with_code) = (None, false);
+    let mut words = words.iter();
+    while let Some(word) = words.next() {
+        if !with_code && word.eq_ignore_ascii_case(b"withcode") {
+            with_code = true;
+        } else if pattern.is_none() && word.eq_ignore_ascii_case(b"libraryname") {
+            pattern = Some(*words.next().ok_or("library name argument was not given")?);
+        } else {
+            return Err(format!("Unknown argument {}", String::from_utf8_lossy(word)));
+        }
+    }
+    Ok((pattern, with_code))
+}
+
+fn restore_policy(words: &[&[u8]]) -> Result<RestorePolicy, String> {
+    let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+    match words {
+        [] => Ok(RestorePolicy::Append),
+        [word] if is(word, "append") => Ok(RestorePolicy::Append),
+        [word] if is(word, "replace") => Ok(RestorePolicy::Replace),
+        [word] if is(word, "flush") => Ok(RestorePolicy::Flush),
+        [_] => {
+            Err("Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
+                .into())
+        }
+        _ => Err(misused("restore")),
+    }
+}
+
+/// Validates the arguments of FUNCTION FLUSH. Libraries are few, so ASYNC is also synchronous.
+fn flushes(words: &[&[u8]]) -> Result<(), String> {
+    match words {
+        [] => Ok(()),
+        [how] if how.eq_ignore_ascii_case(b"sync") || how.eq_ignore_ascii_case(b"async") => Ok(()),
+        [_] => Err("FUNCTION FLUSH only supports SYNC|ASYNC option".into()),
+        _ => Err(misused("flush")),
+    }
+}
+
+fn misused(name: &str) -> String {
+    format!("unknown subcommand or wrong number of arguments for '{name}'. Try FUNCTION HELP.")
+}

@@ -1,0 +1,259 @@
+//! LOSSLESS, REPLCONF WITNESS, and what CONFIG SET and REPLICAOF do in lossless mode.
+
+use crate::blocked::DelayedRequest;
+use crate::config::{Change, Config};
+use crate::lossless_mode::{Answer, Goal, RollCall};
+use crate::node::Node;
+use crate::request::RequestContext;
+use authority::restart::StartupData;
+use cluster::message::FailoverCause;
+use lossless::{Address, Failure, Motive, Record};
+use machine::Level;
+use replication::Target;
+use session::{Awaited, Requests, Session};
+use wire::command::{self, CommandId};
+use wire::reply::Reply;
+
+const NOT_IN_SYNC: &str = "ERR Cannot promote this node: this node is not in the shard's in-sync \
+    set. LOSSLESS TAKEOVER promotes it and discards the writes that it lacks";
+const NOT_SERVING: &str = "only the shard's serving primary can change this. If it cannot be \
+    recovered, see LOSSLESS HELP";
+
+impl Node {
+    /// REPLCONF WITNESS.
+    pub(super) fn witness_request(
+        &mut self,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        if session.transaction.running.is_some() || session.modes.replica {
+            let error = "ERR Command not allowed inside a transaction";
+            return Reply::new(cx.buffer, session.protocol).error(error);
+        }
+        match self.witness.request((session.conn, args), cx.now.mono, cx.out) {
+            Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
+            None => session.waiting.begin(Awaited::WitnessFile),
+        }
+    }
+
+    /// REPLCONF SHARD, from an in-sync replica of this node. A primary that has just restarted
+    /// without its state file and the lossless directives would otherwise serve asynchronously.
+    pub(super) fn replconf_shard(
+        &mut self,
+        text: &[u8],
+        session: &Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let Some(record) = str::from_utf8(text).ok().and_then(Record::parse) else {
+            return reply.error("ERR syntax error");
+        };
+        reply.ok();
+        // Later, it has acknowledged writes that an election would discard.
+        let is_starting = self.recovery.is_undecided()
+            || self.recovery.is_in_window(cx.now.mono)
+            || self.is_guarded() && self.lossless.protocol().has_met_other_shard();
+        let is_new = !self.lossless.is_enrolled()
+            && !self.lossless.protocol().forgotten().contains(&record.shard);
+        if is_starting && is_new && self.is_acting_primary() && !self.recovery.is_loading() {
+            let text = "A replica reports that this node is the primary of a lossless shard";
+            cx.out.log(Level::Warning, format_args!("{text}: enabling lossless mode"));
+            if self.recovery.is_in_window(cx.now.mono) {
+                self.rescue_accepted_writes();
+            }
+            self.lossless.learn(record);
+            self.advance_lossless(cx.now, cx.out);
+        }
+    }
+
+    /// LOSSLESS TAKEOVER [FORCE].
+    pub(super) fn lossless_takeover(
+        &mut self,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let is_forced = match args {
+            // A backup is meant to be older.
+            [_, _] => {
+                self.recovery.startup_data() == StartupData::Restored && self.is_acting_primary()
+            }
+            [_, _, word] if word.eq_ignore_ascii_case(b"force") => true,
+            _ => return reply.error("ERR syntax error"),
+        };
+        if !self.lossless.is_enrolled() && !self.config.lossless.on {
+            return reply.error("ERR This node is not in lossless mode");
+        }
+        if self.is_acting_primary() && (self.lossless.is_serving() || !self.is_guarded()) {
+            return reply.ok();
+        }
+        let text = "LOSSLESS TAKEOVER: this node's data is to replace that of all other copies";
+        cx.out.log(Level::Warning, format_args!("{text}"));
+        self.lossless.stand(Motive::Takeover { is_forced }, cx.now.mono);
+        self.await_witnesses(Goal::Promotion(FailoverCause::LosslessTakeover), session, cx);
+    }
+
+    /// LOSSLESS FORGET.
+    pub(super) fn lossless_forget(&mut self, session: &Session, cx: &mut RequestContext<'_>) {
+        self.disconnect_held("LOSSLESS FORGET", cx.out);
+        let record = self.lossless.protocol().record().cloned();
+        self.lossless.forget();
+        self.lossless.renew_id();
+        let upstream = self.lossless.upstream_mut();
+        upstream.declined = record.filter(|_| self.primary_link.is_up());
+        (upstream.is_leaving, upstream.may_rejoin, upstream.lacks_writes) = (false, false, false);
+        self.end_lossless(cx.now, cx.out);
+        self.primary_link.retry_now(cx.now.mono);
+        Reply::new(cx.buffer, session.protocol).ok();
+    }
+
+    /// Keeps CLUSTER SETSLOT from giving a slot to a primary that could not serve it. Returns
+    /// whether the command has been rejected, or waits until the shard is founded.
+    pub(super) fn guard_new_slot(
+        &mut self,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> bool {
+        if !self.config.lossless.on || !self.is_acting_primary() {
+            return false;
+        }
+        if let Some(reason) = self.lossless_outage(cx.now.mono) {
+            let error = format!("ERR Cannot take a slot: {reason}");
+            Reply::new(cx.buffer, session.protocol).error(&error);
+            return true;
+        }
+        if self.lossless.is_enrolled() {
+            return false;
+        }
+        let mut requests = Requests::default();
+        requests.push(command::get(CommandId::ClusterSetslot), args, &[]);
+        let answer = Answer::Run(DelayedRequest { conn: session.conn, requests, waited: None });
+        self.lossless.stand(Motive::Vacancy, cx.now.mono);
+        self.lossless.add_request((session.conn, Goal::Shard, answer), cx.now.mono);
+        session.waiting.begin(Awaited::Witnesses);
+        true
+    }
+
+    /// Makes the client wait for the witnesses. In a transaction, only its later commands wait.
+    fn await_witnesses(&mut self, goal: Goal, session: &mut Session, cx: &mut RequestContext<'_>) {
+        let mut answer = Answer::Status;
+        if session.transaction.running.is_some() {
+            Reply::new(cx.buffer, session.protocol).ok();
+            answer = Answer::None;
+        }
+        session.waiting.begin(Awaited::Witnesses);
+        self.lossless.add_request((session.conn, goal, answer), cx.now.mono);
+    }
+
+    /// Whether this is a replica that only the witnesses can promote.
+    pub(crate) fn needs_election(&self) -> bool {
+        !self.is_acting_primary() && (self.lossless.is_enrolled() || self.config.lossless.on)
+    }
+
+    /// REPLICAOF NO ONE on such a replica.
+    pub(super) fn request_election(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
+        let is_out = self.lossless.is_enrolled() && !self.lossless.is_in_sync();
+        let is_tainted = self.lossless.is_enrolled() && self.lossless.is_tainted();
+        let is_transaction = session.transaction.running.is_some();
+        let is_sentinel = is_transaction && session.label.name.starts_with("sentinel-");
+        let is_served = self.primary_link.is_up() && !self.lossless.protocol().is_vacant();
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        // Only the witnesses know for sure, but a transaction cannot wait for them.
+        if is_out && is_transaction || is_tainted {
+            return reply.error(NOT_IN_SYNC);
+        } else if is_served && is_transaction && !is_sentinel && self.lossless.is_enrolled() {
+            return reply
+                .error(&format!("ERR Cannot promote this node: {}", Failure::PrimaryServing));
+        }
+        let motive = if is_sentinel { Motive::Requested } else { Motive::Operator };
+        self.lossless.stand(motive, cx.now.mono);
+        self.await_witnesses(Goal::Promotion(FailoverCause::Replicaof), session, cx);
+    }
+
+    /// REPLICAOF on a shard's primary, which must not abandon acknowledged writes.
+    pub(super) fn fail_over_to(
+        &mut self,
+        target: &Target,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(), &'static str> {
+        let address = Address::new(&target.host, target.port);
+        if self.lossless.find_replica(|it| Some(it) == address.as_ref()).is_none() {
+            return Err(
+                "ERR In lossless mode a primary can only replicate from one of its in-sync \
+                        replicas. To discard its data, first send CONFIG SET lossless no",
+            );
+        }
+        let port = target.port.to_string();
+        let words = [b"TO", target.host.as_bytes(), port.as_bytes(), b"TIMEOUT", b"5000"];
+        self.begin_failover(&words, cx.now, cx.out)
+    }
+
+    /// CONFIG SET of `lossless` or `lossless-witnesses`. `config` has the changes applied.
+    ///
+    /// # Errors
+    /// Why they are rejected.
+    pub(super) fn set_lossless(
+        &mut self,
+        (mut config, changes): (Config, &[Change]),
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(), &'static str> {
+        if changes.iter().any(|(directive, _)| !directive.name.starts_with("lossless")) {
+            return Err("cannot be set together with unrelated directives");
+        }
+        config.lossless.check()?;
+        let goal = self.lossless_goal(&config)?;
+        if goal.is_some() && session.transaction.running.is_some() {
+            return Err("not possible inside a transaction");
+        }
+        if self.lossless.is_enrolled() {
+            // These follow the record.
+            config.lossless.on = true;
+            config.lossless.witnesses.clone_from(&self.config.lossless.witnesses);
+        } else if self.is_acting_primary() {
+            self.lossless.step_down();
+        }
+        self.apply_config(config, cx.out);
+        match (&goal, self.lossless.tenure_mut()) {
+            (Some(Goal::Disable), Some(tenure)) => tenure.disable(),
+            (Some(Goal::Witnesses(new)), Some(tenure)) => {
+                tenure.change_witnesses(new.clone(), cx.now.mono)
+            }
+            (Some(_), _) => self.lossless.stand(Motive::Vacancy, cx.now.mono),
+            (None, _) => {}
+        }
+        if matches!(goal, Some(Goal::Enable { .. })) {
+            let replicas = self.replica_links.replicas().iter().count();
+            let expected = if self.is_monitored_by_sentinels() { replicas } else { 0 };
+            *self.lossless.roll_call() = RollCall::new(expected);
+        }
+        match goal {
+            Some(goal) => self.await_witnesses(goal, session, cx),
+            None => Reply::new(cx.buffer, session.protocol).ok(),
+        }
+        Ok(())
+    }
+
+    /// What the witnesses have to store before `config` applies, if anything.
+    fn lossless_goal(&self, config: &Config) -> Result<Option<Goal>, &'static str> {
+        let (old, new) = (&self.config.lossless, &config.lossless);
+        if self.lossless.goals().next().is_some() {
+            return Err("another change of lossless mode is in progress");
+        }
+        if !self.lossless.is_enrolled() {
+            let has_slots = self.clustering.as_ref().is_none_or(|it| it.holds_slots());
+            let founds = new.on && !old.on && has_slots && self.is_acting_primary();
+            return Ok(founds.then(|| Goal::Enable { previous_witnesses: old.witnesses.clone() }));
+        }
+        let goal = match new.on {
+            true if new.witnesses == old.witnesses => return Ok(None),
+            true => Goal::Witnesses(new.addresses()),
+            false => Goal::Disable,
+        };
+        let is_serving = self.is_acting_primary() && self.lossless.is_serving();
+        if is_serving { Ok(Some(goal)) } else { Err(NOT_SERVING) }
+    }
+}

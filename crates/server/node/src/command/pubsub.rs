@@ -1,0 +1,121 @@
+//! Pub/sub commands: PUBLISH, SUBSCRIBE, PUBSUB and their variants.
+
+use crate::node::Node;
+use crate::request::RequestContext;
+use cluster::message::Message;
+use machine::{Out, OutputBarrier};
+use session::{Session, Topic};
+use wire::command::CommandId;
+use wire::reply::Reply;
+
+/// Whether a command subscribes or unsubscribes. Its confirmations are push messages, which CLIENT
+/// REPLY does not suppress.
+pub(crate) fn is_subscription(id: CommandId) -> bool {
+    subscription(id).is_some()
+}
+
+/// Returns the kind of subscription, and whether the command subscribes.
+fn subscription(id: CommandId) -> Option<(Topic, bool)> {
+    Some(match id {
+        CommandId::Subscribe => (Topic::Channel, true),
+        CommandId::Psubscribe => (Topic::Pattern, true),
+        CommandId::Ssubscribe => (Topic::Shard, true),
+        CommandId::Unsubscribe => (Topic::Channel, false),
+        CommandId::Punsubscribe => (Topic::Pattern, false),
+        CommandId::Sunsubscribe => (Topic::Shard, false),
+        _ => return None,
+    })
+}
+
+impl Node {
+    /// PUBLISH and SPUBLISH.
+    pub(crate) fn publish(
+        &mut self,
+        id: CommandId,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let topic = if id == CommandId::Spublish { Topic::Shard } else { Topic::Channel };
+        let (channel, message) = (args[1], args[2]);
+        let batch = self.held.record_message(session);
+        let reached = self.subscriptions.publish(topic, channel, message, batch.is_some());
+        match &mut self.clustering {
+            Some(clustering) => {
+                let (channel, message) = (channel.into(), message.into());
+                let message = Message { sharded: topic == Topic::Shard, channel, message };
+                clustering.publish((message, batch), session, cx.out);
+            }
+            // A message published on a replica reaches only that replica's subscribers.
+            None if self.primary_link.is_replica() || self.replica_links.replicas().is_empty() => {}
+            None => self.stream.queue_message(args),
+        }
+        Reply::new(cx.buffer, session.protocol).integer(reached as i64);
+    }
+
+    /// Runs a subscribe or unsubscribe command. Returns false for any other command.
+    pub(super) fn subscription_command(
+        &mut self,
+        id: CommandId,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> bool {
+        let Some((topic, begins)) = subscription(id) else { return false };
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        if session.transaction.running.is_some() && id == CommandId::Ssubscribe {
+            reply.error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
+        } else if begins {
+            self.subscriptions.subscribe(topic, &args[1..], session, &mut reply);
+        } else {
+            self.subscriptions.unsubscribe(topic, &args[1..], session, &mut reply);
+        }
+        true
+    }
+
+    /// Delivers pending messages. Those for the calling client go into its borrowed buffer.
+    #[cold]
+    pub(crate) fn send_messages(&mut self, own: Option<(&Session, &mut Vec<u8>)>, out: &mut Out) {
+        let limit = self.config.clients.output.pubsub.hard;
+        // Messages that reveal a write wait until it is on disk, and committed.
+        let synced = self.files.aof().unsynced_batch(&self.stream).map(OutputBarrier::Offset);
+        let barriers = [synced, self.held.barrier()];
+        let own = own.map(|(session, buffer)| (session.id, buffer));
+        for conn in self.subscriptions.send(&self.sessions, own, (&barriers, limit), out) {
+            self.check_output(conn, out);
+        }
+    }
+
+    /// PUBSUB.
+    pub(super) fn pubsub(&self, id: CommandId, words: &[&[u8]], reply: &mut Reply<'_>) {
+        let topic = match id {
+            CommandId::PubsubShardchannels | CommandId::PubsubShardnumsub => Topic::Shard,
+            _ => Topic::Channel,
+        };
+        match (id, words) {
+            (CommandId::PubsubNumpat, _) => {
+                reply.integer(self.subscriptions.counts()[Topic::Pattern as usize] as i64);
+            }
+            (CommandId::PubsubNumsub | CommandId::PubsubShardnumsub, names) => {
+                reply.array(2 * names.len());
+                for name in names {
+                    reply.bulk(name);
+                    reply.integer(self.subscriptions.subscriber_count(topic, name) as i64);
+                }
+            }
+            (_, [] | [_]) => {
+                let names: Vec<&[u8]> =
+                    self.subscriptions.names(topic, words.first().copied()).collect();
+                reply.array(names.len());
+                names.iter().for_each(|name| reply.bulk(name));
+            }
+            _ => {
+                let name = wire::command::get(id).name;
+                reply.error(&format!(
+                    "ERR unknown subcommand or wrong number of arguments for '{name}'. Try PUBSUB \
+                     HELP."
+                ));
+            }
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! The settings of lossless mode.
+
+use super::{Config, ConfigError, PrimaryLogin};
+use ::lossless::{Address, LinkOptions, parse_witnesses};
+use connector::Credentials;
+
+/// `lossless` and its related directives. The first two follow the shard's record.
+#[derive(Clone, Debug, Default)]
+pub struct Lossless {
+    /// `lossless`.
+    pub on: bool,
+    /// `lossless-witnesses`, separated by spaces.
+    pub witnesses: String,
+    /// `lossless-witness-user` and `lossless-witness-password`.
+    pub login: PrimaryLogin,
+}
+
+impl Lossless {
+    /// Checks that the directives fit together.
+    ///
+    /// # Errors
+    /// The directive to change.
+    pub fn check(&self) -> Result<(), &'static str> {
+        match self.on && self.witnesses.is_empty() {
+            true => Err("'lossless yes' requires three or five 'lossless-witnesses'"),
+            false => Ok(()),
+        }
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<Address> {
+        parse_witnesses(&self.witnesses).unwrap_or_default()
+    }
+
+    pub(crate) fn set_addresses<'a>(&mut self, addresses: impl Iterator<Item = &'a Address>) {
+        self.witnesses = addresses.map(Address::to_string).collect::<Vec<_>>().join(" ");
+    }
+}
+
+/// Validates `lossless-witnesses`.
+pub(super) fn witnesses(_: &str, words: &[&str]) -> Result<String, ConfigError> {
+    let mut normalised = Lossless::default();
+    normalised.set_addresses(parse_witnesses(&words.join(" "))?.iter());
+    Ok(normalised.witnesses)
+}
+
+impl Config {
+    /// Whether a server with this configuration and no files accepts writes without any witness.
+    /// A cluster node would have no slots.
+    pub(crate) fn is_asynchronous_primary(&self) -> bool {
+        !self.lossless.on && self.replicaof.is_empty() && !self.cluster.enabled
+    }
+
+    /// How to connect to witnesses.
+    pub(crate) fn witness_link_options(&self) -> LinkOptions {
+        let own =
+            PrimaryLogin { user: Vec::new(), password: self.admission.acl.requirepass().into() };
+        let mut credentials = Vec::new();
+        for PrimaryLogin { user, password } in [&self.lossless.login, &self.primary_login, &own] {
+            let user = Some(user.clone()).filter(|user| !user.is_empty());
+            let candidate = Credentials { user, password: password.clone() };
+            if !password.is_empty() && !credentials.contains(&candidate) {
+                credentials.push(candidate);
+            }
+        }
+        LinkOptions {
+            tls: self.tls.replication,
+            source: self.repl.source.parse().ok(),
+            credentials,
+        }
+    }
+}

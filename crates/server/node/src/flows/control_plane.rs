@@ -1,0 +1,349 @@
+//! Messages between the node and the cluster's control plane.
+
+use crate::blocked::hold;
+use crate::clustering::{ClusterState, ReplicationContext, common_slot};
+use crate::config;
+use crate::node::Node;
+use authority::restart::StartupData;
+use cluster::message::{Lossless, PacketFilter, Promotion, ToCluster, ToNode};
+use cluster::topology::Lease;
+use cluster::{NodeId, Topology};
+use lossless::Motive;
+use machine::{AnyMessage, Now, Out, Span};
+use replication::{Link, Target};
+use session::Topic;
+use std::sync::Arc;
+use store::events::Event;
+use wire::slot::slot;
+
+/// How long writes wait for the lease after a promotion or startup. Otherwise clients would get
+/// CLUSTERDOWN in every failover, and at startup while CLUSTER INFO already reports `ok`.
+const LEASE_WAIT_TIMEOUT: Span = Span::millis(3000);
+
+impl Node {
+    /// Handles a message from the control plane.
+    pub(crate) fn on_control_message(&mut self, letter: AnyMessage, now: Now, out: &mut Out) {
+        let Ok(message) = letter.downcast::<ToNode>() else { return };
+        let urgent = matches!(*message, ToNode::Lease(_) | ToNode::ReportState);
+        if !urgent && self.scripting.paused().is_some() {
+            // The message needs a consistent dataset, so it waits until the script has ended.
+            return self.scripting.defer_message(*message);
+        }
+        let Some(clustering) = &mut self.clustering else { return };
+        match *message {
+            ToNode::Topology(topology) => self.apply_topology(topology, now, out),
+            ToNode::Lease(lease) => self.take_lease(lease, now),
+            ToNode::Freeze { epoch, to_the_end } => {
+                // A peer that is still in the handshake has restarted, or has sent no data yet.
+                let streams = |link: &Link| link.is_streaming() || link.is_syncing();
+                let open = self.primary_link.link().is_some_and(streams);
+                if to_the_end && open && !clustering.is_frozen() {
+                    clustering.drain(epoch);
+                } else {
+                    self.freeze(epoch, now, out);
+                }
+            }
+            ToNode::AskWitnesses { is_manual } => self.ask_witnesses(is_manual, now),
+            ToNode::Thaw => self.thaw(out),
+            ToNode::PauseWrites => {
+                self.pause.hold(hold::MANUAL, true);
+                let offset = self.stream.end();
+                clustering.send_to_control_plane(ToCluster::PausedAt { offset }, out);
+            }
+            ToNode::ResumeWrites => {
+                // A primary that was not replaced has to acquire its lease again.
+                if !self.primary_link.is_replica() {
+                    self.await_lease(now);
+                }
+                self.pause.hold(hold::MANUAL, false);
+            }
+            ToNode::ReportState => self.report_replication_state(now, out),
+            ToNode::ReplicateFrom { id, ip, port, is_new_shard } => {
+                self.set_primary(id, Target { host: ip, port }, now, out);
+                if is_new_shard {
+                    self.primary_link.change_shard();
+                }
+            }
+            ToNode::CopyFromReplica => self.copy_from_replica(now, out),
+            ToNode::RetryCopies => self.recovery.retry_copies(),
+            ToNode::Promote(promotion) => self.replace_primary(&promotion, now, out),
+            ToNode::FailoverAborted { reason } => self.record_aborted_failover(&reason, now, out),
+            ToNode::Leave => self.leave_cluster(now, out),
+            ToNode::Message(it) => {
+                let topic = if it.sharded { Topic::Shard } else { Topic::Channel };
+                self.subscriptions.publish(topic, &it.channel, &it.message, false);
+                clustering.delivered(&it, out);
+            }
+            ToNode::Forwarded { bytes, queued } => clustering.forwarded(bytes, queued),
+            ToNode::ResumeGive(job) => self.slot_markers.resume(*job),
+            ToNode::MigrationApplied { number, is_saved, epoch } => {
+                self.slot_markers.on_applied(number, is_saved, epoch)
+            }
+            ToNode::Claimed { number, is_decided } => {
+                self.on_claimed((number, is_decided), now, out)
+            }
+            ToNode::Note { number, text } => clustering.queue_note(number, text),
+            ToNode::Reply { number, reply } => {
+                self.migrations.open_slot(number);
+                clustering.on_reply(number, &reply, &mut self.sessions, out);
+            }
+        }
+    }
+
+    fn ask_witnesses(&mut self, is_manual: bool, now: Now) {
+        // With a tenure, the control plane is about to learn that this node has been elected.
+        if self.primary_link.is_replica() && self.lossless.tenure().is_none() {
+            let motive = if is_manual { Motive::Requested } else { Motive::PrimaryFailed };
+            self.lossless.stand(motive, now.mono);
+        }
+    }
+
+    fn replace_primary(&mut self, promotion: &Promotion, now: Now, out: &mut Out) {
+        self.record_cluster_promotion(promotion, now);
+        self.await_lease(now);
+        self.become_primary("cluster failover", now, out);
+        self.report_replication_state(now, out);
+    }
+
+    /// Becomes an empty primary. Like FLUSHALL, this also empties the replicas.
+    fn leave_cluster(&mut self, now: Now, out: &mut Out) {
+        if self.lossless.is_enrolled() {
+            self.lossless.forget();
+            self.lossless.upstream_mut().is_leaving = true;
+            self.end_lossless(now, out);
+        }
+        self.lossless.renew_copy();
+        self.become_primary("CLUSTER RESET or REPLICATE NO ONE", now, out);
+        self.end_all_markers(now, out);
+        self.data.clear();
+        self.data.effects.notify(Event::FLUSHED, 0, b"");
+        self.data.effects.command(1, &[b"FLUSHALL"]);
+        self.commit(0, &[], b"");
+        self.report_replication_state(now, out);
+    }
+
+    fn set_primary(&mut self, id: NodeId, target: Target, now: Now, out: &mut Out) {
+        if self.lossless.upstream().name != id.as_str() {
+            self.follow_in_lossless(&target, Some(id.as_str()));
+        }
+        self.pause.lease_settled();
+        self.thaw(out);
+        if self.primary_link.target() != Some(&target) {
+            self.replicate_from(target, now, out);
+        } else if self.recovery.is_copying() {
+            // The source of the copy has been elected meanwhile.
+            self.record_demotion(now, out);
+            self.defer_to_primary(now, out);
+        }
+        self.primary_link.expect_node(id);
+    }
+
+    fn become_primary(&mut self, reason: &str, now: Now, out: &mut Out) {
+        self.thaw(out);
+        self.promote(reason, now, out);
+    }
+
+    /// Applies a new topology.
+    fn apply_topology(&mut self, topology: Arc<Topology>, now: Now, out: &mut Out) {
+        let Some(clustering) = &mut self.clustering else { return };
+        let generation = topology.generation;
+        let first = clustering.topology().is_none();
+        if first && topology.me().primary.is_some() {
+            self.recovery.start_as_replica();
+        }
+        let before = clustering.topology().cloned();
+        if before.as_ref().is_some_and(|before| !Arc::ptr_eq(&before.owners, &topology.owners)) {
+            self.slot_stats.reset_foreign(&topology);
+        }
+        let (served, serves) = clustering.set_topology(topology);
+        if before.as_ref().is_none_or(|before| before.generation != generation) {
+            clustering.send_to_control_plane(ToCluster::Applied { generation }, out);
+        }
+        clustering.send_proxy_slots(&self.config, out);
+        if self.needs_shard() && !self.lossless.is_enrolled() {
+            self.lossless.wake();
+        }
+        if serves && !served {
+            self.await_lease(now);
+        } else if served && !serves {
+            self.pause.lease_settled();
+        }
+        if first {
+            self.listeners.listen(&self.config, out);
+        }
+        if !self.slot_markers.is_empty() {
+            self.update_slot_pause(now);
+        }
+        self.advance_recovery(now, out);
+        self.redirect_blocked(out);
+        self.unsubscribe_moved_channels(before.as_deref(), out);
+    }
+
+    /// Unsubscribes clients from shard channels whose slot has a new owner, or whose shard this
+    /// replica has left.
+    fn unsubscribe_moved_channels(&mut self, before: Option<&Topology>, out: &mut Out) {
+        let Some(after) = self.clustering.as_ref().and_then(ClusterState::topology) else { return };
+        let is_different = |before: &&Topology| {
+            !Arc::ptr_eq(&before.owners, &after.owners) || before.me().primary != after.me().primary
+        };
+        let Some(before) = before.filter(is_different) else { return };
+        let left = before.shard_slots().without(&after.shard_slots());
+        let owner = |topology: &Topology, slot| topology.owner(slot).map(|owner| owner.id);
+        let is_lost = |name: &[u8]| {
+            let slot = slot(name);
+            left.contains(slot) || owner(before, slot) != owner(after, slot)
+        };
+        self.subscriptions.drop_shard_channels(is_lost, &mut self.sessions, out);
+    }
+
+    /// Redirects clients blocked on keys that this node no longer serves. They stay blocked until
+    /// the slot has its new owner: the command that pushes elements checks the write lease and the
+    /// migration state.
+    fn redirect_blocked(&mut self, out: &mut Out) {
+        let Some(clustering) = &self.clustering else { return };
+        let mut moved = Vec::new();
+        for (conn, requests) in self.blocking.waiters() {
+            let (spec, args, _) = requests.get(0);
+            let Some(session) = self.sessions.get(conn) else { continue };
+            let Ok(Some(slot)) = common_slot(spec, &args) else { continue };
+            if let Err(why) = clustering.may_stay_blocked(spec, slot, session, &self.config.cluster)
+            {
+                moved.push((conn, format!("-{why}\r\n").into_bytes()));
+            }
+        }
+        for (conn, answer) in moved {
+            let answering = (&mut self.sessions, &mut self.statistics);
+            self.blocking.unblock(conn, Some(&answer), answering, out);
+        }
+    }
+}
+
+/// The lease.
+impl Node {
+    /// Makes writes wait for the lease, if this node has none.
+    fn await_lease(&mut self, now: Now) {
+        if self.clustering.as_ref().is_some_and(|clustering| !clustering.is_leased(now.mono)) {
+            self.pause.await_lease(now.mono + LEASE_WAIT_TIMEOUT);
+        }
+    }
+
+    /// Applies a lease update and resumes waiting writes. If the lease was withdrawn (nodes that
+    /// have just met reconnect, which resets it), writes wait for the next one.
+    fn take_lease(&mut self, lease: Lease, now: Now) {
+        let Some(clustering) = &mut self.clustering else { return };
+        let served = clustering.set_lease(lease, now.mono);
+        if clustering.is_leased(now.mono) {
+            self.pause.lease_settled();
+        } else if served {
+            self.await_lease(now);
+        }
+    }
+}
+
+/// Freezing the replication offset for an election.
+impl Node {
+    /// Stops applying the primary's stream and reports the offset reached.
+    fn freeze(&mut self, epoch: u64, now: Now, out: &mut Out) {
+        let data_age_ms = self.data_age(now);
+        let is_foreign = data_age_ms.is_none() && self.primary_link.has_changed_shard();
+        let offset = if is_foreign { 0 } else { self.stream.confirmed() };
+        self.primary_link.stop_reading(out);
+        if let Some(clustering) = &mut self.clustering {
+            clustering.freeze();
+            clustering.send_to_control_plane(ToCluster::Frozen { epoch, offset, data_age_ms }, out);
+        }
+    }
+
+    /// Completes a pending freeze once the link has closed and its stream is drained.
+    pub(super) fn stream_drained(&mut self, now: Now, out: &mut Out) {
+        if let Some(epoch) = self.clustering.as_ref().and_then(ClusterState::draining) {
+            self.freeze(epoch, now, out);
+        }
+    }
+
+    fn thaw(&mut self, out: &mut Out) {
+        if self.clustering.as_mut().is_some_and(ClusterState::unfreeze) {
+            self.primary_link.resume_reading(out);
+        }
+    }
+
+    /// Returns the age of the replicated data in ms, or `None` if there is none.
+    fn data_age(&self, now: Now) -> Option<u64> {
+        let copy = self.primary_link.is_replica() && self.stream.is_synced();
+        let since = self.primary_link.last_primary_contact().filter(|_| copy)?;
+        Some(now.mono.since(since).as_millis())
+    }
+}
+
+/// Messages to the control plane.
+impl Node {
+    /// Reports the replication state to the control plane.
+    pub(crate) fn report_replication_state(&mut self, now: Now, out: &mut Out) {
+        self.clustering.iter_mut().for_each(ClusterState::forget_reported_state);
+        self.refresh_replication_state(now, out);
+    }
+
+    /// The same, but an unchanged state does not wake the control plane.
+    pub(crate) fn refresh_replication_state(&mut self, now: Now, out: &mut Out) {
+        let data_age_ms = self.data_age(now);
+        let Some(clustering) = &mut self.clustering else { return };
+        if self.files.is_loading() || self.recovery.is_copying() {
+            return clustering.send_state(ToCluster::Loading, out);
+        }
+        // A replica with data only from a file is no candidate, so others must not wait for it.
+        let replica = self.primary_link.is_replica();
+        let lossless = self.lossless.standing();
+        let is_candidate = data_age_ms.is_some() && lossless != Lossless::OutOfSync;
+        let offset = if replica && !is_candidate { 0 } else { self.stream.confirmed() };
+        let aside = self.primary_link.diskless_load_state() == Some(false);
+        let state = ToCluster::State {
+            offset,
+            linked: self.primary_link.is_up(),
+            data_age_ms,
+            loading: replica && (!self.stream.can_partial_resync() || aside),
+            lossless,
+        };
+        clustering.send_state(state, out);
+        let mut report = self.recovery.report(self.config.is_persistent());
+        if lossless != Lossless::Off {
+            // The data is complete exactly if the witnesses have elected this node.
+            report = report.filter(|_| self.lossless.tenure().is_some());
+            report.iter_mut().for_each(|report| report.start = StartupData::Clean);
+        }
+        if let Some(report) = report.filter(|_| clustering.is_recovering()) {
+            clustering.send_to_control_plane(ToCluster::Recovery(report), out);
+        }
+    }
+
+    /// Sends the changed configuration to the control plane and the proxy.
+    pub(super) fn send_settings(&self, out: &mut Out) {
+        if let Some(clustering) = &self.clustering {
+            let config = config::cluster::control(&self.config);
+            clustering.send_to_control_plane(ToCluster::Settings(Box::new(config)), out);
+            clustering.send_proxy_settings(&self.config, out);
+        }
+    }
+
+    /// Tells the control plane which bus packets to drop, for DEBUG.
+    pub(crate) fn send_packet_filter(&self, filter: PacketFilter, out: &mut Out) {
+        if let Some(clustering) = &self.clustering {
+            clustering.send_to_control_plane(ToCluster::Filter(filter), out);
+        }
+    }
+
+    /// Replicates notes for the replicas' control planes, and releases replies that waited for
+    /// them.
+    pub(crate) fn advance_notes(&mut self, now: Now, out: &mut Out) {
+        let in_sync_set = self.in_sync_set(now);
+        let Some(clustering) = &mut self.clustering else { return };
+        let to = ReplicationContext {
+            stream: &mut self.stream,
+            replica_links: &mut self.replica_links,
+            replica: self.primary_link.is_replica(),
+            paused: self.pause.is_on(),
+            node_timeout: Span::millis(self.config.cluster.node_timeout),
+            in_sync_set,
+        };
+        clustering.advance_notes(to, &self.sessions, now.mono, out);
+    }
+}

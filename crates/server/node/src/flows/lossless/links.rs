@@ -1,0 +1,98 @@
+//! Lossless mode's I/O: the connections to witnesses, the state file, and this node's own service
+//! as a witness.
+
+use crate::node::Node;
+use crate::recovery::DataFile;
+use authority::restart::StartupData;
+use lossless::{Links, LoadedData};
+use machine::{Action, Event, FileError, FileOutput, Level, Now, Out, Ticket};
+use session::Awaited;
+
+impl Node {
+    /// Whether an event belongs to a connection to a witness.
+    #[inline]
+    pub(crate) fn is_witness_event(&self, event: &Event<'_>) -> bool {
+        match *event {
+            Event::Closed { conn, .. } => self.lossless.owns(conn),
+            Event::Connected { token, .. }
+            | Event::ConnectFailed { token, .. }
+            | Event::Resolved { token, .. } => Links::owns_token(token),
+            _ => false,
+        }
+    }
+
+    /// Handles such an event, or input from a witness.
+    #[cold]
+    pub(crate) fn on_witness_event(&mut self, event: Event<'_>, now: Now, out: &mut Out) {
+        let mono = now.mono;
+        let handle = |links: &mut Links, protocol: &mut _| match event {
+            Event::Received { conn, bytes } => links.received((conn, bytes), protocol, mono, out),
+            Event::Closed { conn, why } => links.closed((conn, why), protocol, mono, out),
+            Event::Connected { conn, token, peer } => links.connected(token, (conn, peer), out),
+            Event::ConnectFailed { token, why } => {
+                links.connect_failed((token, why), protocol, mono, out)
+            }
+            Event::Resolved { token, addresses } => {
+                links.resolved((token, addresses), protocol, mono, out)
+            }
+            _ => {}
+        };
+        self.lossless.with_links(handle, mono);
+        self.update_gates();
+    }
+
+    /// Handles the completion of an operation on the state file.
+    pub(crate) fn state_file_done(
+        &mut self,
+        done: (Ticket, &Result<FileOutput, FileError>),
+        now: Now,
+        out: &mut Out,
+    ) {
+        match self.lossless.file_done(done, now.mono, out) {
+            Ok(true) => self.finish_startup(now, out),
+            Ok(false) if self.recovery.is_closing() => self.exit_if_recorded(now, out),
+            Ok(false) => {}
+            Err(why) => {
+                let next = "Nothing was changed. Remove the file and start with 'lossless yes' and \
+                            'lossless-witnesses': the node then finds its shard at the witnesses";
+                out.log(Level::Warning, format_args!("{why}. {next}."));
+                out.act(Action::Exit { status: 1 });
+            }
+        }
+    }
+
+    /// Starts lossless mode, once the data is loaded and classified.
+    pub(crate) fn start_lossless(&mut self, now: Now, out: &mut Out) {
+        let start = self.recovery.startup_data();
+        let is_complete = self.statistics.unexpected == 0;
+        // The restart record lags behind an AOF rewrite, and the state file behind a failover.
+        let loaded_id = self.stream.restored_position().map(|(id, _)| id);
+        let is_own = self.recovery.is_unchanged()
+            || loaded_id.is_some_and(|id| self.lossless.was_stored_with(id));
+        let is_aof =
+            self.recovery.loaded() == Some(DataFile::Aof) && start != StartupData::Restored;
+        let data = LoadedData {
+            is_clean: is_complete && start == StartupData::Clean,
+            is_intact_aof: is_complete && is_aof && is_own,
+        };
+        if self.lossless.is_enrolled() && !is_complete {
+            // Only a full resync makes this a copy of the shard's data again.
+            self.stream.mark_unsynced();
+        }
+        self.lossless.start(data, out);
+        self.lossless.configure(&self.config);
+        self.advance_lossless(now, out);
+    }
+
+    /// Sends the witness's replies that have waited for this file operation.
+    pub(crate) fn witness_file_done(
+        &mut self,
+        done: (Ticket, &Result<FileOutput, FileError>),
+        now: Now,
+        out: &mut Out,
+    ) {
+        for (conn, reply) in self.witness.file_done(done, now.mono, out) {
+            self.sessions.reply_deferred(conn, Awaited::WitnessFile, reply.as_bytes(), out);
+        }
+    }
+}

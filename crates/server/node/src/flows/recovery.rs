@@ -1,0 +1,207 @@
+//! The restart policy in action: startup recovery, the restart record, and copies of data that is
+//! about to be replaced.
+
+use crate::blocked::hold;
+use crate::node::Node;
+use crate::recovery::{Purpose, RecoveryContext, Role, Task};
+use authority::restart::{Loss, Mode};
+use machine::{FileError, FileOutput, Now, Out, Ticket};
+use session::{Session, Topic};
+use wire::sentinel::HELLO_CHANNEL;
+
+/// Startup recovery.
+impl Node {
+    /// How this node is deployed.
+    pub(crate) fn restart_mode(&self) -> Mode {
+        if self.clustering.is_some() { Mode::Cluster } else { Mode::Standalone }
+    }
+
+    /// The saved state has been loaded.
+    pub(super) fn begin_recovery(&mut self, now: Now, out: &mut Out) {
+        if !self.recovery.is_loading() {
+            return;
+        }
+        self.record_start(now);
+        if self.primary_link.is_replica() {
+            if !self.recovery.starts_as_replica() {
+                // It was replaced while it was loading.
+                self.record_demotion(now, out);
+            }
+            self.recovery.skip(&self.stream, !self.data.keyspace.is_empty());
+            self.defer_to_primary(now, out);
+        } else {
+            let data = (!self.data.keyspace.is_empty(), self.lossless.is_enrolled());
+            self.recovery.classify(&self.stream, data, now.mono, out);
+        }
+        self.start_lossless(now, out);
+        self.update_record(now, out);
+        self.advance_recovery(now, out);
+        // A clean or restored primary must end its recovery before a replica is elected for it.
+        self.report_replication_state(now, out);
+    }
+
+    /// Handles becoming a permanent replica, as opposed to copying back lost writes.
+    pub(super) fn defer_to_primary(&mut self, now: Now, out: &mut Out) {
+        self.recovery.demote();
+        self.pause.hold(hold::RECONNECT, false);
+        let (primary, persistent) = (self.primary_link.target(), self.config.is_persistent());
+        let relation = primary.and_then(|it| self.recovery.take_relation(it, persistent));
+        if let Some(relation) = relation.filter(|_| self.stream.is_synced()) {
+            self.primary_link.resume_from_file(relation);
+        }
+        self.keep_operator_files(now, out);
+        self.announce_if_ready(out);
+    }
+
+    /// A Holdfast replica may have reported its data with REPLCONF.
+    pub(crate) fn replica_introduced(&mut self, session: &Session, now: Now, out: &mut Out) {
+        let Some((replica, handshake)) = self.replica_links.handshake(session) else { return };
+        if self.recovery.handshake(replica, handshake, now.mono, out) {
+            self.replica_links.drop_all(out);
+            self.rescue_accepted_writes();
+            self.update_record(now, out);
+        }
+        self.advance_recovery(now, out);
+    }
+
+    /// Why a replica must not resync from this primary, if there is a reason.
+    pub(crate) fn check_replica(
+        &mut self,
+        session: &Session,
+        now: Now,
+        out: &mut Out,
+    ) -> Option<Loss> {
+        let (replica, handshake) = self.replica_links.handshake(session)?;
+        let own = (self.stream.identity(), !self.data.keyspace.is_empty());
+        let loss = self.recovery.check_replica((replica, handshake), own, now.mono, out);
+        if self.recovery.may_have_lost(handshake, own.0) {
+            self.replica_links.mark_ahead(session.conn);
+        }
+        loss
+    }
+
+    /// Takes all steps of the recovery that are due.
+    pub(crate) fn advance_recovery(&mut self, now: Now, out: &mut Out) {
+        while self.recovery.is_pending() && !self.files.is_loading() && !self.recovery.is_closing()
+        {
+            let node = RecoveryContext {
+                following: &self.primary_link,
+                stream: &self.stream,
+                has_replica: self.replica_links.has_online_replica(),
+                replicas: self.replica_links.replicas().iter().count(),
+                rescuing: self.rescue.is_pending(),
+                released: self.clustering.as_ref().is_some_and(|it| !it.is_recovering()),
+            };
+            match self.recovery.advance(&node, now.mono, out) {
+                Task::None => return,
+                task => self.carry_out(task, now, out),
+            }
+        }
+    }
+
+    /// The cluster's control plane asks for a copy from the best replica.
+    pub(super) fn copy_from_replica(&mut self, now: Now, out: &mut Out) {
+        let task = self.recovery.start_copy(now.mono, out);
+        self.carry_out(task, now, out);
+    }
+
+    fn carry_out(&mut self, task: Task, now: Now, out: &mut Out) {
+        match task {
+            Task::None => {}
+            Task::StartCopy(source) => {
+                self.keep_operator_files(now, out);
+                self.prepare_link(source, now, out);
+                self.tick_link(now, out);
+            }
+            Task::EndCopy(why) => self.promote(why, now, out),
+            Task::Record => self.update_record(now, out),
+            Task::Serve { hold_writes } => {
+                self.pause.hold(hold::RECONNECT, hold_writes);
+                self.announce_if_ready(out);
+            }
+            Task::ReleaseWrites => self.pause.hold(hold::RECONNECT, false),
+        }
+    }
+}
+
+/// The restart record.
+impl Node {
+    /// Brings the restart record up to date.
+    pub(crate) fn update_record(&mut self, now: Now, out: &mut Out) {
+        let role = match self.primary_link.target() {
+            Some(primary) => Role::Replica(self.primary_link.is_up().then(|| primary.clone())),
+            None => Role::Primary {
+                connected: self.replica_links.recovery_sources(&self.sessions),
+                monitored: self
+                    .subscriptions
+                    .subscriber_count(Topic::Channel, HELLO_CHANNEL.as_bytes())
+                    > 0,
+            },
+        };
+        self.recovery.update_record((self.stream.identity(), role), &self.config, now.mono, out);
+        if self.recovery.has_record() {
+            self.save_history(now, out);
+        }
+    }
+
+    /// Handles the completion of a file operation on the restart record.
+    pub(crate) fn recovery_step(
+        &mut self,
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
+        now: Now,
+        out: &mut Out,
+    ) {
+        if !self.recovery.file_step(ticket, result, out) {
+            return;
+        }
+        if !self.files.aof().is_on() {
+            self.recovery.aof_failed();
+        }
+        self.update_record(now, out);
+        self.exit_if_recorded(now, out);
+    }
+}
+
+/// Copies of data that is about to be replaced.
+impl Node {
+    /// A primary that started without data is about to get that of its replicas.
+    pub(crate) fn rescue_accepted_writes(&mut self) {
+        let keyspace = &self.data.keyspace;
+        if !keyspace.is_empty() || !keyspace.functions.is_empty() {
+            self.rescue.request(Purpose::AcceptedWrites);
+        }
+    }
+
+    /// Replication would overwrite files that the operator has put in place.
+    fn keep_operator_files(&mut self, now: Now, out: &mut Out) {
+        let (dump, aof) = self.recovery.take_external();
+        if dump {
+            self.rescue.keep_dump(&self.config, now, out);
+        }
+        // An AOF is appended to, so a second name would not preserve it.
+        if aof && !self.data.keyspace.is_empty() {
+            self.rescue.request(Purpose::OperatorAof);
+        }
+    }
+
+    /// Starts a requested rescue save once no other snapshot is running.
+    pub(crate) fn advance_rescue(&mut self, now: Now, out: &mut Out) {
+        if self.snapshot.is_running() || self.files.is_loading() || self.recovery.is_closing() {
+            return;
+        }
+        if let Some(path) = self.rescue.start(&self.config, now) {
+            let temporary = self.config.temporary_dump("", self.metrics.pid);
+            let form = self.rdb_format(false, now);
+            self.start_file(temporary, path, form, now, out);
+        }
+    }
+
+    /// Handles the completion of a rescue save.
+    pub(super) fn rescue_saved(&mut self, now: Now, out: &mut Out) {
+        if self.rescue.saved(&self.config, out) == Some(Purpose::LateReplica) {
+            self.primary_link.accept_loss(now.mono);
+        }
+        self.tick_link(now, out);
+    }
+}

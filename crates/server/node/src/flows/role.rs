@@ -1,0 +1,174 @@
+//! Role changes: REPLICAOF, promotion and FAILOVER.
+
+use crate::blocked::hold;
+use crate::failover::{self, FailoverOptions};
+use crate::node::Node;
+use crate::replication_stream::new_id;
+use machine::{Action, Level, Now, Out};
+use replication::Target;
+use session::Awaited;
+
+impl Node {
+    /// Becomes a replica of `target`. The data is kept until a complete snapshot has arrived.
+    pub(crate) fn replicate_from(&mut self, target: Target, now: Now, out: &mut Out) {
+        let was_primary = self.recovery.is_copying()
+            || !self.primary_link.is_replica() && !self.recovery.starts_as_replica();
+        if self.clustering.is_none() {
+            self.follow_in_lossless(&target, None);
+        }
+        self.prepare_link(target, now, out);
+        // While loading the offset is not known yet, and FAILOVER may still be aborted.
+        if was_primary && !self.recovery.is_loading() && !self.failover.is_on() {
+            self.record_demotion(now, out);
+        }
+        self.defer_to_primary(now, out);
+        self.tick_link(now, out);
+    }
+
+    /// Takes the role of a replica of `target`. The link connects at its next tick.
+    pub(super) fn prepare_link(&mut self, target: Target, now: Now, out: &mut Out) {
+        // A transaction's earlier writes belong to the replication ID that ends here.
+        self.stream.end_transaction();
+        self.primary_link.end(now.mono, out);
+        self.waits.end_all(&mut self.statistics, out);
+        match self.pause.pauses_replication() {
+            true => self.postpone_waiters(),
+            false => {
+                self.redirect_waiters(&target, out);
+                self.blocking.unblock_all((&mut self.sessions, &mut self.statistics), out);
+            }
+        }
+        self.pause.demote();
+        self.stream.revert_to_restored_id(self.replica_links.replicas().is_empty());
+        self.ensure_backlog();
+        self.data.effects.record(false);
+        out.act(Action::LogAs { role: 'S' });
+        self.primary_link.begin(target, self.random.number(), now.mono);
+        self.adjust_oom(out);
+    }
+
+    /// Makes blocked clients wait for the end of the pause, like new requests. The pausing
+    /// client can then redirect them before they get an error.
+    fn postpone_waiters(&mut self) {
+        for held in self.blocking.take_all() {
+            let Some(session) = self.sessions.get_mut(held.conn) else { continue };
+            let (_, args, _) = held.requests.get(0);
+            session.waiting.begin_with(Awaited::Pause, &args);
+            session.waiting.end(Awaited::Elements);
+            self.pause.postpone(held);
+        }
+    }
+
+    /// Becomes a primary under a new replication ID. `reason` is the reason to log.
+    pub(crate) fn promote(&mut self, reason: &str, now: Now, out: &mut Out) {
+        if !self.primary_link.is_replica() {
+            return;
+        }
+        self.files.aof_mut().flush_local(&self.stream, out);
+        self.primary_link.end(now.mono, out);
+        out.act(Action::LogAs { role: 'M' });
+        self.adjust_oom(out);
+        // Sub-replicas learn the new ID when they reconnect.
+        self.replica_links.drop_all(out);
+        let id = new_id(&mut self.random);
+        self.stream.branch(id);
+        self.data.effects.record(self.stream.has_backlog());
+        self.begin_holding(out);
+        out.log(
+            Level::Notice,
+            format_args!("MASTER MODE enabled ({reason}). New replication ID is {id}"),
+        );
+        self.update_record(now, out);
+    }
+}
+
+/// FAILOVER.
+impl Node {
+    /// Starts or aborts a manual failover.
+    pub(crate) fn begin_failover(
+        &mut self,
+        words: &[&[u8]],
+        now: Now,
+        out: &mut Out,
+    ) -> Result<(), &'static str> {
+        if self.clustering.is_some() {
+            return Err("ERR FAILOVER not allowed in cluster mode.");
+        }
+        if let [word] = words
+            && word.eq_ignore_ascii_case(b"abort")
+        {
+            if !self.failover.is_on() {
+                return Err("ERR No failover in progress.");
+            }
+            self.abort_failover("Failover manually aborted", now, out);
+            return Ok(());
+        }
+        let mut request = FailoverOptions::parse(words)?;
+        if self.failover.is_on() {
+            return Err("ERR FAILOVER already in progress.");
+        }
+        if self.primary_link.is_replica() {
+            return Err("ERR FAILOVER is not valid when server is a replica.");
+        }
+        if self.is_guarded() {
+            let address = self.lossless.find_replica(|it| request.allows(it.host(), it.port()));
+            let address =
+                address.ok_or("ERR FAILOVER target replica is not in the in-sync set.")?;
+            request.set_target(address.host(), address.port());
+        }
+        self.failover.begin(&request, (&self.replica_links, &self.sessions), now.mono, out)?;
+        self.pause.hold(hold::FAILOVER, true);
+        Ok(())
+    }
+
+    /// Advances a manual failover at the end of an event-loop iteration.
+    pub(crate) fn check_failover(&mut self, now: Now, out: &mut Out) {
+        let replicas = (&self.replica_links, &self.sessions);
+        // No replica counts as caught up while replies are held, which a demotion would drop.
+        let end = if self.held.is_waiting() { u64::MAX } else { self.stream.end() };
+        let step = self.failover.check(end, replicas, now.mono, out);
+        self.apply_failover_step(step, now, out);
+    }
+
+    /// Handles a rejected PSYNC. `primary`: the target rejected it because it is already a primary.
+    pub(super) fn psync_rejected(&mut self, primary: bool, now: Now, out: &mut Out) {
+        self.primary_link.abort_snapshot(out);
+        let step = self.failover.rejected(primary);
+        self.apply_failover_step(step, now, out);
+    }
+
+    fn apply_failover_step(&mut self, step: failover::FailoverStep, now: Now, out: &mut Out) {
+        match step {
+            failover::FailoverStep::Wait => {}
+            failover::FailoverStep::Demote(target) => {
+                self.replicate_from(self.lossless.upstream().inviters.preferred(target), now, out);
+            }
+            failover::FailoverStep::Abort(why) => self.abort_failover(why, now, out),
+        }
+    }
+
+    /// Aborts a manual failover, and promotes this node again if it was already demoted.
+    fn abort_failover(&mut self, why: &str, now: Now, out: &mut Out) {
+        let handed = self.failover.abort(why, out);
+        self.pause.hold(hold::FAILOVER, false);
+        if handed {
+            self.promote("FAILOVER was aborted", now, out);
+        }
+    }
+
+    /// Ends a manual failover, if there is one, and leaves the role as it is.
+    pub(crate) fn cancel_failover(&mut self, why: &str, out: &mut Out) {
+        if self.failover.is_on() {
+            self.failover.abort(why, out);
+            self.pause.hold(hold::FAILOVER, false);
+        }
+    }
+
+    /// Handles an accepted PSYNC, which completes a manual failover.
+    pub(super) fn accepted_by_primary(&mut self, now: Now, out: &mut Out) {
+        if self.failover.done() {
+            self.record_demotion(now, out);
+            self.pause.hold(hold::FAILOVER, false);
+        }
+    }
+}

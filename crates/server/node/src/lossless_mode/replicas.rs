@@ -1,0 +1,160 @@
+//! The primary's replicas as the protocol sees them, and telling them the record.
+
+use super::{LosslessMode, RollCall};
+use crate::primary::ReplicaLinks;
+use crate::replication_stream::ReplicationStream;
+use lossless::{Address, CopyId, DataTerm, Identity, Record, ReplicaProgress, ShardId, Term};
+use machine::{ConnId, Instant, Span};
+use replication::{ReplicaState, Replicas};
+use session::Sessions;
+use wire::request::encode;
+
+/// Begins the argument of a PING that carries the record, or `-` if the primary has left its shard.
+const NOTE_PREFIX: &str = "lossless ";
+
+/// The replicas that have a copy ID.
+#[derive(Default)]
+pub(super) struct Followers {
+    progress: Vec<ReplicaProgress>,
+    /// The connection of each.
+    conns: Vec<ConnId>,
+    /// The record that the replication stream last announced.
+    announced: Option<(ShardId, (Term, u64))>,
+    /// The online Holdfast replicas at that time. Later ones may have missed the note.
+    audience: Vec<ConnId>,
+    announced_at: Instant,
+    roll_call: RollCall,
+}
+
+impl Followers {
+    pub(super) fn progress(&self) -> &[ReplicaProgress] {
+        if self.roll_call.is_open() { &[] } else { &self.progress }
+    }
+
+    pub(super) fn is_connected(&self, copy: CopyId) -> bool {
+        self.progress.iter().any(|replica| replica.copy == copy)
+    }
+}
+
+impl LosslessMode {
+    pub(crate) fn roll_call(&mut self) -> &mut RollCall {
+        &mut self.followers.roll_call
+    }
+
+    /// Lists the replicas again.
+    pub(crate) fn list_replicas(&mut self, links: &ReplicaLinks, sessions: &Sessions) {
+        let Followers { progress, conns, .. } = &mut self.followers;
+        progress.clear();
+        conns.clear();
+        let mut replicas: Vec<_> = links.replicas().iter().collect();
+        // After a reconnect, the old connection may stay open until it times out.
+        replicas.sort_by_key(|(_, replica)| std::cmp::Reverse(replica.sync_requested_at));
+        for (conn, replica) in replicas {
+            let Some(report) = replica.handshake.copy else { continue };
+            let (copy, host) = (CopyId(report.id), links.host(conn, sessions));
+            let mut members = self.protocol.record().into_iter().flat_map(|record| &record.members);
+            let listed = members.find(|it| it.copy == copy);
+            let node_id = report.node_id.as_ref().and_then(|id| str::from_utf8(id).ok());
+            let node_id = node_id.or(listed.and_then(|it| it.identity.node_id.as_deref()));
+            let address = Address::new(&host, replica.handshake.port);
+            let identity = address.and_then(|address| Identity::new(address, node_id));
+            if let Some(identity) = identity.filter(|_| progress.iter().all(|it| it.copy != copy)) {
+                let needs_snapshot = replica.stage != ReplicaState::Online;
+                progress.push(ReplicaProgress {
+                    copy,
+                    identity,
+                    acknowledged: report.offset,
+                    needs_snapshot,
+                });
+                conns.push(conn);
+            }
+        }
+    }
+
+    /// Takes the latest acknowledgements of the listed replicas.
+    pub(crate) fn read_acknowledgements(&mut self, replicas: &Replicas) {
+        let Followers { progress, conns, .. } = &mut self.followers;
+        for (progress, conn) in progress.iter_mut().zip(conns) {
+            let report = replicas.get(*conn).and_then(|replica| replica.handshake.copy);
+            let report = report.filter(|report| report.id == progress.copy.0);
+            progress.acknowledged = report.and_then(|report| report.offset);
+        }
+    }
+
+    /// Whether a replica with this address is connected, in sync or not.
+    pub(crate) fn has_replica_at(&self, address: &Address) -> bool {
+        self.followers.progress.iter().any(|replica| replica.identity.address == *address)
+    }
+
+    /// A replica's connection has ended.
+    pub(crate) fn replica_closed(&mut self, conn: ConnId) {
+        self.followers.audience.retain(|other| *other != conn);
+        if self.is_enrolled() {
+            self.wake();
+        }
+    }
+
+    /// On a primary, adds a note to the replication stream if a replica may not know the record.
+    /// Redis and Valkey replicas ignore it.
+    pub(crate) fn announce_record(
+        &mut self,
+        replicas: &Replicas,
+        stream: &mut ReplicationStream,
+        now: Instant,
+    ) {
+        let record = self.protocol.tenure().map(|tenure| tenure.record());
+        if record.is_none() && self.protocol.record().is_some() {
+            return;
+        }
+        let online =
+            replicas.iter().filter(|(_, it)| it.holdfast && it.stage == ReplicaState::Online);
+        let online: Vec<ConnId> = online.map(|(conn, _)| conn).collect();
+        let Followers { announced, audience, announced_at, .. } = &mut self.followers;
+        let current = record.map(|record| (record.shard, record.position()));
+        let has_newcomer = record.is_some() && online.iter().any(|conn| !audience.contains(conn));
+        if std::mem::replace(announced, current) != current || has_newcomer {
+            let text = record.map_or_else(|| "-".into(), Record::to_string);
+            stream.append_raw(&Self::note(&text));
+            stream.set_term(record.map(DataTerm::of));
+            *announced_at = now;
+        }
+        *audience = online;
+    }
+
+    /// Whether the last note was sent at least `span` ago.
+    pub(crate) fn has_announced_for(&self, span: Span, now: Instant) -> bool {
+        now.since(self.followers.announced_at) >= span
+    }
+
+    /// Whether replicas have yet to be told that this primary has left its shard.
+    pub(super) fn owes_note(&self) -> bool {
+        self.followers.announced.is_some() && !self.is_enrolled()
+    }
+
+    /// This node has become a replica, whose replication stream is its primary's.
+    pub(crate) fn stop_announcing(&mut self) {
+        self.followers.announced = None;
+    }
+
+    /// Encodes the PING that carries a record or a term.
+    pub(crate) fn note(text: &impl std::fmt::Display) -> Vec<u8> {
+        let mut note = Vec::new();
+        encode(&["PING", &format!("{NOTE_PREFIX}{text}")], &mut note);
+        note
+    }
+
+    /// Takes the term from a PING of the primary or the AOF, if that is a note.
+    pub(crate) fn apply_term(ping: &[&[u8]], stream: &mut ReplicationStream) {
+        if let Some(text) = ping.get(1).and_then(|it| it.strip_prefix(NOTE_PREFIX.as_bytes())) {
+            stream.set_term(DataTerm::parse(text));
+        }
+    }
+
+    /// Reads a replicated PING. Returns the record in it, or `Some(None)` if the primary has none.
+    pub(crate) fn parse_note(ping: &[&[u8]]) -> Option<Option<Record>> {
+        match str::from_utf8(ping.get(1)?.strip_prefix(NOTE_PREFIX.as_bytes())?).ok()? {
+            "-" => Some(None),
+            text => Record::parse(text).map(Some),
+        }
+    }
+}

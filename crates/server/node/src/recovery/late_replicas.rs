@@ -1,0 +1,51 @@
+//! Replicas that arrive after the recovery: whether they hold writes that this primary has lost.
+
+use super::Recovery;
+use authority::restart::{LateReplicaAction, Loss, Mode, Retained};
+use machine::{Instant, Out};
+use replication::{Handshake, ReplicationId, ReplicationIds, Target};
+
+impl Recovery {
+    /// How much this primary has of the writes under `id`, if it may have lost any.
+    fn retained(&self, id: ReplicationId, own: ReplicationIds) -> Option<Retained> {
+        if let Some((_, retained)) = self.disk.record.gaps.iter().find(|(gap, _)| *gap == id) {
+            return Some(*retained);
+        }
+        self.unrecorded
+            .filter(|(of, _)| *of == own.id && id != own.id)
+            .map(|(_, retained)| retained)
+    }
+
+    /// Whether a replica may hold lost writes. Versions that send no claim decide by themselves.
+    pub(crate) fn may_have_lost(&self, handshake: &Handshake, own: ReplicationIds) -> bool {
+        let lost = |(id, offset)| self.retained(id, own).is_some_and(|it| it.is_behind(offset));
+        handshake.claim.is_none() && handshake.data_offset.is_some_and(lost)
+    }
+
+    /// Why a replica's PSYNC is rejected, if it is. `has_keys`: whether this primary has any.
+    pub(crate) fn check_replica(
+        &mut self,
+        (replica, handshake): (Target, &Handshake),
+        (own, has_keys): (ReplicationIds, bool),
+        now: Instant,
+        out: &mut Out,
+    ) -> Option<Loss> {
+        let claim = handshake.claim?;
+        let retained = self.retained(claim.id, own)?;
+        let loss = authority::restart::loss(retained, has_keys, claim.holding)?;
+        if authority::restart::late_replica(self.mode, claim.holding.relation, loss)
+            == LateReplicaAction::Resync
+        {
+            return None;
+        }
+        if self.mode == Mode::Standalone {
+            self.roster.refuse(replica, loss, now, out);
+        }
+        // The refusal has to outlive this process: a restart is no decision against the replica.
+        if !self.disk.record.gaps.iter().any(|(id, _)| *id == claim.id) {
+            self.disk.record.add_gap(claim.id, retained);
+        }
+        self.disk.wanted = true;
+        Some(loss)
+    }
+}

@@ -1,0 +1,183 @@
+//! The slow path of admission, which finds the error for a rejected command. The fast path is one
+//! AND in `execute`.
+
+use super::RequestContext;
+use crate::clustering::RouteError;
+use crate::node::Node;
+use script::Flags;
+use session::{Session, gate};
+use wire::command::{Command, CommandId};
+
+/// Why a request is rejected.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum CommandRejection {
+    /// An ordinary error.
+    Error(String),
+    /// A cluster redirect, or the cluster cannot serve the keys.
+    Redirect(String),
+}
+
+impl From<RouteError> for CommandRejection {
+    fn from(refusal: RouteError) -> Self {
+        CommandRejection::Redirect(refusal.to_string())
+    }
+}
+
+impl CommandRejection {
+    /// Returns the error reply.
+    pub(crate) fn text(&self) -> &str {
+        let (CommandRejection::Error(text) | CommandRejection::Redirect(text)) = self;
+        text
+    }
+}
+
+/// Returns the error of the first admission check that fails, in Redis's order. `closed` holds the
+/// checks that are active for every session.
+pub(crate) fn refusal(
+    session: &Session,
+    closed: u32,
+    demands: u32,
+    reasons: GateReasons,
+) -> Option<&'static str> {
+    let shut = demands & (session.closed_gates | closed);
+    GATES
+        .iter()
+        .find(|(bit, applies, _)| shut & bit != 0 && applies(reasons))
+        .map(|(_, _, error)| *error)
+}
+
+/// The states behind admission checks that have more than one possible cause.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct GateReasons {
+    /// The append-only file cannot be written.
+    pub(crate) aof_failed: bool,
+    /// The last save failed.
+    pub(crate) misconf: bool,
+    /// Fewer than `min-replicas-to-write` good replicas are connected.
+    pub(crate) too_few_replicas: bool,
+    /// This node is a read-only replica.
+    pub(crate) readonly: bool,
+    /// This replica could not apply a command of its primary.
+    pub(crate) diverged: bool,
+}
+
+/// Returns the admission checks that EXEC needs for its queued requests.
+#[cold]
+pub(crate) fn demands_of_queue(id: CommandId, session: &Session) -> u32 {
+    match &session.transaction.queue {
+        Some(queue) if id == CommandId::Exec => queue.demands & !(gate::QUEUED | gate::SINGLE),
+        _ => 0,
+    }
+}
+
+/// Returns the admission checks for a script's declared flags. A script without flags is checked
+/// per command.
+pub(crate) fn demands_of_script(flags: Flags) -> u32 {
+    let writes = flags.declared && !flags.no_writes;
+    let rules = [
+        (flags.declared && !flags.allow_stale, gate::FRESH),
+        (writes, gate::WRITE),
+        (writes && !flags.allow_oom, gate::MEMORY),
+    ];
+    rules.into_iter().filter(|(applies, _)| *applies).fold(0, |word, (_, bit)| word | bit)
+}
+
+impl Node {
+    /// Returns the admission checks of a queued request: those of its command and its script.
+    pub(super) fn demands_in_queue(&self, spec: &Command, args: &[&[u8]]) -> u32 {
+        let script = self.scripting.flags(spec.id, args).map_or(0, demands_of_script);
+        self.specs[spec.id as usize].demands | script
+    }
+
+    /// Evicts if needed, and returns `demands` with the memory check set only if memory is
+    /// exhausted.
+    pub(super) fn check_memory(
+        &mut self,
+        id: CommandId,
+        demands: u32,
+        session: &Session,
+        cx: &mut RequestContext<'_>,
+    ) -> u32 {
+        use CommandId::{Discard, Exec, Quit, Reset};
+        // Queueing uses memory, whatever the command.
+        let queued = session.transaction.queue.is_some()
+            && !matches!(id, Discard | Exec | Quit | Reset)
+            && session.is_authenticated();
+        if self.active_gates & gate::MEMORY == 0 || !(queued || demands & gate::MEMORY != 0) {
+            return demands;
+        }
+        if self.ensure_memory(session, cx) {
+            demands & !gate::MEMORY
+        } else {
+            demands | gate::MEMORY
+        }
+    }
+
+    /// Returns the current causes of closed gates.
+    pub(crate) fn reasons(&self) -> GateReasons {
+        GateReasons {
+            aof_failed: self.files.aof().write_error().is_some(),
+            misconf: self.files.is_misconfigured(&self.config),
+            too_few_replicas: !self.primary_link.is_replica()
+                && self.replica_links.lacks_replicas(&self.config.repl),
+            diverged: self.stream.has_diverged(),
+            readonly: self.primary_link.is_replica()
+                && self.config.replica.read_only
+                && !self.pause.hides_role(),
+        }
+    }
+}
+
+type Gate = (u32, fn(GateReasons) -> bool, &'static str);
+
+/// The error while the dataset is loading.
+pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
+
+const MISCONF: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently \
+    unable to persist to disk. Commands that may modify the data set are disabled, because this \
+    instance is configured to report errors during writes if RDB snapshotting fails \
+    (stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB \
+    error.";
+
+/// The prefix of the error for a failed AOF write. The cause is appended.
+pub(crate) const AOF_WRITE_ERROR: &str = "MISCONF Errors writing to the AOF file: ";
+
+/// Stands for the error of lossless mode, which names its cause.
+pub(crate) const NO_LEASE: &str = "MASTERDOWN Lossless mode";
+
+/// Gates and their errors, in the order in which Redis checks them after
+/// [`Admission::check`](session::Admission::check).
+const GATES: [Gate; 15] = [
+    (gate::SINGLE, |_| true, "ERR Command not allowed inside a transaction"),
+    (gate::MEMORY, |_| true, "OOM command not allowed when used memory > 'maxmemory'."),
+    (gate::WRITE, |reasons| reasons.misconf, MISCONF),
+    (gate::WRITE, |reasons| reasons.aof_failed, AOF_WRITE_ERROR),
+    // Health checks and Sentinels only send PING.
+    (gate::HEALTHY, |reasons| reasons.aof_failed && !reasons.misconf, AOF_WRITE_ERROR),
+    (gate::HEALTHY, |_| true, MISCONF),
+    (
+        gate::WRITE,
+        |reasons| reasons.too_few_replicas,
+        "NOREPLICAS Not enough good replicas to write.",
+    ),
+    (
+        gate::WRITE,
+        |reasons| reasons.readonly,
+        "READONLY You can't write against a read only replica.",
+    ),
+    (gate::UNSUBSCRIBED, |_| true, gate::SUBSCRIBED),
+    (
+        gate::FRESH,
+        |reasons| reasons.diverged,
+        "MASTERDOWN This replica has diverged from its master and is waiting for a full resync.",
+    ),
+    (
+        gate::FRESH,
+        |_| true,
+        "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+    ),
+    (gate::LOADED, |_| true, LOADING),
+    (gate::SETTLED, |_| true, LOADING),
+    (gate::DATA, |_| true, NO_LEASE),
+    (gate::KEYSPACE, |_| true, "ERR Replica can't interact with the keyspace"),
+];

@@ -1,0 +1,673 @@
+//! Executes one command: admission, the handler, propagation and statistics.
+
+use super::admit::{self, AOF_WRITE_ERROR, CommandRejection, NO_LEASE};
+use crate::clustering::RouteContext;
+use crate::command::is_subscription;
+use crate::node::Node;
+use machine::{Level, Now, Out};
+use session::acl::Violation;
+use session::{Awaited, Handled, Replies, ServerContext, Session, admission, gate};
+use store::access::AccessClock;
+use store::command::{Context, Data, Expired, Handler, Request};
+use store::effects::EffectsSummary;
+use store::keyspace::DbSlot;
+use wire::command::{self, Command, CommandId};
+use wire::reply::Reply;
+
+/// The node's precomputed dispatch data for a command.
+#[derive(Clone, Copy)]
+pub(crate) struct CommandDispatch {
+    /// The admission checks that it must pass.
+    pub(crate) demands: u32,
+    /// Its handler, if it works on data.
+    pub(crate) handler: Option<Handler>,
+    /// Its running time is bounded by the size of the request.
+    pub(crate) brief: bool,
+}
+
+/// The specs of all commands, at the index of their ids.
+pub(crate) fn specs() -> Vec<CommandDispatch> {
+    command::all()
+        .iter()
+        .map(|spec| CommandDispatch {
+            demands: gate::demands(spec) | if accesses_data(spec) { gate::DATA } else { 0 },
+            handler: store::command::handler(spec.id),
+            brief: spec.flags.has(command::flag::FAST) || spec.complexity.starts_with("O(1)"),
+        })
+        .collect()
+}
+
+/// Function libraries are data too. A resharding tool gives a slot away when it lists no keys, so
+/// that answer must be current as well.
+fn accesses_data(spec: &Command) -> bool {
+    use command::CommandId as Id;
+    store::command::handler(spec.id).is_some()
+        || matches!(spec.id, Id::ClusterCountkeysinslot | Id::ClusterGetkeysinslot)
+        || matches!(spec.id, Id::FunctionList | Id::FunctionDump | Id::Fcall | Id::FcallRo)
+}
+
+/// The context shared by consecutive requests of one connection.
+pub(crate) struct RequestContext<'t> {
+    pub(crate) now: Now,
+    pub(crate) out: &'t mut Out,
+    /// Where replies go.
+    pub(crate) buffer: &'t mut Vec<u8>,
+    /// The tick counter at the end of the last command.
+    pub(crate) ticks: u64,
+    /// The LRU or LFU stamp for accessed keys.
+    pub(crate) stamp: AccessClock,
+    /// The tick counter when `now` was read.
+    pub(crate) read_at: u64,
+}
+
+/// One request, looked up. It goes by reference all the way to the handler: copying it right after
+/// it was written would wait for the writes of the command before it to reach the cache.
+pub(crate) struct Call<'a> {
+    pub(crate) spec: Option<&'static Command>,
+    pub(crate) request: Request<'a>,
+    /// The slot of the first key, in cluster mode.
+    pub(crate) slot: u16,
+    /// The request as received, if it arrived in one piece and there is a backlog.
+    pub(crate) raw: &'a [u8],
+}
+
+impl Node {
+    /// Runs a request and writes its reply.
+    #[inline]
+    pub(crate) fn execute(
+        &mut self,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let spec = match self.resolve(session, call, cx) {
+            Ok(spec) => spec,
+            Err(_) if admission::reject_http(call.request.args[0], session, cx.out) => return,
+            Err(refused) if self.await_short_load(&refused, session, call, cx.now) => return,
+            Err(refused) => return self.refuse(session, call, &refused, cx),
+        };
+        session.activity.last = Some(spec.id);
+        // `resolve` has already checked memory.
+        let closed = (session.closed_gates | self.active_gates) & !gate::MEMORY;
+        if closed & self.specs[spec.id as usize].demands != 0 {
+            return self.execute_slow_path(spec, session, call, cx);
+        }
+        self.run(spec, session, call, cx);
+    }
+
+    /// Runs an admitted request.
+    #[inline(always)]
+    fn run(
+        &mut self,
+        spec: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let start = cx.buffer.len();
+        match self.specs[spec.id as usize].handler {
+            Some(handler) => {
+                let db_slot = DbSlot::new(session.db, call.slot);
+                self.apply(handler, session, db_slot, &call.request, cx);
+            }
+            None => self.run_non_data_command(spec.id, session, call.request.args, cx),
+        }
+        if self.data.effects.changes() != 0 {
+            let taken = self.commit_taking(session.db, call.request.args, call.raw);
+            session.written.offset = Some(self.stream.end());
+            if self.files.aof().is_on() && !self.stream.is_muted() {
+                let key = spec.one_key.then_some(call.request.hash);
+                session.written.batch = self.files.aof_mut().record_write(key);
+            }
+            if self.held.is_on() {
+                session.written.lossless =
+                    self.held.record_write(spec.one_key.then_some(call.request.hash));
+            }
+            if self.primary_link.is_replica() {
+                self.wrote_locally(spec, session.db, taken, call.request.args);
+            }
+            if self.files.aof().is_backed_up() {
+                self.files.aof_mut().delay(session, cx.out);
+            }
+            if self.snapshot.slows_writers() {
+                session.waiting.begin(Awaited::Memory);
+                self.snapshot.slow_down(session.conn, cx.out);
+            }
+            if let Some(clustering) = &mut self.clustering {
+                clustering.note_writer(session.conn);
+                if spec.id == CommandId::RestoreAsking {
+                    session.written.commit = clustering.request_commit();
+                }
+            }
+        } else {
+            if !self.data.effects.key_events().is_empty() {
+                self.dispatch_key_events();
+            }
+            if self.files.aof().reads_may_wait() && self.specs[spec.id as usize].handler.is_some() {
+                self.guard_read(spec, session, call, start, cx);
+            }
+            if self.held.is_on() && self.specs[spec.id as usize].demands & gate::DATA != 0 {
+                self.guard_lossless_read(spec, session, (call, start), cx);
+            }
+        }
+        if self.data.block.is_some() && self.block(spec, session, call, start, cx) {
+            return;
+        }
+        if session.waiting.is_for(Awaited::Script) {
+            // It is measured when its script ends.
+            return;
+        }
+        self.serve_ready(session, cx);
+        self.measure(spec, session, call.request.args, start, cx);
+    }
+
+    /// Handles a client's write to a writable replica.
+    #[cold]
+    fn wrote_locally(
+        &mut self,
+        spec: &'static Command,
+        db: u32,
+        taken: EffectsSummary,
+        args: &[&[u8]],
+    ) {
+        self.lossless.taint();
+        self.data.local_keys.remember(spec, db, args, &self.data.keyspace);
+        if !self.stream.is_muted() {
+            self.log_local_write(db, taken, args);
+        }
+    }
+
+    /// Resolves a request to its command and runs the admission checks.
+    #[inline]
+    fn resolve(
+        &mut self,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<&'static Command, CommandRejection> {
+        let args = call.request.args;
+        let spec = admission::resolve(call.spec, args, |spec| spec.implemented)
+            .map_err(CommandRejection::Error)?;
+        let mut demands = self.specs[spec.id as usize].demands;
+        let closed = session.closed_gates | self.active_gates;
+        let mut shut = closed & (demands | gate::RESTRICTED) != 0;
+        if shut && session.is_restricted() {
+            if let Err(denial) = self.check_user(spec, args, session) {
+                return Err(self.deny(denial, (spec, args), session, (cx.now, cx.out)));
+            }
+            shut = closed & demands != 0;
+        }
+        if shut {
+            demands |= admit::demands_of_queue(spec.id, session);
+            if session.transaction.queue.is_some() {
+                demands |= self.demands_in_queue(spec, args);
+            }
+            demands = self.check_memory(spec.id, demands, session, cx);
+            shut = (session.closed_gates | self.active_gates) & demands != 0;
+        }
+        if shut {
+            if session.modes.redirect {
+                self.check_redirect(spec, args, session, demands)?;
+            }
+            // Cluster routing precedes the remaining checks, so that a replica answers a write with
+            // MOVED rather than READONLY.
+            let first = gate::PROTECTED | gate::AUTH | gate::SINGLE | gate::LOADED;
+            let first = if self.clustering.is_some() { first } else { !0 };
+            self.check_gates(spec, session, demands & first)?;
+        }
+        if let Some(clustering) = &self.clustering
+            && demands & gate::KEYS != 0
+        {
+            if spec.id == CommandId::Exec {
+                clustering.route_transaction(session, &self.routing_context(cx.now))?;
+            } else if !clustering.is_fast_path(spec, call.slot, cx.now)
+                && !self.blocking.is_serving()
+            {
+                clustering.route(spec, args, call.slot, session, &self.routing_context(cx.now))?;
+            }
+        }
+        if shut {
+            self.check_gates(spec, session, demands)?;
+        }
+        Ok(spec)
+    }
+
+    /// Returns the local state that cluster routing needs in addition to the topology.
+    pub(super) fn routing_context(&self, now: Now) -> RouteContext<'_> {
+        RouteContext {
+            keyspace: &self.data.keyspace,
+            config: &self.config.cluster,
+            in_failover: self.pause.is_failover(),
+            may_be_stale: self.active_gates & gate::DATA != 0 || self.pause.delays_reads(),
+            scripting: &self.scripting,
+            migrations: &self.migrations,
+            now,
+        }
+    }
+
+    /// Runs the admission checks in `demands`, and returns the first error.
+    #[cold]
+    pub(super) fn check_gates(
+        &self,
+        spec: &Command,
+        session: &Session,
+        demands: u32,
+    ) -> Result<(), CommandRejection> {
+        let denied = self.config.admission.check(demands, session).err();
+        match denied.or_else(|| admit::refusal(session, self.active_gates, demands, self.reasons()))
+        {
+            Some(gate::SUBSCRIBED) => Err(CommandRejection::Error(gate::subscribed(spec))),
+            Some(AOF_WRITE_ERROR) => {
+                let why = self.files.aof().write_error().unwrap_or_default();
+                Err(CommandRejection::Error(format!("{AOF_WRITE_ERROR}{why}")))
+            }
+            Some(NO_LEASE) => Err(CommandRejection::Error(self.lossless_error(self.turn_began))),
+            Some(error) => Err(CommandRejection::Error(error.into())),
+            None => Ok(()),
+        }
+    }
+
+    /// Sends the error for a rejected request, and aborts its transaction.
+    #[cold]
+    pub(super) fn refuse(
+        &mut self,
+        session: &mut Session,
+        call: &Call<'_>,
+        refused: &CommandRejection,
+        cx: &mut RequestContext<'_>,
+    ) {
+        arm_reply_skip(session);
+        let spec = counted_command(call);
+        let start = cx.buffer.len();
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let error = refused.text();
+        if spec.is_some_and(|spec| spec.id == CommandId::Exec) {
+            self.end_transaction(session);
+            match refused {
+                CommandRejection::Error(_) => {
+                    let why = error.strip_prefix("ERR ").unwrap_or(error);
+                    let text = format!("EXECABORT Transaction discarded because of: {why}");
+                    reply.error(&text);
+                }
+                CommandRejection::Redirect(_) => reply.error(error),
+            }
+        } else {
+            session.transaction.abort();
+            reply.error(error);
+        }
+        if let Some(clustering) = self.clustering.as_ref().filter(|_| error.starts_with("ASK ")) {
+            session.written.commit = session.written.commit.max(clustering.commit_for_ask());
+        }
+        self.statistics.rejected(spec.map(|spec| spec.id), &cx.buffer[start..]);
+        end_asking(None, session);
+        self.mute(session, start, cx);
+        if session.modes.replica {
+            self.silence_replica(session, spec, start, cx);
+        }
+        cx.ticks = cx.out.ticks();
+    }
+
+    /// The slow path for an admitted request: pauses, MULTI queueing, MONITOR and client modes.
+    #[cold]
+    fn execute_slow_path(
+        &mut self,
+        spec: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) {
+        if let Some(why) = self.busy(spec) {
+            return self.refuse(session, call, &CommandRejection::Error(why.into()), cx);
+        }
+        if self.slot_pause.is_on() && self.hold_for_slot(spec, session, call, cx) {
+            return;
+        }
+        if !self.scripting.is_slow() && self.hold_back(spec, session, call) {
+            return;
+        }
+        arm_reply_skip(session);
+        let start = cx.buffer.len();
+        let replica = session.modes.replica;
+        let demands = self.specs[spec.id as usize].demands;
+        if session.closed_gates & demands & gate::QUEUED != 0 {
+            self.enqueue(spec, session, call, cx);
+        } else {
+            self.run_observed(spec, session, call, cx);
+        }
+        end_asking(Some(spec.id), session);
+        end_caching(spec, session);
+        // Subscription confirmations are push messages, which CLIENT REPLY does not suppress.
+        let start = if is_subscription(spec.id) { cx.buffer.len() } else { start };
+        self.mute(session, start, cx);
+        if replica {
+            self.silence_replica(session, Some(spec), start, cx);
+        }
+    }
+
+    /// Runs a request with support for MONITOR, CLIENT TRACKING and CLIENT NO-TOUCH.
+    pub(crate) fn run_observed(
+        &mut self,
+        spec: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let start = cx.buffer.len();
+        let reads = spec.flags.has(command::flag::READONLY) && spec.id != CommandId::Touch;
+        let untouched = session.modes.no_touch && reads;
+        let access = if untouched { self.access(spec, session, call) } else { Vec::new() };
+        if self.notifies_overwrites() {
+            self.data.overwrites.prepare(spec, session.db, call.request.args, &self.data.keyspace);
+        }
+        self.prepare_export(spec, call.request.args);
+        let shown = self.blocking.waited().is_some();
+        if session.transaction.running.is_some() && !session.modes.script {
+            // A queued request arrived in earlier input.
+            self.command_logs.expect_requests(u64::MAX);
+        }
+        self.data.counters.denies_patterns =
+            session.closed_gates & self.specs[spec.id as usize].demands & gate::PATTERNS != 0
+                && !session.user().may_read_any_key(
+                    spec,
+                    call.request.args,
+                    self.databases_of(session),
+                );
+        if self.is_importing() && self.specs[spec.id as usize].handler.is_some() {
+            let outer = std::mem::replace(&mut self.data.expired, import_rule(spec, session));
+            self.run(spec, session, call, cx);
+            self.data.expired = outer;
+        } else {
+            self.run(spec, session, call, cx);
+        }
+        self.data.counters.denies_patterns = false;
+        for (key, access) in access {
+            if let Some(entry) = self.data.keyspace.find(session.db, &key) {
+                entry.set_access(access);
+            }
+        }
+        if session.modes.replies == Replies::None && !is_subscription(spec.id) {
+            self.discard_reply(start, cx);
+        }
+        // Of a script, the keys that its commands read are tracked, not those that it declares.
+        let calls =
+            matches!(spec.id, CommandId::EvalRo | CommandId::EvalshaRo | CommandId::FcallRo);
+        if session.push.tracked.is_some() && spec.flags.has(command::flag::READONLY) && !calls {
+            self.remember_read(spec, session, call.request.args);
+        }
+        // Monitors already saw a blocked request when it first arrived.
+        if !shown {
+            let request = (&*session, call.request.args);
+            self.monitors.feed(spec, request, cx.now.wall, cx.buffer, cx.out);
+        }
+    }
+
+    /// Returns the access stamps of a request's keys.
+    fn access(&self, spec: &Command, session: &Session, call: &Call<'_>) -> Vec<(Vec<u8>, u32)> {
+        let args = call.request.args;
+        let keys = command::key_positions(spec, args).into_iter().filter_map(|key| {
+            let key = *args.get(key.index)?;
+            let entry = self.data.keyspace.find(session.db, key)?;
+            Some((key.to_vec(), entry.access()))
+        });
+        keys.collect()
+    }
+
+    /// Discards the reply if CLIENT REPLY suppresses it.
+    pub(super) fn mute(
+        &mut self,
+        session: &mut Session,
+        start: usize,
+        cx: &mut RequestContext<'_>,
+    ) {
+        match session.modes.replies {
+            Replies::All | Replies::SkipNext => {}
+            Replies::None => self.discard_reply(start, cx),
+            // The reply to skip is still pending.
+            Replies::Skip if session.waiting.is_on() && cx.buffer.len() == start => {}
+            Replies::Skip => {
+                self.discard_reply(start, cx);
+                session.modes.replies = Replies::All;
+                session.set_gates();
+            }
+        }
+    }
+
+    /// Makes the reply at `start` wait until the data it shows is on disk. If the AOF cannot be
+    /// written, replies with an error instead of waiting indefinitely.
+    #[cold]
+    fn guard_read(
+        &mut self,
+        spec: &Command,
+        session: &mut Session,
+        call: &Call<'_>,
+        start: usize,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let aof = self.files.aof();
+        let batch = aof.recent().batch_read(spec, &call.request, &self.data.keyspace);
+        match aof
+            .write_error()
+            .filter(|_| batch > aof.released_batch() && self.data.block.is_none())
+        {
+            Some(why) => {
+                let error = format!("{AOF_WRITE_ERROR}{why}");
+                self.discard_reply(start, cx);
+                Reply::new(cx.buffer, session.protocol).error(&error);
+            }
+            None => session.written.batch = session.written.batch.max(batch),
+        }
+    }
+
+    pub(crate) fn discard_reply(&mut self, start: usize, cx: &mut RequestContext<'_>) {
+        cx.buffer.truncate(start);
+        self.data.splices.retain(|splice| splice.at <= start);
+    }
+
+    /// Disconnects a replica whose command produced a reply, which would corrupt its replication
+    /// stream.
+    fn silence_replica(
+        &mut self,
+        session: &mut Session,
+        spec: Option<&Command>,
+        start: usize,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let Some(reply) = cx.buffer.get(start..).filter(|reply| !reply.is_empty()) else {
+            return;
+        };
+        let name = spec.map_or(String::from("NULL"), |spec| spec.full_name().to_string());
+        if reply[0] == b'-' {
+            self.statistics.unexpected += 1;
+            let reply = String::from_utf8_lossy(reply).trim_end().to_string();
+            cx.out.log(
+                Level::Warning,
+                format_args!(
+                    "== CRITICAL == This master is sending an error to its replica: '{reply}' \
+                     after processing the command '{name}'"
+                ),
+            );
+        }
+        let client_info = format!("id={} addr={}", session.id, session.remote());
+        cx.out.log(
+            Level::Warning,
+            format_args!(
+                "Replica generated a reply to command '{name}', disconnecting it: {client_info}"
+            ),
+        );
+        self.discard_reply(start, cx);
+        session.closing = true;
+        cx.out.close(session.conn);
+    }
+
+    /// Runs a data command.
+    #[inline]
+    fn apply(
+        &mut self,
+        handler: Handler,
+        session: &Session,
+        place: DbSlot,
+        request: &Request<'_>,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let now = cx.now.wall.millis();
+        let mut context = Context {
+            data: Data {
+                keyspace: &mut self.data.keyspace,
+                db_slot: place,
+                now,
+                access: cx.stamp,
+                expired: self.data.expired,
+                effects: &mut self.data.effects,
+                counters: &mut self.data.counters,
+                thresholds: &self.config.memory.thresholds,
+            },
+            reply: Reply::new(cx.buffer, session.protocol),
+            splices: &mut self.data.splices,
+            block: &mut self.data.block,
+        };
+        handler(&mut context, request);
+    }
+
+    /// Runs a connection or server command.
+    #[cold]
+    fn run_non_data_command(
+        &mut self,
+        id: CommandId,
+        session: &mut Session,
+        args: &[&[u8]],
+        cx: &mut RequestContext<'_>,
+    ) {
+        if matches!(id, CommandId::Publish | CommandId::Spublish) {
+            return self.publish(id, args, session, cx);
+        }
+        if self.subscriptions.has_pending() && session.transaction.running.is_none() {
+            // Deliver earlier messages first, before this command can change the protocol or
+            // subscriptions. They may be notifications of uncommitted writes.
+            if session.push.subscribed.is_some() {
+                self.held.await_all_writes(session);
+            }
+            self.send_messages(Some((session, cx.buffer)), cx.out);
+        }
+        let previous_protocol = session.protocol;
+        let login = ServerContext {
+            admission: &self.config.admission,
+            databases: self.config.databases,
+            mode: self.mode(),
+            role: if self.primary_link.is_replica() { "replica" } else { "master" },
+            version: crate::REDIS_VERSION,
+            zone: &self.config.cluster.announce.zone,
+        };
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let handled = session::connection_command(id, args, session, login, &mut reply);
+        if handled == Handled::No {
+            self.run_server_command(id, session, args, cx);
+            self.update_gates();
+        } else if let Handled::WrongPassword { user } = handled {
+            self.log_violation(Violation::of_login(args, user, session), session, cx.now, cx.out);
+        } else if id == CommandId::ClientCapa {
+            self.has_redirect_clients |= session.modes.redirect;
+            self.update_gates();
+        } else if id == CommandId::Reset && !session.modes.replica {
+            self.end_transaction(session);
+            self.monitors.forget(session.conn);
+            self.subscriptions.forget(session);
+            self.tracking.end(session);
+            self.update_gates();
+        }
+        if session.protocol != previous_protocol {
+            self.subscriptions.update_protocol(session);
+        }
+    }
+
+    /// Records the command's statistics. One clock reading ends this command and starts the next.
+    #[inline]
+    pub(super) fn measure(
+        &mut self,
+        spec: &'static Command,
+        session: &mut Session,
+        args: &[&[u8]],
+        start: usize,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let now = cx.out.ticks();
+        let spent = now.wrapping_sub(cx.ticks);
+        cx.ticks = now;
+        self.statistics.processed += 1;
+        session.activity.commands += 1;
+        self.statistics.record_call(spec.id, spent);
+        if cx.buffer.get(start) == Some(&b'-') {
+            if self.scripting.take_error_counted() {
+                self.statistics.failed_again(spec.id);
+            } else {
+                self.statistics.failed(spec.id, &cx.buffer[start..]);
+            }
+        }
+        let buffered = cx.buffer.len().saturating_sub(start);
+        if spent >= self.statistics.thresholds.notable
+            || self.command_logs.may_be_large(buffered)
+            || !self.data.splices.is_empty()
+        {
+            self.record_cost(spec, (session, args), spent, start..start + buffered, cx.now);
+        }
+        if now.wrapping_sub(cx.read_at) >= self.statistics.thresholds.millisecond {
+            self.advance_clock(now, session, cx);
+        }
+    }
+
+    /// Advances the cached time after slow commands, or keys would expire too late and new timeouts
+    /// too early. As in Redis, time is frozen within a transaction or script.
+    #[cold]
+    pub(super) fn advance_clock(&self, ticks: u64, session: &Session, cx: &mut RequestContext<'_>) {
+        if session.transaction.running.is_none() {
+            let micros = self.statistics.micros(ticks.wrapping_sub(cx.read_at)) as u64;
+            cx.now.mono = cx.now.mono + machine::Span::micros(micros);
+            cx.now.wall.0 += micros;
+            (cx.read_at, cx.stamp) = (ticks, self.config.stamp(cx.now));
+        }
+    }
+}
+
+/// Returns the command or subcommand that a rejected request is counted for, if it exists.
+pub(super) fn counted_command(call: &Call<'_>) -> Option<&'static Command> {
+    let spec = call.spec.filter(|spec| spec.implemented)?;
+    match call.request.args.get(1) {
+        Some(word) if !spec.subcommands.is_empty() => {
+            command::lookup_sub(spec, word).filter(|spec| spec.implemented)
+        }
+        _ => Some(spec),
+    }
+}
+
+/// How a command treats expired keys in `import-mode`.
+fn import_rule(spec: &Command, session: &Session) -> Expired {
+    match (session.modes.import_source, spec.flags.has(command::flag::WRITE)) {
+        (true, _) => Expired::Ignore,
+        // Replicas would apply the write to the old value, unless they get a DEL first.
+        (false, true) => Expired::Delete,
+        (false, false) => Expired::Hide,
+    }
+}
+
+/// After CLIENT REPLY SKIP, marks the current reply as the one to skip.
+fn arm_reply_skip(session: &mut Session) {
+    if session.modes.replies == Replies::SkipNext {
+        session.modes.replies = Replies::Skip;
+    }
+}
+
+/// ASKING holds for one command, or for one transaction.
+fn end_asking(id: Option<CommandId>, session: &mut Session) {
+    let continues = id == Some(CommandId::Asking) || session.transaction.queue.is_some();
+    if session.modes.asking && !continues {
+        session.modes.asking = false;
+        session.set_gates();
+    }
+}
+
+/// CLIENT CACHING holds for one command, or for one transaction.
+fn end_caching(spec: &Command, session: &mut Session) {
+    let continues = spec.parent == Some(CommandId::Client) || session.transaction.queue.is_some();
+    if let Some(tracked) = session.push.tracked.as_mut().filter(|_| !continues) {
+        tracked.caching = false;
+    }
+}

@@ -1,0 +1,239 @@
+//! Shutdown state: wait for replicas to catch up, save, then exit.
+//!
+//! ```text
+//! running ─► writing the initial AOF ─► waiting for replicas ─► saving ─► exit
+//!    ▲                  │                        │                 │
+//!    └──────────────────┴─ SHUTDOWN ABORT, a failed save ──────────┘
+//! ```
+
+use cluster::NodeId;
+use machine::{ConnId, Instant, Out, Signal};
+use session::{Awaited, Sessions};
+
+/// The reply to SHUTDOWN when it fails or is aborted.
+pub(crate) const SHUTDOWN_FAILED: &[u8] = b"-ERR Errors trying to SHUTDOWN. Check logs.\r\n";
+
+/// The options of SHUTDOWN.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct ShutdownOptions {
+    /// Whether to save first. `None`: only if save points are configured.
+    pub(crate) save: Option<bool>,
+    /// Exit even if the save fails.
+    pub(crate) force: bool,
+    /// Do not wait for replicas.
+    pub(crate) now: bool,
+    /// Do not exit while this node serves slots.
+    pub(crate) safe: bool,
+    /// First have a replica take over this node's slots.
+    pub(crate) failover: bool,
+}
+
+impl ShutdownOptions {
+    /// Parses the value of `shutdown-on-sigint` or `shutdown-on-sigterm`.
+    pub(crate) fn from_words(words: &str) -> Self {
+        let known = words.split_whitespace().filter(|word| *word != "default");
+        let known: Vec<&[u8]> = known.map(str::as_bytes).collect();
+        ShutdownOptions::parse(&known).unwrap_or_default()
+    }
+
+    /// Parses SHUTDOWN's arguments. Returns `None` for unknown or conflicting options.
+    pub(crate) fn parse(words: &[&[u8]]) -> Option<Self> {
+        let mut exit = ShutdownOptions::default();
+        for word in words {
+            match word.to_ascii_lowercase().as_slice() {
+                b"save" if exit.save != Some(false) => exit.save = Some(true),
+                b"nosave" if exit.save != Some(true) => exit.save = Some(false),
+                b"now" => exit.now = true,
+                b"force" => exit.force = true,
+                b"safe" => exit.safe = true,
+                b"failover" => exit.failover = true,
+                _ => return None,
+            }
+        }
+        Some(exit)
+    }
+}
+
+/// The progress of a shutdown, and the clients waiting for it.
+#[derive(Default)]
+pub(crate) struct Shutdown {
+    stage: Stage,
+    /// A signal received while cron was suspended.
+    signal: Option<Signal>,
+    waiting: Vec<ConnId>,
+    /// The replicas that have been asked to take over.
+    asked: Vec<NodeId>,
+}
+
+#[derive(Clone, Copy, Default)]
+enum Stage {
+    #[default]
+    Running,
+    /// The shutdown goes on once the first base of the AOF is complete.
+    Rewriting(ShutdownOptions),
+    /// Waiting until the deadline for a replica to take over, if the options ask for that, or else
+    /// for the replicas to catch up.
+    Waiting(ShutdownOptions, Instant),
+    /// The process ends once the running save has ended.
+    Saving(ShutdownOptions),
+}
+
+impl Shutdown {
+    /// The number of clients that wait in SHUTDOWN.
+    pub(crate) fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Keeps a signal for later.
+    pub(crate) fn postpone(&mut self, signal: Signal) {
+        self.signal = Some(signal);
+    }
+
+    /// Takes the postponed signal.
+    pub(crate) fn take_signal(&mut self) -> Option<Signal> {
+        self.signal.take()
+    }
+
+    /// Waits for the initial AOF.
+    pub(crate) fn await_rewrite(&mut self, exit: ShutdownOptions) {
+        self.stage = Stage::Rewriting(exit);
+    }
+
+    /// The options of a shutdown that waits for the initial AOF.
+    pub(crate) fn rewriting(&self) -> Option<ShutdownOptions> {
+        let Stage::Rewriting(exit) = self.stage else { return None };
+        Some(exit)
+    }
+
+    /// Waits for replicas.
+    pub(crate) fn await_replicas(&mut self, exit: ShutdownOptions, until: Instant) {
+        self.stage = Stage::Waiting(exit, until);
+    }
+
+    /// Returns the deadline for replicas to catch up, if the shutdown is waiting for them.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        match self.stage {
+            Stage::Waiting(_, until) => Some(until),
+            _ => None,
+        }
+    }
+
+    /// Waits for a replica to take over.
+    pub(crate) fn await_takeover(&mut self, exit: ShutdownOptions, id: NodeId, until: Instant) {
+        self.asked.push(id);
+        self.await_replicas(exit, until);
+    }
+
+    /// The replicas that have been asked to take over.
+    pub(crate) fn asked(&self) -> &[NodeId] {
+        &self.asked
+    }
+
+    /// The options of a shutdown that waits for a replica to take over.
+    pub(crate) fn failing_over(&self) -> Option<ShutdownOptions> {
+        let Stage::Waiting(exit, _) = self.stage else { return None };
+        exit.failover.then_some(exit)
+    }
+
+    /// Stops waiting for replicas. Returns the options if the shutdown was in that stage.
+    pub(crate) fn take_waiting(&mut self) -> Option<ShutdownOptions> {
+        let Stage::Waiting(exit, _) = self.stage else { return None };
+        self.stage = Stage::Running;
+        Some(exit)
+    }
+
+    /// Waits for the running save.
+    pub(crate) fn await_save(&mut self, exit: ShutdownOptions) {
+        self.stage = Stage::Saving(exit);
+    }
+
+    /// Whether the shutdown is waiting for the final save.
+    pub(crate) fn is_saving(&self) -> bool {
+        matches!(self.stage, Stage::Saving(_))
+    }
+
+    /// Stops waiting for the final save. Returns the options if the shutdown was in that stage.
+    pub(crate) fn take_saving(&mut self) -> Option<ShutdownOptions> {
+        let Stage::Saving(exit) = self.stage else { return None };
+        self.stage = Stage::Running;
+        Some(exit)
+    }
+
+    /// Whether a shutdown is waiting for the AOF, replicas or a save.
+    pub(crate) fn is_in_progress(&self) -> bool {
+        !matches!(self.stage, Stage::Running)
+    }
+
+    /// Cancels the shutdown. Returns whether one was pending.
+    pub(crate) fn abort(&mut self) -> bool {
+        self.asked.clear();
+        let signalled = self.signal.take().is_some();
+        !matches!(std::mem::take(&mut self.stage), Stage::Running) || signalled
+    }
+
+    /// Registers a client that is blocked in SHUTDOWN.
+    pub(crate) fn wait(&mut self, conn: ConnId) {
+        self.waiting.push(conn);
+    }
+
+    /// Whether any client is blocked in SHUTDOWN.
+    pub(crate) fn is_awaited(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Sends an error to the clients blocked in SHUTDOWN. On success they get no reply: the
+    /// connection just closes.
+    pub(crate) fn fail_waiters(&mut self, sessions: &mut Sessions, out: &mut Out) {
+        for conn in std::mem::take(&mut self.waiting) {
+            sessions.reply_deferred(conn, Awaited::Save, SHUTDOWN_FAILED, out);
+        }
+    }
+
+    /// Removes a disconnected client.
+    pub(crate) fn forget(&mut self, conn: ConnId) {
+        self.waiting.retain(|waiting| *waiting != conn);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shutdown_options_are_parsed() {
+        let parse = |line: &str| {
+            let words: Vec<&[u8]> = line.split_whitespace().map(str::as_bytes).collect();
+            ShutdownOptions::parse(&words)
+        };
+        assert_eq!(parse(""), Some(ShutdownOptions::default()));
+        assert_eq!(
+            parse("NOSAVE now"),
+            Some(ShutdownOptions { save: Some(false), now: true, ..Default::default() })
+        );
+        assert_eq!((parse("save nosave"), parse("sve")), (None, None));
+        assert_eq!(ShutdownOptions::from_words("default"), ShutdownOptions::default());
+        assert!(ShutdownOptions::from_words("save force").force);
+    }
+
+    #[test]
+    fn a_shutdown_is_awaited_or_aborted() {
+        let (mut ending, exit) = (Shutdown::default(), ShutdownOptions::default());
+        assert!(!ending.abort());
+        ending.await_replicas(exit, Instant(5));
+        assert_eq!((ending.deadline(), ending.take_waiting()), (Some(Instant(5)), Some(exit)));
+        ending.await_save(exit);
+        assert!(ending.is_saving() && ending.abort());
+        assert_eq!((ending.take_saving(), ending.deadline()), (None, None));
+        ending.postpone(Signal::Terminate);
+        assert!(ending.abort() && !ending.abort());
+    }
+
+    #[test]
+    fn a_postponed_signal_does_not_cancel_a_shutdown_in_progress() {
+        let (mut ending, exit) = (Shutdown::default(), ShutdownOptions::default());
+        ending.await_save(exit);
+        ending.postpone(Signal::Terminate);
+        assert_eq!(ending.take_saving(), Some(exit));
+        assert_eq!(ending.take_signal(), Some(Signal::Terminate));
+    }
+}

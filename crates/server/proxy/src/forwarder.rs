@@ -1,0 +1,325 @@
+//! The TCP forwarder: connects each client to the current primary and copies bytes both ways.
+
+use crate::pairs::Pairs;
+use crate::ports::Ports;
+use connector::{ConnectAttempt, Route, Target};
+use core::net::IpAddr;
+use machine::{
+    Action, ConnId, Detail, Event, Instant, Level, Machine, Now, Out, Peer, Span, Status, Token,
+};
+use session::admission::TOO_MANY_CLIENTS;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Configuration of a [`Forwarder`].
+pub struct Setup {
+    /// Addresses to listen on, and whether each is required to exist on this host.
+    pub bind: Vec<(IpAddr, bool)>,
+    /// Length of the accept queue.
+    pub backlog: u32,
+    /// Source address of connections to servers, if configured.
+    pub source: Option<IpAddr>,
+    /// Maximum number of concurrent clients.
+    pub clients: usize,
+}
+
+/// A client whose server has not been reached yet.
+struct WaitingClient {
+    route: String,
+    since: Instant,
+    next: Instant,
+    reach: Option<ConnectAttempt>,
+    /// For a remote client: the address of this host that it connected to.
+    entry: Option<IpAddr>,
+    /// The server's name has turned out to be a loopback address.
+    over_loopback: bool,
+}
+
+/// State machine that forwards each client connection to the target of its port's route.
+pub struct Forwarder {
+    ports: Ports,
+    source: Option<IpAddr>,
+    max_clients: usize,
+    waiting: BTreeMap<ConnId, WaitingClient>,
+    /// The waiting clients, ordered by their next retry or timeout.
+    due: BTreeSet<(Instant, ConnId)>,
+    pairs: Pairs,
+    /// The client of each connection attempt.
+    attempts: BTreeMap<Token, ConnId>,
+    count: u64,
+}
+
+/// How long a client waits for a server; long enough for a failover.
+const CONNECT_TIMEOUT: Span = Span::secs(5);
+/// Delay between connection attempts.
+const RETRY_DELAY: Span = Span::millis(50);
+/// Reading from one end pauses while more than this many bytes are queued for the other.
+const MAX_QUEUED: usize = 1 << 20;
+
+/// For a remote client that the server would take for a local one.
+const APPEARS_LOCAL: &[u8] =
+    b"-DENIED The primary is reachable only over loopback, where it would \
+    treat this remote client as local. Connect with the IP version of the primary's address, or \
+    monitor the primary by an address that is not a loopback address.\r\n";
+
+fn is_loopback(ip: IpAddr) -> bool {
+    ip.to_canonical().is_loopback()
+}
+
+impl WaitingClient {
+    /// The address to connect from. A server applies protected mode and its `local` restrictions by
+    /// the source address, so a remote client must not reach it from a loopback address.
+    fn source(&self, target: &Target, configured: Option<IpAddr>) -> Option<IpAddr> {
+        let over_loopback = self.over_loopback || target.host.parse().is_ok_and(is_loopback);
+        self.entry.filter(|_| over_loopback).or(configured)
+    }
+}
+
+impl Forwarder {
+    /// Creates a forwarder with no routes.
+    pub fn new(setup: Setup) -> Self {
+        Forwarder {
+            ports: Ports::new(setup.bind, setup.backlog),
+            source: setup.source,
+            max_clients: setup.clients,
+            waiting: BTreeMap::new(),
+            due: BTreeSet::new(),
+            pairs: Pairs::default(),
+            attempts: BTreeMap::new(),
+            count: 0,
+        }
+    }
+
+    /// Applies a route. If its target changed, disconnects the clients of the old target.
+    fn change(&mut self, route: Route, now: Instant, out: &mut Out) {
+        let name = route.name.clone();
+        if !self.ports.change(route, out) {
+            return;
+        }
+        for (client, server) in self.pairs.of(&name) {
+            self.pairs.remove(client);
+            out.close(server);
+            out.close_after_flush(client);
+        }
+        let waiting = self.waiting.iter().filter(|(_, waiting)| waiting.route == name);
+        for conn in waiting.map(|(conn, _)| *conn).collect::<Vec<ConnId>>() {
+            self.connect(conn, now, out);
+        }
+    }
+
+    fn accepted(
+        &mut self,
+        (conn, peer): (ConnId, &Peer),
+        listener: Token,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let Some(route) = self.ports.name(listener).map(String::from) else {
+            return out.close(conn);
+        };
+        if self.pairs.count() + self.waiting.len() >= self.max_clients {
+            out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
+            return out.close_after_flush(conn);
+        }
+        let entry = match peer {
+            Peer::Tcp { local, .. } if !session::is_local(peer) => Some(local.ip().to_canonical()),
+            _ => None,
+        };
+        let (since, next) = (now, now);
+        let waiting =
+            WaitingClient { route, since, next, reach: None, entry, over_loopback: false };
+        self.waiting.insert(conn, waiting);
+        self.connect(conn, now, out);
+    }
+
+    /// Reschedules a waiting client.
+    fn reschedule(&mut self, conn: ConnId, next: Instant) {
+        if let Some(waiting) = self.waiting.get_mut(&conn) {
+            self.due.remove(&(waiting.next, conn));
+            waiting.next = next;
+            self.due.insert((next, conn));
+        }
+    }
+
+    /// Removes a client from the waiting set.
+    fn forget(&mut self, conn: ConnId) -> Option<WaitingClient> {
+        let waiting = self.waiting.remove(&conn)?;
+        self.due.remove(&(waiting.next, conn));
+        Some(waiting)
+    }
+
+    /// Starts connecting to the client's server, replacing any attempt in progress.
+    fn connect(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
+        let Some(waiting) = self.waiting.get_mut(&conn) else { return };
+        if let Some(old) = waiting.reach.take() {
+            self.attempts.remove(&old.token());
+        }
+        let late = waiting.since + CONNECT_TIMEOUT;
+        let route = self.ports.route(&waiting.route).filter(|_| now < late);
+        let Some(Route { target, .. }) = route else {
+            let text = format!("-MASTERDOWN The primary of '{}' is not there\r\n", waiting.route);
+            self.forget(conn);
+            out.queue(conn, text.as_bytes());
+            return out.close_after_flush(conn);
+        };
+        self.count += 1;
+        let token = Token(self.count);
+        self.attempts.insert(token, conn);
+        waiting.reach =
+            Some(ConnectAttempt::begin(target, waiting.source(target, self.source), token, out));
+        self.reschedule(conn, late);
+    }
+
+    fn failed(&mut self, token: Token, now: Instant) {
+        let Some(conn) = self.attempts.remove(&token) else { return };
+        if let Some(waiting) = self.waiting.get_mut(&conn) {
+            waiting.reach = None;
+        }
+        self.reschedule(conn, now + RETRY_DELAY);
+    }
+
+    fn connected(&mut self, (server, peer): (ConnId, &Peer), token: Token, out: &mut Out) {
+        let client = self.attempts.remove(&token);
+        let waiting = client.and_then(|client| Some((client, self.forget(client)?)));
+        let Some((client, waiting)) = waiting else { return out.close(server) };
+        if waiting.entry.is_some()
+            && matches!(peer, Peer::Tcp { local, .. } if is_loopback(local.ip()))
+        {
+            out.close(server);
+            if waiting.over_loopback {
+                out.queue(client, APPEARS_LOCAL);
+                return out.close_after_flush(client);
+            }
+            let since = waiting.since;
+            self.waiting
+                .insert(client, WaitingClient { over_loopback: true, reach: None, ..waiting });
+            return self.reschedule(client, since);
+        }
+        let port = self.ports.route(&waiting.route).map(|route| route.port);
+        if let Peer::Tcp { local, remote } = peer
+            && local.ip() == remote.ip()
+            && Some(remote.port()) == port
+        {
+            // The forwarder has connected to its own port instead of a server.
+            let text = format_args!(
+                "'sentinel proxy-port {}' is the port of the server itself: set another one",
+                waiting.route
+            );
+            out.log(Level::Warning, text);
+            out.close(server);
+            self.ports.drop_listeners(&waiting.route, out);
+            return out.close(client);
+        }
+        self.pairs.insert(client, server, &waiting.route);
+        // Input that arrived while connecting is still buffered.
+        out.act(Action::ResumeReads { conn: client });
+    }
+
+    fn resolved(&mut self, token: Token, addresses: &[IpAddr], now: Instant, out: &mut Out) {
+        let conn = self.attempts.get(&token);
+        let waiting = conn.and_then(|conn| self.waiting.get_mut(conn));
+        let Some(reach) = waiting.and_then(|waiting| waiting.reach.as_mut()) else { return };
+        if reach.resolved(addresses, out).is_err() {
+            self.failed(token, now);
+        }
+    }
+
+    fn received(&mut self, conn: ConnId, bytes: &[u8], out: &mut Out) {
+        let Some(other) = self.pairs.other(conn) else {
+            // The server is not connected yet.
+            return out.act(Action::PauseReads { conn });
+        };
+        out.queue(other, bytes);
+        out.consumed(bytes.len());
+        if out.queued(other) > MAX_QUEUED {
+            out.act(Action::PauseReads { conn });
+            out.notify_when_drained(other);
+        }
+    }
+
+    /// A client that half-closes still gets its replies: the half-close is forwarded after its
+    /// requests, and the server closes the connection when it has replied.
+    fn finished(&mut self, conn: ConnId, out: &mut Out) {
+        let Some(client) = self.pairs.end_mut(conn).filter(|end| !end.is_server) else {
+            return out.close(conn);
+        };
+        client.finished = true;
+        out.notify_when_drained(client.other);
+    }
+
+    fn drained(&mut self, conn: ConnId, out: &mut Out) {
+        let Some(sender) = self.pairs.other(conn) else { return };
+        match self.pairs.end_mut(sender).is_some_and(|end| end.finished) {
+            true if out.queued(conn) > 0 => out.notify_when_drained(conn),
+            true => out.act(Action::HalfClose { conn }),
+            false => out.act(Action::ResumeReads { conn: sender }),
+        }
+    }
+
+    fn closed(&mut self, conn: ConnId, out: &mut Out) {
+        if let Some(other) = self.pairs.remove(conn) {
+            return out.close_after_flush(other);
+        }
+        if let Some(reach) = self.forget(conn).and_then(|waiting| waiting.reach) {
+            self.attempts.remove(&reach.token());
+        }
+    }
+
+    fn wake(&mut self, now: Instant, out: &mut Out) {
+        while let Some((next, conn)) = self.due.first().copied()
+            && next <= now
+        {
+            self.due.pop_first();
+            self.connect(conn, now, out);
+        }
+        self.ports.retry_failed(now, out);
+    }
+}
+
+impl Machine for Forwarder {
+    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
+        let mono = now.mono;
+        match event {
+            Event::Received { conn, bytes } => self.received(conn, bytes, out),
+            Event::Started => out.keep_half_open(),
+            Event::Drained { conn } => self.drained(conn, out),
+            Event::HalfClosed { conn } => self.finished(conn, out),
+            Event::Accepted { conn, listener, peer } => {
+                self.accepted((conn, peer), listener, mono, out);
+            }
+            Event::Connected { conn, token, peer } => self.connected((conn, peer), token, out),
+            Event::ConnectFailed { token, .. } => self.failed(token, mono),
+            Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
+            Event::Closed { conn, .. } => self.closed(conn, out),
+            Event::Message { letter, .. } => {
+                if let Ok(route) = letter.downcast::<Route>() {
+                    self.change(*route, mono, out);
+                }
+            }
+            Event::ListenFailed { token, why } => {
+                if let Some(text) = self.ports.failed(token, why, mono) {
+                    out.log(Level::Warning, format_args!("{text}"));
+                }
+            }
+            Event::Wake => self.wake(mono, out),
+            _ => {}
+        }
+    }
+
+    fn status(&mut self, _: Now, _: Detail, _: &mut Out) -> Status {
+        let is_closed = self.ports.open_routes().next().is_none();
+        let not_ready = is_closed.then_some("no primary known, or port in use");
+        let mut status = Status { not_ready, ..Status::default() };
+        status.field("proxy_clients", self.pairs.count() + self.waiting.len());
+        status.field("proxy_waiting_clients", self.waiting.len());
+        for Route { name, target: Target { host, port }, .. } in self.ports.open_routes() {
+            status.field("route", name);
+            status.field("route_address", format_args!("{host}:{port}"));
+        }
+        status
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        let next = self.due.first().map(|(next, _)| *next);
+        next.into_iter().chain(self.ports.again()).min()
+    }
+}

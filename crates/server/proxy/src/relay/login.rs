@@ -1,0 +1,116 @@
+//! Credentials, protocol and database of server connections.
+
+use crate::pools::Pool;
+use connector::Credentials;
+use session::Renames;
+use wire::command::CommandId;
+use wire::reply::Protocol;
+
+/// The handshake parameters of a server connection. Clients with equal logins share connections.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Login {
+    pub(crate) credentials: Option<Credentials>,
+    pub(crate) protocol: Protocol,
+    pub(crate) db: u32,
+    /// For [probes](super::probe), which need connections of their own.
+    pub(crate) is_probe: bool,
+}
+
+impl Login {
+    pub(crate) fn new(credentials: Credentials, protocol: Protocol) -> Self {
+        Login { credentials: Some(credentials), protocol, ..Login::default() }
+    }
+
+    /// Returns the login for a pool's servers.
+    pub(crate) fn of_pool(pool: &Pool) -> Self {
+        let password = pool.redis_auth.clone();
+        let credentials = password.map(|password| Credentials { user: None, password });
+        Login { credentials, db: pool.redis_db, ..Login::default() }
+    }
+
+    /// Returns the encoded handshake requests and their count. With `resets`, a login without
+    /// credentials starts with RESET.
+    pub(crate) fn greeting(&self, resets: bool, renames: &Renames) -> (Vec<u8>, u32) {
+        let (mut encoded, mut count) = (Vec::new(), 0);
+        if let Some(credentials) = &self.credentials {
+            encode_auth(credentials, renames, &mut encoded);
+            count += 1;
+        } else if resets {
+            renames.encode(CommandId::Reset, &[], &mut encoded);
+            count += 1;
+        }
+        if self.protocol == Protocol::Resp3 {
+            renames.encode(CommandId::Hello, &[b"3"], &mut encoded);
+            count += 1;
+        }
+        if self.db != 0 {
+            renames.encode(CommandId::Select, &[self.db.to_string().as_bytes()], &mut encoded);
+            count += 1;
+        }
+        (encoded, count)
+    }
+}
+
+pub(crate) fn encode_auth(credentials: &Credentials, renames: &Renames, into: &mut Vec<u8>) {
+    let words = credentials.user.iter().chain([&credentials.password]);
+    renames.encode(CommandId::Auth, &words.map(Vec::as_slice).collect::<Vec<_>>(), into);
+}
+
+/// Index of a login in [`Logins`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(crate) struct LoginId(pub(crate) u32);
+
+/// The logins in use, with reference counts.
+#[derive(Default)]
+pub(crate) struct Logins {
+    all: Vec<Option<(Login, u32)>>,
+    /// Those without references, in the order in which they lost their last.
+    unused: Vec<LoginId>,
+}
+
+impl Logins {
+    /// Adds a reference to a login, registering it if it is new.
+    pub(crate) fn acquire(&mut self, login: &Login) -> LoginId {
+        let known = self.all.iter_mut().position(|entry| {
+            entry.as_mut().is_some_and(|(known, users)| {
+                *users += u32::from(known == login);
+                known == login
+            })
+        });
+        let at = known.unwrap_or_else(|| {
+            let free = self.all.iter().position(Option::is_none).unwrap_or(self.all.len());
+            if free == self.all.len() {
+                self.all.push(None);
+            }
+            self.all[free] = Some((login.clone(), 1));
+            free
+        });
+        let id = LoginId(at as u32);
+        self.unused.retain(|unused| *unused != id);
+        id
+    }
+
+    /// Drops a reference. Returns whether it was the last one.
+    pub(crate) fn release(&mut self, id: LoginId) -> bool {
+        let Some(Some((_, users))) = self.all.get_mut(id.0 as usize) else { return false };
+        self.unused.extend((*users == 1).then_some(id));
+        *users = users.saturating_sub(1);
+        *users == 0
+    }
+
+    /// Returns the logins without references, the most recently used last.
+    pub(crate) fn unused(&self) -> Vec<LoginId> {
+        self.unused.clone()
+    }
+
+    /// Removes a login, so that its ID can be reused.
+    pub(crate) fn forget(&mut self, id: LoginId) {
+        self.all[id.0 as usize] = None;
+        self.unused.retain(|unused| *unused != id);
+    }
+
+    pub(crate) fn get(&self, id: LoginId) -> Login {
+        let entry = self.all.get(id.0 as usize).and_then(Option::as_ref);
+        entry.map(|(login, _)| login.clone()).unwrap_or_default()
+    }
+}

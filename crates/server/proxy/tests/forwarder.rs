@@ -1,0 +1,249 @@
+//! The forwarder, which connects clients of a port to the current primary, on virtual time.
+
+use connector::{Route, Target};
+use machine::{
+    Action, Address, CloseReason, ConnId, Event, Machine, NetError, Now, Out, Peer, Span,
+    Stopwatch, Token,
+};
+use proxy::{Forwarder, Setup};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+const CLIENT: ConnId = ConnId(1);
+const SERVER: ConnId = ConnId(2);
+
+struct Bench {
+    forwarder: Forwarder,
+    now: Now,
+    out: Out,
+    actions: Vec<Action>,
+}
+
+impl Bench {
+    /// A forwarder from port 6380 to a server at port 1.
+    fn new() -> Self {
+        let here = IpAddr::V4(Ipv4Addr::LOCALHOST);
+        let setup = Setup { bind: vec![(here, true)], backlog: 5, source: None, clients: 2 };
+        let mut bench = Bench {
+            forwarder: Forwarder::new(setup),
+            now: Now::default(),
+            out: Out::new(Stopwatch::Virtual(0)),
+            actions: Vec::new(),
+        };
+        bench.route(6380, 1);
+        bench
+    }
+
+    fn call(&mut self, event: Event<'_>) {
+        self.forwarder.handle(self.now, event, &mut self.out);
+        self.out.take_actions(&mut self.actions);
+    }
+
+    fn route(&mut self, port: u16, to: u16) {
+        let target = Target { host: "10.0.0.1".into(), port: to };
+        let letter = Box::new(Route { name: "db".into(), port, target });
+        self.call(Event::Message { from: Address(0), letter });
+    }
+
+    /// The newest listener.
+    fn listener(&self) -> Token {
+        let token = self.actions.iter().rev().find_map(|action| match action {
+            Action::Listen { token, .. } => Some(*token),
+            _ => None,
+        });
+        token.expect("a listener")
+    }
+
+    fn accept(&mut self, conn: ConnId) {
+        let (listener, peer) = (self.listener(), Peer::Unix { path: String::new() });
+        self.call(Event::Accepted { conn, listener, peer: &peer });
+    }
+
+    /// The token and target port of the latest connection attempt.
+    fn attempt(&self) -> (Token, u16) {
+        let attempt = self.actions.iter().rev().find_map(|action| match action {
+            Action::Connect { token, to, .. } => Some((*token, to.port())),
+            _ => None,
+        });
+        attempt.expect("an attempt")
+    }
+
+    /// Completes the latest connection attempt.
+    fn connect(&mut self, conn: ConnId) {
+        let (token, port) = self.attempt();
+        let remote = SocketAddr::from(([10, 0, 0, 1], port));
+        let local = SocketAddr::from(([10, 0, 0, 1], 50_000));
+        self.call(Event::Connected { conn, token, peer: &Peer::Tcp { local, remote } });
+    }
+
+    fn refuse(&mut self) {
+        let (token, _) = self.attempt();
+        self.call(Event::ConnectFailed { token, why: NetError::Refused });
+    }
+
+    fn pass(&mut self, millis: u64) {
+        self.now.mono = self.now.mono + Span::millis(millis);
+        if self.forwarder.deadline().is_some_and(|at| at <= self.now.mono) {
+            self.call(Event::Wake);
+        }
+    }
+
+    fn sent_to(&mut self, conn: ConnId) -> String {
+        let bytes: Vec<u8> = self.out.output_of(conn).0.writable().flatten().copied().collect();
+        self.out.forget(conn);
+        String::from_utf8(bytes).expect("text")
+    }
+
+    fn closes(&self, conn: ConnId) -> bool {
+        self.actions.iter().any(|a| matches!(a, Action::Close { conn: of, .. } if *of == conn))
+    }
+}
+
+#[test]
+fn bytes_are_forwarded_both_ways_once_the_server_is_connected() {
+    let mut bench = Bench::new();
+    bench.accept(CLIENT);
+    bench.call(Event::Received { conn: CLIENT, bytes: b"PING" });
+    assert_eq!(bench.out.take_consumed(), 0);
+    // The client's input is not buffered until the server is connected.
+    assert!(matches!(bench.actions.last(), Some(Action::PauseReads { conn: CLIENT })));
+    bench.connect(SERVER);
+    assert!(matches!(bench.actions.last(), Some(Action::ResumeReads { conn: CLIENT })));
+    for (from, to, text) in [(CLIENT, SERVER, "PING"), (SERVER, CLIENT, "+PONG")] {
+        bench.call(Event::Received { conn: from, bytes: text.as_bytes() });
+        assert_eq!((bench.out.take_consumed(), bench.sent_to(to)), (text.len(), text.into()));
+    }
+    bench.call(Event::Closed { conn: CLIENT, why: CloseReason::Remote });
+    assert!(bench.closes(SERVER));
+}
+
+#[test]
+fn a_new_primary_closes_connections_to_the_old_one() {
+    let mut bench = Bench::new();
+    bench.accept(CLIENT);
+    bench.connect(SERVER);
+    bench.route(6380, 1);
+    assert!(!bench.closes(CLIENT), "nothing has changed");
+    bench.route(6380, 2);
+    assert!(bench.closes(CLIENT) && bench.closes(SERVER));
+    bench.accept(ConnId(3));
+    assert_eq!(bench.attempt().1, 2);
+}
+
+#[test]
+fn a_client_that_connects_during_a_failover_waits_for_the_new_primary() {
+    let mut bench = Bench::new();
+    bench.accept(CLIENT);
+    for _ in 0..20 {
+        bench.refuse();
+        bench.pass(50);
+    }
+    bench.route(6380, 2);
+    assert_eq!(bench.attempt().1, 2);
+    bench.connect(SERVER);
+    assert!(!bench.closes(CLIENT));
+}
+
+#[test]
+fn clients_get_an_error_on_timeout_and_beyond_the_client_limit() {
+    let mut bench = Bench::new();
+    bench.accept(CLIENT);
+    bench.pass(5000);
+    assert_eq!(bench.sent_to(CLIENT), "-MASTERDOWN The primary of 'db' is not there\r\n");
+    assert!(bench.closes(CLIENT) && bench.forwarder.deadline().is_none());
+    for conn in [3, 4, 5] {
+        bench.accept(ConnId(conn));
+    }
+    assert_eq!(bench.sent_to(ConnId(5)), "-ERR max number of clients reached\r\n");
+}
+
+#[test]
+fn a_slow_reader_pauses_only_its_own_server_connection() {
+    let mut bench = Bench::new();
+    bench.accept(CLIENT);
+    bench.connect(SERVER);
+    let held = |bench: &Bench| {
+        bench.actions.iter().filter(|a| matches!(a, Action::PauseReads { conn: SERVER })).count()
+    };
+    for _ in 0..16 {
+        bench.call(Event::Received { conn: SERVER, bytes: &[b'x'; 64 << 10] });
+    }
+    assert_eq!(held(&bench), 0);
+    bench.call(Event::Received { conn: SERVER, bytes: b"x" });
+    assert_eq!(held(&bench), 1);
+    bench.call(Event::Drained { conn: CLIENT });
+    assert!(matches!(bench.actions.last(), Some(Action::ResumeReads { conn: SERVER })));
+}
+
+#[test]
+fn a_removed_port_is_closed() {
+    let mut bench = Bench::new();
+    let old = bench.listener();
+    bench.route(6381, 1);
+    assert!(bench.actions.iter().any(|a| matches!(a, Action::Unlisten { token } if *token == old)));
+    assert!(bench.listener() != old);
+    let last = bench.listener();
+    bench.route(0, 1);
+    assert!(matches!(bench.actions.last(), Some(Action::Unlisten { token }) if *token == last));
+}
+
+#[test]
+fn a_port_in_use_is_retried() {
+    let mut bench = Bench::new();
+    let first = bench.listener();
+    bench.call(Event::ListenFailed { token: first, why: NetError::AddressInUse });
+    bench.pass(500);
+    assert_eq!(bench.listener(), first);
+    bench.pass(500);
+    assert!(bench.listener() != first);
+}
+
+#[test]
+fn a_port_that_forwards_to_itself_is_closed() {
+    let mut bench = Bench::new();
+    bench.route(6380, 6380);
+    bench.accept(CLIENT);
+    bench.connect(SERVER);
+    assert!(bench.closes(CLIENT) && bench.closes(SERVER));
+    assert!(bench.actions.iter().any(|a| matches!(a, Action::Unlisten { .. })));
+}
+
+#[test]
+fn a_remote_client_never_reaches_its_server_from_a_loopback_address() {
+    let mut bench = Bench::new();
+    let target = Target { host: "127.0.0.1".into(), port: 1 };
+    let letter = Box::new(Route { name: "db".into(), port: 6380, target });
+    bench.call(Event::Message { from: Address(0), letter });
+    let (listener, local) = (bench.listener(), SocketAddr::from(([10, 0, 0, 1], 6380)));
+    let peer = Peer::Tcp { local, remote: SocketAddr::from(([10, 0, 0, 7], 9)) };
+    bench.call(Event::Accepted { conn: CLIENT, listener, peer: &peer });
+    let source = Some(local.ip());
+    assert!(matches!(bench.actions.last(), Some(Action::Connect { from, .. }) if *from == source));
+    // The driver could not use that source address.
+    let [local, remote] = [9, 1].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+    for _ in 0..2 {
+        let (token, _) = bench.attempt();
+        bench.call(Event::Connected { conn: SERVER, token, peer: &Peer::Tcp { local, remote } });
+        bench.pass(1);
+    }
+    assert!(bench.sent_to(CLIENT).starts_with("-DENIED") && bench.closes(SERVER));
+}
+
+#[test]
+fn a_half_close_is_forwarded_after_the_requests_and_replies_still_arrive() {
+    let mut bench = Bench::new();
+    bench.call(Event::Started);
+    assert!(bench.out.keeps_half_open());
+    bench.accept(CLIENT);
+    bench.connect(SERVER);
+    bench.call(Event::Received { conn: CLIENT, bytes: b"PING" });
+    bench.call(Event::HalfClosed { conn: CLIENT });
+    assert_eq!(bench.sent_to(SERVER), "PING");
+    bench.call(Event::Drained { conn: SERVER });
+    assert!(matches!(bench.actions.last(), Some(Action::HalfClose { conn: SERVER })));
+    bench.call(Event::Received { conn: SERVER, bytes: b"+PONG" });
+    assert_eq!(bench.sent_to(CLIENT), "+PONG");
+    assert!(!bench.closes(CLIENT) && !bench.closes(SERVER));
+    bench.call(Event::HalfClosed { conn: SERVER });
+    bench.call(Event::Closed { conn: SERVER, why: CloseReason::Local });
+    assert!(bench.closes(CLIENT) && bench.closes(SERVER));
+}

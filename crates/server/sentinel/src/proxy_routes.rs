@@ -1,0 +1,47 @@
+//! Routes for `proxy-port`: tells the forwarder the address of each group's primary.
+
+use crate::group::Group;
+use crate::sentinel::Sentinel;
+use connector::{Route, Target};
+use machine::Out;
+use std::collections::BTreeMap;
+
+/// The routes last sent, and the state change that they reflect.
+#[derive(Default)]
+pub(crate) struct Routes {
+    sent: BTreeMap<String, Route>,
+    change: Option<u64>,
+}
+
+fn route(group: &Group) -> Route {
+    // By IP address: the port keeps working when the primary's name stops resolving.
+    let address = group.address();
+    let target = Target { host: address.announced_host(false).into(), port: address.port };
+    Route { name: group.name.clone(), port: group.settings.proxy_port, target }
+}
+
+impl Sentinel {
+    /// Sends the changed routes to the forwarder.
+    pub(crate) fn send_routes(&mut self, out: &mut Out) {
+        let Some(to) = self.server_config.forwarder else { return };
+        let changes = Some(self.state.changes());
+        if std::mem::replace(&mut self.routes.change, changes) == changes {
+            return;
+        }
+        let wanted = self.groups.values().filter(|group| group.settings.proxy_port > 0);
+        let wanted: BTreeMap<String, Route> =
+            wanted.map(|group| (group.name.clone(), route(group))).collect();
+        let previous = std::mem::replace(&mut self.routes.sent, wanted);
+        let wanted = &self.routes.sent;
+        for (name, old) in &previous {
+            if !wanted.contains_key(name) {
+                out.send_message(to, Box::new(Route { port: 0, ..old.clone() }));
+            }
+        }
+        for (name, new) in wanted {
+            if previous.get(name) != Some(new) {
+                out.send_message(to, Box::new(new.clone()));
+            }
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! `import`: migrates the keys of a standalone server into a cluster.
+
+use super::arguments::{Options, address};
+use super::session::Session;
+use super::{Context, SETTLE_TIMEOUT, inspect};
+use crate::cluster::error::{Error, Result};
+use client::reply::info_field;
+use client::{Code, Connection};
+use planner::{Address, Topology};
+use serde_json::json;
+use std::time::Duration;
+use store::rdb::payload;
+use wire::slot::slot;
+use wire::value::Value;
+
+/// Added to MIGRATE's own timeout, which only limits idle time.
+const MIGRATE_EXTRA_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Copies the function libraries, and moves or copies all keys of database 0.
+pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
+    let from = from(desk.options)?;
+    if from.contains(',') || std::path::Path::new(from).is_file() {
+        return Err(Error::from(
+            "[ERR] Option '--cluster-proxy' is required for a pool of servers: list the proxies \
+             that its clients connect to.",
+        ));
+    }
+    let from = address(from).map_err(|_| {
+        "[ERR] Invalid --cluster-from host. You need to pass a valid address (ie. 120.0.0.1:7000)."
+    })?;
+    let (from_text, seed_text) = (planner::text(&from), planner::text(seed));
+    desk.console.line(format!(">>> Importing data from {from_text} to cluster {seed_text}"));
+    let topology = checked_topology(desk, seed)?;
+    let access = &desk.options.access;
+    let source = access.connector(access.source.clone()).connect(&from);
+    let mut source = source.map_err(|error| Error::from(error).followed_by("."))?;
+    let mut query = |words: &[&str]| source.query_text(words).map_err(|it| failed(&from_text, &it));
+    if info_field(&query(&["INFO"])?, "cluster_enabled") == Some("1") {
+        return Err(Error::finding("[ERR] The source node should not be a cluster node."));
+    }
+    let size = query(&["DBSIZE"])?;
+    desk.console.line(format!("*** Importing {size} keys from DB 0"));
+    source.allow_large_replies();
+    let libraries = libraries(&mut source).map_err(|error| failed(&from_text, &error))?;
+    if !libraries.is_empty() {
+        desk.console.line(format!("*** Importing {} function libraries", libraries.len()));
+    }
+    if desk.options.output.dry_run {
+        return Ok(true);
+    }
+    load_libraries(desk, &topology, &libraries)?;
+    let owners = owners(&desk.session, &topology);
+    let mut import = Import { desk, owners: &owners, source, from_text: &from_text, moved: 0 };
+    import.all()?;
+    let moved = import.moved;
+    desk.result(|| json!({ "imported": moved }));
+    Ok(true)
+}
+
+/// The source code of a server's function libraries.
+pub(super) fn libraries(server: &mut Connection) -> client::Result<Vec<Vec<u8>>> {
+    let dump = match server.query(&["FUNCTION", "DUMP"]) {
+        // It is older than Redis 7.
+        Err(error) if error.is(Code::UnknownCommand) => return Ok(Vec::new()),
+        dump => dump?,
+    };
+    payload::functions(dump.as_bytes().unwrap_or_default()).map_err(|why| {
+        let text = format!("FUNCTION DUMP: {why}");
+        client::Error::Unexpected(server.endpoint().clone(), text)
+    })
+}
+
+/// Loads libraries on all primaries. Other code under the same name needs `--replace`.
+fn load_libraries(cx: &Context<'_>, topology: &Topology, wanted: &[Vec<u8>]) -> Result<()> {
+    for node in topology.primaries().filter(|_| !wanted.is_empty()) {
+        let mut link = cx.session.connect(&node.address())?;
+        link.allow_large_replies();
+        let present = libraries(&mut link)?;
+        for code in wanted.iter().filter(|code| !present.contains(code)) {
+            let mut words: Vec<&[u8]> = vec![b"FUNCTION", b"LOAD"];
+            words.extend(cx.options.transfer.replace.then_some(&b"REPLACE"[..]));
+            words.push(code);
+            link.query(&words)?;
+        }
+    }
+    Ok(())
+}
+
+/// The value of `--cluster-from`, which is required.
+pub(super) fn from(options: &Options) -> Result<&str, &'static str> {
+    let from = options.transfer.from.as_deref();
+    from.ok_or("[ERR] Option '--cluster-from' is required for subcommand 'import'.")
+}
+
+/// Loads the topology, and fails if the cluster check finds a problem.
+pub(super) fn checked_topology(cx: &mut Context<'_>, seed: &Address) -> Result<Topology> {
+    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(cx, &topology);
+    if !inspect::examine(cx, &topology, false).is_empty() {
+        return Err(Error::finding("*** Please fix your cluster problems before importing"));
+    }
+    Ok(topology)
+}
+
+struct Import<'i, 'd, 'o> {
+    desk: &'i Context<'d>,
+    /// The owner of each slot.
+    owners: &'o [Option<Address>],
+    source: Connection,
+    from_text: &'o str,
+    moved: usize,
+}
+
+impl Import<'_, '_, '_> {
+    fn all(&mut self) -> Result<()> {
+        let mut cursor = b"0".to_vec();
+        loop {
+            let reply = self.call(&[b"SCAN", &cursor, b"COUNT", b"1000"])?;
+            let from = self.from_text;
+            let wrong = || Error::Finding(format!("Source {from}: not a reply to SCAN"));
+            let Value::Array(mut parts) = reply else { return Err(wrong()) };
+            let (Some(Value::Array(keys)), Some(Value::Bulk(next))) = (parts.pop(), parts.pop())
+            else {
+                return Err(wrong());
+            };
+            for key in keys {
+                let Value::Bulk(key) = key else { return Err(wrong()) };
+                let owner = self.owners[usize::from(slot(&key))].as_ref();
+                let owner =
+                    owner.ok_or_else(|| Error::finding("[ERR] A slot has no owner any more."))?;
+                self.one(&key, owner)?;
+            }
+            if next == b"0" {
+                return Ok(());
+            }
+            cursor = next;
+        }
+    }
+
+    fn one(&mut self, key: &[u8], to: &Address) -> Result<()> {
+        let name = String::from_utf8_lossy(key);
+        self.desk.console.part(&format!("Migrating {name} to {}: ", planner::text(to)));
+        let options = self.desk.options;
+        let (port, timeout) = (to.1.to_string(), options.transfer.timeout_ms.to_string());
+        let mut words: Vec<&[u8]> =
+            vec![b"MIGRATE", to.0.as_bytes(), port.as_bytes(), key, b"0", timeout.as_bytes()];
+        if options.transfer.copy {
+            words.push(b"COPY");
+        }
+        if options.transfer.replace {
+            words.push(b"REPLACE");
+        }
+        words.extend(options.access.for_migrate());
+        self.source
+            .set_timeout(Duration::from_millis(options.transfer.timeout_ms) + MIGRATE_EXTRA_TIMEOUT)
+            .map_err(|error| error.to_string())?;
+        let result = self.call(&words);
+        self.desk.console.line(if result.is_ok() { "OK" } else { "" });
+        result?;
+        self.moved += 1;
+        Ok(())
+    }
+
+    fn call(&mut self, words: &[&[u8]]) -> Result<Value> {
+        self.source.query(words).map_err(|error| failed(self.from_text, &error))
+    }
+}
+
+fn failed(source: &str, error: &client::Error) -> Error {
+    Error::Finding(format!("Source {source} replied with error:\n{}", error.cause()))
+}
+
+/// The announced address of each slot's owner.
+fn owners(session: &Session, topology: &Topology) -> Vec<Option<Address>> {
+    let mut out = vec![None; wire::slot::SLOTS];
+    for node in topology.primaries() {
+        for slot in node.slots.iter() {
+            out[usize::from(slot)] = Some(session.announced(&node.address()));
+        }
+    }
+    out
+}

@@ -1,0 +1,253 @@
+//! Connections to the cluster's nodes, and loading of the topology.
+
+use crate::cluster::error::{Error, Result};
+use client::reply::{info_field, text};
+use client::{
+    Code, Connection, Connector, Credentials, ErrorReply, TlsConnector, retry, wait_until,
+};
+use planner::{Address, Member, Topology};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::net::ToSocketAddrs;
+use std::time::Duration;
+use wire::value::Value;
+
+/// How long a node may take to accept a connection, or to answer.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The timeout for commands that wait for disks or replicas.
+const LONG_TIMEOUT: Duration = Duration::from_secs(600);
+/// The pipeline depth, which bounds the replies that a node has to buffer.
+const PIPELINE_DEPTH: usize = 500;
+
+/// One cached connection per node.
+pub(super) struct Session {
+    connector: Connector,
+    links: BTreeMap<Address, Connection>,
+    /// The announced address of each seed node, by the address that the operator gave.
+    announced: BTreeMap<Address, Address>,
+}
+
+impl Session {
+    pub(super) fn new(given: &Connector) -> Self {
+        let connector = connector(given.credentials.clone(), given.tls.clone());
+        Session { connector, links: BTreeMap::new(), announced: BTreeMap::new() }
+    }
+
+    pub(super) fn connector(&self) -> &Connector {
+        &self.connector
+    }
+
+    /// A new connection to a node, which the session does not keep.
+    pub(super) fn connect(&self, node: &Address) -> Result<Connection> {
+        Ok(self.connector.connect(node)?)
+    }
+
+    /// Runs `exchange` on the connection to a node, with this timeout for each reply.
+    fn exchange<T>(
+        &mut self,
+        node: &Address,
+        timeout: Duration,
+        exchange: impl FnOnce(&mut Connection) -> std::io::Result<T>,
+    ) -> Result<T> {
+        let link = match self.links.entry(node.clone()) {
+            Entry::Occupied(link) => link.into_mut(),
+            Entry::Vacant(entry) => entry.insert(self.connector.connect(node)?),
+        };
+        let result = link.set_timeout(timeout).and_then(|()| exchange(link));
+        let result = result.map_err(|error| Error::Request(link.broken(error)));
+        if result.is_err() {
+            // A late reply would be taken for that of the next request.
+            self.links.remove(node);
+        }
+        result
+    }
+
+    /// Sends a request and returns its reply, which may be an error reply.
+    pub(super) fn call(
+        &mut self,
+        node: &Address,
+        words: &[&[u8]],
+        timeout: Option<Duration>,
+    ) -> Result<Value> {
+        self.exchange(node, timeout.unwrap_or(TIMEOUT), |link| link.call(words))
+    }
+
+    /// As [`Session::call`], for a reply that may have any size.
+    pub(super) fn call_for_data(
+        &mut self,
+        node: &Address,
+        words: &[&[u8]],
+        timeout: Option<Duration>,
+    ) -> Result<Value> {
+        self.exchange(node, timeout.unwrap_or(TIMEOUT), |link| {
+            link.allow_large_replies();
+            link.call(words)
+        })
+    }
+
+    /// Sends a command and returns its reply as text. Fails on an error reply, but retries LOADING.
+    pub(super) fn query_text(&mut self, node: &Address, words: &[&str]) -> Result<String> {
+        let bytes: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+        // The reply to SETSLOT waits for the node's replicas, for up to cluster-node-timeout.
+        let timeout = words.starts_with(&["CLUSTER", "SETSLOT"]).then_some(LONG_TIMEOUT);
+        let attempt = || text_of(node, &self.call(node, &bytes, timeout)?);
+        retry(TIMEOUT, attempt, |error| error.is(Code::Loading))
+    }
+
+    /// Whether a node reports `cluster_state:ok`.
+    pub(super) fn is_serving(&mut self, node: &Address) -> Result<bool> {
+        Ok(info_field(&self.query_text(node, &["CLUSTER", "INFO"])?, "cluster_state") == Some("ok"))
+    }
+
+    /// Pipelines commands. `timeout` applies to each reply.
+    fn pipelined(
+        &mut self,
+        node: &Address,
+        commands: &[Vec<String>],
+        timeout: Duration,
+    ) -> Result<Vec<Value>> {
+        self.exchange(node, timeout, |link| {
+            let mut replies = Vec::with_capacity(commands.len());
+            for some in commands.chunks(PIPELINE_DEPTH) {
+                for words in some {
+                    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+                    link.send(&words)?;
+                }
+                for _ in some {
+                    replies.push(link.receive()?);
+                }
+            }
+            Ok(replies)
+        })
+    }
+
+    /// Commands whose replies are numbers.
+    pub(super) fn numbers(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<Vec<u64>> {
+        let number =
+            |reply: &Value| text_of(node, reply)?.parse().map_err(|_| refused(node, reply));
+        self.pipelined(node, commands, TIMEOUT)?.iter().map(number).collect()
+    }
+
+    /// Pipelines commands that must all succeed. All are sent even if one fails.
+    pub(super) fn all(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<()> {
+        let replies = self.pipelined(node, commands, LONG_TIMEOUT)?;
+        replies.iter().try_for_each(|reply| text_of(node, reply).map(drop))
+    }
+
+    /// Runs commands in one transaction. "Already unassigned" errors are ignored.
+    pub(super) fn transaction(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<()> {
+        self.query_text(node, &["MULTI"])?;
+        let all = [commands, &[vec![String::from("EXEC")]]].concat();
+        // A command rejected while queueing makes EXEC fail.
+        let replies = match self.pipelined(node, &all, LONG_TIMEOUT)?.pop() {
+            Some(Value::Array(replies)) => replies,
+            Some(other) => return Err(refused(node, &other)),
+            None => Vec::new(),
+        };
+        let mut errors = replies.iter().filter_map(|reply| text_of(node, reply).err());
+        errors.find(|error| !error.is(Code::SlotUnassigned)).map_or(Ok(()), Err)
+    }
+
+    /// Reads a node's view of the cluster from CLUSTER NODES.
+    pub(super) fn member(&mut self, node: &Address) -> Result<Member> {
+        let lines = self.query_text(node, &["CLUSTER", "NODES"])?;
+        Member::read(&lines, &node.0)
+            .map_err(|why| format!("{}: {why}", planner::text(node)).into())
+    }
+
+    /// Like `member`, for a node named by the operator: reports clearly if it is not a cluster
+    /// node.
+    pub(super) fn seed_member(&mut self, node: &Address) -> Result<Member> {
+        // A starting node listens briefly before it has loaded its cluster configuration.
+        let answer = retry(TIMEOUT, || self.member(node), |error| error.is(Code::ClusterDown));
+        let at = planner::text(node);
+        answer.map_err(|error| match error {
+            _ if error.is(Code::ClusterDisabled) => {
+                Error::Finding(format!("[ERR] Node {at} is not configured as a cluster node."))
+            }
+            Error::Request(error) if error.is(Code::NoAuth) || error.is(Code::NoPerm) => {
+                Error::Finding(format!("[ERR] Node {at} {}", error.cause()))
+            }
+            _ => error,
+        })
+    }
+
+    /// The address at which other nodes reach a node.
+    pub(super) fn announced(&self, node: &Address) -> Address {
+        self.announced.get(node).unwrap_or(node).clone()
+    }
+
+    /// Loads the topology, starting at `seed`, which keeps the address that the operator gave.
+    /// Nodes that do not answer are listed separately.
+    pub(super) fn topology(&mut self, seed: &Address) -> Result<Topology> {
+        let mut first = self.seed_member(seed)?;
+        self.announced.insert(seed.clone(), first.node.address());
+        (first.node.host, first.node.port) = seed.clone();
+        let mut picture = Topology::default();
+        let mut known = vec![first.node.id.clone()];
+        let others = first.others.clone();
+        picture.members.push(first);
+        for other in others {
+            if known.contains(&other.id) || other.is("handshake") {
+                continue;
+            }
+            known.push(other.id.clone());
+            match self.member(&other.address()) {
+                Ok(member) if !other.is("noaddr") => picture.members.push(member),
+                _ => picture.unreachable_nodes.push(other),
+            }
+        }
+        Ok(picture)
+    }
+
+    /// As [`Session::picture`], once the nodes agree or `timeout` is over.
+    pub(super) fn settled_topology(
+        &mut self,
+        seed: &Address,
+        timeout: Duration,
+    ) -> Result<Topology> {
+        let mut topology = self.topology(seed);
+        wait_until(timeout, || match &topology {
+            Ok(found) if !found.agrees() => {
+                topology = self.topology(seed);
+                false
+            }
+            _ => true,
+        });
+        topology
+    }
+
+    /// How many keys a node has in each of these slots.
+    pub(super) fn counts(&mut self, node: &Address, slots: &[u16]) -> Result<Vec<u64>> {
+        let command = |slot: &u16| {
+            ["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()].map(String::from).to_vec()
+        };
+        self.numbers(node, &slots.iter().map(command).collect::<Vec<_>>())
+    }
+}
+
+/// Like redis-cli, the cluster manager refuses to send a password to a node that has none.
+pub(super) fn connector(credentials: Option<Credentials>, tls: Option<TlsConnector>) -> Connector {
+    Connector { credentials, allow_passwordless: false, timeout: TIMEOUT, tls }
+}
+
+/// The error for a reply that is an error reply, or has the wrong form.
+pub(super) fn refused(node: &Address, reply: &Value) -> Error {
+    Error::Request(match ErrorReply::of(reply) {
+        Some(error) => client::Error::Reply(node.into(), error),
+        None => client::Error::Unexpected(node.into(), format!("{reply:?}")),
+    })
+}
+
+fn text_of(node: &Address, reply: &Value) -> Result<String> {
+    text(reply).ok_or_else(|| refused(node, reply))
+}
+
+/// Resolves a host to an IP address, which CLUSTER MEET requires.
+pub(super) fn resolved(node: &Address) -> Result<String, String> {
+    let mut found =
+        (node.0.as_str(), node.1).to_socket_addrs().map_err(|error| error.to_string())?;
+    let address = found.next().map(|address| address.ip().to_string());
+    address.ok_or_else(|| format!("Invalid IP address or hostname specified: {}", node.0))
+}

@@ -1,0 +1,231 @@
+//! The changes that an operator can request, and their plans.
+
+use crate::cluster::Operation;
+use crate::dashboard::failover::{self, Promotion};
+use crate::dashboard::job::Output;
+use crate::doctor::{Access, Deployment, Kind, Node, name};
+use client::table::plural;
+use client::{Address, address};
+use planner::Slots;
+use serde_json::Value;
+use std::sync::Arc;
+
+/// A request of the page.
+#[derive(Clone, Debug)]
+pub(crate) enum Action {
+    Failover(Address),
+    AddNode { node: Address, replica_of: Option<Address> },
+    RemoveNode { node: Address, drain: bool },
+    MoveSlots { from: Address, to: Address, count: usize },
+    Rebalance { use_empty: bool },
+}
+
+/// Why an action was not planned, not started or not completed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ActionError {
+    #[error("The field '{0}' is missing or invalid.")]
+    Field(&'static str),
+    #[error("{0} is not a node of this deployment.")]
+    UnknownNode(String),
+    #[error("This action needs a cluster.")]
+    NotCluster,
+    #[error("Another action is still running.")]
+    Busy,
+    #[error("The plan has expired, or the deployment has changed. Review the plan again.")]
+    Outdated,
+    /// The state of the deployment rules it out.
+    #[error("{0}")]
+    Refused(String),
+    #[error(transparent)]
+    Request(#[from] client::Error),
+    #[error(transparent)]
+    System(#[from] std::io::Error),
+}
+
+/// What the operator confirms, and how it is then done.
+pub(crate) struct Plan {
+    pub(crate) title: String,
+    pub(crate) lines: Vec<String>,
+    work: Work,
+}
+
+enum Work {
+    Cluster { seed: Address, operation: Operation },
+    Failover(Promotion),
+}
+
+impl Action {
+    pub(crate) fn read(request: &Value) -> Result<Action, ActionError> {
+        let node = |field| {
+            let text = request[field].as_str().map(str::trim);
+            text.and_then(|text| address::parse(text).ok()).ok_or(ActionError::Field(field))
+        };
+        Ok(match request["action"].as_str() {
+            Some("failover") => Action::Failover(node("node")?),
+            Some("add-node") => {
+                let replica_of = (!request["replica_of"].is_null()).then(|| node("replica_of"));
+                Action::AddNode { node: node("node")?, replica_of: replica_of.transpose()? }
+            }
+            // A node whose address the cluster has lost is listed with port 0.
+            Some("remove-node") => {
+                let node = match request["node"].as_str().and_then(|it| it.strip_suffix(":0")) {
+                    Some(label) => (label.into(), 0),
+                    None => node("node")?,
+                };
+                Action::RemoveNode { node, drain: request["drain"] == true }
+            }
+            Some("move-slots") => {
+                let count = request["count"].as_u64().map(|count| count as usize);
+                let count = count.filter(|count| (1..=wire::slot::SLOTS).contains(count));
+                let count = count.ok_or(ActionError::Field("count"))?;
+                Action::MoveSlots { from: node("from")?, to: node("to")?, count }
+            }
+            Some("rebalance") => Action::Rebalance { use_empty: request["use_empty"] == true },
+            _ => return Err(ActionError::Field("action")),
+        })
+    }
+
+    /// Checks the action against the nodes, without changing them.
+    pub(crate) fn plan(
+        &self,
+        deployment: &Deployment,
+        access: &Access,
+    ) -> Result<Plan, ActionError> {
+        let find = |it: &Address| deployment.find(it).ok_or(ActionError::UnknownNode(name(it)));
+        let id = |it| deployment.nodes[find(it)?].id.clone().ok_or(ActionError::NotCluster);
+        let (title, operation) = match self {
+            Action::Failover(node) => {
+                let (promotion, title, lines) = failover::plan(deployment, find(node)?)?;
+                return Ok(Plan { title, lines, work: Work::Failover(promotion) });
+            }
+            _ if deployment.kind != Kind::Cluster => return Err(ActionError::NotCluster),
+            Action::AddNode { node, replica_of } => {
+                let replica_of = replica_of.as_ref().map(id).transpose()?;
+                (
+                    format!("Add {}", name(node)),
+                    Operation::AddNode { node: node.clone(), replica_of },
+                )
+            }
+            Action::RemoveNode { node, drain } => (
+                format!("Remove {}", name(node)),
+                Operation::RemoveNode { id: id(node)?, drain: *drain },
+            ),
+            Action::MoveSlots { from, to, .. } if find(from)? == find(to)? => {
+                return Err(ActionError::Refused("The source is also the target.".into()));
+            }
+            Action::MoveSlots { from, to, count } => (
+                format!(
+                    "Move {} from {} to {}",
+                    plural(*count as u64, "slot"),
+                    name(from),
+                    name(to)
+                ),
+                Operation::MoveSlots { from: id(from)?, to: id(to)?, count: *count },
+            ),
+            Action::Rebalance { use_empty } => {
+                ("Rebalance the slots".into(), Operation::Rebalance { use_empty: *use_empty })
+            }
+        };
+        let mut primaries = deployment.shards.iter().map(|shard| &deployment.nodes[shard.primary]);
+        let seed = primaries.find(|node| node.error.is_none());
+        let seed = seed.ok_or(ActionError::Refused("No primary can be reached.".into()))?;
+        let output = Arc::new(Output::default());
+        run_operation(&operation, &seed.address, access, true, &output)?;
+        let lines = describe(&operation, deployment, &output)?;
+        Ok(Plan { title, lines, work: Work::Cluster { seed: seed.address.clone(), operation } })
+    }
+}
+
+impl Plan {
+    pub(crate) fn run(&self, access: &Access, output: &Arc<Output>) -> Result<(), ActionError> {
+        match &self.work {
+            Work::Cluster { seed, operation } => {
+                run_operation(operation, seed, access, false, output)
+            }
+            Work::Failover(promotion) => promotion.run(access, output),
+        }
+    }
+}
+
+fn run_operation(
+    operation: &Operation,
+    seed: &Address,
+    access: &Access,
+    dry_run: bool,
+    output: &Arc<Output>,
+) -> Result<(), ActionError> {
+    operation.run(seed, &access.servers, dry_run, Arc::clone(output) as _).map_err(|error| {
+        // The error may only refer to the problems that were printed before it.
+        let is_problem =
+            |line: &String| dry_run && ["[ERR]", "[WARNING]"].iter().any(|it| line.starts_with(it));
+        let problems = output.lines().into_iter().filter(is_problem);
+        ActionError::Refused(problems.chain([error.to_string()]).collect::<Vec<_>>().join("\n"))
+    })
+}
+
+/// A warning, if no reachable replica would remain in the shard of the node with this ID.
+fn last_replica(deployment: &Deployment, id: &str) -> Option<String> {
+    let index = deployment.nodes.iter().position(|node| node.id.as_deref() == Some(id))?;
+    let shard = deployment.serving().find(|shard| shard.replicas.contains(&index))?;
+    let remains = |other: &usize| *other != index && !deployment.nodes[*other].is_down();
+    (!shard.replicas.iter().any(remains)).then(|| {
+        format!(
+            "Warning: this leaves {} without a replica. If it fails, slots {} are down, and their \
+             data may be lost.",
+            deployment.nodes[shard.primary].name(),
+            shard.name
+        )
+    })
+}
+
+/// The result of a dry run as sentences.
+fn describe(
+    operation: &Operation,
+    deployment: &Deployment,
+    output: &Output,
+) -> Result<Vec<String>, ActionError> {
+    const MIGRATION: &str =
+        "Keys move with their slots. Clients are redirected and stay connected.";
+    let result = output.take_result();
+    let node = |id: &Value| {
+        let found = deployment.nodes.iter().find(|node| node.id.as_deref() == id.as_str());
+        found.map_or_else(|| id.to_string(), Node::name)
+    };
+    let list = |field| result[field].as_array().into_iter().flatten();
+    let mut lines: Vec<String> = match operation {
+        Operation::AddNode { node: new, replica_of } => {
+            let role = match replica_of {
+                Some(_) => format!("a replica of {}", node(&result["replicates"])),
+                None => {
+                    String::from("a primary without slots. Rebalance afterwards to give it some")
+                }
+            };
+            return Ok(vec![format!("{} is empty, and joins the cluster as {role}.", name(new))]);
+        }
+        Operation::RemoveNode { id, .. } => {
+            return Ok(output.lines().into_iter().chain(last_replica(deployment, id)).collect());
+        }
+        Operation::MoveSlots { from, to, count } => {
+            let slots = list("moves").filter_map(|it| u16::try_from(it["slot"].as_u64()?).ok());
+            let slots: Slots = slots.collect();
+            let (from, to) = (node(&from.as_str().into()), node(&to.as_str().into()));
+            let moved = plural(slots.len() as u64, "slot");
+            if slots.len() < *count {
+                return Err(ActionError::Refused(format!("{from} has only {moved}.")));
+            }
+            vec![format!("Move {moved} from {from} to {to}: {}.", slots.plain())]
+        }
+        Operation::Rebalance { .. } => {
+            let line = |it: &Value| {
+                let count = plural(it["slots"].as_u64().unwrap_or(0), "slot");
+                format!("Move {count} from {} to {}.", node(&it["from"]), node(&it["to"]))
+            };
+            list("transfers").map(line).collect()
+        }
+    };
+    if lines.is_empty() {
+        return Err(ActionError::Refused("There are no slots to move.".into()));
+    }
+    lines.push(MIGRATION.into());
+    Ok(lines)
+}

@@ -1,0 +1,95 @@
+//! The risks that `doctor` looks for. Each check is a function of the deployment.
+
+mod access;
+mod configuration;
+mod health;
+mod lossless;
+mod outage;
+mod placement;
+
+pub(crate) use configuration::{SECRETS, directives};
+pub(crate) use placement::NO_FAILOVER;
+
+use crate::doctor::deployment::{Deployment, Shard};
+
+/// How urgent a risk is.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Severity {
+    /// Clients are affected now, or the loss of one host would stop a shard.
+    Critical,
+    /// Anything else.
+    Warning,
+}
+
+/// A finding and what to do about it.
+#[derive(Clone, Debug)]
+pub struct Risk {
+    /// The name of the check, for scripts.
+    pub check: &'static str,
+    /// How urgent it is.
+    pub severity: Severity,
+    /// What was found.
+    pub message: String,
+    /// The next step.
+    pub remedy: String,
+}
+
+impl Severity {
+    /// The name in JSON and in reports.
+    pub fn name(self) -> &'static str {
+        match self {
+            Severity::Critical => "critical",
+            Severity::Warning => "warning",
+        }
+    }
+
+    fn critical_if(condition: bool) -> Self {
+        if condition { Severity::Critical } else { Severity::Warning }
+    }
+}
+
+/// Runs all checks. Critical risks come first.
+pub fn risks(deployment: &Deployment) -> Vec<Risk> {
+    let mut report = Report { deployment, risks: Vec::new() };
+    health::check(&mut report);
+    lossless::check(&mut report);
+    placement::check(&mut report);
+    configuration::check(&mut report);
+    access::check(&mut report);
+    report.risks.sort_by_key(|risk| risk.severity);
+    report.risks
+}
+
+/// The input and the findings of the checks.
+struct Report<'d> {
+    deployment: &'d Deployment,
+    risks: Vec<Risk>,
+}
+
+impl<'d> Report<'d> {
+    fn add(&mut self, check: &'static str, severity: Severity, message: String, remedy: &str) {
+        self.risks.push(Risk { check, severity, message, remedy: remedy.into() });
+    }
+
+    /// The shards that serve keys.
+    fn serving(&self) -> impl Iterator<Item = &'d Shard> + use<'d> {
+        self.deployment.serving()
+    }
+
+    fn name(&self, node: usize) -> String {
+        self.deployment.nodes[node].name()
+    }
+
+    /// The addresses of some nodes, or of the first of many.
+    fn names(&self, nodes: &[usize]) -> String {
+        const SHOWN: usize = 4;
+        let names: Vec<String> = nodes.iter().take(SHOWN).map(|node| self.name(*node)).collect();
+        match nodes.len().saturating_sub(SHOWN) {
+            0 => names.join(", "),
+            rest => format!("{} and {rest} more", names.join(", ")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,123 @@
+//! Directives that fail only later: after a failover, a disconnection or a restart.
+
+use super::{Report, Severity};
+use crate::doctor::deployment::{Kind, Shard};
+use crate::doctor::units::size;
+use std::collections::BTreeMap;
+
+/// Directives whose values must not be kept.
+pub(crate) const SECRETS: [&str; 3] = ["requirepass", "masterauth", "lossless-witness-password"];
+/// Directives that change what clients see when a replica with another value is promoted.
+const PER_SHARD: [&str; 12] = [
+    "appendfsync",
+    "appendonly",
+    "databases",
+    "maxclients",
+    "maxmemory",
+    "maxmemory-policy",
+    "min-replicas-max-lag",
+    "min-replicas-to-write",
+    "notify-keyspace-events",
+    "proto-max-bulk-len",
+    "repl-backlog-size",
+    "timeout",
+];
+const PER_CLUSTER: [&str; 3] =
+    ["cluster-allow-reads-when-down", "cluster-node-timeout", "cluster-require-full-coverage"];
+/// The fields of SENTINEL MASTERS on which Sentinels should agree.
+const PER_GROUP: [&str; 3] = ["down-after-milliseconds", "failover-timeout", "quorum"];
+/// The shortest disconnection that a backlog should bridge, and the recommended one.
+const MIN_BACKLOG_SECONDS: f64 = 10.0;
+const GOOD_BACKLOG_SECONDS: f64 = 60.0;
+
+/// All directives that the checks read.
+pub(crate) fn directives() -> Vec<&'static str> {
+    let others = [super::NO_FAILOVER, "lossless", "lossless-witnesses", "masteruser"];
+    [&SECRETS[..], &PER_SHARD, &PER_CLUSTER, &others].concat()
+}
+
+pub(super) fn check(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    let directive = |node: usize, name: &str| deployment.nodes[node].reading()?.config.text(name);
+    let persist = "Put one value in their configuration files, then use CONFIG SET or restart.";
+    for shard in deployment.shards.iter().filter(|shard| !shard.replicas.is_empty()) {
+        backlog(report, shard);
+        for name in PER_SHARD {
+            let values = shard.servers().map(|node| (node, directive(node, name)));
+            differences(report, name, values, persist);
+        }
+    }
+    if deployment.kind == Kind::Cluster {
+        for name in PER_CLUSTER {
+            let values = (0..deployment.nodes.len()).map(|node| (node, directive(node, name)));
+            differences(report, name, values, persist);
+        }
+    }
+    deployment.shards.iter().for_each(|shard| sentinel_differences(report, shard));
+    let replicated = deployment.shards.iter().filter(|shard| !shard.replicas.is_empty());
+    let lacks_masterauth = |node: &usize| {
+        directive(*node, "requirepass") == Some("set") && directive(*node, "masterauth") == Some("")
+    };
+    let nodes: Vec<usize> = replicated.flat_map(Shard::servers).filter(lacks_masterauth).collect();
+    if !nodes.is_empty() {
+        let message = format!(
+            "masterauth is missing on {}. Without it, a server cannot replicate after a failover.",
+            report.names(&nodes)
+        );
+        let remedy = "Set masterauth on every server, also on primaries.";
+        report.add("masterauth", Severity::Warning, message, remedy);
+    }
+}
+
+fn sentinel_differences(report: &mut Report<'_>, shard: &Shard) {
+    let nodes = &report.deployment.nodes;
+    for name in PER_GROUP {
+        let value = |node: usize| nodes[node].reading()?.group(&shard.name)?.text(name);
+        let values = shard.sentinels.iter().map(|node| (*node, value(*node)));
+        let remedy = "Give them the same value with SENTINEL SET.";
+        differences(report, &format!("{name} of '{}'", shard.name), values, remedy);
+    }
+}
+
+fn differences<'v>(
+    report: &mut Report<'_>,
+    name: &str,
+    values: impl Iterator<Item = (usize, Option<&'v str>)>,
+    remedy: &str,
+) {
+    let mut nodes: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    for (node, value) in values.filter_map(|(node, value)| Some((node, value?))) {
+        nodes.entry(value.into()).or_default().push(node);
+    }
+    if nodes.len() > 1 {
+        let part =
+            |(value, nodes): (&String, &Vec<_>)| format!("'{value}' on {}", report.names(nodes));
+        let parts: Vec<String> = nodes.iter().map(part).collect();
+        let message = format!("{name} differs: {}.", parts.join("; "));
+        report.add("configuration", Severity::Warning, message, remedy);
+    }
+}
+
+fn backlog(report: &mut Report<'_>, shard: &Shard) {
+    let primary = &report.deployment.nodes[shard.primary];
+    let measured = primary.reading().and_then(|reading| {
+        Some((reading.info.number("repl_backlog_size")?, reading.load?.written?))
+    });
+    let Some((backlog, rate)) = measured else { return };
+    if (backlog as f64) < rate * MIN_BACKLOG_SECONDS {
+        let message = format!(
+            "The backlog of {} ({}) holds {:.1} s of its writes ({} per second). A replica that is \
+             disconnected for longer needs a full resync.",
+            primary.name(),
+            size(backlog),
+            backlog as f64 / rate,
+            size(rate as u64),
+        );
+        let megabytes = (rate * GOOD_BACKLOG_SECONDS / f64::from(1 << 20)).ceil();
+        let remedy = format!(
+            "To bridge a minute, run CONFIG SET repl-backlog-size {megabytes}mb on it and on its \
+             replicas."
+        );
+        report.add("backlog", Severity::Warning, message, &remedy);
+    }
+}

@@ -1,0 +1,317 @@
+//! Faults that exist now: unreachable nodes, slots, replication links and disks.
+
+use super::{Report, Severity, outage};
+use crate::doctor::deployment::{Kind, Node, Role};
+use crate::doctor::reading::Reading;
+use crate::doctor::topology::short;
+use planner::Slots;
+use std::collections::BTreeMap;
+
+/// A state that one INFO field reveals.
+struct Symptom {
+    check: &'static str,
+    severity: Severity,
+    field: &'static str,
+    is_bad: fn(&str) -> bool,
+    /// Follows the addresses of the nodes.
+    message: &'static str,
+    remedy: &'static str,
+}
+
+const RESYNC: &str = "Find the failed command in the replica's log and remove its cause, such as a \
+    differing version or directive. Then replace the replica's data with a full resync. Do not \
+    fail over to it.";
+const DISK: &str = "Free disk space or repair the permissions of 'dir'. The log names the error.";
+const CERTIFICATE_WARNING_SECONDS: i64 = 14 * 24 * 3600;
+
+const SYMPTOMS: &[Symptom] = &[
+    Symptom {
+        check: "diverged-replica",
+        severity: Severity::Critical,
+        field: "master_diverged",
+        is_bad: |value| value == "1",
+        message: "could not apply a command from the primary, so its data differs",
+        remedy: RESYNC,
+    },
+    Symptom {
+        check: "diverged-replica",
+        severity: Severity::Critical,
+        field: "master_refused",
+        is_bad: |_| true,
+        message: "has data that the primary lost, and refuses to resync",
+        remedy: "Decide which data to keep, and follow master_refused_hint in its INFO.",
+    },
+    Symptom {
+        check: "diverged-replica",
+        severity: Severity::Critical,
+        field: "refusing_replicas",
+        is_bad: |_| true,
+        message: "has lost data that a replica still has, and that replica refuses to resync",
+        remedy: "Decide which data to keep, and follow refusing_replicas_hint in its INFO.",
+    },
+    Symptom {
+        check: "diverged-replica",
+        severity: Severity::Warning,
+        field: "unexpected_error_replies",
+        is_bad: |value| value != "0",
+        message: "has had errors in replication or while loading its AOF, so its data may differ",
+        remedy: RESYNC,
+    },
+    Symptom {
+        check: "cluster-down",
+        severity: Severity::Critical,
+        field: "cluster_state",
+        is_bad: |value| value != "ok",
+        message: "reports cluster_state:fail and rejects commands",
+        remedy: "Restore the network, or follow the remedies for unreachable primaries and slots.",
+    },
+    Symptom {
+        check: "persistence",
+        severity: Severity::Critical,
+        field: "unsaved_state_files",
+        is_bad: |_| true,
+        message: "cannot save its cluster or lossless state, so it takes no part in failovers",
+        remedy: DISK,
+    },
+    Symptom {
+        check: "unowned-keys",
+        severity: Severity::Warning,
+        field: "cluster_unowned_keys",
+        is_bad: |value| value != "0",
+        message: "has keys in slots that it does not own, and does not serve them",
+        remedy: "List the slots with holdfast cluster check --search-multiple-owners. Move the \
+                 keys to their owners with holdfast cluster fix and the same option, or delete \
+                 outdated ones with CLUSTER FLUSHSLOT.",
+    },
+    Symptom {
+        check: "persistence",
+        severity: Severity::Critical,
+        field: "aof_last_write_status",
+        is_bad: |value| value != "ok",
+        message: "cannot write its AOF and rejects writes",
+        remedy: DISK,
+    },
+    Symptom {
+        check: "persistence",
+        severity: Severity::Critical,
+        field: "rdb_last_bgsave_status",
+        is_bad: |value| value != "ok",
+        message: "could not save its last snapshot, and may reject writes",
+        remedy: DISK,
+    },
+];
+
+pub(super) fn check(report: &mut Report<'_>) {
+    unreachable(report);
+    for symptom in SYMPTOMS {
+        let has_it =
+            |reading: &Reading| reading.info.field(symptom.field).is_some_and(symptom.is_bad);
+        for_nodes(
+            report,
+            has_it,
+            (symptom.check, symptom.severity),
+            symptom.message,
+            symptom.remedy,
+        );
+    }
+    links(report);
+    for_nodes(
+        report,
+        certificate_expires,
+        ("certificate", Severity::Warning),
+        "has a TLS certificate that has expired, or expires within 14 days",
+        "Replace the certificate files and reload them with CONFIG SET tls-cert-file.",
+    );
+    rejected_writes(report);
+    if report.deployment.kind == Kind::Cluster {
+        slots(report);
+    }
+    sentinel_views(report);
+    not_checked(report);
+}
+
+fn links(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    let is_linked =
+        |node: &Node| node.reading().and_then(Reading::link).is_none_or(|it| it == "up");
+    let unlinked = (0..deployment.nodes.len()).filter(|it| !is_linked(&deployment.nodes[*it]));
+    let (syncing, down): (Vec<usize>, Vec<usize>) =
+        unlinked.partition(|it| deployment.is_syncing(&deployment.nodes[*it]));
+    let remedy =
+        "Check the primary, the network and masterauth. The replica's log names the error.";
+    let check = ("link-down", Severity::Warning);
+    add_for(report, &down, check, "is not connected to its primary", remedy);
+    let remedy = "Wait. The transfer starts after repl-diskless-sync-delay.";
+    add_for(report, &syncing, ("syncing", Severity::Warning), "is in a full resync", remedy);
+}
+
+/// Sentinels that cannot use the servers cannot fail over either.
+fn sentinel_views(report: &mut Report<'_>) {
+    let nodes = &report.deployment.nodes;
+    // A lossless primary that cannot serve is rightly considered down.
+    let is_up = |node: &Node| {
+        !node.is_down() && node.lossless().is_none_or(|it| !it.is_on() || it.is_serving)
+    };
+    for shard in report.serving().filter(|shard| is_up(&nodes[shard.primary])) {
+        let sees_it_down = |sentinel: &usize| {
+            let flags =
+                nodes[*sentinel].reading().and_then(|it| it.group(&shard.name)?.text("flags"));
+            flags.is_some_and(|flags| flags.contains("s_down"))
+        };
+        let found: Vec<usize> = shard.sentinels.iter().copied().filter(sees_it_down).collect();
+        if !found.is_empty() {
+            let (primary, sentinels) = (report.name(shard.primary), report.names(&found));
+            let message = format!("Primary {primary} is running, but down for {sentinels}.");
+            let remedy = "Check the network, auth-user and auth-pass of these Sentinels.";
+            let severity = Severity::critical_if(found.len() * 2 >= shard.sentinels.len());
+            report.add("sentinel-view", severity, message, remedy);
+        }
+    }
+}
+
+/// Adds one risk for all nodes that match.
+fn for_nodes(
+    report: &mut Report<'_>,
+    matches: impl Fn(&Reading) -> bool,
+    check: (&'static str, Severity),
+    message: &str,
+    remedy: &str,
+) {
+    let nodes = &report.deployment.nodes;
+    let found: Vec<usize> =
+        (0..nodes.len()).filter(|it| nodes[*it].reading().is_some_and(&matches)).collect();
+    add_for(report, &found, check, message, remedy);
+}
+
+fn add_for(
+    report: &mut Report<'_>,
+    nodes: &[usize],
+    (check, severity): (&'static str, Severity),
+    message: &str,
+    remedy: &str,
+) {
+    if !nodes.is_empty() {
+        let each = if nodes.len() > 1 { "Each of " } else { "" };
+        report.add(check, severity, format!("{each}{} {message}.", report.names(nodes)), remedy);
+    }
+}
+
+fn rejected_writes(report: &mut Report<'_>) {
+    for_nodes(
+        report,
+        |reading| !reading.info.is_replica() && reading.is_loading(),
+        ("loading", Severity::Critical),
+        "is loading its data, and rejects commands",
+        "Wait, because a restart begins again. INFO persistence shows the progress.",
+    );
+    for_nodes(
+        report,
+        |reading| !reading.info.is_replica() && is_nearly_full(reading) == Some(true),
+        ("memory", Severity::Critical),
+        "has used over 95% of maxmemory, at which noeviction rejects writes",
+        "Raise maxmemory, delete keys, or choose another maxmemory-policy.",
+    );
+    let lacks_replicas = |reading: &Reading| {
+        let good = reading.info.number("min_slaves_good_slaves");
+        let needed = reading.config.number("min-replicas-to-write");
+        !reading.info.is_replica() && good.zip(needed).is_some_and(|(good, needed)| good < needed)
+    };
+    for_nodes(
+        report,
+        lacks_replicas,
+        ("min-replicas", Severity::Critical),
+        "has fewer good replicas than min-replicas-to-write, and rejects writes",
+        "Restore its replicas. To end the outage now, send it CONFIG SET min-replicas-to-write 0. \
+         Its writes then have no second copy.",
+    );
+}
+
+fn is_nearly_full(Reading { info, .. }: &Reading) -> Option<bool> {
+    let limit = info.number("maxmemory").filter(|limit| *limit > 0)?;
+    let exempt = info.number("mem_not_counted_for_evict").unwrap_or(0);
+    let used = info.number("used_memory")?.saturating_sub(exempt);
+    Some(info.field("maxmemory_policy")? == "noeviction" && used > limit - limit / 20)
+}
+
+fn certificate_expires(reading: &Reading) -> bool {
+    ["server", "client", "ca"].iter().any(|kind| {
+        let field = |name| reading.info.field(&format!("tls_{kind}_cert_{name}"));
+        let seconds = field("expires_in_seconds").and_then(|text| text.parse::<i64>().ok());
+        field("serial") != Some("none")
+            && seconds.is_some_and(|it| it < CERTIFICATE_WARNING_SECONDS)
+    })
+}
+
+fn unreachable(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    for (index, node) in deployment.nodes.iter().enumerate() {
+        let Some(error) = &node.error else { continue };
+        let shard = report.serving().find(|shard| shard.primary == index);
+        let serves = shard.is_some();
+        let role = match node.role {
+            Role::Primary if serves => "Primary",
+            Role::Replica => "Replica",
+            Role::Sentinel => "Sentinel",
+            Role::Primary => "Node",
+        };
+        let remedy = match deployment.kind {
+            _ if node.is_rejecting && error.starts_with("BUSY") => {
+                "Wait for the script, or end it with SCRIPT KILL or FUNCTION KILL."
+            }
+            _ if node.is_rejecting => "It is running. Check credentials, permissions and renames.",
+            _ if node.address.1 == 0 => "If it was replaced, run holdfast cluster del-node.",
+            _ if serves => "Restart it, or repair the network.",
+            Kind::Cluster => "Restart it. If it is gone for good, run holdfast cluster del-node.",
+            Kind::Sentinel => {
+                "Restart it. If it is gone for good, run SENTINEL RESET on each Sentinel."
+            }
+            Kind::Replication => "Restart it, or repair the network.",
+        };
+        let message = format!("{role} {} cannot be read: {error}", node.name());
+        let command = shard.filter(|_| node.is_down()).map(|it| outage::remedy(deployment, it));
+        let remedy = [Some(remedy.into()), command].into_iter().flatten().collect::<Vec<_>>();
+        report.add("unreachable", Severity::critical_if(serves), message, &remedy.join(" "));
+    }
+}
+
+fn slots(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    let covered: Slots = deployment.shards.iter().flat_map(|shard| shard.slots.iter()).collect();
+    if covered.len() < wire::slot::SLOTS {
+        let message =
+            format!("No primary serves slots {}.", short(&Slots::all().without(&covered)));
+        let remedy = "Run holdfast cluster fix, or for new nodes holdfast cluster create.";
+        report.add("uncovered-slots", Severity::Critical, message, remedy);
+    }
+    let open: Slots = deployment.open_slots.iter().map(|open| open.slot).collect();
+    if !open.is_empty() {
+        let message = format!("Slots are open for migration: {}.", short(&open));
+        let remedy = "Unless a migration is running, complete it with holdfast cluster fix.";
+        report.add("open-slots", Severity::Warning, message, remedy);
+    }
+}
+
+/// A check that could not run must not look like one that passed.
+fn not_checked(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    let mut failed: BTreeMap<&str, (&str, Vec<usize>)> = BTreeMap::new();
+    for (index, node) in deployment.nodes.iter().enumerate() {
+        for (command, error) in node.reading().iter().flat_map(|reading| &reading.failed) {
+            failed.entry(command).or_insert((error, Vec::new())).1.push(index);
+        }
+    }
+    for (command, (error, nodes)) in failed {
+        let message = format!("{command} failed on {}: {error}", report.names(&nodes));
+        let remedy = "The checks that need this command did not run. It is renamed or forbidden.";
+        report.add("not-checked", Severity::Warning, message, remedy);
+    }
+    if deployment.kind == Kind::Replication {
+        for_nodes(
+            report,
+            |reading| reading.has_sentinels,
+            ("not-checked", Severity::Warning),
+            "is monitored by Sentinels, which were not checked",
+            "Give the address of a Sentinel instead.",
+        );
+    }
+}

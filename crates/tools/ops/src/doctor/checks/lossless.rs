@@ -1,0 +1,178 @@
+//! Whether the shards in lossless mode serve, keep their guarantee, and survive the loss of a host.
+
+use super::{Report, Severity, outage};
+use crate::doctor::deployment::Shard;
+use crate::doctor::lossless::{State, Status};
+use crate::doctor::units::name;
+use client::Address;
+use std::collections::BTreeSet;
+
+const CHANGE_WITNESSES: &str = "holdfast lossless enable --witnesses";
+const NO_MAJORITY: &str = "Start the witnesses with their files.";
+const RESTORED: &str = "The primary has started from restored files. To keep them and discard the \
+                        data of its replicas, send it LOSSLESS TAKEOVER.";
+const NO_COMMIT: &str = "Restore the replicas or the disk that writes wait for. If they wait for \
+                         min-replicas-to-write, send the primary CONFIG SET min-replicas-to-write \
+                         0. Its writes then have no second copy.";
+const UPGRADE: &str = "Replace that replica with this version of Holdfast, or set replica-priority \
+                       0 on it (in a cluster, cluster-replica-no-failover yes).";
+
+pub(super) fn check(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    let status = |shard| Some((shard, deployment.lossless(shard)?));
+    let shards: Vec<(&Shard, Status)> = deployment.serving().filter_map(status).collect();
+    deployment.serving().for_each(|shard| asynchronous_primary(report, shard));
+    if shards.is_empty() {
+        return;
+    }
+    for (shard, status) in &shards {
+        state(report, shard, status);
+        replicas(report, shard, status);
+        unsaved_directives(report, shard);
+    }
+    modes(report);
+    failed_witnesses(report, &shards);
+    let sets: BTreeSet<_> = shards.iter().map(|(_, status)| status.witness_addresses()).collect();
+    sets.iter().for_each(|witnesses| witness_hosts(report, witnesses));
+}
+
+/// A primary that has lost its state file and its directives has left the shard unnoticed.
+fn asynchronous_primary(report: &mut Report<'_>, shard: &Shard) {
+    let nodes = &report.deployment.nodes;
+    let is_blocked =
+        |it: &usize| nodes[*it].lossless().is_some_and(|it| it.state == State::Blocked);
+    let blocked: Vec<usize> = shard.replicas.iter().copied().filter(is_blocked).collect();
+    if !blocked.is_empty() && nodes[shard.primary].lossless().is_some_and(|it| !it.is_on()) {
+        let (primary, replicas) = (nodes[shard.primary].name(), report.names(&blocked));
+        let message =
+            format!("Lossless mode is off on the primary {primary}, but not on {replicas}.");
+        let remedy = "Run holdfast lossless enable, or send LOSSLESS FORGET to those replicas.";
+        report.add("lossless-mode", Severity::Critical, message, remedy);
+    }
+}
+
+fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
+    let deployment = report.deployment;
+    let primary = deployment.nodes[shard.primary].reading().filter(|_| !status.is_in_sync);
+    let is_restored = primary.is_some_and(|it| it.info.field("startup_data") == Some("restored"));
+    let recover = |first: &str| format!("{first} {}", outage::recover(deployment, shard));
+    let remedy = match status.state {
+        State::Off | State::Ok => return,
+        State::Degraded => "Restore a replica, or add one.".into(),
+        State::Unguarded => UPGRADE.into(),
+        _ if !status.has_witness_majority() => recover(NO_MAJORITY),
+        _ if is_restored => RESTORED.into(),
+        State::Blocked if status.is_serving => NO_COMMIT.into(),
+        State::Blocked | State::Lost => recover("Start every server of the shard."),
+    };
+    let severity = Severity::critical_if(status.state != State::Degraded);
+    let reason = status.reason.as_deref().map(|it| format!(": {}", it.trim_end_matches('.')));
+    let (state, reason) = (status.state.name(), reason.unwrap_or_default());
+    let message = format!("Shard {} is {state}{reason}.", shard.name);
+    report.add("lossless-state", severity, message, &remedy);
+}
+
+fn replicas(report: &mut Report<'_>, shard: &Shard, status: &Status) {
+    let deployment = report.deployment;
+    // Other checks report the replicas that are unreachable or disconnected.
+    let mut behind = deployment.out_of_sync(shard, status);
+    behind.retain(|it| deployment.nodes[*it].reading().is_some_and(|it| it.link() != Some("down")));
+    behind.retain(|index| {
+        let node = &deployment.nodes[*index];
+        let Some(why) = node.lossless().and_then(|own| own.exclusion) else { return true };
+        let message =
+            format!("{} cannot join the in-sync set of shard {}.", node.name(), shard.name);
+        report.add("lossless-replica", Severity::Warning, message, &format!("{why}."));
+        false
+    });
+    if !behind.is_empty() {
+        let message = format!(
+            "The in-sync set of shard {} lacks {}, which cannot be promoted.",
+            shard.name,
+            report.names(&behind)
+        );
+        let remedy = "A replica joins once it has caught up. Check its link, CPU and disk.";
+        report.add("lossless-replica", Severity::Warning, message, remedy);
+    }
+    let candidates = deployment.asynchronous_candidates(shard);
+    if !candidates.is_empty() {
+        let message = format!(
+            "Shard {} can lose writes in a failover to {}, which has no lossless mode.",
+            shard.name,
+            report.names(&candidates)
+        );
+        report.add("lossless-replica", Severity::Critical, message, UPGRADE);
+    }
+}
+
+fn unsaved_directives(report: &mut Report<'_>, shard: &Shard) {
+    let nodes = &report.deployment.nodes;
+    let is_unsaved = |it: &usize| nodes[*it].lossless().is_some_and(|it| it.is_unsaved);
+    let unsaved: Vec<usize> = shard.servers().filter(is_unsaved).collect();
+    if !unsaved.is_empty() {
+        let message = format!(
+            "After a restart without its directory, {} would accept writes outside lossless mode.",
+            report.names(&unsaved)
+        );
+        let remedy = "Send it CONFIG REWRITE, or restart it with the directives lossless and \
+                      lossless-witnesses.";
+        report.add("lossless-mode", Severity::Critical, message, remedy);
+    }
+}
+
+/// Keys that move to an asynchronous shard lose the guarantee, so one without slots counts too.
+fn modes(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    if deployment.kind != crate::doctor::Kind::Cluster {
+        return;
+    }
+    let is_off = |shard: &&Shard| {
+        deployment.nodes[shard.primary].reading().is_some_and(|reading| {
+            match deployment.has_keyspace(shard) {
+                true => deployment.lossless(shard).is_none(),
+                false => !reading.config.0.is_empty() && reading.lossless_directive().is_none(),
+            }
+        })
+    };
+    let off: Vec<usize> = deployment.shards.iter().filter(is_off).map(|it| it.primary).collect();
+    if !off.is_empty() {
+        let message =
+            format!("Lossless mode is off on {}, but on in other shards.", report.names(&off));
+        let remedy = "Run holdfast lossless enable, or disable.";
+        report.add("lossless-mode", Severity::Warning, message, remedy);
+    }
+}
+
+fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
+    let witnesses = shards.iter().flat_map(|(_, status)| &status.witnesses);
+    let failed: BTreeSet<_> =
+        witnesses.filter(|it| !it.is_ok()).map(|it| (&it.address, it.state.as_str())).collect();
+    let is_blocked = shards.iter().any(|(_, status)| !status.has_witness_majority());
+    for (address, state) in failed {
+        let (problem, remedy) = match state {
+            "replaced" => (
+                "has lost its file, and does not count yet",
+                String::from("The primary adds it again by itself."),
+            ),
+            _ => (
+                "is down, or rejects the servers' credentials",
+                format!("Restart it, or replace it with {CHANGE_WITNESSES}."),
+            ),
+        };
+        let message = format!("Witness {} {problem}.", name(address));
+        let remedy = if is_blocked { NO_MAJORITY.into() } else { remedy };
+        report.add("lossless-witness", Severity::Warning, message, &remedy);
+    }
+}
+
+fn witness_hosts(report: &mut Report<'_>, witnesses: &[Address]) {
+    let Some((host, count)) = report.deployment.witness_majority_host(witnesses) else { return };
+    let message = format!(
+        "{count} of the {} witnesses are on {host}, so its loss stops their shards.",
+        witnesses.len()
+    );
+    // A deployment on one host is for trying things out.
+    let is_spread = report.deployment.nodes.iter().any(|node| node.host != host);
+    let remedy = format!("Name witnesses on different hosts with {CHANGE_WITNESSES}.");
+    report.add("lossless-witness", Severity::critical_if(is_spread), message, &remedy);
+}

@@ -1,0 +1,80 @@
+//! The command that ends the outage of a shard, and what it risks.
+
+use crate::doctor::deployment::{Deployment, Kind, Node, Shard};
+
+const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
+
+/// The remedy for a shard whose primary is down, or which has only replicas.
+pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
+    if deployment.lossless(shard).is_some() {
+        return recover(deployment, shard);
+    }
+    let offset = |it: &usize| deployment.nodes[*it].reading()?.info.number("master_repl_offset");
+    let running = shard.servers().filter(|it| deployment.nodes[*it].reading().is_some());
+    let Some(replica) = running.max_by_key(offset).map(|it| deployment.nodes[it].name()) else {
+        return without_replica(deployment);
+    };
+    match deployment.kind {
+        Kind::Cluster if has_majority(deployment) => {
+            format!(
+                "To end the outage now, send CLUSTER FAILOVER FORCE to {replica}. {ASYNCHRONOUS}."
+            )
+        }
+        Kind::Cluster => format!(
+            "No majority of the primaries can vote. To end the outage now, send CLUSTER FAILOVER \
+             TAKEOVER to {replica}. {ASYNCHRONOUS}, and so are those of a primary that still runs \
+             behind a partition."
+        ),
+        Kind::Sentinel => format!(
+            "To end the outage now, send SENTINEL FAILOVER {} to a Sentinel. {ASYNCHRONOUS}.",
+            shard.name
+        ),
+        Kind::Replication => format!(
+            "To end the outage now, send REPLICAOF NO ONE to {replica}, and point the clients and \
+             other replicas to it. {ASYNCHRONOUS}."
+        ),
+    }
+}
+
+/// The remedy for a lossless shard that has no serving primary.
+pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
+    let mut nodes =
+        shard.sentinels.iter().copied().chain(shard.servers()).map(|it| &deployment.nodes[it]);
+    let seed = nodes.find(|node| node.reading().is_some());
+    let mut command =
+        format!("holdfast lossless recover {}", seed.map_or_else(String::new, |it| it.name()));
+    if deployment.kind == Kind::Sentinel && deployment.shards.len() > 1 {
+        command += &format!(" --master {}", shard.name);
+    }
+    let is_in_sync = |it: usize| deployment.nodes[it].lossless().is_some_and(|it| it.is_in_sync);
+    let risk = match deployment.lossless(shard).is_some_and(|it| it.has_witness_majority()) {
+        false => {
+            command += " --witnesses-lost";
+            "It leaves lossless mode, and a primary that still runs elsewhere would diverge"
+        }
+        true if shard.servers().any(is_in_sync) => "A copy is in sync, so no write is lost",
+        true => "Acknowledged writes that no running server has are lost",
+    };
+    format!("To end the outage now, run {command}, which shows its plan first. {risk}.")
+}
+
+fn without_replica(deployment: &Deployment) -> String {
+    let running = deployment.nodes.iter().find(|node| node.reading().is_some());
+    match running.filter(|_| deployment.kind == Kind::Cluster) {
+        Some(node) => format!(
+            "No replica is running. To end the outage now, run holdfast cluster fix {} \
+             --fix-with-unreachable-masters. All keys of the shard are lost.",
+            node.name()
+        ),
+        None => "No replica is running that could replace it.".into(),
+    }
+}
+
+fn has_majority(deployment: &Deployment) -> bool {
+    let can_vote = |node: &Node| {
+        let unsaved = node.reading().and_then(|it| it.info.field("unsaved_state_files"));
+        !node.is_down() && unsaved.is_none()
+    };
+    let voters = deployment.serving().filter(|it| can_vote(&deployment.nodes[it.primary]));
+    2 * voters.count() > deployment.serving().count()
+}

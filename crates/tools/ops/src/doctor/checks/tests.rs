@@ -1,0 +1,309 @@
+//! Each check finds its risk, and a well-placed deployment has none.
+
+use super::risks;
+use crate::doctor::fixtures::Fixture;
+use crate::doctor::reading::Load;
+
+const SLOTS: [&str; 3] = ["0-5000", "5001-10000", "10001-16383"];
+
+/// Three primaries, and replicas of the first three in order.
+fn cluster(addresses: &[&str]) -> Fixture {
+    let owned = SLOTS.iter().chain(addresses).copied();
+    Fixture::cluster(&addresses.iter().copied().zip(owned).collect::<Vec<_>>())
+}
+
+fn good_cluster() -> Fixture {
+    cluster(&["a:1", "b:1", "c:1", "b:2", "c:2", "a:2"])
+}
+
+fn group(sentinels: &[&str], quorum: usize) -> Fixture {
+    let servers = Fixture::default().server("a:1", None).server("b:1", Some("a:1"));
+    sentinels.iter().fold(servers, |it, own| it.sentinel(own, "a:1", &["b:1"], sentinels, quorum))
+}
+
+#[track_caller]
+fn expect(fixture: &Fixture, seed: &str, expected: &[&str]) {
+    let found = risks(&fixture.assemble(seed));
+    let found =
+        found.iter().map(|it| format!("{} {}: {}", it.severity.name(), it.check, it.message));
+    let found: Vec<String> = found.collect();
+    let matches = found.iter().zip(expected).all(|(line, start)| line.starts_with(start));
+    assert!(matches && found.len() == expected.len(), "{found:#?}");
+}
+
+#[test]
+fn well_placed_deployments_have_no_risks() {
+    expect(&good_cluster(), "a:1", &[]);
+    expect(&group(&["a:9", "b:9", "c:9"], 2), "a:9", &[]);
+    expect(&group(&[], 0), "b:1", &[]);
+}
+
+#[test]
+fn replicas_are_missing_or_on_the_host_of_their_primary() {
+    let expected = [
+        "critical same-host: Primary a:1 shares its host with its replica a:2, and has no replica",
+        "critical no-replica: Primary c:1 has no replica.",
+    ];
+    expect(&cluster(&["a:1", "b:1", "c:1", "a:2", "c:2"]), "a:1", &expected);
+    let expected = [
+        "critical no-replica: Primary a:1 has no replica that is in sync.",
+        "warning link-down: b:2 is not connected",
+    ];
+    expect(&good_cluster().info("b:2", "master_link_status:down"), "a:1", &expected);
+    let local = cluster(&["a:1", "a:2", "a:3", "a:4", "a:5", "a:6"]);
+    expect(&local, "a:1", &["warning same-host: All 6 nodes are on a"]);
+}
+
+#[test]
+fn the_first_resync_of_an_empty_shard_is_not_critical() {
+    let new = good_cluster()
+        .info("a:1", "slave0:ip=b,port=2,state=wait_bgsave,offset=0,lag=0")
+        .info("b:2", "master_link_status:down");
+    let syncing = "warning syncing: b:2 is in a full resync.";
+    expect(&new, "a:1", &[syncing]);
+    let filled = new.info("a:1", "db0:keys=1,expires=0,avg_ttl=0");
+    expect(&filled, "a:1", &["critical no-replica: Primary a:1", syncing]);
+}
+
+#[test]
+fn a_quorum_must_survive_the_loss_of_any_host() {
+    let two_on_one = cluster(&["a:1", "a:2", "c:1", "b:1", "b:2", "b:3"]);
+    let expected =
+        "critical quorum: The loss of a would leave 1 of the 3 primaries, and a failover";
+    expect(&two_on_one, "a:1", &[expected]);
+    let expected = "critical quorum: The loss of a would leave 1 of the 3 Sentinels of 'db'";
+    expect(&group(&["a:8", "a:9", "b:9"], 1), "a:9", &[expected]);
+    let all = ["a:9", "b:9", "c:9"];
+    expect(&group(&all, 3), "a:9", &["critical quorum: The loss of c would leave 2"]);
+    let expected = [
+        "critical quorum: A failover needs 2 of the 3 Sentinels of 'db', and 1 can be reached.",
+        "warning unreachable: Sentinel b:9",
+        "warning unreachable: Sentinel c:9",
+    ];
+    expect(&group(&all, 2).down("b:9").down("c:9"), "a:9", &expected);
+}
+
+#[test]
+fn the_backlog_must_hold_ten_seconds_of_writes() {
+    let writing = |rate| {
+        let load = Some(Load { written: Some(rate), ..Load::default() });
+        good_cluster().info("a:1", "repl_backlog_size:1048576").change("a:1", |it| it.load = load)
+    };
+    expect(&writing(100_000.0), "a:1", &[]);
+    expect(
+        &writing(524_288.0),
+        "a:1",
+        &["warning backlog: The backlog of a:1 (1.0 MB) holds 2.0 s"],
+    );
+    assert!(risks(&writing(524_288.0).assemble("a:1"))[0].remedy.contains("size 30mb"));
+}
+
+#[test]
+fn directives_are_compared_within_a_shard_or_the_cluster() {
+    let fixture = good_cluster()
+        .config("a:1", "maxmemory=10 cluster-node-timeout=5 requirepass=set masterauth=")
+        .config("b:2", "maxmemory=20 cluster-node-timeout=5 requirepass=set masterauth=set")
+        .config("c:1", "maxmemory=30 cluster-node-timeout=6");
+    let expected = [
+        "warning configuration: maxmemory differs: '10' on a:1; '20' on b:2.",
+        "warning configuration: cluster-node-timeout differs: '5' on a:1, b:2; '6' on c:1.",
+        "warning masterauth: masterauth is missing on a:1.",
+    ];
+    expect(&fixture, "a:1", &expected);
+}
+
+#[test]
+fn slots_are_open_or_uncovered() {
+    let fixture = Fixture::cluster(&[("a:1", "0-9 [7->-a:2]"), ("a:2", "20-16383")]);
+    let expected = [
+        "critical uncovered-slots: No primary serves slots 10-19.",
+        "critical no-replica",
+        "critical no-replica",
+        "warning open-slots: Slots are open for migration: 7.",
+        "warning same-host",
+    ];
+    expect(&fixture, "a:1", &expected);
+}
+
+#[test]
+fn a_replica_does_not_open_a_slot_of_its_own() {
+    let line = String::from("b:2 b:2@1 myself,slave a:1 0 0 1 connected [7->-b:1]\n");
+    let fixture = good_cluster().change("b:2", |reading| reading.cluster_nodes = line);
+    assert_eq!(fixture.assemble("a:1").open_slots, []);
+}
+
+#[test]
+fn directives_that_prevent_writes_or_a_failover_are_critical() {
+    let memory =
+        |policy, used| format!("maxmemory:100\nmaxmemory_policy:{policy}\nused_memory:{used}");
+    expect(
+        &good_cluster().info("a:1", &memory("noeviction", 96)),
+        "a:1",
+        &["critical memory: a:1"],
+    );
+    expect(&good_cluster().info("a:1", &memory("noeviction", 90)), "a:1", &[]);
+    expect(&good_cluster().info("a:1", &memory("allkeys-lru", 100)), "a:1", &[]);
+    let strict = good_cluster().config("a:1", "min-replicas-to-write=2");
+    expect(&strict.info("a:1", "min_slaves_good_slaves:1"), "a:1", &["critical min-replicas"]);
+    let expected = ["critical no-replica: No replica of a:1 may be promoted."];
+    expect(&good_cluster().config("b:2", "cluster-replica-no-failover=yes"), "a:1", &expected);
+    expect(&group(&["a:9", "b:9", "c:9"], 2).info("b:1", "slave_priority:0"), "a:9", &expected);
+}
+
+#[test]
+fn sentinels_must_see_a_running_primary() {
+    let blind = |fixture: Fixture, sentinel| {
+        fixture.change(sentinel, |reading| {
+            reading.groups[0].primary.0.insert("flags".into(), "s_down,master".into());
+        })
+    };
+    let one = blind(group(&["a:9", "b:9", "c:9"], 2), "b:9");
+    expect(&one, "a:9", &["warning sentinel-view: Primary a:1 is running, but down for b:9."]);
+    let two = blind(one, "c:9");
+    expect(&two, "a:9", &["critical sentinel-view"]);
+    let lost =
+        lossless(two, "lost", "b:1", ["a:9", "b:9", "c:9"]).info("a:1", "lossless_serving:0");
+    assert!(risks(&lost.assemble("a:9")).iter().all(|risk| risk.check != "sentinel-view"));
+}
+
+#[test]
+fn faults_of_single_nodes_are_reported() {
+    let with = |lines| good_cluster().info("b:2", lines);
+    expect(&with("master_diverged:1"), "a:1", &["critical diverged-replica: b:2 could not"]);
+    expect(&good_cluster().info("a:1", "loading:1"), "a:1", &["critical loading: a:1 is loading"]);
+    expect(&with("aof_last_write_status:err"), "a:1", &["critical persistence: b:2 cannot"]);
+    expect(&with("tls_ca_cert_serial:none\ntls_ca_cert_expires_in_seconds:0"), "a:1", &[]);
+    let expired = with("tls_ca_cert_serial:1F\ntls_ca_cert_expires_in_seconds:-5");
+    expect(&expired, "a:1", &["warning certificate"]);
+    let refused = ("CONFIG GET".into(), "NOPERM".into());
+    let restricted = good_cluster().change("c:1", |reading| reading.failed.push(refused));
+    expect(&restricted, "a:1", &["warning not-checked: CONFIG GET failed on c:1: NOPERM"]);
+}
+
+#[test]
+fn the_cluster_is_still_seen_when_the_seed_has_failed_or_left() {
+    let expected = ["critical unreachable: Primary a:1", "critical quorum: The loss of c"];
+    expect(&good_cluster().down("a:1"), "a:1", &expected);
+    let alone = String::from("z:1 z:1@1 myself,master - 0 0 0 connected\n");
+    expect(&good_cluster().change("z:1", |reading| reading.cluster_nodes = alone), "z:1", &[]);
+}
+
+#[test]
+fn a_server_with_two_addresses_counts_once_and_a_cycle_is_one_shard() {
+    let fixture = Fixture::default().server("a:1", None).server("name:1", None);
+    let fixture = fixture.info("a:1", "run_id:x").info("name:1", "run_id:x");
+    let deployment = fixture.server("b:1", Some("name:1")).assemble("a:1");
+    assert_eq!((deployment.nodes.len(), &deployment.shards[0].replicas), (2, &vec![1]));
+    let cycle = Fixture::default().server("a:1", Some("b:1")).server("b:1", Some("a:1"));
+    expect(&cycle, "a:1", &["critical no-primary: Shard a:1 has no primary"]);
+}
+
+/// Puts the shard of `a:1` into lossless mode. `replica` is in sync if `state` is `ok`.
+fn lossless(fixture: Fixture, state: &str, replica: &str, witnesses: [&str; 3]) -> Fixture {
+    let is_ok = state == "ok";
+    let mut lines = format!("lossless:{state}\nlossless_reason:Why.\nlossless_copy:1f");
+    for (index, copy) in ["a:1", replica].iter().take(1 + usize::from(is_ok)).enumerate() {
+        lines += &format!("\nlossless_copy{index}:id=1,ip={}", copy.replace(':', ",port="));
+    }
+    for (index, witness) in witnesses.iter().enumerate() {
+        let witness = witness.replace(':', ",port=").replace(' ', ",state=");
+        lines += &format!("\nlossless_witness{index}:ip={witness},state=ok");
+    }
+    let with = |is_in_sync| format!("{lines}\nlossless_in_sync:{}", u8::from(is_in_sync));
+    fixture.info("a:1", &with(true)).info(replica, &with(is_ok))
+}
+
+#[test]
+fn the_state_and_the_witnesses_of_a_lossless_shard_are_checked() {
+    let all = ["a:9", "b:9", "c:9"];
+    let with = |state, witnesses| lossless(group(&all, 2), state, "b:1", witnesses);
+    expect(&with("ok", all), "a:9", &[]);
+    let expected = [
+        "critical lossless-state: Shard db is blocked: Why.",
+        "critical no-replica: Primary a:1 has no replica that is in sync.",
+        "warning lossless-replica: The in-sync set of shard db lacks b:1,",
+        "warning lossless-witness: Witness b:9 is down",
+        "warning lossless-witness: Witness c:9 has lost its file",
+    ];
+    expect(&with("blocked", ["a:9", "b:9 down", "c:9 replaced"]), "a:9", &expected);
+    let expected = ["critical lossless-witness: 2 of the 3 witnesses are on a,"];
+    expect(&with("ok", ["a:1", "a:9", "c:9"]), "a:9", &expected);
+    let lost = risks(&with("lost", all).down("a:1").assemble("a:9"));
+    assert!(lost.iter().any(|risk| risk.remedy.contains("lossless recover a:9")), "{lost:#?}");
+}
+
+#[test]
+fn servers_without_lossless_mode_void_the_guarantee() {
+    let witnesses = ["a:1", "b:1", "c:1"];
+    let expected = ["warning lossless-mode: Lossless mode is off on b:1, c:1,"];
+    expect(&lossless(good_cluster(), "ok", "b:2", witnesses), "a:1", &expected);
+    let mixed = lossless(group(&[], 0), "ok", "b:1", witnesses).server("c:1", Some("a:1"));
+    let expected = ["critical lossless-replica: Shard a:1 can lose writes in a failover to c:1,"];
+    expect(&mixed, "a:1", &expected);
+    expect(&mixed.info("c:1", "slave_priority:0"), "a:1", &[]);
+}
+
+#[test]
+fn a_shard_is_unguarded_only_while_its_foreign_replica_may_be_promoted() {
+    let shard = lossless(group(&[], 0), "ok", "b:1", ["a:1", "b:1", "c:1"]);
+    let mixed = shard.server("c:1", Some("a:1")).change("a:1", |reading| {
+        reading.info.0 = reading.info.0.replace("lossless:ok", "lossless:unguarded");
+    });
+    expect(&mixed, "a:1", &["critical lossless-state", "critical lossless-replica"]);
+    expect(&mixed.info("c:1", "slave_priority:0"), "a:1", &[]);
+}
+
+#[test]
+fn the_remedy_for_a_lossless_shard_depends_on_what_is_running() {
+    let with = |state| lossless(group(&[], 0), state, "b:1", ["a:1", "b:1", "c:1"]);
+    let has_remedy = |fixture: Fixture, start: &str| {
+        let risks = risks(&fixture.assemble("b:1"));
+        assert!(risks.iter().any(|risk| risk.remedy.contains(start)), "{risks:#?}");
+    };
+    has_remedy(with("lost").down("a:1"), "recover b:1, which shows its plan first. Acknowledged");
+    has_remedy(with("blocked").down("a:1").info("b:1", "lossless_in_sync:1"), "no write is lost");
+    has_remedy(with("blocked").info("a:1", "lossless_serving:1"), "min-replicas-to-write 0");
+    let restored = with("lost").info("a:1", "startup_data:restored").change("a:1", |reading| {
+        reading.info.0 = reading.info.0.replace("lossless_in_sync:1", "lossless_in_sync:0");
+    });
+    has_remedy(restored, "The primary has started from restored files");
+    let alone = lossless(group(&[], 0), "blocked", "b:1", ["a:1", "b:1 down", "c:1 down"]);
+    has_remedy(alone, "Start the witnesses with their files");
+    has_remedy(with("degraded").info("b:1", "lossless_excluded:It has writes"), "It has writes.");
+}
+
+#[test]
+fn an_outage_has_a_command_that_ends_it() {
+    let full_disk = good_cluster().info("c:1", "unsaved_state_files:nodes.conf");
+    let cases = [
+        (good_cluster().down("a:1"), "b:1", "CLUSTER FAILOVER FORCE to b:2. Writes that"),
+        (full_disk.down("a:1"), "b:1", "CLUSTER FAILOVER TAKEOVER to b:2"),
+        (good_cluster().down("a:1").down("c:1"), "b:1", "CLUSTER FAILOVER TAKEOVER to b:2"),
+        (good_cluster().down("a:1").down("b:2"), "b:1", "All keys of the shard are lost"),
+        (group(&["a:9", "b:9", "c:9"], 2).down("a:1"), "a:9", "SENTINEL FAILOVER db"),
+        (group(&[], 0).down("a:1"), "b:1", "REPLICAOF NO ONE to b:1"),
+    ];
+    for (fixture, seed, command) in cases {
+        let risks = risks(&fixture.assemble(seed));
+        assert!(risks.iter().any(|risk| risk.remedy.contains(command)), "{command}: {risks:#?}");
+    }
+}
+
+#[test]
+fn a_state_file_that_cannot_be_saved_is_critical() {
+    let fixture = good_cluster().info("c:1", "unsaved_state_files:cluster");
+    expect(&fixture, "a:1", &["critical persistence: c:1 cannot save its cluster"]);
+}
+
+#[test]
+fn lossless_directives_that_are_not_saved_are_critical() {
+    let shard = lossless(group(&[], 0), "ok", "b:1", ["a:1", "b:1", "c:1"]);
+    let expected = "critical lossless-mode: After a restart without its directory, a:1 would";
+    expect(&shard.info("a:1", "lossless_saved:0"), "a:1", &[expected]);
+}
+
+#[test]
+fn a_primary_that_has_left_its_lossless_shard_is_critical() {
+    let fixture = group(&[], 0).info("a:1", "lossless:off").info("b:1", "lossless:blocked");
+    expect(&fixture, "a:1", &["critical lossless-mode: Lossless mode is off on the primary a:1"]);
+}

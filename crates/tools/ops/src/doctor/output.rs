@@ -1,0 +1,179 @@
+//! Formats a report as text or JSON.
+
+mod lossless;
+
+pub use lossless::{lossless_json, lossless_table, shards_json};
+
+use crate::doctor::checks::{Risk, Severity};
+use crate::doctor::deployment::{Deployment, Node, Role};
+use crate::doctor::history::Failover;
+use crate::doctor::units::{date, name, size};
+use client::table::{align, plural};
+use serde_json::{Value, json};
+use wire::words::one_line;
+
+/// How many failovers the text shows.
+const SHOWN_FAILOVERS: usize = 10;
+
+pub(crate) fn json(deployment: &Deployment, risks: &[Risk], failovers: &[Failover]) -> Value {
+    json!({
+        "kind": deployment.kind.name(),
+        "nodes": Value::from_iter(deployment.nodes.iter().map(|node| node_json(deployment, node))),
+        "shards": shards_json(deployment),
+        "risks": Value::from_iter(risks.iter().map(risk_json)),
+        "failovers": Value::from_iter(failovers.iter().map(failover_json)),
+    })
+}
+
+/// A node of `doctor --json`.
+pub fn node_json(deployment: &Deployment, node: &Node) -> Value {
+    let reading = node.reading();
+    let server = reading.filter(|_| node.role != Role::Sentinel);
+    let number = |field| reading.and_then(|reading| reading.info.number(field));
+    json!({
+        "address": node.name(),
+        "host": node.host,
+        "id": node.id,
+        "role": node.role.name(),
+        "primary": node.primary.map(|primary| deployment.nodes[primary].name()),
+        "server": product(node),
+        "error": node.error,
+        "link": reading.and_then(|reading| reading.link()),
+        "lag_bytes": deployment.lag(node),
+        "in_sync": in_sync(deployment, node),
+        "keys": server.map(|it| it.info.databases().map(|it| it.keys).fold(0, u64::saturating_add)),
+        "used_memory": number("used_memory"),
+        "maxmemory": number("maxmemory"),
+        "clients": number("connected_clients"),
+        "ops_per_sec": server.and_then(|it| Some(it.load?.commands.round() as u64)),
+        "ping_us": reading.map(|reading| reading.ping.as_micros() as u64),
+        "uptime_s": number("uptime_in_seconds"),
+    })
+}
+
+/// Whether a server is in its shard's in-sync set; `None` if it never can be.
+fn in_sync(deployment: &Deployment, node: &Node) -> Option<bool> {
+    let index = deployment.find(&node.address)?;
+    let shard = deployment.shard_of(index)?;
+    let status = deployment.lossless(shard)?;
+    let is_eligible =
+        index == shard.primary || deployment.lossless_replicas(shard).contains(&index);
+    is_eligible.then(|| deployment.is_in_sync(node, &status))
+}
+
+/// A risk of `doctor --json`.
+pub fn risk_json(risk: &Risk) -> Value {
+    let Risk { check, severity, message, remedy } = risk;
+    json!({"check": check, "severity": severity.name(), "message": message, "remedy": remedy})
+}
+
+/// A failover of `doctor --json`.
+pub fn failover_json(failover: &Failover) -> Value {
+    json!({
+        "time": failover.time,
+        "shard": failover.shard,
+        "old_primary": failover.old_primary.as_ref().map(name),
+        "new_primary": failover.new_primary.as_ref().map(name),
+        "cause": failover.cause,
+        "explanation": failover.explanation(),
+        "epoch": failover.epoch,
+        "votes": failover.votes,
+        "quorum": failover.quorum,
+        "downtime_ms": failover.downtime_ms,
+        "lossless": failover.is_lossless,
+        "discarded_bytes": failover.discarded.map(|loss| loss.bytes),
+        "discarded_is_minimum": failover.discarded.map(|loss| loss.is_minimum),
+    })
+}
+
+fn product(node: &Node) -> Option<String> {
+    let (product, version) = node.latest.as_ref()?.info.product();
+    Some(format!("{product} {version}"))
+}
+
+pub(crate) fn text(deployment: &Deployment, risks: &[Risk], failovers: &[Failover]) -> String {
+    let is_lossless = deployment.serving().any(|shard| deployment.lossless(shard).is_some());
+    let sections = [
+        ("Nodes", node_table(deployment)),
+        ("Lossless mode", if is_lossless { lossless_table(deployment) } else { Vec::new() }),
+        ("Recent failovers", failover_lines(deployment, failovers)),
+        ("Risks", risk_lines(risks)),
+    ];
+    let mut out = String::new();
+    for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
+        out += &format!("{title}\n");
+        // Names and errors come from the servers, and may contain control characters.
+        out.extend(lines.iter().map(|line| format!("  {}\n", one_line(line))));
+        out += "\n";
+    }
+    let count = |severity| risks.iter().filter(|risk| risk.severity == severity).count() as u64;
+    out + &match (count(Severity::Critical), count(Severity::Warning)) {
+        (0, 0) => String::from("No risks found.\n"),
+        (critical, warnings) => {
+            format!("{}, {}.\n", plural(critical, "critical risk"), plural(warnings, "warning"))
+        }
+    }
+}
+
+fn node_table(deployment: &Deployment) -> Vec<String> {
+    let mut order: Vec<usize> = (0..deployment.nodes.len()).collect();
+    let by_shard: Vec<usize> = deployment.shards.iter().flat_map(|it| it.servers()).collect();
+    order.sort_by_key(|node| by_shard.iter().position(|it| it == node).unwrap_or(usize::MAX));
+    let row = |index: usize| {
+        let node = &deployment.nodes[index];
+        let state = match (node.reading().map(|it| it.link()), deployment.lag(node)) {
+            (None, _) if node.is_rejecting => String::from("replies with an error"),
+            (None, _) => String::from("unreachable"),
+            _ if node.reading().is_some_and(|it| it.is_loading()) => String::from("loading"),
+            (Some(Some("up")), Some(lag @ 1..)) => format!("{} behind", size(lag)),
+            (Some(Some("up") | None), _) => String::from("ok"),
+            (Some(Some(link)), _) => format!("link {link}"),
+        };
+        let source = node.primary.map(|source| &deployment.nodes[source]);
+        let chained = source.filter(|source| source.role == Role::Replica);
+        let state =
+            state + &chained.map(|it| format!(", through {}", it.name())).unwrap_or_default();
+        let shard = deployment.shard_of(index).map_or("-", |shard| &shard.name);
+        let product = product(node).unwrap_or_else(|| "-".into());
+        [node.name(), node.role.name().into(), shard.into(), product, state]
+    };
+    let header = ["address", "role", "shard", "server", "state"].map(String::from);
+    align(&std::iter::once(header).chain(order.into_iter().map(row)).collect::<Vec<_>>())
+}
+
+fn failover_lines(deployment: &Deployment, failovers: &[Failover]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for failover in failovers.iter().take(SHOWN_FAILOVERS) {
+        let old = failover.old_primary.as_ref().map_or_else(|| "a primary".into(), name);
+        let outcome = match &failover.new_primary {
+            Some(new) => format!("{} replaced {old}", name(new)),
+            None => format!("{old} was not replaced"),
+        };
+        let shard = failover.shard.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();
+        lines.push(format!("{}  {outcome}{shard}", date(failover.time)));
+        let details = [failover.explanation(), failover.consequences()];
+        lines.extend(details.iter().filter(|it| !it.is_empty()).map(|it| format!("  {it}")));
+    }
+    if failovers.len() > SHOWN_FAILOVERS {
+        lines.push(format!("--json shows {} more.", failovers.len() - SHOWN_FAILOVERS));
+    }
+    let silent = deployment.nodes.iter().filter_map(Node::reading).filter(|it| !it.has_history());
+    match silent.count() as u64 {
+        0 if lines.is_empty() => lines.push(String::from("None recorded.")),
+        0 => {}
+        count => {
+            lines.push(format!("No event history is available from {}.", plural(count, "node")))
+        }
+    }
+    lines
+}
+
+/// Risks as text. Adjacent ones share the line for their remedy.
+pub fn risk_lines(risks: &[Risk]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for group in risks.chunk_by(|a, b| a.remedy == b.remedy) {
+        lines.extend(group.iter().map(|it| format!("{:<8}  {}", it.severity.name(), it.message)));
+        lines.push(format!("{:<8}  Remedy: {}", "", group[0].remedy));
+    }
+    lines
+}

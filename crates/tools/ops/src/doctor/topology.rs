@@ -1,0 +1,65 @@
+//! Turns the readings of single nodes into a deployment. The seed's mode decides its kind.
+
+mod cluster;
+mod replication;
+
+pub(crate) use cluster::short;
+
+use crate::doctor::deployment::{Deployment, Kind, Node};
+use crate::doctor::reading::Reading;
+use client::Address;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// What is known about an address.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Sample {
+    pub(crate) ip: Option<IpAddr>,
+    /// Why the last attempt failed.
+    pub(crate) error: Option<String>,
+    /// That error is a reply.
+    pub(crate) is_rejecting: bool,
+    /// The last reading that succeeded.
+    pub(crate) latest: Option<Arc<Reading>>,
+}
+
+pub(crate) type Samples = BTreeMap<Address, Sample>;
+
+impl Sample {
+    fn current(&self) -> Option<&Reading> {
+        self.latest.as_deref().filter(|_| self.error.is_none())
+    }
+}
+
+/// The addresses that the nodes name, which should be read too.
+pub(crate) fn named(seed: &Address, samples: &Samples) -> Vec<Address> {
+    match kind(seed, samples) {
+        Kind::Cluster => cluster::named(seed, samples),
+        _ => samples.values().filter_map(Sample::current).flat_map(replication::peers).collect(),
+    }
+}
+
+pub(crate) fn assemble(seed: &Address, samples: &Samples) -> Deployment {
+    match kind(seed, samples) {
+        Kind::Cluster => cluster::assemble(seed, samples),
+        kind => replication::assemble(kind, seed, samples),
+    }
+}
+
+fn kind(seed: &Address, samples: &Samples) -> Kind {
+    match samples.get(seed).and_then(|sample| sample.latest.as_deref()) {
+        Some(reading) if reading.is_sentinel() => Kind::Sentinel,
+        Some(reading) if !reading.cluster_nodes.is_empty() => Kind::Cluster,
+        _ => Kind::Replication,
+    }
+}
+
+/// The node at an address, without its relations.
+fn node(address: &Address, samples: &Samples) -> Node {
+    let unread = || Sample { error: Some("No reply yet".into()), ..Sample::default() };
+    let Sample { ip, error, is_rejecting, latest } =
+        samples.get(address).cloned().unwrap_or_else(unread);
+    let host = ip.map_or_else(|| address.0.clone(), |ip| ip.to_string());
+    Node { address: address.clone(), host, error, is_rejecting, latest, ..Node::default() }
+}

@@ -1,0 +1,46 @@
+//! Addresses, sizes and times as text.
+
+use client::{Address, Endpoint};
+use time::OffsetDateTime;
+
+/// `host:port`, with brackets around an IPv6 address.
+pub fn name(address: &Address) -> String {
+    Endpoint::from(address).to_string()
+}
+
+/// A size in the units of Redis's directives, where a KB has 1024 bytes.
+pub(crate) fn size(bytes: u64) -> String {
+    let units = [("GB", 1u64 << 30), ("MB", 1 << 20), ("KB", 1 << 10)];
+    match units.into_iter().find(|(_, unit)| bytes >= *unit) {
+        Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit as f64),
+        None => format!("{bytes} bytes"),
+    }
+}
+
+pub(crate) fn duration(ms: u64) -> String {
+    match ms {
+        ..1000 => format!("{ms} ms"),
+        _ => format!("{:.1} s", ms as f64 / 1000.0),
+    }
+}
+
+pub(crate) fn date(unix_ms: u64) -> String {
+    let Ok(time) = OffsetDateTime::from_unix_timestamp((unix_ms / 1000) as i64) else {
+        return unix_ms.to_string();
+    };
+    let (hour, minute, second) = time.to_hms();
+    format!("{} {hour:02}:{minute:02}:{second:02} UTC", time.date())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_get_their_units() {
+        assert_eq!([size(1023), size(1536), size(5 << 30)], ["1023 bytes", "1.5 KB", "5.0 GB"]);
+        assert_eq!([duration(182), duration(3340)], ["182 ms", "3.3 s"]);
+        assert_eq!(date(1_798_308_245_999), "2026-12-26 18:04:05 UTC");
+        assert_eq!(date(u64::MAX), u64::MAX.to_string());
+    }
+}

@@ -1,0 +1,394 @@
+//! `holdfast up --sentinel`: a primary, two replicas and three Sentinels.
+//!
+//! Each configuration file is written once and then maintained by its process. The Sentinels' files
+//! record the current primary.
+
+use super::access::Access;
+use super::process::{self, Process};
+use super::{HOST, Options, PASSWORD_DIRECTIVES, START, data_dir, lossless};
+use client::reply::{field, info_field};
+use client::{Connector, Sentinels, TlsOptions, wait_until};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::fs;
+use std::io::Write;
+use std::net::TcpListener;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use wire::value::Value;
+
+/// Number of servers, and of Sentinels.
+const COUNT: u16 = 3;
+/// Offset from a server's port to a Sentinel's.
+const OFFSET: u16 = 20_000;
+/// The name of the monitored primary.
+const NAME: &str = "mymaster";
+/// The configuration file of a Sentinel.
+const SENTINEL: &str = "sentinel.conf";
+/// The Sentinel command suggested in the startup message.
+const ASK: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME";
+/// Two Sentinels agree that the primary is dead.
+const QUORUM: u16 = 2;
+/// In milliseconds. A failed election is retried after twice this time.
+const FAILOVER_TIMEOUT: u64 = 10_000;
+/// Polling interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// First restart delay of a Sentinel and of a server. A primary that restarted at once would stay
+/// primary, and the user would see no failover.
+const PAUSE: Duration = Duration::from_secs(1);
+const SERVER_PAUSE: Duration = Duration::from_secs(3);
+
+/// The processes.
+struct Group {
+    servers: Vec<Process>,
+    sentinels: Vec<Process>,
+    /// For the servers. The Sentinels have no password.
+    access: Access,
+}
+
+/// Runs until Ctrl-C.
+pub(super) fn run(options: &Options) -> Result<(), String> {
+    let highest = u16::MAX - OFFSET - COUNT + 1;
+    if options.port == 0 || options.port > highest {
+        return Err(format!("--port must be between 1 and {highest} with --sentinel"));
+    }
+    let _lock = super::lock(&options.dir)?;
+    data_dir::check_left_over(&options.dir)?;
+    data_dir::check_group(&options.dir, options.port, COUNT)?;
+    let access = Access::prepare(options)?;
+    if access.connector.credentials.is_none() {
+        data_dir::check_no_password(&options.dir)?;
+    }
+    check_ports(options.port)?;
+    let mut group = Group::prepare(options, access)?;
+    let stop = super::stop_at_signals()?;
+    let result = group.form(options, &stop).map(|()| {
+        let dashboard = super::start_dashboard(options, &group.sentinels, &group.access);
+        group.show(&dashboard);
+        group.watch(!options.no_restart, &stop);
+    });
+    // Stop the Sentinels first, so that they do not start a failover.
+    process::stop(&mut group.sentinels);
+    process::stop(&mut group.servers);
+    if result.is_ok() {
+        super::print_stopped(&options.dir);
+    }
+    result
+}
+
+fn check_ports(first: u16) -> Result<(), String> {
+    for (from, label) in [(first, "a server"), (first + OFFSET, "a Sentinel")] {
+        for port in from..from + COUNT {
+            TcpListener::bind((HOST, port)).map_err(|error| {
+                format!(
+                    "port {port} cannot be used by {label} ({error}); choose another --port. The \
+                     Sentinels' ports are {OFFSET} higher"
+                )
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes a configuration file unless it exists; an existing one records the current primary.
+fn write_once(path: &Path, text: &str) -> Result<(), String> {
+    if path.exists() {
+        return Ok(());
+    }
+    // A failover writes the password into it.
+    let file = fs::File::options().write(true).create_new(true).mode(0o600).open(path);
+    let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| format!("cannot write {}: {error}", path.display()))
+}
+
+impl Group {
+    /// Creates the directories and configuration files without starting anything.
+    fn prepare(options: &Options, access: Access) -> Result<Self, String> {
+        let mut group = Group { servers: Vec::new(), sentinels: Vec::new(), access };
+        let tls = &group.access.tls;
+        let first = options.port;
+        for port in first..first + COUNT {
+            let more = [
+                ("--appendonly", "yes"),
+                // Start a full resync without waiting for more replicas.
+                ("--repl-diskless-sync-delay", "0"),
+                ("--enable-debug-command", "local"),
+            ];
+            let more = more.iter().flat_map(|(name, value)| [*name, *value]);
+            let more = more.chain(lossless::directives(options).iter().copied());
+            let more = more.chain(options.directives.iter().map(String::as_str));
+            let server =
+                node("server", (options, port, tls), data_dir::SERVER, more, SERVER_PAUSE)?;
+            write_once(&server.dir.join(data_dir::SERVER), "")?;
+            group.servers.push(server.with_password(PASSWORD_DIRECTIVES, &group.access.connector));
+        }
+        let text = format!(
+            "sentinel monitor {NAME} {HOST} {first} {QUORUM}\n\
+             sentinel down-after-milliseconds {NAME} {}\n\
+             sentinel failover-timeout {NAME} {FAILOVER_TIMEOUT}\n",
+            options.node_timeout
+        );
+        let auth_pass = format!("sentinel auth-pass {NAME}");
+        for port in first + OFFSET..first + OFFSET + COUNT {
+            let watcher = node("sentinel", (options, port, tls), SENTINEL, [].into_iter(), PAUSE)?;
+            write_once(&watcher.dir.join(SENTINEL), &text)?;
+            group.sentinels.push(watcher.with_password(&[&auth_pass], &group.access.connector));
+        }
+        let remembered = group
+            .sentinels
+            .iter()
+            .filter_map(|node| saved_primary(&fs::read_to_string(node.dir.join(SENTINEL)).ok()?));
+        let primary = remembered.max().map_or(first, |(_, port)| port);
+        group.assign(primary);
+        Ok(group)
+    }
+
+    /// Sets each server's role for its next start.
+    fn assign(&mut self, primary: u16) {
+        for node in &mut self.servers {
+            let words = match node.port == primary {
+                true => ["--replicaof", "no", "one"].map(String::from),
+                false => ["--replicaof".into(), HOST.into(), primary.to_string()],
+            };
+            node.extra_args = words.into();
+        }
+    }
+
+    /// Starts the servers, then the Sentinels, and waits until they know each other.
+    fn form(&mut self, options: &Options, stop: &AtomicBool) -> Result<(), String> {
+        println!("Starting a primary and its replicas...");
+        start(&mut self.servers)?;
+        // A lossless primary accepts replicas only once it has reached its witnesses.
+        if !data_dir::has_lossless_state(&options.dir) {
+            self.wait(stop, "the replicas have not synchronized", Group::is_linked)?;
+        }
+        println!("Starting the Sentinels...");
+        start(&mut self.sentinels)?;
+        self.wait(stop, "the Sentinels do not agree", Group::is_monitored)?;
+        lossless::enable(options, self.sentinels[0].port, &self.access)
+    }
+
+    fn wait(
+        &mut self,
+        stop: &AtomicBool,
+        missing: &str,
+        done: impl Fn(&Group) -> bool,
+    ) -> Result<(), String> {
+        let stopped = || stop.load(Ordering::Relaxed);
+        let mut dead = None;
+        let there = wait_until(START, || {
+            let started = self.servers.iter_mut().chain(&mut self.sentinels);
+            dead = started.filter(|node| node.was_started()).find_map(Process::exit_reason);
+            dead.is_some() || stopped() || done(self)
+        });
+        match dead {
+            Some(why) => Err(why),
+            None if stopped() => Err(String::from("stopped before startup completed")),
+            None if there => Ok(()),
+            None => Err(format!("{missing} after {} s; see the node.log of each", START.as_secs())),
+        }
+    }
+
+    /// Whether every server has loaded its data and every replica has synchronized.
+    fn is_linked(&self) -> bool {
+        self.servers.iter().all(|node| {
+            self.access.connector.query_text((HOST, node.port), &["INFO"]).is_ok_and(|info| {
+                info_field(&info, "loading") == Some("0")
+                    && info_field(&info, "master_link_status") != Some("down")
+            })
+        })
+    }
+
+    /// Every Sentinel knows all others and the same primary, which takes writes.
+    fn is_monitored(&self) -> bool {
+        let Some(primary) = self.primary() else { return false };
+        let port = primary.to_string();
+        let (replicas, others) = ((COUNT - 1).to_string(), (COUNT - 1).to_string());
+        let wanted = [
+            ("port", &*port),
+            ("flags", "master"),
+            ("num-slaves", &*replicas),
+            ("num-other-sentinels", &*others),
+        ];
+        let agree = self.sentinels.iter().all(|node| {
+            let fields =
+                self.sentinel_connector().query((HOST, node.port), &["SENTINEL", "MASTER", NAME]);
+            fields.is_ok_and(|fields| {
+                wanted.iter().all(|(name, value)| field(&fields, name).as_deref() == Some(value))
+            })
+        });
+        // Use a key that does not exist, so that nothing changes.
+        agree && self.query(primary, &["DEL", "holdfast:up"]).is_ok() && self.is_linked()
+    }
+
+    /// The port to which the Sentinels send clients.
+    fn primary(&self) -> Option<u16> {
+        let addresses = self.sentinels.iter().map(|node| (HOST.to_string(), node.port)).collect();
+        let primary = Sentinels::new(addresses, self.sentinel_connector()).primary(NAME);
+        primary.ok().map(|(_, port)| port)
+    }
+
+    /// The current role of each server that responds.
+    fn roles(&self) -> Vec<(u16, Role)> {
+        let role = |node: &Process| {
+            Some((node.port, Role::read(&self.query(node.port, &["ROLE"]).ok()?)?))
+        };
+        self.servers.iter().filter_map(role).collect()
+    }
+
+    fn sentinel_connector(&self) -> Connector {
+        self.access.connector.with_credentials(None)
+    }
+
+    fn query(&self, port: u16, words: &[&str]) -> client::Result<Value> {
+        self.access.connector.query((HOST, port), words)
+    }
+
+    fn show(&self, dashboard: &super::StartedDashboard) {
+        println!();
+        println!("{:<17} {:<8} {:<11} pid", "address", "role", "replica of");
+        let line = |node: &Process, role: &str, of: &str| {
+            println!("{:<17} {role:<8} {of:<11} {}", format!("{HOST}:{}", node.port), node.pid());
+        };
+        let roles: BTreeMap<u16, Role> = self.roles().into_iter().collect();
+        for node in &self.servers {
+            match roles.get(&node.port) {
+                Some(Role::Primary) => line(node, "primary", "-"),
+                Some(Role::ReplicaOf(port)) => line(node, "replica", &port.to_string()),
+                None => line(node, "-", "-"),
+            }
+        }
+        self.sentinels.iter().for_each(|node| line(node, "Sentinel", "-"));
+        let ports: Vec<u16> = self.sentinels.iter().map(|node| node.port).collect();
+        let all: Vec<String> = ports.iter().map(|port| format!("{HOST}:{port}")).collect();
+        println!();
+        println!("Clients ask the Sentinels for '{NAME}': {}", all.join(", "));
+        println!();
+        let cli = self.access.command("holdfast cli");
+        println!("Find the primary:       {cli} -p {} {ASK} {NAME}", ports[0]);
+        if let Some(port) = self.primary().filter(|_| self.access.tls.tls) {
+            let cli = self.access.command_with_password("holdfast cli");
+            println!("Connect to it:          {cli} -p {port}");
+        }
+        let check = self.access.command_with_password("holdfast check");
+        println!("Check for lost writes:  {check} --sentinel {}", all.join(","));
+        println!();
+        lossless::show(self.servers[0].port, &self.access);
+        super::print_dashboard(dashboard);
+        self.access.print_password_hint();
+        println!("Killed processes are restarted. Ctrl-C stops all.");
+        println!();
+    }
+
+    /// Prints state changes and restarts processes that exit.
+    fn watch(&mut self, restart: bool, stop: &AtomicBool) {
+        let began = Instant::now();
+        let log = |text: String| println!("[{:8.3}] {text}", began.elapsed().as_secs_f64());
+        let mut last: BTreeMap<u16, Role> = self.roles().into_iter().collect();
+        let mut named = self.primary();
+        while !stop.load(Ordering::Relaxed) {
+            for node in self.servers.iter_mut().chain(&mut self.sentinels) {
+                if let Some(text) = node.supervise(restart) {
+                    log(text);
+                }
+            }
+            for (port, role) in self.roles() {
+                if last.insert(port, role) != Some(role) {
+                    log(format!("{HOST}:{port} is {role}"));
+                }
+            }
+            if let primary @ Some(port) = self.primary()
+                && primary != named
+            {
+                named = primary;
+                self.assign(port);
+                log(format!("the Sentinels send clients to {HOST}:{port}"));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+/// The configuration epoch and the primary's port from a Sentinel's file.
+fn saved_primary(text: &str) -> Option<(u64, u16)> {
+    let value = |name: &str| {
+        let begin = format!("sentinel {name} {NAME} ");
+        text.lines().find_map(|line| line.strip_prefix(&begin))
+    };
+    let port = value("monitor")?.split(' ').nth(1)?.parse().ok()?;
+    Some((value("config-epoch").and_then(|epoch| epoch.parse().ok()).unwrap_or(0), port))
+}
+
+/// Prepares a process in a directory named after its port. `file` is its configuration file.
+fn node<'a>(
+    what: &'static str,
+    (options, port, tls): (&Options, u16, &TlsOptions),
+    file: &str,
+    more: impl Iterator<Item = &'a str>,
+    pause: Duration,
+) -> Result<Process, String> {
+    let dir = options.dir.join(port.to_string());
+    let dir = std::path::absolute(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+    let mut args = vec![what.to_string(), dir.join(file).display().to_string()];
+    args.extend(crate::launcher::port_args(port, tls));
+    for (name, value) in [
+        ("--bind", HOST.to_string()),
+        ("--dir", dir.display().to_string()),
+        ("--logfile", "node.log".to_string()),
+    ] {
+        args.extend([name.to_string(), value]);
+    }
+    args.extend(more.map(String::from));
+    Process::new(what, (port, dir), args, pause)
+}
+
+fn start(nodes: &mut [Process]) -> Result<(), String> {
+    let mut started = nodes.iter_mut().map(Process::spawn);
+    started.try_for_each(|result| result).map_err(|error| format!("cannot start a node: {error}"))
+}
+
+/// The role that a server reports.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Primary,
+    ReplicaOf(u16),
+}
+
+impl Role {
+    /// From the answer to ROLE.
+    fn read(answer: &Value) -> Option<Self> {
+        let Value::Array(words) = answer else { return None };
+        match words.first()?.as_bytes()? {
+            b"master" => Some(Role::Primary),
+            _ => match words.get(2)? {
+                Value::Integer(port) => Some(Role::ReplicaOf(u16::try_from(*port).ok()?)),
+                _ => None,
+            },
+        }
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Role::Primary => out.write_str("a primary"),
+            Role::ReplicaOf(port) => write!(out, "a replica of {port}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_primary_is_read_from_the_saved_state_of_a_sentinel() {
+        let text = "sentinel monitor mymaster 127.0.0.1 6380 2\n";
+        assert_eq!(saved_primary(text), Some((0, 6380)));
+        let text = format!("port 1\n{text}sentinel config-epoch mymaster 12\n");
+        assert_eq!(saved_primary(&text), Some((12, 6380)));
+        assert_eq!(saved_primary("sentinel monitor other 127.0.0.1 6380 2\n"), None);
+    }
+}

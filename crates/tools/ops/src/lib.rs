@@ -1,0 +1,11 @@
+//! The tools that operate whole deployments.
+//!
+//! Each module uses only those before it: [`doctor`] surveys a deployment, [`lossless`] and
+//! [`cluster`] change one, [`dashboard`] shows it, and [`launcher`] runs one.
+#![forbid(unsafe_code)]
+
+pub mod cluster;
+pub mod dashboard;
+pub mod doctor;
+pub mod launcher;
+pub mod lossless;

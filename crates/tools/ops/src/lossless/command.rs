@@ -1,0 +1,184 @@
+//! The command line and the report of `holdfast lossless`.
+
+use crate::doctor::lossless::State;
+use crate::doctor::{Deployment, Kind, Risk, Severity, Shard};
+use crate::lossless::error::{Error, Result};
+use crate::lossless::recovery::{RecoverOptions, Recovery};
+use crate::lossless::{Manager, Settings, witnesses};
+use client::table::plural;
+use client::{Address, Credentials, wait_until};
+use serde_json::{Value, json};
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+use std::time::Duration;
+use wire::words::one_line;
+
+/// Keeps clap from taking the list for a repeated option.
+type WitnessList = Vec<Address>;
+
+/// The arguments of `holdfast lossless`.
+#[derive(clap::Args)]
+pub struct Options {
+    /// What to do. 'enable' also changes the witnesses, and can be repeated safely. 'wait' returns
+    /// once every shard is 'ok'. 'recover' ends the outage of a shard that is 'lost' or 'blocked'
+    action: Action,
+    /// Three or five Holdfast servers or Sentinels, at the addresses by which all servers reach
+    /// them. By default, they are chosen from the deployment, on different hosts
+    #[arg(long, value_name = "HOST:PORT,...", value_parser = witnesses::parse)]
+    witnesses: Option<WitnessList>,
+    /// Password that the servers send to the witnesses, if it is neither their masterauth nor their
+    /// requirepass
+    #[arg(long, value_name = "PASSWORD", allow_hyphen_values = true)]
+    witness_pass: Option<OsString>,
+    /// User as which the servers authenticate to the witnesses
+    #[arg(long, value_name = "NAME", requires = "witness_pass")]
+    witness_user: Option<OsString>,
+    /// Name of the primary, if the Sentinels monitor several
+    #[arg(long, value_name = "NAME")]
+    master: Option<String>,
+    /// Seconds to wait for the replicas
+    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+    timeout: u32,
+    /// Print the result as JSON, and other messages on standard error
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    recover: RecoverOptions,
+    #[command(flatten)]
+    target: crate::doctor::Target,
+}
+
+#[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq)]
+enum Action {
+    Enable,
+    Disable,
+    Status,
+    Wait,
+    Recover,
+}
+
+/// Performs the action and prints the resulting state. Returns false if `status` finds a critical
+/// risk, `wait` times out, or `recover` leaves a shard down.
+///
+/// # Errors
+/// The arguments are invalid, the given node cannot be read, or the change was refused or failed.
+pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
+    let settings = options.settings()?;
+    let (seed, access) = options.target.resolve()?;
+    let report = |line: &str| match options.json {
+        true => eprintln!("{}", one_line(line)),
+        false => println!("{}", one_line(line)),
+    };
+    let timeout = Duration::from_secs(options.timeout.into());
+    let survey = || {
+        let mut deployment = crate::doctor::survey(&seed, &access);
+        options.select(&mut deployment).map(|()| deployment)
+    };
+    match options.action {
+        Action::Status => {}
+        Action::Wait => drop(wait_until(timeout, || survey().ok().is_none_or(|it| is_ok(&it)))),
+        Action::Recover => {
+            let (access, is_json, report) = (&access, options.json, &report);
+            let recovery = Recovery { options: &options.recover, access, timeout, is_json, report };
+            return Ok(recovery.run(survey)?);
+        }
+        Action::Enable | Action::Disable => {
+            let mut manager = Manager::new(&seed, &access, &report);
+            manager.timeout = timeout;
+            options.select(&mut manager.deployment)?;
+            match options.action {
+                Action::Enable => manager.enable(&settings)?,
+                _ => manager.disable()?,
+            }
+        }
+    }
+    let deployment = survey()?;
+    let mut risks = crate::doctor::risks(&deployment);
+    risks.retain(|risk| risk.check.starts_with("lossless") || risk.check == "unreachable");
+    match options.json {
+        true => println!("{:#}", json(&deployment, &risks)),
+        false => text(&deployment, &risks).iter().for_each(|line| report(line)),
+    }
+    Ok(match options.action {
+        Action::Status => risks.iter().all(|it| it.severity != Severity::Critical),
+        Action::Wait => is_ok(&deployment),
+        _ => true,
+    })
+}
+
+/// Whether every shard has a serving primary and an in-sync replica.
+fn is_ok(deployment: &Deployment) -> bool {
+    let is_ok =
+        |shard| deployment.lossless(shard).is_some_and(|it| it.state == State::Ok && it.is_serving);
+    deployment.serving().next().is_some() && deployment.serving().all(is_ok)
+}
+
+impl Options {
+    fn settings(&self) -> Result<Settings> {
+        let credentials = self.witness_pass.clone().map(|password| Credentials {
+            user: self.witness_user.clone().map(OsString::into_vec),
+            password: password.into_vec(),
+        });
+        if self.action != Action::Enable && (credentials.is_some() || self.witnesses.is_some()) {
+            return Err(Error::Refused("Only 'enable' takes options for the witnesses.".into()));
+        }
+        if self.action != Action::Recover && self.recover != RecoverOptions::default() {
+            let text =
+                "Only 'recover' takes --dry-run, --yes, --keep, --also and --witnesses-lost.";
+            return Err(Error::Refused(text.into()));
+        }
+        Ok(Settings { witnesses: self.witnesses.clone(), credentials })
+    }
+
+    /// Keeps the shard that `--master` names. Primaries that share Sentinels may be unrelated, so a
+    /// change never applies to all of them.
+    fn select(&self, deployment: &mut Deployment) -> Result<()> {
+        let names: Vec<&str> = deployment.shards.iter().map(|it| it.name.as_str()).collect();
+        let (count, names) = (names.len(), names.join(", "));
+        let problem = match (&self.master, deployment.kind) {
+            (Some(name), Kind::Sentinel) => {
+                deployment.shards.retain(|shard| shard.name == *name);
+                let unknown = format!("The Sentinels do not monitor '{name}', but: {names}.");
+                deployment.shards.is_empty().then_some(unknown)
+            }
+            (Some(_), _) => Some(String::from("--master needs the address of a Sentinel.")),
+            (None, Kind::Sentinel)
+                if count > 1 && !matches!(self.action, Action::Status | Action::Wait) =>
+            {
+                Some(format!("The Sentinels monitor {names}. Choose one with --master."))
+            }
+            (None, _) => None,
+        };
+        problem.map_or(Ok(()), |text| Err(Error::Refused(text)))
+    }
+}
+
+fn json(deployment: &Deployment, risks: &[Risk]) -> Value {
+    json!({
+        "kind": deployment.kind.name(),
+        "shards": crate::doctor::shards_json(deployment),
+        "risks": Value::from_iter(risks.iter().map(crate::doctor::risk_json)),
+    })
+}
+
+fn text(deployment: &Deployment, risks: &[Risk]) -> Vec<String> {
+    let total = deployment.serving().count();
+    let on = deployment.serving().filter(|shard| deployment.lossless(shard).is_some()).count();
+    let is_unknown =
+        |shard: &&Shard| shard.servers().all(|it| deployment.nodes[it].reading().is_none());
+    let unknown = deployment.serving().filter(is_unknown).count();
+    let summary = match on {
+        _ if unknown > 0 => format!(
+            "Lossless mode is on in {on} of {}, and unknown in {unknown} that cannot be reached.",
+            plural(total as u64, "shard")
+        ),
+        0 => String::from("Lossless mode is off."),
+        _ if on == total => String::from("Lossless mode is on."),
+        _ => format!("Lossless mode is on in {on} of {}.", plural(total as u64, "shard")),
+    };
+    let mut sections =
+        vec![crate::doctor::lossless_table(deployment), crate::doctor::risk_lines(risks)];
+    sections.retain(|lines| !lines.is_empty());
+    sections.push(vec![summary]);
+    sections.join(&String::new())
+}

@@ -1,0 +1,99 @@
+//! Sends the commands of a recovery plan.
+
+use super::Recovery;
+use super::plan::{Action, Plan, ServerCopy};
+use crate::doctor::Kind;
+use crate::lossless::error::Result;
+use crate::lossless::server;
+use std::time::Instant;
+
+impl Recovery<'_> {
+    /// Carries out a plan, and waits until the shard serves.
+    pub(super) fn execute(&self, plan: &Plan) -> Result<()> {
+        let chosen = &plan.copies[plan.chosen];
+        match (&plan.action, plan.kind) {
+            (Action::None(_), _) => return Ok(()),
+            (Action::Forget, _) => return self.leave_mode(plan),
+            (Action::Promote, Kind::Cluster) => {
+                self.send(chosen, &["CLUSTER", "FAILOVER", "FORCE"])?
+            }
+            (Action::Promote, _) => self.send(chosen, &["REPLICAOF", "NO", "ONE"])?,
+            (Action::Takeover, _) => self.send(chosen, &["LOSSLESS", "TAKEOVER", "FORCE"])?,
+        }
+        let goal = (Instant::now() + self.timeout, "serving");
+        server::wait_for(&self.access.servers, &chosen.node.address, goal, |it| it.is_serving)?;
+        if plan.kind != Kind::Cluster {
+            others(plan).try_for_each(|other| self.attach(other, chosen))?;
+            self.save(plan);
+        }
+        (self.report)(&format!("Shard {} is served by {}.", plan.name, chosen.node.name()));
+        Ok(())
+    }
+
+    /// The other servers are told last if the chosen one has to replace their primary, which would
+    /// otherwise accept writes meanwhile.
+    fn leave_mode(&self, plan: &Plan) -> Result<()> {
+        let chosen = &plan.copies[plan.chosen];
+        let forget = |copy| self.send(copy, &["LOSSLESS", "FORGET"]);
+        if !chosen.is_primary {
+            // A replica that still has a link, if only to a silent host, refuses to take over.
+            self.send(chosen, &["CLIENT", "KILL", "TYPE", "master"])?;
+            forget(chosen)?;
+            match plan.kind {
+                Kind::Cluster => self.send(chosen, &["CLUSTER", "FAILOVER", "TAKEOVER"])?,
+                _ => self.send(chosen, &["REPLICAOF", "NO", "ONE"])?,
+            }
+        }
+        for other in others(plan) {
+            if plan.kind != Kind::Cluster {
+                self.attach(other, chosen)?;
+            }
+            forget(other)?;
+        }
+        if chosen.is_primary {
+            forget(chosen)?;
+        }
+        self.save(plan);
+        let name = chosen.node.name();
+        (self.report)(&format!(
+            "Shard {} is served by {name}, with asynchronous replication. Replace the lost \
+             servers, and run holdfast lossless enable --witnesses.",
+            plan.name
+        ));
+        if plan.kind == Kind::Sentinel && !chosen.is_primary {
+            (self.report)(&format!(
+                "[WARNING] Point the Sentinels to {name} with SENTINEL REMOVE and SENTINEL MONITOR."
+            ));
+        }
+        Ok(())
+    }
+
+    /// Points a server to the new primary, at the address by which the shard knows that.
+    fn attach(&self, replica: &ServerCopy, primary: &ServerCopy) -> Result<()> {
+        let status = server::status(&self.access.servers, &primary.node.address)?;
+        let known = status.copies.first().filter(|_| status.is_serving);
+        let (host, port) = known.unwrap_or(&primary.node.address);
+        self.send(replica, &["REPLICAOF", host, &port.to_string()])
+    }
+
+    /// A server that cannot save its configuration has still been recovered.
+    fn save(&self, plan: &Plan) {
+        for copy in &plan.copies {
+            if let Err(error) = server::save_configuration(&self.access.servers, &copy.node.address)
+            {
+                (self.report)(&format!("[WARNING] {error}. Update that file before a restart."));
+            }
+        }
+    }
+
+    fn send(&self, copy: &ServerCopy, words: &[&str]) -> Result<()> {
+        (self.report)(&format!("{}: {}", copy.node.name(), words.join(" ")));
+        let connector = self.access.servers.with_timeout(server::CHANGE_TIMEOUT);
+        Ok(connector.query(&copy.node.address, words).map(drop)?)
+    }
+}
+
+fn others(plan: &Plan) -> impl Iterator<Item = &ServerCopy> {
+    let copies = plan.copies.iter().enumerate();
+    copies.filter_map(|(index, copy)| (index != plan.chosen).then_some(copy))
+}

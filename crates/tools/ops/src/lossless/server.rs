@@ -1,0 +1,73 @@
+//! The requests that change or wait for one server.
+
+use crate::doctor::lossless::Status;
+use crate::doctor::name;
+use crate::lossless::error::{Error, Result};
+use client::info::Info;
+use client::{Address, Code, Connector, wait_until};
+use std::time::{Duration, Instant};
+
+/// A primary replies to a change within 5 s, once its witnesses have stored it.
+pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Sends one CONFIG SET with these directives and values.
+pub(crate) fn set(
+    connector: &Connector,
+    server: &Address,
+    pairs: &[(&str, &[u8])],
+) -> client::Result<()> {
+    let mut words: Vec<&[u8]> = vec![b"CONFIG", b"SET"];
+    words.extend(pairs.iter().flat_map(|(directive, value)| [directive.as_bytes(), *value]));
+    connector.with_timeout(CHANGE_TIMEOUT).connect(server)?.query(&words).map(drop)
+}
+
+/// Sends CONFIG REWRITE, and returns whether the server has a configuration file.
+///
+/// # Errors
+/// The server cannot be reached, or cannot write the file.
+pub fn save_configuration(connector: &Connector, server: &Address) -> client::Result<bool> {
+    match connector.with_timeout(CHANGE_TIMEOUT).query(server, &["CONFIG", "REWRITE"]) {
+        Err(error) if error.is(Code::NoConfigFile) => Ok(false),
+        result => result.map(|_| true),
+    }
+}
+
+/// Reads the status of a server that has a lossless mode.
+pub(crate) fn status(connector: &Connector, server: &Address) -> client::Result<Status> {
+    let info = Info(connector.connect(server)?.query_text(&["INFO", "replication"])?);
+    Ok(Status::read(&info).unwrap_or_default())
+}
+
+/// Waits until a server's status satisfies `is_done`. `goal` completes "HOST:PORT is not".
+pub(crate) fn wait_for(
+    connector: &Connector,
+    server: &Address,
+    (deadline, goal): (Instant, &str),
+    is_done: impl Fn(&Status) -> bool,
+) -> Result<()> {
+    let (mut connection, mut obstacle) = (None, None);
+    let mut read = || -> client::Result<Info> {
+        let mut open = connection.take().map_or_else(|| connector.connect(server), Ok)?;
+        let info = Info(open.query_text(&["INFO", "replication"])?);
+        connection = Some(open);
+        Ok(info)
+    };
+    let is_in_time = wait_until(deadline.saturating_duration_since(Instant::now()), || {
+        let info = read();
+        obstacle = info.as_ref().map_or_else(|error| Some(error.cause()), describe);
+        info.ok().and_then(|info| Status::read(&info)).is_some_and(|status| is_done(&status))
+    });
+    let obstacle = obstacle.map(|text| format!(": {text}")).unwrap_or_default();
+    let late = || Error::Incomplete(format!("{} is not {goal} yet{obstacle}", name(server)));
+    is_in_time.then_some(()).ok_or_else(late)
+}
+
+/// What a server is waiting for, if it tells.
+fn describe(info: &Info) -> Option<String> {
+    let text = match info.field("master_link_status") {
+        _ if info.field("master_sync_in_progress") == Some("1") => "it is in a full resync",
+        Some("down") => "it is not connected to its primary",
+        _ => info.field("lossless_excluded").or(info.field("lossless_reason"))?,
+    };
+    Some(text.into())
+}
