@@ -79,7 +79,7 @@ impl Process {
                 self.deliver_after(1_000_000, Incoming::Program(ticket, course), core);
             }
             Action::Kill { .. } => {}
-            Action::Message { to, letter, .. } => self.send_message(to, letter, core),
+            Action::Message { to, message, .. } => self.send_message(to, message, core),
             Action::Log { level, text } => {
                 core.record(Some(self.host), format!("machine {} {level:?}: {text}", self.id));
             }
@@ -102,13 +102,13 @@ impl Process {
         core.schedule(core.time + after, SimEvent::Deliver { process, life, what });
     }
 
-    fn send_message(&self, to: Address, letter: AnyMessage, core: &mut Core) {
+    fn send_message(&self, to: Address, message: AnyMessage, core: &mut Core) {
         let from = Address(self.id);
         let drawn = core.time + core.rng.between(core.message_delay.0, core.message_delay.1);
         let last = core.last_message_arrival.entry((from, to)).or_default();
         *last = drawn.max(*last);
         let (at, life) = (*last, self.incarnation);
-        core.schedule(at, SimEvent::Message { from, life, to, letter });
+        core.schedule(at, SimEvent::Message { from, life, to, message });
     }
 
     fn listen(&mut self, token: Token, on: ListenOn, core: &mut Core) {

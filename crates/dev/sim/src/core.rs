@@ -54,7 +54,7 @@ pub(crate) enum SimEvent {
     /// An event is delivered to a process.
     Deliver { process: u32, life: Option<u32>, what: Incoming },
     /// A message arrives from another state machine, unless the sending incarnation has died.
-    Message { from: Address, life: u32, to: Address, letter: AnyMessage },
+    Message { from: Address, life: u32, to: Address, message: AnyMessage },
     /// A connection attempt times out.
     ConnectTimeout(StreamId),
 }
@@ -72,7 +72,7 @@ pub(crate) struct Core {
     pub(crate) message_delay: (u64, u64),
     /// Groups of state machines that exit together.
     pub(crate) process_groups: Vec<Vec<u32>>,
-    /// Seed for generators that are independent of `chance`.
+    /// Seed for generators that are independent of `rng`.
     pub(crate) seed: u64,
     /// Power fails right after the current event.
     pub(crate) crash_pending: bool,
@@ -112,11 +112,11 @@ impl Core {
 
     /// Returns the link between two hosts. Its latency is chosen at random on first use.
     pub(crate) fn link(&mut self, from: HostId, to: HostId) -> &mut Link {
-        let chance = &mut self.rng;
+        let rng = &mut self.rng;
         self.network.links.entry((from, to)).or_insert_with(|| {
             let latency = match from == to {
-                true => chance.between(5_000, 20_000),
-                false => chance.between(50_000, 1_000_000),
+                true => rng.between(5_000, 20_000),
+                false => rng.between(50_000, 1_000_000),
             };
             Link { latency, jitter: 0, bandwidth: None }
         })

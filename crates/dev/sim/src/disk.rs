@@ -140,7 +140,7 @@ impl Disk {
 
     /// Executes an operation that is durable on completion. A failed one may still be visible.
     fn perform_durably(&mut self, op: FileOp) -> Done {
-        // A path's folders are part of its name.
+        // A path's directories are part of its name.
         if let FileOp::CreateDir { .. } = op {
             return Ok(FileOutput::Done);
         }
@@ -281,13 +281,13 @@ impl Disk {
     }
 
     /// The host lost power: of what was not synced some is gone and some may be torn.
-    pub(crate) fn crash(&mut self, chance: &mut SimRng) {
+    pub(crate) fn crash(&mut self, rng: &mut SimRng) {
         self.locks.clear();
         let names = &self.names;
         self.files.retain(|node, _| names.may_be_linked(*node));
         for (node, content) in &mut self.files {
             let seen = self.names.is_linked(*node);
-            content.crash(if seen { &mut *chance } else { &mut self.rng });
+            content.crash(if seen { &mut *rng } else { &mut self.rng });
         }
         self.names.crash(&mut self.rng);
         let names = &self.names;

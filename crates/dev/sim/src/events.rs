@@ -38,7 +38,7 @@ pub(crate) fn dispatch(what: SimEvent, core: &mut Core, processes: &mut [Process
                 process.receive(what, core);
             }
         }
-        SimEvent::Message { from, life, to, letter } => {
+        SimEvent::Message { from, life, to, message } => {
             // State machines that exchange messages share a process, so messages die with it. Those
             // sent before a clean exit are still delivered.
             let sent = processes.get(from.0 as usize).is_some_and(|sender| {
@@ -46,7 +46,7 @@ pub(crate) fn dispatch(what: SimEvent, core: &mut Core, processes: &mut [Process
                 sender.incarnation == life || exited
             });
             if let Some(process) = processes.get_mut(to.0 as usize).filter(|_| sent) {
-                process.receive(Incoming::Message(from, letter), core);
+                process.receive(Incoming::Message(from, message), core);
             }
         }
         SimEvent::ConnectTimeout(stream) => {

@@ -82,7 +82,7 @@ impl Process {
             }
             Incoming::JobDone(ticket, result) => self.call(Event::JobDone { ticket, result }, core),
             Incoming::Program(ticket, course) => self.call(Event::Program { ticket, course }, core),
-            Incoming::Message(from, letter) => self.call(Event::Message { from, letter }, core),
+            Incoming::Message(from, message) => self.call(Event::Message { from, message }, core),
             Incoming::Signal(signal) => self.call(Event::Signal(signal), core),
             Incoming::Finished(conn) => {
                 if self.conn(conn).is_some_and(|conn| !conn.closing && mem::take(&mut conn.at_eof))

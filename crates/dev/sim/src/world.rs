@@ -234,9 +234,9 @@ impl World {
             process.conns.clear();
             process.die(&mut self.core);
         }
-        let Core { hosts, rng: chance, .. } = &mut self.core;
+        let Core { hosts, rng: random, .. } = &mut self.core;
         hosts[host.0].up = false;
-        hosts[host.0].disk.crash(chance);
+        hosts[host.0].disk.crash(random);
     }
 
     /// Cuts the power of `hosts` once `machine` has completed `operations` more file operations. It

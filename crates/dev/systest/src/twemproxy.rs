@@ -6,7 +6,7 @@ use std::process::Command;
 
 const OBTAIN: &str = include_str!("twemproxy.sh");
 
-/// The folder with `tests`, `conf` and `scripts`, downloaded unless it is there.
+/// The directory with `tests`, `conf` and `scripts`, downloaded unless it is there.
 pub(crate) fn obtain() -> Result<PathBuf> {
     let home = std::env::var_os("HOME").context("HOME is not set")?;
     let dir = Path::new(&home).join(".cache/holdfast-peers/twemproxy-0.5");

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Obtains twemproxy's tests, sample file and init script from Debian's source package, outside any
 # repository: they are used as they are, never copied.
-# Usage: twemproxy.sh FOLDER
+# Usage: twemproxy.sh DIRECTORY
 set -euo pipefail
 out=$1
 if [[ -d $out/tests ]]; then exit 0; fi

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds Valkey 9.1 from Debian's source package, as the strongest peer to measure against, outside any repository.
-# Prints the folder that then holds valkey-server, valkey-cli and valkey-benchmark. Only binaries are kept.
+# Prints the directory that then holds valkey-server, valkey-cli and valkey-benchmark. Only binaries are kept.
 # Usage: peers.sh DIR
 set -euo pipefail
 dir=$1

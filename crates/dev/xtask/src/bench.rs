@@ -105,10 +105,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         programs.iter_mut().for_each(|program| peers::require_tls(program, certificates));
     }
     let mut servers = measured::start_all(&programs)?;
-    let figures = measure::rounds(&options.shape, &cases, &mut servers)?;
-    report::print(&cases, &figures);
+    let metrics = measure::rounds(&options.shape, &cases, &mut servers)?;
+    report::print(&cases, &metrics);
     if let Some(path) = &options.json {
-        std::fs::write(path, report::json(options, &cases, &figures))?;
+        std::fs::write(path, report::json(options, &cases, &metrics))?;
     }
-    if options.gate { report::gate(options, &cases, &figures) } else { Ok(()) }
+    if options.gate { report::gate(options, &cases, &metrics) } else { Ok(()) }
 }

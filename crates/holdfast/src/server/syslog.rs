@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn lines_arrive_with_their_priority() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("log");
         let listener = UnixDatagram::bind(&path).expect("a socket");
         let line = line(Level::Warning, "text", "redis", code("local3"));

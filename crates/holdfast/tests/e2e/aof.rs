@@ -37,13 +37,13 @@ fn nothing_acknowledged_is_missing_after_a_kill() {
 
 #[test]
 fn temporary_files_of_a_killed_server_are_removed_at_startup() {
-    for (command, folder) in [("BGREWRITEAOF", "appendonlydir"), ("BGSAVE", "")] {
+    for (command, directory) in [("BGREWRITEAOF", "appendonlydir"), ("BGSAVE", "")] {
         let server = start(TestDir::new(), &["--rdb-key-save-delay", "10000000"]);
         let mut client = server.client();
         write(&mut client, 1);
         client.line(command);
         let is_begun = |dir: &TestDir| {
-            let mut files = fs::read_dir(dir.file(folder)).expect("a folder").flatten();
+            let mut files = fs::read_dir(dir.file(directory)).expect("a directory").flatten();
             files.any(|file| {
                 let name = file.file_name().into_string().expect("text");
                 name.starts_with("temp-") || name.contains("base.rdb.")
@@ -159,7 +159,7 @@ fn appendonly_can_be_toggled_at_runtime() {
         (server.client().infos(fields) == ["1", "0", "0"]).then_some(())
     });
     let dir = server.stop(Signal::KILL).1;
-    let files = fs::read_dir(dir.file("appendonlydir")).expect("a folder").count();
+    let files = fs::read_dir(dir.file("appendonlydir")).expect("a directory").count();
     assert_eq!(files, 3, "a base, an increment and the manifest");
     check(&mut start(dir, &[]).client(), 1);
 }
@@ -231,7 +231,7 @@ const FIRST: &str = "#HISTORY:4a1c7e0ff3d2b8c65e90a1b2c3d4e5f60718293a 1450 0\r\
 #[test]
 fn the_first_aof_format_loads_with_its_replication_offset() {
     let dir = TestDir::new();
-    fs::create_dir(dir.file("appendonlydir")).expect("a folder");
+    fs::create_dir(dir.file("appendonlydir")).expect("a directory");
     let manifest = "file appendonly.aof.7.incr.aof seq 7 type i\n";
     fs::write(part(&dir, "manifest"), manifest).expect("a manifest");
     fs::write(part(&dir, "7.incr.aof"), FIRST).expect("an increment");
@@ -254,7 +254,7 @@ fn a_valkey_base_file_is_loaded() {
     // Valkey's files differ only in their magic string, unless they hold Valkey-specific data.
     base[..9].copy_from_slice(b"VALKEY080");
     let dir = TestDir::new();
-    fs::create_dir(dir.file("appendonlydir")).expect("a folder");
+    fs::create_dir(dir.file("appendonlydir")).expect("a directory");
     fs::write(part(&dir, "1.base.rdb"), base).expect("a base");
     let manifest = "file appendonly.aof.1.base.rdb seq 1 type b\n";
     fs::write(part(&dir, "manifest"), manifest).expect("a manifest");
@@ -286,7 +286,7 @@ fn a_base_file_is_written_while_appendonly_is_off() {
     assert_eq!(client.info("aof_enabled"), "0");
     write(&mut client, 3);
     let dir = server.stop(Signal::KILL).1;
-    let files = fs::read_dir(dir.file("appendonlydir")).expect("a folder").count();
+    let files = fs::read_dir(dir.file("appendonlydir")).expect("a directory").count();
     assert_eq!(files, 2, "a base and the manifest");
     check(&mut start(dir, &[]).client(), 2);
 }
@@ -295,7 +295,7 @@ fn a_base_file_is_written_while_appendonly_is_off() {
 fn a_legacy_aof_does_not_overwrite_one_in_the_aof_directory() {
     let file = |value| requests([format!("SET key {value}").as_str()]);
     let dir = TestDir::new();
-    fs::create_dir(dir.file("appendonlydir")).expect("a folder");
+    fs::create_dir(dir.file("appendonlydir")).expect("a directory");
     fs::write(dir.file("appendonly.aof"), file("old")).expect("a file");
     let moved = dir.file("appendonlydir").join("appendonly.aof");
     fs::write(&moved, file("new")).expect("a file");

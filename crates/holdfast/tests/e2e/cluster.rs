@@ -333,7 +333,7 @@ fn invalid_arguments_leave_nothing_behind() {
     let dir = dir.to_str().expect("a plain path");
     assert!(run(&["--primaries", "2"]).contains("at least 3 primaries"));
     assert!(run(&["--dir", dir]).contains("in use by another"));
-    let other = tempfile::tempdir().expect("a folder");
+    let other = tempfile::tempdir().expect("a directory");
     let other = other.path().to_str().expect("a plain path");
     assert!(run(&["--port", &port, "--dir", other]).contains("cannot be used"));
     assert!(run(&["--port", "60000", "--dir", other]).contains("--port must be between"));

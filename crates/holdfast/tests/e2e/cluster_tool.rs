@@ -16,11 +16,11 @@ use testkit::{Process, Program, Server, holdfast, until};
 struct Saves(OwnedFd);
 
 impl Saves {
-    fn of(folder: &Path) -> Self {
+    fn of(dir: &Path) -> Self {
         let watch = inotify::init(inotify::CreateFlags::NONBLOCK).expect("inotify");
         // inotify merges two identical events unless another one comes between them.
         let moves = inotify::WatchFlags::MOVED_FROM | inotify::WatchFlags::MOVED_TO;
-        inotify::add_watch(&watch, folder, moves).expect("a folder");
+        inotify::add_watch(&watch, dir, moves).expect("a directory");
         Saves(watch)
     }
 

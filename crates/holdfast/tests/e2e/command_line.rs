@@ -150,10 +150,10 @@ fn startup_fails_if_the_bus_port_is_out_of_range() {
 
 #[test]
 fn startup_fails_if_the_directory_is_missing() {
-    let output = run(&["server", "--port", "0", "--dir", "/no/such/folder"]);
+    let output = run(&["server", "--port", "0", "--dir", "/no/such/directory"]);
     assert_eq!(output.status.code(), Some(1));
     let (_, err) = texts(&output);
-    assert!(err.contains("/no/such/folder") && err.contains("No such file"), "{err}");
+    assert!(err.contains("/no/such/directory") && err.contains("No such file"), "{err}");
 }
 
 #[test]

@@ -97,7 +97,7 @@ fn a_full_disk_stops_writes_but_not_reads() {
     assert_eq!(client.line("SET a 6"), MISCONF);
     assert_eq!(fs::read(server.dir.file("dump.rdb")).expect("a file"), before);
     until("the failed save leaves no file behind", || {
-        let entries = fs::read_dir(server.dir.data()).expect("a folder").flatten();
+        let entries = fs::read_dir(server.dir.data()).expect("a directory").flatten();
         let mut entries = entries.map(|entry| entry.file_name());
         (!entries.any(|name| name.as_bytes().starts_with(b"temp-"))).then_some(())
     });
@@ -125,7 +125,7 @@ fn log_of(increments: &[Vec<u8>]) -> TestDir {
     assert_eq!(server.client().line("SET base 1"), "+OK");
     assert_eq!(server.client().line("SAVE"), "+OK");
     let dir = server.into_dir();
-    fs::create_dir(dir.file("appendonlydir")).expect("a folder");
+    fs::create_dir(dir.file("appendonlydir")).expect("a directory");
     fs::rename(dir.file("dump.rdb"), part(&dir, "1.base.rdb")).expect("a dump");
     let mut manifest = String::from("file appendonly.aof.1.base.rdb seq 1 type b\n");
     for (seq, text) in (1..).zip(increments) {

@@ -10,23 +10,23 @@ use testkit::client::Client;
 use testkit::{holdfast, ports, until};
 
 /// The servers of a directory, which stop when the test ends.
-struct Folder {
-    folder: TempDir,
+struct Directory {
+    dir: TempDir,
     port: u16,
 }
 
-impl Folder {
+impl Directory {
     fn new(nodes: u16) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let port = ports::reserve_range(10);
         let text = format!("PORT={}\nNODES={nodes}\nREPLICAS=0\n", port - 1);
-        fs::write(folder.path().join("config.sh"), text).expect("a file");
-        Folder { folder, port }
+        fs::write(dir.path().join("config.sh"), text).expect("a file");
+        Directory { dir, port }
     }
 
     fn run(&self, line: &str) -> (i32, String) {
         let mut command = Command::new(holdfast());
-        command.args(line.split(' ')).current_dir(self.folder.path()).stdin(Stdio::null());
+        command.args(line.split(' ')).current_dir(self.dir.path()).stdin(Stdio::null());
         let output = command.output().expect("it runs");
         let text = [output.stdout, output.stderr].concat();
         (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&text).into_owned())
@@ -39,7 +39,7 @@ impl Folder {
     }
 
     fn file_names(&self) -> Vec<String> {
-        let entries = fs::read_dir(self.folder.path()).expect("a folder");
+        let entries = fs::read_dir(self.dir.path()).expect("a directory");
         let mut names: Vec<String> = entries
             .map(|entry| entry.expect("a file").file_name().into_string().expect("a name"))
             .collect();
@@ -67,7 +67,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for Directory {
     fn drop(&mut self) {
         self.run("local stop");
     }
@@ -76,12 +76,12 @@ impl Drop for Folder {
 #[test]
 fn a_port_that_is_taken_is_named() {
     for above in [0, 10_000] {
-        let folder = Folder::new(2);
-        let port = folder.port + 1 + above;
+        let dir = Directory::new(2);
+        let port = dir.port + 1 + above;
         let taken = TcpListener::bind(("127.0.0.1", port)).expect("it was free");
-        let (code, said) = folder.run("local start");
+        let (code, said) = dir.run("local start");
         assert_eq!(code, 1, "{said}");
-        assert!(said.contains(&format!("not started: {}", folder.port + 1)), "{said}");
+        assert!(said.contains(&format!("not started: {}", dir.port + 1)), "{said}");
         let bus = if above == 0 { "" } else { " (the bus port of" };
         assert!(said.contains(&format!("\nport {port}{bus}")), "{said}");
         assert!(said.contains("PORT in config.sh"), "{said}");
@@ -91,45 +91,41 @@ fn a_port_that_is_taken_is_named() {
 
 #[test]
 fn local_servers_start_stop_and_clean_up() {
-    let folder = Folder::new(3);
-    let port = folder.port;
-    let said = folder.good("local start");
+    let dir = Directory::new(3);
+    let port = dir.port;
+    let said = dir.good("local start");
     assert_eq!(said.lines().next(), Some(&format!("Starting {port}")[..]));
-    let (code, said) = folder.run("local create");
+    let (code, said) = dir.run("local create");
     assert!(code == 1 && said.contains("The input ended before"), "{said}");
-    folder.good("local create -f");
-    let before = folder.shape();
+    dir.good("local create -f");
+    let before = dir.shape();
     assert_eq!(before.len(), 3);
-    assert!(
-        folder.file_names().contains(&format!("nodes-{port}.conf")),
-        "{:?}",
-        folder.file_names()
-    );
-    assert_eq!(folder.good("local call ping"), "PONG\n".repeat(3));
-    assert!(folder.run("local clean").1.contains("stop them first"));
-    example_and_others(&folder);
+    assert!(dir.file_names().contains(&format!("nodes-{port}.conf")), "{:?}", dir.file_names());
+    assert_eq!(dir.good("local call ping"), "PONG\n".repeat(3));
+    assert!(dir.run("local clean").1.contains("stop them first"));
+    example_and_others(&dir);
     let pid = Client::connect(port).info("process_id");
-    folder.good("local stop");
+    dir.good("local stop");
     assert!(!Path::new("/proc").join(pid).exists(), "it says that it has ended");
-    folder.good("local start");
-    until("the cluster serves again", || folder.is_ok().then_some(()));
-    assert_eq!(folder.shape(), before);
-    folder.good("local stop");
-    folder.good("local clean");
-    assert_eq!(folder.file_names(), ["config.sh"]);
-    let usage = folder.good("local");
+    dir.good("local start");
+    until("the cluster serves again", || dir.is_ok().then_some(()));
+    assert_eq!(dir.shape(), before);
+    dir.good("local stop");
+    dir.good("local clean");
+    assert_eq!(dir.file_names(), ["config.sh"]);
+    let usage = dir.good("local");
     for verb in "start create stop watch tail tailall clean clean-logs call".split(' ') {
         assert!(usage.lines().any(|line| line.starts_with(verb)), "{verb}: {usage}");
     }
 }
 
 /// The checks that need a running cluster.
-fn example_and_others(folder: &Folder) {
-    let seed = format!("127.0.0.1:{}", folder.port);
+fn example_and_others(dir: &Directory) {
+    let seed = format!("127.0.0.1:{}", dir.port);
     let numbers = |from: u32| (from..from + 5).map(|n| format!("{n}\n")).collect::<String>();
     let example = format!("example 127.0.0.1:1 {seed} --count 5");
-    assert_eq!(folder.good(&example), numbers(1));
-    assert_eq!(folder.good(&example), numbers(6));
+    assert_eq!(dir.good(&example), numbers(1));
+    assert_eq!(dir.good(&example), numbers(6));
     // Sent there by the last reader of its output.
     let mut command = Command::new(holdfast());
     command.args(["example", &seed, "--no-sleep"]).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -142,10 +138,10 @@ fn example_and_others(folder: &Folder) {
     child.stderr.take().expect("a pipe").read_to_string(&mut errors).expect("text");
     assert_eq!(errors, "");
 
-    let (code, said) = folder.run("check 127.0.0.1 1");
+    let (code, said) = dir.run("check 127.0.0.1 1");
     assert!(code == 1 && said.contains("cannot read the slot map"), "{said}");
-    let bench = format!("bench -p {} -n 100 -r 1000 -t set", folder.port);
-    let (code, said) = folder.run(&bench);
+    let bench = format!("bench -p {} -n 100 -r 1000 -t set", dir.port);
+    let (code, said) = dir.run(&bench);
     assert!(code == 1 && said.contains("use --cluster to benchmark the cluster"), "{said}");
-    assert!(!folder.good(&format!("{bench} --cluster")).contains("--cluster"), "no hint is needed");
+    assert!(!dir.good(&format!("{bench} --cluster")).contains("--cluster"), "no hint is needed");
 }

@@ -144,7 +144,7 @@ fn a_backup_replaces_the_previous_one_atomically() {
     assert!(fs::read(&file).expect("it is there").starts_with(b"REDIS"));
     assert_eq!(fs::metadata(&file).expect("it is there").permissions().mode() & 0o777, 0o600);
     assert!(fs::symlink_metadata(&link).expect("it is there").is_symlink());
-    assert_eq!(fs::read_dir(dir.data()).expect("a folder").count(), 2, "nothing is left");
+    assert_eq!(fs::read_dir(dir.data()).expect("a directory").count(), 2, "nothing is left");
 }
 
 #[test]

@@ -219,10 +219,10 @@ fn shutdown_while_loading_keeps_the_rdb() {
     until("an end comes while the file is loaded", || {
         let before = fs::read(dir.file("dump.rdb")).expect("a file");
         let printed = dir.log().len();
-        let folder = std::mem::replace(&mut dir, TestDir::new());
-        let server = Server::listening(Program::Holdfast, folder, &["--save", "1 1"]);
-        let (status, folder) = server.stop(Signal::TERM);
-        dir = folder;
+        let directory = std::mem::replace(&mut dir, TestDir::new());
+        let server = Server::listening(Program::Holdfast, directory, &["--save", "1 1"]);
+        let (status, directory) = server.stop(Signal::TERM);
+        dir = directory;
         assert_eq!(status.code(), Some(0));
         let in_time = !dir.log()[printed..].contains("DB loaded from disk");
         let same = fs::read(dir.file("dump.rdb")).expect("a file") == before;

@@ -9,17 +9,22 @@ use testkit::{Process, Program, ServerOptions, TestDir, ports, until};
 const AOF: &[&str] = &["--appendonly", "yes"];
 
 /// Servers on consecutive ports, all with the same directory and directives.
-struct Folder {
+struct Directory {
     dir: TestDir,
     first: u16,
     more: Vec<&'static str>,
     running: Vec<(u16, Process)>,
 }
 
-impl Folder {
+impl Directory {
     fn new(more: &[&'static str]) -> Self {
         let more = more.to_vec();
-        Folder { dir: TestDir::new(), first: ports::reserve_range(10), more, running: Vec::new() }
+        Directory {
+            dir: TestDir::new(),
+            first: ports::reserve_range(10),
+            more,
+            running: Vec::new(),
+        }
     }
 
     fn spawn(&self, port: u16) -> Process {
@@ -56,44 +61,44 @@ fn answers(port: u16, process: &mut Process) -> Client {
 #[test]
 fn each_port_keeps_its_data_in_any_start_order() {
     for more in [&[][..], AOF] {
-        let mut folder = Folder::new(more);
+        let mut dir = Directory::new(more);
         for number in 0..3 {
-            let mut client = folder.start(number);
+            let mut client = dir.start(number);
             assert_eq!(client.line("DBSIZE"), ":0", "{number} {more:?}");
             assert_eq!(client.line(&format!("SET key {number}")), "+OK");
         }
-        let (second, printed) = (folder.first + 1, folder.dir.log());
+        let (second, printed) = (dir.first + 1, dir.dir.log());
         let names = match more {
             [] => format!("keeps its data in dump-{second}.rdb (see"),
             _ => format!("keeps its data in dump-{second}.rdb and appendonlydir-{second} (see"),
         };
         assert_eq!(printed.matches(&names).count(), 1, "{printed}");
-        folder.stop(Signal::TERM);
+        dir.stop(Signal::TERM);
         for order in [[2, 0, 1], [1, 2, 0]] {
             for number in order {
-                let mut client = folder.start(number);
+                let mut client = dir.start(number);
                 assert_eq!(client.line("GET key"), number.to_string(), "{order:?} {more:?}");
                 assert_eq!(client.line("SAVE"), "+OK");
             }
-            folder.stop(Signal::KILL);
+            dir.stop(Signal::KILL);
         }
         // The server with the default file names has stopped: a new server does not get those
         // names, whichever others are running.
         for beside in [None, Some(1)] {
-            beside.map(|number| folder.start(number));
-            assert_eq!(folder.start(3).line("DBSIZE"), ":0", "{beside:?} {more:?}");
-            folder.stop(Signal::KILL);
+            beside.map(|number| dir.start(number));
+            assert_eq!(dir.start(3).line("DBSIZE"), ":0", "{beside:?} {more:?}");
+            dir.stop(Signal::KILL);
         }
-        assert_eq!(folder.start(0).line("GET key"), "0", "{more:?}");
+        assert_eq!(dir.start(0).line("GET key"), "0", "{more:?}");
     }
 }
 
 #[test]
 fn servers_started_concurrently_use_distinct_file_names() {
-    let mut folder = Folder::new(AOF);
+    let mut dir = Directory::new(AOF);
     for round in 0..2 {
-        let ports = folder.first..folder.first + 6;
-        let mut all: Vec<_> = ports.map(|port| (port, folder.spawn(port))).collect();
+        let ports = dir.first..dir.first + 6;
+        let mut all: Vec<_> = ports.map(|port| (port, dir.spawn(port))).collect();
         for (port, process) in &mut all {
             let mut client = answers(*port, process);
             match round {
@@ -101,34 +106,34 @@ fn servers_started_concurrently_use_distinct_file_names() {
                 _ => assert_eq!(client.line("GET key"), port.to_string()),
             }
         }
-        folder.running = all;
-        folder.stop(if round == 0 { Signal::KILL } else { Signal::TERM });
+        dir.running = all;
+        dir.stop(if round == 0 { Signal::KILL } else { Signal::TERM });
     }
 }
 
 #[test]
 fn a_server_alone_finds_its_data_at_another_port() {
     for more in [&[][..], AOF, &["--unixsocket", "socket"]] {
-        let mut folder = Folder::new(more);
+        let mut dir = Directory::new(more);
         for (count, number) in [0, 1, 0, 2].into_iter().enumerate() {
-            let mut client = folder.start(number);
+            let mut client = dir.start(number);
             assert_eq!(client.line("APPEND key x"), format!(":{}", count + 1), "{more:?}");
-            folder.stop(Signal::TERM);
+            dir.stop(Signal::TERM);
         }
-        assert!(!folder.dir.file("holdfast.ports").exists(), "nobody shares the folder");
+        assert!(!dir.dir.file("holdfast.ports").exists(), "nobody shares the directory");
     }
 }
 
 #[test]
 fn starting_one_empty_server_alone_loses_no_data() {
     for more in [&[][..], AOF] {
-        let mut folder = Folder::new(more);
+        let mut dir = Directory::new(more);
         for number in [0, 1] {
-            folder.start(number);
-            folder.stop(Signal::TERM);
+            dir.start(number);
+            dir.stop(Signal::TERM);
         }
         for number in [0, 1] {
-            assert_eq!(folder.start(number).line("SETNX key x"), ":1", "{more:?}");
+            assert_eq!(dir.start(number).line("SETNX key x"), ":1", "{more:?}");
         }
     }
 }
@@ -136,16 +141,16 @@ fn starting_one_empty_server_alone_loses_no_data() {
 #[test]
 fn startup_waits_for_the_previous_server_to_exit() {
     for next in [0, 1] {
-        let mut folder = Folder::new(&["--rdb-key-save-delay", "20000"]);
-        let mut client = folder.start(0);
+        let mut dir = Directory::new(&["--rdb-key-save-delay", "20000"]);
+        let mut client = dir.start(0);
         for key in 0..50 {
             client.line(&format!("SET {key} x"));
         }
-        let (port, mut before) = folder.running.pop().expect("it was started");
-        let temporary = folder.dir.file(&format!("temp-{}.rdb", before.id()));
+        let (port, mut before) = dir.running.pop().expect("it was started");
+        let temporary = dir.dir.file(&format!("temp-{}.rdb", before.id()));
         client.send(b"SHUTDOWN\r\n");
         until("it saves", || temporary.exists().then_some(()));
-        let mut after = folder.spawn(port + next);
+        let mut after = dir.spawn(port + next);
         assert_eq!(before.wait().code(), Some(0));
         let mut client = answers(port + next, &mut after);
         assert_eq!(client.line("DBSIZE"), ":50");
@@ -154,36 +159,36 @@ fn startup_waits_for_the_previous_server_to_exit() {
 
 #[test]
 fn a_server_does_not_start_empty_while_another_holds_its_data() {
-    let mut folder = Folder::new(&["--shutdown-timeout", "0"]);
-    folder.start(0).line("SET key x");
-    folder.stop(Signal::TERM);
-    folder.start(1);
-    let (port, process) = &folder.running[0];
-    let data = folder.dir.file("dump.rdb");
+    let mut dir = Directory::new(&["--shutdown-timeout", "0"]);
+    dir.start(0).line("SET key x");
+    dir.stop(Signal::TERM);
+    dir.start(1);
+    let (port, process) = &dir.running[0];
+    let data = dir.dir.file("dump.rdb");
     let why = format!("Another server (pid {}) keeps its data in {}", process.id(), data.display());
     // Its own port, and the one that the data came from.
-    for port in [*port, folder.first] {
-        let before = folder.dir.log().matches(&why).count();
-        assert_eq!(folder.spawn(port).wait().code(), Some(1));
-        let printed = folder.dir.log();
+    for port in [*port, dir.first] {
+        let before = dir.dir.log().matches(&why).count();
+        assert_eq!(dir.spawn(port).wait().code(), Some(1));
+        let printed = dir.dir.log();
         assert!(printed.matches(&why).count() > before, "{port}: {printed}");
     }
 }
 
 #[test]
 fn file_names_derived_from_the_port_stay_out_of_the_config_file() {
-    let mut folder = Folder::new(AOF);
-    folder.start(0);
-    let port = folder.first + 1;
-    let file = folder.dir.path("redis.conf");
+    let mut dir = Directory::new(AOF);
+    dir.start(0);
+    let port = dir.first + 1;
+    let file = dir.dir.path("redis.conf");
     let text = format!(
         "port {port}\nbind 127.0.0.1\ndir {}\nappendonly yes\ndbfilename dump.rdb\n",
-        folder.dir.data().display()
+        dir.dir.data().display()
     );
     fs::write(&file, &text).expect("a file");
     let mut command = Program::Holdfast.command();
     command.arg(&file);
-    let mut process = folder.dir.spawn(command);
+    let mut process = dir.dir.spawn(command);
     let mut client = answers(port, &mut process);
     let names = format!("[dbfilename dump-{port}.rdb appenddirname appendonlydir-{port}]");
     let shown = client.line("CONFIG GET dbfilename appenddirname");

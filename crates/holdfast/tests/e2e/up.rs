@@ -60,7 +60,7 @@ fn orphaned_nodes_are_reported() {
 
 #[test]
 fn a_taken_bus_port_is_tried_again() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let port = ports::reserve_range(10);
     let taken = TcpListener::bind(("127.0.0.1", port + 10_002)).expect("a port");
     let said = refused(dir.path(), &["--port", &port.to_string()]);
@@ -80,12 +80,12 @@ fn existing_data_is_never_modified() {
     assert_eq!(server.client().line("SET kept yes"), "+OK");
     assert_eq!(server.client().line("SAVE"), "+OK");
     let saved = std::fs::read(server.into_dir().file("dump.rdb")).expect("it was saved");
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let port = ports::reserve_range(10);
-    let place = folder.path().join(port.to_string());
-    std::fs::create_dir(&place).expect("a folder");
+    let place = dir.path().join(port.to_string());
+    std::fs::create_dir(&place).expect("a directory");
     std::fs::write(place.join("dump.rdb"), &saved).expect("a dump");
-    let said = refused(folder.path(), &["--port", &port.to_string()]);
+    let said = refused(dir.path(), &["--port", &port.to_string()]);
     assert!(said.contains("is not empty"), "{said}");
     // The nodes saved again at shutdown, so the bytes may differ.
     let server = Server::with(&["--dir", place.to_str().expect("a plain name")]);

@@ -197,7 +197,7 @@ fn refused(dir: &Path, port: u16, more: &[&str]) -> String {
 
 #[test]
 fn conflicts_are_reported_before_anything_starts() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let port = ports::reserve_range(10);
     let taken = port + OFFSET + 1;
     let held = TcpListener::bind(("127.0.0.1", taken)).expect("a port");
@@ -206,7 +206,7 @@ fn conflicts_are_reported_before_anything_starts() {
     ports::release(held);
     // A replica would discard this data for its primary's.
     let replica = dir.path().join((port + 1).to_string());
-    fs::create_dir_all(&replica).expect("a folder");
+    fs::create_dir_all(&replica).expect("a directory");
     fs::write(replica.join("dump.rdb"), "data").expect("a file");
     let said = refused(dir.path(), port, &[]);
     assert!(said.contains("dump.rdb") && said.contains("another --dir"), "{said}");

@@ -124,11 +124,11 @@ fn everywhere(nodes: &Nodes) {
     nodes.fill(50);
     let said = nodes.expect(0, &format!("call {seed} config get port"), ">>> Calling config get");
     assert!((0..3).all(|index| said.contains(&(nodes.port + index).to_string())), "{said}");
-    let folder = nodes.nodes[0].dir.path("backup");
-    let folder = folder.to_str().expect("a readable path");
-    nodes.expect(0, &format!("backup {seed} {folder}"), "[OK] Backup created into: ");
-    let names: Vec<String> = fs::read_dir(folder)
-        .expect("a folder")
+    let dir = nodes.nodes[0].dir.path("backup");
+    let dir = dir.to_str().expect("a readable path");
+    nodes.expect(0, &format!("backup {seed} {dir}"), "[OK] Backup created into: ");
+    let names: Vec<String> = fs::read_dir(dir)
+        .expect("a directory")
         .map(|entry| entry.expect("a file").file_name().into_string().expect("a name"))
         .collect();
     assert_eq!(names.iter().filter(|name| name.ends_with(".rdb")).count(), 3, "{names:?}");

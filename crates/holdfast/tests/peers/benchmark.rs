@@ -44,13 +44,13 @@ fn lines(text: &[u8]) -> Vec<String> {
         let meanwhile = line.contains("(overall: ") || line.starts_with("clients: ");
         !(line.trim().is_empty() || meanwhile || inside)
     };
-    let mut lines: Vec<String> = text.lines().filter(told).map(without_figures).collect();
+    let mut lines: Vec<String> = text.lines().filter(told).map(without_numbers).collect();
     lines.dedup();
     lines
 }
 
 /// Replaces decimal numbers, and the spaces before them, with `#`. A run may take zero time.
-fn without_figures(line: &str) -> String {
+fn without_numbers(line: &str) -> String {
     let metric = |word: &str| {
         let word = word.trim_matches('"').trim_start_matches("p50=");
         word == "inf" || word.contains('.') && word.parse::<f64>().is_ok()

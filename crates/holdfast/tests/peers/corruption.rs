@@ -8,8 +8,8 @@ fn appendonly_stays_off_if_the_aof_cannot_be_created() {
     for program in [Program::Holdfast, Program::Redis] {
         let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let mut client = server.client();
-        let folder = server.dir.file("appendonlydir");
-        fs::write(&folder, "a file").expect("it is in the way");
+        let dir = server.dir.file("appendonlydir");
+        fs::write(&dir, "a file").expect("it is in the way");
         let set = "CONFIG SET maxclients 77 appendonly yes";
         assert_eq!(
             client.line(set),
@@ -20,7 +20,7 @@ fn appendonly_stays_off_if_the_aof_cannot_be_created() {
         assert_eq!(client.line("CONFIG GET appendonly"), "[appendonly no]");
         assert_ne!(client.line("CONFIG GET maxclients"), "[maxclients 77]");
         assert!(server.dir.log().contains("appendonlydir: "), "{program:?}");
-        fs::remove_file(&folder).expect("it is there");
+        fs::remove_file(&dir).expect("it is there");
         assert_eq!(client.line(set), "+OK");
         assert_eq!(client.info("aof_enabled"), "1");
         assert_eq!(client.line("CONFIG GET maxclients"), "[maxclients 77]");

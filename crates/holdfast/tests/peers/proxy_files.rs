@@ -87,7 +87,7 @@ const TAKEN: &[(&str, &str)] = &[
 ];
 /// Rejected by Holdfast; nutcracker accepts them with an unintended meaning.
 const REFUSED: &[(&str, &str)] = &[
-    ("127.0.0.1:22121", "/tmp/a folder/alpha.sock"),
+    ("127.0.0.1:22121", "/tmp/a directory/alpha.sock"),
     ("hash: fnv1a_64", "redis_auth: “secret”"),
     ("127.0.0.1:6379:1", ":6379:1"),
     ("hash: fnv1a_64", "timeout: 4294967297"),
@@ -105,8 +105,8 @@ fn verdicts(path: &Path, (old, new): (&str, &str)) -> (bool, bool) {
 
 #[test]
 fn config_validation_matches_nutcracker() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let path = folder.path().join("nutcracker.yml");
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("nutcracker.yml");
     let mut right = 0;
     for case in SAME {
         let (theirs, ours) = verdicts(&path, *case);

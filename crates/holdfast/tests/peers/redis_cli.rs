@@ -31,8 +31,8 @@ fn shell_output_matches_redis_cli() {
         lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
     let [ours, theirs] = both(|program, server| {
         let dir = TestDir::new();
-        let folder = program.parent().expect("a folder").display();
-        let path = format!("{folder}:{}", std::env::var("PATH").unwrap_or_default());
+        let directory = program.parent().expect("a directory").display();
+        let path = format!("{directory}:{}", std::env::var("PATH").unwrap_or_default());
         let port = server.port.to_string();
         let run = |line: &&str| {
             let mut command = Command::new("bash");

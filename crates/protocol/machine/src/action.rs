@@ -382,7 +382,7 @@ pub enum Action {
         /// Recipient.
         to: Address,
         /// Content.
-        letter: AnyMessage,
+        message: AnyMessage,
         /// Whether the recipient is woken for it, or gets it with its next event.
         wakes: bool,
     },

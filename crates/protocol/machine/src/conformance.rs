@@ -64,7 +64,7 @@ pub const CASES: &[Case] = &[
     Case { name: "a crowd comes and goes, so many a turn", make: network::crowd },
     Case { name: "a port without a listener refuses", make: network::refused },
     Case { name: "deadlines are honoured", make: network::deadlines },
-    Case { name: "letters arrive in order", make: network::letters },
+    Case { name: "messages arrive in order", make: network::messages },
     Case { name: "a lazy message arrives with the next event", make: network::lazy_message },
     Case { name: "marked connections are written first", make: output::first },
     Case { name: "gates hold back what follows", make: output::gates },

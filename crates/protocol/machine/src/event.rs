@@ -361,7 +361,7 @@ pub enum Event<'a> {
         /// Sender.
         from: Address,
         /// Content.
-        letter: AnyMessage,
+        message: AnyMessage,
     },
     /// Updated process statistics.
     ProcessMetrics(&'a ProcessMetrics),

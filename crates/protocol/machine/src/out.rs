@@ -388,14 +388,14 @@ impl Out {
     }
 
     /// Sends a message to another machine.
-    pub fn send_message(&mut self, to: Address, letter: AnyMessage) {
-        self.act(Action::Message { to, letter, wakes: true });
+    pub fn send_message(&mut self, to: Address, message: AnyMessage) {
+        self.act(Action::Message { to, message, wakes: true });
     }
 
     /// Sends a message that may wait until the other machine runs for another reason. Messages of
     /// both kinds arrive in order.
-    pub fn send_lazy_message(&mut self, to: Address, letter: AnyMessage) {
-        self.act(Action::Message { to, letter, wakes: false });
+    pub fn send_lazy_message(&mut self, to: Address, message: AnyMessage) {
+        self.act(Action::Message { to, message, wakes: false });
     }
 
     /// Closes a connection once its queued output is written.

@@ -71,8 +71,8 @@ impl<M: Machine> Executor<M> {
             Action::Spawn { ticket, words } => self.services.offload.start(ticket, words),
             Action::Probe { ticket, path } => self.services.offload.probe(ticket, path),
             Action::Kill { ticket } => self.services.offload.programs.kill(ticket),
-            Action::Message { to, letter, wakes } => {
-                let message = Notification::Message(self.services.address, letter);
+            Action::Message { to, message, wakes } => {
+                let message = Notification::Message(self.services.address, message);
                 self.services.mailboxes.notify(to, message, wakes)
             }
             Action::Log { level, text } => (self.callbacks.log)(level, &text),

@@ -384,7 +384,7 @@ impl<M: Machine> Executor<M> {
                 Notification::Program(ticket, course) => {
                     self.call(Event::Program { ticket, course })
                 }
-                Notification::Message(from, letter) => self.call(Event::Message { from, letter }),
+                Notification::Message(from, message) => self.call(Event::Message { from, message }),
                 Notification::Status(detail, answer) => {
                     let status = self.machine.status(self.now, detail, &mut self.out);
                     answer(&status, &self.metrics);

@@ -43,8 +43,8 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    /// Starts the thread; paths are relative to `folder`.
-    pub(crate) fn new(folder: PathBuf, notifier: Notifier) -> io::Result<Self> {
+    /// Starts the thread; paths are relative to `dir`.
+    pub(crate) fn new(dir: PathBuf, notifier: Notifier) -> io::Result<Self> {
         let (sender, receiver) = channel::<(Ticket, FileOp)>();
         let (for_logs, of_logs) = channel::<(Ticket, FileOp)>();
         let (working, done) = channel();
@@ -65,7 +65,7 @@ impl Files {
                 };
                 let notifier = work.notifier.clone();
                 let mut worker = Worker {
-                    folder,
+                    dir,
                     open: BTreeMap::new(),
                     logs: Some(of_logs),
                     work,
@@ -112,7 +112,7 @@ impl Files {
 }
 
 struct Worker {
-    folder: PathBuf,
+    dir: PathBuf,
     open: BTreeMap<FileId, File>,
     /// Operations for the AOF thread, which starts when the first such file is opened.
     logs: Option<Receiver<(Ticket, FileOp)>>,
@@ -143,17 +143,17 @@ impl Worker {
                 self.open.remove(&file).ok_or(Errno::BADF)?;
             }
             FileOp::Lock { file, path } => self.lock(file, &path)?,
-            FileOp::Replace { path, data } => replace(&self.folder.join(path), &data)?,
-            FileOp::Overwrite { path, data } => overwrite(&self.folder.join(path), &data)?,
+            FileOp::Replace { path, data } => replace(&self.dir.join(path), &data)?,
+            FileOp::Overwrite { path, data } => overwrite(&self.dir.join(path), &data)?,
             FileOp::Rename { from, to } => {
-                let to = self.folder.join(to);
+                let to = self.dir.join(to);
                 evict_page_cache(&to);
-                fs::rename(self.folder.join(from), &to)?;
+                fs::rename(self.dir.join(from), &to)?;
                 sync_parent_dir(&to)?;
             }
-            FileOp::Remove { path } => fs::remove_file(self.folder.join(path))?,
+            FileOp::Remove { path } => fs::remove_file(self.dir.join(path))?,
             FileOp::Stat { path } => {
-                let metadata = fs::metadata(self.folder.join(path))?;
+                let metadata = fs::metadata(self.dir.join(path))?;
                 let modified = metadata.modified()?.duration_since(std::time::UNIX_EPOCH);
                 let modified_ns = modified.map_or(0, |since| since.as_nanos() as u64);
                 // The roots of two file systems have the same inode number.
@@ -165,13 +165,13 @@ impl Worker {
                 return Ok(FileOutput::Metadata { len: metadata.len(), modified_ns, identity });
             }
             FileOp::CreateDir { path } => {
-                let path = self.folder.join(path);
+                let path = self.dir.join(path);
                 if !path.is_dir() {
                     fs::create_dir(&path)?;
                     sync_parent_dir(&path)?;
                 }
             }
-            FileOp::ChangeDir { path } => std::env::set_current_dir(self.folder.join(path))?,
+            FileOp::ChangeDir { path } => std::env::set_current_dir(self.dir.join(path))?,
             FileOp::Copy { from, to } => self.duplicate(&from, &to, false)?,
             FileOp::Link { from, to } => self.duplicate(&from, &to, true)?,
         }
@@ -180,7 +180,7 @@ impl Worker {
 
     /// Hard-links a file if `may_link` and linking works; otherwise copies it.
     fn duplicate(&self, from: &str, to: &str, may_link: bool) -> io::Result<()> {
-        let (from, to) = (self.folder.join(from), self.folder.join(to));
+        let (from, to) = (self.dir.join(from), self.dir.join(to));
         // An existing file is left over from a failed attempt.
         let _ = fs::remove_file(&to);
         if !may_link || fs::hard_link(&from, &to).is_err() {
@@ -218,7 +218,7 @@ impl Worker {
             OpenMode::Append | OpenMode::Log => options.read(true).append(true).create(true),
             OpenMode::Create => options.write(true).create(true).truncate(true),
         };
-        let file = options.open(self.folder.join(path))?;
+        let file = options.open(self.dir.join(path))?;
         let len = file.metadata()?.len();
         if mode == OpenMode::Log {
             if let Some(asked) = self.logs.take() {
@@ -232,7 +232,7 @@ impl Worker {
     }
 
     fn lock(&mut self, id: FileId, path: &str) -> io::Result<()> {
-        let path = self.folder.join(path);
+        let path = self.dir.join(path);
         let file = OpenOptions::new().append(true).create(true).open(path)?;
         flock(&file, FlockOperation::NonBlockingLockExclusive)?;
         self.open.insert(id, file);
@@ -346,10 +346,10 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn a_folder_that_cannot_be_synced_is_no_reason_to_fail() {
+    fn a_directory_that_cannot_be_synced_is_no_reason_to_fail() {
         // The system refuses it with "Invalid argument", as some file systems do.
-        assert!(File::open("/proc").expect("a folder").sync_all().is_err());
+        assert!(File::open("/proc").expect("a directory").sync_all().is_err());
         assert!(sync_parent_dir(Path::new("/proc/version")).is_ok());
-        assert!(sync_parent_dir(Path::new("/no such folder/file")).is_err());
+        assert!(sync_parent_dir(Path::new("/no such directory/file")).is_err());
     }
 }

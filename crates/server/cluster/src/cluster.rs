@@ -103,19 +103,19 @@ impl ReplicationState {
 impl Cluster {
     /// A control plane that will read its configuration when it is started.
     pub fn new(setup: Setup) -> Self {
-        let mut chance = Rng::new(setup.seed);
-        let id = NodeId::random(|| chance.next_u64());
+        let mut rng = Rng::new(setup.seed);
+        let id = NodeId::random(|| rng.next_u64());
         let mut me = Member::new(id, flag::MYSELF | flag::PRIMARY, Instant(0));
         me.set(flag::NO_FAILOVER, setup.config.replica_no_failover);
         me.set_address(setup.config.announced_address());
         me.set_label(NodeLabels::of(&setup.config.announce));
-        me.set_shard(Some(NodeId::random(|| chance.next_u64())));
-        let boot = chance.next_u64() | 1;
+        me.set_shard(Some(NodeId::random(|| rng.next_u64())));
+        let boot = rng.next_u64() | 1;
         me.boot = Some(boot);
         Cluster {
             config: setup.config,
             node: setup.node,
-            rng: chance,
+            rng,
             members: Members::new(me),
             slots: Slots::new(),
             links: Links::default(),
@@ -318,8 +318,8 @@ impl Machine for Cluster {
             Event::Received { conn, bytes } => self.received(now, conn, bytes, out),
             Event::Closed { conn, why } => self.closed(now, conn, why, out),
             Event::FileDone { ticket, result } => self.file_done(now, ticket, result, out),
-            Event::Message { letter, .. } => {
-                if let Ok(message) = letter.downcast::<ToCluster>() {
+            Event::Message { message, .. } => {
+                if let Ok(message) = message.downcast::<ToCluster>() {
                     self.handle_message(now, *message, out);
                 }
             }

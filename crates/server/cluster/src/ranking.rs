@@ -9,7 +9,7 @@ use machine::{Instant, Span};
 use wire::bus::flag;
 
 /// Time for two attempts. A candidate that willing voters do not elect in it cannot reach them.
-const FAIR_CHANCE: Span = Span::millis(2500);
+const TWO_ATTEMPTS: Span = Span::millis(2500);
 /// Milliseconds by which a vote request may reach a voter later than this node.
 const TRANSIT: u64 = 100;
 
@@ -53,7 +53,7 @@ impl Cluster {
         let heard = primary.times.last_received.map(|at| at.min(primary.times.failed));
         let last_alive = heard.max(primary.exit_evidence.held_since());
         let timed_out = last_alive.unwrap_or(self.clock.started) + self.config.timeout();
-        at < timed_out.max(primary.times.failed) + FAIR_CHANCE
+        at < timed_out.max(primary.times.failed) + TWO_ATTEMPTS
     }
 
     /// Until when this node leaves the election to a better sibling that is requesting votes.

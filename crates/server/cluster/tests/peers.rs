@@ -28,9 +28,9 @@ struct Both {
 const SELF: Address = Address(0);
 
 impl Both {
-    fn told(&mut self, letter: ToNode, out: &mut Out) {
+    fn told(&mut self, message: ToNode, out: &mut Out) {
         let mut shared = self.shared.lock().expect("no panic");
-        match letter {
+        match message {
             ToNode::Topology(topology) => {
                 let generation = topology.generation;
                 shared.topology = Some(topology);
@@ -63,9 +63,9 @@ impl Machine for Both {
             self.look(now, out);
         }
         match event {
-            Event::Message { from, letter } => match letter.downcast::<ToNode>() {
-                Ok(letter) => self.told(*letter, out),
-                Err(letter) => self.cluster.handle(now, Event::Message { from, letter }, out),
+            Event::Message { from, message } => match message.downcast::<ToNode>() {
+                Ok(message) => self.told(*message, out),
+                Err(message) => self.cluster.handle(now, Event::Message { from, message }, out),
             },
             event => self.cluster.handle(now, event, out),
         }

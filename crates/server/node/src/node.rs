@@ -614,7 +614,7 @@ impl Machine for Node {
             }
             // Other output that waited for buffer space resumes at the end of the iteration.
             Event::Drained { conn } => self.migrations.drained(conn, &self.data.keyspace, now, out),
-            Event::Message { letter, .. } => self.on_control_message(letter, now, out),
+            Event::Message { message, .. } => self.on_control_message(message, now, out),
             // Both are sent only on request, and the node never requests them.
             Event::HalfClosed { .. } | Event::Program { .. } => {}
         }

@@ -290,8 +290,8 @@ impl Machine for Forwarder {
             Event::ConnectFailed { token, .. } => self.failed(token, mono),
             Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
             Event::Closed { conn, .. } => self.closed(conn, out),
-            Event::Message { letter, .. } => {
-                if let Ok(route) = letter.downcast::<Route>() {
+            Event::Message { message, .. } => {
+                if let Ok(route) = message.downcast::<Route>() {
                     self.change(*route, mono, out);
                 }
             }

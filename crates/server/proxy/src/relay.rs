@@ -345,7 +345,7 @@ impl Machine for Relay {
             Event::HalfClosed { conn } => self.finished(conn, out),
             Event::Drained { conn } => self.drained(conn, out),
             Event::ListenFailed { token, why } => self.listen_failed(token, why, out),
-            Event::Message { from, letter } => self.on_message(from, letter, mono, out),
+            Event::Message { from, message } => self.on_message(from, message, mono, out),
             Event::Signal(_) => out.act(machine::Action::Exit { status: 0 }),
             Event::Wake => self.wake(now, out),
             Event::TurnEnd { .. } => {

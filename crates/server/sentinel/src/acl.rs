@@ -1,6 +1,6 @@
 //! A Sentinel's own ACL users, and warnings about permissions that it lacks elsewhere.
 
-use crate::clients::{RequestContext, figures};
+use crate::clients::{RequestContext, metrics};
 use crate::link::Owner;
 use crate::sentinel::Sentinel;
 use machine::{FileId, FileOp, Instant, Level, Out, Span, Ticket};
@@ -53,7 +53,7 @@ impl Sentinel {
         session: &Session,
         cx: &RequestContext<'_>,
     ) {
-        let client = (session, &figures(session, cx.out));
+        let client = (session, &metrics(session, cx.out));
         self.acl.log.record(violation, client, &self.server_config.admission.acl, cx.now);
     }
 

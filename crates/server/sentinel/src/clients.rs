@@ -290,13 +290,13 @@ impl Sentinel {
             Ok(filter) => filter,
             Err(error) => return reply.error(&error),
         };
-        let matches = |other: &Session| filter.matches(other, &figures(other, cx.out), now);
+        let matches = |other: &Session| filter.matches(other, &metrics(other, cx.out), now);
         let own = filter.includes_caller && matches(session);
         let others = self.sessions.iter().filter(|other| matches(other));
         if id != CommandId::ClientKill {
             let mut text = Vec::new();
             for other in others.chain(own.then_some(&*session)) {
-                describe(other, &figures(other, cx.out), now, &mut text);
+                describe(other, &metrics(other, cx.out), now, &mut text);
             }
             return reply.verbatim(*b"txt", &text);
         }
@@ -351,7 +351,7 @@ fn kind(session: &Session) -> ClientType {
     if session.push.subscribed.is_some() { ClientType::Pubsub } else { ClientType::Normal }
 }
 
-pub(crate) fn figures(session: &Session, out: &Out) -> ClientStats {
+pub(crate) fn metrics(session: &Session, out: &Out) -> ClientStats {
     ClientStats {
         kind: kind(session),
         blocked: false,

@@ -64,20 +64,20 @@ impl Content {
     }
 
     /// The host lost power: of what was not synced some is gone and some may be torn.
-    pub(super) fn crash(&mut self, chance: &mut SimRng) {
+    pub(super) fn crash(&mut self, rng: &mut SimRng) {
         if self.failed_range.take().is_some() {
             self.visible.clone_from(&self.persisted);
         } else if self.visible.starts_with(&self.persisted) {
-            let kept = chance.between(self.persisted.len() as u64, self.visible.len() as u64 + 1);
+            let kept = rng.between(self.persisted.len() as u64, self.visible.len() as u64 + 1);
             self.visible.truncate(kept as usize);
             let unsynced = kept as usize - self.persisted.len();
-            if unsynced > 0 && chance.one_in(4) {
+            if unsynced > 0 && rng.one_in(4) {
                 // The length reached the medium, the last bytes did not.
-                let torn = chance.between(1, unsynced as u64 + 1) as usize;
+                let torn = rng.between(1, unsynced as u64 + 1) as usize;
                 let from = self.visible.len() - torn;
                 self.visible[from..].fill(0);
             }
-        } else if chance.one_in(2) {
+        } else if rng.one_in(2) {
             self.visible.clone_from(&self.persisted);
         }
         self.persisted.clone_from(&self.visible);

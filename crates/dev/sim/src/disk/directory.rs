@@ -14,8 +14,8 @@ pub(super) struct DirEntries {
     persisted: BTreeMap<String, u64>,
 }
 
-fn folder(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(folder, _)| folder)
+fn dir(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(dir, _)| dir)
 }
 
 impl DirEntries {
@@ -26,7 +26,7 @@ impl DirEntries {
 
     /// The paths of the files in a directory.
     pub(super) fn within(&self, directory: &str) -> Vec<String> {
-        self.visible.keys().filter(|path| folder(path) == directory).cloned().collect()
+        self.visible.keys().filter(|path| dir(path) == directory).cloned().collect()
     }
 
     /// Creates or replaces an entry.
@@ -41,7 +41,7 @@ impl DirEntries {
 
     /// Syncs the directory that contains `path`.
     pub(super) fn sync(&mut self, path: &str) {
-        let here = |name: &String| folder(name) == folder(path);
+        let here = |name: &String| dir(name) == dir(path);
         self.persisted.retain(|name, _| !here(name));
         let seen = self.visible.iter().filter(|(name, _)| here(name));
         self.persisted.extend(seen.map(|(name, file)| (name.clone(), *file)));
@@ -58,12 +58,12 @@ impl DirEntries {
     }
 
     /// The host lost power.
-    pub(super) fn crash(&mut self, chance: &mut SimRng) {
+    pub(super) fn crash(&mut self, rng: &mut SimRng) {
         let all: BTreeSet<String> =
             self.visible.keys().chain(self.persisted.keys()).cloned().collect();
         for name in all {
             let (seen, kept) = (self.visible.get(&name), self.persisted.get(&name).copied());
-            if seen.copied() != kept && chance.one_in(2) {
+            if seen.copied() != kept && rng.one_in(2) {
                 match kept {
                     Some(file) => self.visible.insert(name, file),
                     None => self.visible.remove(&name),

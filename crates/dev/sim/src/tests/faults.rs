@@ -29,7 +29,7 @@ impl Machine for Sink {
                 let open =
                     FileOp::Open { file: FileId(1), path: "log".into(), mode: OpenMode::Append };
                 out.file(open);
-                // Syncs the folder: without that the name may be gone after a crash.
+                // Syncs the directory: without that the name may be gone after a crash.
                 out.file(FileOp::Replace { path: "mark".into(), data: Vec::new() });
             }
             Event::Accepted { .. } => out.log(Level::Notice, format_args!("accepted")),

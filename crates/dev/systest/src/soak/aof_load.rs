@@ -16,7 +16,7 @@ use testkit::{Program, Server};
 /// Each of them loads the same files, in turn.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let dir = std::env::temp_dir().join(format!("holdfast-loads-{}", std::process::id()));
-    let log = Folder(dir);
+    let log = Directory(dir);
     log.write(options.keys)?;
     let ours = ours(options)?;
     let valkey = cached_valkey(false)?.map(|path| CommandLine::server(Program::Valkey, path));
@@ -46,9 +46,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// Where the file is; removed in the end.
-struct Folder(PathBuf);
+struct Directory(PathBuf);
 
-impl Folder {
+impl Directory {
     fn write(&self, keys: u64) -> Result<()> {
         let parts = self.0.join("appendonlydir");
         fs::create_dir_all(&parts)?;
@@ -93,7 +93,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for Directory {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }

@@ -90,7 +90,7 @@ impl Disk {
         Ok(fs::remove_file(self.seen().join("ballast"))?)
     }
 
-    /// The names of all files, also those in folders.
+    /// The names of all files, also those in directories.
     pub(super) fn names(&self) -> Result<Vec<String>> {
         fn add(dir: &Path, names: &mut Vec<String>) -> Result<()> {
             for entry in fs::read_dir(dir)? {

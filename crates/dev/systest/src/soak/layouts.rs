@@ -37,7 +37,7 @@ enum Fault {
     Apart([Host; 2]),
 }
 
-/// A layout's folder, its hosts with what runs there, and what it does not survive.
+/// A layout's directory, its hosts with what runs there, and what it does not survive.
 struct Layout {
     name: &'static str,
     servers: &'static [Host],

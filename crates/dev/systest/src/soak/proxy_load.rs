@@ -140,7 +140,7 @@ fn proxy(ours: &Path, servers: &[Server], clients: usize) -> Server {
         );
         text.extend(servers.iter().map(|server| format!("   - 127.0.0.1:{}:1\n", server.port)));
         let file = home.path("nutcracker.yml");
-        std::fs::write(&file, text).expect("a file in a folder of our own");
+        std::fs::write(&file, text).expect("a file in a directory of our own");
         let mut command = Command::new(ours);
         command.arg("proxy").arg(file).args(["--clients", &clients.to_string()]);
         command

@@ -37,7 +37,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Replaces every process under load, checks the outcome, and returns the figures of a table row.
+/// Replaces every process under load, checks the outcome, and returns the results of a table row.
 fn roll(deployment: &mut Deployment, executable: &Path, before: &Content) -> Result<String> {
     let check = Process::capture(&mut deployment.check_command());
     deployment.wait_for_writes()?;
@@ -59,12 +59,12 @@ fn roll(deployment: &mut Deployment, executable: &Path, before: &Content) -> Res
     let output = check.try_output()?;
     ensure!(output.status.success(), "holdfast check: {output:?}");
     let report: serde_json::Value = serde_json::from_slice(&output.stdout)?;
-    let figure = |name: &str| report[name].as_f64().with_context(|| format!("no {name}"));
-    let (writes, lost) = (figure("writes")?, figure("lost")?);
+    let metric = |name: &str| report[name].as_f64().with_context(|| format!("no {name}"));
+    let (writes, lost) = (metric("writes")?, metric("lost")?);
     ensure!(lost == 0.0, "acknowledged writes were lost: {report}");
     dataset::compare(before, &dataset::read(deployment)?)?;
-    let errors = figure("read_errors")? + figure("write_errors")?;
-    let (keys, outage) = (before.len(), figure("longest_unavailability_s")?);
+    let errors = metric("read_errors")? + metric("write_errors")?;
+    let (keys, outage) = (before.len(), metric("longest_unavailability_s")?);
     Ok(format!(
         "{keys:>6}  {writes:>8}  {lost:>4}  {errors:>6}  {full_resyncs:>12}  {outage:>12} s"
     ))

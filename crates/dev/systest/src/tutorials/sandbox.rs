@@ -94,12 +94,12 @@ impl Sandbox {
         Ok(())
     }
 
-    /// A path in the tutorial's folder.
+    /// A path in the tutorial's directory.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.file(name)
     }
 
-    /// One line as typed at a shell in the tutorial's folder: its exit status, and what it printed.
+    /// One line as typed at a shell in the tutorial's directory: its exit status, and what it printed.
     pub(crate) fn sh(&self, line: &str) -> Result<(i32, String)> {
         let mut command = Command::new("sh");
         command.args(["-c", line]).current_dir(self.dir.data()).stdin(Stdio::null());

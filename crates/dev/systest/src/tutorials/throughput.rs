@@ -4,8 +4,8 @@
 //! means, and runs the line with Redis's program and with ours. Medians count.
 //!
 //! On two cores Redis's generator has a core of its own to burn and is the limit: whichever server
-//! it talks to, the figures differ by chance. So with it ours must be as fast up to that, and the
-//! figures of the tutorial must be reached with one of the generators.
+//! it talks to, the results differ by chance. So with it ours must be as fast up to that, and the
+//! results of the tutorial must be reached with one of the generators.
 
 use super::Tutorial;
 use super::sandbox::Sandbox;
@@ -30,7 +30,7 @@ const SHOWN: &[(&str, f64)] = &[("GET", 110_000.0), ("SET", 81_000.0)];
 /// The tolerance between equally fast servers when the load generator is the bottleneck.
 const CHANCE: f64 = 0.9;
 
-/// Figures by generator, server and test.
+/// Results by generator, server and test.
 type Metrics = BTreeMap<(&'static str, &'static str, &'static str), Vec<f64>>;
 
 fn run(sandbox: &mut Sandbox) -> Result<()> {
@@ -65,7 +65,7 @@ fn type_line(sandbox: &Sandbox, generator: Program) -> Result<String> {
     Ok(printed)
 }
 
-/// The figure in `GET: 123456.78 requests per second, …`.
+/// The result in `GET: 123456.78 requests per second, …`.
 fn rate(printed: &str, test: &str) -> Result<f64> {
     let start = format!("{test}: ");
     let mut lines = printed.split(['\r', '\n']).filter_map(|line| line.strip_prefix(&start));

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-use super::measure::{self, Figures};
+use super::measure::{self, Metrics};
 use super::options::{Case, Options};
 use super::peers;
 use super::report;
@@ -25,8 +25,8 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let clustered = CommandLine { name: "in a cluster".into(), ..clustered };
     let mut servers = measured::start_all(&[alone, clustered])?;
     own_all_slots(servers[1].port)?;
-    let figures = measure::rounds(&options.shape, cases, &mut servers)?;
-    let missed = print(cases, &figures);
+    let metrics = measure::rounds(&options.shape, cases, &mut servers)?;
+    let missed = print(cases, &metrics);
     if options.gate && missed > 0 {
         bail!("{missed} of {} targets missed", cases.len());
     }
@@ -54,12 +54,12 @@ pub(crate) fn own_all_slots(port: u16) -> Result<()> {
 }
 
 /// Prints a line per case, and returns the number of missed targets.
-fn print(cases: &[Case], figures: &[Figures]) -> usize {
+fn print(cases: &[Case], metrics: &[Metrics]) -> usize {
     let head = ["case", "CPU µs alone", "in a cluster", "ratio", "target"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     let mut missed = 0;
     for (index, case) in cases.iter().enumerate() {
-        let [alone, clustered] = [0, 1].map(|n: usize| figures[n].median(index).cpu);
+        let [alone, clustered] = [0, 1].map(|n: usize| metrics[n].median(index).cpu);
         let ratio = clustered / alone;
         missed += usize::from(ratio > TARGET);
         let numbers = [alone, clustered].map(|cpu| format!("{cpu:.3}"));

@@ -461,7 +461,7 @@ pub(crate) fn memory(options: &Options, programs: &[CommandLine]) -> Result<()> 
     let only = options.only.as_deref().unwrap_or_default();
     for (name, words, count) in FILLS.into_iter().filter(|fill| fill.0.contains(only)) {
         let servers = measured::start_all(programs)?;
-        let mut figures = Vec::new();
+        let mut metrics = Vec::new();
         for server in &servers {
             let mut links = Links::connect(server.port, options.shape.connections)?;
             links.run("SET warm up", 1, 1)?;
@@ -469,10 +469,10 @@ pub(crate) fn memory(options: &Options, programs: &[CommandLine]) -> Result<()> 
             links.run(words, MILLION, count)?;
             let after = used(server)?;
             let each = |at: usize| (after[at] - before[at]) as f64 / count as f64;
-            figures.push((server.name.clone(), each(0), each(1)));
+            metrics.push((server.name.clone(), each(0), each(1)));
         }
-        let peer = figures.iter().find(|(server, ..)| server == "valkey").map(|peer| peer.2);
-        for (server, resident, used) in figures {
+        let peer = metrics.iter().find(|(server, ..)| server == "valkey").map(|peer| peer.2);
+        for (server, resident, used) in metrics {
             let ratio = peer.map(|peer| used / peer);
             if server == "holdfast" && ratio.is_some_and(|ratio| ratio > MEMORY_TARGET) {
                 missed.push(name);

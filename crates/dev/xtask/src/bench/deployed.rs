@@ -1,6 +1,6 @@
 //! `--deployed`: typical production settings, compared with Valkey 9.1 and Redis 8.8.
 
-use super::measure::{self, Figures};
+use super::measure::{self, Metrics};
 use super::options::{Case, Operation, Options, Shape};
 use super::{chart, cluster, peers, replicas, report, tail_latency};
 use anyhow::{Result, ensure};
@@ -11,13 +11,13 @@ use testkit::{Program, try_until};
 pub(crate) struct Row {
     pub(crate) name: String,
     pub(crate) unit: &'static str,
-    pub(crate) figures: [f64; 3],
+    pub(crate) metrics: [f64; 3],
 }
 
 impl Row {
-    /// Holdfast's figure divided by that of the better peer.
+    /// Holdfast's result divided by that of the better peer.
     pub(crate) fn ratio(&self) -> f64 {
-        self.figures[0] / self.figures[1].min(self.figures[2])
+        self.metrics[0] / self.metrics[1].min(self.metrics[2])
     }
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let head = ["workload", "unit", "Holdfast", "Valkey", "Redis", "to the better"];
     let mut table = vec![head.map(String::from).to_vec()];
     for row in &rows {
-        let numbers = row.figures.into_iter().chain([row.ratio()]).map(|it| format!("{it:.2}"));
+        let numbers = row.metrics.into_iter().chain([row.ratio()]).map(|it| format!("{it:.2}"));
         table.push([row.name.clone(), row.unit.into()].into_iter().chain(numbers).collect());
     }
     report::table(&table);
@@ -51,11 +51,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// One row for each case.
-fn cpu_rows(workload: &str, cases: &[Case], figures: &[Figures]) -> Vec<Row> {
+fn cpu_rows(workload: &str, cases: &[Case], metrics: &[Metrics]) -> Vec<Row> {
     let row = |(index, case): (usize, &Case)| Row {
         name: format!("{workload}: {}, depth {}", case.operation.label(), case.depth),
         unit: "CPU µs",
-        figures: [0, 1, 2].map(|server| figures[server].median(index).cpu),
+        metrics: [0, 1, 2].map(|server| metrics[server].median(index).cpu),
     };
     cases.iter().enumerate().map(row).collect()
 }
@@ -85,8 +85,8 @@ fn cluster(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
     let cases = cases(&[Operation::Set, Operation::Get], &[1, 16]);
     let shape = Shape { seconds: shape.seconds / 2.0, ..shape.clone() };
     let settle = |index: usize, primary: &_| replicas::wait_for(primary, &replicas[index]);
-    let figures = measure::rounds_with(&shape, &cases, &mut primaries, |_, _| {}, settle)?;
-    Ok(cpu_rows("Cluster, replica, AOF", &cases, &figures))
+    let metrics = measure::rounds_with(&shape, &cases, &mut primaries, |_, _| {}, settle)?;
+    Ok(cpu_rows("Cluster, replica, AOF", &cases, &metrics))
 }
 
 /// A cache at `maxmemory` that holds less than half of the keys.
@@ -95,11 +95,11 @@ fn cache(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
     let mut servers = measured::start_all(&programs.each_ref().map(|it| it.with(directives)))?;
     let (shape, cases) =
         (Shape { keys: 500_000, ..shape.clone() }, cases(&[Operation::Mixed], &[1, 16]));
-    let figures = measure::rounds(&shape, &cases, &mut servers)?;
+    let metrics = measure::rounds(&shape, &cases, &mut servers)?;
     for server in &servers {
         ensure!(server.connect()?.info("evicted_keys")? != "0", "{} did not evict", server.name);
     }
-    Ok(cpu_rows("Cache at maxmemory", &cases, &figures))
+    Ok(cpu_rows("Cache at maxmemory", &cases, &metrics))
 }
 
 /// Values from 16 bytes to 1 MB, in at most 256 MB of data.
@@ -116,8 +116,8 @@ fn sizes(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
         let (keys, seconds) = (shape.keys.min((256 << 20) / size as u64), shape.seconds * share);
         let shape = Shape { size, keys, seconds, ..shape.clone() };
         let cases = cases(&[Operation::Set, Operation::Get], &[depth]);
-        let figures = measure::rounds(&shape, &cases, &mut measured::start_all(programs)?)?;
-        rows.extend(cpu_rows(&format!("Values of {name}"), &cases, &figures));
+        let metrics = measure::rounds(&shape, &cases, &mut measured::start_all(programs)?)?;
+        rows.extend(cpu_rows(&format!("Values of {name}"), &cases, &metrics));
     }
     Ok(rows)
 }

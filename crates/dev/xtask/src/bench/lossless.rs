@@ -7,7 +7,7 @@
 use anyhow::{Result, bail, ensure};
 
 use super::load::Load;
-use super::measure::{self, Figures, Sample};
+use super::measure::{self, Metrics, Sample};
 use super::options::{Case, Options};
 use super::{peers, replicas, report};
 use testkit::client::request;
@@ -63,12 +63,12 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
         ensure!(index != LOSSLESS || is_lossless(primary)?, "the replica has left the in-sync set");
         replicas::wait_for(primary, &replicas[index])
     };
-    let figures = measure::rounds_with(&options.shape, cases, &mut primaries, prepare, settle)?;
-    print_results(cases, &figures);
+    let metrics = measure::rounds_with(&options.shape, cases, &mut primaries, prepare, settle)?;
+    print_results(cases, &metrics);
     if let Some(path) = &options.json {
-        std::fs::write(path, report::json(options, cases, &figures))?;
+        std::fs::write(path, report::json(options, cases, &metrics))?;
     }
-    let missed = print_targets(cases, &figures);
+    let missed = print_targets(cases, &metrics);
     if options.gate && missed > 0 {
         bail!("{missed} targets missed");
     }
@@ -91,27 +91,27 @@ fn is_lossless(primary: &Server) -> Result<bool> {
     Ok(primary.connect()?.info_in("replication", "lossless")?.as_deref() == Some("ok"))
 }
 
-fn print_results(cases: &[Case], figures: &[Figures]) {
+fn print_results(cases: &[Case], metrics: &[Metrics]) {
     let head = ["case", "server", "commands/s", "primary CPU µs"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     for (index, case) in cases.iter().enumerate() {
-        for figure in figures {
-            let Sample { throughput, cpu } = figure.median(index);
+        for metric in metrics {
+            let Sample { throughput, cpu } = metric.median(index);
             let (throughput, cpu) = (format!("{throughput:.0}"), format!("{cpu:.3}"));
-            rows.push(vec![case.name(), figure.server.clone(), throughput, cpu]);
+            rows.push(vec![case.name(), metric.server.clone(), throughput, cpu]);
         }
     }
     report::table(&rows);
 }
 
 /// Prints a line per target, and returns the number of missed ones.
-fn print_targets(cases: &[Case], figures: &[Figures]) -> usize {
+fn print_targets(cases: &[Case], metrics: &[Metrics]) -> usize {
     let head = ["case", "metric", "lossless to", "ratio", "at least", "result"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     let mut missed = 0;
     for (case, metric, other, minimum) in TARGETS {
         let Some(index) = cases.iter().position(|run| run.name() == case) else { continue };
-        let [ours, theirs] = [LOSSLESS, other].map(|server| figures[server].median(index));
+        let [ours, theirs] = [LOSSLESS, other].map(|server| metrics[server].median(index));
         let (metric, ratio) = match metric {
             Metric::Throughput => ("commands/s", ours.throughput / theirs.throughput),
             Metric::CommandsPerCpuSecond => ("commands/CPU s", theirs.cpu / ours.cpu),

@@ -22,13 +22,13 @@ pub(crate) struct Sample {
 }
 
 /// All rounds of one server, by case.
-pub(crate) struct Figures {
+pub(crate) struct Metrics {
     /// The server's name.
     pub(crate) server: String,
     samples: Vec<Vec<Sample>>,
 }
 
-impl Figures {
+impl Metrics {
     /// The medians of this case.
     pub(crate) fn median(&self, case: usize) -> Sample {
         let middle = |of: fn(&Sample) -> f64| median(self.samples[case].iter().map(of).collect());
@@ -47,7 +47,7 @@ pub(crate) fn rounds(
     shape: &Shape,
     cases: &[Case],
     servers: &mut [Server],
-) -> Result<Vec<Figures>> {
+) -> Result<Vec<Metrics>> {
     rounds_with(shape, cases, servers, |_, _| {}, |_, _| Ok(()))
 }
 
@@ -59,10 +59,10 @@ pub(crate) fn rounds_with(
     servers: &mut [Server],
     prepare: impl Fn(usize, &mut Load),
     settle: impl Fn(usize, &Server) -> Result<()>,
-) -> Result<Vec<Figures>> {
+) -> Result<Vec<Metrics>> {
     let value = batch::value(shape.size);
     let mut loads = Vec::new();
-    let mut figures: Vec<Figures> = Vec::new();
+    let mut metrics: Vec<Metrics> = Vec::new();
     let tls = shape.tls.then(|| Certificates::shared().client());
     for (index, server) in servers.iter().enumerate() {
         let mut load = Load::connect_with(server.port, shape.connections, tls.as_ref())
@@ -75,12 +75,12 @@ pub(crate) fn rounds_with(
         settle(index, server).with_context(|| server.name.clone())?;
         loads.push(load);
         let samples = cases.iter().map(|_| Vec::new()).collect();
-        figures.push(Figures { server: server.name.clone(), samples });
+        metrics.push(Metrics { server: server.name.clone(), samples });
     }
     for round in 0..shape.rounds {
         eprintln!("round {} of {}", round + 1, shape.rounds);
         for (index, (server, load)) in servers.iter().zip(&mut loads).enumerate() {
-            for (case, samples) in cases.iter().zip(&mut figures[index].samples) {
+            for (case, samples) in cases.iter().zip(&mut metrics[index].samples) {
                 let sample = sample(shape, *case, &value, server, load)
                     .and_then(|sample| settle(index, server).map(|()| sample))
                     .with_context(|| format!("{} in {}", server.name, case.name()))?;
@@ -88,7 +88,7 @@ pub(crate) fn rounds_with(
             }
         }
     }
-    Ok(figures)
+    Ok(metrics)
 }
 
 /// Sets every key once.

@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, bail};
 
-use super::measure::{self, Figures};
+use super::measure::{self, Metrics};
 use super::options::{Case, Options};
 use super::peers::ours;
 use super::report;
@@ -26,8 +26,8 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
         .map(|(name, command)| proxy(name, &command, ports));
     let mut proxies = measured::start_all(&programs)?;
     let cases: Vec<Case> = cases.iter().copied().filter(|case| case.depth <= 16).collect();
-    let figures = measure::rounds(&options.shape, &cases, &mut proxies)?;
-    let missed = print(&cases, &figures);
+    let metrics = measure::rounds(&options.shape, &cases, &mut proxies)?;
+    let missed = print(&cases, &metrics);
     if options.gate && missed > 0 {
         bail!("{missed} of {} targets missed", cases.len());
     }
@@ -48,12 +48,12 @@ fn proxy(name: &str, command: &str, servers: [u16; 2]) -> CommandLine {
 }
 
 /// Prints a line per case, and returns the number of missed targets.
-fn print(cases: &[Case], figures: &[Figures]) -> usize {
+fn print(cases: &[Case], metrics: &[Metrics]) -> usize {
     let head = ["case", "CPU µs holdfast", "nutcracker", "ratio", "target"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     let mut missed = 0;
     for (index, case) in cases.iter().enumerate() {
-        let [ours, theirs] = [0, 1].map(|n: usize| figures[n].median(index).cpu);
+        let [ours, theirs] = [0, 1].map(|n: usize| metrics[n].median(index).cpu);
         let (ratio, target) = (ours / theirs, TARGETS[usize::from(case.depth > 1)]);
         missed += usize::from(ratio > target);
         let mut row = vec![case.name()];

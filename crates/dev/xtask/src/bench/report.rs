@@ -4,32 +4,32 @@
 
 use anyhow::{Result, bail};
 
-use super::measure::Figures;
+use super::measure::Metrics;
 use super::options::{Case, MANY_KEYS, Operation, Options, Shape};
 
 /// Prints one line per case and server.
-pub(crate) fn print(cases: &[Case], figures: &[Figures]) {
+pub(crate) fn print(cases: &[Case], metrics: &[Metrics]) {
     let head = ["case", "server", "commands/s", "CPU µs", "to valkey", "to redis"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     for (index, case) in cases.iter().enumerate() {
-        for figure in figures {
-            let sample = figure.median(index);
+        for metric in metrics {
+            let sample = metric.median(index);
             let ratio = |peer| {
-                ratio(figures, figure, peer, index).map_or("-".into(), |r| format!("{r:.2}"))
+                ratio(metrics, metric, peer, index).map_or("-".into(), |r| format!("{r:.2}"))
             };
             let throughput = format!("{:.0}", sample.throughput);
             let cpu = format!("{:.3}", sample.cpu);
             let (valkey, redis) = (ratio("valkey"), ratio("redis"));
-            rows.push(vec![case.name(), figure.server.clone(), throughput, cpu, valkey, redis]);
+            rows.push(vec![case.name(), metric.server.clone(), throughput, cpu, valkey, redis]);
         }
     }
     table(&rows);
 }
 
 /// The CPU time of this server over that of a peer.
-fn ratio(all: &[Figures], figure: &Figures, peer: &str, case: usize) -> Option<f64> {
-    let peer = all.iter().find(|figure| figure.server == peer)?;
-    Some(figure.median(case).cpu / peer.median(case).cpu)
+fn ratio(all: &[Metrics], metric: &Metrics, peer: &str, case: usize) -> Option<f64> {
+    let peer = all.iter().find(|metric| metric.server == peer)?;
+    Some(metric.median(case).cpu / peer.median(case).cpu)
 }
 
 /// Prints rows in aligned columns: words to the left, numbers to the right.
@@ -54,14 +54,14 @@ pub(crate) fn table(rows: &[Vec<String>]) {
 }
 
 /// The results as a JSON array, one object per case and server.
-pub(crate) fn json(options: &Options, cases: &[Case], figures: &[Figures]) -> String {
+pub(crate) fn json(options: &Options, cases: &[Case], metrics: &[Metrics]) -> String {
     let mut objects = Vec::new();
     for (index, case) in cases.iter().enumerate() {
-        for figure in figures {
-            let sample = figure.median(index);
+        for metric in metrics {
+            let sample = metric.median(index);
             objects.push(serde_json::json!({
                 "case": case.name(),
-                "server": figure.server,
+                "server": metric.server,
                 "keys": options.shape.keys,
                 "size": options.shape.size,
                 "rounds": options.shape.rounds,
@@ -69,8 +69,8 @@ pub(crate) fn json(options: &Options, cases: &[Case], figures: &[Figures]) -> St
                 "tls": options.shape.tls,
                 "commands_per_s": sample.throughput.round() as u64,
                 "cpu_us": sample.cpu,
-                "to_valkey": ratio(figures, figure, "valkey", index),
-                "to_redis": ratio(figures, figure, "redis", index),
+                "to_valkey": ratio(metrics, metric, "valkey", index),
+                "to_redis": ratio(metrics, metric, "redis", index),
             }));
         }
     }
@@ -78,16 +78,16 @@ pub(crate) fn json(options: &Options, cases: &[Case], figures: &[Figures]) -> St
 }
 
 /// Fails if Holdfast misses a target against Valkey.
-pub(crate) fn gate(options: &Options, cases: &[Case], figures: &[Figures]) -> Result<()> {
+pub(crate) fn gate(options: &Options, cases: &[Case], metrics: &[Metrics]) -> Result<()> {
     if options.shape.size != 256 {
         bail!("the targets are for values of 256 bytes");
     }
-    let Some(ours) = figures.iter().find(|figure| figure.server == "holdfast") else {
+    let Some(ours) = metrics.iter().find(|metric| metric.server == "holdfast") else {
         bail!("--gate needs results for Holdfast: omit --peers-only");
     };
     let mut missed = 0;
     for (index, case) in cases.iter().enumerate() {
-        let Some(ratio) = ratio(figures, ours, "valkey", index) else {
+        let Some(ratio) = ratio(metrics, ours, "valkey", index) else {
             bail!("--gate needs results for Valkey: pass --build-peers or --valkey PATH");
         };
         let target = target(&options.shape, *case);

@@ -68,8 +68,8 @@ pub(crate) fn measure(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<
         }
         for (statistic, quantile) in [("p99.9", 0.999), ("maximum", 1.0)] {
             let millis = |it: &Histogram<u64>| it.value_at_quantile(quantile) as f64 / 1e6;
-            let figures = rounds.each_ref().map(|it| median(it.iter().map(millis).collect()));
-            rows.push(Row { name: format!("{name}: {statistic} latency"), unit: "ms", figures });
+            let metrics = rounds.each_ref().map(|it| median(it.iter().map(millis).collect()));
+            rows.push(Row { name: format!("{name}: {statistic} latency"), unit: "ms", metrics });
         }
     }
     Ok(rows)

@@ -1,6 +1,6 @@
 //! `--threads N`: the cost of I/O threads, compared with one thread and with Valkey's threads.
 
-use super::measure::{self, Figures};
+use super::measure::{self, Metrics};
 use super::options::{Case, Operation, Options, Shape};
 use super::{cpu, peers, report};
 use anyhow::Result;
@@ -21,18 +21,18 @@ pub(crate) fn run(options: &Options, cases: &[Case], threads: u8) -> Result<()> 
     let mut rows = vec![vec!["measurement".to_string()]];
     rows[0].extend(programs.iter().map(|program| program.name.clone()));
     rows[0].extend(["to one thread", "to valkey"].map(String::from));
-    let figures = measure::rounds(&options.shape, cases, &mut servers)?;
+    let metrics = measure::rounds(&options.shape, cases, &mut servers)?;
     for (index, case) in cases.iter().enumerate() {
-        let cpu = figures.iter().map(|it| it.median(index).cpu);
+        let cpu = metrics.iter().map(|it| it.median(index).cpu);
         rows.push(row(&format!("{}: CPU µs", case.name()), cpu.collect()));
     }
 
     let seconds = options.shape.seconds / 5.0;
     let alone = Shape { connections: 1, seconds, ..options.shape.clone() };
     let case = Case { operation: Operation::Get, depth: 1 };
-    let round_trip = |figures: &Figures| 1e6 / figures.median(0).throughput;
-    let figures = measure::rounds(&alone, &[case], &mut servers)?;
-    rows.push(row("one client: round trip µs", figures.iter().map(round_trip).collect()));
+    let round_trip = |metrics: &Metrics| 1e6 / metrics.median(0).throughput;
+    let metrics = measure::rounds(&alone, &[case], &mut servers)?;
+    rows.push(row("one client: round trip µs", metrics.iter().map(round_trip).collect()));
     rows.push(row("idle: % of a core", idle(&servers)?));
     report::table(&rows);
     Ok(())
@@ -52,8 +52,8 @@ fn idle(servers: &[Server]) -> Result<Vec<f64>> {
     Ok(used()?.into_iter().zip(before).map(|it| share(it) * 100.0).collect())
 }
 
-/// The figures of Holdfast and Valkey, each with one thread and with several, and two ratios.
-fn row(name: &str, mut figures: Vec<f64>) -> Vec<String> {
-    figures.extend([figures[1] / figures[0], figures[1] / figures[3]]);
-    [name.to_string()].into_iter().chain(figures.iter().map(|it| format!("{it:.2}"))).collect()
+/// The results of Holdfast and Valkey, each with one thread and with several, and two ratios.
+fn row(name: &str, mut metrics: Vec<f64>) -> Vec<String> {
+    metrics.extend([metrics[1] / metrics[0], metrics[1] / metrics[3]]);
+    [name.to_string()].into_iter().chain(metrics.iter().map(|it| format!("{it:.2}"))).collect()
 }

@@ -24,15 +24,15 @@ const WORKLOADS: [Workload; 6] = [
     (&["idle cluster: % of a core"], idle_cluster),
 ];
 
-/// Prints Holdfast's and Valkey's figure for each workload that `--only` selects.
+/// Prints Holdfast's and Valkey's result for each workload that `--only` selects.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let (ours, valkey) = (peers::ours(options)?, peers::any_valkey(options)?);
     let mut rows = vec![["workload", "Holdfast", "Valkey", "ratio"].map(String::from).to_vec()];
     let only = options.only.as_deref().unwrap_or_default();
     for (names, measure) in WORKLOADS.iter().filter(|(names, _)| names[0].contains(only)) {
         for (name, (own, peer)) in names.iter().zip(measure(&ours)?.iter().zip(measure(&valkey)?)) {
-            let figures = [*own, peer, own / peer].map(|figure| format!("{figure:.2}"));
-            rows.push([name.to_string()].into_iter().chain(figures).collect());
+            let metrics = [*own, peer, own / peer].map(|metric| format!("{metric:.2}"));
+            rows.push([name.to_string()].into_iter().chain(metrics).collect());
         }
     }
     ensure!(rows.len() > 1, "--only matches no workload");

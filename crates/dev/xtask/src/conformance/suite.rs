@@ -106,25 +106,25 @@ impl Suite {
         let kept = PathBuf::from(String::from_utf8(output.stdout)?.trim());
         let first_port = ports::reserve_range(ports::BLOCK);
         let name = format!("holdfast-suite-{}-{first_port}", std::process::id());
-        let folder = std::env::temp_dir().join(name);
-        let copied = Command::new("cp").arg("-r").args([&kept, &folder]).status()?;
+        let directory = std::env::temp_dir().join(name);
+        let copied = Command::new("cp").arg("-r").args([&kept, &directory]).status()?;
         if !copied.success() {
-            bail!("the suite cannot be copied to {}", folder.display());
+            bail!("the suite cannot be copied to {}", directory.display());
         }
-        adapt(make, &folder)?;
+        adapt(make, &directory)?;
         // The cached suite may contain temporary files of an earlier run.
-        let _ = fs::remove_dir_all(folder.join("tests/tmp"));
+        let _ = fs::remove_dir_all(directory.join("tests/tmp"));
         for name in ["server", "cli", "benchmark", "check-rdb", "check-aof", "sentinel"] {
-            let link = folder.join("src").join(format!("redis-{name}"));
+            let link = directory.join("src").join(format!("redis-{name}"));
             // It may be there from another build.
             let _ = fs::remove_file(&link);
             symlink(&ours, &link).with_context(|| format!("{}", link.display()))?;
             if make == SuiteSource::Valkey {
-                wrap(&link, &folder.join("src").join(format!("valkey-{name}")))?;
+                wrap(&link, &directory.join("src").join(format!("valkey-{name}")))?;
             }
         }
-        fs::create_dir_all(folder.join("tests/tmp"))?;
-        Ok(Self { dir: folder, first_port })
+        fs::create_dir_all(directory.join("tests/tmp"))?;
+        Ok(Self { dir: directory, first_port })
     }
 
     /// Runs one test file in its own process group.
@@ -190,16 +190,16 @@ impl Suite {
         name: &str,
         excused: &ExpectedFailures,
     ) -> Result<Command> {
-        let folder = self.dir.join("tests").join(kind);
-        if !folder.join("tests").join(format!("{name}.tcl")).exists() {
+        let dir = self.dir.join("tests").join(kind);
+        if !dir.join("tests").join(format!("{name}.tcl")).exists() {
             bail!("no such test file: {kind}/{name}");
         }
-        let program = fs::read_to_string(folder.join("run.tcl")).context("run.tcl")?;
+        let program = fs::read_to_string(dir.join("run.tcl")).context("run.tcl")?;
         let program = program.replacen("proc main", "source ../ours.tcl\nproc main", 1);
-        fs::write(folder.join("run-ours.tcl"), program)?;
-        fs::write(folder.join("ours.tcl"), DEPLOYMENT_TEST)?;
+        fs::write(dir.join("run-ours.tcl"), program)?;
+        fs::write(dir.join("ours.tcl"), DEPLOYMENT_TEST)?;
         // The suite's processes look for each other's directories in `tmp`.
-        fs::create_dir_all(folder.join("tmp"))?;
+        fs::create_dir_all(dir.join("tmp"))?;
         let lines = |tests: &BTreeSet<String>| {
             tests.iter().map(String::as_str).collect::<Vec<&str>>().join("\n")
         };
@@ -225,9 +225,9 @@ fn wrap(program: &Path, name: &Path) -> Result<()> {
 }
 
 /// Patches the parts of the suite that would prevent tests from running.
-fn adapt(source: SuiteSource, folder: &Path) -> Result<()> {
+fn adapt(source: SuiteSource, dir: &Path) -> Result<()> {
     let change = |file: &str, change: &dyn Fn(String) -> String| -> Result<()> {
-        let path = folder.join("tests").join(file);
+        let path = dir.join("tests").join(file);
         let text = fs::read_to_string(&path).with_context(|| format!("{}", path.display()))?;
         fs::write(&path, change(text)).with_context(|| format!("{}", path.display()))
     };

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Obtains the tests of Redis 7.0.15 or Valkey 9.1 from Debian's source packages, outside any repository:
-# they are run as they are, never copied. Prints the folder that holds them.
+# they are run as they are, never copied. Prints the directory that holds them.
 # Usage: suite.sh DIR redis|valkey
 set -euo pipefail
 dir=$1

@@ -13,7 +13,7 @@ pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
                 named.filter_map(|(file, name)| match count_definitions(sources, file, name) {
                     0 => Some(format!("there is no function {file}::{name}")),
                     1 => None,
-                    count => Some(format!("{count} files have {file}::{name}: name the folder")),
+                    count => Some(format!("{count} files have {file}::{name}: name the directory")),
                 });
             let links = line.split("](").skip(1).filter_map(|rest| rest.split(')').next());
             let dead = links.filter(|link| !link_resolves(sources, page, link));
@@ -62,10 +62,8 @@ fn link_resolves(sources: &[Source], page: &Source, link: &str) -> bool {
     let (path, heading) = link.split_once('#').unwrap_or((link, ""));
     let target = if path.is_empty() { page.path.clone() } else { joined(&page.path, path) };
     if heading.is_empty() {
-        let folder = format!("{}/", target.trim_end_matches('/'));
-        return sources
-            .iter()
-            .any(|source| source.path == target || source.path.starts_with(&folder));
+        let dir = format!("{}/", target.trim_end_matches('/'));
+        return sources.iter().any(|source| source.path == target || source.path.starts_with(&dir));
     }
     let target = sources.iter().find(|source| source.path == target);
     let mut headings = target
@@ -121,7 +119,7 @@ mod tests {
             found,
             [
                 "there is no function a::walk",
-                "2 files have a::two: name the folder",
+                "2 files have a::two: name the directory",
                 "the link ../x.md#c leads nowhere",
                 "the link gone.md leads nowhere"
             ]

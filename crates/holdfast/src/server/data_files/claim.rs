@@ -65,7 +65,7 @@ impl Claim {
     }
 
     /// The startup error for a name that `holder_name` is using.
-    pub(super) fn refusal(&self, folder: &Path, holder_name: &str) -> String {
+    pub(super) fn refusal(&self, dir: &Path, holder_name: &str) -> String {
         let (name, nothing) = match self.within {
             None => ("dbfilename", "save \"\""),
             Some(_) => ("appenddirname", "appendonly no"),
@@ -73,7 +73,7 @@ impl Claim {
         format!(
             "{holder_name} keeps its data in {}. Set a different 'dir' or '{name}' for this \
              server, or disable this persistence with '{nothing}'.",
-            folder.join(&self.name).display()
+            dir.join(&self.name).display()
         )
     }
 }

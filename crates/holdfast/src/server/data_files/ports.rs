@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 /// The file name.
 pub(super) const NAME: &str = "holdfast.ports";
 
-const HEAD: &str = "# Servers of several ports share this folder. Whose data is where:\n";
+const HEAD: &str = "# Servers of several ports share this directory. Whose data is where:\n";
 
 /// Parses the owners leniently, because operators may edit the file.
 fn parse(text: &str) -> BTreeMap<String, u16> {
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     /// As written by `4b41e1f`.
-    const FIRST: &str = "# Servers of several ports share this folder. Whose data is where:\n\
+    const FIRST: &str = "# Servers of several ports share this directory. Whose data is where:\n\
         6380 appendonlydir-6380\n6379 dump.rdb\n6380 dump 2.rdb\n";
 
     #[test]

@@ -40,7 +40,7 @@ pub(super) struct WaitTimes {
 
 /// The state of one attempt. Holds the directory lock.
 pub(super) struct Search<'f> {
-    folder: &'f Path,
+    dir: &'f Path,
     port: u16,
     wait: WaitTimes,
     _gate: Option<File>,
@@ -48,9 +48,9 @@ pub(super) struct Search<'f> {
 }
 
 impl<'f> Search<'f> {
-    pub(super) fn new(folder: &'f Path, port: u16, wait_times: WaitTimes) -> Self {
-        let gate = lock_dir(folder);
-        Search { folder, port, wait: wait_times, _gate: gate, ports: Ports::read(folder) }
+    pub(super) fn new(dir: &'f Path, port: u16, wait_times: WaitTimes) -> Self {
+        let gate = lock_dir(dir);
+        Search { dir, port, wait: wait_times, _gate: gate, ports: Ports::read(dir) }
     }
 
     /// Locks the RDB and AOF names. Ownership is recorded only once both are found, so a server
@@ -58,11 +58,11 @@ impl<'f> Search<'f> {
     pub(super) fn run(mut self, config: &Config) -> Result<[Found; 2], Obstacle> {
         let mut found = [self.find(Claim::dump(config))?, self.find(Claim::aof(config))?];
         self.ports.write().map_err(|error| {
-            Obstacle::Refused(format!("{}: {error}", self.folder.join(ports::NAME).display()))
+            Obstacle::Refused(format!("{}: {error}", self.dir.join(ports::NAME).display()))
         })?;
         for (claim, lock) in &mut found {
             if let Some(lock) = lock {
-                lock.record_holder(self.port, claim.has_keys(self.folder));
+                lock.record_holder(self.port, claim.has_keys(self.dir));
             }
         }
         Ok(found)
@@ -73,7 +73,7 @@ impl<'f> Search<'f> {
         if self.port != 0 && self.ports.owner(&own.key()) == Some(self.port) {
             return self.take_own(own);
         }
-        let lock = match claim.take(self.folder) {
+        let lock = match claim.take(self.dir) {
             LockOutcome::Acquired(lock) => lock,
             LockOutcome::HeldBy(holder) => return self.find_when_locked(claim, &holder),
             LockOutcome::Nowhere => return Ok((claim, None)),
@@ -84,7 +84,7 @@ impl<'f> Search<'f> {
             return self.begin_own(claim, owner);
         }
         // A server without persistence may load existing files but does not become their owner.
-        if !known && !claim.needed && claim.has_data(self.folder) {
+        if !known && !claim.needed && claim.has_data(self.dir) {
             if lock.ports.is_empty() {
                 lock.remove();
             }
@@ -119,7 +119,7 @@ impl<'f> Search<'f> {
 
     fn saves(&self, holder: &Holder) -> bool {
         let begins = format!("temp-{}.", holder.pid);
-        let mut names = std::fs::read_dir(self.folder).into_iter().flatten().flatten();
+        let mut names = std::fs::read_dir(self.dir).into_iter().flatten().flatten();
         names.any(|entry| entry.file_name().as_encoded_bytes().starts_with(begins.as_bytes()))
     }
 
@@ -128,8 +128,8 @@ impl<'f> Search<'f> {
         self.ports.all().filter(|port| *port != self.port).any(|port| {
             let other = claim.for_port(port);
             self.ports.owner(&other.key()) == Some(port)
-                && (other.has_data(self.folder)
-                    || matches!(other.take(self.folder), LockOutcome::HeldBy(_)))
+                && (other.has_data(self.dir)
+                    || matches!(other.take(self.dir), LockOutcome::HeldBy(_)))
         })
     }
 
@@ -141,7 +141,7 @@ impl<'f> Search<'f> {
                 return Ok((claim, None));
             }
             let holder_name = format!("The server on port {}", owner.unwrap_or_default());
-            return Err(Obstacle::Refused(claim.refusal(self.folder, &holder_name)));
+            return Err(Obstacle::Refused(claim.refusal(self.dir, &holder_name)));
         }
         let own = claim.for_port(self.port);
         self.ports.set(own.key(), self.port);
@@ -149,7 +149,7 @@ impl<'f> Search<'f> {
     }
 
     fn take_own(&self, own: Claim) -> Result<Found, Obstacle> {
-        match own.take(self.folder) {
+        match own.take(self.dir) {
             LockOutcome::Acquired(lock) => Ok((own, Some(lock))),
             LockOutcome::HeldBy(holder) => self.blocked(own, &holder),
             LockOutcome::Nowhere => Ok((own, None)),
@@ -162,7 +162,7 @@ impl<'f> Search<'f> {
             return Ok((claim, None));
         }
         let pid = holder.pid.clone();
-        let why = claim.refusal(self.folder, &format!("Another server (pid {pid})"));
+        let why = claim.refusal(self.dir, &format!("Another server (pid {pid})"));
         Err(match holder.is_predecessor_of(self.port) {
             true => Obstacle::Predecessor { pid, why },
             false => Obstacle::Refused(why),

@@ -51,8 +51,8 @@ mod tests {
         let mut config = Config::default();
         for (dump, end) in [("dump.rdb", "rdb"), ("other.rdb", "other.rdb")] {
             config.dbfilename = dump.into();
-            let dir = tempfile::tempdir().expect("a folder");
-            fs::create_dir(dir.path().join("appendonlydir")).expect("a folder");
+            let dir = tempfile::tempdir().expect("a directory");
+            fs::create_dir(dir.path().join("appendonlydir")).expect("a directory");
             let gone = [
                 format!("temp-77.{end}"),
                 format!("temp-1700000000.5.77.{end}"),

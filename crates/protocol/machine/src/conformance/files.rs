@@ -114,13 +114,13 @@ pub(super) fn order(_: &[IpAddr]) -> Machines {
 pub(super) fn logs(_: &[IpAddr]) -> Machines {
     ends_in_waves(|| {
         let before = alloc::vec![
-            (FileOp::CreateDir { path: "folder".into() }, DONE),
-            (FileOp::CreateDir { path: "folder".into() }, DONE),
+            (FileOp::CreateDir { path: "directory".into() }, DONE),
+            (FileOp::CreateDir { path: "directory".into() }, DONE),
             (FileOp::Replace { path: "conf".into(), data: b"text".to_vec() }, DONE),
-            (FileOp::Link { from: "conf".into(), to: "folder/log".into() }, DONE),
-            (FileOp::Link { from: "none".into(), to: "folder/no".into() }, NOT_FOUND),
+            (FileOp::Link { from: "conf".into(), to: "directory/log".into() }, DONE),
+            (FileOp::Link { from: "none".into(), to: "directory/no".into() }, NOT_FOUND),
             (FileOp::Replace { path: "conf".into(), data: b"another".to_vec() }, DONE),
-            (open(1, "folder/log", OpenMode::Log), opened(4)),
+            (open(1, "directory/log", OpenMode::Log), opened(4)),
         ];
         let writing = alloc::vec![
             (append(1, b" and"), DONE),
@@ -130,7 +130,7 @@ pub(super) fn logs(_: &[IpAddr]) -> Machines {
             (close(1), DONE),
         ];
         let after = alloc::vec![
-            (open(2, "folder/log", OpenMode::Read), opened(9)),
+            (open(2, "directory/log", OpenMode::Read), opened(9)),
             (read(2), bytes(b"text and!")),
             (close(2), DONE),
         ];

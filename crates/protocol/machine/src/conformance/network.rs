@@ -1,4 +1,4 @@
-//! Ends of connections, refusals, deadlines, letters.
+//! Ends of connections, refusals, deadlines, messages.
 
 use super::probe::{Cx, Note, client, listen, matches, probe, say, send, server, word};
 use crate::{Action, Address, CloseReason, Event, Machine, NetError, Out, Span, TURN_CONNS, Token};
@@ -307,15 +307,15 @@ pub(super) fn deadlines(_: &[IpAddr]) -> Machines {
     alloc::vec![probe(1, script)]
 }
 
-pub(super) fn letters(_: &[IpAddr]) -> Machines {
+pub(super) fn messages(_: &[IpAddr]) -> Machines {
     const COUNT: u32 = 500;
     let writer = probe(2, |cx: &mut Cx, event: Event<'_>, out: &mut Out| {
         if let Event::Started = event {
             (0..COUNT).for_each(|n| say(1, n, out));
         }
-        if let Event::Message { from, letter } = event {
+        if let Event::Message { from, message } = event {
             cx.check(from.0 == 1, "from another sender");
-            cx.check(matches!(letter.downcast_ref(), Some(Note::Word(COUNT))), "another letter");
+            cx.check(matches!(message.downcast_ref(), Some(Note::Word(COUNT))), "another letter");
             cx.pass();
         }
     });

@@ -48,7 +48,7 @@ impl Cx {
     }
 }
 
-/// Takes the events; letters of other probes come as words.
+/// Takes the events; messages of other probes come as words.
 pub(super) trait Script: FnMut(&mut Cx, Event<'_>, &mut Out) + Send {}
 impl<F: FnMut(&mut Cx, Event<'_>, &mut Out) + Send> Script for F {}
 
@@ -75,10 +75,12 @@ impl<S: Script> Machine for Probe<S> {
         self.cx.now = now;
         let give_up = *self.give_up.get_or_insert(now.mono + TIME_LIMIT);
         match event {
-            Event::Message { letter, from } => match letter.downcast::<Note>() {
+            Event::Message { message, from } => match message.downcast::<Note>() {
                 Ok(note) if matches!(*note, Note::Passed) => self.passed += 1,
                 Ok(note) if matches!(*note, Note::Failed) => self.cx.fail("another one failed"),
-                Ok(note) => (self.script)(&mut self.cx, Event::Message { from, letter: note }, out),
+                Ok(note) => {
+                    (self.script)(&mut self.cx, Event::Message { from, message: note }, out)
+                }
                 Err(_) => self.cx.fail("a letter of an unknown type"),
             },
             event => {
@@ -113,7 +115,7 @@ impl<S> Probe<S> {
             None => return,
             Some(Ok(())) if !self.reported => {
                 self.reported = true;
-                // One of the letters is to itself.
+                // One of the messages is to itself.
                 for other in 0..self.count {
                     out.send_message(Address(other), Box::new(Note::Passed));
                 }
@@ -154,8 +156,8 @@ pub(super) fn server(ip: IpAddr, mut script: impl Script + 'static) -> Box<dyn M
 /// A machine that connects to where machine 0 listens, `times` times, and runs `script`.
 pub(super) fn client(times: u64, mut script: impl Script + 'static) -> Box<dyn Machine + Send> {
     probe(2, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| {
-        if let Event::Message { letter, .. } = &event
-            && let Some(Note::Listening(to)) = letter.downcast_ref()
+        if let Event::Message { message, .. } = &event
+            && let Some(Note::Listening(to)) = message.downcast_ref()
         {
             for token in 0..times {
                 out.act(Action::Connect { token: Token(token), to: *to, from: None });
@@ -181,8 +183,8 @@ pub(super) fn say(to: u32, word: u32, out: &mut Out) {
 
 /// The word in a letter, if the event is one.
 pub(super) fn word(event: &Event<'_>) -> Option<u32> {
-    let Event::Message { letter, .. } = event else { return None };
-    match letter.downcast_ref()? {
+    let Event::Message { message, .. } = event else { return None };
+    match message.downcast_ref()? {
         Note::Word(word) => Some(*word),
         _ => None,
     }

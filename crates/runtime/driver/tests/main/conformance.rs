@@ -36,7 +36,7 @@ fn run_one(
     post: Mailboxes,
     (tls, io_threads): (TlsContext, usize),
 ) -> Outcome {
-    let folder = Folder::new();
+    let directory = Directory::new();
     let log = Arc::new(Mutex::new(Vec::new()));
     let sink = log.clone();
     let options = Options {
@@ -45,7 +45,7 @@ fn run_one(
         address,
         tls,
         io_threads,
-        dir: folder.0.clone(),
+        dir: directory.0.clone(),
         ..Options::default()
     };
     let status = Driver::new(machine, options).and_then(|mut driver| driver.run());
@@ -54,20 +54,20 @@ fn run_one(
 }
 
 /// A temporary directory that is removed on drop.
-struct Folder(PathBuf);
+struct Directory(PathBuf);
 
-impl Folder {
+impl Directory {
     fn new() -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("holdfast-shell-{}-{number}", std::process::id());
         let path = std::env::temp_dir().join(name);
-        std::fs::create_dir(&path).expect("a new folder");
-        Folder(path)
+        std::fs::create_dir(&path).expect("a new directory");
+        Directory(path)
     }
 }
 
-impl Drop for Folder {
+impl Drop for Directory {
     fn drop(&mut self) {
         // Leftovers in the system's temporary directory are harmless.
         let _ = std::fs::remove_dir_all(&self.0);

@@ -130,8 +130,8 @@ impl Stub {
             let words = words.into_iter().map(String::into_bytes).collect();
             let held =
                 DataPlaneState { no_keys: true, keys_in_slot: seen.keys, no_replicas: false };
-            let letter = ToCluster::Command { number: 1, words, held };
-            out.send_message(self.cluster, Box::new(letter));
+            let message = ToCluster::Command { number: 1, words, held };
+            out.send_message(self.cluster, Box::new(message));
         }
     }
 
@@ -168,10 +168,10 @@ impl Stub {
         }
     }
 
-    fn told(&mut self, now: Now, from: Address, letter: ToNode, out: &mut Out) {
+    fn on_message(&mut self, now: Now, from: Address, message: ToNode, out: &mut Out) {
         let shared = Rc::clone(&self.seen);
         let mut seen = shared.borrow_mut();
-        match letter {
+        match message {
             ToNode::Topology(topology) => {
                 let generation = topology.generation;
                 seen.topology = Some(topology);
@@ -186,8 +186,8 @@ impl Stub {
                 seen.frozen = true;
                 seen.freezes += 1;
                 let offset = seen.offset;
-                let letter = ToCluster::Frozen { epoch, offset, data_age_ms: Some(0) };
-                out.send_message(from, Box::new(letter));
+                let message = ToCluster::Frozen { epoch, offset, data_age_ms: Some(0) };
+                out.send_message(from, Box::new(message));
             }
             ToNode::Thaw => seen.frozen = false,
             ToNode::ReplicateFrom { id, .. } => {
@@ -201,8 +201,8 @@ impl Stub {
             }
             ToNode::PauseWrites => {
                 self.paused = true;
-                let letter = ToCluster::PausedAt { offset: seen.offset };
-                out.send_message(from, Box::new(letter));
+                let message = ToCluster::PausedAt { offset: seen.offset };
+                out.send_message(from, Box::new(message));
             }
             ToNode::ResumeWrites => self.paused = false,
             ToNode::ReportState | ToNode::CopyFromReplica | ToNode::RetryCopies => {}
@@ -231,9 +231,9 @@ impl Machine for Stub {
         match event {
             Event::Started => self.next = now.mono + TICK,
             Event::Wake => self.tick(now, out),
-            Event::Message { from, letter } => {
-                if let Ok(letter) = letter.downcast::<ToNode>() {
-                    self.told(now, from, *letter, out);
+            Event::Message { from, message } => {
+                if let Ok(message) = message.downcast::<ToNode>() {
+                    self.on_message(now, from, *message, out);
                 }
             }
             _ => {}

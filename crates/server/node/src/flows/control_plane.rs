@@ -22,8 +22,8 @@ const LEASE_WAIT_TIMEOUT: Span = Span::millis(3000);
 
 impl Node {
     /// Handles a message from the control plane.
-    pub(crate) fn on_control_message(&mut self, letter: AnyMessage, now: Now, out: &mut Out) {
-        let Ok(message) = letter.downcast::<ToNode>() else { return };
+    pub(crate) fn on_control_message(&mut self, payload: AnyMessage, now: Now, out: &mut Out) {
+        let Ok(message) = payload.downcast::<ToNode>() else { return };
         let urgent = matches!(*message, ToNode::Lease(_) | ToNode::ReportState);
         if !urgent && self.scripting.paused().is_some() {
             // The message needs a consistent dataset, so it waits until the script has ended.

@@ -229,10 +229,10 @@ fn messages_between_writes_keep_the_aof_and_the_replication_offset_valid() {
                     format!("SELECT {}", n % 4),
                     "INCR n".to_string(),
                 ];
-                let chance = d.world.rng();
-                let (count, mut all) = (chance.between(1, 6), Vec::new());
-                let queued = chance.one_in(3);
-                let picks: Vec<usize> = (0..count).map(|_| chance.between(0, 3) as usize).collect();
+                let rng = d.world.rng();
+                let (count, mut all) = (rng.between(1, 6), Vec::new());
+                let queued = rng.one_in(3);
+                let picks: Vec<usize> = (0..count).map(|_| rng.between(0, 3) as usize).collect();
                 all.extend(if queued { line("MULTI") } else { Vec::new() });
                 picks.iter().for_each(|pick| all.extend(line(&words[*pick])));
                 all.extend(if queued { line("EXEC") } else { Vec::new() });

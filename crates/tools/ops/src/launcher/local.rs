@@ -438,7 +438,7 @@ mod tests {
 
     #[test]
     fn settings_are_those_of_the_classic_script() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let file = dir.path().join("config.sh");
         let standard = Settings::read(&file).expect("none is needed");
         assert_eq!(standard.ports().collect::<Vec<_>>(), (30_001..=30_006).collect::<Vec<_>>());

@@ -56,8 +56,8 @@ pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
     };
     let mut deployment = Deployment::new(1, shape);
     match measure(&mut deployment, seconds) {
-        Ok(figures) => {
-            figures.print();
+        Ok(metrics) => {
+            metrics.print();
             ExitCode::SUCCESS
         }
         Err(why) => {

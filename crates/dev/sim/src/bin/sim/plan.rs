@@ -96,12 +96,12 @@ impl Plan {
     }
 
     fn with_max_primaries(seed: u64, most: usize) -> Self {
-        let mut chance = SimRng::new(seed ^ 0x686f_6c64_6661_7374);
-        let mut shape = shape(&mut chance);
+        let mut rng = SimRng::new(seed ^ 0x686f_6c64_6661_7374);
+        let mut shape = shape(&mut rng);
         (shape.primaries, shape.spare) = (shape.primaries.min(most), shape.spare.min(most - 1));
-        let single = shape.replicas > 0 && chance.one_in(3);
-        let count = chance.between(2, if single { 5 } else { 12 });
-        let faults = (0..count).map(|_| fault(&mut chance, &shape, single)).collect();
+        let single = shape.replicas > 0 && rng.one_in(3);
+        let count = rng.between(2, if single { 5 } else { 12 });
+        let faults = (0..count).map(|_| fault(&mut rng, &shape, single)).collect();
         // A separate RNG, so that existing seeds keep their faults.
         let moves = SimRng::new(seed ^ 0x736c_6f74).one_in(3);
         let (audience, proxies, streams) = (false, false, false);
@@ -203,37 +203,37 @@ impl Plan {
     }
 
     /// Adds what operators do: other settings, a new shard, restarts, FLUSHALL and restores.
-    fn add_operations(&mut self, chance: &mut SimRng) {
-        if chance.one_in(4) {
-            self.shape.settings.validity = pick(chance, &[0, 10]);
+    fn add_operations(&mut self, rng: &mut SimRng) {
+        if rng.one_in(4) {
+            self.shape.settings.validity = pick(rng, &[0, 10]);
             self.shape.settings.tuning = Tuning {
-                replica_no_failover: chance.one_in(3),
-                fast_failover: chance.one_in(2),
-                allow_replica_migration: chance.one_in(2),
-                migration_barrier: chance.between(0, 3),
-                allow_reads_when_down: chance.one_in(2),
+                replica_no_failover: rng.one_in(3),
+                fast_failover: rng.one_in(2),
+                allow_replica_migration: rng.one_in(2),
+                migration_barrier: rng.between(0, 3),
+                allow_reads_when_down: rng.one_in(2),
             };
         }
-        if self.resharding.is_some() && chance.one_in(3) {
-            self.add_shard(chance);
+        if self.resharding.is_some() && rng.one_in(3) {
+            self.add_shard(rng);
         }
-        for _ in 0..chance.between(0, 3) {
-            let operation = operation(chance, &self.shape, self.single);
-            self.faults.insert(chance.between(0, self.faults.len() as u64 + 1) as usize, operation);
+        for _ in 0..rng.between(0, 3) {
+            let operation = operation(rng, &self.shape, self.single);
+            self.faults.insert(rng.between(0, self.faults.len() as u64 + 1) as usize, operation);
         }
     }
 }
 
-fn pick<T: Copy>(chance: &mut SimRng, of: &[T]) -> T {
-    of[chance.between(0, of.len() as u64) as usize]
+fn pick<T: Copy>(rng: &mut SimRng, of: &[T]) -> T {
+    of[rng.between(0, of.len() as u64) as usize]
 }
 
-fn shape(chance: &mut SimRng) -> DeploymentSpec {
+fn shape(rng: &mut SimRng) -> DeploymentSpec {
     let settings = Settings {
-        node_timeout: pick(chance, &[500, 1000, 2000, 5000]),
-        save: pick(chance, &["", "2 1", "3600 1"]).into(),
-        full_coverage: !chance.one_in(3),
-        backlog: pick(chance, &[16 << 10, 1 << 20]),
+        node_timeout: pick(rng, &[500, 1000, 2000, 5000]),
+        save: pick(rng, &["", "2 1", "3600 1"]).into(),
+        full_coverage: !rng.one_in(3),
+        backlog: pick(rng, &[16 << 10, 1 << 20]),
         validity: 10,
         tuning: Tuning::default(),
         aof: Aof::default(),
@@ -241,8 +241,8 @@ fn shape(chance: &mut SimRng) -> DeploymentSpec {
         overrides: Vec::new(),
     };
     // Most are small: a larger one costs by the square of its size.
-    let primaries = if chance.one_in(6) { chance.between(4, 10) as usize } else { 3 };
-    let replicas = match chance.between(0, 16) {
+    let primaries = if rng.one_in(6) { rng.between(4, 10) as usize } else { 3 };
+    let replicas = match rng.between(0, 16) {
         0 => 0,
         1..=10 => 1,
         11..=14 => 2,
@@ -251,65 +251,64 @@ fn shape(chance: &mut SimRng) -> DeploymentSpec {
     DeploymentSpec {
         primaries,
         replicas,
-        spare: if chance.one_in(4) { chance.between(1, primaries as u64) as usize } else { 0 },
+        spare: if rng.one_in(4) { rng.between(1, primaries as u64) as usize } else { 0 },
         joiners: 0,
         clients: 2,
-        latency: pick(chance, &[Span::micros(200), Span::millis(2), Span::millis(20)]),
-        message_delay: pick(chance, &[Span::micros(50), Span::millis(2), Span::millis(20)]),
-        think_time: pick(chance, &[Span::millis(10), Span::millis(50)]),
+        latency: pick(rng, &[Span::micros(200), Span::millis(2), Span::millis(20)]),
+        message_delay: pick(rng, &[Span::micros(50), Span::millis(2), Span::millis(20)]),
+        think_time: pick(rng, &[Span::millis(10), Span::millis(50)]),
         reads: false,
         lossless: None,
         settings,
     }
 }
 
-fn fault(chance: &mut SimRng, shape: &DeploymentSpec, single: bool) -> Fault {
-    let flip = |chance: &mut SimRng| chance.one_in(2);
+fn fault(rng: &mut SimRng, shape: &DeploymentSpec, single: bool) -> Fault {
+    let flip = |rng: &mut SimRng| rng.one_in(2);
     let timeout = shape.settings.node_timeout;
-    let kind = match chance.between(0, if single { 5 } else { 19 }) {
+    let kind = match rng.between(0, if single { 5 } else { 19 }) {
         4 if single => FaultKind::ManualFailover { force: false },
-        15 | 16 => FaultKind::ManualFailover { force: flip(chance) },
-        0 | 1 => FaultKind::Kill { dump: flip(chance), writes: chance.between(0, 12) },
+        15 | 16 => FaultKind::ManualFailover { force: flip(rng) },
+        0 | 1 => FaultKind::Kill { dump: flip(rng), writes: rng.between(0, 12) },
         2 => FaultKind::Pause,
         3 => FaultKind::Stall,
-        4..=7 => FaultKind::Partition { shard: chance.one_in(3), client: flip(chance) },
-        8 | 9 => FaultKind::HalfOpen { inward: flip(chance) },
+        4..=7 => FaultKind::Partition { shard: rng.one_in(3), client: flip(rng) },
+        8 | 9 => FaultKind::HalfOpen { inward: flip(rng) },
         10 => FaultKind::Reset,
         11 | 12 => FaultKind::Crash,
         13 => FaultKind::FullDisk,
         17 => FaultKind::Slow,
         18 => FaultKind::SlowDisk,
-        _ => FaultKind::Clock { forward: flip(chance) },
+        _ => FaultKind::Clock { forward: flip(rng) },
     };
-    let replica = (!single || chance.one_in(4)) && chance.one_in(3);
+    let replica = (!single || rng.one_in(4)) && rng.one_in(3);
     let most = shape.replicas as u64 + u64::from(shape.spare > 0);
-    let replica = replica.then(|| chance.between(0, most.max(1)) as usize);
+    let replica = replica.then(|| rng.between(0, most.max(1)) as usize);
     // A supervisor starts a killed process again after a while.
     let lasts = match kind {
-        FaultKind::Kill { .. } => pick(chance, &[50, 100, 300, 1000, 5000]),
-        _ => chance.between(timeout / 10, timeout * 4),
+        FaultKind::Kill { .. } => pick(rng, &[50, 100, 300, 1000, 5000]),
+        _ => rng.between(timeout / 10, timeout * 4),
     };
     let pause = if single { 500 } else { 3 * timeout };
     Fault {
-        pause: Span::millis(chance.between(50, pause)),
+        pause: Span::millis(rng.between(50, pause)),
         kind,
-        target: Target { shard: chance.between(0, shape.primaries as u64) as usize, replica },
+        target: Target { shard: rng.between(0, shape.primaries as u64) as usize, replica },
         lasts: Span::millis(lasts),
     }
 }
 
-fn operation(chance: &mut SimRng, shape: &DeploymentSpec, single: bool) -> Fault {
-    let kind = match chance.between(0, if single { 6 } else { 7 }) {
-        0 | 1 => FaultKind::Kill { dump: chance.one_in(2), writes: 0 },
+fn operation(rng: &mut SimRng, shape: &DeploymentSpec, single: bool) -> Fault {
+    let kind = match rng.between(0, if single { 6 } else { 7 }) {
+        0 | 1 => FaultKind::Kill { dump: rng.one_in(2), writes: 0 },
         2 | 3 => FaultKind::Restart,
-        4 => FaultKind::Flush { replica_away: chance.one_in(2) },
+        4 => FaultKind::Flush { replica_away: rng.one_in(2) },
         5 => FaultKind::Restore,
         _ => FaultKind::Takeover,
     };
-    let pause = Span::millis(chance.between(50, if single { 500 } else { 2000 }));
-    let target =
-        Target { shard: chance.between(0, shape.primaries as u64) as usize, replica: None };
-    Fault { pause, kind, target, lasts: Span::millis(chance.between(0, 201)) }
+    let pause = Span::millis(rng.between(50, if single { 500 } else { 2000 }));
+    let target = Target { shard: rng.between(0, shape.primaries as u64) as usize, replica: None };
+    Fault { pause, kind, target, lasts: Span::millis(rng.between(0, 201)) }
 }
 
 impl fmt::Display for Plan {

@@ -35,26 +35,26 @@ impl Deployment {
     /// Starts the subscribers, publishers and caching clients.
     pub(crate) fn start_pubsub_clients(&mut self, seed: u64) {
         let record: Rc<RefCell<PubSubRecord>> = Rc::default();
-        let mut chance = SimRng::new(seed ^ 0x6c69_7374_656e);
+        let mut rng = SimRng::new(seed ^ 0x6c69_7374_656e);
         let (servers, raisers) = (self.servers.len(), self.clients.len());
         for home in 0..servers {
             let wish = (0..PLAIN_CHANNELS).map(|tag| Channel { sharded: false, tag }).collect();
-            let listener = Subscriber::new(home, Some(home), wish, servers, &mut chance, &record);
+            let listener = Subscriber::new(home, Some(home), wish, servers, &mut rng, &record);
             self.start_client(home, listener);
         }
         for number in servers..servers + SHARD_SUBSCRIBERS {
-            let tag = chance.between(0, TAGS as u64) as usize;
+            let tag = rng.between(0, TAGS as u64) as usize;
             let wish = vec![Channel { sharded: true, tag }];
-            let listener = Subscriber::new(number, None, wish, servers, &mut chance, &record);
+            let listener = Subscriber::new(number, None, wish, servers, &mut rng, &record);
             self.start_client(number, listener);
         }
         for number in 0..PUBLISHERS {
-            self.start_client(number, Publisher::new(servers, &mut chance, &record));
+            self.start_client(number, Publisher::new(servers, &mut rng, &record));
         }
         for number in 0..CACHING_CLIENTS {
             self.start_client(
                 number,
-                CachingClient::new(number, (servers, raisers), &mut chance, &record),
+                CachingClient::new(number, (servers, raisers), &mut rng, &record),
             );
         }
         self.record = Some(record);

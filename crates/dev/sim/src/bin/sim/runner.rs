@@ -29,7 +29,7 @@ struct Runner {
     told: Instant,
 }
 
-/// Figures of all seeds so far.
+/// Results of all seeds so far.
 #[derive(Default)]
 struct Total {
     seeds: u64,
@@ -104,8 +104,8 @@ fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
             world.transcript().iter().for_each(|entry| println!("{entry}"));
         }
         match outcome {
-            Ok(figures) => {
-                swarm.total.add(seed, &figures);
+            Ok(metrics) => {
+                swarm.total.add(seed, &metrics);
                 swarm.progress(options, begun);
             }
             Err(why) => {
@@ -188,22 +188,22 @@ impl Runner {
 }
 
 impl Total {
-    fn add(&mut self, seed: u64, figures: &RunStats) {
-        if figures.recovery_time.as_millis() > self.longest_ms {
+    fn add(&mut self, seed: u64, metrics: &RunStats) {
+        if metrics.recovery_time.as_millis() > self.longest_ms {
             self.slowest = seed;
         }
-        self.most_lost = self.most_lost.max((figures.lost, seed));
+        self.most_lost = self.most_lost.max((metrics.lost, seed));
         self.seeds += 1;
-        self.acknowledged += figures.acknowledged;
-        self.kept += figures.fsynced;
-        self.lost += figures.lost;
-        self.seeds_with_losses += u64::from(figures.lost > 0);
-        self.longest_ms = self.longest_ms.max(figures.recovery_time.as_millis());
-        self.virtual_secs += figures.lasted.0 / 1_000_000_000;
-        self.tally.add(&figures.tally);
-        self.delivered += figures.delivered;
-        self.migrations += figures.migrations;
-        self.lossless.add(&figures.lossless);
+        self.acknowledged += metrics.acknowledged;
+        self.kept += metrics.fsynced;
+        self.lost += metrics.lost;
+        self.seeds_with_losses += u64::from(metrics.lost > 0);
+        self.longest_ms = self.longest_ms.max(metrics.recovery_time.as_millis());
+        self.virtual_secs += metrics.lasted.0 / 1_000_000_000;
+        self.tally.add(&metrics.tally);
+        self.delivered += metrics.delivered;
+        self.migrations += metrics.migrations;
+        self.lossless.add(&metrics.lossless);
     }
 
     fn line(&self) -> String {
@@ -263,7 +263,7 @@ mod tests {
     #[test]
     fn seeds_with_subscribers_that_once_failed_pass() {
         let mut all = PubSubStats::default();
-        replay(Mode::Listeners, false).iter().for_each(|figures| all.add(&figures.tally));
+        replay(Mode::Listeners, false).iter().for_each(|metrics| all.add(&metrics.tally));
         let PubSubStats { heard, redirected, invalidated } = all;
         assert!(heard > 1000 && redirected > 5 && invalidated > 100, "little happened: {all}");
     }

@@ -464,10 +464,10 @@ mod tests {
     /// All scenarios give the transcripts that are kept beside them; `UPDATE=1` writes them anew.
     #[test]
     fn scenarios_give_their_golden_transcripts() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
         let mut differing = Vec::new();
         let mut played = 0;
-        for entry in fs::read_dir(&folder).expect("the folder is there") {
+        for entry in fs::read_dir(&dir).expect("the directory is there") {
             let path = entry.expect("an entry").path();
             if path.extension().is_none_or(|extension| extension != "txt") {
                 continue;

@@ -278,12 +278,12 @@ impl ObservedNode {
 
 impl Machine for ObservedNode {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        if let Event::Message { letter, .. } = &event
-            && let Some(letter) = letter.downcast_ref::<ToNode>()
+        if let Event::Message { message, .. } = &event
+            && let Some(message) = message.downcast_ref::<ToNode>()
         {
             let mut view = self.view.borrow_mut();
             let mut news = true;
-            match letter {
+            match message {
                 ToNode::Topology(topology) if view.is_shown(topology) => {
                     view.topology = Some(Arc::clone(topology));
                     news = false;

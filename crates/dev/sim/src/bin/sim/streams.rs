@@ -41,13 +41,13 @@ pub(crate) struct StreamRecord {
 impl Deployment {
     /// Starts the producers and readers.
     pub(crate) fn start_stream_clients(&mut self, seed: u64) {
-        let mut chance = SimRng::new(seed ^ 0x7374_7265_616d);
+        let mut rng = SimRng::new(seed ^ 0x7374_7265_616d);
         for stream in 0..STREAMS {
             let account: Rc<RefCell<StreamRecord>> = Rc::default();
             account.borrow_mut().deliveries.strict = self.invariants.acknowledged.strict;
             for (number, kind) in READERS.into_iter().chain([Kind::Producer]).enumerate() {
                 let role = Role::new(kind, key(stream), number, &account);
-                let client = Client::new(role, self.servers.len(), &mut chance, &self.journal);
+                let client = Client::new(role, self.servers.len(), &mut rng, &self.journal);
                 self.start_client(stream + number, client);
             }
             self.streams.push(account);

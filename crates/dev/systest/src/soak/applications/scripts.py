@@ -1,6 +1,6 @@
 """Runs the scripts that installed packages bring on two servers, and tells where these differ.
 
-    scripts.py PORT OTHER_PORT FOLDER...
+    scripts.py PORT OTHER_PORT DIRECTORY...
 
 Both servers are emptied: first comes the one that is right, Redis's own. Scripts are found in files
 of Lua, and in strings of Python, JavaScript, Ruby and compiled extensions. Each is called many
@@ -88,12 +88,12 @@ def unescape(found):
     return {"\n": "", "n": "\n", "t": "\t"}.get(found[1], found[1])
 
 
-def find(right, folders):
-    """The scripts in these folders by name: what the right server can compile."""
+def find(right, directories):
+    """The scripts in these directories by name: what the right server can compile."""
     scripts = {}
     suffixes = {".lua", ".py", ".js", ".cjs", ".rb", ".so"}
-    for folder in map(pathlib.Path, folders):
-        files = [path for path in folder.rglob("*") if path.suffix in suffixes and path.is_file()]
+    for root in map(pathlib.Path, directories):
+        files = [path for path in root.rglob("*") if path.suffix in suffixes and path.is_file()]
         for path in sorted(files):
             for number, text in enumerate(strings_of(path)):
                 # Some files are only parts: their package puts them together elsewhere.
@@ -110,7 +110,7 @@ def find(right, folders):
                 # Some packages have the same in two forms.
                 code = re.sub(r"--\[\[.*?\]\]|--[^\n]*|\s+", "", text, flags=re.S)
                 if code not in scripts and compiles(right, text):
-                    name = "%s, %d" % (path.relative_to(folder.parent), number)
+                    name = "%s, %d" % (path.relative_to(root.parent), number)
                     scripts[code] = (name, text)
     return list(scripts.values())
 
@@ -335,11 +335,11 @@ class Tried:
 
 
 def main():
-    ports, folders = sys.argv[1:3], sys.argv[3:]
+    ports, directories = sys.argv[1:3], sys.argv[3:]
     servers = [redis.Redis(port=int(port), socket_timeout=PATIENCE) for port in ports]
     seconds, _ = servers[0].time()
     figures = {"scripts": 0, "idle": 0, "different": 0}
-    for name, text in find(servers[0], folders):
+    for name, text in find(servers[0], directories):
         tried = Tried(Script(name, text, seconds * 1000), servers)
         figures["scripts"] += 1
         figures["idle"] += tried.good == 0

@@ -11,7 +11,7 @@ pub(super) const NAME: &str = "scripts of packages";
 /// Where Debian puts Sidekiq and php-redis.
 const INSTALLED: [&str; 2] = ["/usr/share/rubygems-integration/all/gems", "/usr/lib/php"];
 
-/// Compares a server of this kind with Redis's; the line of figures.
+/// Compares a server of this kind with Redis's; the line of results.
 pub(super) fn compare(program: Program, packages: &Packages) -> Result<String> {
     let redis = server(Program::Redis).try_start()?;
     let other = server(program).try_start()?;

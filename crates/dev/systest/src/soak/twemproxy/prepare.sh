@@ -1,5 +1,5 @@
-# Lays twemproxy's tests out in the current folder, and runs them. In namespaces of its own.
-# Arguments: the folder of the tests, the proxy, the text of the runner, a part of tests' names.
+# Lays twemproxy's tests out in the current directory, and runs them. In namespaces of its own.
+# Arguments: the directory of the tests, the proxy, the text of the runner, a part of tests' names.
 cp -r "$1"/. .
 ln -s "$2" _binaries/nutcracker
 ln -s "$(command -v redis-server)" "$(command -v redis-cli)" _binaries

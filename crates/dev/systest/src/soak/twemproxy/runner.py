@@ -1,6 +1,6 @@
 """Runs twemproxy's tests for Redis as nose would, which no Python since 3.10 can run.
 
-Called in their folder, with a part of the names that are wanted. Prints a line for each test:
+Called in their directory, with a part of the names that are wanted. Prints a line for each test:
 `passed`, or `failed`, its name, and why, with tabs between them.
 """
 

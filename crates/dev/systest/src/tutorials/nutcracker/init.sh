@@ -1,7 +1,7 @@
 # Has an init script, unchanged, run the nutcracker of the PATH, and prints what each step leaves.
-# In namespaces of its own, where the system's folders are covered.
+# In namespaces of its own, where the system's directories are covered.
 # Arguments: the script, a file of settings.
-for folder in /run /var/log; do mount -t tmpfs tmpfs $folder; done
+for directory in /run /var/log; do mount -t tmpfs tmpfs $directory; done
 mkdir -p /run/{upper,spare,lock/subsys}
 mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/spare /etc
 install -d -m 777 /var/log/nutcracker /run/nutcracker

@@ -3,7 +3,7 @@
 use machine::Rng;
 
 pub(crate) struct Lines {
-    pub(crate) chance: Rng,
+    pub(crate) rng: Rng,
     /// Of the newest entry, or 0 before the first command.
     pub(crate) ms: u64,
     /// Whether replies may depend on the time.
@@ -14,7 +14,7 @@ impl Lines {
     pub(crate) fn new(seed: u64) -> Self {
         // Long runs name other seeds for all property tests.
         let run = std::env::var("PROPTEST_RNG_SEED").ok().and_then(|run| run.parse::<u64>().ok());
-        Lines { chance: Rng::new(seed ^ run.unwrap_or(1) << 16), ms: 0, timed: true }
+        Lines { rng: Rng::new(seed ^ run.unwrap_or(1) << 16), ms: 0, timed: true }
     }
 
     pub(crate) fn without_time(seed: u64) -> Self {
@@ -22,20 +22,20 @@ impl Lines {
     }
 
     pub(crate) fn pick(&mut self, words: &[&'static str]) -> &'static str {
-        words[self.chance.below(words.len() as u64) as usize]
+        words[self.rng.below(words.len() as u64) as usize]
     }
 
     pub(crate) fn id(&mut self) -> String {
-        let reach = 1 << self.chance.below(10);
-        format!("{}-{}", self.ms.saturating_sub(self.chance.below(reach)), self.chance.below(2))
+        let reach = 1 << self.rng.below(10);
+        format!("{}-{}", self.ms.saturating_sub(self.rng.below(reach)), self.rng.below(2))
     }
 
     pub(crate) fn entry(&mut self) -> String {
-        self.ms += self.chance.below(3).min(1);
+        self.ms += self.rng.below(3).min(1);
         let value = self.pick(&["0", "-70000", "text", "007", "-9223372036854775808"]);
         let more =
             self.pick(&["", "", "", " b 2", " a again", " 5 a-longer-value-than-the-others"]);
-        format!("{}-{} a {value}{more}", self.ms, self.chance.below(2))
+        format!("{}-{} a {value}{more}", self.ms, self.rng.below(2))
     }
 
     /// A command that the model supports.
@@ -44,12 +44,12 @@ impl Lines {
             self.ms = 1;
             return String::from("xadd s 1-0 a first");
         }
-        let (id, other, count) = (self.id(), self.id(), 1 + self.chance.below(9));
+        let (id, other, count) = (self.id(), self.id(), 1 + self.rng.below(9));
         let group = self.pick(&["g", "g", "h"]);
-        let crowd = 1 << self.chance.below(8);
-        let name = format!("c{}", self.chance.below(crowd));
+        let crowd = 1 << self.rng.below(8);
+        let name = format!("c{}", self.rng.below(crowd));
         let idle = if self.timed { self.pick(&["0", "40"]) } else { "0" };
-        match self.chance.below(200) {
+        match self.rng.below(200) {
             0 => format!("xgroup setid s {group} {id}"),
             1 if count == 1 => format!("xgroup destroy s {group}"),
             1 => format!("xgroup delconsumer s {group} {name}"),
@@ -74,8 +74,8 @@ impl Lines {
 
     /// The same, or one with rarer options.
     pub(crate) fn any(&mut self) -> String {
-        let (plain, id, count) = (self.plain(), self.id(), self.chance.below(90));
-        match self.chance.below(70) {
+        let (plain, id, count) = (self.plain(), self.id(), self.rng.below(90));
+        match self.rng.below(70) {
             _ if self.ms == 1 => plain,
             0 => format!("xadd s maxlen ~ {count} {}", self.entry()),
             1 => format!("xadd s nomkstream minid ~ {id} limit 9 {}", self.entry()),
@@ -94,13 +94,13 @@ impl Lines {
     /// The same, or a command of Redis 8.8.
     pub(crate) fn newest(&mut self) -> String {
         let (any, ids) = (self.any(), format!("ids 2 {} {}", self.id(), self.id()));
-        let (group, count) = (self.pick(&["g", "g", "h"]), self.chance.below(60));
+        let (group, count) = (self.pick(&["g", "g", "h"]), self.rng.below(60));
         let references = self.pick(&["keepref", "delref", "acked"]);
         let mode = self.pick(&["silent", "fail", "FATAL"]);
         let option = self.pick(&["", "", "", " force", " retrycount 3", " retrycount -1", " zz"]);
         // Without time, only released entries have been idle for this long.
         let idle = if self.timed { self.pick(&["0", "40"]) } else { "1000000000000" };
-        match self.chance.below(if self.timed { 44 } else { 40 }) {
+        match self.rng.below(if self.timed { 44 } else { 40 }) {
             _ if self.ms == 1 => any,
             0..2 => format!("xdelex s {references} {ids}"),
             2..5 => format!("xackdel s {group} {ids} {references}"),

@@ -21,13 +21,15 @@ fn node_dirs(dir: &Path) -> Vec<(u16, PathBuf)> {
 pub(super) fn has_lossless_state(dir: &Path) -> bool {
     node_dirs(dir)
         .iter()
-        .any(|(port, folder)| folder.join(format!("lossless-{port}.conf")).exists())
+        .any(|(port, directory)| directory.join(format!("lossless-{port}.conf")).exists())
 }
 
 /// Fails if nodes of a killed `up` are still running in the directory.
 pub(super) fn check_left_over(dir: &Path) -> Result<(), String> {
-    let dirs: Vec<PathBuf> =
-        node_dirs(dir).into_iter().filter_map(|(_, folder)| folder.canonicalize().ok()).collect();
+    let dirs: Vec<PathBuf> = node_dirs(dir)
+        .into_iter()
+        .filter_map(|(_, directory)| directory.canonicalize().ok())
+        .collect();
     let mut pids: Vec<u32> = processes().filter(|pid| works_in(*pid, &dirs)).collect();
     if pids.is_empty() {
         return Ok(());
@@ -63,8 +65,8 @@ fn works_in(pid: u32, dirs: &[PathBuf]) -> bool {
 pub(super) fn check_shape(dir: &Path, port: u16, primaries: u16, count: u16) -> Result<(), String> {
     let held: Vec<(u16, ClusterSize)> = node_dirs(dir)
         .into_iter()
-        .filter_map(|(port, folder)| {
-            let text = fs::read_to_string(folder.join("nodes.conf")).ok()?;
+        .filter_map(|(port, directory)| {
+            let text = fs::read_to_string(directory.join("nodes.conf")).ok()?;
             ClusterSize::read(&text).map(|shape| (port, shape))
         })
         .collect();
@@ -87,8 +89,8 @@ pub(super) fn check_shape(dir: &Path, port: u16, primaries: u16, count: u16) -> 
 /// Fails if the port differs from that of the Sentinel deployment in the directory, or if it holds
 /// other data, which a replica would discard.
 pub(super) fn check_group(dir: &Path, port: u16, count: u16) -> Result<(), String> {
-    let is_served = |folder: &Path| folder.join(SERVER).exists();
-    let held = node_dirs(dir).into_iter().find(|(_, folder)| is_served(folder));
+    let is_served = |directory: &Path| directory.join(SERVER).exists();
+    let held = node_dirs(dir).into_iter().find(|(_, directory)| is_served(directory));
     if let Some((first, _)) = held.filter(|(first, _)| *first != port) {
         return Err(format!(
             "{} holds a primary with replicas from port {first} on. Start them with --port \
@@ -98,8 +100,8 @@ pub(super) fn check_group(dir: &Path, port: u16, count: u16) -> Result<(), Strin
     }
     let new = (port..port + count).map(|port| dir.join(port.to_string()));
     let data = new
-        .filter(|folder| !is_served(folder))
-        .flat_map(|folder| ["dump.rdb", "appendonlydir"].map(|name| folder.join(name)));
+        .filter(|directory| !is_served(directory))
+        .flat_map(|directory| ["dump.rdb", "appendonlydir"].map(|name| directory.join(name)));
     match data.into_iter().find(|path| path.exists()) {
         Some(path) => Err(format!(
             "{} exists without a {SERVER}: its data would be discarded. Choose another \
@@ -118,7 +120,7 @@ pub(super) fn check_no_password(dir: &Path) -> Result<(), String> {
     };
     let has_password =
         |file: &PathBuf| fs::read_to_string(file).is_ok_and(|text| text.lines().any(sets_password));
-    match node_dirs(dir).iter().map(|(_, folder)| folder.join(SERVER)).find(has_password) {
+    match node_dirs(dir).iter().map(|(_, directory)| directory.join(SERVER)).find(has_password) {
         Some(file) => {
             Err(format!("{} sets a password; give it with -a or --askpass", file.display()))
         }

@@ -54,10 +54,10 @@ pub(crate) enum Kind {
 impl Plan {
     /// Generates the plan for a seed.
     pub(crate) fn new(seed: u64) -> Self {
-        let mut chance = SimRng::new(seed ^ 0x6f75_7461_6765);
-        let shape = deployment(&mut chance);
-        let count = chance.between(3, 9);
-        let outages = (0..count).map(|_| outage(&mut chance, &shape)).collect();
+        let mut rng = SimRng::new(seed ^ 0x6f75_7461_6765);
+        let shape = deployment(&mut rng);
+        let count = rng.between(3, 9);
+        let outages = (0..count).map(|_| outage(&mut rng, &shape)).collect();
         Plan { seed, shape, outages }
     }
 
@@ -83,28 +83,28 @@ impl Plan {
     }
 }
 
-fn pick<T: Copy>(chance: &mut SimRng, of: &[T]) -> T {
-    of[chance.between(0, of.len() as u64) as usize]
+fn pick<T: Copy>(rng: &mut SimRng, of: &[T]) -> T {
+    of[rng.between(0, of.len() as u64) as usize]
 }
 
-fn deployment(chance: &mut SimRng) -> DeploymentSpec {
-    let apart = !chance.one_in(3);
+fn deployment(rng: &mut SimRng) -> DeploymentSpec {
+    let apart = !rng.one_in(3);
     let aof = Aof {
         on: true,
-        fsync: pick(chance, &["always", "always", "everysec", "no"]).into(),
-        no_fsync_on_rewrite: chance.one_in(6),
-        timestamps: chance.one_in(4),
+        fsync: pick(rng, &["always", "always", "everysec", "no"]).into(),
+        no_fsync_on_rewrite: rng.one_in(6),
+        timestamps: rng.one_in(4),
         // So small that it is rewritten all the time, or when it is asked for.
-        growth: pick(chance, &[0, 20, 100]),
-        min_size: pick(chance, &[1, 4 << 10, 64 << 10]),
-        preamble: !chance.one_in(4),
+        growth: pick(rng, &[0, 20, 100]),
+        min_size: pick(rng, &[1, 4 << 10, 64 << 10]),
+        preamble: !rng.one_in(4),
         ..Aof::default()
     };
     let settings = Settings {
-        node_timeout: pick(chance, &[1000, 2000]),
-        save: pick(chance, &["", "", "2 1"]).into(),
+        node_timeout: pick(rng, &[1000, 2000]),
+        save: pick(rng, &["", "", "2 1"]).into(),
         full_coverage: false,
-        backlog: pick(chance, &[16 << 10, 1 << 20]),
+        backlog: pick(rng, &[16 << 10, 1 << 20]),
         validity: 10,
         tuning: Tuning::default(),
         aof,
@@ -112,41 +112,41 @@ fn deployment(chance: &mut SimRng) -> DeploymentSpec {
         overrides: Vec::new(),
     };
     DeploymentSpec {
-        primaries: if apart { chance.between(1, 3) as usize } else { 3 },
-        replicas: if apart { 0 } else { chance.between(0, 2) as usize },
+        primaries: if apart { rng.between(1, 3) as usize } else { 3 },
+        replicas: if apart { 0 } else { rng.between(0, 2) as usize },
         spare: 0,
         joiners: 0,
-        clients: chance.between(2, 7) as usize,
-        latency: pick(chance, &[Span::micros(200), Span::millis(2)]),
-        message_delay: pick(chance, &[Span::micros(50), Span::millis(2)]),
-        think_time: pick(chance, &[Span::millis(1), Span::millis(10)]),
+        clients: rng.between(2, 7) as usize,
+        latency: pick(rng, &[Span::micros(200), Span::millis(2)]),
+        message_delay: pick(rng, &[Span::micros(50), Span::millis(2)]),
+        think_time: pick(rng, &[Span::millis(1), Span::millis(10)]),
         reads: true,
         lossless: None,
         settings,
     }
 }
 
-fn outage(chance: &mut SimRng, shape: &DeploymentSpec) -> Outage {
-    let killed = chance.one_in(2);
-    let kind = match chance.between(0, 13) {
-        0..=4 => Kind::Power { operations: chance.between(1, 60) },
+fn outage(rng: &mut SimRng, shape: &DeploymentSpec) -> Outage {
+    let killed = rng.one_in(2);
+    let kind = match rng.between(0, 13) {
+        0..=4 => Kind::Power { operations: rng.between(1, 60) },
         5 | 6 => Kind::Kill,
         7 => Kind::Terminate,
-        8 | 9 => Kind::Full { room: pick(chance, &[0, 100, 1000, 20_000]), killed },
+        8 | 9 => Kind::Full { room: pick(rng, &[0, 100, 1000, 20_000]), killed },
         10 => Kind::Failing { killed },
         11 => Kind::Switch,
         _ => Kind::Slow,
     };
     let count = (shape.primaries * (1 + shape.replicas)) as u64;
-    let one = chance.one_in(2);
+    let one = rng.one_in(2);
     Outage {
-        pause: Span::micros(chance.between(1, 1_500_000)),
-        value: pick(chance, &[0, 0, 300, 70_000]),
-        rewrite: chance.one_in(2),
+        pause: Span::micros(rng.between(1, 1_500_000)),
+        value: pick(rng, &[0, 0, 300, 70_000]),
+        rewrite: rng.one_in(2),
         kind,
-        server: one.then(|| chance.between(0, count) as usize),
-        lasts: Span::millis(pick(chance, &[10, 300, 3000])),
-        gap: Span::millis(pick(chance, &[0, 0, 30, 700])),
+        server: one.then(|| rng.between(0, count) as usize),
+        lasts: Span::millis(pick(rng, &[10, 300, 3000])),
+        gap: Span::millis(pick(rng, &[0, 0, 30, 700])),
     }
 }
 

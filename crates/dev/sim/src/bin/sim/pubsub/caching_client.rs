@@ -33,7 +33,7 @@ impl CachingClient {
     pub(super) fn new(
         number: usize,
         (servers, raisers): (usize, usize),
-        chance: &mut SimRng,
+        random: &mut SimRng,
         record: &Rc<RefCell<PubSubRecord>>,
     ) -> Self {
         CachingClient {
@@ -42,7 +42,7 @@ impl CachingClient {
             counter_clients: raisers,
             redirect: None,
             asked: None,
-            rng: SimRng::new(chance.next_u64()),
+            rng: SimRng::new(random.next_u64()),
             record: Rc::clone(record),
             connection: Connection::new(),
             next: Instant(0),

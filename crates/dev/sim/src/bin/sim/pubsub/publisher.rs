@@ -31,7 +31,7 @@ pub(super) struct Publisher {
 impl Publisher {
     pub(super) fn new(
         servers: usize,
-        chance: &mut SimRng,
+        random: &mut SimRng,
         record: &Rc<RefCell<PubSubRecord>>,
     ) -> Self {
         Publisher {
@@ -39,7 +39,7 @@ impl Publisher {
             voice: 0,
             redirect: None,
             unanswered: Vec::new(),
-            rng: SimRng::new(chance.next_u64()),
+            rng: SimRng::new(random.next_u64()),
             record: Rc::clone(record),
             connection: Connection::new(),
             next: Instant(0),

@@ -38,7 +38,7 @@ impl Subscriber {
         home: Option<usize>,
         wish: Vec<Channel>,
         servers: usize,
-        chance: &mut SimRng,
+        random: &mut SimRng,
         record: &Rc<RefCell<PubSubRecord>>,
     ) -> Self {
         record.borrow_mut().unsettled.insert(number);
@@ -48,9 +48,9 @@ impl Subscriber {
             redirect: None,
             channels: wish,
             servers,
-            resp3: chance.one_in(2),
+            resp3: random.one_in(2),
             unsubscribing: false,
-            rng: SimRng::new(chance.next_u64()),
+            rng: SimRng::new(random.next_u64()),
             record: Rc::clone(record),
             connection: Connection::new(),
             next: Instant(0),

@@ -104,19 +104,19 @@ pub(super) enum FaultKind {
 impl Plan {
     /// Generates the plan for a seed.
     pub(crate) fn new(seed: u64) -> Self {
-        let mut chance = SimRng::new(seed ^ 0x7365_6e74_696e_656c);
-        let mut shape = shape(&mut chance);
-        let calm = chance.one_in(3);
-        if calm && chance.one_in(2) {
+        let mut rng = SimRng::new(seed ^ 0x7365_6e74_696e_656c);
+        let mut shape = shape(&mut rng);
+        let calm = rng.one_in(3);
+        if calm && rng.one_in(2) {
             // Redis's default, with which a needless delay of a failover cannot go unnoticed.
             shape.failover_timeout = Span::secs(180);
         }
-        if calm && chance.one_in(3) {
+        if calm && rng.one_in(3) {
             // Clients that write often enough to meet a race of a few milliseconds.
             shape.think_time = Span::millis(40);
         }
-        let count = chance.between(1, 5);
-        let faults = (0..count).map(|_| fault(&mut chance, &shape, calm)).collect();
+        let count = rng.between(1, 5);
+        let faults = (0..count).map(|_| fault(&mut rng, &shape, calm)).collect();
         Plan { seed, shape, single: calm, faults, waits: false }
     }
 
@@ -140,44 +140,44 @@ impl Plan {
     }
 }
 
-fn pick<T: Copy>(chance: &mut SimRng, of: &[T]) -> T {
-    of[chance.between(0, of.len() as u64) as usize]
+fn pick<T: Copy>(rng: &mut SimRng, of: &[T]) -> T {
+    of[rng.between(0, of.len() as u64) as usize]
 }
 
-fn shape(chance: &mut SimRng) -> DeploymentSpec {
-    let sentinels = pick(chance, &[3, 3, 5]);
+fn shape(rng: &mut SimRng) -> DeploymentSpec {
+    let sentinels = pick(rng, &[3, 3, 5]);
     let majority = sentinels / 2 + 1;
     DeploymentSpec {
         servers: SERVERS,
         sentinels,
-        quorum: if chance.one_in(4) { chance.between(1, 4) as usize } else { 2 }.min(majority),
-        colocated: chance.one_in(2),
-        files: !chance.one_in(4),
-        save: pick(chance, &["", "2 1", "3600 1"]),
-        down_after: Span::millis(pick(chance, &[1000, 2000, 3000])),
-        failover_timeout: Span::millis(pick(chance, &[3000, 3000, 5000])),
-        latency: pick(chance, &[Span::micros(200), Span::millis(2), Span::millis(20)]),
-        think_time: pick(chance, &[Span::millis(300), Span::millis(800)]),
+        quorum: if rng.one_in(4) { rng.between(1, 4) as usize } else { 2 }.min(majority),
+        colocated: rng.one_in(2),
+        files: !rng.one_in(4),
+        save: pick(rng, &["", "2 1", "3600 1"]),
+        down_after: Span::millis(pick(rng, &[1000, 2000, 3000])),
+        failover_timeout: Span::millis(pick(rng, &[3000, 3000, 5000])),
+        latency: pick(rng, &[Span::micros(200), Span::millis(2), Span::millis(20)]),
+        think_time: pick(rng, &[Span::millis(300), Span::millis(800)]),
         aof: Aof::default(),
         lossless: None,
     }
 }
 
-fn fault(chance: &mut SimRng, shape: &DeploymentSpec, calm: bool) -> Fault {
-    let sentinel = Target::Sentinel(chance.between(0, shape.sentinels as u64) as usize);
-    let server = Target::Server(chance.between(0, SERVERS as u64) as usize);
-    let whom = pick(chance, &[Target::Primary, Target::Primary, server, sentinel]);
-    let kind = match chance.between(0, 21) {
-        0..=3 => FaultKind::Kill { wiped: whom == Target::Primary && chance.one_in(3) },
+fn fault(rng: &mut SimRng, shape: &DeploymentSpec, calm: bool) -> Fault {
+    let sentinel = Target::Sentinel(rng.between(0, shape.sentinels as u64) as usize);
+    let server = Target::Server(rng.between(0, SERVERS as u64) as usize);
+    let whom = pick(rng, &[Target::Primary, Target::Primary, server, sentinel]);
+    let kind = match rng.between(0, 21) {
+        0..=3 => FaultKind::Kill { wiped: whom == Target::Primary && rng.one_in(3) },
         4 | 5 => FaultKind::Pause,
         6 => FaultKind::Power,
         7 => FaultKind::Partition { with: 0 },
-        8..=10 => FaultKind::Partition { with: chance.next_u64() & chance.next_u64() },
-        11 => FaultKind::HalfOpen { inward: chance.one_in(2) },
+        8..=10 => FaultKind::Partition { with: rng.next_u64() & rng.next_u64() },
+        11 => FaultKind::HalfOpen { inward: rng.one_in(2) },
         12 => FaultKind::Slow,
         13 => FaultKind::Reset,
         14..=16 => FaultKind::Restart,
-        17 => FaultKind::Flush { replica_away: chance.one_in(2) },
+        17 => FaultKind::Flush { replica_away: rng.one_in(2) },
         18 => FaultKind::Restore,
         _ => FaultKind::Failover,
     };
@@ -190,15 +190,15 @@ fn fault(chance: &mut SimRng, shape: &DeploymentSpec, calm: bool) -> Fault {
         _ => (FaultKind::Failover, sentinel),
     };
     // Now and then things stay as they are for so long that there must be a primary again.
-    let lasts = match chance.between(0, 50) {
-        _ if kind == FaultKind::Restart => chance.between(0, 201),
-        _ if calm => chance.between(200, 10_000),
+    let lasts = match rng.between(0, 50) {
+        _ if kind == FaultKind::Restart => rng.between(0, 201),
+        _ if calm => rng.between(200, 10_000),
         0 => bounds::availability(shape).as_millis() + 1000,
-        1..=20 => chance.between(20, shape.down_after.as_millis()),
-        _ => chance.between(1000, shape.down_after.as_millis() * 4),
+        1..=20 => rng.between(20, shape.down_after.as_millis()),
+        _ => rng.between(1000, shape.down_after.as_millis() * 4),
     };
     Fault {
-        pause: Span::millis(chance.between(10, 4000)),
+        pause: Span::millis(rng.between(10, 4000)),
         kind,
         target: whom,
         lasts: Span::millis(lasts),

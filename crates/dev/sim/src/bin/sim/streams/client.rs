@@ -36,7 +36,7 @@ impl Client {
     pub(super) fn new(
         role: Role,
         servers: usize,
-        chance: &mut SimRng,
+        random: &mut SimRng,
         journal: &Rc<RefCell<Journal>>,
     ) -> Self {
         Client {
@@ -45,7 +45,7 @@ impl Client {
             redirect: None,
             asking: false,
             blocked: false,
-            rng: SimRng::new(chance.next_u64()),
+            rng: SimRng::new(random.next_u64()),
             journal: Rc::clone(journal),
             connection: Connection::new(),
             next: Instant(0),

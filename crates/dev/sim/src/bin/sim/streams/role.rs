@@ -94,7 +94,7 @@ impl Role {
         }
     }
 
-    pub(super) fn answered(&mut self, reply: &Value, chance: &mut SimRng) -> Outcome<()> {
+    pub(super) fn answered(&mut self, reply: &Value, rng: &mut SimRng) -> Outcome<()> {
         if matches!(reply, Value::Error(_)) {
             return self.refused(&show(reply));
         }
@@ -107,12 +107,12 @@ impl Role {
                 self.held = read();
                 deliveries.taken(group, &self.held)?;
                 // Some stay pending, for whoever claims them.
-                let forgets = chance.one_in(5);
+                let forgets = rng.one_in(5);
                 self.step = if forgets { Step::Claim(group) } else { Step::Acknowledge(group) };
             }
             Step::Claim(group) => {
                 self.held = ids(&items(reply)[1]);
-                let leaves = self.held.is_empty() || chance.one_in(3);
+                let leaves = self.held.is_empty() || rng.one_in(3);
                 self.step = if leaves { Step::Take(group) } else { Step::Acknowledge(group) };
             }
             Step::Create(group) | Step::Acknowledge(group) => self.step = Step::Take(group),
