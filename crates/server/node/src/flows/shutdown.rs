@@ -57,17 +57,24 @@ impl Node {
             Signal::Interrupt => &process.on_sigint,
             Signal::Terminate => &process.on_sigterm,
         };
-        self.shut_down(ShutdownOptions::from_words(words), now, out);
+        let mut exit = ShutdownOptions::from_words(words);
+        exit.now |= signal == Signal::Interrupt && self.shutdown.is_in_progress();
+        self.shut_down(exit, now, out);
     }
 
     /// Starts a graceful shutdown: waits up to `shutdown-timeout` for replicas, then saves if
-    /// `exit` or the save points require it. A second request skips the wait.
+    /// `exit` or the save points require it. A second request joins the wait, unless it has NOW
+    /// or FORCE.
     pub(crate) fn shut_down(
         &mut self,
         exit: ShutdownOptions,
         now: Now,
         out: &mut Out,
     ) -> ExitTiming {
+        let is_urgent = exit.now || exit.force || self.scripting.paused().is_some();
+        if self.shutdown.deadline().is_some() && !is_urgent {
+            return ExitTiming::Later;
+        }
         let timeout = Span::secs(self.config.process.shutdown_timeout);
         let again = self.shutdown.is_in_progress();
         self.shutdown.abort();

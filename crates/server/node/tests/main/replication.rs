@@ -310,3 +310,18 @@ fn a_key_that_had_expired_when_it_was_watched_may_be_removed() {
         assert_eq!(d.ask(0, "EXEC"), expected, "{between:?}");
     }
 }
+
+/// A supervisor may send SHUTDOWN and then SIGTERM.
+#[test]
+fn a_second_shutdown_does_not_abandon_a_lagging_replica() {
+    let mut d = Deployment::new(1, 2);
+    d.attach(1, 0);
+    d.world.pause(d.machines[1]);
+    d.ask(0, "SET a 1");
+    for _ in 0..2 {
+        d.client(0).borrow_mut().outgoing.push_back(line("SHUTDOWN NOSAVE"));
+        d.world.run_for(Span::secs(1));
+    }
+    assert_eq!(d.info(0, "blocked_clients"), "2");
+    d.shut_down(0, "SHUTDOWN NOSAVE NOW");
+}
