@@ -161,6 +161,13 @@ pub struct Header {
     pub packet_flags: [u8; 3],
 }
 
+impl Header {
+    /// Whether the sender is a Holdfast node that has set this [flag](own_flag).
+    pub fn has_own_flag(&self, flag: u16) -> bool {
+        self.holdfast.is_some_and(|own| own.flags & flag != 0)
+    }
+}
+
 /// A gossip entry: the sender's view of another node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Gossip {

@@ -2,27 +2,26 @@
 //! each event-loop iteration.
 
 use crate::NodeId;
-use crate::announce::{Announcer, Deferred};
-use crate::cluster_view::ClusterView;
-use crate::config::{Config, Setup};
-use crate::config_store::ConfigStore;
-use crate::election::Election;
-use crate::grant_duration::GrantDuration;
-use crate::health::Health;
-use crate::lease::LeaseGrants;
-use crate::link::Links;
-use crate::manual_failover::ManualFailover;
-use crate::members::{Member, Members, NodeAddress, NodeLabels};
+use crate::announcer::{Announcer, Deferred};
+use crate::bus::Links;
+use crate::command::Command;
+use crate::config::{CRON, Config, Setup};
+use crate::data_plane::{ClusterView, ReplicationState};
+use crate::detection::{ExitDetector, FailureReports, Health};
+use crate::election::voter::ParkedRequest;
+use crate::election::{Election, ManualFailover, Takeover};
+use crate::epochs::Epochs;
+use crate::lease::{self, Grantor, LeaseHolder};
+use crate::members::{Forgotten, Member, Members, NodeAddress, NodeLabels};
 use crate::message::{Lossless, ToCluster, ToNode};
-use crate::setslot_replication::Command;
-use crate::slots::Slots;
+use crate::ownership::{Handoffs, Slots};
+use crate::recovery::Recovery;
+use crate::rule::{Mark, Rule, Rules};
+use crate::storage::Storage;
+use crate::version::Version;
 use alloc::boxed::Box;
-use machine::Rng;
-use machine::{Address, Event, Instant, Machine, Now, Out, Span};
+use machine::{Address, Event, Instant, Machine, Now, Out, Rng};
 use wire::bus::flag;
-
-/// The period of the cluster cron.
-pub(crate) const CRON: Span = Span::millis(100);
 
 /// The cluster control plane of one node.
 #[derive(Debug)]
@@ -30,19 +29,42 @@ pub struct Cluster {
     pub(crate) config: Config,
     pub(crate) node: Address,
     pub(crate) rng: Rng,
+    pub(crate) rules: Rules,
+    pub(crate) timers: Timers,
+    /// The process is about to exit.
+    pub(crate) is_leaving: bool,
+
+    // What this node knows of the cluster.
     pub(crate) members: Members,
-    pub(crate) slots: Slots,
+    pub(crate) forgotten: Forgotten,
+    pub(crate) epochs: Epochs,
+
+    // Its peers, its disk and its data plane.
     pub(crate) links: Links,
-    pub(crate) config_store: ConfigStore,
     pub(crate) announcer: Announcer,
-    pub(crate) cluster_view: ClusterView,
+    pub(crate) storage: Storage,
+    pub(crate) view: ClusterView,
+    pub(crate) data: ReplicationState,
+
+    // Detection.
+    pub(crate) exits: ExitDetector,
+    pub(crate) reports: FailureReports,
+    pub(crate) health: Health,
+
+    // Election.
     pub(crate) election: Election,
     pub(crate) manual: ManualFailover,
-    pub(crate) grants: LeaseGrants,
-    pub(crate) health: Health,
-    pub(crate) clock: Timers,
-    /// The replication state that the data plane last reported.
-    pub(crate) data: ReplicationState,
+    pub(crate) takeover: Option<Takeover>,
+    pub(crate) parked_request: Option<ParkedRequest>,
+    pub(crate) recovery: Recovery,
+
+    // Lease.
+    pub(crate) lease: LeaseHolder,
+    pub(crate) grantor: Grantor,
+
+    // Ownership.
+    pub(crate) slots: Slots,
+    pub(crate) handoffs: Handoffs,
 }
 
 /// Timers for periodic work.
@@ -55,48 +77,12 @@ pub(crate) struct Timers {
     pub(crate) iteration: u64,
     /// When this process started.
     pub(crate) started: Instant,
-    /// Nodes removed by CLUSTER FORGET, and until when gossip may not add them back.
-    pub(crate) forgotten: alloc::collections::BTreeMap<NodeId, Instant>,
-    /// Those that CLUSTER MEET has added back, and until when peers may gossip the old removal.
-    pub(crate) readmitted: alloc::collections::BTreeMap<NodeId, Instant>,
 }
 
 impl Timers {
     /// Schedules a wake-up no later than `at`.
     pub(crate) fn arm(&mut self, at: Instant) {
         self.soon = Some(self.soon.map_or(at, |soon| soon.min(at)));
-    }
-}
-
-/// The replication state reported by the data plane.
-#[derive(Debug, Default)]
-pub(crate) struct ReplicationState {
-    pub(crate) offset: u64,
-    /// Milliseconds since the last traffic from the primary, as of `age_reported_at`.
-    pub(crate) age: Option<u64>,
-    pub(crate) age_reported_at: Instant,
-    /// When the data plane last reported anything.
-    pub(crate) last_report: Instant,
-    /// Whether the replication link is up.
-    pub(crate) linked: bool,
-    /// When it was first reported as down.
-    pub(crate) unlinked_since: Option<Instant>,
-    /// Whether this replica is still loading and cannot serve.
-    pub(crate) loading: bool,
-    pub(crate) lossless: Lossless,
-}
-
-impl ReplicationState {
-    fn record_link(&mut self, now: Now, linked: bool) {
-        self.linked = linked;
-        self.unlinked_since = (!linked).then(|| self.unlinked_since.unwrap_or(now.mono));
-    }
-
-    fn record_report(&mut self, now: Now, offset: u64, age: Option<u64>) {
-        self.offset = offset;
-        self.age = age;
-        self.age_reported_at = now.mono;
-        self.last_report = now.mono;
     }
 }
 
@@ -116,18 +102,61 @@ impl Cluster {
             config: setup.config,
             node: setup.node,
             rng,
+            rules: Rules::default(),
+            timers: Timers::default(),
+            is_leaving: false,
             members: Members::new(me),
-            slots: Slots::new(),
+            forgotten: Forgotten::default(),
+            epochs: Epochs::default(),
             links: Links::default(),
-            config_store: ConfigStore::default(),
             announcer: Announcer::new(boot),
-            cluster_view: ClusterView::default(),
+            storage: Storage::default(),
+            view: ClusterView::default(),
+            data: ReplicationState::default(),
+            exits: ExitDetector::default(),
+            reports: FailureReports::default(),
+            health: Health::default(),
             election: Election::default(),
             manual: ManualFailover::default(),
-            grants: LeaseGrants::default(),
-            health: Health::default(),
-            clock: Timers::default(),
-            data: ReplicationState::default(),
+            takeover: None,
+            parked_request: None,
+            recovery: Recovery::default(),
+            lease: LeaseHolder::default(),
+            grantor: Grantor::default(),
+            slots: Slots::new(),
+            handoffs: Handoffs::default(),
+        }
+    }
+
+    /// Removes a rule, for a test that shows it to be needed. A release build ignores this.
+    #[must_use]
+    pub fn without(mut self, rule: Option<Rule>) -> Self {
+        rule.into_iter().for_each(|rule| self.rules.remove(rule));
+        self
+    }
+
+    /// The marks that have been reached since the last call.
+    pub fn take_marks(&mut self) -> impl Iterator<Item = Mark> + use<> {
+        self.rules.take_marks()
+    }
+
+    /// Whether nodes.conf has been loaded.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.timers.next.is_some()
+    }
+
+    /// The version of the present configuration.
+    pub(crate) fn version(&self) -> Version {
+        if !self.has_begun() {
+            return Version::default();
+        }
+        Version {
+            members: self.members.version(),
+            owners: self.slots.version(),
+            epochs: self.epochs,
+            recovering: self.is_recovering(),
+            node_timeout: self.config.node_timeout,
+            full_coverage: self.config.require_full_coverage,
         }
     }
 
@@ -138,21 +167,20 @@ impl Cluster {
 
     /// Starts the bus listener and the cron once nodes.conf is loaded.
     pub(crate) fn begin(&mut self, now: Now, out: &mut Out) {
-        self.clock.next = Some(now.mono + CRON);
-        self.health.first = now.mono;
+        self.timers.next = Some(now.mono + CRON);
         self.data.last_report = now.mono;
-        self.grants.since = now.mono;
-        let saved = self.config_store.epochs.longest_grant;
-        self.config_store.grant_duration =
-            GrantDuration::new(self.config.timeout(), saved, now.mono);
-        self.warn_of_timeout(out);
+        self.health = Health::new(now.mono);
+        self.lease = LeaseHolder::new(now.mono);
+        let (timeout, saved) = (self.config.timeout(), self.epochs.longest_grant);
+        self.grantor = Grantor::new(self.timers.started, timeout, saved, now.mono);
+        lease::warn_of_timeout(timeout, out);
         self.listen(out);
         self.begin_recovery(out);
         self.announcer.begin(&self.members, &self.slots);
-        if let Some(job) = self.slots.atomic.given.clone() {
+        if let Some(job) = self.slots.given_job().cloned() {
             self.send_to_data_plane(ToNode::ResumeGive(Box::new(job)), out);
         }
-        self.publish_topology(now, out);
+        self.publish_topology(out);
         self.send_replication_target(out);
         self.settle(now, out);
     }
@@ -160,30 +188,31 @@ impl Cluster {
     /// Ends an event-loop iteration: updates the cluster state, publishes the topology, saves
     /// nodes.conf and runs deferred actions.
     pub(crate) fn settle(&mut self, now: Now, out: &mut Out) {
-        if self.clock.next.is_none() {
+        if !self.has_begun() {
             return;
         }
-        self.config_store.grant_duration.expire(now.mono);
-        self.config_store.epochs.longest_grant = Some(self.config_store.grant_duration.longest());
-        if core::mem::take(&mut self.election.due) {
-            self.elect(now, out);
+        self.grantor.duration_mut().expire(now.mono);
+        self.epochs.longest_grant = Some(self.grantor.duration().longest());
+        if self.election.take_due() {
+            self.update_restart_wait(now, out);
+            self.with_election(now, out, Election::advance);
         }
         self.finish_promotion(now, out);
         self.confirm_takeover(now, out);
         self.advance_recovery(now, out);
         self.finish_stepdowns(now);
         if self.view_is_stale() {
-            self.retarget_open_slots();
+            self.slots.retarget_open_slots(&self.members);
         }
         self.follow_next_primary(now, out);
         self.resume_waiting(now, out);
-        self.confirm_claim(now);
-        if self.state_is_stale() {
-            self.update_state(now, out);
-        }
+        let (acknowledged, is_announced) =
+            (&mut self.epochs.acknowledged, self.announcer.is_primary());
+        self.lease.confirm_claim(acknowledged, &self.members, is_announced, now.mono, &self.rules);
+        self.update_health(now, out);
         if self.view_is_stale() {
-            self.publish_topology(now, out);
-        } else if self.cluster_view.is_refresh_due {
+            self.publish_topology(out);
+        } else if self.view.is_refresh_due {
             self.refresh_topology(out);
         }
         self.queue_announcement();
@@ -197,23 +226,25 @@ impl Cluster {
     fn handle_message(&mut self, now: Now, message: ToCluster, out: &mut Out) {
         match message {
             ToCluster::Applied { generation } => {
-                self.cluster_view.applied = self.cluster_view.applied.max(generation);
+                self.view.applied = self.view.applied.max(generation);
             }
             ToCluster::Frozen { epoch, offset, data_age_ms } => {
                 self.data.record_report(now, offset, data_age_ms);
-                self.frozen(now, epoch, out);
+                self.with_election(now, out, |election, cx| election.on_frozen(epoch, cx));
             }
             ToCluster::State { offset, data_age_ms, linked, loading, lossless } => {
                 self.data.record_report(now, offset, data_age_ms);
                 self.data.record_link(now, linked);
                 self.data.lossless = lossless;
-                self.members.me_mut().failover.is_lossless = lossless != Lossless::Off;
+                self.members.me_mut().status.is_lossless = lossless != Lossless::Off;
                 self.set_loading(now, loading, out);
                 self.members.me_mut().data.offset = offset;
                 self.advance_manual(now, out);
             }
             ToCluster::Elected { primary, cause } => self.elected_by_witnesses(now, primary, cause),
-            ToCluster::NotElected { reason } => self.rejected_by_witnesses(now, &reason, out),
+            ToCluster::NotElected { reason } => {
+                self.with_election(now, out, |election, cx| election.on_rejected(&reason, cx))
+            }
             ToCluster::Recovery(report) => self.recovery_reported(now, report),
             ToCluster::PausedAt { offset } => self.paused_at(now, offset, out),
             ToCluster::Loading => {
@@ -229,13 +260,15 @@ impl Cluster {
             ToCluster::Noted { number, committed, kept } => {
                 self.noted(now, number, committed, kept, out);
             }
-            ToCluster::Note { text } => self.apply_note(&text),
+            ToCluster::Note { text } => self.slots.apply_note(&text, &self.members),
             ToCluster::Migration { number, report } => {
-                self.migration_reported(now, (number, *report), out);
+                self.migration_reported(now, number, *report, out);
             }
-            ToCluster::Ownership { passed_on, taken } => self.follow_ownership(&passed_on, &taken),
+            ToCluster::Ownership { passed_on, taken } => {
+                self.slots.follow_stream(&passed_on, &taken, &self.members)
+            }
             ToCluster::Claim { number, job, is_offered } => {
-                self.claim_imported(now, (number, *job, is_offered), out)
+                self.claim_imported(now, number, &job, is_offered, out)
             }
             ToCluster::Messages(messages) => self.forward_published(messages, out),
             ToCluster::Delivered { bytes } => self.delivered(bytes),
@@ -254,7 +287,7 @@ impl Cluster {
     /// no clients to a loading replica.
     fn set_loading(&mut self, now: Now, loading: bool, out: &mut Out) {
         if core::mem::replace(&mut self.data.loading, loading) != loading {
-            self.cluster_view.dirty = true;
+            self.view.dirty = true;
             self.broadcast_pong(now, out);
         }
     }
@@ -272,8 +305,8 @@ impl Cluster {
             self.switch_transport(out);
         }
         if self.config.node_timeout != old.node_timeout {
-            self.config_store.grant_duration.set_timeout(self.config.timeout(), now.mono);
-            self.warn_of_timeout(out);
+            self.grantor.duration_mut().set_timeout(self.config.timeout(), now.mono);
+            lease::warn_of_timeout(self.config.timeout(), out);
         }
         let (address, label) =
             (self.config.announced_address(), NodeLabels::of(&self.config.announce));
@@ -286,16 +319,16 @@ impl Cluster {
     }
 
     fn wake(&mut self, now: Now, out: &mut Out) {
-        if self.clock.soon.is_some_and(|at| at <= now.mono) {
-            self.clock.soon = None;
+        if self.timers.soon.is_some_and(|at| at <= now.mono) {
+            self.timers.soon = None;
             self.run_probes(now, out);
-            self.request_missing_grants(now, out);
+            self.ping_all(now, self.lease.retry_links(&self.members, now.mono), out);
             self.tick_manual(now, out);
             self.poll_offset(out);
-            self.election.due = true;
+            self.election.wake();
         }
-        if self.clock.next.is_some_and(|at| at <= now.mono) {
-            self.clock.next = Some(now.mono + CRON);
+        if self.timers.next.is_some_and(|at| at <= now.mono) {
+            self.timers.next = Some(now.mono + CRON);
             self.cron(now, out);
         }
     }
@@ -305,7 +338,7 @@ impl Machine for Cluster {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         match event {
             Event::Started => {
-                self.clock.started = now.mono;
+                self.timers.started = now.mono;
                 self.members.me_mut().times.created = now.mono;
                 self.open_store(out);
             }
@@ -330,7 +363,7 @@ impl Machine for Cluster {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let next = self.clock.next?;
-        Some(self.clock.soon.map_or(next, |soon| soon.min(next)))
+        let next = self.timers.next?;
+        Some(self.timers.soon.map_or(next, |soon| soon.min(next)))
     }
 }

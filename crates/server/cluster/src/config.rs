@@ -4,6 +4,10 @@ use crate::members::NodeAddress;
 use alloc::string::String;
 use core::net::{IpAddr, Ipv4Addr};
 use machine::{Address, Span};
+use wire::bus::Header;
+
+/// The period of the cluster cron.
+pub(crate) const CRON: Span = Span::millis(100);
 
 /// The directives of redis.conf that concern the cluster.
 #[derive(Clone, Debug)]
@@ -122,6 +126,13 @@ impl Config {
     /// `node_timeout` as a span.
     pub(crate) fn timeout(&self) -> Span {
         Span::millis(self.node_timeout)
+    }
+
+    /// The duration that a grant or vote states. Redis, Valkey and older versions state none, and
+    /// are assumed to have this node's timeout.
+    pub(crate) fn stated_duration(&self, header: &Header) -> Span {
+        let stated = header.holdfast.map(|own| own.lease_ms).filter(|millis| *millis > 0);
+        stated.map_or(self.timeout(), |millis| Span::millis(millis.into()))
     }
 
     /// How long the data plane may stall.

@@ -1,26 +1,33 @@
-//! The candidate's side of a failover election: how a replica replaces a failed primary.
+//! Failover elections: how a replica replaces a failed primary.
+//!
+//! [`Election`] is the candidate's side, and [`voter`] the other. An election only decides who
+//! claims the slots. When the winner may write is up to its [lease](crate::lease).
 
-use crate::NodeId;
-use crate::announce::Deferred;
-use crate::cluster::Cluster;
+mod candidacy;
+mod manual;
+mod ranking;
+mod takeover;
+pub(crate) mod voter;
+
+pub(crate) use candidacy::{Candidacy, Step, failover_cause};
+pub(crate) use manual::ManualFailover;
+pub(crate) use takeover::Takeover;
+
+use crate::config::vote_validity;
 use crate::members::{Member, MemberKey};
-use crate::message::{FailoverCause, Lossless, Promotion, ToNode};
+use crate::message::{Lossless, Promotion, ToNode};
+use crate::rule::{Mark, Rule};
 use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
-use machine::{ConnId, Instant, Level, Now, Out, Span};
-use wire::bus::{Body, Header, HeartbeatKind, flag, own_flag, packet_flag};
+use machine::{ConnId, Instant, Level, Span};
+use ranking::{RANDOM_DELAY, RANK_DELAY, RETRY};
+use wire::bus::{Header, flag};
 
 /// Milliseconds for the FAIL message to propagate.
 const DELAY: u64 = 500;
-/// Jitter that separates the elections of different shards, and of siblings with equal offsets.
-/// Redis uses 500 ms, which adds downtime to every failover although a vote takes milliseconds.
-pub(crate) const RANDOM_DELAY: u64 = 200;
-/// Added for each sibling with a higher replication offset. Its writes are lost if a slow disk or a
-/// busy host delays its election for longer.
-pub(crate) const RANK_DELAY: u64 = 1000;
-/// The same in a fast failover in lossless mode, where every candidate has all acknowledged writes.
+/// [`RANK_DELAY`] in a fast failover in lossless mode, where every candidate has all acknowledged
+/// writes.
 const LOSSLESS_RANK_DELAY: u64 = 100;
 /// Added for each earlier shard whose primary has also exited.
 const SHARD_DELAY: u64 = 150;
@@ -33,18 +40,14 @@ const DRAIN_SILENCE: Span = Span::millis(600);
 const SIBLING_TIMEOUT: Span = Span::millis(500);
 /// How often those offsets are checked meanwhile.
 const SIBLING_STEP: Span = Span::millis(10);
-/// Between a failed attempt and the next.
-pub(crate) const RETRY: Span = Span::millis(1000);
-
 /// The data plane answers a request to ask the witnesses sooner than this.
 const WITNESS_TIMEOUT: Span = Span::secs(6);
-
 /// After so many failed attempts in a row a candidate is quiet for twice node-timeout, so that the
 /// votes of real Redis voters are free at the same time.
 const ATTEMPTS: u64 = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum ElectionStage {
+enum Stage {
     /// No election.
     #[default]
     Idle,
@@ -61,6 +64,8 @@ enum ElectionStage {
     Voting(Instant),
     /// In lossless mode, the data plane is asking the witnesses.
     AskingWitnesses,
+    /// The data plane has yet to be promoted.
+    Won(Promotion),
 }
 
 /// Why the primary is considered failed.
@@ -88,246 +93,158 @@ enum Trigger {
     Operator,
 }
 
-/// The requests and votes of one epoch.
-#[derive(Debug, Default)]
-struct Ballot {
-    /// The links over which votes were requested.
-    asked: BTreeSet<ConnId>,
-    votes: BTreeSet<MemberKey>,
+impl Trigger {
+    /// The delay for each sibling that is ahead.
+    fn rank_delay(self) -> u64 {
+        match self {
+            Trigger::Operator => 0,
+            Trigger::LosslessExit => LOSSLESS_RANK_DELAY,
+            Trigger::Exit | Trigger::Fail => RANK_DELAY,
+        }
+    }
 }
 
 /// The state of this replica's election.
 #[derive(Debug, Default)]
 pub(crate) struct Election {
     /// The election has to be re-evaluated at the end of this event-loop iteration.
-    pub(crate) due: bool,
-    stage: ElectionStage,
-    rank: u64,
-    trigger: Trigger,
-    /// How many shards elect before this one; zero in an ordinary election.
-    shard_rank: u64,
-    basis: FailureBasis,
-    epoch: u64,
-    ballot: Ballot,
-    /// Attempts that failed.
-    failures: u64,
+    is_due: bool,
+    stage: Stage,
     /// When the present stage began.
     since: Instant,
+    basis: FailureBasis,
+    trigger: Trigger,
+    rank: u64,
+    /// How many shards elect before this one; zero in an ordinary election.
+    shard_rank: u64,
+    epoch: u64,
+    /// The links over which votes were requested in that epoch.
+    asked: BTreeSet<ConnId>,
+    votes: BTreeSet<MemberKey>,
+    /// Attempts that failed.
+    failures: u64,
     /// The longest time a vote has taken.
     slowest: Span,
     /// The reason why no election can start has been logged.
     logged_obstacle: bool,
     /// The data plane was asked to pause the replication stream.
-    frozen: bool,
-    /// A won election that the data plane has not been notified of.
-    won: Option<Promotion>,
-    /// A vote request that arrived before this node had evidence of the primary's exit.
-    pub(crate) parked: Option<(Instant, MemberKey, Header)>,
+    is_frozen: bool,
 }
 
+/// Scheduling.
 impl Election {
     /// Resets the election because the primary has changed.
     pub(crate) fn reset(&mut self) {
         *self = Election { slowest: self.slowest, ..Election::default() };
     }
 
+    /// Has the election advanced at the end of this event-loop iteration.
+    pub(crate) fn wake(&mut self) {
+        self.is_due = true;
+    }
+
+    pub(crate) fn take_due(&mut self) -> bool {
+        core::mem::take(&mut self.is_due)
+    }
+
     /// Whether votes for the current epoch can still make this node a primary.
     pub(crate) fn counts_votes(&self) -> bool {
-        matches!(self.stage, ElectionStage::Saving | ElectionStage::Voting(_))
-    }
-}
-
-impl Cluster {
-    fn may_elect(&self, now: Now) -> bool {
-        let manual = self.manual.is_ready();
-        let dead = |(key, primary): (MemberKey, &Member)| {
-            let over = primary.is(flag::FAIL) || self.is_exit_confirmed(now, key);
-            // A shard that is importing its first slot already has keys.
-            let imports = self.slots.open.has_imports() || self.slots.atomic.import.is_some();
-            // A lossless shard without slots still needs a serving copy to import any.
-            let counts = primary.slots() > 0 || imports || self.data.lossless == Lossless::InSync;
-            counts && (over && !self.config.replica_no_failover || manual)
-        };
-        self.members.me().is_replica() && self.members.my_primary().is_some_and(dead)
-    }
-
-    /// Whether this replica's primary is confirmed to have exited.
-    fn primary_has_exited(&self, now: Now) -> bool {
-        self.members.my_primary().is_some_and(|(key, _)| self.is_exit_confirmed(now, key))
+        matches!(self.stage, Stage::Saving | Stage::Voting(_))
     }
 
     /// Advances the election as far as possible.
-    pub(crate) fn elect(&mut self, now: Now, out: &mut Out) {
-        self.update_restart_wait(now, out);
-        if !self.may_elect(now) {
-            if self.election.stage != ElectionStage::Idle || self.election.frozen {
-                let had_votes = self.election.counts_votes() || self.election.failures > 0;
-                self.thaw(out);
-                self.election.reset();
-                if had_votes {
-                    // Voters withhold the primary's lease until they learn of the withdrawal.
-                    self.broadcast_pong(now, out);
-                }
-            }
-            return;
+    pub(crate) fn advance(&mut self, cx: &mut Candidacy<'_>) {
+        if !cx.may_stand() {
+            return self.withdraw(cx);
         }
         // The primary may have come back since, and failed again.
-        let held = |(_, primary): (MemberKey, &Member)| primary.exit_evidence.is_held();
-        if !self.members.my_primary().is_some_and(held) {
-            self.election.basis = FailureBasis::Timeout;
+        if !cx.members.my_primary().is_some_and(|(_, primary)| primary.has_exited()) {
+            self.basis = FailureBasis::Timeout;
         }
-        if self.primary_has_exited(now) && self.election.basis == FailureBasis::Timeout {
+        if cx.primary_has_exited() && self.basis == FailureBasis::Timeout {
             // Exit evidence supersedes a timeout-based election: drain the stream first.
-            self.thaw(out);
-            self.election.stage = ElectionStage::Idle;
-            self.election.failures = 0;
-            self.election.basis = FailureBasis::Exited;
+            self.thaw(cx);
+            (self.stage, self.basis, self.failures) = (Stage::Idle, FailureBasis::Exited, 0);
         }
-        match self.election.stage {
-            ElectionStage::Idle => self.schedule(now, out),
-            ElectionStage::Delayed(at) => {
-                self.update_rank(at, out);
-                let ElectionStage::Delayed(at) = self.election.stage else { return };
-                let yields_until = self.yields_until().filter(|_| !self.manual.is_ready());
-                let at = at.max(yields_until.unwrap_or(at));
-                if now.mono < at {
-                    self.clock.arm(at);
-                } else if !self.defers_to_sibling(now, out) {
-                    self.freeze(now, out);
-                }
+        let waited = cx.now.since(self.since);
+        match self.stage {
+            Stage::Idle => self.schedule(cx),
+            Stage::Delayed(at) => self.await_turn(at, cx),
+            Stage::Draining | Stage::Freezing if self.drain_has_stalled(cx) => {
+                cx.rules.mark(Mark::StalledDrain);
+                self.basis = FailureBasis::DrainTimedOut;
+                self.ask_freeze(false, cx);
             }
-            ElectionStage::Draining | ElectionStage::Freezing if self.drain_has_stalled() => {
-                self.election.basis = FailureBasis::DrainTimedOut;
-                self.ask_freeze(now, false, out);
-            }
-            ElectionStage::Draining | ElectionStage::Freezing | ElectionStage::Saving => {
-                if now.mono.since(self.election.since) > self.config.auth_timeout() {
-                    self.abandon_attempt(now, out);
-                }
-            }
-            ElectionStage::AskingWitnesses
-                if now.mono.since(self.election.since) > WITNESS_TIMEOUT =>
+            Stage::Draining | Stage::Freezing | Stage::Saving
+                if waited > cx.config.auth_timeout() =>
             {
-                self.abandon_attempt(now, out);
+                self.abandon_attempt(cx);
             }
-            ElectionStage::AskingWitnesses => {}
-            ElectionStage::Voting(asked) => {
-                let twice = Span(self.election.slowest.0 * 2);
-                let timeout = RETRY.max(twice).min(self.config.auth_timeout());
-                match now.mono.since(asked) > timeout {
-                    true => self.abandon_attempt(now, out),
-                    false => self.send_vote_requests(now, out),
+            Stage::AskingWitnesses if waited > WITNESS_TIMEOUT => self.abandon_attempt(cx),
+            Stage::Voting(asked) => {
+                let timeout = RETRY.max(Span(self.slowest.0 * 2)).min(cx.config.auth_timeout());
+                match cx.now.since(asked) > timeout {
+                    true => self.abandon_attempt(cx),
+                    false => self.request_votes(cx),
                 }
             }
+            _ => {}
         }
     }
 
-    /// Whether the end of the replication stream is awaited and nothing arrives.
-    fn drain_has_stalled(&self) -> bool {
-        self.election.basis == FailureBasis::Exited
-            && self.data.age_reported_at.since(self.election.since) >= DRAIN_SILENCE
-            && self.data.age.is_none_or(|age| Span::millis(age) >= DRAIN_SILENCE)
-    }
-
-    /// Whether a fast election has to wait for a Redis or Valkey sibling. Such a replica stands
-    /// only after FAIL, so one with more data would always be overtaken.
-    fn defers_to_sibling(&mut self, now: Now, out: &mut Out) -> bool {
-        let is_lossless = self.data.lossless != Lossless::Off;
-        if self.election.trigger != Trigger::Exit || self.manual.is_ready() || is_lossless {
-            return false;
-        }
-        let asked =
-            |sibling: &Member| sibling.conn().is_some() && sibling.times.ping_sent.is_some();
-        if now.mono.since(self.election.since) < SIBLING_TIMEOUT && self.redis_siblings().any(asked)
-        {
-            self.clock.arm(now.mono + SIBLING_STEP);
-            return true;
-        }
-        if self.redis_siblings().all(|sibling| sibling.data.offset <= self.data.offset) {
-            return false;
-        }
-        if self.members.my_primary().is_some_and(|(_, primary)| primary.is(flag::FAIL)) {
-            let delay = DELAY + self.rng.below(RANDOM_DELAY);
-            self.delay(now, delay, Trigger::Fail, out);
-        }
-        true
-    }
-
-    fn data_is_fresh(&mut self, now: Now, out: &mut Out) -> bool {
-        let factor = self.config.replica_validity_factor;
-        if self.data.lossless == Lossless::OutOfSync && !self.manual.is_ready() {
-            if !core::mem::replace(&mut self.election.logged_obstacle, true) {
-                self.log_rejection("this node is not in the shard's in-sync set", out);
-            }
-            return false;
-        }
-        if factor == 0 || self.manual.is_ready() || self.data.lossless == Lossless::InSync {
-            return true;
-        }
-        let since_report = now.mono.since(self.data.age_reported_at).as_millis();
-        let timeout = self.config.node_timeout;
-        let age = self.data.age.map(|age| age.saturating_add(since_report).saturating_sub(timeout));
-        let limit = self.config.replica_ping_period * 1000 + timeout * factor;
-        let fresh = age.is_some_and(|age| age <= limit);
-        if !fresh && !core::mem::replace(&mut self.election.logged_obstacle, true) {
-            out.log(
-                Level::Warning,
-                format_args!(
-                    "Currently unable to failover: Disconnected from master for longer than \
-                     allowed. Please check the 'cluster-replica-validity-factor' configuration \
-                     option."
-                ),
-            );
-            self.report_abort("the data is older than cluster-replica-validity-factor allows", out);
-        }
-        fresh
-    }
-
-    /// The delay for each sibling that is ahead.
-    fn rank_delay(&self) -> u64 {
-        match self.election.trigger {
-            Trigger::Operator => 0,
-            Trigger::LosslessExit => LOSSLESS_RANK_DELAY,
-            Trigger::Exit | Trigger::Fail => RANK_DELAY,
+    fn withdraw(&mut self, cx: &mut Candidacy<'_>) {
+        if !matches!(self.stage, Stage::Idle | Stage::Won(_)) || self.is_frozen {
+            let had_votes = self.counts_votes() || self.failures > 0;
+            self.thaw(cx);
+            self.reset();
+            // Voters withhold the primary's lease until they learn of the withdrawal.
+            cx.steps.extend(had_votes.then_some(Step::Announce));
         }
     }
 
-    fn schedule(&mut self, now: Now, out: &mut Out) {
-        if !self.data_is_fresh(now, out) {
+    fn schedule(&mut self, cx: &mut Candidacy<'_>) {
+        if !self.has_fresh_data(cx) {
             return;
         }
-        if self.manual.is_ready() {
-            return self.delay(now, 0, Trigger::Operator, out);
-        }
-        if self.members.me().failover.awaits_restart {
-            if !core::mem::replace(&mut self.election.logged_obstacle, true) {
-                let reason = "this replica was disconnected before its primary exited, which has \
-                              cluster-node-timeout to restart";
-                self.log_rejection(reason, out);
+        if cx.manual.is_ready() {
+            self.delay(0, Trigger::Operator, cx);
+        } else if cx.members.me().status.awaits_restart {
+            if self.is_first_obstacle() {
+                cx.reject(
+                    "this replica was disconnected before its primary exited, which has \
+                     cluster-node-timeout to restart",
+                );
             }
-            return;
-        }
-        if self.primary_has_exited(now) {
+        } else if cx.primary_has_exited() {
             // Redis and Valkey siblings report their offsets only when pinged.
-            for conn in self.redis_siblings().filter_map(Member::conn).collect::<Vec<_>>() {
-                self.send_heartbeat(now, conn, HeartbeatKind::Ping, 0, out);
-            }
-            self.election.stage = ElectionStage::Draining;
-            return self.ask_freeze(now, true, out);
+            let links = cx.redis_siblings().filter_map(Member::conn).collect();
+            cx.steps.push(Step::Ping(links));
+            self.stage = Stage::Draining;
+            self.ask_freeze(true, cx);
+        } else {
+            self.delay(DELAY + cx.rng.below(RANDOM_DELAY), Trigger::Fail, cx);
         }
-        let delay = DELAY + self.rng.below(RANDOM_DELAY);
-        self.delay(now, delay, Trigger::Fail, out);
+    }
+
+    fn has_fresh_data(&mut self, cx: &mut Candidacy<'_>) -> bool {
+        let obstacle = cx.data_obstacle();
+        if let Some(obstacle) = obstacle.filter(|_| self.is_first_obstacle()) {
+            cx.report(obstacle);
+        }
+        obstacle.is_none()
+    }
+
+    fn is_first_obstacle(&mut self) -> bool {
+        !core::mem::replace(&mut self.logged_obstacle, true)
     }
 
     /// Schedules the election after a delay that grows with this replica's rank.
-    fn delay(&mut self, now: Now, delay: u64, trigger: Trigger, out: &mut Out) {
-        let rank = self.rank();
-        (self.election.rank, self.election.trigger) = (rank, trigger);
-        let delay = delay + rank * self.rank_delay();
-        self.election.stage = ElectionStage::Delayed(now.mono + Span::millis(delay));
-        self.clock.arm(now.mono + Span::millis(delay));
-        let offset = self.data.offset;
-        out.log(
+    fn delay(&mut self, base: u64, trigger: Trigger, cx: &mut Candidacy<'_>) {
+        let (rank, offset) = (cx.rank(), cx.data.offset);
+        let delay = base + rank * trigger.rank_delay();
+        let at = cx.now + Span::millis(delay);
+        (self.stage, self.trigger, self.rank) = (Stage::Delayed(at), trigger, rank);
+        cx.out.log(
             Level::Warning,
             format_args!(
                 "Start of election delayed for {delay} milliseconds \
@@ -335,271 +252,211 @@ impl Cluster {
             ),
         );
         // Siblings may rank themselves by this node's offset.
-        self.broadcast_pong(now, out);
+        cx.steps.extend([Step::WakeAt(at), Step::Announce]);
     }
 
-    fn update_rank(&mut self, at: Instant, out: &mut Out) {
-        let turn = self.members.my_primary().map_or(0, |(key, _)| self.shard_rank(key));
-        let fast = matches!(self.election.trigger, Trigger::Exit | Trigger::LosslessExit);
-        let mut at = at;
-        if fast && turn > self.election.shard_rank {
-            // More primaries have exited than was known when the delay was chosen.
-            at = at + Span::millis((turn - self.election.shard_rank) * SHARD_DELAY);
-            self.election.shard_rank = turn;
-            self.election.stage = ElectionStage::Delayed(at);
+    /// Extends the delay by what has become known since it was chosen, or starts the election.
+    fn await_turn(&mut self, mut at: Instant, cx: &mut Candidacy<'_>) {
+        let (shard_rank, rank) = (cx.shard_rank(), cx.rank());
+        let is_fast = matches!(self.trigger, Trigger::Exit | Trigger::LosslessExit);
+        if is_fast && shard_rank > self.shard_rank {
+            at = at + Span::millis((shard_rank - self.shard_rank) * SHARD_DELAY);
+            self.shard_rank = shard_rank;
         }
-        let rank = self.rank();
-        if rank > self.election.rank {
-            let added = (rank - self.election.rank) * self.rank_delay();
-            self.election.rank = rank;
-            self.election.stage = ElectionStage::Delayed(at + Span::millis(added));
-            out.log(
-                Level::Warning,
-                format_args!(
-                    "Replica rank updated to #{rank}, added {added} milliseconds of delay."
-                ),
-            );
+        if rank > self.rank {
+            let added = (rank - self.rank) * self.trigger.rank_delay();
+            (at, self.rank) = (at + Span::millis(added), rank);
+            let text = format_args!("#{rank}, added {added} milliseconds of delay");
+            cx.out.log(Level::Warning, format_args!("Replica rank updated to {text}."));
+        }
+        self.stage = Stage::Delayed(at);
+        let at = at.max(cx.yields_until().filter(|_| !cx.manual.is_ready()).unwrap_or(at));
+        if cx.now < at {
+            cx.steps.push(Step::WakeAt(at));
+        } else if !self.defers_to_sibling(cx) {
+            self.stage = Stage::Freezing;
+            self.asked.clear();
+            self.votes.clear();
+            // Data received since the stream was resumed may still be unread.
+            self.ask_freeze(self.basis == FailureBasis::Exited && cx.primary_has_exited(), cx);
         }
     }
 
-    fn freeze(&mut self, now: Now, out: &mut Out) {
-        self.election.stage = ElectionStage::Freezing;
-        self.election.ballot = Ballot::default();
-        // Data received since the stream was resumed may still be unread.
-        let to_the_end =
-            self.election.basis == FailureBasis::Exited && self.primary_has_exited(now);
-        self.ask_freeze(now, to_the_end, out);
+    /// Whether a fast election has to wait for a Redis or Valkey sibling. Such a replica stands
+    /// only after FAIL, so one with more data would always be overtaken.
+    fn defers_to_sibling(&mut self, cx: &mut Candidacy<'_>) -> bool {
+        let is_lossless = cx.data.lossless != Lossless::Off;
+        if self.trigger != Trigger::Exit || cx.manual.is_ready() || is_lossless {
+            return false;
+        }
+        let is_asked = |it: &Member| it.conn().is_some() && it.times.ping_sent.is_some();
+        if cx.now.since(self.since) < SIBLING_TIMEOUT && cx.redis_siblings().any(is_asked) {
+            cx.steps.push(Step::WakeAt(cx.now + SIBLING_STEP));
+            return true;
+        }
+        if cx.redis_siblings().all(|sibling| sibling.data.offset <= cx.data.offset) {
+            return false;
+        }
+        if cx.members.my_primary().is_some_and(|(_, primary)| primary.is(flag::FAIL)) {
+            self.delay(DELAY + cx.rng.below(RANDOM_DELAY), Trigger::Fail, cx);
+        }
+        true
+    }
+}
+
+/// One attempt: pause the replication stream, save an epoch, collect votes.
+impl Election {
+    fn ask_freeze(&mut self, drains: bool, cx: &mut Candidacy<'_>) {
+        let (epoch, to_the_end) = (cx.epochs.current + 1, drains && cx.rules.applies(Rule::Drain));
+        (self.since, self.epoch, self.is_frozen) = (cx.now, epoch, true);
+        cx.send(ToNode::Freeze { epoch, to_the_end });
     }
 
-    fn ask_freeze(&mut self, now: Now, to_the_end: bool, out: &mut Out) {
-        let epoch = self.config_store.epochs.current + 1;
-        self.election.since = now.mono;
-        self.election.epoch = epoch;
-        self.election.frozen = true;
-        self.send_to_data_plane(ToNode::Freeze { epoch, to_the_end }, out);
+    fn thaw(&mut self, cx: &mut Candidacy<'_>) {
+        if core::mem::take(&mut self.is_frozen) {
+            cx.send(ToNode::Thaw);
+        }
     }
 
-    /// Handles the data plane's pause of the stream. Requests votes once the epoch is saved.
-    pub(crate) fn frozen(&mut self, now: Now, epoch: u64, out: &mut Out) {
-        if self.election.epoch != epoch {
-            return;
+    /// Whether the end of the replication stream is awaited and nothing arrives.
+    fn drain_has_stalled(&self, cx: &Candidacy<'_>) -> bool {
+        self.basis == FailureBasis::Exited
+            && cx.data.age_reported_at.since(self.since) >= DRAIN_SILENCE
+            && cx.data.age.is_none_or(|age| Span::millis(age) >= DRAIN_SILENCE)
+    }
+
+    /// The data plane has paused the stream for the election in `epoch`.
+    pub(crate) fn on_frozen(&mut self, epoch: u64, cx: &mut Candidacy<'_>) {
+        let is_lossless = cx.data.lossless != Lossless::Off;
+        match self.stage {
+            Stage::Draining if self.epoch == epoch => {
+                self.shard_rank = cx.shard_rank();
+                let trigger = if is_lossless { Trigger::LosslessExit } else { Trigger::Exit };
+                self.delay(EXCHANGE + self.shard_rank * SHARD_DELAY, trigger, cx);
+            }
+            Stage::Freezing if self.epoch == epoch => {
+                if !cx.may_stand() || !self.has_fresh_data(cx) {
+                    self.abandon_attempt(cx);
+                } else if is_lossless {
+                    (self.stage, self.since) = (Stage::AskingWitnesses, cx.now);
+                    cx.send(ToNode::AskWitnesses { is_manual: cx.manual.is_ready() });
+                } else if self.trigger == Trigger::LosslessExit {
+                    // The mode has been disabled, so no witness stops a replica that lacks writes.
+                    self.delay(0, Trigger::Exit, cx);
+                } else {
+                    self.start(cx);
+                }
+            }
+            _ => {}
         }
-        if self.election.stage == ElectionStage::Draining {
-            self.election.shard_rank =
-                self.members.my_primary().map_or(0, |(key, _)| self.shard_rank(key));
-            let delay = EXCHANGE + self.election.shard_rank * SHARD_DELAY;
-            let is_lossless = self.data.lossless != Lossless::Off;
-            let trigger = if is_lossless { Trigger::LosslessExit } else { Trigger::Exit };
-            return self.delay(now, delay, trigger, out);
-        }
-        if self.election.stage != ElectionStage::Freezing {
-            return;
-        }
-        if !self.may_elect(now) || !self.data_is_fresh(now, out) {
-            return self.abandon_attempt(now, out);
-        }
-        if self.data.lossless != Lossless::Off {
-            (self.election.stage, self.election.since) = (ElectionStage::AskingWitnesses, now.mono);
-            let is_manual = self.manual.is_ready();
-            return self.send_to_data_plane(ToNode::AskWitnesses { is_manual }, out);
-        }
-        if self.election.trigger == Trigger::LosslessExit {
-            // The mode has been disabled, so no witness stops a replica that lacks writes.
-            return self.delay(now, 0, Trigger::Exit, out);
-        }
-        if let Some(epoch) = self.prepared_epoch() {
-            self.election.epoch = epoch;
-            self.election.stage = ElectionStage::Saving;
-            self.log_start(out);
-            return self.request_votes(now, epoch, out);
-        }
+    }
+
+    fn start(&mut self, cx: &mut Candidacy<'_>) {
+        // The epoch of a manual failover has been saved ahead, and serves unless a newer one exists.
+        let is_usable = |it: &u64| *it == cx.epochs.current && *it == cx.saved_epoch;
+        let reserved = cx.manual.take_epoch().filter(is_usable);
         // The current epoch may have risen meanwhile; the pause also covers a newer epoch.
-        let epoch = self.config_store.epochs.current.max(epoch - 1) + 1;
-        self.config_store.epochs.current = epoch;
-        self.election.epoch = epoch;
-        self.election.stage = ElectionStage::Saving;
-        self.log_start(out);
-        self.after_save(Deferred::RequestVotes(epoch));
-    }
-
-    fn log_start(&self, out: &mut Out) {
-        let epoch = self.election.epoch;
-        out.log(Level::Warning, format_args!("Starting a failover election for epoch {epoch}."));
-    }
-
-    pub(crate) fn request_votes(&mut self, now: Now, epoch: u64, out: &mut Out) {
-        if self.election.stage != ElectionStage::Saving || self.election.epoch != epoch {
-            return;
+        cx.epochs.observe(self.epoch - 1);
+        let epoch = reserved.unwrap_or_else(|| cx.epochs.next());
+        (self.stage, self.epoch) = (Stage::Saving, epoch);
+        cx.out.log(Level::Warning, format_args!("Starting a failover election for epoch {epoch}."));
+        match reserved {
+            Some(_) => self.on_saved(epoch, cx),
+            None => cx.steps.push(Step::SaveEpoch(epoch)),
         }
-        self.election.stage = ElectionStage::Voting(now.mono);
-        self.send_vote_requests(now, out);
+    }
+
+    /// nodes.conf has this epoch.
+    pub(crate) fn on_saved(&mut self, epoch: u64, cx: &mut Candidacy<'_>) {
+        if self.stage == Stage::Saving && self.epoch == epoch {
+            self.stage = Stage::Voting(cx.now);
+            self.request_votes(cx);
+        }
     }
 
     /// Asks the nodes that have not been asked in this epoch. A voter whose link comes up late
     /// cannot wait for the next epoch, in which Redis voters that have already voted refuse.
-    fn send_vote_requests(&mut self, now: Now, out: &mut Out) {
-        let known = self.members.others().filter(|(_, member)| !member.is(flag::HANDSHAKE));
-        let links = known.filter_map(|(_, member)| member.conn());
-        let links: Vec<ConnId> =
-            links.filter(|conn| self.election.ballot.asked.insert(*conn)).collect();
-        if links.is_empty() {
-            return;
+    fn request_votes(&mut self, cx: &mut Candidacy<'_>) {
+        debug_assert!(self.is_frozen, "the offset by which this node was ranked may change");
+        let links: Vec<ConnId> = cx.members.links().filter(|it| self.asked.insert(*it)).collect();
+        if !links.is_empty() {
+            let is_manual = cx.manual.is_ready();
+            let has_exited = !is_manual && cx.primary_has_exited();
+            cx.steps.push(Step::RequestVotes { links, epoch: self.epoch, is_manual, has_exited });
         }
-        let mut packet = self.packet(Body::AuthRequest);
-        packet.header.current_epoch = self.election.epoch;
-        let manual = self.manual.is_ready();
-        if manual || self.primary_has_exited(now) {
-            // With this flag Redis and Valkey vote without FAIL. Holdfast voters check their own
-            // exit evidence.
-            packet.header.packet_flags[0] |= packet_flag::FORCE_ACK;
-            if let Some(own) = packet.header.holdfast.as_mut().filter(|_| !manual) {
-                own.flags |= own_flag::GONE;
-            }
-        }
-        links.into_iter().for_each(|conn| self.send(conn, &packet, out));
     }
 
     /// Counts a received vote.
-    pub(crate) fn handle_vote(&mut self, now: Now, from: MemberKey, header: &Header) {
-        let ElectionStage::Voting(asked) = self.election.stage else { return };
-        let voter = self.members.get(from).is_some_and(|member| member.is_voter());
-        let timeout = self.stated_duration(header).min(self.config.timeout());
-        let in_time = now.mono.since(asked) <= crate::config::vote_validity(timeout);
-        if !voter || !in_time || header.current_epoch != self.election.epoch {
+    pub(crate) fn on_vote(&mut self, from: MemberKey, header: &Header, cx: &mut Candidacy<'_>) {
+        let Stage::Voting(asked) = self.stage else { return };
+        let validity = vote_validity(cx.config.stated_duration(header).min(cx.config.timeout()));
+        let (took, epoch) = (cx.now.since(asked), self.epoch);
+        if !cx.members.known(from).is_voter() || took > validity || header.current_epoch != epoch {
             return;
         }
-        self.election.ballot.votes.insert(from);
-        self.election.slowest = self.election.slowest.max(now.mono.since(asked));
-        if self.election.ballot.votes.len() >= self.quorum() && self.may_elect(now) {
-            self.election.due = true;
-            self.win(
-                now,
-                self.election.epoch,
-                self.failover_cause(),
-                self.election.ballot.votes.len(),
-            );
-        }
-    }
-
-    /// Claims the slots of `primary`, unless this node has stopped being its replica.
-    pub(crate) fn elected_by_witnesses(
-        &mut self,
-        now: Now,
-        primary: NodeId,
-        cause: Option<FailoverCause>,
-    ) {
-        if self.members.me().primary() == Some(primary) {
-            self.take_over_without_votes(now, cause.unwrap_or_else(|| self.failover_cause()));
+        self.votes.insert(from);
+        self.slowest = self.slowest.max(took);
+        let votes = self.votes.len();
+        let is_enough = votes >= cx.members.quorum() || !cx.rules.applies(Rule::VoteMajority);
+        if is_enough && cx.may_stand() {
+            self.wake();
+            cx.steps.push(Step::Win { epoch, votes });
         }
     }
 
     /// Ends an attempt that the witnesses have not confirmed.
-    pub(crate) fn rejected_by_witnesses(&mut self, now: Now, reason: &str, out: &mut Out) {
-        if self.election.stage == ElectionStage::AskingWitnesses {
-            self.thaw(out);
-            self.log_rejection(reason, out);
-            let pause = RETRY.0 + Span::millis(self.rng.below(RANDOM_DELAY)).0;
-            self.election.stage = ElectionStage::Delayed(now.mono + Span(pause));
+    pub(crate) fn on_rejected(&mut self, reason: &str, cx: &mut Candidacy<'_>) {
+        if self.stage == Stage::AskingWitnesses {
+            self.thaw(cx);
+            cx.reject(reason);
+            self.stage = Stage::Delayed(cx.now + RETRY + Span::millis(cx.rng.below(RANDOM_DELAY)));
         }
     }
 
-    fn log_rejection(&mut self, reason: &str, out: &mut Out) {
-        out.log(Level::Warning, format_args!("Currently unable to failover: {reason}."));
-        self.report_abort(reason, out);
-    }
-
-    fn failover_cause(&self) -> FailoverCause {
-        let evidence = self.members.my_primary().map(|(_, primary)| &primary.exit_evidence);
-        let failure = evidence.and_then(|evidence| evidence.cause());
-        self.manual.cause().or(failure).unwrap_or(FailoverCause::Timeout)
-    }
-
-    /// Replaces the primary, with `epoch` as the config epoch.
-    pub(crate) fn win(&mut self, now: Now, epoch: u64, cause: FailoverCause, votes: usize) {
-        let Some((old, primary)) = self.members.my_primary() else { return };
-        let last_contact = self.manual.paused_since().or(primary.times.last_received);
-        let promotion = Promotion { cause, last_contact, epoch, votes, quorum: self.quorum() };
-        let slots = self.inherited_slots(old);
-        let me = self.members.my_key();
-        // A node that replaced this one in an earlier failover must not win an epoch tie now.
-        self.conceded(me);
-        self.members.me_mut().become_primary();
-        self.members.me_mut().set_config_epoch(epoch);
-        self.members.me_mut().failover.successor_of = Some(old);
-        self.members.me_mut().failover.replaces = Some(old);
-        self.grants.successors = true;
-        self.withhold_from(now, me, Some(old));
-        self.members.note_replaced(old, epoch);
-        self.slots.set_all(&slots, Some(me), &mut self.members);
-        self.inherit_open();
-        self.cluster_view.followed = None;
-        self.election.won = Some(promotion);
-        self.election.stage = ElectionStage::Idle;
-        self.election.frozen = false;
-        self.grants.reset(now.mono);
-    }
-
-    /// Logs a won election and promotes the data plane.
-    pub(crate) fn finish_promotion(&mut self, now: Now, out: &mut Out) {
-        let Some(promotion) = self.election.won.take() else { return };
-        let epoch = promotion.epoch;
-        out.log(Level::Warning, format_args!("Failover election won: I'm the new master."));
-        out.log(
-            Level::Warning,
-            format_args!("configEpoch set to {epoch} after successful failover"),
-        );
-        self.send_to_data_plane(ToNode::Promote(promotion), out);
-        self.end_manual(now, out);
-    }
-
-    /// The primary's slots have changed: votes for the former ones do not cover them.
-    pub(crate) fn restart_election(&mut self, now: Now) {
-        if self.election.counts_votes() {
-            self.election.stage = ElectionStage::Delayed(now.mono);
-            self.election.due = true;
+    /// The primary's slots have changed: votes for the former ones do not cover them. Returns
+    /// whether an attempt was under way.
+    pub(crate) fn restart(&mut self, now: Instant) -> bool {
+        let was_counting = self.counts_votes();
+        if was_counting {
+            (self.stage, self.is_due) = (Stage::Delayed(now), true);
         }
+        was_counting
     }
 
     /// Abandons this attempt. The next one uses a new epoch.
-    fn abandon_attempt(&mut self, now: Now, out: &mut Out) {
-        self.thaw(out);
-        let unread =
-            matches!(self.election.stage, ElectionStage::Draining | ElectionStage::Freezing);
-        if unread && self.election.basis == FailureBasis::Exited {
-            self.election.basis = FailureBasis::DrainTimedOut;
+    fn abandon_attempt(&mut self, cx: &mut Candidacy<'_>) {
+        self.thaw(cx);
+        let stage = core::mem::take(&mut self.stage);
+        if matches!(stage, Stage::Draining | Stage::Freezing) && self.basis == FailureBasis::Exited
+        {
+            self.basis = FailureBasis::DrainTimedOut;
         }
-        let stage = core::mem::take(&mut self.election.stage);
-        if self.may_elect(now) {
-            let (votes, quorum) = (self.election.ballot.votes.len(), self.quorum());
-            let reason = match stage {
-                ElectionStage::Voting(_) => format!("{votes} of {quorum} required votes arrived"),
-                ElectionStage::Saving => "the new epoch was not saved in time".into(),
-                _ => "the replica was not ready to request votes".into(),
-            };
-            self.report_abort(reason, out);
-            out.log(
-                Level::Warning,
-                format_args!("Currently unable to failover: Failover attempt expired."),
-            );
-            self.election.failures += 1;
-            let quiet = match self.election.failures % ATTEMPTS {
-                0 if !self.voters_may_be_waiting(now.mono) => self.config.node_timeout * 2,
-                _ => 0,
-            };
-            // Not at once: siblings that split the votes would do so again and again.
-            let pause = Span::millis(quiet + self.rng.below(RANDOM_DELAY));
-            self.election.stage = ElectionStage::Delayed(now.mono + pause);
+        if !cx.may_stand() {
+            return;
         }
+        let (votes, quorum) = (self.votes.len(), cx.members.quorum());
+        let reason = match stage {
+            Stage::Voting(_) => format!("{votes} of {quorum} required votes arrived"),
+            Stage::Saving => "the new epoch was not saved in time".into(),
+            _ => "the replica was not ready to request votes".into(),
+        };
+        cx.fail("Failover attempt expired.", reason);
+        self.failures += 1;
+        let is_quiet = self.failures.is_multiple_of(ATTEMPTS) && !cx.voters_may_be_waiting(cx.now);
+        let quiet = if is_quiet { cx.config.node_timeout * 2 } else { 0 };
+        // Not at once: siblings that split the votes would do so again and again.
+        self.stage = Stage::Delayed(cx.now + Span::millis(quiet + cx.rng.below(RANDOM_DELAY)));
     }
 
-    /// Has the data plane record a failed attempt in the event history.
-    pub(crate) fn report_abort(&mut self, reason: impl Into<String>, out: &mut Out) {
-        self.send_to_data_plane(ToNode::FailoverAborted { reason: reason.into() }, out);
+    /// This node has claimed its primary's slots, with or without votes.
+    pub(crate) fn on_won(&mut self, promotion: Promotion) {
+        (self.stage, self.is_frozen) = (Stage::Won(promotion), false);
     }
 
-    fn thaw(&mut self, out: &mut Out) {
-        if core::mem::take(&mut self.election.frozen) {
-            self.send_to_data_plane(ToNode::Thaw, out);
-        }
+    /// The promotion that the data plane has not been told of.
+    pub(crate) fn take_promotion(&mut self) -> Option<Promotion> {
+        let Stage::Won(promotion) = self.stage else { return None };
+        self.stage = Stage::Idle;
+        Some(promotion)
     }
 }

@@ -1,63 +1,58 @@
 //! The write lease: until when this primary may accept writes.
 //!
-//! A voter's PONG is a *grant* of a lease for the [duration](crate::grant_duration) that it states,
-//! counted from when the PING was *sent*.
+//! A voter's PONG is a *grant* for the [duration](GrantDuration) that it states. A primary writes
+//! while it has the grants of a majority of the voters. This file is the holder's side, and
+//! [`Grantor`] is the voter's. Together they keep the leases of an old and a new owner apart:
 //!
-//! Three rules keep the leases of an old and a new owner from overlapping:
-//! 1. A voter withholds its grant from a node that claims slots which the voter knows to be another
-//!    node's, or has announced as its own.
-//! 2. A voter that learns of a failover withholds its grant from the new owner until its grants
-//!    to the old one have expired, or that one has conceded.
-//! 3. A primary's own grant counts only once its claim is *acknowledged*: so many other voters have
-//!    granted it a lease that a rival for its slots, also counting itself, cannot find a majority
-//!    among the rest. Fewer voters suffice if each of them saw the slots pass directly from a
-//!    primary whose claim was acknowledged and which has saved its concession: then there is no
-//!    rival. nodes.conf records an acknowledged claim, so it holds after a restart.
+//! 1. Any two majorities share a voter. That voter grants the new owner nothing until the old one
+//!    can no longer use its grant ([`Rule::Predecessor`]), and the old one nothing from then on
+//!    ([`Rule::OwnedSlots`]).
+//! 2. It does not forget the new owner in a restart ([`Rule::SavedClaim`]), nor the duration of its
+//!    grants ([`Rule::LongestGrant`]).
+//! 3. The holder's idea of a grant ends before the voter's ([`Rule::SentTime`],
+//!    [`Rule::StatedDuration`], [`Rule::ClosedLink`]).
+//! 4. Each of the two owners takes itself for the shard's voter, so their majorities need not
+//!    intersect. A primary's own grant therefore counts only once its claim is *acknowledged*
+//!    ([`Rule::Acknowledgement`]): so many other voters have granted it a lease that a rival, also
+//!    counting itself, cannot find a majority among the rest. Fewer voters suffice if each of them
+//!    saw the slots pass directly from a primary whose claim was acknowledged and which has saved
+//!    its concession: then there is no rival. nodes.conf records an acknowledged claim.
 //!
-//! A primary without slots is not a voter. It gets its lease from the voters alone, and needs it to
-//! import its first slot.
-//!
-//! An acknowledgement counts for the life of this process, as long as that voter has not given it
-//! to a rival, so the voter must not forget it. A voter therefore withholds its grant until it has
-//! saved the claim; otherwise rule 3 would not hold.
-//!
-//! A primary's own grant also obeys rule 2: it is the only grant if no other node has slots.
+//! A primary's own grant obeys the voter's rules too: it is the only grant if no other node has
+//! slots. A primary without slots is not a voter. It gets its lease from the voters alone, and needs
+//! it to import its first slot.
 
-use crate::cluster::{CRON, Cluster};
-use crate::config::vote_validity;
-use crate::members::{FailoverState, Member, MemberKey};
-use crate::message::ToNode;
+mod duration;
+mod grantor;
+mod votes;
+
+pub(crate) use duration::GrantDuration;
+pub(crate) use grantor::{Grantor, LeaseReply, LeaseRequest};
+
+use crate::config::CRON;
+use crate::members::{Member, MemberKey, Members};
+use crate::rule::{Mark, Rule, Rules};
 use crate::topology::Lease;
 use crate::version::Version;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use machine::{ConnId, Instant, Level, Now, Out, Span};
-use wire::bus::{Header, HeartbeatKind, SlotSet, own_flag};
+use machine::{ConnId, Instant, Level, Out, Span};
 
 /// A lease counts as just renewed for this long.
 const FRESH_LEASE: Span = Span::millis(1500);
 /// Subtracted from the lease to allow for clock drift and event-loop latency.
 const MARGIN: Span = Span::millis(10);
-
+/// The granularity of a sole primary's lease, so that it does not change in every iteration.
+const TICK: Span = Span::millis(50);
 /// The shortest usable node timeout. The cron sends the renewing PINGs, so below two cron periods
 /// one late PONG ends the lease, and the margin takes much of what is left.
 const MIN_NODE_TIMEOUT: Span = Span(CRON.0 * 2);
-
 /// How long a new primary without a lease keeps requesting one at a high rate.
 const FAST_RETRY_PERIOD: Span = Span::millis(3000);
 /// The interval between those requests.
 const FAST_RETRY_INTERVAL: Span = Span::millis(10);
-
-/// A voter's answer to a PING.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum LeaseReply {
-    Withheld,
-    Granted,
-    /// Granted to the direct successor of a primary that has conceded.
-    GrantedToSuccessor,
-}
 
 /// A lease that one voter has granted.
 #[derive(Clone, Copy, Debug)]
@@ -67,229 +62,235 @@ struct Grant {
     duration: Span,
 }
 
-/// The lease grants that this node has received.
+/// What the lease depends on, other than the grants and the time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Standing {
+    /// This node is a primary, and has announced that.
+    pub(crate) is_primary: bool,
+    pub(crate) is_recovering: bool,
+    /// Its claim is acknowledged, and as a voter it would grant itself a lease.
+    pub(crate) counts_itself: bool,
+    pub(crate) timeout: Span,
+    /// The version of the member and slot tables.
+    pub(crate) version: Version,
+}
+
+/// The grants that this node has received, and the lease that follows from them.
 #[derive(Debug, Default)]
-pub(crate) struct LeaseGrants {
+pub(crate) struct LeaseHolder {
     /// When this node's claim was announced. Earlier PINGs earn no grant.
-    pub(crate) since: Instant,
+    since: Instant,
+    /// Per connection, the send times of unanswered PINGs.
+    pending_pings: BTreeMap<ConnId, VecDeque<Instant>>,
     /// Per voter, the last grant on a link that is still up.
     granted: BTreeMap<MemberKey, Grant>,
-    /// The nodes that have acknowledged this node's claim.
+    /// The links whose grants outlast them.
+    lasting: BTreeSet<ConnId>,
+    /// The nodes that have granted this claim a lease at any time.
     acknowledged: BTreeSet<MemberKey>,
     /// The nodes that have answered [`LeaseReply::GrantedToSuccessor`].
     inherited: BTreeSet<MemberKey>,
-    /// This node's claim has slots and is not acknowledged yet.
-    unconfirmed: bool,
-    /// When to log that there is still no lease, unless that has been logged.
-    warn_at: Option<Instant>,
     /// The nodes whose last PONG was not a grant.
     refused: BTreeSet<MemberKey>,
-    /// Per connection, the send times of unanswered PINGs.
-    pending_pings: BTreeMap<ConnId, VecDeque<Instant>>,
-    /// Links whose voter has announced its exit, or which have been replaced.
-    leaving: BTreeSet<ConnId>,
-    last: Lease,
-    /// An input of the lease other than time has changed.
-    pub(crate) changed: bool,
-    /// The primaries with slots.
+    /// This node's claim has slots and is not acknowledged yet.
+    unconfirmed: bool,
+    /// The lease that the data plane has, and what it was computed from.
+    lease: Lease,
+    standing: Standing,
     voters: Vec<MemberKey>,
-    /// The configuration version that `voters` was computed from.
-    as_of: Version,
-    /// Some member may have taken over from one that has not conceded yet.
-    pub(crate) successors: bool,
+    /// The grants have changed since.
+    changed: bool,
+    /// When to log that there is still no lease, unless that has been logged.
+    warn_at: Option<Instant>,
 }
 
-impl LeaseGrants {
+/// Collecting grants.
+impl LeaseHolder {
+    pub(crate) fn new(now: Instant) -> Self {
+        LeaseHolder { since: now, ..LeaseHolder::default() }
+    }
+
     /// Records that a PING or MEET was sent.
-    pub(crate) fn ping_sent(&mut self, conn: ConnId, now: Instant) {
+    pub(crate) fn on_ping(&mut self, conn: ConnId, now: Instant) {
         self.pending_pings.entry(conn).or_default().push_back(now);
     }
 
-    /// Whether a PING over this connection has no answer yet.
-    pub(crate) fn awaits(&self, conn: ConnId) -> bool {
-        self.pending_pings.get(&conn).is_some_and(|sent| !sent.is_empty())
-    }
-
-    /// Records a PONG. Returns when its PING was sent.
-    pub(crate) fn pong_received(
+    /// Records a PONG, which answers the oldest PING on its link. Returns when that was sent.
+    pub(crate) fn on_pong(
         &mut self,
         conn: ConnId,
         from: MemberKey,
-        (answer, duration): (LeaseReply, Span),
+        reply: LeaseReply,
+        duration: Span,
+        now: Instant,
+        rules: &Rules,
     ) -> Option<Instant> {
-        let sent = self.pending_pings.get_mut(&conn).and_then(VecDeque::pop_front)?;
+        let asked = self.pending_pings.get_mut(&conn).and_then(VecDeque::pop_front)?;
+        let is_fresh = asked >= self.since || !rules.applies(Rule::FreshGrants);
         self.changed = true;
-        if answer != LeaseReply::Withheld && sent >= self.since {
-            self.inherited.extend((answer == LeaseReply::GrantedToSuccessor).then_some(from));
+        if reply != LeaseReply::Withheld && is_fresh {
+            let sent = if rules.applies(Rule::SentTime) { asked } else { now };
+            self.inherited.extend((reply == LeaseReply::GrantedToSuccessor).then_some(from));
             self.granted.insert(from, Grant { sent, duration });
             self.acknowledged.insert(from);
             self.refused.remove(&from);
         } else {
             self.refused.insert(from);
         }
-        Some(sent)
+        Some(asked)
     }
 
-    /// The voter on this link is about to exit. It cannot mistake the closed link for a crash,
-    /// and its next process waits for node-timeout, so its grant holds until it expires.
-    pub(crate) fn keep_after_exit(&mut self, conn: ConnId) {
-        self.leaving.insert(conn);
-    }
-
-    /// The link has been replaced. Its grant is now voided by the end of the new link instead.
+    /// The voter cannot take the end of this link for a crash, so its grant lasts. Either it is
+    /// about to exit, and its next process waits for the node timeout, or there is a newer link.
     pub(crate) fn keep_after_close(&mut self, conn: ConnId) {
-        self.leaving.insert(conn);
+        self.lasting.insert(conn);
     }
 
-    /// Handles a closed link, which voids the grant received on it.
-    pub(crate) fn unlinked(&mut self, conn: ConnId, to: MemberKey) {
+    /// Voids the grant of a closed link: the voter may conclude that this process has exited.
+    pub(crate) fn on_closed(&mut self, conn: ConnId, voter: MemberKey, rules: &Rules) {
         self.changed = true;
         self.pending_pings.remove(&conn);
-        if !self.leaving.remove(&conn) {
-            self.granted.remove(&to);
+        if !self.lasting.remove(&conn) && rules.applies(Rule::ClosedLink) {
+            self.granted.remove(&voter);
         }
     }
 
-    pub(crate) fn reset(&mut self, now: Instant) {
-        self.changed = true;
-        self.since = now;
-        self.granted.clear();
-        self.acknowledged.clear();
-        self.inherited.clear();
+    /// Voids all grants, because they were not given for the claim that this node has now.
+    pub(crate) fn reset(&mut self, now: Instant, rules: &Rules) {
+        (self.changed, self.since) = (true, now);
         self.warn_at = Some(now + FAST_RETRY_PERIOD);
+        if rules.applies(Rule::FreshGrants) {
+            self.granted.clear();
+            self.acknowledged.clear();
+            self.inherited.clear();
+        }
     }
 
-    /// Whether the lease last sent to the data plane is still valid.
-    pub(crate) fn has_lease(&self, now: Instant) -> bool {
-        self.last.allows(now)
+    /// Updates `acknowledged`, the config epoch of this node's claim once that is acknowledged.
+    pub(crate) fn confirm_claim(
+        &mut self,
+        acknowledged: &mut Option<u64>,
+        members: &Members,
+        is_announced: bool,
+        now: Instant,
+        rules: &Rules,
+    ) {
+        let claim = members.me().is_voter().then(|| members.me().config_epoch());
+        // A lease shows that no rival was acknowledged before the epoch changed.
+        let holds = *acknowledged == claim || acknowledged.is_some() && self.is_held(now);
+        *acknowledged =
+            claim.filter(|_| holds || is_announced && self.has_no_rival(members, rules));
+        self.unconfirmed = *acknowledged != claim;
     }
 
-    /// Whether `peer` has acknowledged this node's claim.
-    pub(crate) fn has_acknowledged(&self, peer: MemberKey) -> bool {
-        self.acknowledged.contains(&peer)
-    }
-
-    /// Whether less than half of the lease is left and this voter's grant needs renewing.
-    pub(crate) fn is_due(&self, voter: MemberKey, timeout: Span, now: Instant) -> bool {
-        let grant = self.granted.get(&voter);
-        let duration = grant.map_or(timeout, |grant| grant.duration.min(timeout));
-        let is_old = grant.is_none_or(|grant| now.since(grant.sent).0 > duration.0 / 4);
-        !self.last.allows(now + Span(duration.0 / 2)) && is_old
-    }
-
-    /// The shortest duration of any grant, or `timeout` if that is shorter.
-    pub(crate) fn shortest(&self, timeout: Span) -> Span {
-        self.granted.values().map(|grant| grant.duration).fold(timeout, Span::min)
-    }
-
-    /// Whether this voter's grant is missing, so that it should be pinged again soon.
-    pub(crate) fn is_missing(&self, from: MemberKey) -> bool {
-        self.refused.contains(&from)
-            || !self.granted.contains_key(&from)
-            || self.unconfirmed && !self.inherited.contains(&from)
+    fn has_no_rival(&self, members: &Members, rules: &Rules) -> bool {
+        let is_voter = |key: &&MemberKey| members.get(**key).is_some_and(Member::is_voter);
+        let voters = |keys: &BTreeSet<MemberKey>| keys.iter().filter(is_voter).count();
+        let (size, quorum) = (members.voters(), members.quorum());
+        if voters(&self.acknowledged) >= (size - quorum + 1).min(size - 1) {
+            return true;
+        }
+        let is_inherited = voters(&self.inherited) >= quorum - 1;
+        if is_inherited {
+            rules.mark(Mark::InheritedAcknowledgement);
+        }
+        is_inherited || !rules.applies(Rule::Acknowledgement)
     }
 }
 
-impl Cluster {
-    /// Warns if the node timeout is too short to sustain a lease.
-    pub(crate) fn warn_of_timeout(&self, out: &mut Out) {
-        let (timeout, shortest) = (self.config.timeout(), MIN_NODE_TIMEOUT.as_millis());
-        if timeout < MIN_NODE_TIMEOUT {
-            out.log(
-                Level::Warning,
-                format_args!(
-                    "WARNING: cluster-node-timeout is {} milliseconds. Below {shortest} ms, \
-                     primaries reject writes intermittently: the write lease ends {} ms before \
-                     the timeout and is renewed every {} ms. Raise cluster-node-timeout.",
-                    timeout.as_millis(),
-                    MARGIN.as_millis(),
-                    CRON.as_millis()
-                ),
-            );
+/// Computing the lease.
+impl LeaseHolder {
+    /// Recomputes the lease. Returns it if it has changed.
+    pub(crate) fn renew(
+        &mut self,
+        standing: Standing,
+        members: &Members,
+        now: Instant,
+        rules: &Rules,
+        out: &mut Out,
+    ) -> Option<Lease> {
+        if standing.version != self.standing.version {
+            self.voters = members.iter().filter(|(_, it)| it.is_voter()).map(|it| it.0).collect();
         }
+        debug_assert_eq!(self.voters.len(), members.voters(), "an unrecorded change");
+        self.changed |= core::mem::replace(&mut self.standing, standing) != standing;
+        // A sole primary's lease grows with time.
+        if !core::mem::take(&mut self.changed) && self.quorum(rules) > 1 && self.is_held(now) {
+            debug_assert_eq!(self.lease, self.compute(now, rules), "an unrecorded change");
+            return None;
+        }
+        let lease = self.compute(now, rules);
+        lease.0.into_iter().for_each(|until| self.check(until, members, now, rules));
+        let is_new = core::mem::replace(&mut self.lease, lease) != lease;
+        self.log_absence(is_new, members, now, out);
+        is_new.then_some(lease)
     }
 
-    /// The process is about to exit: tells the Holdfast nodes, on their links to this node, that
-    /// this is no failure and that they may keep what it has granted.
-    pub(crate) fn leave(&mut self, now: Now, out: &mut Out) {
-        self.health.leaving = true;
-        let is_holdfast = |id| self.members.by_id(id).is_some_and(|member| member.boot.is_some());
-        let inbound = self.links.iter().filter(|(_, link)| link.to.is_none());
-        let inbound = inbound.filter(|(_, link)| link.from.is_some_and(is_holdfast));
-        for conn in inbound.map(|(conn, _)| conn).collect::<Vec<_>>() {
-            self.send_heartbeat(
-                now,
-                conn,
-                HeartbeatKind::Pong,
-                own_flag::LEAVING | own_flag::WITHHELD,
-                out,
-            );
-        }
+    fn compute(&self, now: Instant, rules: &Rules) -> Lease {
+        let Standing { is_primary, is_recovering, timeout, .. } = self.standing;
+        let duration = |grant: Grant| match rules.applies(Rule::StatedDuration) {
+            true => grant.duration.min(timeout),
+            false => timeout,
+        };
+        let expiry = |grant: Grant| grant.sent + Span(duration(grant).0.saturating_sub(MARGIN.0));
+        let until = self.majority_time(&self.standing, now, rules, expiry);
+        Lease(until.filter(|until| is_primary && !is_recovering && now < *until))
     }
 
-    /// Revokes the data plane's write lease.
-    pub(crate) fn revoke_lease(&mut self, out: &mut Out) {
-        if self.grants.last != Lease(None) {
-            self.grants.last = Lease(None);
-            self.send_to_data_plane(ToNode::Lease(Lease(None)), out);
+    /// The latest `time` that the grants of a majority of the voters reach.
+    fn majority_time(
+        &self,
+        standing: &Standing,
+        now: Instant,
+        rules: &Rules,
+        time: impl Fn(Grant) -> Instant,
+    ) -> Option<Instant> {
+        let (size, quorum) = (self.voters.len(), self.quorum(rules));
+        let granted = self.granted.iter().filter(|(key, _)| self.voters.binary_search(key).is_ok());
+        let mut times: Vec<Instant> = granted.map(|(_, grant)| time(*grant)).collect();
+        if standing.counts_itself {
+            let sent = if size == 1 { Instant(now.0 / TICK.0 * TICK.0) } else { now };
+            times.push(time(Grant { sent, duration: standing.timeout }));
         }
+        (times.len() >= quorum)
+            .then(|| *times.select_nth_unstable_by(quorum - 1, |a, b| b.cmp(a)).1)
     }
 
-    /// Records in nodes.conf whether this node's claim is acknowledged.
-    pub(crate) fn confirm_claim(&mut self, now: Now) {
-        let me = self.members.me();
-        let claim = me.is_voter().then(|| me.config_epoch());
-        let before = self.config_store.epochs.acknowledged;
-        // A lease shows that no rival was acknowledged before the epoch changed.
-        let holds = before == claim || before.is_some() && self.grants.has_lease(now.mono);
-        let acknowledged = claim.filter(|_| holds || self.has_acknowledgements());
-        self.config_store.epochs.acknowledged = acknowledged;
-        self.grants.unconfirmed = acknowledged != claim;
-        self.grants.changed |= acknowledged != before;
+    fn quorum(&self, rules: &Rules) -> usize {
+        if rules.applies(Rule::GrantMajority) { self.voters.len() / 2 + 1 } else { 1 }
     }
 
-    fn has_acknowledgements(&self) -> bool {
-        let is_voter = |key: &&MemberKey| self.members.get(**key).is_some_and(Member::is_voter);
-        let voters = |keys: &BTreeSet<MemberKey>| keys.iter().filter(is_voter).count();
-        let (size, quorum) = (self.members.voters(), self.quorum());
-        self.announcer.announced.primary
-            && (voters(&self.grants.acknowledged) >= (size - quorum + 1).min(size - 1)
-                || voters(&self.grants.inherited) >= quorum - 1)
+    /// Asserts the holder's rules for a lease that ends at `until`.
+    fn check(&self, until: Instant, members: &Members, now: Instant, rules: &Rules) {
+        let has_majority = |counts: &dyn Fn(&Member, &Grant) -> bool| {
+            let voter = |key: &MemberKey| members.get(*key).filter(|it| it.is_voter());
+            let granted = self.granted.iter().filter_map(|(key, it)| Some((voter(key)?, it)));
+            let others = granted.filter(|(voter, grant)| counts(voter, grant)).count();
+            others + usize::from(self.standing.counts_itself) >= members.quorum()
+        };
+        let timeout = self.standing.timeout;
+        rules.assert(Rule::GrantMajority, || has_majority(&|_, _| true));
+        rules.assert(Rule::SentTime, || has_majority(&|_, it| until < it.sent + timeout));
+        rules.assert(Rule::StatedDuration, || has_majority(&|_, it| until < it.sent + it.duration));
+        rules.assert(Rule::FreshGrants, || has_majority(&|_, it| self.since <= it.sent));
+        rules.assert(Rule::Acknowledgement, || !self.standing.counts_itself || !self.unconfirmed);
+        debug_assert!(until < now + timeout && members.me().is_primary());
     }
 
-    /// Recomputes the lease, and sends it to the data plane if it has changed.
-    pub(crate) fn renew_lease(&mut self, now: Now, out: &mut Out) {
-        let version = self.version();
-        if core::mem::replace(&mut self.grants.as_of, version) != version {
-            let voters = self.members.iter().filter(|(_, member)| member.is_voter());
-            self.grants.voters = voters.map(|(key, _)| key).collect();
-            self.grants.changed = true;
+    /// Ends the lease at once. Returns whether the data plane had one.
+    pub(crate) fn revoke(&mut self) -> bool {
+        core::mem::take(&mut self.lease) != Lease(None)
+    }
+
+    fn log_absence(&mut self, is_new: bool, members: &Members, now: Instant, out: &mut Out) {
+        let is_missing = self.is_missing(members);
+        if is_new && is_missing {
+            let cause = self.shortfall(members);
+            out.log(Level::Warning, format_args!("Write lease expired, stopping writes: {cause}"));
         }
-        if self.keeps_lease(now.mono) {
-            return;
-        }
-        self.grants.changed = false;
-        let lease = Lease(self.lease(now.mono));
-        let missed = lease == Lease(None) && self.members.me().is_voter();
-        // The lease only grows while the links stay up, but a link may have closed.
-        if lease != self.grants.last {
-            self.grants.last = lease;
-            self.grants.warn_at = Some(now.mono + FAST_RETRY_PERIOD);
-            self.send_to_data_plane(ToNode::Lease(lease), out);
-            if missed {
-                let cause = self.shortfall();
-                out.log(
-                    Level::Warning,
-                    format_args!("Write lease expired, stopping writes: {cause}"),
-                );
-            }
-        }
-        if missed && now.mono.since(self.grants.since) < FAST_RETRY_PERIOD {
-            self.clock.arm(now.mono + FAST_RETRY_INTERVAL);
-        }
-        if !missed || self.is_recovering() {
-            self.grants.warn_at = Some(now.mono + FAST_RETRY_PERIOD);
-        } else if self.grants.warn_at.take_if(|at| *at <= now.mono).is_some() {
+        if is_new || !is_missing || self.standing.is_recovering {
+            self.warn_at = Some(now + FAST_RETRY_PERIOD);
+        } else if self.warn_at.take_if(|at| *at <= now).is_some() {
             out.log(
                 Level::Warning,
                 format_args!(
@@ -297,50 +298,18 @@ impl Cluster {
                      cluster-node-timeout, bring the other primaries back, or remove those that \
                      are lost with CLUSTER FORGET",
                     FAST_RETRY_PERIOD.as_millis(),
-                    self.shortfall()
+                    self.shortfall(members)
                 ),
             );
         }
     }
 
-    /// Whether a replica may have replaced this primary without its knowledge.
-    pub(crate) fn may_have_successor(&self, now: Now) -> bool {
-        let is_recent = |at| now.mono.since(at) < self.config.timeout();
-        let in_touch = |replica: &Member| {
-            replica.conn().is_some() && replica.times.last_received.is_some_and(is_recent)
-        };
-        !self.grants.has_lease(now.mono) && !self.my_replicas().all(in_touch)
-    }
-
-    /// Whether witnesses may have replaced this primary. They do not wait for its lease or for the
-    /// node timeout, so only a lease that has just been renewed rules that out.
-    pub(crate) fn may_be_deposed(&self, now: Now) -> bool {
-        let is_fresh = |sent: Instant| now.mono.since(sent) < FRESH_LEASE;
-        self.members.me().failover.is_lossless
-            && self.my_replicas().next().is_some()
-            && !(self.grants.has_lease(now.mono)
-                && self.majority_time(now.mono, |grant| grant.sent).is_some_and(is_fresh))
-    }
-
-    /// Whether the lease is known to be unchanged without recomputing it. A sole primary's lease
-    /// grows with time, and votes and withheld grants expire.
-    fn keeps_lease(&self, now: Instant) -> bool {
-        let trust = &self.members.me().failover;
-        let free = trust.voted.is_none() && trust.withheld_until.is_none();
-        let kept = !self.grants.changed
-            && free
-            && self.grants.voters.len() > 1
-            && self.grants.last.allows(now);
-        debug_assert!(!kept || self.grants.last == Lease(self.lease(now)));
-        kept
-    }
-
     /// Why there is no lease, for the log.
-    fn shortfall(&self) -> String {
-        let voters = || self.members.others().filter(|(_, member)| member.is_voter());
-        let refused = voters().filter(|(key, _)| self.grants.refused.contains(key)).count();
-        let (others, quorum) = (voters().count(), self.quorum());
-        let cause = match (refused, self.grants.unconfirmed) {
+    fn shortfall(&self, members: &Members) -> String {
+        let voters = || members.others().filter(|(_, member)| member.is_voter());
+        let refused = voters().filter(|(key, _)| self.refused.contains(key)).count();
+        let (others, quorum) = (voters().count(), members.quorum());
+        let cause = match (refused, self.unconfirmed) {
             (0, true) => String::from("too few have acknowledged this node's claim to its slots"),
             (0, false) => String::from("too few are reachable"),
             (_, true) => format!(
@@ -351,191 +320,112 @@ impl Cluster {
         };
         format!("quorum is {quorum}, and of {others} other primaries {cause}")
     }
+}
 
-    /// On a new primary, pings the nodes whose grant is missing: they were still saving its claim.
-    pub(crate) fn request_missing_grants(&mut self, now: Now, out: &mut Out) {
-        if self.grants.last != Lease(None) || now.mono.since(self.grants.since) >= FAST_RETRY_PERIOD
-        {
-            return;
-        }
-        let missing = |(key, member): &(MemberKey, &Member)| {
-            member.times.ping_sent.is_none() && self.grants.is_missing(*key)
-        };
-        let conns: Vec<ConnId> =
-            self.members.others().filter(missing).filter_map(|(_, m)| m.conn()).collect();
-        for conn in conns {
-            self.send_heartbeat(now, conn, HeartbeatKind::Ping, 0, out);
-        }
+/// What the lease shows, and whom to ask for it.
+impl LeaseHolder {
+    /// Whether the lease last sent to the data plane is still valid.
+    pub(crate) fn is_held(&self, now: Instant) -> bool {
+        self.lease.allows(now)
     }
 
-    fn lease(&self, now: Instant) -> Option<Instant> {
-        let me = self.members.me();
-        if !me.is_primary() || !self.announcer.announced.primary || self.is_recovering() {
-            return None;
-        }
-        debug_assert_eq!(self.grants.voters.len(), self.members.voters(), "an unrecorded change");
-        let duration = |grant: Grant| grant.duration.min(self.config.timeout());
-        let expiry = |grant: Grant| grant.sent + Span(duration(grant).0.saturating_sub(MARGIN.0));
-        self.majority_time(now, expiry).filter(|until| *until > now)
+    fn is_missing(&self, members: &Members) -> bool {
+        self.lease == Lease(None) && members.me().is_voter()
     }
 
-    /// The latest `time` that the grants of a majority of the voters reach.
-    fn majority_time(&self, now: Instant, time: impl Fn(Grant) -> Instant) -> Option<Instant> {
-        let LeaseGrants { voters, granted, .. } = &self.grants;
-        let (size, quorum) = (voters.len(), voters.len() / 2 + 1);
-        let granted = granted.iter().filter(|(key, _)| voters.binary_search(key).is_ok());
-        let mut times: Vec<Instant> = granted.map(|(_, grant)| time(*grant)).collect();
-        if self.config_store.epochs.acknowledged.is_some() && self.grants_itself(now) {
-            // Rounded, so that a sole primary's lease does not change in every iteration.
-            let sent = if size == 1 { Instant(now.0 / TICK * TICK) } else { now };
-            times.push(time(Grant { sent, duration: self.config.timeout() }));
-        }
-        (times.len() >= quorum)
-            .then(|| *times.select_nth_unstable_by(quorum - 1, |a, b| b.cmp(a)).1)
+    /// When this node's claim was announced.
+    pub(crate) fn since(&self) -> Instant {
+        self.since
     }
 
-    /// The duration that a grant or vote states. Redis, Valkey and older versions state none, and
-    /// are assumed to have this node's timeout.
-    pub(crate) fn stated_duration(&self, header: &Header) -> Span {
-        let stated = header.holdfast.map(|own| own.lease_ms).filter(|millis| *millis > 0);
-        stated.map_or(self.config.timeout(), |millis| Span::millis(millis.into()))
+    /// Whether `peer` has acknowledged this node's claim.
+    pub(crate) fn has_acknowledged(&self, peer: MemberKey) -> bool {
+        self.acknowledged.contains(&peer)
     }
 
-    /// When this node's grants to `member` have expired. Those of an earlier process are unknown,
-    /// so they count from the start of this one.
-    pub(crate) fn grants_expire(&self, member: &Member) -> Instant {
-        let last_received = member.times.last_received.unwrap_or(self.clock.started);
-        self.config_store.grant_duration.expiry(last_received.max(self.clock.started))
+    /// Whether a replica may have replaced this primary without its knowledge.
+    pub(crate) fn may_have_successor(
+        &self,
+        members: &Members,
+        timeout: Span,
+        now: Instant,
+    ) -> bool {
+        let in_touch = |it: &Member| it.conn().is_some() && it.was_heard_within(timeout, now);
+        !self.is_held(now) && !members.my_replicas().all(in_touch)
     }
 
-    /// Whether this node's own grant counts towards its lease.
-    fn grants_itself(&self, now: Instant) -> bool {
-        let trust = &self.members.me().failover;
-        !self.may_be_replaced(trust, now) && trust.withheld_until.is_none_or(|until| now >= until)
+    /// Whether witnesses may have replaced this primary. They do not wait for its lease or for the
+    /// node timeout, so only a lease that has just been renewed rules that out.
+    pub(crate) fn may_be_deposed(
+        &self,
+        standing: &Standing,
+        members: &Members,
+        now: Instant,
+        rules: &Rules,
+    ) -> bool {
+        let renewed = || self.majority_time(standing, now, rules, |grant| grant.sent);
+        members.me().status.is_lossless
+            && members.my_replicas().next().is_some()
+            && !(self.is_held(now) && renewed().is_some_and(|at| now.since(at) < FRESH_LEASE))
     }
 
-    /// Whether this node has voted for a replica of that primary. The replica has stopped applying
-    /// the stream and may already be elected, so writes acknowledged now would be lost.
-    pub(crate) fn may_be_replaced(&self, trust: &FailoverState, now: Instant) -> bool {
-        let validity = vote_validity(self.config_store.grant_duration.longest());
-        trust.voted.is_some_and(|(at, _)| now < at + validity)
+    /// Whether a PING over this connection has no answer yet.
+    pub(crate) fn awaits(&self, conn: ConnId) -> bool {
+        self.pending_pings.get(&conn).is_some_and(|sent| !sent.is_empty())
     }
 
-    /// Whether this node's PONG grants `sender` a lease.
-    pub(crate) fn grants_lease(&self, now: Now, sender: MemberKey, header: &Header) -> bool {
-        let Some(member) = self.members.get(sender) else { return false };
-        let waits = member.failover.withheld_until.is_some_and(|until| now.mono < until);
-        let unsaved = self.config_store.is_behind(now.mono, Span(self.config.timeout().0 / 2));
-        member.is_primary()
-            && header.primary.is_none()
-            && !self.members.is_replaced(sender)
-            && !waits
-            && !crate::receive::is_recovering(header)
-            && !unsaved
-            && !self.may_be_replaced(&member.failover, now.mono)
-            && self.owns_all(sender, &header.slots)
-    }
-
-    /// Whether `owner` owns every slot that it claims. Exempt are slots that this node has not yet
-    /// announced as its own, and slots that it is importing, whose owner it does not track.
-    fn owns_all(&self, owner: MemberKey, claimed: &SlotSet) -> bool {
-        if self.slots.owns_exactly(owner, claimed) {
+    /// Whether to ping a voter: its grant is missing, or old while half of the lease has elapsed.
+    pub(crate) fn needs_grant(&self, voter: MemberKey, timeout: Span, now: Instant) -> bool {
+        let Some(grant) = self.granted.get(&voter).filter(|_| !self.lacks_grant(voter)) else {
             return true;
-        }
-        let (me, announced) = (self.members.my_key(), self.announcer.slots());
-        let foreign = self.slots.foreign(owner, claimed);
-        let mut others =
-            foreign.iter().filter(|slot| !self.slots.open.importing.contains_key(slot));
-        others.all(|slot| match self.slots.owner(slot) {
-            Some(other) if other == me => !announced.contains(slot),
-            other => other == Some(owner),
-        })
-    }
-
-    /// The flags of the PONG to this sender.
-    pub(crate) fn pong_flags(&self, now: Now, sender: Option<MemberKey>, header: &Header) -> u16 {
-        let leased = if self.grants.has_lease(now.mono) { own_flag::LEASED } else { 0 };
-        match sender {
-            _ if self.health.leaving => own_flag::LEAVING | own_flag::WITHHELD,
-            Some(key) if self.grants_lease(now, key, header) => {
-                leased | if self.is_direct_successor(key) { own_flag::INHERITED } else { 0 }
-            }
-            _ => leased | own_flag::WITHHELD,
-        }
-    }
-
-    /// Whether a primary took its slots directly from one that has conceded to it.
-    fn is_direct_successor(&self, key: MemberKey) -> bool {
-        let Some(heir) = self.members.get(key) else { return false };
-        let old = heir.failover.took_from.and_then(|old| self.members.get(old));
-        old.is_some_and(|old| {
-            old.failover.has_conceded && old.announced_primary() == Some(heir.id())
-        })
-    }
-
-    /// `sender` was elected and takes a slot of `owner`. It has to wait for the lease of the last
-    /// owner: its former primary, or a sibling that was elected just before it.
-    pub(crate) fn withhold_from(&mut self, now: Now, sender: MemberKey, owner: Option<MemberKey>) {
-        let Some(old) = owner.and_then(|key| self.members.get(key)) else { return };
-        // While the old owner waited for its own predecessor, this node granted it nothing.
-        let inherited = old.failover.withheld_until.filter(|until| now.mono < *until);
-        let (until, of) = match inherited {
-            Some(until) => (until, old.failover.successor_of),
-            None => (self.grants_expire(old), owner),
         };
-        let gone = inherited.is_none()
-            && (old.exit_evidence.is_held() || old.failover.stepping_down.is_some());
-        // This node's vote may still elect another replica of the old owner over the new owner.
-        let rival = old.failover.voted.filter(|(_, candidate)| {
-            let new = self.members.get(sender).map(|new| new.id());
-            let followed = self.members.get(*candidate).and_then(|rival| rival.primary());
-            *candidate != sender && followed.is_some() && followed != new
-        });
-        let Some(new) = self.members.get_mut(sender) else { return };
-        new.failover.voted = rival.or(new.failover.voted);
-        if !gone
-            && now.mono < until
-            && new.failover.withheld_until.is_none_or(|other| other < until)
-        {
-            new.failover.successor_of = of;
-            self.grants.successors = true;
-            new.failover.withheld_until = Some(until);
-        }
+        let duration = grant.duration.min(timeout);
+        !self.is_held(now + Span(duration.0 / 2)) && now.since(grant.sent).0 > duration.0 / 4
     }
 
-    /// A former primary that has a higher epoch than its successor has outlived the failover with
-    /// other slots. From now on slots that pass between the two are migrated, not taken over.
-    pub(crate) fn end_outlived_successions(&mut self) {
-        if !self.grants.successors {
-            return;
-        }
-        let outlived = self.members.iter().filter_map(|(_, new)| {
-            let key = new.failover.replaces.filter(|_| new.is_primary())?;
-            let old = self.members.get(key)?;
-            (old.is_primary() && old.config_epoch() > new.config_epoch()).then_some(key)
-        });
-        outlived.collect::<Vec<MemberKey>>().into_iter().for_each(|old| self.conceded(old));
+    fn lacks_grant(&self, voter: MemberKey) -> bool {
+        self.refused.contains(&voter)
+            || !self.granted.contains_key(&voter)
+            || self.unconfirmed && !self.inherited.contains(&voter)
     }
 
-    /// Handles a former primary's concession: its successors no longer wait for its lease.
-    pub(crate) fn conceded(&mut self, old: MemberKey) {
-        if !self.grants.successors {
-            return;
-        }
-        self.grants.successors = false;
-        for key in self.members.keys() {
-            let Some(member) = self.members.get_mut(key) else { continue };
-            if member.failover.successor_of == Some(old) {
-                member.failover.successor_of = None;
-                member.failover.withheld_until = None;
-                self.grants.changed = true;
-            }
-            member.failover.replaces.take_if(|replaced| *replaced == old);
-            let trust = &member.failover;
-            self.grants.successors |= trust.successor_of.is_some() || trust.replaces.is_some();
-        }
+    /// The shortest duration of any grant, or `timeout` if that is shorter.
+    pub(crate) fn shortest(&self, timeout: Span) -> Span {
+        self.granted.values().map(|grant| grant.duration).fold(timeout, Span::min)
+    }
+
+    /// When a new primary without a lease asks again: the voters were still saving its claim.
+    pub(crate) fn retry_at(&self, members: &Members, now: Instant) -> Option<Instant> {
+        (self.is_missing(members) && self.is_retrying(now)).then_some(now + FAST_RETRY_INTERVAL)
+    }
+
+    /// The links over which it asks then.
+    pub(crate) fn retry_links(&self, members: &Members, now: Instant) -> Vec<ConnId> {
+        let is_asked = |(key, member): &(MemberKey, &Member)| {
+            self.is_retrying(now) && member.times.ping_sent.is_none() && self.lacks_grant(*key)
+        };
+        members.others().filter(is_asked).filter_map(|(_, member)| member.conn()).collect()
+    }
+
+    fn is_retrying(&self, now: Instant) -> bool {
+        self.lease == Lease(None) && now.since(self.since) < FAST_RETRY_PERIOD
     }
 }
 
-/// The granularity of a sole primary's lease, in nanoseconds.
-const TICK: u64 = 50_000_000;
+/// Warns if the node timeout is too short to sustain a lease.
+pub(crate) fn warn_of_timeout(timeout: Span, out: &mut Out) {
+    if timeout < MIN_NODE_TIMEOUT {
+        out.log(
+            Level::Warning,
+            format_args!(
+                "WARNING: cluster-node-timeout is {} milliseconds. Below {} ms, primaries reject \
+                 writes intermittently: the write lease ends {} ms before the timeout and is \
+                 renewed every {} ms. Raise cluster-node-timeout.",
+                timeout.as_millis(),
+                MIN_NODE_TIMEOUT.as_millis(),
+                MARGIN.as_millis(),
+                CRON.as_millis()
+            ),
+        );
+    }
+}

@@ -1,60 +1,50 @@
 //! The Redis Cluster control plane: slot ownership, failure detection and failover.
 //!
 //! It is a state machine that runs alongside the data plane. It speaks the cluster bus protocol,
-//! maintains nodes.conf, and sends the data plane the [`topology`] to serve. [`mail`] defines the
+//! maintains nodes.conf, and sends the data plane the [`topology`] to serve. [`message`] defines the
 //! messages between the two planes. The control plane never sees a key or a client.
+//!
+//! Four components decide. Each owns private state, and is passed what else it needs:
+//!
+//! | Module | Question |
+//! |---|---|
+//! | `detection` | Which nodes have failed? |
+//! | `election` | Which replica claims the slots of a failed primary? |
+//! | `ownership` | Whose claim to a slot wins? |
+//! | `lease` | Until when may this primary write? |
+//!
+//! `flows` connects them with the bus, nodes.conf and the data plane. To verify that a slot has one
+//! writer, read `lease`. Every safety rule has a name in [`Rule`].
 #![no_std]
 #![forbid(unsafe_code)]
 extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-mod announce;
-mod atomic_migration;
-mod bus_stats;
+mod announcer;
+mod bus;
 mod cluster;
-mod cluster_view;
 mod command;
 mod config;
-mod config_store;
+mod data_plane;
+mod detection;
 mod election;
-mod exit_detection;
-mod extensions;
-mod failure_detection;
-mod gossip;
-mod grant_duration;
-mod handshake;
-mod health;
+mod epochs;
+mod flows;
 mod lease;
-mod link;
-mod links_reply;
-mod manual_failover;
 pub mod markers;
 mod members;
 pub mod message;
-mod missed_slots;
-mod nodes_conf;
-mod open_slots;
-mod pubsub;
-mod ranking;
-mod receive;
+mod ownership;
 mod recovery;
-mod replica_migration;
-mod restart_wait;
-mod setslot_replication;
-mod slot_handoff;
-mod slot_migration;
-mod slots;
-mod stepdown;
-mod takeover;
+mod rule;
+mod storage;
 pub mod topology;
-mod transport;
 mod version;
-mod voting;
 
-pub use bus_stats::BusStats;
+pub use bus::{BusStats, TOKENS};
 pub use cluster::Cluster;
 pub use config::{Announce, Config, Setup, Transport};
-pub use config_store::FILES;
-pub use link::TOKENS;
+pub use rule::{Mark, Rule};
+pub use storage::FILES;
 pub use topology::{NodeId, NodeView, Topology};

@@ -1,13 +1,19 @@
 //! The table of known nodes, including this one.
 
+mod forgotten;
 mod member;
+mod succession;
 
-pub(crate) use member::{FailoverState, LinkState, Member, NodeAddress, NodeLabels};
+pub(crate) use forgotten::Forgotten;
+pub(crate) use member::{LinkState, Member, NodeAddress, NodeLabels, Status};
 
 use crate::NodeId;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use machine::ConnId;
+use succession::Successions;
+use wire::bus::flag;
 
 /// A process-local handle for a member. Unlike the node ID, it never changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -29,6 +35,7 @@ pub(crate) struct Members {
     /// The index of the last member borrowed mutably. Only that one can have uncounted changes, so
     /// finding them needs no scan.
     last_borrowed: usize,
+    successions: Successions,
 }
 
 impl Members {
@@ -41,6 +48,7 @@ impl Members {
             membership_changes: 0,
             changes: 0,
             last_borrowed: 0,
+            successions: Successions::default(),
         };
         members.me = members.add(me);
         members
@@ -106,6 +114,17 @@ impl Members {
         self.index_of(key).map(|index| self.borrow_at(index))
     }
 
+    /// A member that cannot have been removed since its key was looked up.
+    #[track_caller]
+    pub(crate) fn known(&self, key: MemberKey) -> &Member {
+        self.get(key).expect("the key of a member")
+    }
+
+    #[track_caller]
+    pub(crate) fn known_mut(&mut self, key: MemberKey) -> &mut Member {
+        self.get_mut(key).expect("the key of a member")
+    }
+
     pub(crate) fn key(&self, id: NodeId) -> Option<MemberKey> {
         self.ids.get(&id).copied()
     }
@@ -130,8 +149,8 @@ impl Members {
         self.membership_changes += 1;
         self.changes += gone.take_changes();
         self.ids.remove(&gone.id());
+        self.forget_successions(key);
         for (_, member) in &mut self.all {
-            member.reports.remove(&key);
             if member.primary() == Some(gone.id()) {
                 member.set_primary(None);
             }
@@ -164,9 +183,33 @@ impl Members {
         Some((key, self.get(key)?))
     }
 
-    /// Whether `new` was elected in the place of `old`, which has not conceded yet.
-    pub(crate) fn succeeds(&self, new: MemberKey, old: MemberKey) -> bool {
-        self.get(new).is_some_and(|new| new.is_primary() && new.failover.replaces == Some(old))
+    pub(crate) fn is_my_primary(&self, key: MemberKey) -> bool {
+        self.my_primary().is_some_and(|(primary, _)| primary == key)
+    }
+
+    /// This replica's primary, or else this node.
+    pub(crate) fn shard_primary(&self) -> MemberKey {
+        self.my_primary().map_or(self.me, |(key, _)| key)
+    }
+
+    /// Makes this replica adopt its primary's shard ID.
+    pub(crate) fn adopt_shard_id(&mut self) {
+        let shard = self.known(self.shard_primary()).label().shard;
+        self.me_mut().set_shard(shard);
+    }
+
+    /// The nodes that replicate from a primary, whether they are connected or not.
+    pub(crate) fn replicas_of(&self, id: NodeId) -> impl Iterator<Item = &Member> {
+        self.iter().map(|(_, member)| member).filter(move |member| member.primary() == Some(id))
+    }
+
+    pub(crate) fn my_replicas(&self) -> impl Iterator<Item = &Member> {
+        self.replicas_of(self.me().id())
+    }
+
+    /// The outbound links to the members that have completed their handshake.
+    pub(crate) fn links(&self) -> impl Iterator<Item = ConnId> {
+        self.others().filter(|(_, it)| !it.is(flag::HANDSHAKE)).filter_map(|(_, it)| it.conn())
     }
 
     /// Whether two members are Holdfast nodes of one shard. A replica that is reset also turns into
@@ -176,40 +219,20 @@ impl Members {
         shard(one).is_some() && shard(one) == shard(other)
     }
 
-    /// Records that a successor has taken the slots of `old` in this epoch.
-    pub(crate) fn note_replaced(&mut self, old: MemberKey, epoch: u64) {
-        self.get_mut(old).into_iter().for_each(|old| old.failover.replaced_in = Some(epoch));
-    }
-
-    /// Whether a claim with this epoch is from before the election of the sender's successor.
-    pub(crate) fn is_from_before_failover(&self, sender: MemberKey, epoch: u64) -> bool {
-        self.get(sender).and_then(|it| it.failover.replaced_in).is_some_and(|newer| epoch <= newer)
-    }
-
-    /// Whether a primary without slots has an elected successor. No claim would show that.
-    pub(crate) fn is_replaced(&self, old: MemberKey) -> bool {
-        self.successor_of_empty(old).is_some()
-    }
-
-    /// The replica that was elected in place of a primary without slots.
-    pub(crate) fn successor_of_empty(&self, old: MemberKey) -> Option<&Member> {
-        let epoch =
-            self.get(old).filter(|old| old.is_primary() && old.slots() == 0)?.config_epoch();
-        let elected = |(key, member): &(MemberKey, &Member)| {
-            self.succeeds(*key, old) && self.share_shard(*key, old) && member.config_epoch() > epoch
-        };
-        self.iter().find(elected).map(|(_, member)| member)
-    }
-
     /// Whether a replica would stand for election if this member died.
     pub(crate) fn is_replaceable(&self, key: MemberKey) -> bool {
         let Some(member) = self.get(key).filter(|member| member.is_primary()) else { return false };
-        member.slots() > 0 || self.iter().any(|(_, other)| other.primary() == Some(member.id()))
+        member.slots() > 0 || self.replicas_of(member.id()).next().is_some()
     }
 
     /// The number of voters: primaries with slots.
     pub(crate) fn voters(&self) -> usize {
         self.iter().filter(|(_, member)| member.is_voter()).count()
+    }
+
+    /// How many voters make a majority.
+    pub(crate) fn quorum(&self) -> usize {
+        self.voters() / 2 + 1
     }
 
     /// The highest config epoch of any member.
@@ -222,7 +245,6 @@ impl Members {
 mod tests {
     use super::*;
     use machine::Instant;
-    use wire::bus::flag;
 
     fn member(name: u8) -> Member {
         Member::new(NodeId([name; 40]), flag::PRIMARY, Instant(0))
@@ -280,7 +302,7 @@ mod tests {
         assert!(raises(&mut members, |members| members.me_mut().set(flag::PFAIL, false)));
     }
 
-    /// Who is left may be lent, and followed the one that leaves.
+    /// The remaining member is borrowed, and was a replica of the removed one.
     #[test]
     fn a_member_that_leaves_counts_once() {
         let mut members = Members::new(member(b'a'));

@@ -1,6 +1,6 @@
 //! One node's view of the cluster: an immutable snapshot that is replaced on every change.
 
-use crate::bus_stats::BusStats;
+use crate::bus::BusStats;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;

@@ -3,13 +3,10 @@
 //! Fields that are saved in nodes.conf or announced to peers change only through setters. These
 //! count changes, so callers need not trigger a save, a topology update or a broadcast.
 
-use super::MemberKey;
-use crate::exit_detection::ExitEvidence;
 use crate::topology::Progress;
 use crate::{Announce, NodeId};
-use alloc::collections::BTreeMap;
 use alloc::string::String;
-use machine::{ConnId, Instant, Now, UnixMicros};
+use machine::{ConnId, Instant, Now, Span, UnixMicros};
 use wire::bus::flag;
 
 /// A node's IP address and ports.
@@ -79,39 +76,19 @@ pub(crate) struct Times {
     pub(crate) orphaned: Option<Instant>,
 }
 
-/// Vote, lease and succession state for a node that may lose slots or has just gained them.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct FailoverState {
-    /// When this node last voted for one of its replicas, and for which.
-    pub(crate) voted: Option<(Instant, MemberKey)>,
-    /// The epoch in which this node last voted for it, until it has withdrawn.
-    pub(crate) voted_in_epoch: Option<u64>,
-    /// Its lease is not granted before this time.
-    pub(crate) withheld_until: Option<Instant>,
-    /// The owner whose lease it waits for, until that one concedes.
-    pub(crate) successor_of: Option<MemberKey>,
-    /// The primary that it was a replica of, until that one concedes.
-    pub(crate) replaces: Option<MemberKey>,
-    /// The epoch of the successor that took its slots, until it becomes a replica.
-    pub(crate) replaced_in: Option<u64>,
-    /// Set only on this node: it took over without votes and has no epoch of its own yet.
-    pub(crate) provisional: Option<crate::takeover::Provisional>,
+/// What a node says about itself in [Holdfast's flags](wire::bus::own_flag).
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Status {
     /// Its last PONG announced its exit.
-    pub(crate) leaving: bool,
-    /// It is a replica that waits for its primary to restart: see [`crate::restart_wait`].
+    pub(crate) is_leaving: bool,
+    /// It is a replica that waits for its primary to restart.
     pub(crate) awaits_restart: bool,
-    /// The owner from which it took most of its first slots.
-    pub(crate) took_from: Option<MemberKey>,
-    /// It says [`CONCEDED`](wire::bus::own_flag::CONCEDED).
+    /// It has saved that it is a replica of its successor.
     pub(crate) has_conceded: bool,
-    /// It says [`HANDOFF`](wire::bus::own_flag::HANDOFF).
     pub(crate) supports_handoff: bool,
-    /// Its last header lacked [`ATOMIC_MIGRATION`](wire::bus::own_flag::ATOMIC_MIGRATION).
     pub(crate) lacks_atomic_migration: bool,
     /// Its shard is in lossless mode, so no replica gets a vote to replace it.
     pub(crate) is_lossless: bool,
-    /// It has announced that it is a replica of this node, and when: see [`crate::stepdown`].
-    pub(crate) stepping_down: Option<(NodeId, Instant)>,
 }
 
 /// The state of the outbound link to a node.
@@ -157,12 +134,10 @@ pub(crate) struct Member {
     /// It supports light packets, which have no full header.
     pub(crate) light: bool,
     pub(crate) times: Times,
-    pub(crate) failover: FailoverState,
-    /// The evidence that its process has exited.
-    pub(crate) exit_evidence: ExitEvidence,
+    pub(crate) status: Status,
+    /// Since when there is [evidence](crate::detection::ExitDetector) that its process has exited.
+    pub(crate) exited_at: Option<Instant>,
     pub(crate) link: LinkState,
-    /// Failure reports about it: the reporter and the time of receipt.
-    pub(crate) reports: BTreeMap<MemberKey, Instant>,
 }
 
 impl Member {
@@ -184,10 +159,9 @@ impl Member {
             boot: None,
             light: false,
             times: Times { created: now, ..Times::default() },
-            failover: FailoverState::default(),
-            exit_evidence: ExitEvidence::default(),
+            status: Status::default(),
+            exited_at: None,
             link: LinkState::None,
-            reports: BTreeMap::new(),
         }
     }
 
@@ -215,11 +189,6 @@ impl Member {
         self.saved.primary
     }
 
-    /// The primary that it last announced, even if it is still listed as a primary.
-    pub(crate) fn announced_primary(&self) -> Option<NodeId> {
-        self.failover.stepping_down.map(|(primary, _)| primary).or(self.saved.primary)
-    }
-
     pub(crate) fn config_epoch(&self) -> u64 {
         self.saved.config_epoch
     }
@@ -240,6 +209,19 @@ impl Member {
     /// Whether it is a primary with slots.
     pub(crate) fn is_voter(&self) -> bool {
         self.is_primary() && self.saved.slots > 0
+    }
+
+    pub(crate) fn has_exited(&self) -> bool {
+        self.exited_at.is_some()
+    }
+
+    /// Whether it has exited or is marked as failed.
+    pub(crate) fn is_down(&self) -> bool {
+        self.is(flag::FAIL) || self.has_exited()
+    }
+
+    pub(crate) fn was_heard_within(&self, span: Span, now: Instant) -> bool {
+        self.times.last_received.is_some_and(|at| now.since(at) < span)
     }
 
     /// Starts the timeout for a PONG, unless it is running.
@@ -301,7 +283,7 @@ impl Member {
         change(&mut self.saved.primary, primary, &mut self.changes);
     }
 
-    /// Only for [`Slots`](crate::slots::Slots), which tracks slot ownership.
+    /// Only for [`Slots`](crate::ownership::Slots), which tracks slot ownership.
     pub(crate) fn set_slots(&mut self, slots: usize) {
         change(&mut self.saved.slots, slots, &mut self.changes);
     }

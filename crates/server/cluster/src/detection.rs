@@ -1,0 +1,181 @@
+//! Failure detection: PFAIL after a timeout, FAIL once a majority agrees, and [exits](ExitDetector)
+//! at once.
+//!
+//! The verdicts are recorded in the member table. A wrong one costs a failover, but does not cause
+//! two writers: only a closed link shortens a [lease](crate::lease).
+
+mod exit;
+mod health;
+
+pub(crate) use exit::{ExitDetector, ProbeStep, has_reachable_majority};
+pub(crate) use health::{Busy, Health, HealthInputs};
+
+use crate::members::{LinkState, Member, MemberKey, Members};
+use alloc::collections::BTreeMap;
+use machine::{Instant, Level, Now, Out, Span};
+use wire::bus::flag;
+
+/// A failure report is valid for this many node timeouts.
+const REPORT_VALIDITY_FACTOR: u64 = 2;
+/// Node timeouts after which FAIL is cleared on a reachable primary that was not replaced.
+const FAIL_UNDO_FACTOR: u64 = 2;
+/// How long FAIL is postponed for a fast failover, because FAIL also stops other shards.
+const GRACE: Span = Span::millis(1000);
+
+/// Which primaries report which members as unreachable.
+#[derive(Debug, Default)]
+pub(crate) struct FailureReports {
+    /// When each report arrived, by its subject and its reporter.
+    received: BTreeMap<(MemberKey, MemberKey), Instant>,
+}
+
+impl FailureReports {
+    /// Adds or removes the report of primary `from`. Returns whether that is news.
+    pub(crate) fn update(
+        &mut self,
+        about: MemberKey,
+        from: MemberKey,
+        is_failing: bool,
+        now: Instant,
+    ) -> bool {
+        match is_failing {
+            true => self.received.insert((about, from), now).is_none(),
+            false => self.received.remove(&(about, from)).is_some(),
+        }
+    }
+
+    /// Drops the expired reports about a member and counts the rest.
+    pub(crate) fn count(&mut self, about: MemberKey, timeout: Span, now: Instant) -> usize {
+        let is_expired = |at: Instant| now.since(at).0 > timeout.0 * REPORT_VALIDITY_FACTOR;
+        self.received.extract_if(Self::range(about), |_, at| is_expired(*at)).for_each(drop);
+        self.received.range(Self::range(about)).count()
+    }
+
+    pub(crate) fn is_reported(&self, about: MemberKey) -> bool {
+        self.received.range(Self::range(about)).next().is_some()
+    }
+
+    /// Whether a suspected member has to be marked as failed now.
+    pub(crate) fn has_failed(
+        &mut self,
+        key: MemberKey,
+        members: &Members,
+        timeout: Span,
+        now: Instant,
+    ) -> bool {
+        let reports = self.count(key, timeout, now) + usize::from(members.me().is_primary());
+        let is_due = |member: &Member| {
+            // FAIL waits for a fast failover or a restart.
+            member.exited_at.is_none_or(|since| now.since(since) >= GRACE)
+                && !may_be_restarting(member, timeout, now)
+                && !is_awaited(member, members)
+        };
+        let suspect = members.get(key).filter(|it| it.is(flag::PFAIL) && !it.is(flag::FAIL));
+        suspect.is_some_and(|member| reports >= members.quorum() && is_due(member))
+    }
+
+    pub(crate) fn forget(&mut self, key: MemberKey) {
+        self.received.retain(|(about, from), _| *about != key && *from != key);
+    }
+
+    fn range(about: MemberKey) -> core::ops::RangeInclusive<(MemberKey, MemberKey)> {
+        (about, MemberKey(0))..=(about, MemberKey(u32::MAX))
+    }
+}
+
+/// For how long a member has been silent, and for how long a PING to it has had no answer.
+fn silence(member: &Member, now: Instant) -> Option<(Span, Span)> {
+    let last_received = member.times.last_received.unwrap_or(member.times.created);
+    Some((now.since(last_received), now.since(member.times.ping_sent?)))
+}
+
+/// Whether to reconnect to a member that does not answer: it may be the link alone that is dead.
+pub(crate) fn has_dead_link(member: &Member, timeout: Span, now: Instant) -> bool {
+    let (LinkState::Up(_, since), Some((silent, asked))) = (member.link, silence(member, now))
+    else {
+        return false;
+    };
+    let half = Span(timeout.0 / 2);
+    now.since(since) > timeout && asked > half && (silent > half || asked > timeout)
+}
+
+/// Whether to suspect a member. One that is silent for a whole node timeout was pinged in its first
+/// half at the latest, so waiting longer for the PONG adds nothing.
+pub(crate) fn has_timed_out(member: &Member, timeout: Span, now: Instant) -> bool {
+    let is_over = |(silent, asked): (Span, Span)| silent > timeout && asked.0 > timeout.0 / 2;
+    !member.is(flag::PFAIL | flag::FAIL) && silence(member, now).is_some_and(is_over)
+}
+
+/// Whether a member has shut down less than node-timeout ago. Its replicas may replace it, but as
+/// in Redis it does not count as failed yet, which would stop the other shards.
+fn may_be_restarting(member: &Member, timeout: Span, now: Instant) -> bool {
+    member.status.is_leaving && member.was_heard_within(timeout, now)
+}
+
+/// Whether a primary has working replicas, and all of them are waiting for its restart.
+fn is_awaited(primary: &Member, members: &Members) -> bool {
+    let works = |it: &&Member| !it.is(flag::PFAIL | flag::FAIL);
+    let mut replicas = members.replicas_of(primary.id()).filter(works).peekable();
+    replicas.peek().is_some() && replicas.all(|it| it.status.awaits_restart)
+}
+
+/// Flags a member as FAIL.
+pub(crate) fn mark_failed(member: &mut Member, now: Instant) {
+    member.set(flag::PFAIL, false);
+    member.set(flag::FAIL, true);
+    member.times.failed = now;
+}
+
+/// Clears FAIL, if it is set.
+pub(crate) fn clear_fail(member: &mut Member, why: &str, out: &mut Out) {
+    if member.is(flag::FAIL) {
+        member.set(flag::FAIL, false);
+        out.log(Level::Notice, format_args!("Clear FAIL state for node {}: {why}", member.id()));
+    }
+}
+
+/// Handles a PONG from a member, which may clear PFAIL or FAIL. `leased` is the time of the PING if
+/// the member says that it holds a lease.
+///
+/// Redis keeps FAIL on a primary with slots for a while, so that its replicas can take over. If
+/// Holdfast voters would refuse those replicas, the primary would be neither replaced nor restored,
+/// and a cluster that requires full coverage would stay down. Its own replicas may be the only
+/// nodes that reach it, so they clear FAIL only once it holds a lease from a majority.
+pub(crate) fn mark_reachable(
+    key: MemberKey,
+    leased: Option<Instant>,
+    members: &mut Members,
+    timeout: Span,
+    now: Now,
+    out: &mut Out,
+) {
+    let follows = members.is_my_primary(key);
+    let refused = members.get(key).is_some_and(|it| it.is(flag::FAIL)) && can_refuse(key, members);
+    let Some(member) = members.get_mut(key) else { return };
+    member.times.ping_sent = None;
+    member.times.pong = now.mono;
+    member.times.pong_wall = now.wall;
+    if member.is(flag::PFAIL) {
+        return member.set(flag::PFAIL, false);
+    }
+    let why = if member.is_replica() {
+        "replica is reachable again."
+    } else if member.slots() == 0 {
+        "master without slots is reachable again."
+    } else if now.mono.since(member.times.failed).0 > timeout.0 * FAIL_UNDO_FACTOR {
+        "is reachable again and nobody is serving its slots after some time."
+    } else if refused && (!follows || leased.is_some_and(|asked| asked > member.times.failed)) {
+        "is reachable again and no replica has taken over its slots."
+    } else {
+        return;
+    };
+    clear_fail(member, why, out);
+}
+
+/// Whether Holdfast voters alone can block an election against `primary`. They refuse to vote while
+/// they have heard from it recently, as does that primary itself.
+fn can_refuse(primary: MemberKey, members: &Members) -> bool {
+    let voters = members.iter().filter(|(_, member)| member.is_voter());
+    let refusing = voters.filter(|(key, member)| *key == primary || member.boot.is_some());
+    refusing.count() + members.quorum() > members.voters()
+}

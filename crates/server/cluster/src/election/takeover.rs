@@ -1,0 +1,50 @@
+//! A replica replaces its primary without votes: by CLUSTER FAILOVER TAKEOVER, or because the
+//! witnesses of a lossless shard have elected it.
+//!
+//! A partitioned replica does not know the newest epoch, nor which slots its shard has given away.
+//! With a new epoch it could take those back from the shard that has their keys. So it first claims
+//! its primary's slots with that primary's epoch, which wins against no other node, and raises the
+//! epoch once a majority of the voters has seen the claim and had time to correct it.
+
+use crate::lease::LeaseHolder;
+use crate::members::{Member, MemberKey, Members};
+use machine::{Instant, Span};
+
+/// Time for the UPDATE packets of voters that answer but grant no lease yet.
+const CORRECTION_TIME: Span = Span::millis(500);
+
+/// This node's claim, while it still has the former primary's epoch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Takeover {
+    since: Instant,
+    /// Since when a majority of the voters has answered.
+    answered: Option<Instant>,
+}
+
+impl Takeover {
+    /// Begins a takeover, unless it needs a new epoch at once. Also returns the primary's epoch.
+    pub(crate) fn begin(members: &Members, now: Instant) -> Option<(Takeover, u64)> {
+        // Redis, Valkey and older versions accept a claim only with a higher epoch.
+        let is_accepted = members.others().all(|(_, member)| member.status.supports_handoff);
+        let (_, primary) = members.my_primary().filter(|(_, it)| is_accepted && it.slots() > 0)?;
+        Some((Takeover { since: now, answered: None }, primary.config_epoch()))
+    }
+
+    /// Whether the claim may get an epoch of its own, which it does before it could get a lease.
+    pub(crate) fn is_accepted(
+        &mut self,
+        members: &Members,
+        lease: &LeaseHolder,
+        now: Instant,
+    ) -> bool {
+        let is_majority = |counts: &dyn Fn(MemberKey, &Member) -> bool| {
+            let others = members.others().filter(|(key, it)| it.is_voter() && counts(*key, it));
+            others.count() + 1 >= members.quorum()
+        };
+        if is_majority(&|_, voter| voter.times.pong > self.since) {
+            self.answered.get_or_insert(now);
+        }
+        is_majority(&|key, _| lease.has_acknowledged(key))
+            || self.answered.is_some_and(|at| now.since(at) >= CORRECTION_TIME)
+    }
+}

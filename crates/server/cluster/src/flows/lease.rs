@@ -1,0 +1,135 @@
+//! Requests, grants and renews the [write lease](crate::lease).
+
+use crate::cluster::Cluster;
+use crate::lease::{LeaseReply, LeaseRequest, Standing};
+use crate::members::{Member, MemberKey};
+use crate::message::ToNode;
+use crate::rule::{Mark, Rule};
+use crate::topology::Lease;
+use alloc::vec::Vec;
+use machine::{ConnId, Now, Out, Span};
+use wire::bus::{Header, HeartbeatKind, own_flag};
+
+/// The holder.
+impl Cluster {
+    fn standing(&self, now: Now) -> Standing {
+        let me = self.members.my_key();
+        Standing {
+            is_primary: self.members.me().is_primary() && self.announcer.is_primary(),
+            is_recovering: self.is_recovering(),
+            counts_itself: self.epochs.acknowledged.is_some()
+                && self.grantor.has_no_promise_against(me, now.mono, &self.rules),
+            timeout: self.config.timeout(),
+            version: self.version(),
+        }
+    }
+
+    /// Recomputes the lease, and sends it to the data plane if it has changed.
+    pub(crate) fn renew_lease(&mut self, now: Now, out: &mut Out) {
+        let standing = self.standing(now);
+        if let Some(lease) = self.lease.renew(standing, &self.members, now.mono, &self.rules, out) {
+            self.send_to_data_plane(ToNode::Lease(lease), out);
+        }
+        self.lease.retry_at(&self.members, now.mono).into_iter().for_each(|at| self.timers.arm(at));
+    }
+
+    /// Revokes the data plane's write lease.
+    pub(crate) fn revoke_lease(&mut self, out: &mut Out) {
+        if self.lease.revoke() {
+            self.send_to_data_plane(ToNode::Lease(Lease(None)), out);
+        }
+    }
+
+    /// Voids all grants, and asks for new ones.
+    pub(crate) fn request_fresh_grants(&mut self, now: Now, out: &mut Out) {
+        self.lease.reset(now.mono, &self.rules);
+        self.ping_voters(now, out);
+    }
+
+    /// A successor without slots gets its lease without waiting for that of its predecessor, which
+    /// may have claimed the same import. The voters make it wait once they see its first claim.
+    /// Called when that claim is made, and again when it is announced.
+    pub(crate) fn drop_unchecked_lease(&mut self, now: Now, out: &mut Out) {
+        if self.grantor.awaited_by(self.members.my_key()).is_some() {
+            self.rules.mark(Mark::FirstClaim);
+            self.lease.reset(now.mono, &self.rules);
+            self.revoke_lease(out);
+        }
+    }
+
+    /// Whether a replica may have replaced this primary without its knowledge. A new epoch would
+    /// make its stale claim win over the successor's.
+    pub(crate) fn may_have_successor(&self, now: Now) -> bool {
+        self.lease.may_have_successor(&self.members, self.config.timeout(), now.mono)
+            && self.rules.applies(Rule::NoEpochWhenReplaced)
+    }
+
+    /// The same for the witnesses of a lossless shard.
+    pub(crate) fn may_be_deposed(&self, now: Now) -> bool {
+        self.lease.may_be_deposed(&self.standing(now), &self.members, now.mono, &self.rules)
+    }
+
+    /// Handles a PONG on an outbound link.
+    pub(crate) fn handle_pong(&mut self, now: Now, conn: ConnId, header: &Header, out: &mut Out) {
+        let Some(key) = self.links.get(conn).and_then(|link| link.to) else { return };
+        let is_leaving = header.has_own_flag(own_flag::LEAVING);
+        self.members.get_mut(key).into_iter().for_each(|it| it.status.is_leaving = is_leaving);
+        if is_leaving {
+            return self.lease.keep_after_close(conn);
+        }
+        let (reply, duration) = (LeaseReply::of(header), self.config.stated_duration(header));
+        let asked = self.lease.on_pong(conn, key, reply, duration, now.mono, &self.rules);
+        if !header.has_own_flag(own_flag::RECOVERING) {
+            let leased = asked.filter(|_| header.has_own_flag(own_flag::LEASED));
+            let timeout = self.config.timeout();
+            crate::detection::mark_reachable(key, leased, &mut self.members, timeout, now, out);
+        }
+    }
+}
+
+/// The voter.
+impl Cluster {
+    /// The flags of the PONG to this sender.
+    pub(crate) fn pong_flags(&self, now: Now, sender: Option<MemberKey>, header: &Header) -> u16 {
+        if self.is_leaving {
+            return own_flag::LEAVING | own_flag::WITHHELD;
+        }
+        let may_write = |key: &MemberKey| {
+            self.members.get(*key).is_some_and(Member::is_primary)
+                && header.primary.is_none()
+                && !header.has_own_flag(own_flag::RECOVERING)
+        };
+        let reply = sender.filter(may_write).map_or(LeaseReply::Withheld, |sender| {
+            let (me, announced) = (self.members.my_key(), || self.announcer.slots());
+            let request = LeaseRequest {
+                sender,
+                owns_claim: self.slots.owns_all(sender, &header.slots, me, announced),
+                is_saved: !self.storage.is_behind(now.mono, Span(self.config.timeout().0 / 2)),
+            };
+            self.grantor.answer(request, &self.members, now.mono, &self.rules)
+        });
+        reply.flags() | if self.lease.is_held(now.mono) { own_flag::LEASED } else { 0 }
+    }
+
+    /// Pings replaced Redis or Valkey primaries. They announce their new role only when pinged, and
+    /// until then the successor's lease is withheld.
+    pub(crate) fn ask_to_concede(&mut self, now: Now, out: &mut Out) {
+        let is_silent = |it: &&Member| it.boot.is_none() && it.times.ping_sent.is_none();
+        let awaited = self.grantor.awaited(now.mono).filter_map(|old| self.members.get(old));
+        let links = awaited.filter(is_silent).filter_map(Member::conn).collect();
+        self.ping_all(now, links, out);
+    }
+
+    /// The process is about to exit: tells the Holdfast nodes, on their links to this node, that
+    /// this is no failure and that they may keep what it has granted.
+    pub(crate) fn leave(&mut self, now: Now, out: &mut Out) {
+        self.is_leaving = true;
+        let is_holdfast = |id| self.members.by_id(id).is_some_and(|member| member.boot.is_some());
+        let inbound = self.links.iter().filter(|(_, link)| link.to.is_none());
+        let inbound = inbound.filter(|(_, link)| link.from.is_some_and(is_holdfast));
+        for conn in inbound.map(|(conn, _)| conn).collect::<Vec<_>>() {
+            let flags = own_flag::LEAVING | own_flag::WITHHELD;
+            self.send_heartbeat(now, conn, HeartbeatKind::Pong, flags, out);
+        }
+    }
+}

@@ -1,0 +1,438 @@
+//! Cluster bus connections: listening, connecting, framing and sending.
+
+use super::transport::swap_client_ports;
+use crate::NodeId;
+use crate::bus::{ConnectAttempt, LISTENER, Link, Probe, TOKENS};
+use crate::cluster::Cluster;
+use crate::detection::Busy;
+use crate::members::{LinkState, Member, MemberKey};
+use alloc::vec::Vec;
+use core::net::{IpAddr, SocketAddr};
+use machine::{
+    Action, CloseReason, ConnId, Instant, Level, ListenOn, NetError, Now, Out, Peer, Span, Token,
+};
+use wire::bus::{
+    Body, BusError, HeartbeatKind, Packet, decode, encode, flag, frame, is_light, packet_flag,
+    packet_type,
+};
+
+const BACKLOG: u32 = 511;
+/// The maximum packet size in bytes; only Pub/Sub messages get this large.
+const MAX_PACKET: usize = 64 << 20;
+/// The maximum packet size from an unknown node: a header and thousands of gossip entries.
+const MAX_UNKNOWN_PEER_PACKET: usize = 512 << 10;
+/// The maximum number of open connections from unknown nodes.
+const MAX_UNKNOWN_PEERS: usize = 256;
+
+/// Event routing for a state machine that contains both planes.
+impl Cluster {
+    /// Whether events of this connection are the control plane's.
+    pub fn owns_conn(&self, conn: ConnId) -> bool {
+        self.links.open.contains_key(&conn)
+    }
+
+    /// Whether a listener or connection attempt belongs to the control plane.
+    pub fn owns_token(token: Token) -> bool {
+        token.0 >= TOKENS
+    }
+}
+
+impl Cluster {
+    pub(crate) fn listen(&self, out: &mut Out) {
+        let at = SocketAddr::new(self.config.bind, self.config.bus_port);
+        let on = if self.config.transport.tls { ListenOn::Tls(at) } else { ListenOn::Tcp(at) };
+        out.act(Action::Listen { token: LISTENER, on, backlog: BACKLOG });
+    }
+
+    pub(crate) fn listen_failed(&self, token: Token, why: NetError, out: &mut Out) {
+        if token == LISTENER {
+            let port = self.config.bus_port;
+            out.log(
+                Level::Warning,
+                format_args!("Failed listening on port {port} (cluster): {why}, aborting."),
+            );
+            out.act(Action::Exit { status: 1 });
+        }
+    }
+
+    pub(crate) fn accepted(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        listener: Token,
+        peer: &Peer,
+        out: &mut Out,
+    ) {
+        if listener != LISTENER {
+            return;
+        }
+        let unknown_peers =
+            self.links.open.keys().filter(|conn| self.is_unknown_peer(**conn)).count();
+        if unknown_peers >= MAX_UNKNOWN_PEERS {
+            return out.close(conn);
+        }
+        self.links.open.insert(conn, Link::new(now, None, peer, self.config.transport.tls));
+    }
+
+    /// Records the peer of an inbound link. On a PING, closes that peer's older inbound links: they
+    /// are left over from a host crash, and would hide that its links have ended. A MEET may arrive
+    /// on a second link, which its sender closes.
+    pub(crate) fn set_peer_id(&mut self, conn: ConnId, id: NodeId, body: &Body, out: &mut Out) {
+        let ping = matches!(body, Body::Touch { touch: HeartbeatKind::Ping, .. });
+        if !self.links.set_peer_id(conn, id) || !ping {
+            return;
+        }
+        // The peer closes an outdated link itself, once its replacement works.
+        let of_it = self.links.iter().filter(|(_, link)| link.from == Some(id));
+        let of_it = of_it.filter(|(other, _)| self.is_outdated(*other) == self.is_outdated(conn));
+        let mut of_it: Vec<(Instant, ConnId)> =
+            of_it.map(|(conn, link)| (link.established, conn)).collect();
+        of_it.sort();
+        of_it.pop();
+        for (_, conn) in of_it {
+            self.links.open.remove(&conn);
+            out.close(conn);
+        }
+    }
+
+    /// Whether a connection is an inbound link from an unknown node.
+    fn is_unknown_peer(&self, conn: ConnId) -> bool {
+        let Some(link) = self.links.get(conn) else { return true };
+        let known = |id| self.members.key(id).is_some();
+        link.to.is_none() && !link.from.is_some_and(known)
+    }
+
+    /// Closes inbound links whose peer has not identified itself as a member in time.
+    pub(crate) fn close_unidentified_links(&mut self, now: Now, out: &mut Out) {
+        let timeout = self.config.timeout().max(Span::millis(1000));
+        let old = |link: &Link| now.mono.since(link.established) > timeout;
+        let silent = |(conn, link): &(&ConnId, &Link)| old(link) && self.is_unknown_peer(**conn);
+        let conns: Vec<ConnId> =
+            self.links.open.iter().filter(silent).map(|(conn, _)| *conn).collect();
+        for conn in conns {
+            self.links.open.remove(&conn);
+            out.close(conn);
+        }
+    }
+
+    pub(crate) fn connected(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        token: Token,
+        peer: &Peer,
+        out: &mut Out,
+    ) {
+        let call = self.links.attempts.remove(&token);
+        let Some(ConnectAttempt { to: key, port: port @ (Probe::Bus | Probe::Replacement) }) = call
+        else {
+            // An abandoned attempt, or a successful probe of the client port.
+            if Self::owns_token(token) {
+                out.close(conn);
+            }
+            return call.map_or((), |call| self.exits.on_connected(call.to));
+        };
+        if port == Probe::Replacement && !self.accept_replacement(now, key, out) {
+            return out.close(conn);
+        }
+        self.exits.on_connected(key);
+        let Some(member) = self.members.get_mut(key) else { return out.close(conn) };
+        member.link = LinkState::Up(conn, now.mono);
+        // A MEET may be lost with its link, so it is repeated until the handshake has ended.
+        let meet = member.is(flag::MEET);
+        let pending = (member.times.ping_sent, member.times.ping_wall);
+        self.links.open.insert(conn, Link::new(now, Some(key), peer, self.config.transport.tls));
+        self.send_heartbeat(
+            now,
+            conn,
+            if meet { HeartbeatKind::Meet } else { HeartbeatKind::Ping },
+            0,
+            out,
+        );
+        if let Some(member) = self.members.get_mut(key)
+            && pending.0.is_some()
+        {
+            // Keep the time of a PING that was lost with the previous link.
+            (member.times.ping_sent, member.times.ping_wall) = pending;
+        }
+        self.send_mfstart(now, out);
+        self.view.dirty = true;
+    }
+
+    pub(crate) fn connect_failed(&mut self, now: Now, token: Token, why: NetError, out: &mut Out) {
+        let Some(ConnectAttempt { to: key, port }) = self.links.attempts.remove(&token) else {
+            return;
+        };
+        if port == Probe::Bus
+            && let Some(member) = self.members.get_mut(key)
+        {
+            member.link = LinkState::None;
+            member.await_pong(now);
+        }
+        self.probe_failed(now, key, port, why, out);
+    }
+
+    pub(crate) fn closed(&mut self, now: Now, conn: ConnId, why: CloseReason, out: &mut Out) {
+        let Some(Link { to, from, .. }) = self.links.open.remove(&conn) else { return };
+        if let Some(key) = to {
+            self.unlinked(now, conn, key);
+        }
+        if let Some(key) = to.or(from.and_then(|id| self.members.key(id))) {
+            self.link_ended(now, key, to.is_some(), why, out);
+        }
+    }
+
+    fn unlinked(&mut self, now: Now, conn: ConnId, key: MemberKey) {
+        self.lease.on_closed(conn, key, &self.rules);
+        let Some(member) = self.members.get_mut(key) else { return };
+        if member.conn() == Some(conn) {
+            member.link = LinkState::None;
+            member.await_pong(now);
+            self.view.dirty = true;
+        }
+    }
+
+    /// Closes the outbound link to a member; the cron reconnects.
+    pub(crate) fn unlink(&mut self, key: MemberKey, out: &mut Out) {
+        let Some(member) = self.members.get_mut(key) else { return };
+        if let Some(conn) = member.conn() {
+            member.link = LinkState::None;
+            self.links.open.remove(&conn);
+            self.lease.on_closed(conn, key, &self.rules);
+            out.close(conn);
+        }
+    }
+
+    /// Closes a member's outbound link (`to`), inbound link (`from`), or both.
+    pub(crate) fn close_links(
+        &mut self,
+        now: Now,
+        id: NodeId,
+        (to, from): (bool, bool),
+        out: &mut Out,
+    ) {
+        let Some(key) = self.members.key(id) else { return };
+        let cut = |(_, link): &(ConnId, &Link)| {
+            (to && link.to == Some(key)) || (from && link.to.is_none() && link.from == Some(id))
+        };
+        let conns: Vec<ConnId> = self.links.iter().filter(cut).map(|(conn, _)| conn).collect();
+        conns.into_iter().for_each(|conn| self.drop_conn(now, conn, out));
+    }
+
+    /// Starts connecting to a member's bus port.
+    pub(crate) fn connect(&mut self, now: Now, key: MemberKey, out: &mut Out) {
+        self.links.abandon_attempts(Some((key, Probe::Bus)));
+        if !self.probe(key, Probe::Bus, out) {
+            return;
+        }
+        if let Some(member) = self.members.get_mut(key) {
+            member.link = LinkState::Connecting(now.mono);
+            // Count the attempt as a PING, so that an unreachable node times out.
+            member.await_pong(now);
+        }
+    }
+
+    /// Starts connecting to one of a member's ports. Returns false if it has no valid address.
+    pub(crate) fn probe(&mut self, key: MemberKey, port: Probe, out: &mut Out) -> bool {
+        let Some(address) = self.members.get(key).map(Member::address) else { return false };
+        let Ok(ip) = address.ip.parse::<IpAddr>() else { return false };
+        let number = match port {
+            Probe::Clients if address.port == 0 => address.other_port,
+            Probe::Clients => address.port,
+            Probe::Bus | Probe::Replacement => address.bus_port,
+        };
+        let (token, to) = (self.links.token(key, port), SocketAddr::new(ip, number));
+        let from = self.config.transport.source;
+        // A probe of the client port only asks whether the connection is refused.
+        out.act(match self.config.transport.tls && port != Probe::Clients {
+            true => Action::ConnectTls { token, to: alloc::vec![to], from, server_name: None },
+            false => Action::Connect { token, to, from },
+        });
+        true
+    }
+
+    /// Closes the link to a removed member and cancels its connection attempts.
+    pub(crate) fn disconnect_member(&mut self, key: MemberKey, out: &mut Out) {
+        self.unlink(key, out);
+        self.links.attempts.retain(|_, call| call.to != key);
+        // An outdated link may still be open in addition to its replacement.
+        for (conn, _) in self.links.open.extract_if(.., |_, link| link.to == Some(key)) {
+            self.lease.on_closed(conn, key, &self.rules);
+            out.close(conn);
+        }
+    }
+
+    pub(crate) fn received(&mut self, now: Now, conn: ConnId, bytes: &[u8], out: &mut Out) {
+        let mut at = 0;
+        while self.links.open.contains_key(&conn) {
+            let limit =
+                if self.is_unknown_peer(conn) { MAX_UNKNOWN_PEER_PACKET } else { MAX_PACKET };
+            match frame(&bytes[at..], limit) {
+                Ok(Some(length)) if bytes.len() - at >= length => {
+                    self.links.traffic.received(&bytes[at..at + length]);
+                    let kind = packet_type(&bytes[at..at + length]);
+                    let filter = self.links.filter;
+                    let is_dropped = filter.drops_all || filter.packet_type == Some(kind);
+                    let packet = &bytes[at..at + length];
+                    at += length;
+                    if is_light(packet) && !is_dropped {
+                        self.handle_light_packet(now, conn, packet, out);
+                        continue;
+                    }
+                    let packet = decode(packet);
+                    match packet {
+                        Ok(_) if is_dropped => {
+                            self.drop_packet(now, conn, kind, out);
+                        }
+                        Ok(mut packet) => {
+                            if self.is_outdated(conn) {
+                                swap_client_ports(&mut packet);
+                            }
+                            self.handle_packet(now, conn, packet, out);
+                        }
+                        Err(error) => self.log_invalid_packet(conn, error, out),
+                    }
+                }
+                Ok(_) => break,
+                Err(error) => {
+                    out.log(
+                        Level::Warning,
+                        format_args!("Bad message length or signature received: {error}"),
+                    );
+                    at = bytes.len();
+                    self.drop_conn(now, conn, out);
+                }
+            }
+        }
+        out.consumed(at);
+    }
+
+    /// Drops a packet that matches the DEBUG filter.
+    fn drop_packet(&mut self, now: Now, conn: ConnId, kind: u16, out: &mut Out) {
+        out.log(Level::Warning, format_args!("Packet that matches debug drop filter"));
+        if self.links.filter.closes {
+            self.drop_conn(now, conn, out);
+            let text = "Closing link for matching packet type";
+            out.log(Level::Warning, format_args!("{text} {kind}"));
+        }
+    }
+
+    /// Logs an invalid packet, once per connection to avoid flooding the log.
+    pub(crate) fn log_invalid_packet(&mut self, conn: ConnId, error: BusError, out: &mut Out) {
+        let Some(link) = self.links.open.get_mut(&conn) else { return };
+        if !core::mem::replace(&mut link.logged_invalid, true) {
+            out.log(Level::Warning, format_args!("Received invalid packet: {error}"));
+        }
+    }
+
+    pub(crate) fn drop_conn(&mut self, now: Now, conn: ConnId, out: &mut Out) {
+        self.closed(now, conn, CloseReason::Local, out);
+        out.close(conn);
+    }
+
+    /// The link to a member, or else the latest one from it.
+    pub(crate) fn link_with(&self, key: MemberKey) -> Option<ConnId> {
+        let member = self.members.get(key)?;
+        let inbound =
+            || self.links.iter().filter(|(_, link)| link.from == Some(member.id())).last();
+        member.conn().or_else(|| Some(inbound()?.0))
+    }
+
+    /// Queues a packet.
+    pub(crate) fn send(&mut self, conn: ConnId, packet: &Packet, out: &mut Out) {
+        let mut bytes = Vec::new();
+        if self.is_outdated(conn) {
+            let mut packet = packet.clone();
+            swap_client_ports(&mut packet);
+            encode(&packet, &mut bytes);
+        } else {
+            encode(packet, &mut bytes);
+        }
+        self.send_encoded(conn, &bytes, out);
+    }
+
+    /// Queues an encoded packet.
+    pub(crate) fn send_encoded(&mut self, conn: ConnId, bytes: &[u8], out: &mut Out) {
+        if self.health.busy() == Busy::Stuck {
+            return;
+        }
+        let waiting = out.queued(conn) as u64;
+        let limit = self.config.send_buffer_limit();
+        if waiting > limit {
+            out.log(
+                Level::Warning,
+                format_args!(
+                    "Freeing outbound cluster link: {waiting} bytes are queued, the limit is \
+                     {limit} bytes (cluster-link-sendbuf-limit)"
+                ),
+            );
+            self.links.traffic.overfull();
+            return match self.links.get(conn).and_then(|link| link.to) {
+                Some(key) => self.unlink(key, out),
+                None => out.close(conn),
+            };
+        }
+        self.links.traffic.sent(bytes);
+        out.queue(conn, bytes);
+    }
+
+    /// Sends a packet to every connected node that has completed its handshake.
+    pub(crate) fn broadcast(&mut self, packet: &Packet, out: &mut Out) {
+        for conn in self.members.links().collect::<Vec<_>>() {
+            self.send(conn, packet, out);
+        }
+    }
+
+    /// Sends a PING, PONG or MEET with gossip.
+    pub(crate) fn send_heartbeat(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        touch: HeartbeatKind,
+        own_flags: u16,
+        out: &mut Out,
+    ) {
+        if self.health.busy() == Busy::Stuck {
+            return;
+        }
+        let to = self.links.get(conn).and_then(|link| link.to);
+        if touch != HeartbeatKind::Pong
+            && let Some(member) = to.and_then(|key| self.members.get_mut(key))
+        {
+            member.times.ping_sent = Some(now.mono);
+            member.times.ping_wall = now.wall;
+            self.lease.on_ping(conn, now.mono);
+        }
+        let gossip = self.gossip(to);
+        let caller = self.links.get(conn).and_then(|link| link.from);
+        let known = to.or(caller.and_then(|id| self.members.key(id)));
+        let extensions = self.extensions(now, known);
+        let body = Body::Touch { touch, gossip, extensions };
+        let mut header = self.header(own_flags);
+        // Set even without extensions, to announce support for them.
+        header.packet_flags[0] |= packet_flag::EXTENSIONS;
+        let packet = Packet { header, body };
+        self.send(conn, &packet, out);
+    }
+
+    pub(crate) fn ping_all(&mut self, now: Now, links: Vec<ConnId>, out: &mut Out) {
+        for conn in links {
+            self.send_heartbeat(now, conn, HeartbeatKind::Ping, 0, out);
+        }
+    }
+
+    /// Pings every voter that is linked.
+    pub(crate) fn ping_voters(&mut self, now: Now, out: &mut Out) {
+        let voters = self.members.others().filter(|(_, member)| member.is_voter());
+        self.ping_all(now, voters.filter_map(|(_, member)| member.conn()).collect(), out);
+    }
+
+    /// Sends a PONG with this node's current state to every connected node.
+    pub(crate) fn broadcast_pong(&mut self, now: Now, out: &mut Out) {
+        let conns: Vec<ConnId> =
+            self.members.others().filter_map(|(_, member)| member.conn()).collect();
+        for conn in conns {
+            self.send_heartbeat(now, conn, HeartbeatKind::Pong, 0, out);
+        }
+    }
+}

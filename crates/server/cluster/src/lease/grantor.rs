@@ -1,0 +1,268 @@
+//! The voter's side of the write lease: to which primaries this node grants one.
+
+use super::GrantDuration;
+use super::votes::{Vote, Votes};
+use crate::NodeId;
+use crate::config::vote_validity;
+use crate::members::{Member, MemberKey, Members};
+use crate::rule::{Mark, Rule, Rules};
+use alloc::collections::BTreeMap;
+use machine::{Instant, Span};
+use wire::bus::{Header, own_flag};
+
+/// A voter's answer to a PING.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum LeaseReply {
+    Withheld,
+    Granted,
+    /// Granted to the direct successor of a primary that has conceded.
+    GrantedToSuccessor,
+}
+
+impl LeaseReply {
+    /// The answer in a PONG.
+    pub(crate) fn of(header: &Header) -> Self {
+        match header.holdfast {
+            Some(own) if own.flags & own_flag::WITHHELD != 0 => LeaseReply::Withheld,
+            Some(own) if own.flags & own_flag::INHERITED == 0 => LeaseReply::Granted,
+            // A Redis or Valkey voter grants every lease, so waiting for more protects nothing.
+            _ => LeaseReply::GrantedToSuccessor,
+        }
+    }
+
+    /// The flags of a PONG with this answer.
+    pub(crate) fn flags(self) -> u16 {
+        match self {
+            LeaseReply::Withheld => own_flag::WITHHELD,
+            LeaseReply::Granted => 0,
+            LeaseReply::GrantedToSuccessor => own_flag::INHERITED,
+        }
+    }
+}
+
+/// A PING from a primary that is not recovering.
+#[derive(Clone, Copy)]
+pub(crate) struct LeaseRequest {
+    pub(crate) sender: MemberKey,
+    /// It owns every slot that it claims.
+    pub(crate) owns_claim: bool,
+    /// This node's nodes.conf has the owners of the slots.
+    pub(crate) is_saved: bool,
+}
+
+/// Why a promoted node may have to wait for its lease.
+#[derive(Clone, Copy, Debug, Default)]
+struct Wait {
+    /// The former owner, whose concession ends the wait.
+    predecessor: Option<MemberKey>,
+    /// When this node's grants to that owner expire. Known once the successor has claimed a slot.
+    until: Option<Instant>,
+}
+
+/// What this node has promised to other primaries and to their replicas.
+#[derive(Debug, Default)]
+pub(crate) struct Grantor {
+    /// When this process started.
+    started: Instant,
+    duration: GrantDuration,
+    votes: Votes,
+    /// By successor.
+    waits: BTreeMap<MemberKey, Wait>,
+    /// By primary: the owner from which it took most of its first slots.
+    sources: BTreeMap<MemberKey, MemberKey>,
+}
+
+/// The decision.
+impl Grantor {
+    pub(crate) fn answer(
+        &self,
+        request: LeaseRequest,
+        members: &Members,
+        now: Instant,
+        rules: &Rules,
+    ) -> LeaseReply {
+        let LeaseRequest { sender, owns_claim, is_saved } = request;
+        let obstacles = [
+            (Rule::OwnedSlots, !owns_claim),
+            (Rule::SavedClaim, !is_saved),
+            (Rule::ReplacedEmpty, members.successor_of_empty(sender).is_some()),
+        ];
+        let is_hindered = obstacles.into_iter().any(|(rule, is_hit)| is_hit && rules.applies(rule));
+        if is_hindered || !self.has_no_promise_against(sender, now, rules) {
+            return LeaseReply::Withheld;
+        }
+        match self.is_direct_successor(sender, members) {
+            true => LeaseReply::GrantedToSuccessor,
+            false => LeaseReply::Granted,
+        }
+    }
+
+    /// Whether a grant to `primary` breaks no earlier grant or vote. It may be this node.
+    pub(crate) fn has_no_promise_against(
+        &self,
+        primary: MemberKey,
+        now: Instant,
+        rules: &Rules,
+    ) -> bool {
+        let waits = self.current_wait(primary, now).is_some() && rules.applies(Rule::Predecessor);
+        !(waits || self.may_be_replaced(primary, now) && rules.applies(Rule::PendingVote))
+    }
+
+    /// Whether a vote of this node may still elect a replica of `primary`.
+    pub(crate) fn may_be_replaced(&self, primary: MemberKey, now: Instant) -> bool {
+        let validity = vote_validity(self.duration.longest());
+        self.votes.against(primary).is_some_and(|vote| now < vote.cast_at + validity)
+    }
+
+    /// When this node's grants to `member` have expired. Those of an earlier process are unknown,
+    /// so they count from the start of this one.
+    pub(crate) fn grants_expire(&self, member: &Member, rules: &Rules) -> Instant {
+        let last_received = member.times.last_received.unwrap_or(self.started).max(self.started);
+        match rules.applies(Rule::LongestGrant) {
+            true => self.duration.expiry(last_received),
+            false => last_received + self.duration.stated(),
+        }
+    }
+
+    /// Whether a primary took its slots directly from one that has conceded to it.
+    fn is_direct_successor(&self, new: MemberKey, members: &Members) -> bool {
+        self.sources.get(&new).is_some_and(|old| {
+            members.get(*old).is_some_and(|old| old.status.has_conceded)
+                && members.announced_primary(*old) == members.get(new).map(Member::id)
+        })
+    }
+
+    fn current_wait(&self, new: MemberKey, now: Instant) -> Option<Wait> {
+        self.waits.get(&new).copied().filter(|wait| wait.until.is_some_and(|until| now < until))
+    }
+}
+
+/// Following failovers.
+impl Grantor {
+    /// A replica of `old` has become a primary.
+    pub(crate) fn on_promotion(&mut self, new: MemberKey, old: Option<MemberKey>) {
+        self.waits.entry(new).or_default().predecessor = old;
+    }
+
+    /// The former owner whose concession `new` is waiting for.
+    pub(crate) fn awaited_by(&self, new: MemberKey) -> Option<MemberKey> {
+        self.waits.get(&new)?.predecessor
+    }
+
+    /// The former owners whose concession would let this node grant a lease now.
+    pub(crate) fn awaited(&self, now: Instant) -> impl Iterator<Item = MemberKey> {
+        self.waits.keys().filter_map(move |new| self.current_wait(*new, now)?.predecessor)
+    }
+
+    /// Whether `new` gets a slot of `owner` by a failover. What a promoted replica claims from
+    /// another shard after its first claim, it has imported.
+    pub(crate) fn is_takeover(
+        &self,
+        new: MemberKey,
+        owner: Option<MemberKey>,
+        is_first_claim: bool,
+        members: &Members,
+    ) -> bool {
+        let Some(awaited) = self.awaited_by(new) else { return false };
+        let is_of_its_shard = |owner| {
+            owner == awaited
+                || members.predecessor(new) == Some(owner)
+                || members.share_shard(new, owner)
+        };
+        is_first_claim || owner.is_some_and(is_of_its_shard)
+    }
+
+    /// `new` was elected and takes a slot of `old`. It has to wait for the lease of that last
+    /// owner: its former primary, or a sibling that was elected just before it.
+    pub(crate) fn on_takeover(
+        &mut self,
+        new: MemberKey,
+        old: MemberKey,
+        members: &Members,
+        now: Instant,
+        rules: &Rules,
+    ) {
+        let Some(owner) = members.get(old) else { return };
+        self.votes.inherit(old, new, members, rules);
+        let wait = match self.current_wait(old, now) {
+            // While the old owner waited for its own predecessor, this node granted it nothing.
+            Some(inherited) => {
+                rules.mark(Mark::InheritedWait);
+                inherited
+            }
+            None if owner.has_exited() || members.is_stepping_down(old) => return,
+            None => Wait { predecessor: Some(old), until: Some(self.grants_expire(owner, rules)) },
+        };
+        let earlier = self.waits.get(&new).and_then(|earlier| earlier.until);
+        if wait.until > earlier.max(Some(now)) {
+            self.waits.insert(new, wait);
+        }
+    }
+
+    /// A primary without slots has taken its first ones, most of them from `source`.
+    pub(crate) fn on_first_claim(&mut self, new: MemberKey, source: Option<MemberKey>) {
+        match source {
+            Some(source) => self.sources.insert(new, source),
+            None => self.sources.remove(&new),
+        };
+    }
+
+    /// A former primary has exited or given up its lease: its successors no longer wait for it.
+    pub(crate) fn on_conceded(&mut self, old: MemberKey) {
+        self.waits.retain(|_, wait| wait.predecessor != Some(old));
+    }
+
+    /// A member is listed as a replica of `primary`.
+    pub(crate) fn on_replica_role(
+        &mut self,
+        key: MemberKey,
+        primary: NodeId,
+        members: &Members,
+        rules: &Rules,
+    ) {
+        self.votes.on_replica_role(key, primary, members, rules);
+        self.sources.remove(&key);
+    }
+
+    /// Forgets everything about a member.
+    pub(crate) fn forget(&mut self, key: MemberKey) {
+        self.votes.forget(key);
+        self.waits.remove(&key);
+        self.sources.remove(&key);
+    }
+}
+
+/// Startup, durations and votes.
+impl Grantor {
+    /// `saved` is the longest duration that an earlier process has stated.
+    pub(crate) fn new(started: Instant, timeout: Span, saved: Option<Span>, now: Instant) -> Self {
+        Grantor { started, duration: GrantDuration::new(timeout, saved, now), ..Grantor::default() }
+    }
+
+    pub(crate) fn duration(&self) -> &GrantDuration {
+        &self.duration
+    }
+
+    pub(crate) fn duration_mut(&mut self) -> &mut GrantDuration {
+        &mut self.duration
+    }
+
+    /// This node votes for a replica of `primary`.
+    pub(crate) fn on_vote(
+        &mut self,
+        candidate: MemberKey,
+        primary: MemberKey,
+        epoch: u64,
+        now: Instant,
+    ) {
+        self.votes.record(primary, Vote { cast_at: now, candidate }, epoch);
+    }
+
+    pub(crate) fn votes(&self) -> &Votes {
+        &self.votes
+    }
+
+    pub(crate) fn votes_mut(&mut self) -> &mut Votes {
+        &mut self.votes
+    }
+}

@@ -1,0 +1,76 @@
+//! Which primary this node replicates from once its shard has a new one, or has lost its slots.
+
+use super::Slots;
+use super::claims::{Claim, ClaimOutcome};
+use crate::NodeId;
+use crate::members::{Member, MemberKey, Members};
+
+impl Slots {
+    /// The new primary, if this claim has taken the shard's last slots. `may_change_shard`:
+    /// `cluster-allow-replica-migration`.
+    pub(crate) fn primary_after_claim(
+        &mut self,
+        claim: Claim<'_>,
+        outcome: &ClaimOutcome,
+        may_change_shard: bool,
+        members: &Members,
+    ) -> Option<NodeId> {
+        let (sender, shard) = (claim.sender, members.shard_primary());
+        let is_same_shard = members.share_shard(sender, shard);
+        // A shard that has given its last slot away stays while it imports another.
+        if outcome.awaits_primary
+            || !outcome.is_unexpected && !self.open.importing.is_empty()
+            || self.has_atomic_import() && !is_same_shard
+        {
+            if outcome.is_unexpected && may_change_shard {
+                // The markers of a primary that has been replaced end soon, and its keys are stale.
+                self.next_primary = Some(sender);
+            }
+            return None;
+        }
+        let lost = outcome.lost_by(shard);
+        let may_follow = may_change_shard || is_same_shard || lost == claim.slots.len();
+        (lost > 0 && may_follow && members.known(shard).slots() == 0).then(|| heir(sender, members))
+    }
+
+    /// The node that got this primary's last slot, once no migration depends on its role. Peers
+    /// free a replica's slots for any claim, so the released ones must be claimed first.
+    pub(crate) fn take_next_primary(&mut self, members: &Members) -> Option<NodeId> {
+        let (next, me) = (self.next_primary?, members.me());
+        let will_claim =
+            |target: &MemberKey| members.get(*target).is_some_and(|it| it.status.supports_handoff);
+        let stays = !me.is_primary() || me.slots() > 0 || !self.open.importing.is_empty();
+        if !stays && (self.has_atomic_import() || self.open.released.values().any(will_claim)) {
+            return None;
+        }
+        self.next_primary = None;
+        let id = members.get(next).filter(|_| !stays).map(|it| it.primary().unwrap_or(it.id()));
+        id.filter(|id| *id != me.id() && members.key(*id).is_some())
+    }
+
+    /// A primary that missed its successor's election may lose its last slots to other shards.
+    /// Returns whether `sender` is the newer primary of its shard, unless this node has keys that
+    /// exist nowhere else.
+    pub(crate) fn is_newer_primary(&self, sender: MemberKey, members: &Members) -> bool {
+        let (me, other) = (members.me(), members.known(sender));
+        me.is_primary()
+            && me.slots() == 0
+            && !self.has_imported_keys()
+            && other.is_primary()
+            && !members.is_stepping_down(sender)
+            && other.config_epoch() > me.config_epoch()
+            && members.share_shard(sender, members.my_key())
+    }
+}
+
+/// The new primary of a shard whose last slots `taker` has taken. A successor goes first: it has
+/// the keys that the shard has imported.
+pub(super) fn heir(taker: MemberKey, members: &Members) -> NodeId {
+    members.successor_of_empty(members.shard_primary()).unwrap_or(members.known(taker)).id()
+}
+
+/// If this node's primary is itself a replica, that node's primary.
+pub(crate) fn grand_primary(members: &Members) -> Option<NodeId> {
+    let grand = members.my_primary().map(|(_, primary)| primary).and_then(Member::primary);
+    grand.filter(|id| *id != members.me().id() && members.key(*id).is_some())
+}

@@ -1,0 +1,239 @@
+//! Slot migration by CLUSTER SETSLOT.
+//!
+//! A tool opens the slot on the source and the target, migrates the keys, and then assigns the slot
+//! on all nodes.
+//!
+//! A promoted replica must know which slots are open, with which peers, and which ones the shard
+//! has just gained or released. Otherwise it would recreate keys that exist at the other end, or
+//! leave slots to a process that restarts without their data. So the replication stream has a
+//! *note* for each SETSLOT. A note holds its arguments, several separated by commas; `none` clears
+//! all earlier notes.
+
+use super::Slots;
+use crate::NodeId;
+use crate::command::{lossy, slot_number};
+use crate::members::{MemberKey, Members};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+/// The arguments of a SETSLOT.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct SetSlot {
+    pub(crate) slot: u16,
+    pub(crate) action: SetSlotAction,
+}
+
+/// The action of a SETSLOT.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum SetSlotAction {
+    Migrating(MemberKey),
+    Importing(MemberKey),
+    Stable,
+    Node(MemberKey),
+}
+
+/// What a SETSLOT has done to the slot's owner.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Assignment {
+    Unchanged,
+    /// Another node has the slot now. `is_last`: this node is to become its replica.
+    Moved {
+        is_last: bool,
+    },
+    /// This node has the slot, and its claim must win over that of any previous owner.
+    Taken,
+}
+
+/// On a primary.
+impl Slots {
+    /// Parses the arguments of a SETSLOT or of a note.
+    pub(crate) fn parse_setslot(
+        &self,
+        words: &[Vec<u8>],
+        members: &Members,
+    ) -> Result<SetSlot, String> {
+        let [slot, how, rest @ ..] = words else { return Err("wrong number of arguments".into()) };
+        let slot = slot_number(slot)?;
+        let (is_primary, is_mine) = (members.me().is_primary(), self.is_mine(slot, members));
+        let peer = |id: &[u8], unknown: &str| {
+            let key = NodeId::parse(id).and_then(|id| members.key(id));
+            match key.ok_or_else(|| format!("{unknown} {}", lossy(id)))? {
+                key if members.known(key).is_replica() => Err("Target node is not a master".into()),
+                key => Ok::<_, String>(key),
+            }
+        };
+        let unknown = "I don't know about node";
+        let action = match (how.to_ascii_lowercase().as_slice(), rest) {
+            // Ownership is checked before the node ID.
+            (b"migrating", [_]) if is_primary && !is_mine => {
+                return Err(format!("I'm not the owner of hash slot {slot}"));
+            }
+            (b"importing", [_]) if is_primary && is_mine => {
+                return Err(format!("I'm already the owner of hash slot {slot}"));
+            }
+            (b"migrating", [id]) => SetSlotAction::Migrating(peer(id, unknown)?),
+            (b"importing", [id]) => SetSlotAction::Importing(peer(id, unknown)?),
+            (b"stable", []) => SetSlotAction::Stable,
+            (b"node", [id]) => SetSlotAction::Node(peer(id, "Unknown node")?),
+            _ => {
+                return Err("Invalid CLUSTER SETSLOT action or number of arguments. \
+                            Try CLUSTER HELP"
+                    .into());
+            }
+        };
+        Ok(SetSlot { slot, action })
+    }
+
+    pub(crate) fn is_mine(&self, slot: u16, members: &Members) -> bool {
+        self.owner(slot) == Some(members.my_key())
+    }
+
+    /// Whether the reply to a SETSLOT waits for nodes.conf; `kept`: a replica has its note.
+    ///
+    /// A node that restarts without knowing that a slot is open creates keys that exist at the
+    /// other end, or forgets keys that it has imported. A node that forgets a slot's remote owner
+    /// learns that again from the owner.
+    pub(crate) fn must_be_saved(&self, request: SetSlot, kept: bool, members: &Members) -> bool {
+        match request.action {
+            // Without a slot in its file, a restarted primary would not wait for its replicas.
+            SetSlotAction::Importing(_) if members.me().slots() == 0 => true,
+            SetSlotAction::Importing(_) | SetSlotAction::Migrating(_) => !kept,
+            SetSlotAction::Node(key) => {
+                !kept && (key == members.my_key() || self.is_mine(request.slot, members))
+            }
+            SetSlotAction::Stable => false,
+        }
+    }
+
+    /// Whether a tool tells this node what it has done already: it released its last slot when the
+    /// target asked, and became a replica. Older tools abort on the error that a replica gives.
+    pub(crate) fn repeats_last_release(&self, words: &[Vec<u8>], members: &Members) -> bool {
+        let Some((primary, _)) = members.my_primary() else { return false };
+        let repeats = |SetSlot { slot, action }| {
+            action == SetSlotAction::Node(primary) && self.owner(slot) == Some(primary)
+        };
+        self.emptied_into == Some(primary) && self.parse_setslot(words, members).is_ok_and(repeats)
+    }
+
+    /// Runs a valid SETSLOT. `may_change_shard`: `cluster-allow-replica-migration`.
+    pub(crate) fn set_slot(
+        &mut self,
+        SetSlot { slot, action }: SetSlot,
+        has_keys: bool,
+        may_change_shard: bool,
+        members: &mut Members,
+    ) -> Assignment {
+        let open = &mut self.open;
+        // The previous owner may claim it again.
+        open.imported.remove(slot);
+        if !matches!(action, SetSlotAction::Node(key) if open.released.get(&slot) == Some(&key)) {
+            open.released.remove(slot);
+        }
+        match action {
+            SetSlotAction::Migrating(to) => open.migrating.insert(slot, to),
+            SetSlotAction::Importing(from) => open.importing.insert(slot, from),
+            SetSlotAction::Stable => {
+                open.migrating.remove(slot);
+                open.importing.remove(slot);
+            }
+            SetSlotAction::Node(key) => {
+                if !has_keys {
+                    open.migrating.remove(slot);
+                }
+                return match key == members.my_key() {
+                    true => self.take(slot, members),
+                    false => self.give(slot, key, may_change_shard, members),
+                };
+            }
+        }
+        Assignment::Unchanged
+    }
+
+    fn take(&mut self, slot: u16, members: &mut Members) -> Assignment {
+        let was_mine = self.is_mine(slot, members);
+        if !was_mine {
+            self.set(slot, Some(members.my_key()), members);
+        }
+        let from = self.open.importing.remove(slot);
+        from.into_iter().for_each(|from| self.open.imported.insert(slot, from));
+        if was_mine && from.is_none() { Assignment::Unchanged } else { Assignment::Taken }
+    }
+
+    fn give(
+        &mut self,
+        slot: u16,
+        to: MemberKey,
+        may_change_shard: bool,
+        members: &mut Members,
+    ) -> Assignment {
+        if self.owner(slot) == Some(to) {
+            return Assignment::Unchanged;
+        }
+        let was_mine = self.is_mine(slot, members);
+        self.set(slot, Some(to), members);
+        if was_mine {
+            self.open.release(slot, to);
+        }
+        // A replica would discard the keys that have been imported.
+        let imports = !self.open.importing.is_empty() || self.has_atomic_import();
+        let is_last = was_mine && members.me().slots() == 0 && !imports && may_change_shard;
+        if is_last {
+            (self.emptied_into, self.next_primary) = (Some(to), Some(to));
+        }
+        Assignment::Moved { is_last }
+    }
+
+    /// The note for the current state of a slot.
+    pub(crate) fn note(&self, slot: u16, members: &Members) -> String {
+        let id = |key: &MemberKey| members.known(*key).id();
+        match (self.open.migrating.get(&slot), self.open.importing.get(&slot)) {
+            (Some(to), _) => format!("{slot} migrating {}", id(to)),
+            (_, Some(from)) => format!("{slot} importing {}", id(from)),
+            _ if self.is_mine(slot, members) => format!("{slot} node {}", members.me().id()),
+            _ => format!("{slot} stable"),
+        }
+    }
+}
+
+/// On a replica.
+impl Slots {
+    /// Applies a note from the primary's replication stream.
+    pub(crate) fn apply_note(&mut self, text: &str, members: &Members) {
+        for note in text.split(',').filter(|_| members.me().is_replica()) {
+            let words: Vec<Vec<u8>> =
+                note.split_ascii_whitespace().map(|word| word.as_bytes().to_vec()).collect();
+            if words == [b"none"] {
+                self.open.clear();
+            } else if let Ok(request) = self.parse_setslot(&words, members) {
+                self.record_inherited_migration(request, members);
+            } else if let Some(slot) = note.split(' ').next().and_then(|it| it.parse().ok()) {
+                // An old note, as in the AOF, may name a node that is no longer a primary. It still
+                // shows that an earlier import is over.
+                self.open.imported.remove(slot);
+            }
+        }
+    }
+
+    /// Records the migration state that this replica inherits if its primary fails.
+    fn record_inherited_migration(&mut self, SetSlot { slot, action }: SetSlot, members: &Members) {
+        let owner = self.owner(slot);
+        self.atomic.on_setslot(slot);
+        let open = &mut self.open;
+        let from = open.importing.remove(slot);
+        open.migrating.remove(slot);
+        open.imported.remove(slot);
+        match action {
+            SetSlotAction::Migrating(to) => open.migrating.insert(slot, to),
+            SetSlotAction::Importing(from) => open.importing.insert(slot, from),
+            SetSlotAction::Stable => {}
+            SetSlotAction::Node(key) if members.is_my_primary(key) => {
+                open.imported.insert(slot, from.or(owner).unwrap_or(key));
+            }
+            // The new owner has claimed it already.
+            SetSlotAction::Node(key) if owner == Some(key) => {}
+            // Until the new owner claims the slot, redirect requests for missing keys to it.
+            SetSlotAction::Node(key) => open.migrating.insert(slot, key),
+        }
+    }
+}
