@@ -6,8 +6,8 @@ mod banned_words;
 mod bans;
 mod dependencies;
 mod doc_links;
+mod layers;
 mod module_docs;
-mod node_layers;
 mod ratchet;
 mod size;
 mod source;
@@ -63,7 +63,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             bans::check(source, &mut findings);
         }
     }
-    node_layers::check(&sources, &mut findings);
+    layers::check(&sources, &mut findings);
     doc_links::check(&sources, &mut findings);
     let unbuilt = unimplemented_commands::count_unimplemented();
     println!("{unbuilt} commands in the command table are not implemented");

@@ -352,7 +352,7 @@ impl Election {
     }
 
     fn start(&mut self, cx: &mut Candidacy<'_>) {
-        // The epoch of a manual failover has been saved ahead, and serves unless a newer one exists.
+        // A manual failover has saved an epoch ahead, which serves unless a newer one exists.
         let is_usable = |it: &u64| *it == cx.epochs.current && *it == cx.saved_epoch;
         let reserved = cx.manual.take_epoch().filter(is_usable);
         // The current epoch may have risen meanwhile; the pause also covers a newer epoch.

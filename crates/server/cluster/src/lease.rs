@@ -19,8 +19,8 @@
 //!    its concession: then there is no rival. nodes.conf records an acknowledged claim.
 //!
 //! A primary's own grant obeys the voter's rules too: it is the only grant if no other node has
-//! slots. A primary without slots is not a voter. It gets its lease from the voters alone, and needs
-//! it to import its first slot.
+//! slots. A primary without slots is not a voter. It gets its lease from the voters alone, and
+//! needs it to import its first slot.
 
 mod duration;
 mod grantor;

@@ -1,8 +1,8 @@
 //! The Redis Cluster control plane: slot ownership, failure detection and failover.
 //!
 //! It is a state machine that runs alongside the data plane. It speaks the cluster bus protocol,
-//! maintains nodes.conf, and sends the data plane the [`topology`] to serve. [`message`] defines the
-//! messages between the two planes. The control plane never sees a key or a client.
+//! maintains nodes.conf, and sends the data plane the [`topology`] to serve. [`message`] defines
+//! the messages between the two planes. The control plane never sees a key or a client.
 //!
 //! Four components decide. Each owns private state, and is passed what else it needs:
 //!

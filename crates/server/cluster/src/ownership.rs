@@ -198,7 +198,7 @@ impl Slots {
     }
 
     /// Whether `owner` owns every slot that it claims. Exempt are slots that this node, `me`, has
-    /// not yet `announced` as its own, and slots that it is importing, whose owner it does not track.
+    /// not yet `announced`, and slots that it is importing, whose owner it does not track.
     pub(crate) fn owns_all(
         &self,
         owner: MemberKey,

@@ -3,8 +3,8 @@
 //! It may have crashed with writes that only its replicas have. So it starts *recovering*: it
 //! serves no key and holds no lease, but votes and acknowledges others, for which nodes.conf is
 //! enough. Holdfast peers take its flag as proof that the previous process is gone, and a replica
-//! usually takes over at once. Otherwise the [restart policy](authority::restart::next_step) decides, from the
-//! data plane's report and from the offsets that replicas send over the bus.
+//! usually takes over at once. Otherwise the [restart policy](authority::restart::next_step)
+//! decides, from the data plane's report and from the offsets that replicas send over the bus.
 
 use crate::members::MemberKey;
 use crate::message::RecoveryReport;

@@ -21,7 +21,7 @@ macro_rules! listed {
 }
 
 listed! {
-    /// A rule without which two nodes write to one slot, or a failover loses data that it could keep.
+    /// A rule without which two nodes write to one slot, or a failover loses more than it must.
     Rule {
         /// A lease needs the grants of a majority of the voters.
         GrantMajority,

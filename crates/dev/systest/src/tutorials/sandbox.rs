@@ -99,7 +99,7 @@ impl Sandbox {
         self.dir.file(name)
     }
 
-    /// One line as typed at a shell in the tutorial's directory: its exit status, and what it printed.
+    /// Runs a shell command in the tutorial's directory. Returns its exit status and output.
     pub(crate) fn sh(&self, line: &str) -> Result<(i32, String)> {
         let mut command = Command::new("sh");
         command.args(["-c", line]).current_dir(self.dir.data()).stdin(Stdio::null());

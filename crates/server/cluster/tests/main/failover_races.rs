@@ -88,7 +88,7 @@ fn the_epoch_of_a_manual_failover_is_not_gossiped_before_the_election() {
 
 /// An election winner accepts no writes while votes may still elect the next candidate.
 #[test]
-fn an_election_winner_that_announces_late_waits_for_its_rival() {
+pub(crate) fn an_election_winner_that_announces_late_waits_for_its_rival() {
     let mut rig = Rig::formed(3).with_two_replicas();
     let granted = |rig: &Rig, index: usize| {
         let text = format!("Failover auth granted to {}", rig.id(index));
@@ -238,7 +238,7 @@ fn no_replica_migrates_away_from_a_dead_primary() {
 /// A primary that is reachable again and accepts writes may die while its replica is still a
 /// candidate and applies nothing.
 #[test]
-fn a_candidate_applies_the_writes_received_during_its_election() {
+pub(crate) fn a_candidate_applies_the_writes_received_during_its_election() {
     const PONG: u16 = 1;
     let mut rig = Rig::formed(15);
     let id = rig.id(0);
@@ -290,7 +290,7 @@ fn all_slots_stay_covered_during_a_manual_failover() {
 /// A claim without votes has its predecessor's epoch. If the predecessor's last claim arrives after
 /// its concession, it must not be taken for a new promotion: each would replicate from the other.
 #[test]
-fn a_delayed_claim_of_the_old_primary_does_not_undo_a_takeover() {
+pub(crate) fn a_delayed_claim_of_the_old_primary_does_not_undo_a_takeover() {
     for seed in 0..20 {
         let mut rig = Rig::formed(seed);
         rig.run(Span::secs(3));

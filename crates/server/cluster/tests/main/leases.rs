@@ -51,7 +51,7 @@ fn a_shard_writes_after_its_primary_was_killed_and_has_returned() {
 
 /// Each of the two has a majority if it counts itself.
 #[test]
-fn a_takeover_without_a_concession_gets_no_lease_from_a_plain_majority() {
+pub(crate) fn a_takeover_without_a_concession_gets_no_lease_from_a_plain_majority() {
     let mut rig = Rig::formed(3);
     rig.run(SECOND);
     rig.cut(&[0, 2, 5]);
@@ -108,7 +108,7 @@ fn a_silent_replication_link_delays_a_fast_failover_by_less_than_a_second() {
 }
 
 #[test]
-fn an_elected_replica_wins_a_tie_against_a_primary_that_once_replaced_it() {
+pub(crate) fn an_elected_replica_wins_a_tie_against_a_primary_that_once_replaced_it() {
     for seed in 0..10 {
         let mut rig = Rig::formed(seed);
         for replica in [3, 0] {

@@ -9,6 +9,9 @@ mod migration;
 mod migration_end;
 mod random_faults;
 mod rig;
+// A release build cannot remove a rule.
+#[cfg(debug_assertions)]
+mod rules;
 mod single_faults;
 mod stub;
 mod tls_bus;

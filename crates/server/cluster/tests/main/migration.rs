@@ -181,7 +181,7 @@ fn a_slot_stays_with_the_shard_that_was_given_it_when_its_primary_dies() {
 /// would treat the claim as withdrawn by the next packet, and its replica would take over without
 /// the slot.
 #[test]
-fn a_slot_stays_with_the_shard_that_was_given_it_while_its_primarys_disk_was_full() {
+pub(crate) fn a_slot_stays_with_a_target_whose_disk_was_full() {
     let mut rig = opened(10);
     let (zero, one, four) = (rig.id(0), rig.id(1), rig.id(4));
     rig.world.fill_disk(rig.servers[1].host, true);

@@ -16,11 +16,11 @@ fn all_agree(rig: &mut Rig, slot: u16, owner: usize) {
     rig.wait("all know the owner", Span::secs(3), |rig| (0..6).all(|index| knows(rig, index)));
 }
 
-fn has_lease(rig: &Rig, index: usize) -> bool {
+pub(crate) fn has_lease(rig: &Rig, index: usize) -> bool {
     rig.servers[index].seen.borrow().lease.allows(Instant(rig.world.time()))
 }
 
-fn move_slot(rig: &mut Rig, slot: u16, from: usize, to: usize) {
+pub(crate) fn move_slot(rig: &mut Rig, slot: u16, from: usize, to: usize) {
     let (source, target) = (rig.id(from), rig.id(to));
     assert_eq!(rig.set_slot(to, &format!("{slot} importing {source}")), "+OK");
     assert_eq!(rig.set_slot(from, &format!("{slot} migrating {target}")), "+OK");
@@ -29,7 +29,7 @@ fn move_slot(rig: &mut Rig, slot: u16, from: usize, to: usize) {
 }
 
 /// Server 4 is a primary without slots and server 5 its replica.
-fn with_empty_shard(seed: u64) -> Rig {
+pub(crate) fn with_empty_shard(seed: u64) -> Rig {
     form_empty_shard(Rig::formed(seed))
 }
 
@@ -119,20 +119,21 @@ fn the_new_owner_outbids_an_epoch_that_the_source_could_not_save() {
 }
 
 #[test]
-fn a_replaced_primary_gains_no_epoch_by_setslot() {
+pub(crate) fn a_replaced_primary_gains_no_epoch_by_setslot() {
     let mut rig = Rig::formed(6);
     rig.cut(&[1]);
     rig.wait("takeover", Span::secs(10), |rig| rig.writer(6000) == Some(4));
     let (epoch, one) = (rig.epoch(1), rig.id(1));
-    assert!(rig.set_slot(1, &format!("7 node {one}")).starts_with("-ERR My replicas do not"));
-    assert_eq!(rig.epoch(1), epoch);
+    let reply = rig.set_slot(1, &format!("7 node {one}"));
+    assert_eq!(rig.epoch(1), epoch, "it has a new epoch");
+    assert!(reply.starts_with("-ERR My replicas do not"));
     rig.world.heal_all();
     rig.wait("it concedes", Span::secs(5), |rig| rig.is_replica(1));
     all_agree(&mut rig, 6000, 4);
 }
 
 #[test]
-fn a_primary_keeps_its_role_while_it_imports() {
+pub(crate) fn a_primary_keeps_its_role_while_it_imports() {
     let mut rig = Rig::formed(7);
     let (zero, one, two) = (rig.id(0), rig.id(1), rig.id(2));
     rig.say(0, "DELSLOTSRANGE 1 5460");
@@ -190,7 +191,7 @@ fn a_last_slot_gets_its_owner_when_only_the_source_gets_setslot_node() {
 }
 
 #[test]
-fn a_replaced_primary_wins_no_unclaimed_slot_after_its_successor_has_left_the_shard() {
+pub(crate) fn a_replaced_primary_wins_no_slot_after_its_successor_has_left() {
     let mut rig = with_empty_shard(11);
     let migrate = |rig: &mut Rig, from: usize, to: usize| {
         move_slot(rig, 7, from, to);

@@ -3,10 +3,10 @@
 use crate::checkers::{Checkers, PROBES};
 use crate::stub::{Seen, Streams, Stub};
 use cluster::message::ToCluster;
-use cluster::{Cluster, Config, Setup};
+use cluster::{Cluster, Config, Rule, Setup};
 use machine::{Address, Span};
 use sim::{HostId, World};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
@@ -14,6 +14,11 @@ use std::rc::Rc;
 pub(crate) const TIMEOUT: u64 = 2000;
 /// From the death of a primary to its successor's lease.
 pub(crate) const BOUND: Span = Span::millis(TIMEOUT + 2500);
+
+thread_local! {
+    /// The rule that the current test has removed.
+    pub(crate) static REMOVED: Cell<Option<Rule>> = const { Cell::new(None) };
+}
 
 pub(crate) struct Server {
     pub(crate) host: HostId,
@@ -34,6 +39,10 @@ fn ip(index: usize) -> IpAddr {
     Ipv4Addr::new(10, 0, 0, index as u8 + 1).into()
 }
 
+fn config(node_timeout: u64) -> Config {
+    Config { port: 7000, bus_port: 17000, node_timeout, ..Config::default() }
+}
+
 impl Rig {
     /// Six servers that have not met.
     pub(crate) fn apart(seed: u64) -> Self {
@@ -52,14 +61,9 @@ impl Rig {
             let first = world
                 .start(host, move |_| Box::new(Stub::new(shared.clone(), ends.clone(), cluster)));
             let second = world.start(host, move |seed| {
-                let mut config = Config {
-                    port: 7000,
-                    bus_port: 17000,
-                    node_timeout: TIMEOUT,
-                    ..Config::default()
-                };
+                let mut config = config(TIMEOUT);
                 configure(&mut config);
-                Box::new(Cluster::new(Setup { config, seed, node: stub }))
+                Box::new(Cluster::new(Setup { config, seed, node: stub }).without(REMOVED.get()))
             });
             assert_eq!((first, second), (stub, cluster));
             servers.push(Server { host, stub, cluster, seen, alive: true });
@@ -126,6 +130,11 @@ impl Rig {
     /// Sends a message to a control plane as its data plane would.
     pub(crate) fn send(&mut self, index: usize, message: ToCluster) {
         self.servers[index].seen.borrow_mut().outbox.push(message);
+    }
+
+    /// CONFIG SET cluster-node-timeout.
+    pub(crate) fn set_timeout(&mut self, index: usize, timeout: u64) {
+        self.send(index, ToCluster::Settings(Box::new(config(timeout))));
     }
 
     pub(crate) fn command(&mut self, index: usize, words: &[&str]) {

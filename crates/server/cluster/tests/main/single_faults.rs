@@ -181,7 +181,7 @@ fn a_restart_keeps_name_epochs_and_slots() {
 }
 
 #[test]
-fn no_vote_is_given_twice_in_an_epoch() {
+pub(crate) fn no_vote_is_given_twice_in_an_epoch() {
     for seed in 0..3 {
         let mut rig = Rig::formed(seed);
         rig.kill(0);
@@ -190,7 +190,7 @@ fn no_vote_is_given_twice_in_an_epoch() {
         // A vote is saved before it is sent.
         let epoch: u64 =
             rig.conf(1).rsplit(' ').next().and_then(|n| n.trim().parse().ok()).expect("vars");
-        assert!(epoch > 0);
+        assert!(epoch > 0, "the vote is not saved");
         let host = rig.servers[1].host;
         rig.servers[1].alive = false;
         rig.world.crash(host);

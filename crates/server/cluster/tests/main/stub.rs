@@ -1,7 +1,7 @@
 //! A stub data plane without data: it replies to the control plane and records its messages.
 
 use authority::restart::StartupData;
-use cluster::message::{DataPlaneState, RecoveryReport, ToCluster, ToNode};
+use cluster::message::{DataPlaneState, Lossless, RecoveryReport, ToCluster, ToNode};
 use cluster::topology::{Lease, Topology};
 use machine::{Address, Event, Instant, Machine, Now, Out, Span};
 use std::cell::RefCell;
@@ -38,6 +38,7 @@ pub(crate) struct Seen {
     /// milliseconds ago.
     pub(crate) endless: Option<u64>,
     pub(crate) link: Link,
+    pub(crate) lossless: Lossless,
     pub(crate) following: Option<String>,
     pub(crate) offset: u64,
     /// The key count to report for any slot.
@@ -112,7 +113,7 @@ impl Stub {
         let age = seen.endless.unwrap_or(now.mono.since(self.linked_at).as_millis());
         let (linked, loading, data_age_ms) = (seen.link == Link::Up, false, Some(age));
         let state =
-            ToCluster::State { offset, linked, data_age_ms, loading, lossless: Default::default() };
+            ToCluster::State { offset, linked, data_age_ms, loading, lossless: seen.lossless };
         out.send_message(self.cluster, Box::new(state));
         // It waits for no replication handshake unless its link is down, and copies nothing.
         out.send_message(
@@ -190,7 +191,10 @@ impl Stub {
                 out.send_message(from, Box::new(message));
             }
             ToNode::Thaw => seen.frozen = false,
-            ToNode::ReplicateFrom { id, .. } => {
+            ToNode::ReplicateFrom { id, is_new_shard, .. } => {
+                if is_new_shard && seen.link == Link::Down {
+                    seen.offset = 0;
+                }
                 seen.frozen = false;
                 seen.following = Some(id.to_string());
             }

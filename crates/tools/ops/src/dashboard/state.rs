@@ -4,6 +4,7 @@ use crate::dashboard::job::Jobs;
 use crate::dashboard::monitor::Survey;
 use crate::dashboard::series::Series;
 use crate::dashboard::timeline::Timeline;
+use crate::doctor;
 use crate::doctor::{Deployment, OpenSlot, Shard};
 use client::Address;
 use serde_json::{Value, json};
@@ -44,7 +45,7 @@ pub(crate) fn survey(
         "migrations": Value::from_iter(migrating.iter().map(migration)),
         "slowlog": slow_log(deployment),
         "failovers": Value::from_iter(failovers.iter().map(crate::doctor::failover_json)),
-        "risks": Value::from_iter(crate::doctor::risks(deployment).iter().map(crate::doctor::risk_json)),
+        "risks": Value::from_iter(doctor::risks(deployment).iter().map(doctor::risk_json)),
         "series": series.json(),
     })
 }

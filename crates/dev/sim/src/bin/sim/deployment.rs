@@ -10,7 +10,7 @@ use crate::server::{NodeView, PORT, Settings, ip, new_ip};
 use crate::streams::StreamRecord;
 use cluster::topology::Topology;
 use machine::{Address, Instant, Signal, Span};
-use sim::local_client::{ClientQueue, LocalClient, request, show};
+use sim::local_client::{ClientQueue, LocalClient, encode, request, show};
 use sim::{HostId, World};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -250,7 +250,15 @@ impl Deployment {
 
     /// Sends a command without waiting for the reply.
     pub(crate) fn send(&mut self, server: usize, words: &str) {
-        self.servers[server].client.borrow_mut().outgoing.push_back(request(words));
+        // Double quotes enclose one argument.
+        let parts = words.split('"').zip([false, true].into_iter().cycle());
+        let words: Vec<&str> = parts
+            .flat_map(|(part, is_quoted)| match is_quoted {
+                true => vec![part],
+                false => part.split_whitespace().collect(),
+            })
+            .collect();
+        self.servers[server].client.borrow_mut().outgoing.push_back(encode(&words));
         self.world.wake(self.servers[server].client_machines[0]);
     }
 

@@ -5,6 +5,7 @@
 //! failing seed replays byte for byte.
 
 mod counter_client;
+mod coverage;
 mod deployment;
 mod displacement;
 mod final_views;
@@ -35,7 +36,7 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match Options::parse(&arguments) {
         Ok(Some(options)) => match &options.scenario {
-            Some(file) => play(file),
+            Some(file) => play(file, &options),
             None if options.crowd > 0 => gossip_cost::run(options.crowd, options.virtual_secs),
             None => runner::run(&options),
         },
@@ -51,7 +52,7 @@ fn main() -> ExitCode {
 }
 
 /// Runs a scenario file and prints its transcript.
-fn play(file: &str) -> ExitCode {
+fn play(file: &str, options: &Options) -> ExitCode {
     let text = match std::fs::read_to_string(file) {
         Ok(text) => text,
         Err(error) => {
@@ -59,8 +60,10 @@ fn play(file: &str) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let (transcript, outcome) = scenario::play(&text);
+    let ((transcript, outcome), marks) =
+        coverage::observe(options.without, || scenario::play(&text));
     print!("{transcript}");
+    marks.iter().filter(|_| options.marks).for_each(|mark| println!("{mark:?} is reached"));
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {

@@ -1,5 +1,6 @@
 //! Command-line options.
 
+use cluster::Rule;
 use std::time::Duration;
 
 /// What `--help` prints.
@@ -22,6 +23,8 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
                    combines with all but --outages
   --transcript     print what happened, with virtual times
   --keep-going     do not stop at a seed that fails
+  --marks          print the first seed that reaches each rare path of the control plane
+  --without RULE   remove a rule of the control plane, to find a seed that needs it (debug builds)
   --threads N      1 or 2 (the default)
   --scenario FILE  run a scenario (crates/dev/sim/scenarios) and print its transcript
   --crowd N        measure the gossip of an idle cluster of N nodes (2 to 250)
@@ -81,6 +84,8 @@ pub(crate) struct Options {
     pub(crate) variant: Variant,
     pub(crate) transcript: bool,
     pub(crate) keep_going: bool,
+    pub(crate) marks: bool,
+    pub(crate) without: Option<Rule>,
     pub(crate) threads: u64,
     pub(crate) scenario: Option<String>,
     pub(crate) crowd: usize,
@@ -97,6 +102,8 @@ impl Options {
             variant: Variant { mode: Mode::Usual, lossless: false, mixed: false },
             transcript: false,
             keep_going: false,
+            marks: false,
+            without: None,
             threads: 2,
             scenario: None,
             crowd: 0,
@@ -119,6 +126,8 @@ impl Options {
                 "--streams" => options.variant.mode = Mode::Streams,
                 "--transcript" => options.transcript = true,
                 "--keep-going" => options.keep_going = true,
+                "--marks" => options.marks = true,
+                "--without" => options.without = Some(rule(value()?)?),
                 "--seed" => (options.first, alone) = (number(value()?)?, true),
                 "--seed-from" => options.first = seed_from(value()?)?,
                 "--count" => options.count = Some(number(value()?)?),
@@ -148,6 +157,14 @@ impl Options {
 
 fn number(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("'{text}' is not a number"))
+}
+
+fn rule(name: &str) -> Result<Rule, String> {
+    if !cfg!(debug_assertions) {
+        return Err(String::from("--without needs a debug build: omit --release"));
+    }
+    let found = Rule::ALL.iter().find(|rule| format!("{rule:?}") == name);
+    found.copied().ok_or_else(|| format!("'{name}' is none of {:?}", Rule::ALL))
 }
 
 fn duration(text: &str) -> Result<Duration, String> {

@@ -1,5 +1,6 @@
 //! Runs many seeds on up to two threads, and prints progress and a summary.
 
+use crate::coverage;
 use crate::deployment::Outcome;
 use crate::lossless::LosslessStats;
 use crate::options::{Mode, Options, Variant};
@@ -8,8 +9,10 @@ use crate::plan::Plan;
 use crate::pubsub::PubSubStats;
 use crate::run::{Run, RunStats};
 use crate::sentinels;
+use cluster::Mark;
 use sim::World;
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -25,6 +28,7 @@ struct Runner {
     next: u64,
     end: u64,
     total: Total,
+    reached: BTreeSet<Mark>,
     failed: bool,
     told: Instant,
 }
@@ -65,6 +69,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
         next: options.first,
         end,
         total: Total::default(),
+        reached: BTreeSet::new(),
         failed: false,
         told: Instant::now(),
     };
@@ -96,9 +101,13 @@ fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
             swarm.next - 1
         };
         CURRENT_SEED.set(Some(seed));
-        let (plan, world, outcome) = run_seed(seed, mode);
+        let ((plan, world, outcome), marks) =
+            coverage::observe(options.without, || run_seed(seed, mode));
         CURRENT_SEED.set(None);
         let mut swarm = lock(swarm);
+        for mark in marks.into_iter().filter(|mark| options.marks && swarm.reached.insert(*mark)) {
+            println!("{mark:?} is reached by seed {seed}");
+        }
         if options.transcript {
             println!("seed {seed}\n{plan}");
             world.transcript().iter().for_each(|entry| println!("{entry}"));
@@ -240,14 +249,41 @@ impl Total {
 mod tests {
     use super::*;
 
+    #[test]
+    fn every_mark_is_reached() {
+        let lines = include_str!("../../../marks.txt").lines();
+        let listed: Vec<(&str, &str)> = lines.filter_map(|line| line.split_once(' ')).collect();
+        let is_reached = |mark: &Mark| {
+            let arguments = listed.iter().find(|(name, _)| *name == format!("{mark:?}"));
+            arguments.is_some_and(|(_, it)| coverage::observe(None, || play(it)).1.contains(mark))
+        };
+        let missed: Vec<&Mark> = Mark::ALL.iter().filter(|mark| !is_reached(mark)).collect();
+        assert!(missed.is_empty(), "marks.txt has no run that reaches {missed:?}");
+    }
+
+    fn parse(arguments: &str) -> Options {
+        let words: Vec<String> = arguments.split_whitespace().map(String::from).collect();
+        Options::parse(&words).expect("valid arguments").expect("a run")
+    }
+
+    fn play(arguments: &str) {
+        let options = parse(arguments);
+        let Some(name) = options.scenario else {
+            pass(options.first, options.variant);
+            return;
+        };
+        let path = format!("{}/scenarios/{name}", env!("CARGO_MANIFEST_DIR"));
+        let text = std::fs::read_to_string(path).expect("a scenario");
+        assert_eq!(crate::scenario::play(&text).1, Ok(()));
+    }
+
     /// What a seed does changes with the code, so these say less over time. The cause of each
-    /// failure has a test of its own where it can be staged.
+    /// failure has a test of its own where it can be staged, and a rare path has a mark.
     fn replay(mode: Mode, lossless: bool) -> Vec<RunStats> {
         let lines = include_str!("../../../regressions.txt").lines();
         let lines = lines.filter_map(|line| line.split('#').next()).filter(|line| !line.is_empty());
         let seeds = lines.filter_map(|line| {
-            let words: Vec<String> = line.split_whitespace().map(String::from).collect();
-            let options = Options::parse(&words).expect("valid arguments").expect("a seed");
+            let options = parse(line);
             let variant = options.variant;
             (variant.mode == mode && variant.lossless == lossless)
                 .then_some((options.first, variant))

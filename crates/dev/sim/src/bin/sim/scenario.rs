@@ -11,13 +11,14 @@
 //! expect epoch 7
 //! ```
 
+mod transcript;
+
 use crate::deployment::{Deployment, DeploymentSpec, Health, Outcome};
 use crate::server::{Settings, Tuning};
 use machine::Span;
 use node::config::Aof;
+use sim::InboundPolicy;
 use sim::local_client::show;
-use sim::{Entry, InboundPolicy};
-use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// How long a `when` waits.
@@ -33,7 +34,7 @@ pub(crate) fn play(text: &str) -> (String, Outcome<()>) {
     };
     let mut scenario = Scenario { deployment: Deployment::new(seed, shape), backup: Vec::new() };
     let outcome = scenario.steps(lines.filter(|line| !line.is_empty()));
-    (scenario.transcript(), outcome)
+    (transcript::timeline(&scenario.deployment), outcome)
 }
 
 struct Scenario {
@@ -222,7 +223,11 @@ impl Scenario {
             ["displace", server] => d.displace(number(server, count)?),
             ["terminate", server] => d.terminate(number(server, count)?)?,
             ["send", server, command @ ..] => {
-                d.expect_reply(number(server, count)?, &command.join(" "))?;
+                let mut command = command.join(" ");
+                for (number, id) in (0..count).filter_map(|it| Some((it, id(d, it)?))) {
+                    command = command.replace(&format!("<{number}>"), id.as_str());
+                }
+                d.expect_reply(number(server, count)?, &command)?;
             }
             ["verify", server, command @ .., "=", expected] => {
                 let reply = show(&d.expect_reply(number(server, count)?, &command.join(" "))?);
@@ -395,73 +400,13 @@ fn id(d: &Deployment, server: usize) -> Option<cluster::NodeId> {
     d.servers[server].view.borrow().id()
 }
 
-/// The transcript.
-impl Scenario {
-    /// What happened since the cluster was formed: what servers logged, what was done, what was
-    /// shown. Nodes go by their numbers.
-    fn transcript(&self) -> String {
-        let d = &self.deployment;
-        let mut names = BTreeMap::new();
-        for number in 0..d.servers.len() {
-            if let Some(id) = id(d, number) {
-                names.insert(id.to_string(), number.to_string());
-            }
-        }
-        let entries = d.world.transcript().iter().filter(|entry| entry.time >= d.formed);
-        let lines =
-            entries.filter_map(|entry| line(entry, d.formed)).map(|line| name_nodes(&line, &names));
-        lines.map(|line| line + "\n").collect()
-    }
-}
-
-/// A line for a reader, if the entry is worth one.
-fn line(entry: &Entry, formed: u64) -> Option<String> {
-    let millis = (entry.time - formed) / 1_000_000;
-    let (secs, millis) = (millis / 1000, millis % 1000);
-    if entry.host.is_empty() {
-        let text = match entry.text.strip_prefix("| ") {
-            Some(row) => format!("         | {row}"),
-            None => format!("{secs:4}.{millis:03} {}", entry.text.strip_prefix("* ")?),
-        };
-        return Some(text);
-    }
-    let (machine, text) = entry.text.strip_prefix("machine ")?.split_once(' ')?;
-    let (level, text) = text.split_once(": ")?;
-    let part = match machine.parse::<u32>().ok()? % 4 {
-        0 => "data",
-        _ => "bus ",
-    };
-    let server = entry.host.strip_prefix('s')?;
-    matches!(level, "Notice" | "Warning")
-        .then(|| format!("{secs:4}.{millis:03}   {server} {part} {text}"))
-}
-
-/// Puts numbers for nodes' names, and the first digits for other long ones.
-fn name_nodes(line: &str, names: &BTreeMap<String, String>) -> String {
-    let mut out = String::new();
-    let mut rest = line;
-    while let Some(at) = rest.find(|c: char| c.is_ascii_hexdigit()) {
-        let run = rest[at..].find(|c: char| !c.is_ascii_hexdigit()).unwrap_or(rest.len() - at);
-        let (before, word) = (&rest[..at], &rest[at..at + run]);
-        out.push_str(before);
-        match names.get(word) {
-            Some(number) if before.ends_with('<') => out.push_str(number),
-            Some(number) => write!(out, "<{number}>").expect("a string takes everything"),
-            None if word.len() == 40 => write!(out, "{}..", &word[..8]).expect("a string"),
-            None => out.push_str(word),
-        }
-        rest = &rest[at + run..];
-    }
-    out + rest
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::fs;
     use std::path::Path;
 
-    /// All scenarios give the transcripts that are kept beside them; `UPDATE=1` writes them anew.
+    /// Every scenario gives the outline in its golden file. `UPDATE=1` rewrites these files.
     #[test]
     fn scenarios_give_their_golden_transcripts() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
@@ -480,6 +425,7 @@ mod tests {
                 differing.push(format!("{name}: {why}\n{transcript}"));
                 continue;
             }
+            let transcript = transcript::outline(&transcript);
             let golden = path.with_extension("golden");
             if std::env::var_os("UPDATE").is_some() {
                 fs::write(&golden, &transcript).expect("a place for the transcript");

@@ -1,10 +1,11 @@
 //! A simulated server: the real node and control plane, with an observer on their messages.
 
 use crate::counter_client::{TAGS, slot_of};
+use crate::coverage::ObservedCluster;
 use crate::lossless::Directives;
+use cluster::NodeId;
 use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
-use cluster::{Cluster, NodeId};
 use machine::{Address, ConnId, Event, Instant, Machine, Now, Out, Parsed, Parser};
 use node::Node;
 use node::config::{Admission, Aof, Config, Repl};
@@ -221,7 +222,7 @@ impl Settings {
             return Box::new(NoControlPlane);
         }
         let config = node::config::cluster::control(&self.config(lossless));
-        Box::new(Cluster::new(cluster::Setup { config, seed, node }))
+        Box::new(ObservedCluster::new(cluster::Setup { config, seed, node }))
     }
 }
 
