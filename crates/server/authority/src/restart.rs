@@ -1,7 +1,7 @@
 //! The restart policy: which node's data is authoritative after a primary has restarted.
 //!
 //! One set of decision tables serves standalone servers, Sentinel deployments and clusters. The
-//! callers collect the facts and carry out the decisions; this crate has no state.
+//! callers collect the facts and carry out the decisions; this module has no state.
 //!
 //! | question | table | asked by |
 //! |---|---|---|

@@ -1,11 +1,11 @@
 //! Cluster mode in the data plane: serves requests according to the topology and write lease that
 //! the control plane publishes.
 //!
-//! - [`route`] decides between executing a request and MOVED, ASK or CLUSTERDOWN.
-//! - [`asking`] forwards CLUSTER commands to the control plane.
-//! - [`notes`] replicates slot migration state.
+//! - [`redirect`] decides between executing a request and MOVED, ASK or CLUSTERDOWN.
+//! - [`pending_commands`] forwards CLUSTER commands to the control plane.
+//! - [`slot_notes`] replicates slot migration state.
 //! - [`commits`] waits for replicas during a slot migration.
-//! - [`nodes`] formats CLUSTER NODES, SLOTS and SHARDS.
+//! - [`topology_replies`] formats CLUSTER NODES, SLOTS and SHARDS.
 
 mod args;
 mod commits;
@@ -49,7 +49,7 @@ pub(crate) struct ClusterState {
     /// The current topology; `None` until the control plane has sent one.
     topology: Option<Arc<Topology>>,
     lease: Lease,
-    /// Slots whose requests need no further routing checks; see [`ClusterState::is_plain`].
+    /// Slots whose requests need no further routing checks; see [`ClusterState::is_fast_path`].
     fast_slots: SlotSet,
     serves: Service,
     /// CLUSTER commands that the control plane is processing, in order for each client.
@@ -220,15 +220,15 @@ impl ClusterState {
         &self.serves.shard_slots
     }
 
-    /// Whether this node holds a valid write lease.
+    /// When the write lease ends. Without one, that is in the past.
     #[inline]
-    pub(crate) fn is_leased(&self, now: Instant) -> bool {
-        self.lease.allows(now)
+    pub(crate) fn lease_end(&self) -> Instant {
+        self.lease.0.unwrap_or_default()
     }
 
     /// Whether this node serves slots and has no lease to write to them.
     pub(crate) fn lacks_lease(&self, now: Instant) -> bool {
-        self.serves.is_on && !self.is_leased(now)
+        self.serves.is_on && !self.lease.allows(now)
     }
 
     /// Installs a new lease. Returns whether this node was serving slots under a valid one.

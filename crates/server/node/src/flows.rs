@@ -1,10 +1,12 @@
 //! Flows that involve several components of the node, one per file.
 //!
-//! Every change of the dataset passes through `commit`. The other files cover replication (role
-//! changes, the link to the primary, full syncs), persistence (saving, loading, the AOF, restart
-//! recovery), eviction, reconfiguration, control plane messages, atomic slot migration, push
-//! messages, the event history and shutdown.
+//! Every change of the dataset passes through `commit`, and every change of the role through
+//! `role`. `access` decides whether the node may read or write. The other files cover replication
+//! (the link to the primary, full syncs), persistence (saving, loading, the AOF, restart recovery),
+//! eviction, reconfiguration, control plane messages, atomic slot migration, push messages, the
+//! event history and shutdown.
 
+mod access;
 mod aof;
 mod aof_reload;
 mod apply;

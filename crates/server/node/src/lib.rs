@@ -5,7 +5,7 @@
 //! output).
 //!
 //! [`Node`] is the state machine. `request` holds the request path, `command` the server commands,
-//! and `changes` the flows that involve several components.
+//! and `flows` the flows that involve several components.
 #![forbid(unsafe_code)]
 
 mod backpressure;

@@ -16,6 +16,7 @@ pub(crate) use roll_call::RollCall;
 
 use crate::config::Config;
 use crate::file_owner::FileOwner;
+use authority::access::WitnessLease;
 use cluster::message::Lossless;
 use copy::Provenance;
 use lossless::{
@@ -97,8 +98,6 @@ pub(crate) struct Upstream {
     pub(crate) peer: Option<Address>,
     /// It is in no shard.
     pub(crate) is_asynchronous: bool,
-    /// This node was the primary and may have writes that were never committed.
-    pub(crate) has_stale_data: bool,
     /// A full resync was declined until the witnesses allow it.
     pub(crate) awaits_removal: bool,
     /// This node is disabling its shard in order to join the primary's.
@@ -322,6 +321,16 @@ impl LosslessMode {
     pub(crate) fn take_standing_change(&mut self) -> bool {
         let standing = self.standing();
         std::mem::replace(&mut self.reported.standing, standing) != standing
+    }
+
+    /// The state of the lease, on a node that needs it.
+    #[inline]
+    pub(crate) fn lease(&self) -> WitnessLease {
+        match self.lease {
+            Lease { is_held: true, .. } => WitnessLease::Held,
+            Lease { has_timed_out: true, .. } => WitnessLease::Missing,
+            _ => WitnessLease::Awaited,
+        }
     }
 
     /// Whether the node holds the lease.

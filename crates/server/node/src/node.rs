@@ -25,6 +25,7 @@ use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJob
 use crate::snapshot::Snapshot;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
 use authority::restart::Mode;
+use authority::role::Role;
 use lossless::WitnessService;
 use machine::{
     Action, Address, CloseReason, ConnId, Detail, Event, FileError, FileOutput, Instant, Level,
@@ -109,6 +110,8 @@ pub struct Node {
     pub(crate) shutdown: Shutdown,
 
     // Replication and cluster.
+    /// Changed only in `flows/role.rs`.
+    pub(crate) role: Role,
     pub(crate) stream: ReplicationStream,
     pub(crate) replica_links: ReplicaLinks,
     pub(crate) primary_link: PrimaryLink,
@@ -197,6 +200,7 @@ impl Node {
             files: Persistence::default(),
             file_ids,
             shutdown: Shutdown::default(),
+            role: Role::default(),
             replica_links: ReplicaLinks::default(),
             primary_link: PrimaryLink::default(),
             failover: Failover::default(),
@@ -338,7 +342,7 @@ impl Node {
         if self.config.repl.min_replicas > 0 {
             self.count_good_replicas(now);
         }
-        self.replica_links.log_shortage(!self.primary_link.is_replica(), &self.config.repl, out);
+        self.replica_links.log_shortage(self.role.is_primary(), &self.config.repl, out);
         if self.clustering.as_mut().is_some_and(ClusterState::take_report_due) {
             self.refresh_replication_state(now, out);
         }
@@ -380,7 +384,7 @@ impl Node {
     /// need not update them. Runs after every event except client input, after every server
     /// command, and before a postponed request.
     pub(crate) fn update_gates(&mut self) {
-        let replica = self.primary_link.is_replica();
+        let replica = self.role.is_replicating();
         let misconf =
             self.files.is_misconfigured(&self.config) || self.files.aof().write_error().is_some();
         let lonely = !replica && self.replica_links.lacks_replicas(&self.config.repl);
@@ -389,7 +393,7 @@ impl Node {
             (false, true) => gate::WRITE,
             (false, false) => 0,
         };
-        let unleased = self.update_lossless_gate();
+        let access = self.update_access_gates();
         let paused = self.pause.is_on();
         let special = paused || self.migrations.may_delay() || !self.monitors.is_empty();
         let special = special
@@ -401,13 +405,8 @@ impl Node {
         let special = if special { gate::ALL } else { 0 };
         let open = self.config.admission.debug_command == Allowed::Yes;
         let protected = if open { 0 } else { gate::PROTECTED };
-        self.active_gates = protected
-            | self.loading_gates()
-            | unsound
-            | unleased
-            | self.role_gates()
-            | self.memory_gate()
-            | special;
+        self.active_gates =
+            protected | self.loading_gates() | unsound | access | self.memory_gate() | special;
         if replica {
             // Only for the AOF: a replica's own writes are not in the replication stream.
             self.data.effects.record(!self.config.replica.read_only && self.config.aof.on);
@@ -419,7 +418,7 @@ impl Node {
 
     /// Whether this is a primary in `import-mode`, which neither expires nor evicts keys.
     pub(crate) fn is_importing(&self) -> bool {
-        self.config.clients.import_mode && !self.primary_link.is_replica()
+        self.config.clients.import_mode && self.role.is_primary()
     }
 
     /// Returns the admission checks that apply while loading.
@@ -439,21 +438,9 @@ impl Node {
         self.is_loading() || self.primary_link.diskless_load_state().is_some()
     }
 
-    /// Returns the admission checks that apply on a replica.
-    fn role_gates(&self) -> u32 {
-        // To clients, a primary that is copying back lost writes is loading, not a replica.
-        if !self.primary_link.is_replica() || self.recovery.is_copying() {
-            return 0;
-        }
-        let readonly = if self.config.replica.read_only { gate::WRITE } else { 0 };
-        let stale = !self.primary_link.is_up() && !self.config.replica.serve_stale_data;
-        let stale = stale || self.stream.has_diverged();
-        readonly | if stale { gate::FRESH } else { 0 }
-    }
-
     /// Returns the admission check for `maxmemory`, if it applies.
     fn memory_gate(&self) -> u32 {
-        let copying = self.primary_link.is_replica() && self.config.memory.replica_ignores;
+        let copying = self.role.is_replicating() && self.config.memory.replica_ignores;
         let idle = self.config.memory.limit == 0 || self.files.is_loading() || copying;
         if idle { 0 } else { gate::MEMORY }
     }
@@ -618,6 +605,7 @@ impl Machine for Node {
             // Both are sent only on request, and the node never requests them.
             Event::HalfClosed { .. } | Event::Program { .. } => {}
         }
+        self.assert_role();
         self.sync_markers(now, out);
         self.update_gates();
     }

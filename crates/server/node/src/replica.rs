@@ -56,14 +56,8 @@ pub(crate) struct PrimaryLink {
     primary_id: Option<NodeId>,
 }
 
-/// The replication role.
+/// The link and its target.
 impl PrimaryLink {
-    /// Whether this node is a replica.
-    #[inline]
-    pub(crate) fn is_replica(&self) -> bool {
-        self.link.is_some()
-    }
-
     /// Returns the link to the primary.
     pub(crate) fn link(&self) -> Option<&Link> {
         self.link.as_ref()

@@ -13,7 +13,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("machine", &[]),
     ("connector", &["wire", "machine"]),
     ("session", &["wire", "machine"]),
-    ("authority", &[]),
+    ("authority", &["machine"]),
     ("store", &["wire", "machine"]),
     ("script", &["wire", "machine"]),
     ("replication", &["wire", "machine", "connector", "authority"]),

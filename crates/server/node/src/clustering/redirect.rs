@@ -51,8 +51,8 @@ impl fmt::Display for RouteError {
 pub(crate) struct RouteContext<'n> {
     pub(crate) keyspace: &'n Keyspace,
     pub(crate) config: &'n Cluster,
-    /// A failover is in progress, so the lease may be missing briefly.
-    pub(crate) in_failover: bool,
+    /// A write to a slot of this node may run, now or after a pause.
+    pub(crate) may_write: bool,
     /// This lossless primary lacks the witnesses' lease, so its data may lack acknowledged writes.
     pub(crate) may_be_stale: bool,
     pub(crate) scripting: &'n Scripting,
@@ -128,7 +128,7 @@ impl ClusterState {
             presence.look_for(spec, args, here);
             return self.route_open(like, slot, &presence, session, here);
         }
-        self.admit(like, slot, session, self.may_write(here), here.config)
+        self.admit(like, slot, session, here.may_write, here.config)
     }
 
     /// Routes a transaction at EXEC: all its keys must be in one slot that this node serves.
@@ -162,10 +162,6 @@ impl ClusterState {
         open.map_or(Ok(()), |(spec, slot)| self.route_open(spec, slot, &presence, session, here))
     }
 
-    fn may_write(&self, here: &RouteContext<'_>) -> bool {
-        self.lease.allows(here.now.mono) || here.in_failover
-    }
-
     /// Whether a slot is migrating or importing.
     #[inline]
     fn is_open(&self, slot: u16) -> bool {
@@ -184,8 +180,7 @@ impl ClusterState {
         session: &Session,
         here: &RouteContext<'_>,
     ) -> Result<(), RouteError> {
-        let leased = self.may_write(here);
-        let usual = self.admit(spec, slot, session, leased, here.config);
+        let usual = self.admit(spec, slot, session, here.may_write, here.config);
         let down = matches!(
             usual,
             Err(RouteError::NotServed | RouteError::Down | RouteError::DownForWrites)
@@ -199,7 +194,7 @@ impl ClusterState {
         };
         let taking =
             giving.is_none() && self.moving().is_some_and(|it| it.from.contains_key(&slot));
-        let unleased = spec.flags.has(flag::WRITE) && !leased;
+        let unleased = spec.flags.has(flag::WRITE) && !here.may_write;
         if spec.id == CommandId::Migrate && (giving.is_some() || taking) {
             // MIGRATE must be able to move keys in either direction.
             return if unleased { Err(RouteError::Down) } else { Ok(()) };
@@ -274,6 +269,7 @@ pub(crate) fn common_slot(
 
 impl ClusterState {
     /// The fast path: whether a single-key request in `slot` runs here without further checks.
+    /// Any other outcome is left to [`ClusterState::route`].
     #[inline]
     pub(crate) fn is_fast_path(&self, spec: &'static Command, slot: u16, now: Now) -> bool {
         let leased = |now: Now| self.lease.allows(now.mono);

@@ -115,7 +115,7 @@ impl Node {
 
     /// A replica that cannot be promoted reports 0, as it does to its peers.
     fn own_offset(&self, topology: &Topology) -> u64 {
-        let has_offset = !self.primary_link.is_replica() || topology.me().data.offset > 0;
+        let has_offset = self.role.is_primary() || topology.me().data.offset > 0;
         if has_offset { self.stream.confirmed() } else { 0 }
     }
 

@@ -5,6 +5,7 @@ use crate::config::{Change, Config};
 use crate::lossless_mode::{Answer, Goal, RollCall};
 use crate::node::Node;
 use crate::request::RequestContext;
+use authority::access::Operation;
 use authority::restart::StartupData;
 use cluster::message::FailoverCause;
 use lossless::{Address, Failure, Motive, Record};
@@ -53,10 +54,10 @@ impl Node {
         // Later, it has acknowledged writes that an election would discard.
         let is_starting = self.recovery.is_undecided()
             || self.recovery.is_in_window(cx.now.mono)
-            || self.is_guarded() && self.lossless.protocol().has_met_other_shard();
+            || self.needs_witness_lease() && self.lossless.protocol().has_met_other_shard();
         let is_new = !self.lossless.is_enrolled()
             && !self.lossless.protocol().forgotten().contains(&record.shard);
-        if is_starting && is_new && self.is_acting_primary() && !self.recovery.is_loading() {
+        if is_starting && is_new && !self.role.is_replica() && !self.recovery.is_loading() {
             let text = "A replica reports that this node is the primary of a lossless shard";
             cx.out.log(Level::Warning, format_args!("{text}: enabling lossless mode"));
             if self.recovery.is_in_window(cx.now.mono) {
@@ -78,7 +79,7 @@ impl Node {
         let is_forced = match args {
             // A backup is meant to be older.
             [_, _] => {
-                self.recovery.startup_data() == StartupData::Restored && self.is_acting_primary()
+                self.recovery.startup_data() == StartupData::Restored && !self.role.is_replica()
             }
             [_, _, word] if word.eq_ignore_ascii_case(b"force") => true,
             _ => return reply.error("ERR syntax error"),
@@ -86,7 +87,7 @@ impl Node {
         if !self.lossless.is_enrolled() && !self.config.lossless.on {
             return reply.error("ERR This node is not in lossless mode");
         }
-        if self.is_acting_primary() && (self.lossless.is_serving() || !self.is_guarded()) {
+        if !self.role.is_replica() && self.may(Operation::Serve) {
             return reply.ok();
         }
         let text = "LOSSLESS TAKEOVER: this node's data is to replace that of all other copies";
@@ -117,7 +118,7 @@ impl Node {
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) -> bool {
-        if !self.config.lossless.on || !self.is_acting_primary() {
+        if !self.config.lossless.on || self.role.is_replica() {
             return false;
         }
         if let Some(reason) = self.lossless_outage(cx.now.mono) {
@@ -150,7 +151,7 @@ impl Node {
 
     /// Whether this is a replica that only the witnesses can promote.
     pub(crate) fn needs_election(&self) -> bool {
-        !self.is_acting_primary() && (self.lossless.is_enrolled() || self.config.lossless.on)
+        self.role.is_replica() && (self.lossless.is_enrolled() || self.config.lossless.on)
     }
 
     /// REPLICAOF NO ONE on such a replica.
@@ -213,7 +214,7 @@ impl Node {
             // These follow the record.
             config.lossless.on = true;
             config.lossless.witnesses.clone_from(&self.config.lossless.witnesses);
-        } else if self.is_acting_primary() {
+        } else if !self.role.is_replica() {
             self.lossless.step_down();
         }
         self.apply_config(config, cx.out);
@@ -245,7 +246,7 @@ impl Node {
         }
         if !self.lossless.is_enrolled() {
             let has_slots = self.clustering.as_ref().is_none_or(|it| it.holds_slots());
-            let founds = new.on && !old.on && has_slots && self.is_acting_primary();
+            let founds = new.on && !old.on && has_slots && !self.role.is_replica();
             return Ok(founds.then(|| Goal::Enable { previous_witnesses: old.witnesses.clone() }));
         }
         let goal = match new.on {
@@ -253,7 +254,7 @@ impl Node {
             true => Goal::Witnesses(new.addresses()),
             false => Goal::Disable,
         };
-        let is_serving = self.is_acting_primary() && self.lossless.is_serving();
+        let is_serving = !self.role.is_replica() && self.lossless.is_serving();
         if is_serving { Ok(Some(goal)) } else { Err(NOT_SERVING) }
     }
 }

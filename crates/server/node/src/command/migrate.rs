@@ -4,6 +4,7 @@ use crate::clustering::ClusterState;
 use crate::migrate::{MigrateOptions, MigrateResult};
 use crate::node::Node;
 use crate::request::RequestContext;
+use authority::access::{Condition, Operation, Verdict};
 use machine::{ConnId, Now, Out};
 use session::{Awaited, Session};
 use std::sync::Arc;
@@ -12,6 +13,8 @@ use wire::command::CommandId;
 use wire::reply::Reply;
 
 const CLUSTER_DOWN: &str = "-CLUSTERDOWN The cluster is down";
+const DEMOTED: &str =
+    "-UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
 
 impl Node {
     /// MIGRATE.
@@ -54,7 +57,7 @@ impl Node {
 
     /// Completes finished migrations and runs the requests that waited for their keys.
     pub(crate) fn finish_migrations(&mut self, now: Now, out: &mut Out) {
-        if self.clustering.as_ref().is_some_and(|clustering| !clustering.is_leased(now.mono)) {
+        if !self.may(Operation::WriteSlot(now.mono)) {
             // A successor may have migrated these keys since, and the target have newer values.
             self.migrations.abort_all(CLUSTER_DOWN, out);
         }
@@ -72,9 +75,10 @@ impl Node {
     fn finish_migration(&mut self, arrival: MigrateResult, now: Now, out: &mut Out) {
         let MigrateResult { client: requester, mut reply, db, moved } = arrival;
         if !moved.is_empty() {
-            match self.may_remove(now) {
-                Ok(()) => self.remove_moved(db, &moved, requester),
-                Err(why) => reply = why.into(),
+            match self.verdict(Operation::DeleteMigrated(now.mono)) {
+                Verdict::Allow => self.remove_moved(db, &moved, requester),
+                Verdict::Reject(Condition::Primary) => reply = DEMOTED.into(),
+                Verdict::Reject(_) | Verdict::Delay => reply = CLUSTER_DOWN.into(),
             }
         }
         if reply.starts_with('-') {
@@ -83,17 +87,6 @@ impl Node {
         reply += "\r\n";
         if let Some(requester) = requester {
             self.sessions.reply_deferred(requester, Awaited::MigrateTarget, reply.as_bytes(), out);
-        }
-    }
-
-    fn may_remove(&self, now: Now) -> Result<(), &'static str> {
-        if self.primary_link.is_replica() {
-            return Err("-UNBLOCKED force unblock from blocking operation, \
-                        instance state changed (master -> replica?)");
-        }
-        match &self.clustering {
-            Some(clustering) if !clustering.is_leased(now.mono) => Err(CLUSTER_DOWN),
-            _ => Ok(()),
         }
     }
 

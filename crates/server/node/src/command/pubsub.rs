@@ -47,7 +47,7 @@ impl Node {
                 clustering.publish((message, batch), session, cx.out);
             }
             // A message published on a replica reaches only that replica's subscribers.
-            None if self.primary_link.is_replica() || self.replica_links.replicas().is_empty() => {}
+            None if self.role.is_replicating() || self.replica_links.replicas().is_empty() => {}
             None => self.stream.queue_message(args),
         }
         Reply::new(cx.buffer, session.protocol).integer(reached as i64);

@@ -59,7 +59,7 @@ impl Node {
             );
             return reply.simple("OK Already connected to specified master");
         }
-        if self.is_acting_primary() && self.lossless.tenure().is_some() && !self.may_abandon_shard()
+        if !self.role.is_replica() && self.lossless.tenure().is_some() && !self.may_abandon_shard()
         {
             let result = self.fail_over_to(&target, cx);
             let mut reply = Reply::new(cx.buffer, session.protocol);
@@ -101,7 +101,7 @@ impl Node {
         if self.clustering.is_some() {
             return Err("ERR PSYNC FAILOVER not allowed in cluster mode.");
         }
-        if !self.primary_link.is_replica() {
+        if self.role.is_primary() {
             return Err("ERR PSYNC FAILOVER can't be sent to a master.");
         }
         let own_id = self.stream.identity().id;
@@ -258,7 +258,7 @@ impl Node {
     /// Returns the error reply if this node cannot serve a sync now.
     fn sync_rejection(&self, session: &Session, cx: &RequestContext<'_>) -> Option<&'static str> {
         let recovering = self.clustering.as_ref().is_some_and(|it| it.is_recovering());
-        let is_unelected = self.is_guarded() && self.lossless.tenure().is_none();
+        let is_unelected = self.needs_witness_lease() && self.lossless.tenure().is_none();
         if (is_unelected || self.has_outdated_role()) && self.invites_replicas() {
             return Some(replication::COPY_LOST);
         }
@@ -268,7 +268,7 @@ impl Node {
         if self.failover.is_on() {
             return Some("NOMASTERLINK Can't SYNC while failing over");
         }
-        let linked = !self.primary_link.is_replica() || self.primary_link.is_up();
+        let linked = self.role.is_primary() || self.primary_link.is_up();
         // A restarted primary copies back its lost writes while the link to it is down.
         if !linked && !self.replica_links.is_recovering_primary(session.conn) {
             return Some(replication::NO_PRIMARY_LINK);

@@ -58,7 +58,7 @@ impl Node {
             ),
             (self.stream.has_diverged(), "diverged"),
             (is_syncing || self.is_loading(), "syncing"),
-            (link.is_replica() && !link.is_up() && !may_serve_stale, "primary link down"),
+            (self.role.is_replicating() && !link.is_up() && !may_serve_stale, "primary link down"),
             (is_alone, "not in a cluster"),
             (is_down, "cluster down"),
             (topology.is_some_and(|it| it.is_unsaved), "cannot save nodes.conf"),

@@ -22,7 +22,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
-        if self.primary_link.is_replica() {
+        if self.role.is_replicating() {
             return reply.error(
                 "ERR WAIT cannot be used with replica instances. Please also note that since \
                  Redis 4.0 if a replica is configured to be writable (which is not the default) \
@@ -64,7 +64,7 @@ impl Node {
             Ok(timeout) => timeout,
             Err(why) => return reply.error(why),
         };
-        if self.primary_link.is_replica() {
+        if self.role.is_replicating() {
             return reply.error(
                 "ERR WAITAOF cannot be used with replica instances. Please also note that writes \
                  to replicas are just local and are not propagated.",

@@ -124,7 +124,7 @@ impl Node {
     /// Returns the database that a reader starting at the current offset must assume. `None`: the
     /// next write emits a SELECT.
     fn selected_before(&mut self) -> Option<u32> {
-        if self.primary_link.is_replica() {
+        if self.role.is_replicating() {
             return Some(self.stream.applied_db());
         }
         self.stream.force_select();
@@ -168,7 +168,7 @@ impl Node {
         let config = &self.config.aof;
         if let Some(path) = self.files.aof_mut().begin_base(config, &self.stream, db, now) {
             self.start_base(path, now, out);
-            if self.primary_link.is_replica() {
+            if self.role.is_replicating() {
                 self.log_replicated_scripts();
             }
         }
@@ -177,7 +177,7 @@ impl Node {
     /// A key has expired or was evicted. A replica has to write that to its AOF itself, or later
     /// writes to the key would be replayed on its old value and expiry time.
     pub(super) fn log_local_removal(&mut self, db: u32, key: &[u8]) {
-        if self.primary_link.is_replica() && self.files.aof().is_on() {
+        if self.role.is_replicating() && self.files.aof().is_on() {
             let mut commands = Vec::new();
             encode(&["SELECT", &db.to_string()], &mut commands);
             encode::<[u8]>(&[b"DEL", key], &mut commands);

@@ -37,7 +37,7 @@ impl Node {
     /// Completes the reload and replies to the client.
     pub(super) fn reloaded(&mut self, (conn, db): (ConnId, u32), out: &mut Out) {
         self.stream.set_applied_db(db);
-        self.data.effects.record(self.stream.has_backlog() && !self.primary_link.is_replica());
+        self.data.effects.record(self.stream.has_backlog() && self.role.is_primary());
         out.log(Level::Notice, format_args!("Append Only File loaded by DEBUG LOADAOF"));
         self.sessions.reply_deferred(conn, Awaited::Save, b"+OK\r\n", out);
     }

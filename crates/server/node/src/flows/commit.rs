@@ -7,6 +7,7 @@
 use super::notifications::INVALIDATING_EVENTS;
 use crate::node::Node;
 use crate::replication_stream::Change;
+use authority::access::Operation;
 use machine::{Now, Out, Span};
 use store::effects::EffectsSummary;
 use store::events::{Event, EventClasses};
@@ -25,7 +26,7 @@ impl Node {
     pub(crate) fn commit_taking(&mut self, db: u32, args: &[&[u8]], raw: &[u8]) -> EffectsSummary {
         let taken = self.data.effects.take(&mut self.data.encoded);
         self.data.changes += taken.changes;
-        let primary = !self.primary_link.is_replica();
+        let primary = self.role.is_primary();
         if self.stream.has_backlog() && primary && (taken.verbatim || taken.commands > 0) {
             let effects = &self.data.encoded;
             let change = Change { db, taken, effects, args, raw };
@@ -79,12 +80,10 @@ impl Node {
 
     /// Runs an active expiry cycle on a primary.
     pub(crate) fn expire(&mut self, units: u32, now: Now, out: &mut Out) {
-        if self.primary_link.is_replica()
+        if !self.may(Operation::Expire)
             || self.files.is_loading()
-            || self.pause.is_on()
             || self.switches.lazy_expiry_only
             || self.is_importing()
-            || self.is_guarded() && !self.lossless.is_serving()
         {
             return;
         }
@@ -130,7 +129,7 @@ impl Node {
 
     /// Expires the keys that clients wrote to this writable replica.
     pub(crate) fn expire_local_keys(&mut self, now: Now) {
-        if !self.primary_link.is_replica() {
+        if self.role.is_primary() {
             return self.data.local_keys.forget();
         }
         let gone = self.data.local_keys.expire(&mut self.data.keyspace, now.wall.millis());
@@ -167,7 +166,7 @@ impl Node {
 
     /// On a primary, appends a PING to the replication stream when one is due.
     pub(crate) fn heartbeat(&mut self, now: Now) {
-        if !self.pause.stops_stream() && !self.primary_link.is_replica() {
+        if !self.pause.stops_stream() && self.role.is_primary() {
             let period = Span::secs(self.config.repl_ping_period);
             self.replica_links.heartbeat(period, &mut self.stream, now.mono);
         }
@@ -175,7 +174,7 @@ impl Node {
 
     /// Sends REPLCONF GETACK to all replicas.
     pub(crate) fn request_acks(&mut self) {
-        if !self.pause.is_on() && !self.primary_link.is_replica() {
+        if !self.pause.is_on() && self.role.is_primary() {
             self.stream.append_raw(replication::GETACK);
         }
     }
@@ -185,7 +184,7 @@ impl Node {
         let read = !self.replica_links.replicas().is_empty()
             || self.files.aof().is_enabled()
             || self.slot_export.is_some();
-        let wanted = self.primary_link.is_replica() || read || self.lossless.is_enrolled();
+        let wanted = self.role.is_replicating() || read || self.lossless.is_enrolled();
         let ttl = self.config.repl.backlog_ttl;
         if self.stream.is_backlog_expired(wanted || self.files.is_loading(), ttl, now.mono) {
             self.stream.free_backlog(crate::replication_stream::new_id(&mut self.random));

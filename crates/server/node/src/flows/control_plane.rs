@@ -4,6 +4,7 @@ use crate::blocked::hold;
 use crate::clustering::{ClusterState, ReplicationContext, common_slot};
 use crate::config;
 use crate::node::Node;
+use authority::access::Operation;
 use authority::restart::StartupData;
 use cluster::message::{Lossless, PacketFilter, Promotion, ToCluster, ToNode};
 use cluster::topology::Lease;
@@ -52,7 +53,7 @@ impl Node {
             }
             ToNode::ResumeWrites => {
                 // A primary that was not replaced has to acquire its lease again.
-                if !self.primary_link.is_replica() {
+                if self.role.is_primary() {
                     self.await_lease(now);
                 }
                 self.pause.hold(hold::MANUAL, false);
@@ -92,7 +93,7 @@ impl Node {
 
     fn ask_witnesses(&mut self, is_manual: bool, now: Now) {
         // With a tenure, the control plane is about to learn that this node has been elected.
-        if self.primary_link.is_replica() && self.lossless.tenure().is_none() {
+        if self.role.is_replicating() && self.lossless.tenure().is_none() {
             let motive = if is_manual { Motive::Requested } else { Motive::PrimaryFailed };
             self.lossless.stand(motive, now.mono);
         }
@@ -123,19 +124,9 @@ impl Node {
     }
 
     fn set_primary(&mut self, id: NodeId, target: Target, now: Now, out: &mut Out) {
-        if self.lossless.upstream().name != id.as_str() {
-            self.follow_in_lossless(&target, Some(id.as_str()));
-        }
         self.pause.lease_settled();
         self.thaw(out);
-        if self.primary_link.target() != Some(&target) {
-            self.replicate_from(target, now, out);
-        } else if self.recovery.is_copying() {
-            // The source of the copy has been elected meanwhile.
-            self.record_demotion(now, out);
-            self.defer_to_primary(now, out);
-        }
-        self.primary_link.expect_node(id);
+        self.replicate_from_node(id, target, now, out);
     }
 
     fn become_primary(&mut self, reason: &str, now: Now, out: &mut Out) {
@@ -222,7 +213,7 @@ impl Node {
 impl Node {
     /// Makes writes wait for the lease, if this node has none.
     fn await_lease(&mut self, now: Now) {
-        if self.clustering.as_ref().is_some_and(|clustering| !clustering.is_leased(now.mono)) {
+        if !self.may(Operation::WriteSlot(now.mono)) {
             self.pause.await_lease(now.mono + LEASE_WAIT_TIMEOUT);
         }
     }
@@ -232,7 +223,7 @@ impl Node {
     fn take_lease(&mut self, lease: Lease, now: Now) {
         let Some(clustering) = &mut self.clustering else { return };
         let served = clustering.set_lease(lease, now.mono);
-        if clustering.is_leased(now.mono) {
+        if lease.allows(now.mono) {
             self.pause.lease_settled();
         } else if served {
             self.await_lease(now);
@@ -269,7 +260,7 @@ impl Node {
 
     /// Returns the age of the replicated data in ms, or `None` if there is none.
     fn data_age(&self, now: Now) -> Option<u64> {
-        let copy = self.primary_link.is_replica() && self.stream.is_synced();
+        let copy = self.role.is_replicating() && self.stream.is_synced();
         let since = self.primary_link.last_primary_contact().filter(|_| copy)?;
         Some(now.mono.since(since).as_millis())
     }
@@ -291,7 +282,7 @@ impl Node {
             return clustering.send_state(ToCluster::Loading, out);
         }
         // A replica with data only from a file is no candidate, so others must not wait for it.
-        let replica = self.primary_link.is_replica();
+        let replica = self.role.is_replicating();
         let lossless = self.lossless.standing();
         let is_candidate = data_age_ms.is_some() && lossless != Lossless::OutOfSync;
         let offset = if replica && !is_candidate { 0 } else { self.stream.confirmed() };
@@ -339,7 +330,7 @@ impl Node {
         let to = ReplicationContext {
             stream: &mut self.stream,
             replica_links: &mut self.replica_links,
-            replica: self.primary_link.is_replica(),
+            replica: self.role.is_replicating(),
             paused: self.pause.is_on(),
             node_timeout: Span::millis(self.config.cluster.node_timeout),
             in_sync_set,

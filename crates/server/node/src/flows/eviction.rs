@@ -163,7 +163,7 @@ impl Node {
             self.log_local_removal(db, &key);
             self.commit(db, &[], &[]);
         }
-        if evicted.keys > 0 && self.primary_link.is_replica() {
+        if evicted.keys > 0 && self.role.is_replicating() {
             self.lossless.taint();
         } else if evicted.keys > 0 {
             self.held.record_change();

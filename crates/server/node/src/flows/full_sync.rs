@@ -66,7 +66,7 @@ impl Node {
     fn flush_before_load(&mut self, offer: FullResync, now: Now, out: &mut Out) {
         let in_use = self.scripting.paused().is_some() || self.shutdown.is_saving();
         let protected = self.is_suspect(offer) && self.protects(Loss::Empty);
-        if in_use || protected || self.recovery.is_copying() {
+        if in_use || protected || self.role.is_copying() {
             return;
         }
         self.abandon_dataset(now, out);
@@ -334,7 +334,7 @@ impl Node {
             ("redis-bits", "64".to_string()),
             ("ctime", now.wall.secs().to_string()),
         ];
-        aux.extend(SavedReplInfo::fields(&self.stream, self.primary_link.is_replica()));
+        aux.extend(SavedReplInfo::fields(&self.stream, self.role.is_replicating()));
         aux.extend(self.markers_field());
         aux.push(("aof-base", "0".to_string()));
         aux

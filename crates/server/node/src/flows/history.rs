@@ -32,7 +32,7 @@ impl Node {
     /// This replica is about to be promoted by a command. FAILOVER does not tell the replica when
     /// its primary paused writes.
     pub(crate) fn record_requested_promotion(&mut self, cause: FailoverCause, now: Now) {
-        if self.primary_link.is_replica() {
+        if self.role.is_replicating() {
             let contact = self.primary_link.last_alive().filter(|_| cause != FailoverCause::Manual);
             self.event_log.record(self.promotion(cause, now).with_last_contact(contact, now));
         }
@@ -72,7 +72,7 @@ impl Node {
     pub(super) fn record_full_resync(&mut self, now: Now, out: &mut Out) {
         let has_data = self.stream.is_synced() || !self.data.keyspace.is_empty();
         // A primary that copies lost writes from its replica discards nothing.
-        if has_data && !self.recovery.is_copying() {
+        if has_data && !self.role.is_copying() {
             let entry = Entry::new("full-resync", now).with_some("primary", self.primary_address());
             self.event_log.record(with_position(entry, self.stream.position()));
             self.save_history(now, out);

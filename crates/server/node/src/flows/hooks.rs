@@ -34,7 +34,7 @@ impl Node {
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
             failover: _, recovery: _, rescue: _, has_redirect_clients: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
-            slot_claims: _,
+            slot_claims: _, role: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -89,7 +89,7 @@ impl Node {
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
             rewriting: _, oom: _, file_ids: _, rescue: _, has_redirect_clients: _, slot_stats: _,
-            acl: _, witness: _, slot_jobs: _, slot_markers: _,
+            acl: _, witness: _, slot_jobs: _, slot_markers: _, role: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [

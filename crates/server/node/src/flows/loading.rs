@@ -189,7 +189,7 @@ impl Node {
             return;
         };
         let Some(id) = origin.id else { return self.stream.resume(position) };
-        let primary = !self.primary_link.is_replica();
+        let primary = self.role.is_primary();
         let new = Some(new_id(&mut self.random)).filter(|_| primary);
         let db = origin.db().min(self.data.keyspace.databases() - 1);
         self.stream.restore(id, new, position, db, self.config.repl_backlog_size);

@@ -3,7 +3,6 @@
 mod links;
 mod roles;
 
-use crate::blocked::hold;
 use crate::clustering::{ClusterState, InSyncSet};
 use crate::lossless_mode::{AofIds, InfoContext, Situation};
 use crate::node::Node;
@@ -12,7 +11,7 @@ use authority::restart::StartupData;
 use lossless::{Address, DataOffsets, Identity, Tenure};
 use machine::{Level, Now, Out, Span};
 use replication::{Link, ReplicaState};
-use session::{Session, Topic, gate};
+use session::{Session, Topic};
 use std::net::IpAddr;
 use wire::command::Command;
 use wire::reply::Reply;
@@ -23,35 +22,12 @@ const COPY_TIMEOUT: Span = Span::secs(5);
 
 /// Admission.
 impl Node {
-    /// Whether the node is a primary. To lossless mode it stays one while it copies lost writes.
-    pub(crate) fn is_acting_primary(&self) -> bool {
-        !self.primary_link.is_replica() || self.recovery.is_copying()
-    }
-
     /// Whether `lossless yes` applies to this node, which in a cluster needs slots for that.
     pub(crate) fn needs_shard(&self) -> bool {
         self.config.lossless.on
-            && self.is_acting_primary()
+            && !self.role.is_replica()
             && (self.clustering.as_ref().is_none_or(ClusterState::holds_slots)
                 || self.slot_markers.has_imports())
-    }
-
-    /// Whether the node may serve data only under the witnesses' lease.
-    pub(crate) fn is_guarded(&self) -> bool {
-        match self.lossless.is_enrolled() {
-            true => self.is_acting_primary(),
-            false => self.needs_shard() && !self.lossless.is_enabling(),
-        }
-    }
-
-    /// Delays data commands while the lease is missing. Returns the admission check that rejects
-    /// them once that has lasted too long.
-    pub(crate) fn update_lossless_gate(&mut self) -> u32 {
-        let lacks_lease = self.is_guarded() && !self.lossless.is_serving();
-        let has_timed_out = self.lossless.has_timed_out();
-        self.pause.hold(hold::LOSSLESS, lacks_lease && !has_timed_out && !self.is_loading());
-        let is_stale = self.lossless.upstream().has_stale_data;
-        if lacks_lease && has_timed_out || is_stale { gate::DATA } else { 0 }
     }
 
     /// The error for a data command that lossless mode rejects.
@@ -59,7 +35,7 @@ impl Node {
         if self.clustering.is_some() {
             return "CLUSTERDOWN The cluster is down".into();
         }
-        let reason = match self.lossless.upstream().has_stale_data {
+        let reason = match self.role.is_deposed() {
             true => Some("This node has been replaced and has not resynced yet".into()),
             false => self.lossless_reason(now),
         };
@@ -141,14 +117,15 @@ impl Node {
             self.return_role(now, out);
         }
         self.follow_record(now, out);
-        if !self.primary_link.is_replica() && !self.pause.stops_stream() {
+        if self.role.is_primary() && !self.pause.stops_stream() {
             self.lossless.announce_record(
                 self.replica_links.replicas(),
                 &mut self.stream,
                 now.mono,
             );
         }
-        self.lossless.time_missing_lease(self.is_guarded() && !self.is_loading(), now.mono);
+        self.lossless
+            .time_missing_lease(self.needs_witness_lease() && !self.is_loading(), now.mono);
         let is_failing = self.lossless.has_timed_out() || self.held.is_stuck();
         let problem = is_failing.then(|| self.lossless.state(&self.lossless_context(now.mono)).1);
         self.lossless.log_changes(problem.flatten(), out);
@@ -169,7 +146,7 @@ impl Node {
         let Some(record) = self.lossless.protocol().record() else { return };
         self.config.lossless.on = true;
         self.config.lossless.set_addresses(record.witnesses().iter().map(|it| &it.address));
-        let was_copying = self.recovery.is_copying();
+        let was_copying = self.role.is_copying();
         let is_new = self.recovery.keep_record();
         if self.recovery.yield_to_witnesses(now.mono) || is_new {
             if was_copying {
@@ -177,7 +154,7 @@ impl Node {
             }
             self.update_record(now, out);
         }
-        if (self.is_acting_primary() || self.has_outdated_role()) && self.invites_replicas() {
+        if (!self.role.is_replica() || self.has_outdated_role()) && self.invites_replicas() {
             // They learn of the invitation when they reconnect.
             self.replica_links.drop_all(out);
         }
@@ -198,7 +175,7 @@ impl Node {
             self.lossless.check_lease(now.mono);
         }
         self.held.close_batch((self.stream.end(), self.lossless.covers(now.mono)), now.mono, out);
-        if self.primary_link.is_replica() {
+        if self.role.is_replicating() {
             self.disconnect_held("this node is no longer the primary", out);
             return self.held.end(&mut self.sessions, out);
         }
@@ -234,8 +211,10 @@ impl Node {
 
     /// In lossless mode, what the steps of a slot migration wait for.
     pub(crate) fn in_sync_set(&mut self, now: Now) -> Option<InSyncSet> {
-        if !self.is_guarded() || !self.clustering.as_ref()?.awaits_commit() {
-            return self.is_guarded().then_some(InSyncSet { committed: None, has_replicas: false });
+        if !self.needs_witness_lease() {
+            return None;
+        } else if !self.clustering.as_ref()?.awaits_commit() {
+            return Some(InSyncSet { committed: None, has_replicas: false });
         }
         self.lossless.read_acknowledgements(self.replica_links.replicas());
         self.lossless.commit(&self.situation(now), now.mono);
@@ -258,7 +237,7 @@ impl Node {
     }
 
     fn situation(&self, now: Now) -> Situation {
-        let link = self.primary_link.link().filter(|_| !self.recovery.is_copying());
+        let link = self.primary_link.link().filter(|_| !self.role.is_copying());
         let may_take_over =
             self.config.repl.priority != 0 && !self.config.cluster.replica_no_failover;
         let is_replaced =
@@ -353,8 +332,8 @@ impl Node {
         };
         InfoContext {
             held: &self.held,
-            is_primary: self.is_acting_primary(),
-            is_guarded: self.is_guarded(),
+            is_primary: !self.role.is_replica(),
+            needs_lease: self.needs_witness_lease(),
             is_configured: self.config.lossless.on,
             is_saved: !self.rewriting.starts_asynchronous_primary(),
             has_foreign_replica: has_voters

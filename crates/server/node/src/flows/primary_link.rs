@@ -11,7 +11,7 @@ use wire::request::Batch;
 /// The link.
 impl Node {
     fn link_options(&self) -> LinkOptions {
-        let (asks, returned) = (self.failover.requests_promotion(), self.recovery.is_copying());
+        let (asks, returned) = (self.failover.requests_promotion(), self.role.is_copying());
         let copy = self.needs_election().then(|| self.lossless.handshake_report());
         let record = self.lossless.record_of_primary().filter(|_| !self.primary_link.is_up());
         let options = link_options(&self.config, (asks, returned), self.claim(), copy);
@@ -54,7 +54,7 @@ impl Node {
 
     /// Runs the link's timers.
     pub(crate) fn tick_link(&mut self, now: Now, out: &mut Out) {
-        if self.holds_link() || !self.primary_link.is_replica() {
+        if self.holds_link() || self.role.is_primary() {
             return;
         }
         let (link_options, reached) = (self.link_options(), self.ack_offsets());
@@ -86,7 +86,7 @@ impl Node {
     pub(crate) fn link_received(&mut self, bytes: &[u8], now: Now, out: &mut Out) {
         let link_options = self.link_options();
         let mut at = 0;
-        while self.primary_link.is_replica() {
+        while self.role.is_replicating() {
             if self.primary_link.is_up() {
                 at += self.stream_received(&bytes[at..], now, out);
                 break;

@@ -131,7 +131,7 @@ impl Node {
 
     /// Processes the queued `oom_score_adj` updates.
     pub(crate) fn advance_oom_updates(&mut self, out: &mut Out) {
-        let replica = self.primary_link.is_replica();
+        let replica = self.role.is_replicating();
         while let Some(granted) = self.oom.advance(&self.config, replica, &mut self.file_ids, out) {
             self.finish_oom_update(granted, out);
         }

@@ -22,7 +22,7 @@ impl Node {
             return;
         }
         self.record_start(now);
-        if self.primary_link.is_replica() {
+        if self.role.is_replicating() {
             if !self.recovery.starts_as_replica() {
                 // It was replaced while it was loading.
                 self.record_demotion(now, out);
@@ -110,8 +110,7 @@ impl Node {
             Task::None => {}
             Task::StartCopy(source) => {
                 self.keep_operator_files(now, out);
-                self.prepare_link(source, now, out);
-                self.tick_link(now, out);
+                self.start_copy(source, now, out);
             }
             Task::EndCopy(why) => self.promote(why, now, out),
             Task::Record => self.update_record(now, out),

@@ -1,9 +1,12 @@
-//! Role changes: REPLICAOF, promotion and FAILOVER.
+//! Every change of the [role](authority::role), with what it does to the link and the clients; and
+//! FAILOVER.
 
 use crate::blocked::hold;
 use crate::failover::{self, FailoverOptions};
 use crate::node::Node;
 use crate::replication_stream::new_id;
+use authority::role::RoleChange;
+use cluster::NodeId;
 use machine::{Action, Level, Now, Out};
 use replication::Target;
 use session::Awaited;
@@ -11,11 +14,49 @@ use session::Awaited;
 impl Node {
     /// Becomes a replica of `target`. The data is kept until a complete snapshot has arrived.
     pub(crate) fn replicate_from(&mut self, target: Target, now: Now, out: &mut Out) {
-        let was_primary = self.recovery.is_copying()
-            || !self.primary_link.is_replica() && !self.recovery.starts_as_replica();
-        if self.clustering.is_none() {
-            self.follow_in_lossless(&target, None);
+        let was_primary = self.has_served_as_primary();
+        self.demote(&target, None);
+        self.link_to_primary(target, was_primary, now, out);
+    }
+
+    /// The same in a cluster, where the link stays if it already leads to `target`.
+    pub(super) fn replicate_from_node(
+        &mut self,
+        id: NodeId,
+        target: Target,
+        now: Now,
+        out: &mut Out,
+    ) {
+        let was_primary = self.has_served_as_primary();
+        self.demote(&target, Some(id.as_str()));
+        if self.primary_link.target() != Some(&target) {
+            self.link_to_primary(target, was_primary, now, out);
+        } else if was_primary {
+            // The source of the copy has been elected meanwhile.
+            self.record_demotion(now, out);
+            self.defer_to_primary(now, out);
         }
+        self.primary_link.expect_node(id);
+    }
+
+    /// Whether this node is a primary, and not just a replica that has yet to be assigned one.
+    pub(super) fn has_served_as_primary(&self) -> bool {
+        !self.role.is_replica() && !self.recovery.starts_as_replica()
+    }
+
+    fn demote(&mut self, target: &Target, node_id: Option<&str>) {
+        // With the lease, or during FAILOVER, no successor has been elected without its writes.
+        let is_deposed = self.has_served_as_primary()
+            && self.lossless.is_enrolled()
+            && !self.lossless.is_serving()
+            && !self.failover.is_on();
+        if node_id.is_none_or(|id| id != self.lossless.upstream().name) {
+            self.follow_in_lossless(target, node_id);
+        }
+        self.role.change(if is_deposed { RoleChange::Depose } else { RoleChange::Demote });
+    }
+
+    fn link_to_primary(&mut self, target: Target, was_primary: bool, now: Now, out: &mut Out) {
         self.prepare_link(target, now, out);
         // While loading the offset is not known yet, and FAILOVER may still be aborted.
         if was_primary && !self.recovery.is_loading() && !self.failover.is_on() {
@@ -25,8 +66,20 @@ impl Node {
         self.tick_link(now, out);
     }
 
-    /// Takes the role of a replica of `target`. The link connects at its next tick.
-    pub(super) fn prepare_link(&mut self, target: Target, now: Now, out: &mut Out) {
+    /// Makes this restarted primary copy lost writes from its replica at `source`.
+    pub(super) fn start_copy(&mut self, source: Target, now: Now, out: &mut Out) {
+        self.role.change(RoleChange::StartCopy);
+        self.prepare_link(source, now, out);
+        self.tick_link(now, out);
+    }
+
+    /// Lets a deposed primary serve reads again, because it has resynced or left lossless mode.
+    pub(super) fn reconcile(&mut self) {
+        self.role.change(RoleChange::Reconcile);
+    }
+
+    /// Replaces the link by one to `target`, which connects at its next tick.
+    fn prepare_link(&mut self, target: Target, now: Now, out: &mut Out) {
         // A transaction's earlier writes belong to the replication ID that ends here.
         self.stream.end_transaction();
         self.primary_link.end(now.mono, out);
@@ -61,9 +114,10 @@ impl Node {
 
     /// Becomes a primary under a new replication ID. `reason` is the reason to log.
     pub(crate) fn promote(&mut self, reason: &str, now: Now, out: &mut Out) {
-        if !self.primary_link.is_replica() {
+        if self.role.is_primary() {
             return;
         }
+        self.role.change(RoleChange::Promote);
         self.files.aof_mut().flush_local(&self.stream, out);
         self.primary_link.end(now.mono, out);
         out.act(Action::LogAs { role: 'M' });
@@ -79,6 +133,15 @@ impl Node {
             format_args!("MASTER MODE enabled ({reason}). New replication ID is {id}"),
         );
         self.update_record(now, out);
+    }
+
+    /// Checks, between two events, that the link and the recovery agree with the role.
+    #[inline]
+    pub(crate) fn assert_role(&self) {
+        let (role, is_copying) = (self.role, self.recovery.is_copying());
+        debug_assert_eq!(role.is_primary(), self.primary_link.link().is_none(), "{role:?}");
+        // After a promotion from outside, the recovery ends its copy only when that times out.
+        debug_assert!(role.is_primary() || role.is_copying() == is_copying, "{role:?}");
     }
 }
 
@@ -107,10 +170,10 @@ impl Node {
         if self.failover.is_on() {
             return Err("ERR FAILOVER already in progress.");
         }
-        if self.primary_link.is_replica() {
+        if self.role.is_replicating() {
             return Err("ERR FAILOVER is not valid when server is a replica.");
         }
-        if self.is_guarded() {
+        if self.needs_witness_lease() {
             let address = self.lossless.find_replica(|it| request.allows(it.host(), it.port()));
             let address =
                 address.ok_or("ERR FAILOVER target replica is not in the in-sync set.")?;

@@ -52,7 +52,7 @@ impl Node {
     /// Returns the RDB format for a full snapshot. `base`: the file is an AOF base.
     pub(super) fn rdb_format(&self, base: bool, now: Now) -> SnapshotFormat {
         self.form_with(
-            SavedReplInfo::fields(&self.stream, self.primary_link.is_replica()),
+            SavedReplInfo::fields(&self.stream, self.role.is_replicating()),
             (base, self.data.keyspace.extensions()),
             now,
         )
@@ -61,7 +61,7 @@ impl Node {
     /// The dump that FLUSHALL writes. The replication stream does not have that command yet, and a
     /// replica at the same offset has all keys: another ID prevents a partial resync.
     pub(super) fn flushed_dump(&self, now: Now) -> Vec<u8> {
-        let mut origin = SavedReplInfo::fields(&self.stream, self.primary_link.is_replica());
+        let mut origin = SavedReplInfo::fields(&self.stream, self.role.is_replicating());
         if let Some((_, id)) = origin.iter_mut().find(|(name, _)| *name == "repl-id") {
             *id = self.stream.identity().id.flushed().to_string();
         }
@@ -103,7 +103,7 @@ impl Node {
             return self.rdb_format(true, now);
         }
         let time = self.config.aof.timestamps.then(|| format!("#TS:{}\r\n", now.wall.secs()));
-        let last = offset_annotation::base_trailer(&self.stream, self.primary_link.is_replica());
+        let last = offset_annotation::base_trailer(&self.stream, self.role.is_replicating());
         let first = time.unwrap_or_default() + &self.marker_commands();
         SnapshotFormat::commands((&first, last), &self.data.keyspace.functions)
     }
@@ -134,7 +134,7 @@ impl Node {
         }
         let circumstances = PressureLimits {
             total: self.metrics.capacity.usable(),
-            replica: self.primary_link.is_replica(),
+            replica: self.role.is_replicating(),
             timeout: Span::secs(self.config.repl_timeout),
         };
         let (keyspace, sessions) = (&mut self.data.keyspace, &mut self.sessions);

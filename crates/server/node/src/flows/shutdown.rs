@@ -130,13 +130,13 @@ impl Node {
 
     /// Whether the next start would find an outdated AOF or none. A replica would resync.
     fn writes_initial_aof(&self) -> bool {
-        self.files.aof().lacks_base() && !self.primary_link.is_replica() && !self.files.is_loading()
+        self.files.aof().lacks_base() && self.role.is_primary() && !self.files.is_loading()
     }
 
     /// Asks another replica to start a manual failover. Returns whether there was one to ask.
     fn request_takeover(&mut self, exit: ShutdownOptions, now: Now, out: &mut Out) -> bool {
         // A script's transaction is open in the replication stream.
-        let is_idle = self.scripting.paused().is_none() && !self.primary_link.is_replica();
+        let is_idle = self.scripting.paused().is_none() && self.role.is_primary();
         let successor =
             |it: &ClusterState| it.successor(&self.replica_links, self.shutdown.asked());
         let Some(id) = self.clustering.as_ref().filter(|_| is_idle).and_then(successor) else {
@@ -150,7 +150,7 @@ impl Node {
 
     /// Continues a shutdown once this node replicates from its successor, or after the timeout.
     fn check_takeover(&mut self, until: Instant, now: Now, out: &mut Out) {
-        let replaced = self.primary_link.is_replica();
+        let replaced = self.role.is_replicating();
         let is_ignored =
             !self.pause.is_failover() && now.mono + FAILOVER_TIMEOUT >= until + RESPONSE_TIMEOUT;
         if let Some(exit) = self.shutdown.failing_over().filter(|_| is_ignored)
@@ -182,7 +182,7 @@ impl Node {
 
     /// Returns the number of lagging replicas and the total number of replicas.
     fn lagging_replicas(&self) -> (usize, usize) {
-        if self.primary_link.is_replica() || self.files.is_loading() {
+        if self.role.is_replicating() || self.files.is_loading() {
             return (0, self.replica_links.replicas().iter().count());
         }
         self.replica_links.lagging(self.stream.end())
@@ -221,7 +221,7 @@ impl Node {
 
     /// Ends the process, after a save if `exit` says so or save points are set.
     fn save_and_exit(&mut self, exit: ShutdownOptions, now: Now, out: &mut Out) -> ExitTiming {
-        if self.lossless.is_enrolled() && self.primary_link.is_replica() {
+        if self.lossless.is_enrolled() && self.role.is_replicating() {
             // Its copy ID stays valid only if the files have everything that it has acknowledged.
             self.drop_link(now, out);
         }
@@ -256,7 +256,7 @@ impl Node {
         // A dump that appeared after the record would look like the operator's.
         self.abandon_snapshot(out);
         // An asynchronous replica keeps applying writes, and a paused script has more to come.
-        let last = (!self.primary_link.is_replica() || self.lossless.is_enrolled())
+        let last = (self.role.is_primary() || self.lossless.is_enrolled())
             && !self.files.is_loading()
             && !self.recovery.is_undecided()
             && (!self.recovery.is_suspended() || self.lossless.is_in_sync())

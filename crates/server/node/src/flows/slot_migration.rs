@@ -6,11 +6,12 @@ mod target;
 
 use crate::node::Node;
 use crate::slot_jobs::{JobEnd, MARKER_PREFIX, Phase};
+use authority::access::Operation::WriteMarker;
 use cluster::markers::Marker;
 use cluster::message::ToCluster;
 use cluster::{NodeId, Topology};
 use machine::{Level, Now, Out, Span};
-use session::{Awaited, gate};
+use session::Awaited;
 use store::events::Event;
 use store::keyspace::DbSlot;
 use wire::bus::SlotSet;
@@ -91,7 +92,7 @@ impl Node {
         }
         self.advance_export(&topology, units, now, out);
         self.advance_import(&topology, now, out);
-        if self.may_write_markers() {
+        if self.may(WriteMarker) {
             self.purge_dropped_slots(units, now, out);
             self.abort_peer_imports(&topology, units, now, out);
         }
@@ -100,23 +101,6 @@ impl Node {
         for held in self.slot_pause.take_requests() {
             self.run_held(&held, Awaited::Slot, now, out);
         }
-    }
-
-    /// Whether this node is a primary whose data is current.
-    pub(super) fn is_settled_primary(&self) -> bool {
-        let topology = self.clustering.as_ref().and_then(|clustering| clustering.topology());
-        topology.is_some_and(|topology| topology.me().primary.is_none() && !topology.recovering)
-            && !self.primary_link.is_replica()
-            && !self.is_loading()
-    }
-
-    /// Whether this node may add to its replication stream now.
-    fn may_write_markers(&self) -> bool {
-        self.is_settled_primary() && !self.pause.is_on() && self.active_gates & gate::DATA == 0
-    }
-
-    fn has_write_lease(&self, now: Now) -> bool {
-        self.clustering.as_ref().is_some_and(|clustering| clustering.is_leased(now.mono))
     }
 
     /// After this time, the cluster has noticed the failure of a peer, or spread a claim.

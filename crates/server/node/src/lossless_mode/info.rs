@@ -11,7 +11,7 @@ pub(crate) struct InfoContext<'n> {
     pub(crate) held: &'n HeldReplies,
     pub(crate) is_primary: bool,
     /// It is a primary that needs the lease to serve.
-    pub(crate) is_guarded: bool,
+    pub(crate) needs_lease: bool,
     /// `lossless yes`.
     pub(crate) is_configured: bool,
     /// A restart without any files would not start an asynchronous primary.
@@ -113,7 +113,7 @@ impl LosslessMode {
     /// The value of `lossless` in INFO, and the reason unless all is well.
     pub(crate) fn state(&self, cx: &InfoContext<'_>) -> (&'static str, Option<String>) {
         let Some(record) = self.protocol.record() else {
-            return match (cx.is_guarded, cx.is_configured && !cx.is_primary) {
+            return match (cx.needs_lease, cx.is_configured && !cx.is_primary) {
                 (true, _) if self.protocol.has_met_other_shard() => {
                     ("blocked", Some(OTHER_SHARD.into()))
                 }

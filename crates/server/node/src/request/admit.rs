@@ -118,10 +118,10 @@ impl Node {
         GateReasons {
             aof_failed: self.files.aof().write_error().is_some(),
             misconf: self.files.is_misconfigured(&self.config),
-            too_few_replicas: !self.primary_link.is_replica()
+            too_few_replicas: self.role.is_primary()
                 && self.replica_links.lacks_replicas(&self.config.repl),
             diverged: self.stream.has_diverged(),
-            readonly: self.primary_link.is_replica()
+            readonly: self.role.is_replicating()
                 && self.config.replica.read_only
                 && !self.pause.hides_role(),
         }

@@ -4,6 +4,7 @@ use super::admit::{self, AOF_WRITE_ERROR, CommandRejection, NO_LEASE};
 use crate::clustering::RouteContext;
 use crate::command::is_subscription;
 use crate::node::Node;
+use authority::access::{Operation, Verdict};
 use machine::{Level, Now, Out};
 use session::acl::Violation;
 use session::{Awaited, Handled, Replies, ServerContext, Session, admission, gate};
@@ -123,7 +124,7 @@ impl Node {
                 session.written.lossless =
                     self.held.record_write(spec.one_key.then_some(call.request.hash));
             }
-            if self.primary_link.is_replica() {
+            if self.role.is_replicating() {
                 self.wrote_locally(spec, session.db, taken, call.request.args);
             }
             if self.files.aof().is_backed_up() {
@@ -237,7 +238,7 @@ impl Node {
         RouteContext {
             keyspace: &self.data.keyspace,
             config: &self.config.cluster,
-            in_failover: self.pause.is_failover(),
+            may_write: !matches!(self.verdict(Operation::WriteSlot(now.mono)), Verdict::Reject(_)),
             may_be_stale: self.active_gates & gate::DATA != 0 || self.pause.delays_reads(),
             scripting: &self.scripting,
             migrations: &self.migrations,
@@ -553,7 +554,7 @@ impl Node {
             admission: &self.config.admission,
             databases: self.config.databases,
             mode: self.mode(),
-            role: if self.primary_link.is_replica() { "replica" } else { "master" },
+            role: if self.role.is_replicating() { "replica" } else { "master" },
             version: crate::REDIS_VERSION,
             zone: &self.config.cluster.announce.zone,
         };

@@ -11,7 +11,7 @@ impl Node {
     /// The primary to redirect clients to, if this node is a replica outside a cluster.
     pub(crate) fn redirect_target(&self) -> Option<&Target> {
         // During a failover the target may still refuse, and writes wait for the outcome.
-        let is_settled = !self.pause.hides_role() && !self.recovery.is_copying();
+        let is_settled = !self.pause.hides_role() && !self.role.is_copying();
         self.primary_link.target().filter(|_| self.clustering.is_none() && is_settled)
     }
 

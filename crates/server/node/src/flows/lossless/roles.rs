@@ -2,6 +2,7 @@
 
 use crate::lossless_mode::{Answer, Goal, Inviters, LosslessMode, Request, Upstream};
 use crate::node::Node;
+use authority::access::Operation;
 use cluster::message::{FailoverCause, ToCluster};
 use lossless::{Address, Event, Failure, Member, Motive, Record, Tenure};
 use machine::{Level, Now, Out, Span};
@@ -29,14 +30,14 @@ impl Node {
             }
             Event::Replaced(primary) => self.on_replaced(&primary, now, out),
             Event::Disabled { was_in_sync } => {
-                let is_unlinked = !self.is_acting_primary() && !self.primary_link.is_up();
+                let is_unlinked = self.role.is_replica() && !self.primary_link.is_up();
                 self.lossless.upstream_mut().lacks_writes = is_unlinked && !was_in_sync;
                 // The record may be from the backlog, and older than the primary's current one.
                 self.lossless.upstream_mut().may_rejoin = true;
                 // The successor of a replaced primary also ends the shard if it gives away the last
                 // slot, which must not turn the mode off for this node.
                 let is_replaced =
-                    self.clustering.is_some() && self.is_acting_primary() && !was_in_sync;
+                    self.clustering.is_some() && !self.role.is_replica() && !was_in_sync;
                 self.lossless.upstream_mut().is_leaving |= is_replaced;
                 self.end_lossless(now, out);
             }
@@ -49,9 +50,7 @@ impl Node {
             _ => None,
         });
         let cause = requested.or((motive == Motive::Vacancy).then_some(FailoverCause::Restart));
-        if let Some(clustering) =
-            self.clustering.as_ref().filter(|_| self.primary_link.is_replica())
-        {
+        if let Some(clustering) = self.clustering.as_ref().filter(|_| self.role.is_replicating()) {
             // The control plane answers with the promotion.
             if let Some(primary) = cluster::NodeId::parse(self.lossless.upstream().name.as_bytes())
             {
@@ -107,7 +106,7 @@ impl Node {
             Some(clustering) if !is_requested => {
                 clustering.send_to_control_plane(ToCluster::NotElected { reason }, out);
             }
-            _ if self.primary_link.is_replica() => self.record_aborted_failover(&reason, now, out),
+            _ if self.role.is_replicating() => self.record_aborted_failover(&reason, now, out),
             _ => {}
         }
     }
@@ -116,7 +115,7 @@ impl Node {
     /// source of an import keeps its keys until the slots are claimed.
     pub(super) fn resume_empty_shard(&mut self, now: Now, out: &mut Out) {
         if self.clustering.as_ref().is_some_and(|it| !it.holds_slots())
-            && self.is_settled_primary()
+            && self.may(Operation::LeadShard)
             && self.lossless.is_named_primary()
             && !self.lossless.is_in_sync()
             && self.lossless.protocol().is_deserted(now.mono)
@@ -149,8 +148,9 @@ impl Node {
         let upstream = self.lossless.upstream_mut();
         // A node that joins another shard keeps its configuration.
         self.config.lossless.on &= std::mem::take(&mut upstream.is_leaving);
-        (upstream.has_stale_data, upstream.is_asynchronous) = (false, false);
-        if !self.primary_link.is_replica() {
+        upstream.is_asynchronous = false;
+        self.reconcile();
+        if self.role.is_primary() {
             self.held.end(&mut self.sessions, out);
             self.recovery.resume(now.mono, out);
             self.advance_recovery(now, out);
@@ -164,7 +164,7 @@ impl Node {
     /// would otherwise be chained or disconnected, and could not be in sync.
     pub(super) fn follow_elected_primary(&mut self, now: Now, out: &mut Out) {
         let is_idle = self.lossless.protocol().electing().is_none() && !self.failover.is_on();
-        if self.clustering.is_some() || self.is_acting_primary() || !is_idle {
+        if self.clustering.is_some() || !self.role.is_replica() || !is_idle {
             return;
         }
         let Some(record) = self.lossless.protocol().record() else { return };
@@ -252,13 +252,11 @@ impl Node {
     pub(crate) fn follow_in_lossless(&mut self, target: &Target, node_id: Option<&str>) {
         let address = Address::new(&target.host, target.port).map(|it| it.to_string());
         let name = node_id.map(String::from).or(address).unwrap_or_default();
-        let was_primary = self.is_acting_primary() && !self.recovery.starts_as_replica();
-        let is_deposed = was_primary && self.lossless.is_enrolled() && !self.lossless.is_serving();
+        let was_primary = self.has_served_as_primary();
         if was_primary && self.lossless.is_enrolled() {
             self.break_watches();
         }
-        let has_stale_data =
-            is_deposed && !self.failover.is_on() || self.lossless.upstream().has_stale_data;
+
         // In a cluster, a primary leaves for another shard when it has no slots left.
         let is_leaving = self.lossless.tenure().is_some_and(|tenure| match node_id {
             Some(id) => !tenure.names(id),
@@ -274,7 +272,6 @@ impl Node {
         let upstream = self.lossless.upstream_mut();
         *upstream = Upstream {
             name,
-            has_stale_data,
             is_leaving,
             abandoned: abandoned.or(upstream.abandoned),
             may_rejoin: !self.recovery.starts_as_replica(),
@@ -303,8 +300,9 @@ impl Node {
     /// The link is up: takes the record that the primary has sent in the handshake.
     pub(crate) fn on_synced(&mut self) {
         let upstream = self.lossless.upstream_mut();
-        (upstream.has_stale_data, upstream.lacks_writes, upstream.declined) = (false, false, None);
-        let Some(link) = self.primary_link.link().filter(|_| !self.recovery.is_copying()) else {
+        (upstream.lacks_writes, upstream.declined) = (false, None);
+        self.reconcile();
+        let Some(link) = self.primary_link.link().filter(|_| !self.role.is_copying()) else {
             return;
         };
         match primary_record(link) {
@@ -315,7 +313,7 @@ impl Node {
 
     /// Handles a replicated PING, which may announce the record.
     pub(crate) fn apply_lossless_note(&mut self, ping: &[&[u8]], now: Now, out: &mut Out) {
-        match LosslessMode::parse_note(ping).filter(|_| !self.recovery.is_copying()) {
+        match LosslessMode::parse_note(ping).filter(|_| !self.role.is_copying()) {
             Some(Some(record)) => self.lossless.offer(record, self.config.lossless.on),
             Some(None) if self.lossless.is_enrolled() => {
                 // A note from the backlog may be older than the record from the handshake.
@@ -363,7 +361,7 @@ impl Node {
 
     /// Gives up this node's copy for a full resync. Returns false if the shard may need it.
     pub(crate) fn discard_copy(&mut self, out: &mut Out) -> bool {
-        if self.lossless.is_engaged() && !self.recovery.is_copying() && !self.may_discard_copy() {
+        if self.lossless.is_engaged() && !self.role.is_copying() && !self.may_discard_copy() {
             self.lossless.upstream_mut().awaits_removal = true;
             // The witnesses that this node knows may all have been replaced.
             let own = self.lossless.protocol().record().map(|record| record.shard);
@@ -398,7 +396,7 @@ impl Node {
         }
         if self.lossless.protocol().electing().is_none() {
             let requests = self.lossless.take_requests(Goal::is_election);
-            let why = match self.lossless.is_enrolled() && self.is_acting_primary() {
+            let why = match self.lossless.is_enrolled() && !self.role.is_replica() {
                 true => "the witnesses already have a shard with this node. See INFO replication",
                 false => "the election was interrupted",
             };

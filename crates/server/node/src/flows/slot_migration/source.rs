@@ -7,6 +7,7 @@ use crate::slot_jobs::{
     ExportLink, JobEnd, LinkFailure, Offer, Operation, Phase, SlotExport, find_target,
     is_target_gone,
 };
+use authority::access::Operation::{ConfirmGive, LeadShard, MoveSlots, WriteMarker};
 use cluster::markers::{Job, Marker};
 use cluster::{NodeView, Topology};
 use connector::{Credentials, Target};
@@ -28,7 +29,7 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        if self.may_write_markers() {
+        if self.may(WriteMarker) {
             self.restore_given_slots(topology, now, out);
         }
         if self.slot_export.is_none() {
@@ -90,7 +91,7 @@ impl Node {
                 );
             }
         }
-        if !self.may_write_markers() {
+        if !self.may(WriteMarker) {
             return;
         }
         let export = match (self.slot_markers.given(), &mut self.clustering) {
@@ -128,7 +129,7 @@ impl Node {
     ) -> Result<(), JobEnd> {
         let Some(clustering) = &self.clustering else { return Ok(()) };
         let job = export.job();
-        if !self.is_settled_primary() {
+        if !self.may(LeadShard) {
             return Err(failed("This node is no longer a primary"));
         } else if !job.slots.without(clustering.shard_slots()).is_empty() {
             return Err(failed("Slots are no longer owned by this node"));
@@ -140,8 +141,7 @@ impl Node {
         let target = target.and_then(|id| topology.node(id));
         let target = target.ok_or_else(|| failed("The target node has failed or been replaced"))?;
         // A CLUSTER command or MIGRATE that is under way may still change the slots.
-        let may_give = self.may_write_markers()
-            && self.has_write_lease(now)
+        let may_give = self.may(MoveSlots(now.mono))
             && topology.ok
             && self.slot_markers.is_saved()
             && !clustering.has_pending_commands()
@@ -167,9 +167,9 @@ impl Node {
         let epoch = self.slot_markers.applied_in();
         let stale = self.slot_markers.given().filter(|job| Some(job.epoch) < epoch).cloned();
         match (epoch, stale) {
-            _ if !self.is_settled_primary() => export.set_phase(Phase::Given { commit }),
+            _ if !self.may(LeadShard) => export.set_phase(Phase::Given { commit }),
             (Some(_), None) => export.set_phase(Phase::Given { commit }),
-            (Some(epoch), Some(job)) if self.may_write_markers() => {
+            (Some(epoch), Some(job)) if self.may(WriteMarker) => {
                 self.write_marker(&Marker::Give(Job { epoch, ..job }), now, out);
                 let commit = self.clustering.as_mut().map_or(0, |it| it.request_commit());
                 export.set_phase(Phase::Given { commit });
@@ -186,7 +186,7 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) -> Result<(), JobEnd> {
-        if !self.is_settled_primary() {
+        if !self.may(LeadShard) {
             return Err(outcome_after_demotion(topology, export.job()));
         }
         let name = export.job().name;
@@ -197,7 +197,7 @@ impl Node {
         let is_claimed =
             |slot: &u16| topology.owner(*slot).is_some_and(|it| it.shard != topology.me().shard);
         let claimed: SlotSet = job.slots.iter().filter(is_claimed).collect();
-        if !claimed.is_empty() && self.may_write_markers() {
+        if !claimed.is_empty() && self.may(WriteMarker) {
             if claimed == job.slots {
                 export.disconnect(&mut self.data.keyspace, out);
                 export.set_phase(Phase::CleaningUp);
@@ -219,8 +219,7 @@ impl Node {
         let Some(clustering) = &mut self.clustering else { return false };
         match clustering.commit_outcome(commit) {
             Some(CommitOutcome::Committed { replicated }) => {
-                clustering.is_leased(now.mono)
-                    && (!self.is_guarded() || self.lossless.is_serving())
+                self.may(ConfirmGive(now.mono))
                     && self.slot_markers.is_applied()
                     && (replicated || self.slot_markers.is_saved())
             }
@@ -234,7 +233,7 @@ impl Node {
 
     fn await_purge(&self, job: &Job) -> Result<(), JobEnd> {
         let is_purged = self.slot_markers.get().dropped.intersection(&job.slots).is_empty();
-        if is_purged || !self.is_settled_primary() { Err(JobEnd::Success) } else { Ok(()) }
+        if is_purged || !self.may(LeadShard) { Err(JobEnd::Success) } else { Ok(()) }
     }
 }
 

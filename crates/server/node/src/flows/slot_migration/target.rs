@@ -5,6 +5,7 @@ use crate::node::Node;
 use crate::replica::{CommandEnd, CommandSink};
 use crate::replication_stream::Change;
 use crate::slot_jobs::{ClaimStep, JobEnd, Offer, Operation, SlotImport};
+use authority::access::Operation::{LeadShard, MoveSlots, WriteMarker};
 use cluster::Topology;
 use cluster::markers::{Job, Marker};
 use machine::{ConnId, Level, Now, Out};
@@ -45,8 +46,8 @@ impl Node {
         }
         let topology = self.clustering.as_ref().and_then(|it| it.topology().cloned());
         // Without a lease it may have been replaced, and an import would keep it a primary.
-        let is_current = offer.is_given || self.has_write_lease(now);
-        let topology = topology.filter(|_| self.may_write_markers() && is_current);
+        let operation = if offer.is_given { WriteMarker } else { MoveSlots(now.mono) };
+        let topology = topology.filter(|_| self.may(operation));
         let topology =
             topology.ok_or("TRYAGAIN Target node is not a primary that accepts writes")?;
         if topology.node(offer.job.source).is_none() && !offer.is_given {
@@ -244,9 +245,7 @@ impl Node {
 
     /// Whether the link's input has to wait, like the writes of a client.
     fn is_import_stalled(&self) -> bool {
-        !self.may_write_markers()
-            || self.files.aof().is_backed_up()
-            || self.snapshot.slows_writers()
+        !self.may(WriteMarker) || self.files.aof().is_backed_up() || self.snapshot.slows_writers()
     }
 
     /// Fails the import if it cannot continue.
@@ -256,14 +255,14 @@ impl Node {
         let checked = import.check(self.data.keyspace.migration.flushes, timeout, now.mono);
         let is_new = import.age(now.mono) < timeout;
         let error = match checked {
-            _ if !self.is_settled_primary() => {
-                Some("ERR Target node is no longer a primary".into())
-            }
+            _ if !self.may(LeadShard) => Some("ERR Target node is no longer a primary".into()),
             Err(error) => Some(error.into()),
             Ok(()) if import.is_given() => None,
             Ok(()) if self.lacks_room(0, out) => Some(NO_ROOM.into()),
             // A first import founds the lossless shard, whose in-sync set starts without replicas.
-            Ok(()) if is_new && self.is_guarded() && self.reasons().too_few_replicas => None,
+            Ok(()) if is_new && self.needs_witness_lease() && self.reasons().too_few_replicas => {
+                None
+            }
             Ok(()) => {
                 let outage = self.lossless_outage(now.mono).filter(|_| !is_new);
                 outage
@@ -288,7 +287,7 @@ impl Node {
         let is_kept = self.slot_import.as_ref().is_some_and(|import| import.is_given());
         let markers = self.slot_markers.get();
         !self.slot_markers.is_empty()
-            && self.may_write_markers()
+            && self.may(WriteMarker)
             && (markers.importing.is_some() && !is_kept || !markers.dropped.is_empty())
     }
 
@@ -299,7 +298,7 @@ impl Node {
         }
         self.acknowledge_import(now, out);
         self.end_orphaned_imports(now, out);
-        if !self.may_write_markers() {
+        if !self.may(WriteMarker) {
             return;
         }
         if let Some(mut import) = self.slot_import.take_if(|import| import.is_granted()) {
@@ -314,7 +313,7 @@ impl Node {
     /// The source starts the cutover only after an acknowledgement, so none is sent while this node
     /// could not claim the slots.
     fn acknowledge_import(&mut self, now: Now, out: &mut Out) {
-        let is_ready = self.has_write_lease(now) && self.may_write_markers();
+        let is_ready = self.may(MoveSlots(now.mono));
         let has_replicas = !self.reasons().too_few_replicas;
         let copied_at = self.slot_import.as_ref().and_then(|import| import.copied_at());
         let is_stored = copied_at.is_some_and(|offset| self.files.aof_mut().fsync_up_to(offset));
@@ -336,7 +335,7 @@ impl Node {
 
     /// Ends the listed imports whose TAKE this node will not claim.
     fn end_orphaned_imports(&mut self, now: Now, out: &mut Out) {
-        let taken = self.slot_markers.get().taken.iter().filter(|_| self.is_settled_primary());
+        let taken = self.slot_markers.get().taken.iter().filter(|_| self.may(LeadShard));
         let current = taken.chain(self.slot_import.as_ref().map(|import| import.job()));
         if let Some(name) = self.slot_jobs.other_import(current.map(|job| job.name)) {
             let why = "This node is no longer a primary; its successor may complete the migration";
@@ -371,9 +370,8 @@ impl Node {
     }
 
     fn advance_claim(&mut self, topology: &Topology, now: Now, out: &mut Out) {
-        let (timeout, is_leased) = (self.migration_timeout(), self.has_write_lease(now));
-        let is_leased = is_leased && (!self.is_guarded() || self.lossless.is_serving());
-        let Some(clustering) = self.clustering.as_mut().filter(|_| is_leased) else { return };
+        let (timeout, may_claim) = (self.migration_timeout(), self.may(MoveSlots(now.mono)));
+        let Some(clustering) = self.clustering.as_mut().filter(|_| may_claim) else { return };
         let view = (topology, clustering.shard_slots());
         match self.slot_claims.next_step(self.slot_markers.get(), view, timeout, now.mono) {
             Some(ClaimStep::Claim(job)) => {
