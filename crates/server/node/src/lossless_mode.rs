@@ -7,12 +7,14 @@ mod inviters;
 mod replicas;
 mod requests;
 mod roll_call;
+mod upstream;
 
 pub(crate) use held_replies::HeldReplies;
 pub(crate) use info::InfoContext;
 pub(crate) use inviters::Inviters;
 pub(crate) use requests::{Answer, Goal, Request};
 pub(crate) use roll_call::RollCall;
+pub(crate) use upstream::{Departure, Upstream};
 
 use crate::config::Config;
 use crate::file_owner::FileOwner;
@@ -21,9 +23,9 @@ use cluster::message::Lossless;
 use copy::Provenance;
 use lossless::{
     Address, CopyId, DataOffsets, DataTerm, Event, Facts, Identity, Links, LoadedData, LocalCopy,
-    Member, Motive, Origin, Protocol, Record, Role, ShardId, State, StateFile, Tenure,
+    Member, Motive, Origin, Protocol, Record, Role, State, StateFile, Tenure,
 };
-use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Peer, Rng, Span, Ticket};
+use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
 use replicas::Followers;
 use replication::{CopyReport, ReplicationId};
 use requests::Requests;
@@ -85,47 +87,6 @@ struct Lease {
     missing_since: Option<Instant>,
     /// It has been missing for too long for commands to wait.
     has_timed_out: bool,
-}
-
-/// What the node knows about its primary, or about the one that it has replaced.
-#[derive(Default)]
-pub(crate) struct Upstream {
-    /// The primary's [name](Identity::name).
-    pub(crate) name: String,
-    /// The name of the record's primary, if this node is known to be its direct replica.
-    pub(crate) followed: Option<String>,
-    /// The IP address and port to which the link last connected.
-    pub(crate) peer: Option<Address>,
-    /// It is in no shard.
-    pub(crate) is_asynchronous: bool,
-    /// A full resync was declined until the witnesses allow it.
-    pub(crate) awaits_removal: bool,
-    /// This node is disabling its shard in order to join the primary's.
-    pub(crate) is_leaving: bool,
-    /// The shard that this node was told to leave before it had been elected again.
-    pub(crate) abandoned: Option<ShardId>,
-    pub(crate) inviters: Inviters,
-    /// This node was elected for one of them, and has not started to return the role.
-    pub(crate) returns_role: bool,
-    /// Its record, while LOSSLESS FORGET keeps this node out of its shard.
-    pub(crate) declined: Option<Record>,
-    /// This node may return to a shard that it has left, because no LOSSLESS FORGET keeps it out.
-    pub(crate) may_rejoin: bool,
-    /// This node was out of sync when the mode was disabled, and has not replicated since.
-    pub(crate) lacks_writes: bool,
-    /// This node started without a record, so its `replicaof` may predate its own promotion.
-    pub(crate) may_be_outdated: bool,
-    /// Since when such a node has been linked without joining the in-sync set.
-    pub(crate) excluded_since: Option<Instant>,
-}
-
-impl Upstream {
-    /// The replication link has connected.
-    pub(crate) fn note_peer(&mut self, peer: &Peer) {
-        if let Peer::Tcp { remote, .. } = peer {
-            self.peer = Address::new(&remote.ip().to_canonical().to_string(), remote.port());
-        }
-    }
 }
 
 /// The state of the node that the protocol depends on.
@@ -222,8 +183,10 @@ impl LosslessMode {
         if let Some(file) = self.file.as_ref().filter(|_| is_resumed) {
             self.provenance.origin = Origin::new(file.state());
         }
-        (self.stage, self.upstream.may_be_outdated) = (Stage::Running, !self.is_enrolled());
-        if self.is_enrolled() && !is_resumed {
+        self.stage = Stage::Running;
+        if !self.is_enrolled() {
+            self.upstream.doubt_replicaof();
+        } else if !is_resumed {
             let text = "Lossless mode: the loaded data may lack acknowledged writes, so this node \
                         is out of sync until it has replicated from an in-sync copy";
             out.log(Level::Notice, format_args!("{text}"));
@@ -237,7 +200,9 @@ impl LosslessMode {
     pub(crate) fn configure(&mut self, config: &Config) {
         self.protocol.configure(config.lossless.addresses());
         self.links.configure(config.witness_link_options());
-        if let Some(record) = self.upstream.declined.take_if(|_| config.lossless.on) {
+        if config.lossless.on
+            && let Some(record) = self.upstream.take_declined()
+        {
             self.learn(record);
         }
         if config.lossless.on || self.is_enrolled() {
@@ -284,7 +249,7 @@ impl LosslessMode {
     pub(crate) fn is_out_of_sync(&self) -> bool {
         match self.is_enrolled() {
             true => !self.is_in_sync(),
-            false => self.upstream.declined.is_some() || self.upstream.lacks_writes,
+            false => self.upstream.may_lack_writes(),
         }
     }
 
@@ -292,7 +257,7 @@ impl LosslessMode {
     pub(crate) fn record_of_primary(&self) -> Option<&Record> {
         let record = self.protocol.record().filter(|_| self.is_in_sync())?;
         let name = record.primary().identity.name();
-        (self.upstream.name == name || self.upstream.followed == Some(name)).then_some(record)
+        (self.upstream.name() == name || self.upstream.followed() == Some(&name)).then_some(record)
     }
 
     /// Whether the record names this node as the primary before the current one.
@@ -310,7 +275,7 @@ impl LosslessMode {
     /// The node's standing, for the cluster's control plane.
     pub(crate) fn standing(&self) -> Lossless {
         match self.is_enrolled() {
-            false if self.upstream.declined.is_some() => Lossless::OutOfSync,
+            false if self.upstream.has_declined() => Lossless::OutOfSync,
             false => Lossless::Off,
             true if self.is_in_sync() => Lossless::InSync,
             true => Lossless::OutOfSync,
@@ -387,7 +352,7 @@ impl LosslessMode {
 
     /// Whether a replica whose link has been down since `since` may accept a full resync.
     pub(crate) fn may_discard(&self, is_clustered: bool, since: Instant) -> bool {
-        let primary = is_clustered.then_some(self.upstream.name.as_str());
+        let primary = is_clustered.then_some(self.upstream.name());
         let is_idle = self.protocol.electing().is_none() && self.tenure().is_none();
         is_idle && !self.copy.may_be_listed()
             || self.protocol.may_discard(self.copy.id(), primary, since)
@@ -454,7 +419,7 @@ impl LosslessMode {
 
     /// Takes the record of the primary whose replication stream this node is applying.
     pub(crate) fn learn(&mut self, record: Record) {
-        (self.upstream.is_asynchronous, self.upstream.declined) = (false, None);
+        self.upstream.on_record();
         if self.protocol.learn(record) {
             self.renew_id();
         }
@@ -465,8 +430,8 @@ impl LosslessMode {
     /// not been told to return. `is_wanted`: `lossless yes`.
     pub(crate) fn offer(&mut self, record: Record, is_wanted: bool) {
         let has_left = self.protocol.forgotten().contains(&record.shard) && !self.is_enrolled();
-        match has_left && !is_wanted && !self.upstream.may_rejoin {
-            true => self.upstream.declined = Some(record),
+        match has_left && !is_wanted && !self.upstream.may_rejoin() {
+            true => self.upstream.decline(Some(record)),
             false => self.learn(record),
         }
     }
@@ -554,7 +519,7 @@ impl LosslessMode {
     }
 
     fn facts(&mut self, situation: &Situation) -> (&mut Protocol, Facts<'_>) {
-        let (primary, is_enabling) = (&self.upstream.name, self.is_enabling());
+        let (primary, is_enabling) = (self.upstream.name(), self.is_enabling());
         let facts = Facts {
             identity: self.identity.as_ref(),
             copy: self.copy.id(),

@@ -590,7 +590,7 @@ impl Machine for Node {
                 self.handle_listen_outcome(listened, out);
             }
             Event::Connected { conn, token, peer } => {
-                self.lossless.upstream_mut().note_peer(peer);
+                self.lossless.upstream_mut().on_connected(peer);
                 self.primary_link.connected(token, conn, now.mono, out);
             }
             Event::ConnectFailed { token, why } => {

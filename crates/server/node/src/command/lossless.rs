@@ -102,9 +102,8 @@ impl Node {
         let record = self.lossless.protocol().record().cloned();
         self.lossless.forget();
         self.lossless.renew_id();
-        let upstream = self.lossless.upstream_mut();
-        upstream.declined = record.filter(|_| self.primary_link.is_up());
-        (upstream.is_leaving, upstream.may_rejoin, upstream.lacks_writes) = (false, false, false);
+        self.lossless.upstream_mut().decline(record.filter(|_| self.primary_link.is_up()));
+        self.config.lossless.on = false;
         self.end_lossless(cx.now, cx.out);
         self.primary_link.retry_now(cx.now.mono);
         Reply::new(cx.buffer, session.protocol).ok();

@@ -1,7 +1,6 @@
 //! REPLICAOF, FAILOVER, REPLCONF, PSYNC, SYNC, ROLE and the replication section of INFO.
 
 use crate::blocked::DelayedRequest;
-use crate::lossless_mode::Inviters;
 use crate::lossless_mode::{Answer, Goal};
 use crate::node::Node;
 use crate::recovery::REFUSAL_HINT;
@@ -37,7 +36,7 @@ impl Node {
                 return self.request_election(session, cx);
             }
             reply.ok();
-            self.lossless.upstream_mut().inviters = Inviters::default();
+            self.lossless.upstream_mut().inviters_mut().clear();
             if self.primary_link.refused().is_some() {
                 self.rescue.guard_next_resync();
             }
@@ -69,7 +68,7 @@ impl Node {
             };
         }
         reply.ok();
-        self.lossless.upstream_mut().inviters = Inviters::default();
+        self.lossless.upstream_mut().inviters_mut().clear();
         self.rescue.before_replicaof();
         self.replicate_from(target, cx.now, cx.out);
     }

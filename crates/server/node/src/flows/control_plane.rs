@@ -110,7 +110,6 @@ impl Node {
     fn leave_cluster(&mut self, now: Now, out: &mut Out) {
         if self.lossless.is_enrolled() {
             self.lossless.forget();
-            self.lossless.upstream_mut().is_leaving = true;
             self.end_lossless(now, out);
         }
         self.lossless.renew_copy();

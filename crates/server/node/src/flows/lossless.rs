@@ -244,7 +244,7 @@ impl Node {
             self.files.is_loading() || self.primary_link.link().is_some_and(Link::is_syncing);
         // A primary without slots that has lost its files does not ask the witnesses, so it cannot
         // know that it should invite its replicas.
-        let is_orphaned = self.lossless.upstream().awaits_removal
+        let is_orphaned = self.lossless.upstream().awaits_resync()
             && self.clustering.as_ref().is_some_and(|it| it.shard_slots().is_empty());
         let is_invited = |link: &Link| (link.shard().is_copy_lost || is_orphaned) && may_take_over;
         // A replaced primary may not know yet that its slots have moved, but gets no write lease.

@@ -50,7 +50,7 @@ impl Node {
             && self.lossless.is_enrolled()
             && !self.lossless.is_serving()
             && !self.failover.is_on();
-        if node_id.is_none_or(|id| id != self.lossless.upstream().name) {
+        if node_id.is_none_or(|id| id != self.lossless.upstream().name()) {
             self.follow_in_lossless(target, node_id);
         }
         self.role.change(if is_deposed { RoleChange::Depose } else { RoleChange::Demote });
@@ -204,7 +204,11 @@ impl Node {
         match step {
             failover::FailoverStep::Wait => {}
             failover::FailoverStep::Demote(target) => {
-                self.replicate_from(self.lossless.upstream().inviters.preferred(target), now, out);
+                self.replicate_from(
+                    self.lossless.upstream().inviters().preferred(target),
+                    now,
+                    out,
+                );
             }
             failover::FailoverStep::Abort(why) => self.abort_failover(why, now, out),
         }

@@ -83,7 +83,7 @@ impl LosslessMode {
         let declined = "It has received LOSSLESS FORGET. With CONFIG SET lossless yes, it joins";
         match self.is_enrolled() {
             true => self.is_tainted().then_some(tainted),
-            false => self.upstream.declined.is_some().then_some(declined),
+            false => self.upstream.has_declined().then_some(declined),
         }
     }
 
@@ -153,7 +153,7 @@ impl LosslessMode {
             Some(("lost", format!("No copy of the in-sync set ({members}) is serving. {RECOVER}")))
         } else if cx.is_primary {
             blocked("The witnesses have not confirmed this node as the primary")
-        } else if self.upstream.is_asynchronous {
+        } else if self.upstream.is_asynchronous() {
             blocked("The primary is not in lossless mode. Run holdfast lossless enable")
         } else if self.protocol.is_vacant() {
             blocked("No primary is serving")

@@ -20,6 +20,10 @@ impl Inviters {
         }
     }
 
+    pub(crate) fn clear(&mut self) {
+        self.0.clear();
+    }
+
     pub(crate) fn contains(&self, address: &Address) -> bool {
         self.addresses().any(|known| known == address)
     }

@@ -1,25 +1,23 @@
 //! Role changes in lossless mode, and the commands that wait for them.
 
-use crate::lossless_mode::{Answer, Goal, Inviters, LosslessMode, Request, Upstream};
+use crate::lossless_mode::{Answer, Departure, Goal, LosslessMode, Request, Upstream};
 use crate::node::Node;
 use authority::access::Operation;
 use cluster::message::{FailoverCause, ToCluster};
 use lossless::{Address, Event, Failure, Member, Motive, Record, Tenure};
-use machine::{Level, Now, Out, Span};
+use machine::{Level, Now, Out};
 use replication::{Link, Target};
 use session::Awaited;
 
 /// How long the FAILOVER that returns the role to a restarted primary may pause writes.
 const RETURN_TIMEOUT_MS: &[u8] = b"2000";
-/// A linked replica that has not joined the in-sync set after this long is probably chained.
-const JOIN_TIMEOUT: Span = Span::secs(3);
 
 /// Events of the protocol.
 impl Node {
     pub(super) fn on_lossless_event(&mut self, event: Event, now: Now, out: &mut Out) {
         match event {
             Event::Elected(Motive::Vacancy) if self.has_abandoned_shard() => {
-                self.lossless.upstream_mut().is_leaving = true;
+                self.lossless.upstream_mut().begin_departure();
                 self.lossless.tenure_mut().into_iter().for_each(Tenure::disable);
             }
             Event::Elected(motive) => self.on_elected(motive, now, out),
@@ -31,14 +29,13 @@ impl Node {
             Event::Replaced(primary) => self.on_replaced(&primary, now, out),
             Event::Disabled { was_in_sync } => {
                 let is_unlinked = self.role.is_replica() && !self.primary_link.is_up();
-                self.lossless.upstream_mut().lacks_writes = is_unlinked && !was_in_sync;
-                // The record may be from the backlog, and older than the primary's current one.
-                self.lossless.upstream_mut().may_rejoin = true;
+                self.lossless.upstream_mut().on_disabled(is_unlinked && !was_in_sync);
                 // The successor of a replaced primary also ends the shard if it gives away the last
                 // slot, which must not turn the mode off for this node.
                 let is_replaced =
                     self.clustering.is_some() && !self.role.is_replica() && !was_in_sync;
-                self.lossless.upstream_mut().is_leaving |= is_replaced;
+                self.config.lossless.on &=
+                    is_replaced || self.lossless.upstream().departure().has_begun;
                 self.end_lossless(now, out);
             }
         }
@@ -52,19 +49,19 @@ impl Node {
         let cause = requested.or((motive == Motive::Vacancy).then_some(FailoverCause::Restart));
         if let Some(clustering) = self.clustering.as_ref().filter(|_| self.role.is_replicating()) {
             // The control plane answers with the promotion.
-            if let Some(primary) = cluster::NodeId::parse(self.lossless.upstream().name.as_bytes())
+            if let Some(primary) =
+                cluster::NodeId::parse(self.lossless.upstream().name().as_bytes())
             {
                 clustering.send_to_control_plane(ToCluster::Elected { primary, cause }, out);
             }
         } else if let Some(link) = self.primary_link.link() {
             let is_invited = link.shard().is_copy_lost && motive == Motive::Vacancy;
-            let inviters = self.lossless.upstream().inviters.clone();
+            let inviters = self.lossless.upstream().inviters().clone();
             self.cancel_failover("this node was elected again", out);
             self.record_requested_promotion(cause.unwrap_or(FailoverCause::Replicaof), now);
             self.promote("elected by the witnesses", now, out);
             if is_invited {
-                let upstream = self.lossless.upstream_mut();
-                (upstream.inviters, upstream.returns_role) = (inviters, true);
+                self.lossless.upstream_mut().owe_role(inviters);
             }
         } else {
             self.begin_holding(out);
@@ -137,18 +134,16 @@ impl Node {
         out.log(Level::Warning, format_args!("{address} {text}"));
         self.cancel_failover("another node has become the primary", out);
         self.replicate_from(
-            self.lossless.upstream().inviters.preferred(address.target()),
+            self.lossless.upstream().inviters().preferred(address.target()),
             now,
             out,
         );
     }
 
-    /// The node has left its shard, and replicates asynchronously.
+    /// The node has left its shard, and replicates asynchronously. The caller turns `lossless` off,
+    /// unless the node is to join another shard.
     pub(crate) fn end_lossless(&mut self, now: Now, out: &mut Out) {
-        let upstream = self.lossless.upstream_mut();
-        // A node that joins another shard keeps its configuration.
-        self.config.lossless.on &= std::mem::take(&mut upstream.is_leaving);
-        upstream.is_asynchronous = false;
+        self.lossless.upstream_mut().on_left();
         self.reconcile();
         if self.role.is_primary() {
             self.held.end(&mut self.sessions, out);
@@ -170,10 +165,10 @@ impl Node {
         let Some(record) = self.lossless.protocol().record() else { return };
         let (primary, is_own) = (record.primary().clone(), self.lossless.is_named_primary());
         let name = primary.identity.name();
-        let is_replaced = self.lossless.upstream().followed.as_ref().is_some_and(|it| *it != name)
+        let is_replaced = self.lossless.upstream().followed().is_some_and(|it| it != name)
             || self.is_chained_by_accident(now);
         let target = primary.identity.address.target();
-        let preferred = self.lossless.upstream().inviters.preferred(target.clone());
+        let preferred = self.lossless.upstream().inviters().preferred(target.clone());
         let is_target =
             self.primary_link.target().is_some_and(|it| [&target, &preferred].contains(&it));
         let is_direct = if is_target {
@@ -192,7 +187,7 @@ impl Node {
         } else {
             return;
         };
-        self.lossless.upstream_mut().followed = is_direct.then_some(name);
+        self.lossless.upstream_mut().set_followed(is_direct.then_some(name));
     }
 
     /// Whether the previous primary has restarted without files, and its old `replicaof` has made
@@ -200,11 +195,7 @@ impl Node {
     fn is_chained_by_accident(&mut self, now: Now) -> bool {
         let is_in_sync = self.lossless.is_in_sync();
         let is_excluded = self.primary_link.is_up() && self.lossless.is_predecessor();
-        let upstream = self.lossless.upstream_mut();
-        upstream.may_be_outdated &= !is_in_sync;
-        upstream.excluded_since = (is_excluded && upstream.may_be_outdated)
-            .then(|| upstream.excluded_since.unwrap_or(now.mono));
-        upstream.excluded_since.is_some_and(|since| now.mono.since(since) >= JOIN_TIMEOUT)
+        self.lossless.upstream_mut().check_replicaof(is_in_sync, is_excluded, now.mono)
     }
 
     /// Remembers a primary that invites this replica to replace it, until it serves again.
@@ -215,33 +206,35 @@ impl Node {
         let primary =
             self.lossless.protocol().record().map(|it| it.primary().identity.address.clone());
         let is_serving = self.primary_link.is_up() && self.lossless.is_in_sync();
-        let (report, target, upstream) =
-            (link.shard(), link.target(), self.lossless.upstream_mut());
+        let (report, target) = (link.shard(), link.target());
+        let peer = self.lossless.upstream().peer().cloned();
+        let inviters = self.lossless.upstream_mut().inviters_mut();
         if report.is_copy_lost {
             let named = str::from_utf8(&report.address).ok().and_then(Address::parse);
-            let guesses = [Address::new(&target.host, target.port), primary, upstream.peer.clone()];
+            let guesses = [Address::new(&target.host, target.port), primary, peer];
             let guesses = guesses.into_iter().flatten().filter(|it| it.port() == target.port);
             match named {
-                Some(address) => upstream.inviters.add(address, target),
-                None => guesses.for_each(|address| upstream.inviters.add(address, target)),
+                Some(address) => inviters.add(address, target),
+                None => guesses.for_each(|address| inviters.add(address, target)),
             }
-        } else if is_serving && primary.is_some_and(|it| upstream.inviters.contains(&it)) {
-            upstream.inviters = Inviters::default();
+        } else if is_serving && primary.is_some_and(|it| inviters.contains(&it)) {
+            inviters.clear();
         }
     }
 
     /// Gives the role back to the restarted primary that this node has replaced. If its successor
     /// has restarted too, the earlier of the two gets it.
     pub(super) fn return_role(&mut self, now: Now, out: &mut Out) {
-        let Upstream { inviters, returns_role: true, .. } = self.lossless.upstream() else {
+        if !self.lossless.upstream().owes_role() {
             return;
-        };
+        }
+        let inviters = self.lossless.upstream().inviters();
         let first = inviters.addresses().find(|it| self.lossless.has_replica_at(it));
         let Some(address) = self.lossless.find_replica(|it| Some(it) == first) else { return };
         let (host, port) = (address.host().to_owned(), address.port().to_string());
         let words = [b"TO", host.as_bytes(), port.as_bytes(), b"TIMEOUT", RETURN_TIMEOUT_MS];
         if self.begin_failover(&words, now, out).is_ok() {
-            self.lossless.upstream_mut().returns_role = false;
+            self.lossless.upstream_mut().end_pending();
         }
     }
 }
@@ -269,16 +262,8 @@ impl Node {
             None => self.lossless.step_down(),
         }
         self.lossless.stop_announcing();
-        let upstream = self.lossless.upstream_mut();
-        *upstream = Upstream {
-            name,
-            is_leaving,
-            abandoned: abandoned.or(upstream.abandoned),
-            may_rejoin: !self.recovery.starts_as_replica(),
-            lacks_writes: upstream.lacks_writes,
-            inviters: std::mem::take(&mut upstream.inviters),
-            ..Upstream::default()
-        };
+        let departure = Departure { has_begun: is_leaving, abandoned };
+        self.lossless.upstream_mut().follow(name, departure, self.recovery.starts_as_replica());
     }
 
     /// Whether this primary is its shard's only copy and has no keys, or no replica has ever
@@ -292,22 +277,22 @@ impl Node {
     /// Whether this former primary, which has just been elected, would have left its shard on
     /// REPLICAOF if it had held the role then.
     fn has_abandoned_shard(&self) -> bool {
-        let abandoned = self.lossless.upstream().abandoned;
+        let abandoned = self.lossless.upstream().departure().abandoned;
         let record = self.lossless.tenure().map(Tenure::record);
         record.is_some_and(|it| Some(it.shard) == abandoned && it.has_only_had_founder())
     }
 
     /// The link is up: takes the record that the primary has sent in the handshake.
     pub(crate) fn on_synced(&mut self) {
-        let upstream = self.lossless.upstream_mut();
-        (upstream.lacks_writes, upstream.declined) = (false, None);
+        self.lossless.upstream_mut().on_synced();
         self.reconcile();
         let Some(link) = self.primary_link.link().filter(|_| !self.role.is_copying()) else {
             return;
         };
         match primary_record(link) {
             Some(record) => self.lossless.offer(record, self.config.lossless.on),
-            None => self.lossless.upstream_mut().is_asynchronous = self.lossless.is_enrolled(),
+            None if self.lossless.is_enrolled() => self.lossless.upstream_mut().on_missing_record(),
+            None => {}
         }
     }
 
@@ -316,12 +301,12 @@ impl Node {
         match LosslessMode::parse_note(ping).filter(|_| !self.role.is_copying()) {
             Some(Some(record)) => self.lossless.offer(record, self.config.lossless.on),
             Some(None) if self.lossless.is_enrolled() => {
-                // A note from the backlog may be older than the record from the handshake.
-                self.lossless.upstream_mut().may_rejoin = true;
+                self.lossless.upstream_mut().on_disabled(false);
                 self.lossless.forget();
+                self.config.lossless.on &= self.lossless.upstream().departure().has_begun;
                 self.end_lossless(now, out);
             }
-            Some(None) => self.lossless.upstream_mut().declined = None,
+            Some(None) => drop(self.lossless.upstream_mut().take_declined()),
             None => {}
         }
     }
@@ -329,15 +314,15 @@ impl Node {
     /// Leaves a shard that does not need this replica of an asynchronous primary, and repeats a
     /// declined full resync once the witnesses allow it.
     pub(super) fn check_primary_shard(&mut self, now: Now, out: &mut Out) {
-        let Upstream { is_asynchronous, awaits_removal, .. } = *self.lossless.upstream();
+        let is_asynchronous = self.lossless.upstream().is_asynchronous();
         if is_asynchronous && self.primary_link.is_up() && !self.lossless.is_in_sync() {
             self.lossless.forget();
             // In a cluster, the primary may have the directives and wait for its first slot.
-            self.lossless.upstream_mut().is_leaving = self.clustering.is_some();
+            self.config.lossless.on &= self.clustering.is_some();
             self.end_lossless(now, out);
         }
-        if awaits_removal && self.may_discard_copy() {
-            self.lossless.upstream_mut().awaits_removal = false;
+        if self.lossless.upstream().awaits_resync() && self.may_discard_copy() {
+            self.lossless.upstream_mut().end_pending();
             self.primary_link.retry_now(now.mono);
         }
     }
@@ -362,7 +347,7 @@ impl Node {
     /// Gives up this node's copy for a full resync. Returns false if the shard may need it.
     pub(crate) fn discard_copy(&mut self, out: &mut Out) -> bool {
         if self.lossless.is_engaged() && !self.role.is_copying() && !self.may_discard_copy() {
-            self.lossless.upstream_mut().awaits_removal = true;
+            self.lossless.upstream_mut().defer_resync();
             // The witnesses that this node knows may all have been replaced.
             let own = self.lossless.protocol().record().map(|record| record.shard);
             let record = self.primary_link.link().and_then(primary_record);
