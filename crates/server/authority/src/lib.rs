@@ -4,10 +4,14 @@
 //! |---|---|
 //! | [`role`] | Is this server a primary, and how may that change? |
 //! | [`access`] | May it read or write now? |
+//! | [`commit`] | Which of its writes do the replicas have? |
 //! | [`restart`] | Whose data counts after a primary has restarted? |
 #![no_std]
 #![forbid(unsafe_code)]
 
+extern crate alloc;
+
 pub mod access;
+pub mod commit;
 pub mod restart;
 pub mod role;

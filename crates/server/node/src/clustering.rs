@@ -4,11 +4,9 @@
 //! - [`redirect`] decides between executing a request and MOVED, ASK or CLUSTERDOWN.
 //! - [`pending_commands`] forwards CLUSTER commands to the control plane.
 //! - [`slot_notes`] replicates slot migration state.
-//! - [`commits`] waits for replicas during a slot migration.
 //! - [`topology_replies`] formats CLUSTER NODES, SLOTS and SHARDS.
 
 mod args;
-mod commits;
 mod pending_commands;
 mod proxy;
 mod pubsub;
@@ -20,16 +18,15 @@ pub(crate) mod topology_replies;
 pub(crate) use args::{
     assigned_slot, continues_setslot_run, is_change, parse_slot, slot_number, without_timeout,
 };
-pub(crate) use commits::{InSyncSet, Outcome as CommitOutcome};
 pub(crate) use redirect::{RouteContext, RouteError, common_slot};
 pub(crate) use slot_notes::ReplicationContext;
 pub(crate) use takeover::takeover_request;
 
 use crate::config::Config;
+use authority::commit::migration::{Commits, Outcome};
 use cluster::message::{Lossless, ToCluster};
 use cluster::topology::{Lease, SlotMigrations};
 use cluster::{NodeId, Topology};
-use commits::Commits;
 use machine::{Address, ConnId, Instant, Level, Out, Span};
 use pending_commands::PendingCommand;
 use proxy::ProxyFeed;
@@ -58,6 +55,8 @@ pub(crate) struct ClusterState {
     /// Slot state changes to replicate.
     notes: Vec<slot_notes::SlotNote>,
     commits: Commits,
+    /// The commit that covers the last deletion by MIGRATE.
+    last_migrated: u64,
     report: StatusReport,
     /// Nothing more of the primary's stream may be applied.
     frozen: bool,
@@ -104,6 +103,7 @@ impl ClusterState {
             numbers: 0,
             notes: Vec::new(),
             commits: Commits::default(),
+            last_migrated: 0,
             report: StatusReport::default(),
             frozen: false,
             draining: None,
@@ -281,7 +281,7 @@ impl ClusterState {
     }
 
     /// How a commit has ended; `None` while it is pending.
-    pub(crate) fn commit_outcome(&self, commit: u64) -> Option<CommitOutcome> {
+    pub(crate) fn commit_outcome(&self, commit: u64) -> Option<Outcome> {
         self.commits.outcome(commit)
     }
 
@@ -292,14 +292,14 @@ impl ClusterState {
 
     /// MIGRATE has deleted keys; returns the commit for that.
     pub(crate) fn keys_migrated(&mut self) -> u64 {
-        self.commits.last_migrated = self.commits.request();
-        self.commits.last_migrated
+        self.last_migrated = self.commits.request();
+        self.last_migrated
     }
 
     /// Returns the commit that must end before an ASK redirect is sent. Otherwise a promoted
     /// replica that still had the key could overwrite what the client writes on the target.
     pub(crate) fn commit_for_ask(&self) -> u64 {
-        self.commits.last_migrated
+        self.last_migrated
     }
 }
 

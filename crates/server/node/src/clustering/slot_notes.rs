@@ -4,9 +4,9 @@
 //! A replica that comes online is sent all open slots, because it may have missed earlier notes.
 
 use super::ClusterState;
-use super::commits::{InSyncSet, Outcome, Shard};
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
+use authority::commit::migration::{InSyncSet, Outcome, Shard};
 use cluster::NodeId;
 use cluster::message::ToCluster;
 use machine::{Instant, Level, Out, Span};
@@ -89,7 +89,7 @@ impl ClusterState {
             acknowledged: &acknowledged,
             expected: self.live_replicas().saturating_sub(others),
             is_primary: !to.replica,
-            lease: self.lease,
+            lease_end: self.lease_end(),
             node_timeout: to.node_timeout,
             in_sync_set: to.in_sync_set,
         };

@@ -3,10 +3,11 @@
 mod links;
 mod roles;
 
-use crate::clustering::{ClusterState, InSyncSet};
+use crate::clustering::ClusterState;
 use crate::lossless_mode::{AofIds, InfoContext, Situation};
 use crate::node::Node;
 use crate::request::{Call, RequestContext};
+use authority::commit::migration::InSyncSet;
 use authority::restart::StartupData;
 use lossless::{Address, DataOffsets, Identity, Tenure};
 use machine::{Level, Now, Out, Span};

@@ -1,14 +1,13 @@
 //! Holds replies until the writes that they depend on are committed.
 //!
-//! The writes of one event-loop iteration form a numbered *batch*. A reply waits behind an output
-//! barrier for the last batch that it has written or read. Batch numbers never go back, as
-//! replication offsets may.
+//! A reply waits behind an output barrier for the last [batch](authority::commit) that it has
+//! written or read.
 
 use crate::backpressure::Backpressure;
 use crate::recent_writes::RecentWrites;
+use authority::commit::Batches;
 use machine::{ConnId, Instant, Out, OutputBarrier, Span};
 use session::{Awaited, Session, Sessions};
-use std::collections::VecDeque;
 use store::table::Hash;
 
 /// Clients whose replies are held are not read while this many bytes of replies and writes wait.
@@ -16,35 +15,17 @@ const MAX_BYTES: u64 = 32 << 20;
 /// A batch that has waited for this long is unlikely to be committed soon.
 const STUCK: Span = Span::secs(2);
 
-/// The uncommitted batches.
+/// The replies that wait for uncommitted batches.
 pub(crate) struct HeldReplies {
     is_on: bool,
-    /// The batches of earlier iterations, oldest first.
-    batches: VecDeque<Batch>,
-    /// The batch of this iteration, if it has one.
-    open: Option<Batch>,
-    /// The number of the last batch that was started.
-    started: u64,
-    released: u64,
+    batches: Batches,
     recent: RecentWrites,
     /// The clients that have read in this iteration without waiting for a batch.
     readers: Vec<ConnId>,
-    /// The size of the replies in all batches, and of their writes.
-    bytes: u64,
     /// The replication offset at the end of the last iteration.
     end: u64,
     is_stuck: bool,
     pressure: Backpressure,
-}
-
-#[derive(Clone, Copy, Default)]
-struct Batch {
-    number: u64,
-    offset: u64,
-    since: Instant,
-    /// A client has written, so `min-replicas-to-write` applies.
-    has_writes: bool,
-    bytes: u64,
 }
 
 impl Default for HeldReplies {
@@ -52,13 +33,10 @@ impl Default for HeldReplies {
         let warning = "Too many replies wait for the in-sync replicas, delaying their clients";
         HeldReplies {
             is_on: false,
-            batches: VecDeque::new(),
-            open: None,
-            started: 0,
-            released: 0,
+            batches: Batches::default(),
             recent: RecentWrites::default(),
             readers: Vec::new(),
-            bytes: 0,
+
             end: 0,
             is_stuck: false,
             pressure: Backpressure::new(Awaited::HeldReplies, MAX_BYTES, warning),
@@ -80,38 +58,31 @@ impl HeldReplies {
         self.record_change();
     }
 
-    #[inline]
-    fn open_batch(&mut self) -> &mut Batch {
-        self.open.get_or_insert_with(|| {
-            self.started += 1;
-            Batch { number: self.started, ..Batch::default() }
-        })
-    }
-
     /// Records a client's write to one key, or to any (`None`). Returns its batch.
     #[inline]
     pub(crate) fn record_write(&mut self, key: Option<Hash>) -> u64 {
-        self.open_batch().has_writes = true;
-        self.recent.note(key, self.started);
-        self.started
+        let batch = self.batches.open_for_client();
+        self.recent.note(key, batch);
+        batch
     }
 
     /// Records a change of unknown keys that needs no replica, such as an eviction. Returns its
     /// batch.
     pub(crate) fn record_change(&mut self) -> u64 {
-        if self.is_on {
-            let number = self.open_batch().number;
-            self.recent.note(None, number);
+        if !self.is_on {
+            return self.batches.ended();
         }
-        self.started
+        let batch = self.batches.open();
+        self.recent.note(None, batch);
+        batch
     }
 
     /// If a message that this client publishes now may reveal an uncommitted write, returns the
     /// batch that it waits for. A transaction or script may have yet to make that write.
     pub(crate) fn record_message(&mut self, session: &mut Session) -> Option<u64> {
-        let follows_write = session.written.lossless > self.released;
+        let follows_write = session.written.lossless > self.batches.ended();
         (self.is_on && (follows_write || session.transaction.running.is_some())).then(|| {
-            session.written.lossless = self.open_batch().number;
+            session.written.lossless = self.batches.open();
             session.written.lossless
         })
     }
@@ -130,7 +101,7 @@ impl HeldReplies {
     /// Records a read of data from this batch. Returns false if it would wait too long.
     #[inline]
     pub(crate) fn record_read(&mut self, batch: u64, session: &mut Session) -> bool {
-        if batch <= self.released {
+        if batch <= self.batches.ended() {
             if self.readers.last() != Some(&session.conn) {
                 self.readers.push(session.conn);
             }
@@ -145,14 +116,13 @@ impl HeldReplies {
     /// The barrier for output that may reveal any earlier write.
     pub(crate) fn barrier(&self) -> Option<OutputBarrier> {
         let latest = self.recent.batch(None);
-        (latest > self.released).then_some(OutputBarrier::Committed(latest))
+        (latest > self.batches.ended()).then_some(OutputBarrier::Committed(latest))
     }
 
     /// Counts held replies. Over the limit, the client's next request waits.
     pub(crate) fn add_replies(&mut self, bytes: usize, session: &mut Session, out: &mut Out) {
-        if let Some(batch) = self.open.as_mut().or(self.batches.back_mut()) {
-            batch.bytes += bytes as u64;
-            self.bytes += bytes as u64;
+        if self.is_waiting() {
+            self.batches.retain(bytes as u64);
             self.pressure.apply(session, out);
         }
     }
@@ -174,44 +144,36 @@ impl HeldReplies {
         out: &mut Out,
     ) {
         if !has_lease && !self.readers.is_empty() {
-            let barrier = OutputBarrier::Committed(self.open_batch().number);
+            let barrier = OutputBarrier::Committed(self.batches.open());
             self.readers.iter().for_each(|conn| out.gate_queued(*conn, barrier));
         }
         self.readers.clear();
         let written = end.saturating_sub(std::mem::replace(&mut self.end, end));
-        if let Some(batch) = self.open.take() {
-            self.bytes += written;
-            self.batches.push_back(Batch {
-                offset: end,
-                since: now,
-                bytes: batch.bytes + written,
-                ..batch
-            });
+        if self.batches.is_open() {
+            self.batches.retain(written);
         }
+        self.batches.close(end, now);
     }
 
     /// Releases the batches up to the committed offset. `may_write`: the in-sync set is large
     /// enough.
     pub(crate) fn release(&mut self, committed: Option<u64>, may_write: bool, out: &mut Out) {
-        let is_done = |it: &Batch| Some(it.offset) <= committed && (may_write || !it.has_writes);
-        while let Some(batch) = self.batches.front().copied().filter(is_done) {
-            self.batches.pop_front();
-            (self.released, self.bytes) = (batch.number, self.bytes - batch.bytes);
-        }
-        out.committed(self.released);
+        self.batches.release(committed, may_write);
+        out.committed(self.batches.ended());
     }
 
     /// Starts or ends the backpressure, and notices a batch that is stuck.
     pub(crate) fn update(&mut self, sessions: &mut Sessions, now: Instant, out: &mut Out) {
         self.is_stuck = self.wait(now) >= STUCK;
-        self.pressure.update(self.bytes, sessions, out);
+        self.pressure.update(self.batches.bytes(), sessions, out);
     }
 
     /// Disconnects the clients whose replies are held. An error would tell them that their
     /// commands were not executed. Returns their number.
     pub(crate) fn disconnect(&self, sessions: &mut Sessions, out: &mut Out) -> usize {
-        let is_held =
-            |it: &&Session| it.written.lossless > self.released || out.awaits_commit(it.conn);
+        let is_held = |it: &&Session| {
+            it.written.lossless > self.batches.ended() || out.awaits_commit(it.conn)
+        };
         let held =
             sessions.iter().filter(|session| !session.closing || out.queued(session.conn) > 0);
         let held: Vec<ConnId> = held.filter(is_held).map(|session| session.conn).collect();
@@ -221,28 +183,27 @@ impl HeldReplies {
 
     /// Stops holding replies, and releases those that are held.
     pub(crate) fn end(&mut self, sessions: &mut Sessions, out: &mut Out) {
-        (self.is_on, self.is_stuck, self.open) = (false, false, None);
-        (self.released, self.bytes) = (self.started, 0);
-        self.batches.clear();
+        (self.is_on, self.is_stuck) = (false, false);
+        self.batches.end_all();
         self.readers.clear();
-        out.committed(self.released);
+        out.committed(self.batches.ended());
         self.pressure.update(0, sessions, out);
     }
 
     /// Whether any batch is uncommitted.
     #[inline]
     pub(crate) fn is_waiting(&self) -> bool {
-        self.started > self.released
+        self.batches.is_waiting()
     }
 
     /// The replication offset of the oldest uncommitted batch.
     pub(crate) fn awaited_offset(&self) -> Option<u64> {
-        self.batches.front().map(|batch| batch.offset)
+        self.batches.oldest().map(|batch| batch.offset)
     }
 
     /// How long that batch has waited.
     pub(crate) fn wait(&self, now: Instant) -> Span {
-        self.batches.front().map_or(Span(0), |batch| now.since(batch.since))
+        self.batches.oldest().map_or(Span(0), |batch| now.since(batch.since))
     }
 
     /// Whether it has waited for so long that reads of its keys are rejected.

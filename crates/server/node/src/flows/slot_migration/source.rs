@@ -1,13 +1,13 @@
 //! The source of an atomic slot migration: copies the slots, gives them away, and drops them when
 //! it sees the target's claim.
 
-use crate::clustering::CommitOutcome;
 use crate::node::Node;
 use crate::slot_jobs::{
     ExportLink, JobEnd, LinkFailure, Offer, Operation, Phase, SlotExport, find_target,
     is_target_gone,
 };
 use authority::access::Operation::{ConfirmGive, LeadShard, MoveSlots, WriteMarker};
+use authority::commit::migration::Outcome;
 use cluster::markers::{Job, Marker};
 use cluster::{NodeView, Topology};
 use connector::{Credentials, Target};
@@ -218,12 +218,12 @@ impl Node {
     fn is_give_committed(&mut self, export: &mut SlotExport, commit: u64, now: Now) -> bool {
         let Some(clustering) = &mut self.clustering else { return false };
         match clustering.commit_outcome(commit) {
-            Some(CommitOutcome::Committed { replicated }) => {
+            Some(Outcome::Committed { replicated }) => {
                 self.may(ConfirmGive(now.mono))
                     && self.slot_markers.is_applied()
                     && (replicated || self.slot_markers.is_saved())
             }
-            Some(CommitOutcome::Failed) => {
+            Some(Outcome::Failed) => {
                 export.set_phase(Phase::Given { commit: clustering.request_commit() });
                 false
             }

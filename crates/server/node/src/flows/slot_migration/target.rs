@@ -1,11 +1,12 @@
 //! The target of an atomic slot migration: applies the copy, takes the slots and claims them.
 
-use crate::clustering::{CommitOutcome, common_slot};
+use crate::clustering::common_slot;
 use crate::node::Node;
 use crate::replica::{CommandEnd, CommandSink};
 use crate::replication_stream::Change;
 use crate::slot_jobs::{ClaimStep, JobEnd, Offer, Operation, SlotImport};
 use authority::access::Operation::{LeadShard, MoveSlots, WriteMarker};
+use authority::commit::migration::Outcome;
 use cluster::Topology;
 use cluster::markers::{Job, Marker};
 use machine::{ConnId, Level, Now, Out};
@@ -384,14 +385,14 @@ impl Node {
         let is_on_disk = self.files.aof_mut().fsync_up_to(offset);
         let has_disk_failed = self.files.aof().write_error().is_some();
         match clustering.commit_outcome(commit) {
-            Some(CommitOutcome::Committed { replicated })
+            Some(Outcome::Committed { replicated })
                 if is_on_disk || replicated && has_disk_failed =>
             {
                 if let Some(request) = self.slot_claims.request() {
                     clustering.send_to_control_plane(request, out);
                 }
             }
-            Some(CommitOutcome::Failed) => self.slot_claims.abort(),
+            Some(Outcome::Failed) => self.slot_claims.abort(),
             _ => {}
         }
     }

@@ -11,23 +11,18 @@
 //! the step rules out. Later commits ignore it until it has caught up. If the lease expires
 //! instead, the commit fails.
 
-use cluster::topology::Lease;
+use super::{Batch, Batches};
 use machine::{Instant, Span};
-use std::collections::VecDeque;
 
 /// A commit waits at least this long for a connected replica.
 const MIN_WAIT: Span = Span::secs(1);
 /// Time for a reconnect, however short node-timeout is. Replicas retry at least once a second.
 const RECONNECT_WAIT: Span = Span::secs(2);
 
-/// The pending commits. They are numbered, and end in that order.
+/// The pending commits, each of which is a batch.
 #[derive(Default)]
-pub(crate) struct Commits {
-    pending: VecDeque<Commit>,
-    /// The number of the last commit that was started.
-    started: u64,
-    /// Another one starts at the end of this event-loop iteration.
-    requested: bool,
+pub struct Commits {
+    batches: Batches,
     /// Replicas that have acknowledged less than this offset are not waited for.
     in_sync: u64,
     /// The number of replicas that timed out without being marked as failed, and are not waited
@@ -36,20 +31,11 @@ pub(crate) struct Commits {
     /// The last commit that succeeded and whether a replica has it, and the last that failed.
     succeeded: (u64, bool),
     failed: u64,
-    /// The commit that covers the last deletion by MIGRATE.
-    pub(super) last_migrated: u64,
-}
-
-#[derive(Clone, Copy)]
-struct Commit {
-    number: u64,
-    offset: u64,
-    since: Instant,
 }
 
 /// How a commit ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     /// Every replica that is in sync has it.
     Committed {
         /// There is at least one such replica.
@@ -60,52 +46,49 @@ pub(crate) enum Outcome {
 }
 
 /// What the outcome of a commit depends on.
-pub(crate) struct Shard<'n> {
+pub struct Shard<'n> {
     /// The offsets that the connected Holdfast replicas have acknowledged.
-    pub(crate) acknowledged: &'n [u64],
+    pub acknowledged: &'n [u64],
     /// How many Holdfast replicas there should be: those that are not marked as failed.
-    pub(crate) expected: usize,
-    pub(crate) is_primary: bool,
-    pub(crate) lease: Lease,
-    pub(crate) node_timeout: Span,
+    pub expected: usize,
+    /// Whether this node still produces the replication stream.
+    pub is_primary: bool,
+    /// When its write lease ends or has ended.
+    pub lease_end: Instant,
+    /// `cluster-node-timeout`.
+    pub node_timeout: Span,
     /// In lossless mode, this alone decides.
-    pub(crate) in_sync_set: Option<InSyncSet>,
+    pub in_sync_set: Option<InSyncSet>,
 }
 
 /// The progress of a lossless shard.
 #[derive(Clone, Copy)]
-pub(crate) struct InSyncSet {
+pub struct InSyncSet {
     /// The committed offset, while this node holds the witnesses' lease.
-    pub(crate) committed: Option<u64>,
-    pub(crate) has_replicas: bool,
+    pub committed: Option<u64>,
+    /// The set has a member other than this node.
+    pub has_replicas: bool,
 }
 
 impl Commits {
     /// The number of the commit that will cover everything written in this iteration.
-    pub(crate) fn request(&mut self) -> u64 {
-        self.requested = true;
-        self.started + 1
+    pub fn request(&mut self) -> u64 {
+        self.batches.open()
     }
 
-    pub(crate) fn is_idle(&self) -> bool {
-        !self.requested && self.pending.is_empty()
+    /// Whether no commit is requested or pending.
+    pub fn is_idle(&self) -> bool {
+        !self.batches.is_waiting()
     }
 
     /// Starts the requested commit; the replication stream ends at `offset`.
-    pub(crate) fn start(&mut self, offset: u64, now: Instant) {
-        if std::mem::take(&mut self.requested) {
-            self.started += 1;
-            self.pending.push_back(Commit { number: self.started, offset, since: now });
-        }
+    pub fn start(&mut self, offset: u64, now: Instant) {
+        self.batches.close(offset, now);
     }
 
     /// Ends the oldest commit, if it is decided.
-    pub(crate) fn next_outcome(
-        &mut self,
-        shard: &Shard<'_>,
-        now: Instant,
-    ) -> Option<(u64, Outcome)> {
-        let Commit { number, offset, since } = *self.pending.front()?;
+    pub fn next_outcome(&mut self, shard: &Shard<'_>, now: Instant) -> Option<(u64, Outcome)> {
+        let Batch { number, offset, since, .. } = *self.batches.oldest()?;
         let waited = now.since(since);
         let mut awaited = shard.acknowledged.iter().filter(|acked| **acked >= self.in_sync);
         let copies = shard.acknowledged.iter().filter(|acked| **acked >= offset).count();
@@ -122,17 +105,17 @@ impl Commits {
             committed
         } else if waited < MIN_WAIT {
             return None;
-        } else if !shard.lease.allows(now) {
+        } else if shard.lease_end <= now {
             Outcome::Failed
         } else if missing > self.left_behind && waited < shard.node_timeout.max(RECONNECT_WAIT) {
             return None;
-        } else if shard.lease.allows(since + shard.node_timeout) {
+        } else if since + shard.node_timeout < shard.lease_end {
             (self.in_sync, self.left_behind) = (offset, missing);
             committed
         } else {
             return None;
         };
-        self.pending.pop_front();
+        self.batches.end_oldest();
         match outcome {
             Outcome::Committed { replicated } => self.succeeded = (number, replicated),
             Outcome::Failed => self.failed = number,
@@ -141,7 +124,7 @@ impl Commits {
     }
 
     /// How the last commit that covers this one has ended; `None` while it is pending.
-    pub(crate) fn outcome(&self, number: u64) -> Option<Outcome> {
+    pub fn outcome(&self, number: u64) -> Option<Outcome> {
         match self.succeeded {
             (last, replicated) if last >= number && last > self.failed => {
                 Some(Outcome::Committed { replicated })
@@ -150,17 +133,18 @@ impl Commits {
         }
     }
 
-    pub(crate) fn is_requested(&self) -> bool {
-        self.requested
+    /// Whether a commit has been requested and not started.
+    pub fn is_requested(&self) -> bool {
+        self.batches.is_open()
     }
 
     /// How many replicas have timed out and not caught up since.
-    pub(crate) fn left_behind(&self) -> usize {
+    pub fn left_behind(&self) -> usize {
         self.left_behind
     }
 
     /// Resets the replica state when this node becomes a replica, which invalidates its offsets.
-    pub(crate) fn forget_replicas(&mut self) {
+    pub fn forget_replicas(&mut self) {
         (self.in_sync, self.left_behind) = (0, 0);
     }
 }
@@ -176,13 +160,12 @@ mod tests {
     }
 
     fn shard(acknowledged: &[u64], lease_until: u64) -> Shard<'_> {
-        let lease = Lease(Some(at(lease_until)));
         let node_timeout = Span::secs(15);
         Shard {
             acknowledged,
             expected: acknowledged.len(),
             is_primary: true,
-            lease,
+            lease_end: at(lease_until),
             node_timeout,
             in_sync_set: None,
         }
