@@ -55,25 +55,14 @@ impl ConnectAttempt {
         reach
     }
 
-    /// Starts an attempt with addresses that the caller has resolved.
+    /// Starts an attempt with addresses that the caller has resolved, and with TLS if `tls_host`
+    /// names the host.
     ///
     /// # Errors
     /// `addresses` is empty.
     pub fn to_addresses(
-        addresses: (&[IpAddr], u16),
-        source: Option<IpAddr>,
-        token: Token,
-        out: &mut Out,
-    ) -> Result<Self, NetError> {
-        Self::to_addresses_with(addresses, source, None, token, out)
-    }
-
-    /// As [`ConnectAttempt::to_addresses`], with TLS if `tls_host` names the host.
-    ///
-    /// # Errors
-    /// `addresses` is empty.
-    pub fn to_addresses_with(
-        (addresses, port): (&[IpAddr], u16),
+        addresses: &[IpAddr],
+        port: u16,
         source: Option<IpAddr>,
         tls_host: Option<&str>,
         token: Token,

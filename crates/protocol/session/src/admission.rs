@@ -106,7 +106,8 @@ impl Admission {
         &self,
         sessions: &mut Sessions,
         capacity: usize,
-        (conn, peer): (ConnId, &Peer),
+        conn: ConnId,
+        peer: &Peer,
         now: Instant,
         out: &mut Out,
     ) -> bool {

@@ -142,7 +142,7 @@ impl Subscriptions {
         for name in names {
             let subscribed = session.push.subscribed.get_or_insert_default();
             if !subscribed.names[topic as usize].contains(*name) {
-                let name = self.add(topic, name, (session.id, session.protocol));
+                let name = self.add(topic, name, session.id, session.protocol);
                 subscribed.bytes += name.len();
                 subscribed.names[topic as usize].insert(name);
             }
@@ -151,7 +151,7 @@ impl Subscriptions {
         session.set_gates();
     }
 
-    fn add(&mut self, topic: Topic, name: &[u8], (id, protocol): (u64, Protocol)) -> Arc<[u8]> {
+    fn add(&mut self, topic: Topic, name: &[u8], id: u64, protocol: Protocol) -> Arc<[u8]> {
         let topics = &mut self.topics[topic as usize];
         let known = topics.get_key_value(name).map(|(known, _)| Arc::clone(known));
         let name = known.unwrap_or_else(|| Arc::from(name));
@@ -307,7 +307,7 @@ impl Subscriptions {
         if let Some((name, listeners)) = self.topics[topic as usize].get_key_value(channel) {
             reached += listeners.len();
             let parts = [topic.words()[2], channel, message];
-            write(&mut self.pending, (topic, name, of_data), listeners, &parts);
+            write(&mut self.pending, topic, name, of_data, listeners, &parts);
         }
         if topic == Topic::Channel {
             let patterns = &self.topics[Topic::Pattern as usize];
@@ -315,7 +315,7 @@ impl Subscriptions {
                 let Some(listeners) = patterns.get(pattern) else { continue };
                 reached += listeners.len();
                 let parts = [Topic::Pattern.words()[2], pattern, channel, message];
-                write(&mut self.pending, (Topic::Pattern, pattern, of_data), listeners, &parts);
+                write(&mut self.pending, Topic::Pattern, pattern, of_data, listeners, &parts);
             }
         }
         reached
@@ -335,7 +335,8 @@ impl Subscriptions {
         &mut self,
         sessions: &Sessions,
         mut own: Option<(u64, &mut Vec<u8>)>,
-        (barriers, limit): (&[Option<OutputBarrier>], u64),
+        barriers: &[Option<OutputBarrier>],
+        limit: u64,
         out: &mut Out,
     ) -> Vec<ConnId> {
         let mut full = Vec::new();
@@ -373,7 +374,9 @@ impl Subscriptions {
 /// Encodes a message for these subscribers, appending to the last batch if it is theirs.
 fn write(
     batches: &mut Vec<MessageBatch>,
-    (topic, name, of_data): (Topic, &Arc<[u8]>, bool),
+    topic: Topic,
+    name: &Arc<[u8]>,
+    of_data: bool,
     listeners: &Subscribers,
     parts: &[&[u8]],
 ) {

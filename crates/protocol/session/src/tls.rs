@@ -71,7 +71,8 @@ impl<R> Certificates<R> {
     /// Handles a finished load. Returns its request, and whether the load succeeded.
     pub fn finish(
         &mut self,
-        (ticket, result): (Ticket, AnyMessage),
+        ticket: Ticket,
+        result: AnyMessage,
         now: Now,
         out: &mut Out,
     ) -> Option<(R, bool)> {

@@ -144,7 +144,8 @@ impl Election {
 
     /// Starts one on a server that has to find or found its shard.
     pub(crate) fn without_shard(
-        (witnesses, except): (Vec<Address>, Vec<ShardId>),
+        witnesses: Vec<Address>,
+        except: Vec<ShardId>,
         motive: Motive,
         now: Instant,
     ) -> Self {
@@ -212,7 +213,8 @@ impl Election {
     /// Takes the next step that the witnesses' answers allow.
     pub(crate) fn advance(
         &mut self,
-        (views, facts): (&Views, &Facts<'_>),
+        views: &Views,
+        facts: &Facts<'_>,
         rng: &mut Rng,
         now: Instant,
     ) -> Progress {
@@ -227,11 +229,11 @@ impl Election {
             });
         }
         let step = match (&self.stage, identity) {
-            (Stage::Find { .. }, _) => return self.find((views, facts), rng, now),
+            (Stage::Find { .. }, _) => return self.find(views, facts, rng, now),
             (Stage::Store(record), _) => return self.check_stored(record, views),
             (_, None) => Ok(None),
-            (Stage::Read(_), Some(_)) => self.read((views, facts), rng),
-            (&Stage::Promise(_, term), Some(me)) => self.collect_promises(term, (views, facts), me),
+            (Stage::Read(_), Some(_)) => self.read(views, facts, rng),
+            (&Stage::Promise(_, term), Some(me)) => self.collect_promises(term, views, facts, me),
         };
         match step {
             Ok(Some(Stage::Store(record))) if !Rule::First.applies() => {
@@ -245,12 +247,7 @@ impl Election {
     }
 
     /// Looks for a shard that names this server or its primary, and founds one if there is none.
-    fn find(
-        &mut self,
-        (views, facts): (&Views, &Facts<'_>),
-        rng: &mut Rng,
-        now: Instant,
-    ) -> Progress {
+    fn find(&mut self, views: &Views, facts: &Facts<'_>, rng: &mut Rng, now: Instant) -> Progress {
         let (Stage::Find { witnesses, request, except }, Some(me)) =
             (&mut self.stage, facts.identity)
         else {
@@ -316,12 +313,13 @@ impl Election {
 
     fn read(
         &mut self,
-        (views, facts): (&Views, &Facts<'_>),
+        views: &Views,
+        facts: &Facts<'_>,
         rng: &mut Rng,
     ) -> Result<Option<Stage>, Failure> {
         let is_fresh = |answer: &Answer| answer.asked >= self.since;
         let Some(record) = views.newest(facts.copy, is_fresh) else { return Ok(None) };
-        if !self.may_win(record, (views, facts), is_fresh)? {
+        if !self.may_win(record, views, facts, is_fresh)? {
             return Ok(None);
         }
         let primary = record.primary();
@@ -350,7 +348,8 @@ impl Election {
     fn may_win(
         &self,
         record: &Record,
-        (views, facts): (&Views, &Facts<'_>),
+        views: &Views,
+        facts: &Facts<'_>,
         counts: impl Fn(&Answer) -> bool,
     ) -> Result<bool, Failure> {
         // In a cluster, a promoted replica claims the slots of whichever node it replicates from.
@@ -396,7 +395,8 @@ impl Election {
     fn collect_promises(
         &mut self,
         term: Term,
-        (views, facts): (&Views, &Facts<'_>),
+        views: &Views,
+        facts: &Facts<'_>,
         me: &Identity,
     ) -> Result<Option<Stage>, Failure> {
         if views.answers().any(|answer| answer.reply.promised > term) {
@@ -415,20 +415,19 @@ impl Election {
         let has_no_lease = |answer: &Answer| {
             has_promised(answer) && (answer.reply.lease_left == Span(0) || !Rule::Lease.applies())
         };
-        if !self.may_win(old, (views, facts), has_promised)? || !views.has_quorum(old, has_no_lease)
-        {
+        if !self.may_win(old, views, facts, has_promised)? || !views.has_quorum(old, has_no_lease) {
             return Ok(None);
         }
         self.was_primary = old.primary().copy == facts.copy;
         let me = Member { copy: facts.copy, identity: me.clone() };
         let mut record = self.first_record(old, term, me);
-        record.reserve = self.keeps_reserve((old, &record), facts).then_some(old.term);
+        record.reserve = self.keeps_reserve(old, &record, facts).then_some(old.term);
         Ok(Some(Stage::Store(record)))
     }
 
     /// Whether the replaced primary stays electable. It has all of this copy's data if that came
     /// from it, and `min-replicas-to-write` lets no write be acknowledged before a replica joins.
-    fn keeps_reserve(&self, (old, new): (&Record, &Record), facts: &Facts<'_>) -> bool {
+    fn keeps_reserve(&self, old: &Record, new: &Record, facts: &Facts<'_>) -> bool {
         new.members.len() <= facts.min_replicas
             && old.lists(facts.copy)
             && new.is_enabled

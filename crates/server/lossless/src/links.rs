@@ -119,7 +119,7 @@ impl Links {
                         ConnectAttempt::begin_with(&address.target(), *source, *tls, token, out);
                     (link.state, link.deadline) = (State::Connecting(attempt), Some(now + TIMEOUT));
                 }
-                _ if is_due => self.fail((&address, protocol), "timed out", now, out),
+                _ if is_due => self.fail(&address, protocol, "timed out", now, out),
                 State::Open(conn) if link.deadline.is_none() => {
                     if let Some(request) = protocol.next_request(&address, now) {
                         let mut bytes = Vec::new();
@@ -136,7 +136,8 @@ impl Links {
     /// Ends an attempt or connection, and schedules the next.
     fn fail(
         &mut self,
-        (address, protocol): (&Address, &mut Protocol),
+        address: &Address,
+        protocol: &mut Protocol,
         why: &str,
         now: Instant,
         out: &mut Out,
@@ -174,7 +175,8 @@ impl Links {
     /// Handles the result of resolving a witness's host name.
     pub fn resolved(
         &mut self,
-        (token, addresses): (Token, &[IpAddr]),
+        token: Token,
+        addresses: &[IpAddr],
         protocol: &mut Protocol,
         now: Instant,
         out: &mut Out,
@@ -182,25 +184,26 @@ impl Links {
         if let Some((_, attempt)) = self.attempt(token)
             && let Err(why) = attempt.resolved(addresses, out)
         {
-            self.connect_failed((token, why), protocol, now, out);
+            self.connect_failed(token, why, protocol, now, out);
         }
     }
 
     /// Handles a failed connection attempt.
     pub fn connect_failed(
         &mut self,
-        (token, why): (Token, NetError),
+        token: Token,
+        why: NetError,
         protocol: &mut Protocol,
         now: Instant,
         out: &mut Out,
     ) {
         if let Some((address, _)) = self.attempt(token) {
-            self.fail((&address, protocol), &why.to_string(), now, out);
+            self.fail(&address, protocol, &why.to_string(), now, out);
         }
     }
 
     /// Handles a new connection.
-    pub fn connected(&mut self, token: Token, (conn, peer): (ConnId, &Peer), out: &mut Out) {
+    pub fn connected(&mut self, token: Token, conn: ConnId, peer: &Peer, out: &mut Out) {
         let Some((address, _)) = self.attempt(token) else { return out.close(conn) };
         if let Peer::Tcp { local, .. } = peer
             && self.local_ip.is_none_or(|known| known.is_loopback())
@@ -226,7 +229,8 @@ impl Links {
     /// Handles the end of a connection.
     pub fn closed(
         &mut self,
-        (conn, why): (ConnId, CloseReason),
+        conn: ConnId,
+        why: CloseReason,
         protocol: &mut Protocol,
         now: Instant,
         out: &mut Out,
@@ -237,13 +241,14 @@ impl Links {
             CloseReason::Error(error) => error.to_string(),
             CloseReason::Local | CloseReason::Remote => "the connection was closed".into(),
         };
-        self.fail((&address, protocol), &why, now, out);
+        self.fail(&address, protocol, &why, now, out);
     }
 
     /// Handles input from a witness.
     pub fn received(
         &mut self,
-        (conn, bytes): (ConnId, &[u8]),
+        conn: ConnId,
+        bytes: &[u8],
         protocol: &mut Protocol,
         now: Instant,
         out: &mut Out,
@@ -269,7 +274,7 @@ impl Links {
             if line.starts_with("-NOAUTH") || line.starts_with("-NOPERM") {
                 link.credentials = (link.credentials + 1) % (self.options.credentials.len() + 1);
             }
-            return self.fail((&address, protocol), &describe(&line), now, out);
+            return self.fail(&address, protocol, &describe(&line), now, out);
         };
         if link.error.take().is_some() {
             out.log(Level::Notice, format_args!("Lossless witness {address} is available again"));

@@ -242,8 +242,12 @@ impl Protocol {
             Some(record) => Election::new(record.shard, motive, now),
             None => {
                 self.forget_answers();
-                let known = (self.configured.clone(), self.forgotten.clone());
-                Election::without_shard(known, motive, now)
+                Election::without_shard(
+                    self.configured.clone(),
+                    self.forgotten.clone(),
+                    motive,
+                    now,
+                )
             }
         };
         self.activity = Activity::Electing(Box::new(election));
@@ -352,7 +356,7 @@ impl Protocol {
         let Activity::Electing(election) = &mut self.activity else { return None };
         let motive = election.motive;
         election.led = led;
-        match election.advance((&self.views, facts), &mut self.rng, now) {
+        match election.advance(&self.views, facts, &mut self.rng, now) {
             Progress::Waiting => None,
             Progress::Found(record) => {
                 self.forget_answers();
@@ -411,7 +415,7 @@ impl Protocol {
             return None;
         }
         let may_change = is_primary || tenure.is_disabling();
-        let failure = may_change.then(|| tenure.propose((&self.views, facts), now).err());
+        let failure = may_change.then(|| tenure.propose(&self.views, facts, now).err());
         failure.flatten().map(Event::WitnessesUnchanged)
     }
 
@@ -523,7 +527,7 @@ impl Protocol {
         let request = match (&self.activity, self.shard()) {
             (_, Some(shard)) if view.needs_release => Request::Release(shard),
             (Activity::Electing(election), _) => election.request(view, now)?,
-            (Activity::Leading(tenure), _) => tenure.request((address, view), now)?,
+            (Activity::Leading(tenure), _) => tenure.request(address, view, now)?,
             (Activity::Watching, shard) => {
                 Request::Get(shard.filter(|_| view.is_due(self.poll, now))?)
             }

@@ -37,7 +37,7 @@ impl StateFile {
     }
 
     /// Starts reading the file.
-    pub fn open(path: String, (file, submit): (FileId, Submit), out: &mut Out) -> Self {
+    pub fn open(path: String, file: FileId, submit: Submit, out: &mut Out) -> Self {
         let file = TextFile::open(path, file, submit, out);
         StateFile { file, state: State::default(), generation: 0 }
     }
@@ -72,17 +72,18 @@ impl StateFile {
         if state != self.state {
             (self.state, self.generation) = (state, self.generation + 1);
         }
-        self.file.save((self.generation, &self.state), now, out);
+        self.file.save(self.generation, &self.state, now, out);
     }
 
     /// Handles a completed file operation. When reading ends, returns whether the file is usable.
     pub fn file_done(
         &mut self,
-        done: (Ticket, &Result<FileOutput, FileError>),
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
         now: Instant,
         out: &mut Out,
     ) -> Option<Result<(), String>> {
-        let content = self.file.done(done, now, out)?;
+        let content = self.file.done(ticket, result, now, out)?;
         let state =
             content.and_then(|text| text.map_or(Ok(State::default()), |it| State::parse(&it)));
         Some(state.map(|state| self.state = state))

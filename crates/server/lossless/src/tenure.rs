@@ -240,7 +240,8 @@ impl Tenure {
     /// Why the witnesses that the operator has asked for cannot be used.
     pub(crate) fn propose(
         &mut self,
-        (views, facts): (&Views, &Facts<'_>),
+        views: &Views,
+        facts: &Facts<'_>,
         now: Instant,
     ) -> Result<(), Failure> {
         if self.proposed.is_some() {
@@ -351,11 +352,7 @@ impl Tenure {
     }
 
     /// The request that is due for an idle witness.
-    pub(crate) fn request(
-        &self,
-        (address, view): (&Address, &View),
-        now: Instant,
-    ) -> Option<Request> {
+    pub(crate) fn request(&self, address: &Address, view: &View, now: Instant) -> Option<Request> {
         let latest = self.proposed.as_ref().unwrap_or(&self.agreed);
         let is_due = view.is_due(self.renewal_period(now), now);
         let reply = view.answer.as_ref().map(|answer| &answer.reply);

@@ -63,7 +63,8 @@ impl TextFile {
     /// Writes `content` unless this generation is on disk, or the file is busy.
     pub(crate) fn save(
         &mut self,
-        (generation, content): (u64, &dyn ToString),
+        generation: u64,
+        content: &dyn ToString,
         now: Instant,
         out: &mut Out,
     ) {
@@ -77,7 +78,8 @@ impl TextFile {
     /// Handles a completed file operation. Returns the content when reading ends.
     pub(crate) fn done(
         &mut self,
-        (ticket, result): (Ticket, &Result<FileOutput, FileError>),
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
         now: Instant,
         out: &mut Out,
     ) -> Option<Content> {

@@ -37,7 +37,7 @@ impl WitnessService {
     }
 
     /// Creates the service. `random` becomes the witness ID if there is no file.
-    pub fn new(path: String, (file_id, submit): (FileId, Submit), random: u64) -> Self {
+    pub fn new(path: String, file_id: FileId, submit: Submit, random: u64) -> Self {
         WitnessService {
             path,
             file_id,
@@ -60,7 +60,8 @@ impl WitnessService {
     /// [`WitnessService::file_done`].
     pub fn request(
         &mut self,
-        (conn, args): (ConnId, &[&[u8]]),
+        conn: ConnId,
+        args: &[&[u8]],
         now: Instant,
         out: &mut Out,
     ) -> Option<String> {
@@ -80,11 +81,14 @@ impl WitnessService {
     /// Handles a completed file operation. Returns the replies to send.
     pub fn file_done(
         &mut self,
-        done: (Ticket, &Result<FileOutput, FileError>),
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
         now: Instant,
         out: &mut Out,
     ) -> Vec<(ConnId, String)> {
-        if let Some(content) = self.file.as_mut().and_then(|file| file.done(done, now, out)) {
+        if let Some(content) =
+            self.file.as_mut().and_then(|file| file.done(ticket, result, now, out))
+        {
             self.load(content, now, out);
         }
         self.take_replies(now, out)
@@ -137,7 +141,7 @@ impl WitnessService {
     fn take_replies(&mut self, now: Instant, out: &mut Out) -> Vec<(ConnId, String)> {
         let (mut saved, mut failure) = (0, None);
         if let (Some(file), Some(witness)) = (&mut self.file, &self.witness) {
-            file.save((witness.generation(), witness), now, out);
+            file.save(witness.generation(), witness, now, out);
             saved = file.saved();
             let why = file.error().filter(|_| !file.is_busy());
             failure = why.map(|why| error(&format!("Cannot write '{}': {why}", file.path())));

@@ -67,7 +67,8 @@ impl Store {
     pub(crate) fn at<'n>(
         &'n mut self,
         place: DbSlot,
-        (now, access): (Now, AccessClock),
+        now: Now,
+        access: AccessClock,
         thresholds: &'n Thresholds,
     ) -> Data<'n> {
         Data {

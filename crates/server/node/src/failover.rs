@@ -129,7 +129,8 @@ impl Failover {
     pub(crate) fn begin(
         &mut self,
         request: &FailoverOptions<'_>,
-        (replica_links, sessions): (&ReplicaLinks, &Sessions),
+        replica_links: &ReplicaLinks,
+        sessions: &Sessions,
         now: Instant,
         out: &mut Out,
     ) -> Result<(), &'static str> {
@@ -171,7 +172,8 @@ impl Failover {
     pub(crate) fn check(
         &mut self,
         end: u64,
-        (replica_links, sessions): (&ReplicaLinks, &Sessions),
+        replica_links: &ReplicaLinks,
+        sessions: &Sessions,
         now: Instant,
         out: &mut Out,
     ) -> FailoverStep {

@@ -131,7 +131,7 @@ impl LosslessMode {
     pub(crate) fn begin(&mut self, file: FileId, config: &Config, out: &mut Out) {
         let path = config.pinned_path(&StateFile::file_name(config.main_port()));
         let submit = |op, out: &mut Out| FileOwner::Lossless.submit(op, out);
-        self.file = Some(StateFile::open(path, (file, submit), out));
+        self.file = Some(StateFile::open(path, file, submit, out));
     }
 
     /// Handles a completed operation on the state file. Returns whether the startup has been
@@ -141,12 +141,13 @@ impl LosslessMode {
     /// Why the node must not start.
     pub(crate) fn file_done(
         &mut self,
-        done: (Ticket, &Result<FileOutput, FileError>),
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
         now: Instant,
         out: &mut Out,
     ) -> Result<bool, String> {
         let Some(file) = &mut self.file else { return Ok(false) };
-        let Some(result) = file.file_done(done, now, out) else {
+        let Some(result) = file.file_done(ticket, result, now, out) else {
             self.wake();
             return Ok(false);
         };
@@ -559,7 +560,7 @@ impl LosslessMode {
     }
 
     /// Saves the state and sends the requests that are due. `is_wanted`: `lossless yes`.
-    pub(crate) fn flush(&mut self, (ids, is_wanted): (AofIds, bool), now: Instant, out: &mut Out) {
+    pub(crate) fn flush(&mut self, ids: AofIds, is_wanted: bool, now: Instant, out: &mut Out) {
         self.links.advance(&mut self.protocol, now, out);
         let is_engaged = self.is_engaged();
         if is_engaged || self.file.as_ref().is_some_and(|it| *it.state() != State::default()) {

@@ -30,11 +30,11 @@ mod delayed_writes;
 mod job;
 mod options;
 
+pub(crate) use job::MigrateJob;
 pub(crate) use options::{MigrateOptions, is_secret};
 
 use crate::blocked::DelayedRequest;
 use connection::IdleConnection;
-use job::MigrateJob;
 use machine::{ConnId, Instant, Out, Span, Token};
 use std::sync::Arc;
 

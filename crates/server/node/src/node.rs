@@ -152,7 +152,7 @@ fn new_store(setup: &Setup, seed: u64) -> Store {
 fn new_witness(config: &Config, file: machine::FileId, seed: u64) -> WitnessService {
     let path = config.pinned_path(&WitnessService::file_name(config.main_port()));
     let submit = |op, out: &mut Out| FileOwner::Witness.submit(op, out);
-    WitnessService::new(path, (file, submit), machine::Rng::new(!seed).next_u64())
+    WitnessService::new(path, file, submit, machine::Rng::new(!seed).next_u64())
 }
 
 impl Node {
@@ -495,8 +495,8 @@ impl Node {
             FileOwner::Aof => self.on_aof_file_done(ticket, result, now, out),
             FileOwner::Recovery => self.recovery_step(ticket, result, now, out),
             FileOwner::EventLog => self.event_log.file_done(ticket, result, now.mono, out),
-            FileOwner::Lossless => self.state_file_done((ticket, result), now, out),
-            FileOwner::Witness => self.witness_file_done((ticket, result), now, out),
+            FileOwner::Lossless => self.state_file_done(ticket, result, now, out),
+            FileOwner::Witness => self.witness_file_done(ticket, result, now, out),
             FileOwner::Rescue => self.rescue.step(ticket, result, out),
             FileOwner::EmptyDump => self.on_empty_dump_done(ticket, result, now, out),
             FileOwner::Snapshot => self.save_step(ticket, result, now, out),
@@ -536,11 +536,10 @@ impl Machine for Node {
     }
 
     fn receive_parsed(&mut self, now: Now, input: (ConnId, &[u8]), it: Parsed<'_>, out: &mut Out) {
-        match input {
-            (conn, bytes) if self.primary_link.is_link(conn) => {
-                self.handle(now, Event::Received { conn, bytes }, out);
-            }
-            _ => self.received(input, ParsedInput::of(it), now, out),
+        let (conn, bytes) = input;
+        match self.primary_link.is_link(conn) {
+            true => self.handle(now, Event::Received { conn, bytes }, out),
+            false => self.received(conn, bytes, ParsedInput::of(it), now, out),
         }
     }
 
@@ -552,7 +551,7 @@ impl Machine for Node {
                 self.link_received(bytes, now, out);
             }
             Event::Received { conn, bytes } => {
-                return self.received((conn, bytes), ParsedInput::default(), now, out);
+                return self.received(conn, bytes, ParsedInput::default(), now, out);
             }
             Event::TurnEnd { units } => self.turn_end(units, now, out),
             event if self.is_witness_event(&event) => self.on_witness_event(event, now, out),

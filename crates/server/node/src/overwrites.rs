@@ -40,7 +40,9 @@ impl Overwrites {
     /// The events to publish for one that the command has reported, in Redis's order.
     pub(crate) fn expand(
         &mut self,
-        (event, db, key): (Event, u32, &[u8]),
+        event: Event,
+        db: u32,
+        key: &[u8],
         keyspace: &Keyspace,
     ) -> Vec<Event> {
         let name = (db, key.to_vec());

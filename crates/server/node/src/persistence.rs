@@ -16,7 +16,7 @@ pub(crate) use repl_info::SavedReplInfo;
 
 use crate::config::{self, Config};
 use crate::statistics::Field;
-use machine::{AnyMessage, ConnId, FileId, Instant, Out, Span, Ticket};
+use machine::{AnyMessage, ConnId, FileId, Instant, Now, Out, Span, Ticket};
 use session::{Awaited, Sessions};
 use store::rdb::{LoadOptions, Settings};
 
@@ -94,15 +94,16 @@ impl Persistence {
         files: (FileId, Vec<String>),
         settings: Settings,
         options: LoadOptions,
-        (now, seconds): (Instant, u64),
+        now: Now,
         out: &mut Out,
     ) {
         if let Some(loading) = self.loading.take() {
             loading.close(out);
         }
-        self.last_save = seconds;
-        let files = (files.0, files.1.into());
-        self.loading = Some(Loading::new(source, files, settings, options, now, out));
+        self.last_save = now.wall.secs();
+        let (file, parts) = files;
+        self.loading =
+            Some(Loading::new(source, file, parts.into(), settings, options, now.mono, out));
     }
 
     /// The append-only file.
@@ -189,12 +190,13 @@ impl Persistence {
     pub(crate) fn open_aof(
         &mut self,
         config: &config::Aof,
-        first: (Option<String>, Vec<u8>),
+        dump: Option<String>,
+        empty: Vec<u8>,
         ids: &mut FileIds,
         out: &mut Out,
     ) {
         let torn = self.torn.take();
-        self.aof.open(config, first, torn, ids, out);
+        self.aof.open(config, dump, empty, torn, ids, out);
     }
 
     /// Records the numbers of keys loaded and skipped as expired.

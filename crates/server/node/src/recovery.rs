@@ -199,7 +199,8 @@ impl Recovery {
     pub(crate) fn classify(
         &mut self,
         stream: &ReplicationStream,
-        (has_keys, is_lossless): (bool, bool),
+        has_keys: bool,
+        is_lossless: bool,
         now: Instant,
         out: &mut Out,
     ) {

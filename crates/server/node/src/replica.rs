@@ -401,7 +401,8 @@ impl PrimaryLink {
 /// restarted primary is copying lost writes from its replica.
 pub(crate) fn link_options(
     config: &Config,
-    (asks, returned): (bool, bool),
+    asks: bool,
+    returned: bool,
     claim: Option<Claim>,
     copy: Option<CopyReport>,
 ) -> LinkOptions {

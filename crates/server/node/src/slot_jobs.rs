@@ -15,7 +15,7 @@ mod sender;
 pub(crate) use claims::{ClaimStep, SlotClaims};
 pub(crate) use export::{Phase, SlotExport, find_target, is_target_gone};
 pub(crate) use import::{Offer, SlotImport};
-pub(crate) use link::{ExportLink, LinkFailure};
+pub(crate) use link::{Destination, ExportLink, LinkFailure};
 pub(crate) use markers::{MARKER_PREFIX, ShardMarkers};
 pub(crate) use pause::{SlotPause, Verdict};
 
@@ -173,7 +173,8 @@ impl SlotJobs {
     /// Ends a job, and keeps at most `limit` entries.
     pub(crate) fn finish(
         &mut self,
-        (name, end): (NodeId, JobEnd),
+        name: NodeId,
+        end: JobEnd,
         limit: u64,
         now: Now,
         out: &mut Out,

@@ -64,7 +64,8 @@ impl Snapshot {
     pub(crate) fn begin_file(
         &mut self,
         keyspace: &mut Keyspace,
-        (form, changes): (SnapshotFormat, u64),
+        form: SnapshotFormat,
+        changes: u64,
         paths: (FileId, String, String),
         now: Instant,
         out: &mut Out,
@@ -80,11 +81,12 @@ impl Snapshot {
         &mut self,
         keyspace: &mut Keyspace,
         form: SnapshotFormat,
-        replicas: (Vec<ConnId>, [u8; 40]),
+        conns: Vec<ConnId>,
+        mark: [u8; 40],
         now: Instant,
         out: &mut Out,
     ) {
-        self.export = Some(Export::to_replicas(keyspace, form, replicas, now, out));
+        self.export = Some(Export::to_replicas(keyspace, form, conns, mark, now, out));
     }
 
     /// Enables or disables incremental fsync.

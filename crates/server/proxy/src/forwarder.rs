@@ -108,7 +108,8 @@ impl Forwarder {
 
     fn accepted(
         &mut self,
-        (conn, peer): (ConnId, &Peer),
+        conn: ConnId,
+        peer: &Peer,
         listener: Token,
         now: Instant,
         out: &mut Out,
@@ -177,7 +178,7 @@ impl Forwarder {
         self.reschedule(conn, now + RETRY_DELAY);
     }
 
-    fn connected(&mut self, (server, peer): (ConnId, &Peer), token: Token, out: &mut Out) {
+    fn connected(&mut self, server: ConnId, peer: &Peer, token: Token, out: &mut Out) {
         let client = self.attempts.remove(&token);
         let waiting = client.and_then(|client| Some((client, self.forget(client)?)));
         let Some((client, waiting)) = waiting else { return out.close(server) };
@@ -284,9 +285,9 @@ impl Machine for Forwarder {
             Event::Drained { conn } => self.drained(conn, out),
             Event::HalfClosed { conn } => self.finished(conn, out),
             Event::Accepted { conn, listener, peer } => {
-                self.accepted((conn, peer), listener, mono, out);
+                self.accepted(conn, peer, listener, mono, out);
             }
-            Event::Connected { conn, token, peer } => self.connected((conn, peer), token, out),
+            Event::Connected { conn, token, peer } => self.connected(conn, peer, token, out),
             Event::ConnectFailed { token, .. } => self.failed(token, mono),
             Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
             Event::Closed { conn, .. } => self.closed(conn, out),

@@ -63,7 +63,7 @@ impl Ports {
             self.drop_listeners(&route.name, out);
             if route.port > 0 {
                 for (ip, must) in self.bind.clone() {
-                    self.listen(&route, (ip, must), out);
+                    self.listen(&route, ip, must, out);
                 }
             }
         }
@@ -82,7 +82,7 @@ impl Ports {
         self.missing.retain(|(of, ..)| of != name);
     }
 
-    fn listen(&mut self, route: &Route, (ip, must): (IpAddr, bool), out: &mut Out) {
+    fn listen(&mut self, route: &Route, ip: IpAddr, must: bool, out: &mut Out) {
         self.count += 1;
         let token = Token(self.count);
         self.listeners.insert(token, (route.name.clone(), ip, must));
@@ -103,7 +103,7 @@ impl Ports {
         for (name, ip, must) in std::mem::take(&mut self.missing) {
             if let Some(route) = self.routes.get(&name).cloned() {
                 self.warned.insert(name);
-                self.listen(&route, (ip, must), out);
+                self.listen(&route, ip, must, out);
             }
         }
     }

@@ -40,7 +40,7 @@ impl Sentinel {
         let Err(denial) = session.user().check(spec, args, Databases::of(session, 1)) else {
             return true;
         };
-        let violation = Violation::of_request(denial, (spec, args), session, Context::TopLevel);
+        let violation = Violation::of_request(denial, spec, args, session, Context::TopLevel);
         self.log_violation(violation, session, cx);
         let error = format!("NOPERM {}", denial.message(session.user(), spec));
         Reply::new(cx.buffer, session.protocol).error(&error);
@@ -53,8 +53,13 @@ impl Sentinel {
         session: &Session,
         cx: &RequestContext<'_>,
     ) {
-        let client = (session, &metrics(session, cx.out));
-        self.acl.log.record(violation, client, &self.server_config.admission.acl, cx.now);
+        self.acl.log.record(
+            violation,
+            session,
+            &metrics(session, cx.out),
+            &self.server_config.admission.acl,
+            cx.now,
+        );
     }
 
     /// Runs a subcommand of ACL. Without an `aclfile`, changes are saved in sentinel.conf.

@@ -32,7 +32,8 @@ impl Sentinel {
         match self.server_config.admission.accept(
             &mut self.sessions,
             capacity,
-            (conn, peer),
+            conn,
+            peer,
             now,
             out,
         ) {
@@ -319,7 +320,7 @@ impl Sentinel {
 
     fn send_to(&mut self, own: Option<(u64, &mut Vec<u8>)>, out: &mut Out) {
         let limit = MAX_OUTPUT as u64;
-        for conn in self.subscriptions.send(&self.sessions, own, (&[], limit), out) {
+        for conn in self.subscriptions.send(&self.sessions, own, &[], limit, out) {
             self.sessions.disconnect(conn, out);
         }
     }

@@ -132,7 +132,7 @@ impl Sentinel {
             CommandId::SentinelSentinels => {
                 reply.array(group.peers.len());
                 for (id, peer) in &group.peers {
-                    self.write_peer((id, peer), group, now, reply);
+                    self.write_peer(id, peer, group, now, reply);
                 }
             }
             CommandId::SentinelCkquorum => check_quorum(group, reply),
@@ -181,7 +181,7 @@ impl Sentinel {
 
     fn remove(&mut self, name: &str, out: &mut Out) {
         let Some(mut group) = self.groups.remove(name) else { return };
-        self.event((Level::Warning, "-monitor"), (&group, PRIMARY), "", out);
+        self.event(Level::Warning, "-monitor", &group, PRIMARY, "", out);
         self.leave(&mut group, out);
         self.state.save();
     }
@@ -197,7 +197,7 @@ impl Sentinel {
         self.leave(group, out);
         let address = group.primary.address.clone();
         group.primary = crate::server::Server::new(address, crate::server::Role::Primary, now);
-        self.event((Level::Warning, "+reset-master"), (group, PRIMARY), "", out);
+        self.event(Level::Warning, "+reset-master", group, PRIMARY, "", out);
         self.state.save();
     }
 
@@ -231,7 +231,7 @@ impl Sentinel {
         let name = group.filter(|_| candidate != "*").map(|group| group.name.clone());
         let vote = name.and_then(|name| {
             self.with_group(&name, |sentinel, group| {
-                sentinel.vote(group, (epoch, &candidate), now, out)
+                sentinel.vote(group, epoch, &candidate, now, out)
             })
         });
         let (leader, epoch) = vote.unwrap_or((None, 0));

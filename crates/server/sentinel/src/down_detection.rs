@@ -56,7 +56,7 @@ impl Sentinel {
             let Server { address, link, .. } = server;
             let (source, tls) = (self.server_config.source, self.server_config.connects_with_tls());
             let way = ConnectParams { owner, address, source, tls };
-            return link.open(&way, (pace, now), (&mut self.connections, out));
+            return link.open(&way, pace, now, &mut self.connections, out);
         }
         if server.link.pending() >= MAX_PENDING {
             return;
@@ -100,7 +100,7 @@ impl Sentinel {
         }
         let (after, reboot) = (settings.down_after, settings.reboot_down_after);
         let has_ended = leads && settings.down_when_refused && server.link.has_crashed();
-        server.link.close_stale(after, &self.periods, now, (&mut self.connections, out));
+        server.link.close_stale(after, &self.periods, now, &mut self.connections, out);
         let timeout = match server.demoted_at_start {
             true => Span(0),
             false => Span(after.0 + self.periods.info.0 * 2),
@@ -120,7 +120,7 @@ impl Sentinel {
             server.sdown.now = None;
         }
         let event = if is_down { "+sdown" } else { "-sdown" };
-        self.event((Level::Warning, event), (group, Subject::Server(member)), "", out);
+        self.event(Level::Warning, event, group, Subject::Server(member), "", out);
     }
 
     /// Decides whether the primary is objectively down.
@@ -137,10 +137,10 @@ impl Sentinel {
         if is_lost {
             group.odown.begin(now);
             let more = format!(" #quorum {agree}/{}", group.quorum);
-            self.event((Level::Warning, "+odown"), (group, PRIMARY), &more, out);
+            self.event(Level::Warning, "+odown", group, PRIMARY, &more, out);
         } else {
             group.odown.now = None;
-            self.event((Level::Warning, "-odown"), (group, PRIMARY), "", out);
+            self.event(Level::Warning, "-odown", group, PRIMARY, "", out);
         }
     }
 }
@@ -157,12 +157,12 @@ impl Sentinel {
                 let (source, tls) =
                     (self.server_config.source, self.server_config.connects_with_tls());
                 let way = ConnectParams { owner, address, source, tls };
-                link.open(&way, (self.periods.ping, now), (&mut self.connections, out));
+                link.open(&way, self.periods.ping, now, &mut self.connections, out);
             } else if link.pending() < MAX_PENDING * self.groups.len() {
                 link.ping_if_due("PING", self.periods.ping.min(after), now, out);
             }
             if !self.timer.is_tilted() {
-                link.close_stale(after, &self.periods, now, (&mut self.connections, out));
+                link.close_stale(after, &self.periods, now, &mut self.connections, out);
             }
         }
     }
@@ -200,7 +200,7 @@ impl Sentinel {
         }
         for (id, address, is_down) in changed {
             let event = if is_down { "+sdown" } else { "-sdown" };
-            self.event((Level::Warning, event), (group, Subject::Peer(&id, &address)), "", out);
+            self.event(Level::Warning, event, group, Subject::Peer(&id, &address), "", out);
         }
     }
 

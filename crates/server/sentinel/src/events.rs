@@ -49,7 +49,8 @@ impl Sentinel {
     /// Emits an event of a group. A warning also runs the group's notification script.
     pub(crate) fn report(
         &mut self,
-        (level, event): (Level, &str),
+        level: Level,
+        event: &str,
         group: &Group,
         text: &str,
         out: &mut Out,
@@ -64,12 +65,14 @@ impl Sentinel {
     /// Like `report`, with the subject's instance details and then `more` as the text.
     pub(crate) fn event(
         &mut self,
-        event: (Level, &str),
-        (group, about): (&Group, Subject<'_>),
+        level: Level,
+        event: &str,
+        group: &Group,
+        about: Subject<'_>,
         more: &str,
         out: &mut Out,
     ) {
         let text = group.describe(about, self.settings.announce_names) + more;
-        self.report(event, group, &text, out);
+        self.report(level, event, group, &text, out);
     }
 }

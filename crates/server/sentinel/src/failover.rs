@@ -175,8 +175,8 @@ impl Sentinel {
     ) {
         self.settings.epoch += 1;
         let epoch = self.settings.epoch;
-        self.report((Level::Warning, "+new-epoch"), group, &epoch.to_string(), out);
-        self.event((Level::Warning, "+try-failover"), (group, PRIMARY), "", out);
+        self.report(Level::Warning, "+new-epoch", group, &epoch.to_string(), out);
+        self.event(Level::Warning, "+try-failover", group, PRIMARY, "", out);
         group.attempt = Some(Attempt::new(group, now, self.soon(now)));
         group.failover = Some(Failover {
             epoch,
@@ -259,13 +259,12 @@ impl Sentinel {
         if let Some(failover) = group.failover.as_mut().filter(|_| !forced || coordinated) {
             failover.circumstances.votes = Some(votes);
         }
-        self.event((Level::Warning, "+elected-leader"), (group, PRIMARY), "", out);
+        self.event(Level::Warning, "+elected-leader", group, PRIMARY, "", out);
         if self.settings.simulated.after_election {
             return self.crash(out);
         }
         self.enter(group, FailoverStage::SelectReplica, now);
-        let event = (Level::Warning, "+failover-state-select-slave");
-        self.event(event, (group, PRIMARY), "", out);
+        self.event(Level::Warning, "+failover-state-select-slave", group, PRIMARY, "", out);
     }
 
     fn enter(&self, group: &mut Group, stage: FailoverStage, now: Instant) {
@@ -291,8 +290,8 @@ impl Sentinel {
         }
         let chosen = Member::Replica(word);
         let about = Subject::Server(&chosen);
-        self.event((Level::Warning, "+selected-slave"), (group, about), "", out);
-        self.event((Level::Notice, "+failover-state-send-slaveof-noone"), (group, about), "", out);
+        self.event(Level::Warning, "+selected-slave", group, about, "", out);
+        self.event(Level::Notice, "+failover-state-send-slaveof-noone", group, about, "", out);
     }
 
     pub(crate) fn promote(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
@@ -322,8 +321,14 @@ impl Sentinel {
                 link.has_exited() || link.silence(now) > group.settings.down_after;
             failover.enter(FailoverStage::WaitPromotion, now);
         }
-        let event = (Level::Notice, "+failover-state-wait-promotion");
-        self.event(event, (group, Subject::Server(&Member::Replica(word))), "", out);
+        self.event(
+            Level::Notice,
+            "+failover-state-wait-promotion",
+            group,
+            Subject::Server(&Member::Replica(word)),
+            "",
+            out,
+        );
     }
 
     /// Aborts if the chosen replica is not promoted within `failover-timeout`.
@@ -335,7 +340,7 @@ impl Sentinel {
     }
 
     pub(crate) fn abort_failover(&mut self, group: &mut Group, why: &str, out: &mut Out) {
-        self.event((Level::Warning, why), (group, PRIMARY), "", out);
+        self.event(Level::Warning, why, group, PRIMARY, "", out);
         self.record_abort(group, why);
         group.resume_primary(out);
         if group.failover.take().is_some_and(|failover| failover.forced) {
@@ -351,13 +356,12 @@ impl Sentinel {
         group.config_epoch = failover.epoch;
         self.state.save();
         let chosen = Member::Replica(failover.promoted.clone().unwrap_or_default());
-        self.event((Level::Warning, "+promoted-slave"), (group, Subject::Server(&chosen)), "", out);
+        self.event(Level::Warning, "+promoted-slave", group, Subject::Server(&chosen), "", out);
         self.record_failover(group);
         if self.settings.simulated.after_promotion {
             return self.crash(out);
         }
-        let event = (Level::Warning, "+failover-state-reconf-slaves");
-        self.event(event, (group, PRIMARY), "", out);
+        self.event(Level::Warning, "+failover-state-reconf-slaves", group, PRIMARY, "", out);
         let (from, to) = (group.primary.address.clone(), group.address().clone());
         self.run_reconfig_script(group, "leader", &from, &to);
         group.hurry_hello();
@@ -400,8 +404,14 @@ impl Sentinel {
             {
                 // Its wrong primary is detected and corrected later.
                 server.reconf = Reconf::Done;
-                let event = (Level::Notice, "-slave-reconf-sent-timeout");
-                self.event(event, (group, Subject::Server(&member)), "", out);
+                self.event(
+                    Level::Notice,
+                    "-slave-reconf-sent-timeout",
+                    group,
+                    Subject::Server(&member),
+                    "",
+                    out,
+                );
                 continue;
             }
             let target = Some((primary.announced_host(names), primary.port));
@@ -412,7 +422,7 @@ impl Sentinel {
                 server.reconf = Reconf::Sent(now);
                 free = free.saturating_sub(1);
                 let event = if late { "+slave-reconf-sent-be" } else { "+slave-reconf-sent" };
-                self.event((Level::Notice, event), (group, Subject::Server(&member)), "", out);
+                self.event(Level::Notice, event, group, Subject::Server(&member), "", out);
             }
         }
         self.end_failover(group, late, now, out);
@@ -437,9 +447,9 @@ impl Sentinel {
             return;
         }
         if late {
-            self.event((Level::Warning, "+failover-end-for-timeout"), (group, PRIMARY), "", out);
+            self.event(Level::Warning, "+failover-end-for-timeout", group, PRIMARY, "", out);
         }
-        self.event((Level::Warning, "+failover-end"), (group, PRIMARY), "", out);
+        self.event(Level::Warning, "+failover-end", group, PRIMARY, "", out);
         self.enter(group, FailoverStage::Over, now);
     }
 
@@ -475,7 +485,7 @@ impl Sentinel {
         let host_and_port =
             |address: &Address| format!("{} {}", address.announced_host(names), address.port);
         let text = format!("{} {} {}", group.name, host_and_port(&old), host_and_port(&to));
-        self.report((Level::Warning, "+switch-master"), group, &text, out);
+        self.report(Level::Warning, "+switch-master", group, &text, out);
         let mut replicas: Vec<Address> =
             group.replicas.values().map(|server| server.address.clone()).collect();
         replicas.push(old);
@@ -491,7 +501,7 @@ impl Sentinel {
         for address in replicas {
             if let Some(word) = group.add_replica(address, now) {
                 let member = Member::Replica(word);
-                self.event((Level::Notice, "+slave"), (group, Subject::Server(&member)), "", out);
+                self.event(Level::Notice, "+slave", group, Subject::Server(&member), "", out);
             }
         }
         for server in group.replicas.values_mut().chain([&mut group.primary]) {

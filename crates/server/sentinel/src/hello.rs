@@ -137,7 +137,7 @@ impl Sentinel {
             self.switch_if_finished(group, now, out);
         }
         if !group.primary.address.is_same(&primary) {
-            self.event((Level::Warning, "+config-update-from"), (group, from), "", out);
+            self.event(Level::Warning, "+config-update-from", group, from, "", out);
             self.follow_switch(group, primary, now, out);
         }
     }
@@ -189,11 +189,11 @@ impl Sentinel {
         };
         if moved {
             let more = format!(" ip {host} port {port} for {id}");
-            self.event((Level::Notice, "+sentinel-address-switch"), (group, PRIMARY), &more, out);
+            self.event(Level::Notice, "+sentinel-address-switch", group, PRIMARY, &more, out);
         } else if let Some(other) = self.peers.iter().find_map(there) {
             // The Sentinel that had this address is gone.
             let about = Subject::Peer(&other, &address);
-            self.event((Level::Notice, "+sentinel-invalid-addr"), (group, about), "", out);
+            self.event(Level::Notice, "+sentinel-invalid-addr", group, about, "", out);
             group.peers.remove(&other);
             self.groups.values_mut().for_each(|group| drop(group.peers.remove(&other)));
             self.drop_unused_peers(&[other], group, out);
@@ -213,10 +213,10 @@ impl Sentinel {
         let about = Subject::Peer(id, &address);
         let others = self.groups.values().filter(|group| group.peers.contains_key(id)).count();
         if !moved {
-            self.event((Level::Notice, "+sentinel"), (group, about), "", out);
+            self.event(Level::Notice, "+sentinel", group, about, "", out);
         } else if others > 0 {
             let more = format!(" {others} additional matching instances");
-            self.event((Level::Notice, "+sentinel-address-update"), (group, about), &more, out);
+            self.event(Level::Notice, "+sentinel-address-update", group, about, &more, out);
         }
         self.state.save();
     }

@@ -28,7 +28,7 @@ impl Sentinel {
                 }
             } else if let Some(key) = group.add_replica(address, now) {
                 let member = Member::Replica(key);
-                self.event((Level::Notice, "+slave"), (group, Subject::Server(&member)), "", out);
+                self.event(Level::Notice, "+slave", group, Subject::Server(&member), "", out);
                 self.state.save();
             }
         }

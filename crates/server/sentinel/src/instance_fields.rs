@@ -111,7 +111,8 @@ impl Sentinel {
     /// Writes the fields of a peer Sentinel.
     pub(crate) fn write_peer(
         &self,
-        (id, peer): (&str, &PeerState),
+        id: &str,
+        peer: &PeerState,
         group: &Group,
         now: Instant,
         reply: &mut Reply<'_>,

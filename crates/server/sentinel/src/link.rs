@@ -237,15 +237,17 @@ impl Link {
     pub(crate) fn open(
         &mut self,
         way: &ConnectParams<'_>,
-        (period, now): (Span, Instant),
-        (wires, out): (&mut Connections, &mut Out),
+        period: Span,
+        now: Instant,
+        wires: &mut Connections,
+        out: &mut Out,
     ) {
         if way.address.port == 0 || self.tried.is_some_and(|tried| now.since(tried) < period) {
             return;
         }
         wires.names.refresh(&way.address.host, now, out);
         let addresses = wires.names.candidates(way.address);
-        let to = (&addresses[..], way.address.port);
+        let port = way.address.port;
         let tls_host = way.tls.then_some(way.address.host.as_str());
         for (channel, wire) in [(false, Some(&mut self.command)), (true, self.channel.as_mut())] {
             let Some(wire) = wire.filter(|wire| matches!(wire.state, State::Down)) else {
@@ -253,7 +255,7 @@ impl Link {
             };
             self.tried = Some(now);
             let token = wires.begin(way.owner.clone(), channel);
-            match ConnectAttempt::to_addresses_with(to, way.source, tls_host, token, out) {
+            match ConnectAttempt::to_addresses(&addresses, port, way.source, tls_host, token, out) {
                 Ok(reach) => wire.state = State::Trying(reach),
                 Err(_) => drop(wires.settle(token)),
             }
@@ -273,12 +275,7 @@ impl Link {
 
     /// Handles a connection closed by the other end. Reconnects at once, which shows whether the
     /// process is running, unless the connection was younger than `period`.
-    pub(crate) fn broke(
-        &mut self,
-        (channel, why): (bool, CloseReason),
-        period: Span,
-        now: Instant,
-    ) {
+    pub(crate) fn broke(&mut self, channel: bool, why: CloseReason, period: Span, now: Instant) {
         // A reset may come from a host that has rebooted, long after the process ended. One that
         // follows a close at once is for a reconnection that the exiting process did not accept.
         self.closed_by_peer = match why {
@@ -386,7 +383,8 @@ impl Link {
         down_after: Span,
         periods: &Periods,
         now: Instant,
-        (wires, out): (&mut Connections, &mut Out),
+        wires: &mut Connections,
+        out: &mut Out,
     ) {
         let old = |wire: &Connection| {
             matches!(wire.state, State::Up(_)) && now.since(wire.since) > periods.reconnect

@@ -116,8 +116,14 @@ impl Sentinel {
                 out,
             )
         {
-            let event = (Level::Notice, "+convert-to-slave");
-            self.event(event, (group, Subject::Server(&member)), "", out);
+            self.event(
+                Level::Notice,
+                "+convert-to-slave",
+                group,
+                Subject::Server(&member),
+                "",
+                out,
+            );
         }
     }
 
@@ -182,8 +188,7 @@ impl Sentinel {
             (replaced.last_sent, replaced.paused) = (Some(now), replaced.paused || paused);
         }
         if was_primary {
-            let event = (Level::Notice, "+convert-to-slave");
-            self.event(event, (group, Subject::Server(member)), "", out);
+            self.event(Level::Notice, "+convert-to-slave", group, Subject::Server(member), "", out);
         }
     }
 }

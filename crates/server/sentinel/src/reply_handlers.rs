@@ -134,7 +134,7 @@ impl Sentinel {
         }
         let about = Subject::Server(member);
         if rebooted {
-            self.event((Level::Notice, "+reboot"), (group, about), "", out);
+            self.event(Level::Notice, "+reboot", group, about, "", out);
         }
         if *member == Member::Primary {
             self.discover_replicas(group, now, out);
@@ -143,7 +143,7 @@ impl Sentinel {
             let role_matches = (role == Role::Primary) == (*member == Member::Primary);
             let event = if role_matches { "+role-change" } else { "-role-change" };
             let more = format!(" new reported role is {}", role.word());
-            self.event((Level::Verbose, event), (group, about), &more, out);
+            self.event(Level::Verbose, event, group, about, &more, out);
         }
         if self.timer.is_tilted() {
             return;
@@ -188,7 +188,7 @@ impl Sentinel {
             let Some((_, server)) = group.settings_and_server(&member) else { return };
             let follows = server.replicates_from(&to);
             let Some(event) = server.advance_reconf(follows) else { return };
-            self.event((Level::Notice, event), (group, Subject::Server(&member)), "", out);
+            self.event(Level::Notice, event, group, Subject::Server(&member), "", out);
         }
     }
 
@@ -222,7 +222,7 @@ impl Sentinel {
             )
         {
             server.corrected = Some(now);
-            self.event((Level::Notice, event), (group, Subject::Server(&member)), "", out);
+            self.event(Level::Notice, event, group, Subject::Server(&member), "", out);
         }
     }
 

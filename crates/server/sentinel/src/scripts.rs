@@ -75,7 +75,8 @@ impl Scripts {
     fn end(
         &mut self,
         ticket: Ticket,
-        (status, signal): (i32, i32),
+        status: i32,
+        signal: i32,
         retry: Span,
         now: Instant,
     ) -> Option<String> {
@@ -142,7 +143,7 @@ impl Sentinel {
             }
             ChildStatus::Ended { status, signal } => {
                 let Periods { script_retry, .. } = self.periods;
-                let failed = self.scripts.end(ticket, (status, signal), script_retry, now);
+                let failed = self.scripts.end(ticket, status, signal, script_retry, now);
                 if let Some(text) = failed {
                     self.publish_event(Level::Warning, "-script-error", &text, out);
                 }
@@ -178,12 +179,12 @@ mod tests {
         let mut now = at(0);
         for pause in [30, 60, 120, 240, 480, 960, 1920, 3840, 7680] {
             let ticket = run(&mut scripts, now, &mut out).expect("it runs");
-            assert_eq!(scripts.end(ticket, (1, 0), RETRY, now), None);
+            assert_eq!(scripts.end(ticket, 1, 0, RETRY, now), None);
             assert_eq!(run(&mut scripts, now + Span::secs(pause - 1), &mut out), None);
             now = now + Span::secs(pause);
         }
         let last = run(&mut scripts, now, &mut out).expect("it runs");
-        assert_eq!(scripts.end(last, (0, 9), RETRY, now).as_deref(), Some("/notify 9 0"));
+        assert_eq!(scripts.end(last, 0, 9, RETRY, now).as_deref(), Some("/notify 9 0"));
         assert!(scripts.0.is_empty());
     }
 
@@ -197,7 +198,7 @@ mod tests {
         assert_eq!((scripts.running(), scripts.0.len()), (MAX_RUNNING, MAX_QUEUED));
         assert_eq!(scripts.0[MAX_RUNNING].words, ["60"]);
         let ticket = run(&mut scripts, at(0), &mut out).expect("it runs");
-        assert_eq!(scripts.end(ticket, (0, 0), RETRY, at(0)), None);
+        assert_eq!(scripts.end(ticket, 0, 0, RETRY, at(0)), None);
         scripts.start(at(0), &mut out);
         assert_eq!((scripts.running(), scripts.0.len()), (MAX_RUNNING, MAX_QUEUED - 1));
     }

@@ -163,8 +163,7 @@ impl Sentinel {
     /// Emits `+monitor` for a group.
     pub(crate) fn emit_monitor_event(&mut self, group: &Group, out: &mut Out) {
         let more = format!(" quorum {}", group.quorum);
-        let event = (Level::Warning, "+monitor");
-        self.event(event, (group, crate::events::PRIMARY), &more, out);
+        self.event(Level::Warning, "+monitor", group, crate::events::PRIMARY, &more, out);
     }
 
     fn listen_failed(&mut self, token: Token, why: NetError, out: &mut Out) {
@@ -305,7 +304,9 @@ impl Sentinel {
     /// Decodes and handles replies from a server or peer.
     fn handle_replies(
         &mut self,
-        (conn, owner, channel): (ConnId, Owner, bool),
+        conn: ConnId,
+        owner: Owner,
+        channel: bool,
         bytes: &[u8],
         now: Instant,
         out: &mut Out,
@@ -365,7 +366,7 @@ impl Sentinel {
     fn closed(&mut self, conn: ConnId, why: CloseReason, now: Instant) {
         if let Some((owner, channel)) = self.connections.ended(conn) {
             let period = self.periods.ping;
-            self.link(&owner, |link, _| link.broke((channel, why), period, now));
+            self.link(&owner, |link, _| link.broke(channel, why, period, now));
             if let Owner::Server(name, _) = &owner
                 && self.groups.get(name).is_some_and(|group| group.is_urgent(now))
             {
@@ -409,7 +410,7 @@ impl Machine for Sentinel {
             Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
             Event::Received { conn, bytes } => match self.connections.owner(conn) {
                 Some((owner, channel)) => {
-                    self.handle_replies((conn, owner, channel), bytes, mono, out)
+                    self.handle_replies(conn, owner, channel, bytes, mono, out)
                 }
                 None => self.requests(conn, bytes, now, out),
             },
@@ -417,13 +418,13 @@ impl Machine for Sentinel {
             Event::Closed { conn, why } => self.closed(conn, why, mono),
             Event::JobDone { ticket, result } => {
                 if let Some(tls) = &mut self.server_config.tls {
-                    tls.certificates.finish((ticket, result), now, out);
+                    tls.certificates.finish(ticket, result, now, out);
                 }
             }
             Event::FileDone { ticket, result } => {
                 self.acl.files.file_done(ticket, &result, out);
                 self.state.history.log.file_done(ticket, &result, mono, out);
-                self.witness_file_done((ticket, &result), mono, out);
+                self.witness_file_done(ticket, &result, mono, out);
                 self.file_done(ticket, result, mono, out);
             }
             Event::Program { ticket, course } => {

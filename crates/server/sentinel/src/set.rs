@@ -56,7 +56,7 @@ impl Sentinel {
         let denied = self.settings.deny_scripts;
         let outcome = self.with_group(&name.unwrap_or_default(), |sentinel, group| {
             let (mut settings, mut quorum) = (group.settings.clone(), group.quorum);
-            let events = match change(&words[1..], denied, (&mut settings, &mut quorum)) {
+            let events = match change(&words[1..], denied, &mut settings, &mut quorum) {
                 Ok(events) => events,
                 Err(text) => return Outcome::Refused(text),
             };
@@ -82,7 +82,7 @@ impl Sentinel {
         out: &mut Out,
     ) {
         for text in events {
-            self.event((Level::Warning, "+set"), (group, PRIMARY), text, out);
+            self.event(Level::Warning, "+set", group, PRIMARY, text, out);
         }
         if login_changed {
             for member in group.members() {
@@ -182,7 +182,8 @@ fn new_scripts(old: &GroupSettings, new: &GroupSettings) -> Vec<(&'static str, S
 fn change(
     mut words: &[&[u8]],
     denied: bool,
-    (settings, quorum): (&mut GroupSettings, &mut usize),
+    settings: &mut GroupSettings,
+    quorum: &mut usize,
 ) -> Result<SetEvents, String> {
     let mut events = SetEvents::new();
     while let [option, rest @ ..] = words {

@@ -16,7 +16,7 @@ impl Sentinel {
         if epoch > self.settings.epoch {
             self.settings.epoch = epoch;
             self.state.save();
-            self.report((Level::Warning, "+new-epoch"), group, &epoch.to_string(), out);
+            self.report(Level::Warning, "+new-epoch", group, &epoch.to_string(), out);
         }
     }
 
@@ -25,7 +25,8 @@ impl Sentinel {
     pub(crate) fn vote(
         &mut self,
         group: &mut Group,
-        (epoch, candidate): (u64, &str),
+        epoch: u64,
+        candidate: &str,
         now: Instant,
         out: &mut Out,
     ) -> (Option<String>, u64) {
@@ -38,7 +39,7 @@ impl Sentinel {
             group.vote = (Some(candidate.into()), self.settings.epoch);
             self.state.save();
             let text = format!("{candidate} {}", group.vote.1);
-            self.report((Level::Warning, "+vote-for-leader"), group, &text, out);
+            self.report(Level::Warning, "+vote-for-leader", group, &text, out);
             if !candidate.eq_ignore_ascii_case(&self.settings.id) {
                 // Give the chosen leader time to complete the failover.
                 let mut attempt = Attempt::new(group, now, self.soon(now));
@@ -69,7 +70,7 @@ impl Sentinel {
         }
         let first = votes.iter().max_by_key(|(_, votes)| **votes).map(|(leader, _)| leader.clone());
         let candidate = first.unwrap_or_else(|| self.settings.id.clone());
-        let (own, voted) = self.vote(group, (epoch, &candidate), now, out);
+        let (own, voted) = self.vote(group, epoch, &candidate, now, out);
         // A vote that a crash could undo does not count.
         if let Some(own) = own.filter(|_| voted == epoch && self.state.is_saved()) {
             *votes.entry(own).or_default() += 1;
@@ -158,7 +159,7 @@ mod tests {
     fn a_leader_at_work_votes_for_no_other() {
         with_election("a", |sentinel, group, out| {
             group.failover.as_mut().unwrap().enter(FailoverStage::WaitPromotion, Instant(0));
-            let vote = sentinel.vote(group, (2, &"b".repeat(40)), Instant(0), out);
+            let vote = sentinel.vote(group, 2, &"b".repeat(40), Instant(0), out);
             assert_eq!(vote, (Some("a".repeat(40)), 1));
         });
     }

@@ -15,7 +15,7 @@ const FILE: FileId = FileId(3);
 pub(crate) fn new_witness(config: &ServerConfig, seed: u64) -> WitnessService {
     let history = Path::new(config.history_path.as_deref().unwrap_or_default());
     let path = history.with_file_name(WitnessService::file_name(config.port));
-    WitnessService::new(path.display().to_string(), (FILE, submit), Rng::new(!seed).next_u64())
+    WitnessService::new(path.display().to_string(), FILE, submit, Rng::new(!seed).next_u64())
 }
 
 impl Sentinel {
@@ -26,7 +26,7 @@ impl Sentinel {
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) {
-        match self.state.witness.request((session.conn, args), cx.now.mono, cx.out) {
+        match self.state.witness.request(session.conn, args, cx.now.mono, cx.out) {
             Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
             None => session.waiting.begin(Awaited::WitnessFile),
         }
@@ -35,11 +35,12 @@ impl Sentinel {
     /// Sends the replies that have waited for this file operation.
     pub(crate) fn witness_file_done(
         &mut self,
-        done: (Ticket, &Result<FileOutput, FileError>),
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
         now: Instant,
         out: &mut Out,
     ) {
-        for (conn, reply) in self.state.witness.file_done(done, now, out) {
+        for (conn, reply) in self.state.witness.file_done(ticket, result, now, out) {
             self.sessions.reply_deferred(conn, Awaited::WitnessFile, reply.as_bytes(), out);
         }
     }

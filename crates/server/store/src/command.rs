@@ -260,7 +260,7 @@ impl Data<'_> {
             found => {
                 self.counters.misses += 1;
                 if found.is_some() && self.expired == Expired::Delete {
-                    expire_now(&mut edit, (self.db_slot, self.now), self.effects, self.counters);
+                    expire_now(&mut edit, self.db_slot, self.now, self.effects, self.counters);
                 }
                 self.effects.notify(Event::KEYMISS, self.db_slot.db(), key);
                 return None;
@@ -275,7 +275,7 @@ impl Data<'_> {
         let mut edit = self.keyspace.edit_existing(self.db_slot, hash, key)?;
         if is_expired(edit.entry()?, self.now, self.expired) {
             if self.expired == Expired::Delete {
-                expire_now(&mut edit, (self.db_slot, self.now), self.effects, self.counters);
+                expire_now(&mut edit, self.db_slot, self.now, self.effects, self.counters);
             }
             return None;
         }
@@ -314,7 +314,7 @@ impl Data<'_> {
         let mut edit = self.keyspace.edit_existing(self.db_slot, hash, key)?;
         let entry = edit.entry()?;
         if is_expired(entry, self.now, self.expired) {
-            expire_now(&mut edit, (self.db_slot, self.now), self.effects, self.counters);
+            expire_now(&mut edit, self.db_slot, self.now, self.effects, self.counters);
             return None;
         }
         self.counters.frequency.touch(self.access, entry);
@@ -345,7 +345,7 @@ impl Data<'_> {
         edit.start_with_access(self.access.bits());
         if let Some(entry) = edit.entry() {
             if is_expired(entry, self.now, self.expired) {
-                expire_now(&mut edit, (self.db_slot, self.now), self.effects, self.counters);
+                expire_now(&mut edit, self.db_slot, self.now, self.effects, self.counters);
             } else {
                 self.counters.frequency.touch(self.access, entry);
             }
@@ -357,12 +357,13 @@ impl Data<'_> {
 #[cold]
 fn expire_now(
     edit: &mut Edit<'_, '_>,
-    (db_slot, now): (DbSlot, u64),
+    db_slot: DbSlot,
+    now: u64,
     effects: &mut Effects,
     counters: &mut Counters,
 ) {
     if let Some(entry) = edit.entry() {
-        note_expired(entry, (db_slot, now), effects, counters);
+        note_expired(entry, db_slot, now, effects, counters);
         effects.command(1, &[b"DEL", entry.key()]);
     }
     edit.remove();
@@ -372,7 +373,8 @@ fn expire_now(
 /// expired.
 fn note_expired(
     entry: EntryRef<'_>,
-    (db_slot, now): (DbSlot, u64),
+    db_slot: DbSlot,
+    now: u64,
     effects: &mut Effects,
     counters: &mut Counters,
 ) {

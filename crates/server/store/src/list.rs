@@ -164,7 +164,7 @@ impl List {
         if rank >= self.len() {
             return self.push(Side::Right, text, limit);
         }
-        self.edit_at((rank, limit.depth), |part, index| ((), part.insert(index, text, limit)));
+        self.edit_at(rank, limit.depth, |part, index| ((), part.insert(index, text, limit)));
     }
 
     /// Replaces the element at index `rank`. Returns whether it exists.
@@ -179,7 +179,7 @@ impl List {
             }
             Some(_) => {}
         }
-        self.edit_at((rank, limit.depth), |part, index| ((), part.replace(index, text, limit)));
+        self.edit_at(rank, limit.depth, |part, index| ((), part.replace(index, text, limit)));
         true
     }
 
@@ -209,7 +209,7 @@ impl List {
         while removed < most {
             let matches = |item: Item<'_>| needle.matches(item.element());
             let Some(rank) = ListRef::Large(self).find(unseen, side, matches) else { break };
-            let edited = self.edit_at((rank, limit.depth), |part, index| {
+            let edited = self.edit_at(rank, limit.depth, |part, index| {
                 let from = index + usize::from(backwards);
                 let taken = part.remove_matches(&needle, from, most - removed, backwards);
                 ((taken, rank - index..rank - index + part.len()), Change::Kept)

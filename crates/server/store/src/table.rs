@@ -316,7 +316,7 @@ impl Table {
         snapshot: &'t mut Snapshot,
     ) -> Edit<'t, 'k> {
         let position = self.find(hash, key);
-        Edit::new(self, snapshot, (hash, key), position)
+        Edit::new(self, snapshot, hash, key, position)
     }
 
     /// Prefetches for a member or field lookup if the collection is too large to be cached.

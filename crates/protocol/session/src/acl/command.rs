@@ -104,7 +104,7 @@ impl AclState {
                 None => reply.error(NOT_INTEGER),
             },
             (CommandId::AclDryrun, [name, request @ ..]) => {
-                dry_run(name, request, (admission, mode), Databases::of(session, databases), reply);
+                dry_run(name, request, admission, mode, Databases::of(session, databases), reply);
             }
             _ => reply.error(&format!(
                 "ERR unknown subcommand or wrong number of arguments for '{}'. Try ACL HELP.",
@@ -212,7 +212,8 @@ fn write_category(name: &[u8], mode: Mode, reply: &mut Reply<'_>) {
 fn dry_run(
     name: &[u8],
     args: &[&[u8]],
-    (admission, mode): (&Admission, Mode),
+    admission: &Admission,
+    mode: Mode,
     databases: Databases,
     reply: &mut Reply<'_>,
 ) {

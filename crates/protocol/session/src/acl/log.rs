@@ -47,7 +47,8 @@ impl Violation {
     /// A request that the session's user may not run.
     pub fn of_request(
         denial: Denial,
-        (spec, args): (&Command, &[&[u8]]),
+        spec: &Command,
+        args: &[&[u8]],
         session: &Session,
         context: Context,
     ) -> Self {
@@ -99,7 +100,8 @@ impl Log {
     pub fn record(
         &mut self,
         violation: Violation,
-        (session, stats): (&Session, &ClientStats),
+        session: &Session,
+        stats: &ClientStats,
         acl: &Acl,
         now: Now,
     ) {

@@ -126,7 +126,7 @@ impl World {
         }
         if process.upstream.link.is_none() {
             self.with_process(primary, |world, source| {
-                world.handshake((server, process), (primary, source));
+                world.handshake(server, process, primary, source);
             });
         } else if process.upstream.needs_snapshot {
             self.discard(server, process);
@@ -137,8 +137,10 @@ impl World {
 
     fn handshake(
         &mut self,
-        (server, process): (usize, &mut Process),
-        (primary, source): (usize, &mut Process),
+        server: usize,
+        process: &mut Process,
+        primary: usize,
+        source: &mut Process,
     ) {
         let is_primary = self.servers[primary].primary.is_none();
         process.upstream.is_invited = is_primary && !source.protocol.is_listed(source.copy.id());

@@ -183,7 +183,8 @@ impl ClientLimits {
     /// running and whose reply buffer takes `replies` bytes.
     pub(crate) fn surplus(
         &self,
-        (session, replies): (&Session, usize),
+        session: &Session,
+        replies: usize,
         clients: &LimitContext<'_>,
         out: &Out,
     ) -> u64 {

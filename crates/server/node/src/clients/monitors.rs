@@ -32,13 +32,14 @@ impl Monitors {
     pub(crate) fn feed(
         &self,
         spec: &Command,
-        (session, args): (&Session, &[&[u8]]),
+        session: &Session,
+        args: &[&[u8]],
         now: UnixMicros,
         buffer: &mut Vec<u8>,
         out: &mut Out,
     ) {
         if is_shown(spec) {
-            self.feed_always(spec, (session, args), now, buffer, out);
+            self.feed_always(spec, session, args, now, buffer, out);
         }
     }
 
@@ -47,7 +48,8 @@ impl Monitors {
     pub(crate) fn feed_always(
         &self,
         spec: &Command,
-        (session, args): (&Session, &[&[u8]]),
+        session: &Session,
+        args: &[&[u8]],
         now: UnixMicros,
         buffer: &mut Vec<u8>,
         out: &mut Out,
@@ -60,7 +62,7 @@ impl Monitors {
             Peer::Tcp { remote, .. } => remote.to_string(),
             Peer::Unix { path } => format!("unix:{path}"),
         };
-        let line = line(spec.id, (session.db, &client), args, now.0);
+        let line = line(spec.id, session.db, &client, args, now.0);
         for monitor in &self.0 {
             if *monitor == session.conn {
                 buffer.extend_from_slice(&line);
@@ -74,7 +76,9 @@ impl Monitors {
     pub(crate) fn feed_replicated(
         &self,
         spec: &Command,
-        (db, primary, args): (u32, &Target, &[&[u8]]),
+        db: u32,
+        primary: &Target,
+        args: &[&[u8]],
         now: UnixMicros,
         out: &mut Out,
     ) {
@@ -86,7 +90,7 @@ impl Monitors {
             Target { host, port } if host.contains(':') => format!("[{host}]:{port}"),
             Target { host, port } => format!("{host}:{port}"),
         };
-        let line = line(spec.id, (db, &client), args, now.0);
+        let line = line(spec.id, db, &client, args, now.0);
         self.0.iter().for_each(|monitor| out.queue(*monitor, &line));
     }
 }
@@ -95,7 +99,7 @@ fn is_shown(spec: &Command) -> bool {
     !spec.flags.has(flag::SKIP_MONITOR) && !spec.flags.has(flag::ADMIN)
 }
 
-fn line(id: CommandId, (db, client): (u32, &str), args: &[&[u8]], micros: u64) -> Vec<u8> {
+fn line(id: CommandId, db: u32, client: &str, args: &[&[u8]], micros: u64) -> Vec<u8> {
     let (seconds, rest) = (micros / 1_000_000, micros % 1_000_000);
     let mut line = format!("+{seconds}.{rest:06} [{db} {client}]").into_bytes();
     for arg in redacted_args(id, args) {

@@ -45,7 +45,8 @@ impl ClusterState {
     /// A client has published a message, which the other nodes get once `batch` is committed.
     pub(crate) fn publish(
         &mut self,
-        (message, batch): (Message, Option<u64>),
+        message: Message,
+        batch: Option<u64>,
         session: &mut Session,
         out: &mut Out,
     ) {

@@ -74,7 +74,7 @@ impl Node {
             CommandId::ClusterMigrateslots
             | CommandId::ClusterCancelslotmigrations
             | CommandId::ClusterSyncslots => {
-                self.slot_migration_command((id, args), &topology, session, cx);
+                self.slot_migration_command(id, args, &topology, session, cx);
             }
             CommandId::ClusterLinks => {
                 let version = if session.protocol == Protocol::Resp3 { "3" } else { "2" };

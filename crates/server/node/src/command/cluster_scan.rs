@@ -93,7 +93,7 @@ impl Node {
         let owner = |slot| topology.owner(slot).map(|owner| owner.id);
         let (routed_to, mut budget) = (owner(at.slot), options.count.saturating_mul(10));
         while at.slot <= last && owner(at.slot) == routed_to && budget > 0 {
-            at = self.scan_bucket(at, &options, now, (keys, &mut budget));
+            at = self.scan_bucket(at, &options, now, keys, &mut budget);
         }
         Ok((at.slot <= last).then_some(at))
     }
@@ -104,7 +104,8 @@ impl Node {
         at: Cursor,
         options: &ScanOptions<'_>,
         now: Now,
-        (keys, budget): (&mut Vec<Vec<u8>>, &mut usize),
+        keys: &mut Vec<Vec<u8>>,
+        budget: &mut usize,
     ) -> Cursor {
         let next_slot = Cursor { slot: at.slot + 1, position: 0 };
         let Some(table) = self.data.keyspace.visible_table(DbSlot::new(0, at.slot)) else {

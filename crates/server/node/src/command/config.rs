@@ -72,7 +72,7 @@ impl Node {
         let Some(name) = changes.iter().map(|(directive, _)| directive.name).find(is_mode) else {
             return self.start_config_set(config, changes, session, cx);
         };
-        if let Err(why) = self.set_lossless((config, &changes), session, cx) {
+        if let Err(why) = self.set_lossless(config, &changes, session, cx) {
             Reply::new(cx.buffer, session.protocol).error(&format!("{FAILED} '{name}') - {why}"));
         }
     }
@@ -166,11 +166,13 @@ impl Node {
     /// Handles a finished load of the TLS files, and continues or fails its CONFIG SET.
     pub(crate) fn certificates_loaded(
         &mut self,
-        job: (Ticket, AnyMessage),
+        ticket: Ticket,
+        result: AnyMessage,
         now: Now,
         out: &mut Out,
     ) {
-        let Some(((conn, changes), loaded)) = self.certificates.finish(job, now, out) else {
+        let Some(((conn, changes), loaded)) = self.certificates.finish(ticket, result, now, out)
+        else {
             return;
         };
         let result = if loaded {
@@ -178,7 +180,7 @@ impl Node {
         } else {
             Err(tls_error(&changes))
         };
-        self.continue_config_set((conn, Awaited::Listeners), result, out);
+        self.continue_config_set(conn, Awaited::Listeners, result, out);
     }
 
     /// Reloads the TLS files when that is due.
@@ -234,13 +236,14 @@ impl Node {
             }
             None => self.try_apply_config(self.config.with(&changes), (conn, changes), true, out),
         };
-        self.continue_config_set((conn, Awaited::Directory), pursued, out);
+        self.continue_config_set(conn, Awaited::Directory, pursued, out);
     }
 
     /// Replies to a CONFIG SET whose wait for `ended` is over, or lets it wait for the next step.
     fn continue_config_set(
         &mut self,
-        (conn, ended): (ConnId, Awaited),
+        conn: ConnId,
+        ended: Awaited,
         result: Result<Option<Awaited>, String>,
         out: &mut Out,
     ) {
@@ -303,7 +306,7 @@ impl Node {
             session.waiting.begin(Awaited::Rewrite);
         }
         let conn = (!in_transaction).then_some(session.conn);
-        self.rewriting.begin(conn, self.file_ids.next(), (path, extent), cx.out);
+        self.rewriting.begin(conn, self.file_ids.next(), path, extent, cx.out);
     }
 }
 

@@ -108,7 +108,7 @@ impl Node {
             }
             (b"clusterlink", [kill, direction, id]) if kill.eq_ignore_ascii_case(b"kill") => {
                 let mut reply = Reply::new(cx.buffer, session.protocol);
-                self.kill_link((direction, id), &mut reply, cx.out);
+                self.kill_link(direction, id, &mut reply, cx.out);
             }
             (DROP | CLOSE, [value]) => self.filter_packets(&word, value, session, cx),
             (b"loadaof", []) if session.transaction.running.is_none() && self.load_aof(session) => {
@@ -117,14 +117,15 @@ impl Node {
                 Reply::new(cx.buffer, session.protocol).ok();
             }
             (b"populate", _) => self.populate(words, session, cx),
-            _ => self.debug_answer((args[1], &word), words, session, cx),
+            _ => self.debug_answer(args[1], &word, words, session, cx),
         }
     }
 
     /// Runs the subcommands that reply immediately.
     fn debug_answer(
         &mut self,
-        (typed, word): (&[u8], &[u8]),
+        typed: &[u8],
+        word: &[u8],
         words: &[&[u8]],
         session: &Session,
         cx: &mut RequestContext<'_>,

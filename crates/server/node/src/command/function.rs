@@ -20,8 +20,14 @@ impl Node {
         args: &[&[u8]],
         cx: &mut RequestContext<'_>,
     ) {
-        let shown = (&*session, args);
-        self.monitors.feed_always(command::get(id), shown, cx.now.wall, cx.buffer, cx.out);
+        self.monitors.feed_always(
+            command::get(id),
+            &*session,
+            args,
+            cx.now.wall,
+            cx.buffer,
+            cx.out,
+        );
         match self.prepare_function(id, session, args, cx) {
             Ok((callee, keys, rules)) => {
                 let spec = command::get(id);

@@ -59,7 +59,7 @@ impl Node {
                 }
                 // Measuring visits every table, so it is done only for this section.
                 let memory = (name == "memory").then(|| self.measure_memory(asking, out));
-                self.section((name, asking), &memory.unwrap_or_default(), now, out, &mut text);
+                self.section(name, asking, &memory.unwrap_or_default(), now, out, &mut text);
             }
         }
         text
@@ -67,7 +67,8 @@ impl Node {
 
     fn section(
         &self,
-        (name, asking): (&str, Option<&Session>),
+        name: &str,
+        asking: Option<&Session>,
         memory: &MemoryStats,
         now: Now,
         out: &Out,

@@ -32,7 +32,7 @@ impl Node {
             let error = "ERR Command not allowed inside a transaction";
             return Reply::new(cx.buffer, session.protocol).error(error);
         }
-        match self.witness.request((session.conn, args), cx.now.mono, cx.out) {
+        match self.witness.request(session.conn, args, cx.now.mono, cx.out) {
             Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
             None => session.waiting.begin(Awaited::WitnessFile),
         }
@@ -132,7 +132,7 @@ impl Node {
         requests.push(command::get(CommandId::ClusterSetslot), args, &[]);
         let answer = Answer::Run(DelayedRequest { conn: session.conn, requests, waited: None });
         self.lossless.stand(Motive::Vacancy, cx.now.mono);
-        self.lossless.add_request((session.conn, Goal::Shard, answer), cx.now.mono);
+        self.lossless.add_request(session.conn, Goal::Shard, answer, cx.now.mono);
         session.waiting.begin(Awaited::Witnesses);
         true
     }
@@ -145,7 +145,7 @@ impl Node {
             answer = Answer::None;
         }
         session.waiting.begin(Awaited::Witnesses);
-        self.lossless.add_request((session.conn, goal, answer), cx.now.mono);
+        self.lossless.add_request(session.conn, goal, answer, cx.now.mono);
     }
 
     /// Whether this is a replica that only the witnesses can promote.
@@ -197,7 +197,8 @@ impl Node {
     /// Why they are rejected.
     pub(super) fn set_lossless(
         &mut self,
-        (mut config, changes): (Config, &[Change]),
+        mut config: Config,
+        changes: &[Change],
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) -> Result<(), &'static str> {

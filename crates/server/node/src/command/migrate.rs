@@ -1,7 +1,7 @@
 //! MIGRATE: starts the transfer, and deletes the keys once the target has them.
 
 use crate::clustering::ClusterState;
-use crate::migrate::{MigrateOptions, MigrateResult};
+use crate::migrate::{MigrateJob, MigrateOptions, MigrateResult};
 use crate::node::Node;
 use crate::request::RequestContext;
 use authority::access::{Condition, Operation, Verdict};
@@ -44,15 +44,17 @@ impl Node {
         words.vendor = self.config.memory.thresholds.rdb.vendor;
         words.tls = self.config.tls.cluster;
         session.waiting.begin(Awaited::MigrateTarget);
-        let (asked, keys) = ((session.conn, words), (session.db, keys));
-        self.migrations.begin(asked, keys, &self.data.keyspace, cx.now, cx.out);
+        let job = MigrateJob::new(session.conn, words, session.db, keys);
+        self.migrations.begin(job, &self.data.keyspace, cx.now, cx.out);
     }
 
     /// Whether a key exists. The lookup counts as a read.
     fn key_exists(&mut self, db: u32, key: &[u8], cx: &RequestContext<'_>) -> bool {
         let (db_slot, hash) = (self.data.db_slot(db, key), self.data.keyspace.hash(key));
-        let when = (cx.now, cx.stamp);
-        self.data.at(db_slot, when, &self.config.memory.thresholds).read(hash, key).is_some()
+        self.data
+            .at(db_slot, cx.now, cx.stamp, &self.config.memory.thresholds)
+            .read(hash, key)
+            .is_some()
     }
 
     /// Completes finished migrations and runs the requests that waited for their keys.

@@ -44,7 +44,7 @@ impl Node {
             Some(clustering) => {
                 let (channel, message) = (channel.into(), message.into());
                 let message = Message { sharded: topic == Topic::Shard, channel, message };
-                clustering.publish((message, batch), session, cx.out);
+                clustering.publish(message, batch, session, cx.out);
             }
             // A message published on a replica reaches only that replica's subscribers.
             None if self.role.is_replicating() || self.replica_links.replicas().is_empty() => {}
@@ -81,7 +81,7 @@ impl Node {
         let synced = self.files.aof().unsynced_batch(&self.stream).map(OutputBarrier::Offset);
         let barriers = [synced, self.held.barrier()];
         let own = own.map(|(session, buffer)| (session.id, buffer));
-        for conn in self.subscriptions.send(&self.sessions, own, (&barriers, limit), out) {
+        for conn in self.subscriptions.send(&self.sessions, own, &barriers, limit, out) {
             self.check_output(conn, out);
         }
     }

@@ -118,7 +118,7 @@ impl Node {
             let answer = Answer::Run(DelayedRequest { conn: session.conn, requests, waited: None });
             let goal = Goal::Promotion(FailoverCause::Manual);
             self.lossless.stand(Motive::Requested, cx.now.mono);
-            self.lossless.add_request((session.conn, goal, answer), cx.now.mono);
+            self.lossless.add_request(session.conn, goal, answer, cx.now.mono);
             session.waiting.begin(Awaited::Witnesses);
             return Ok(());
         }

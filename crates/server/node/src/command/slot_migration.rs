@@ -23,7 +23,8 @@ impl Node {
     /// Runs one of the three subcommands.
     pub(super) fn slot_migration_command(
         &mut self,
-        (id, args): (CommandId, &[&[u8]]),
+        id: CommandId,
+        args: &[&[u8]],
         topology: &Topology,
         session: &mut Session,
         cx: &mut RequestContext<'_>,

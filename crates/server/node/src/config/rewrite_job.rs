@@ -56,7 +56,8 @@ impl ConfigRewriter {
         &mut self,
         conn: Option<ConnId>,
         file: FileId,
-        (path, extent): (String, Extent),
+        path: String,
+        extent: Extent,
         out: &mut Out,
     ) {
         let mut request =

@@ -70,7 +70,7 @@ impl Node {
     pub(super) fn open_aof(&mut self, dump: bool, now: Now, out: &mut Out) {
         let dump = dump.then(|| self.config.dbfilename.clone());
         let empty = self.aof_base_format(now).without_keys();
-        self.files.open_aof(&self.config.aof, (dump, empty), &mut self.file_ids, out);
+        self.files.open_aof(&self.config.aof, dump, empty, &mut self.file_ids, out);
     }
 
     /// Applies a command from the AOF. A replica's AOF holds the commands as its primary sent them.

@@ -72,8 +72,14 @@ impl Node {
         if !self.monitors.is_empty()
             && let Some(primary) = self.primary_link.target()
         {
-            let command = (self.stream.applied_db(), primary, args);
-            self.monitors.feed_replicated(spec, command, now.wall, out);
+            self.monitors.feed_replicated(
+                spec,
+                self.stream.applied_db(),
+                primary,
+                args,
+                now.wall,
+                out,
+            );
         }
     }
 
@@ -134,7 +140,7 @@ impl Node {
             _ => {
                 let mut reply = std::mem::take(&mut self.data.reply);
                 reply.clear();
-                let applied = self.apply_to_data(spec, (args, bodies), now, &mut reply);
+                let applied = self.apply_to_data(spec, args, bodies, now, &mut reply);
                 self.data.reply = reply;
                 return applied;
             }
@@ -146,7 +152,8 @@ impl Node {
     pub(super) fn apply_to_data(
         &mut self,
         spec: &'static Command,
-        (args, bodies): (&[&[u8]], &[Arc<[u8]>]),
+        args: &[&[u8]],
+        bodies: &[Arc<[u8]>],
         now: Now,
         reply: &mut Vec<u8>,
     ) -> Result<(), ApplyError> {

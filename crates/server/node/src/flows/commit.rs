@@ -59,7 +59,7 @@ impl Node {
                 continue;
             }
             if self.notifies_overwrites() {
-                for event in self.data.overwrites.expand((event, db, key), &self.data.keyspace) {
+                for event in self.data.overwrites.expand(event, db, key, &self.data.keyspace) {
                     self.notify(event, db, key);
                 }
             } else {

@@ -80,9 +80,7 @@ impl Node {
             ToNode::MigrationApplied { number, is_saved, epoch } => {
                 self.slot_markers.on_applied(number, is_saved, epoch)
             }
-            ToNode::Claimed { number, is_decided } => {
-                self.on_claimed((number, is_decided), now, out)
-            }
+            ToNode::Claimed { number, is_decided } => self.on_claimed(number, is_decided, now, out),
             ToNode::Note { number, text } => clustering.queue_note(number, text),
             ToNode::Reply { number, reply } => {
                 self.migrations.open_slot(number);

@@ -57,7 +57,7 @@ impl Node {
         if excess > 0 && self.limits_client_memory() {
             // Clients are evicted for this part when the session's requests have run.
             let (limits, clients) = self.limited();
-            excess -= limits.surplus((session, cx.buffer.capacity()), &clients, out).min(excess);
+            excess -= limits.surplus(session, cx.buffer.capacity(), &clients, out).min(excess);
         }
         if excess == 0 {
             self.memory.set_exceeded(false, now);

@@ -50,13 +50,19 @@ impl Node {
             let access = self.config.stamp(now);
             let options = LoadOptions { slotted, expired_before: None, access };
             let quiet = self.stream.is_synced() && offer.id == self.stream.identity().id;
-            let target = (self.data.keyspace.sibling(), options);
-            IncomingRdb::to_memory(offer, settings, target, quiet, now.mono)
+            IncomingRdb::to_memory(
+                offer,
+                settings,
+                self.data.keyspace.sibling(),
+                options,
+                quiet,
+                now.mono,
+            )
         } else {
             let file = self.file_ids.next();
             let when = format!("{}.{}.", now.wall.secs(), file.0);
             let path = self.config.temporary_dump(&when, self.metrics.pid);
-            IncomingRdb::to_file(offer, settings, (file, path), out)
+            IncomingRdb::to_file(offer, settings, file, path, out)
         };
         self.primary_link.receive(incoming);
     }
@@ -295,8 +301,8 @@ impl Node {
         let (mark, aux) = (self.new_eof_mark(), self.sync_fields(now));
         let keyspace = &mut self.data.keyspace;
         let form =
-            SnapshotFormat::rdb((self.config.rdb_options(now), format), &aux, &keyspace.functions);
-        self.snapshot.begin_replicas(keyspace, form, (replicas, mark), now.mono, out);
+            SnapshotFormat::rdb(self.config.rdb_options(now), format, &aux, &keyspace.functions);
+        self.snapshot.begin_replicas(keyspace, form, replicas, mark, now.mono, out);
     }
 
     /// Sends a functions-only snapshot, which is small, at once to clients that asked for no keys.
@@ -310,7 +316,7 @@ impl Node {
         let (mark, aux) = (self.new_eof_mark(), self.sync_fields(now));
         let functions = &self.data.keyspace.functions;
         let snapshot =
-            SnapshotFormat::rdb((self.config.rdb_options(now), Format::default()), &aux, functions)
+            SnapshotFormat::rdb(self.config.rdb_options(now), Format::default(), &aux, functions)
                 .without_keys();
         for conn in &waiting {
             out.queue(*conn, &[&b"$EOF:"[..], &mark, b"\r\n"].concat());

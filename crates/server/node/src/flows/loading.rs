@@ -59,7 +59,7 @@ impl Node {
             access: self.config.stamp(now),
         };
         let (files, settings) = ((self.file_ids.next(), paths), self.load_settings());
-        self.files.load(source, files, settings, options, (now.mono, now.wall.secs()), out);
+        self.files.load(source, files, settings, options, now, out);
     }
 
     /// Handles the completion of a file operation of the loader.
@@ -78,8 +78,8 @@ impl Node {
     /// Inserts the decoded entries into the keyspace, at the end of an event-loop iteration.
     pub(crate) fn advance_load(&mut self, now: Now, out: &mut Out) {
         while let Some(mut loading) = self.files.take_ready() {
-            let to = (&mut self.data.keyspace, &self.config.rdb);
-            let loaded = loading.insert_parsed(to, now.mono, out);
+            let loaded =
+                loading.insert_parsed(&mut self.data.keyspace, &self.config.rdb, now.mono, out);
             self.handle_load_result(loading, loaded, now, out);
         }
     }

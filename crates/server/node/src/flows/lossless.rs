@@ -64,7 +64,8 @@ impl Node {
         &mut self,
         spec: &Command,
         session: &mut Session,
-        (call, start): (&Call<'_>, usize),
+        call: &Call<'_>,
+        start: usize,
         cx: &mut RequestContext<'_>,
     ) {
         let batch = match self.held.is_waiting() {
@@ -130,7 +131,7 @@ impl Node {
         let is_failing = self.lossless.has_timed_out() || self.held.is_stuck();
         let problem = is_failing.then(|| self.lossless.state(&self.lossless_context(now.mono)).1);
         self.lossless.log_changes(problem.flatten(), out);
-        self.lossless.flush((self.aof_ids(), self.config.lossless.on), now.mono, out);
+        self.lossless.flush(self.aof_ids(), self.config.lossless.on, now.mono, out);
         if self.lossless.take_standing_change() {
             self.clustering.iter_mut().for_each(ClusterState::request_report);
         }
@@ -175,7 +176,7 @@ impl Node {
         if !self.lossless.covers(now.mono) {
             self.lossless.check_lease(now.mono);
         }
-        self.held.close_batch((self.stream.end(), self.lossless.covers(now.mono)), now.mono, out);
+        self.held.close_batch(self.stream.end(), self.lossless.covers(now.mono), now.mono, out);
         if self.role.is_replicating() {
             self.disconnect_held("this node is no longer the primary", out);
             return self.held.end(&mut self.sessions, out);

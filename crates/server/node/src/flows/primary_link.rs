@@ -14,7 +14,7 @@ impl Node {
         let (asks, returned) = (self.failover.requests_promotion(), self.role.is_copying());
         let copy = self.needs_election().then(|| self.lossless.handshake_report());
         let record = self.lossless.record_of_primary().filter(|_| !self.primary_link.is_up());
-        let options = link_options(&self.config, (asks, returned), self.claim(), copy);
+        let options = link_options(&self.config, asks, returned, self.claim(), copy);
         let primary_id = self.primary_link.unverified_id();
         LinkOptions { record: record.map(ToString::to_string), primary_id, ..options }
     }

@@ -30,8 +30,13 @@ impl Node {
             self.recovery.skip(&self.stream, !self.data.keyspace.is_empty());
             self.defer_to_primary(now, out);
         } else {
-            let data = (!self.data.keyspace.is_empty(), self.lossless.is_enrolled());
-            self.recovery.classify(&self.stream, data, now.mono, out);
+            self.recovery.classify(
+                &self.stream,
+                !self.data.keyspace.is_empty(),
+                self.lossless.is_enrolled(),
+                now.mono,
+                out,
+            );
         }
         self.start_lossless(now, out);
         self.update_record(now, out);
@@ -72,9 +77,9 @@ impl Node {
         out: &mut Out,
     ) -> Option<Loss> {
         let (replica, handshake) = self.replica_links.handshake(session)?;
-        let own = (self.stream.identity(), !self.data.keyspace.is_empty());
-        let loss = self.recovery.check_replica((replica, handshake), own, now.mono, out);
-        if self.recovery.may_have_lost(handshake, own.0) {
+        let (own, has_keys) = (self.stream.identity(), !self.data.keyspace.is_empty());
+        let loss = self.recovery.check_replica(replica, handshake, own, has_keys, now.mono, out);
+        if self.recovery.may_have_lost(handshake, own) {
             self.replica_links.mark_ahead(session.conn);
         }
         loss
@@ -137,7 +142,7 @@ impl Node {
                     > 0,
             },
         };
-        self.recovery.update_record((self.stream.identity(), role), &self.config, now.mono, out);
+        self.recovery.update_record(self.stream.identity(), role, &self.config, now.mono, out);
         if self.recovery.has_record() {
             self.save_history(now, out);
         }

@@ -32,7 +32,7 @@ impl Host for Applier<'_> {
         };
         if self.node.specs[spec.id as usize].handler.is_some() || !spec.subcommands.is_empty() {
             // A script that fails here has failed on the primary, with the same effects.
-            let _ = self.node.apply_to_data(spec, (args, &[]), self.now, reply);
+            let _ = self.node.apply_to_data(spec, args, &[], self.now, reply);
             sort_unordered(spec, reply);
         } else {
             let applied = self.node.apply_spec(spec, args, &[], self.now, self.out);
@@ -101,9 +101,9 @@ impl Node {
         let split = number::parse_usize(keys).and_then(|keys| rest.split_at_checked(keys));
         let (keys, values) = split.ok_or(ApplyError::Unsupported)?;
         let reseed = self.keep_script(RESEED)?;
-        self.run_to_end(&reseed, (&[], &[]), now, out)?;
+        self.run_to_end(&reseed, &[], &[], now, out)?;
         let db = self.stream.applied_db();
-        let result = self.run_to_end(&name, (keys, values), now, out);
+        let result = self.run_to_end(&name, keys, values, now, out);
         self.stream.set_applied_db(db);
         result
     }
@@ -118,7 +118,8 @@ impl Node {
     fn run_to_end(
         &mut self,
         name: &ScriptSha,
-        (keys, args): (&[&[u8]], &[&[u8]]),
+        keys: &[&[u8]],
+        args: &[&[u8]],
         now: Now,
         out: &mut Out,
     ) -> Result<(), ApplyError> {

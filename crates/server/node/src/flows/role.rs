@@ -179,17 +179,16 @@ impl Node {
                 address.ok_or("ERR FAILOVER target replica is not in the in-sync set.")?;
             request.set_target(address.host(), address.port());
         }
-        self.failover.begin(&request, (&self.replica_links, &self.sessions), now.mono, out)?;
+        self.failover.begin(&request, &self.replica_links, &self.sessions, now.mono, out)?;
         self.pause.hold(hold::FAILOVER, true);
         Ok(())
     }
 
     /// Advances a manual failover at the end of an event-loop iteration.
     pub(crate) fn check_failover(&mut self, now: Now, out: &mut Out) {
-        let replicas = (&self.replica_links, &self.sessions);
         // No replica counts as caught up while replies are held, which a demotion would drop.
         let end = if self.held.is_waiting() { u64::MAX } else { self.stream.end() };
-        let step = self.failover.check(end, replicas, now.mono, out);
+        let step = self.failover.check(end, &self.replica_links, &self.sessions, now.mono, out);
         self.apply_failover_step(step, now, out);
     }
 

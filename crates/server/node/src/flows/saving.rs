@@ -44,8 +44,14 @@ impl Node {
         out: &mut Out,
     ) {
         let paths = (self.file_ids.next(), temporary, path);
-        let (keyspace, form) = (&mut self.data.keyspace, (form, self.data.changes));
-        self.snapshot.begin_file(keyspace, form, paths, now.mono, out);
+        self.snapshot.begin_file(
+            &mut self.data.keyspace,
+            form,
+            self.data.changes,
+            paths,
+            now.mono,
+            out,
+        );
         self.snapshot.request_background_time(&mut self.data.keyspace, out);
     }
 
@@ -53,7 +59,8 @@ impl Node {
     pub(super) fn rdb_format(&self, base: bool, now: Now) -> SnapshotFormat {
         self.form_with(
             SavedReplInfo::fields(&self.stream, self.role.is_replicating()),
-            (base, self.data.keyspace.extensions()),
+            base,
+            self.data.keyspace.extensions(),
             now,
         )
     }
@@ -65,13 +72,14 @@ impl Node {
         if let Some((_, id)) = origin.iter_mut().find(|(name, _)| *name == "repl-id") {
             *id = self.stream.identity().id.flushed().to_string();
         }
-        self.form_with(origin, (false, Extensions::default()), now).without_keys()
+        self.form_with(origin, false, Extensions::default(), now).without_keys()
     }
 
     fn form_with(
         &self,
         origin: Vec<(&'static str, String)>,
-        (base, extensions): (bool, Extensions),
+        base: bool,
+        extensions: Extensions,
         now: Now,
     ) -> SnapshotFormat {
         let mut aux = vec![
@@ -85,7 +93,8 @@ impl Node {
         aux.push(("aof-base", u8::from(base).to_string()));
         let format = Format { extensions, vendor: self.config.memory.thresholds.rdb.vendor };
         SnapshotFormat::rdb(
-            (self.config.rdb_options(now), format),
+            self.config.rdb_options(now),
+            format,
             &aux,
             &self.data.keyspace.functions,
         )
@@ -105,7 +114,7 @@ impl Node {
         let time = self.config.aof.timestamps.then(|| format!("#TS:{}\r\n", now.wall.secs()));
         let last = offset_annotation::base_trailer(&self.stream, self.role.is_replicating());
         let first = time.unwrap_or_default() + &self.marker_commands();
-        SnapshotFormat::commands((&first, last), &self.data.keyspace.functions)
+        SnapshotFormat::commands(&first, last, &self.data.keyspace.functions)
     }
 
     /// Starts a save when a save point is reached.
@@ -146,7 +155,7 @@ impl Node {
     /// Passes the result of a background job to the component that submitted it.
     pub(crate) fn job_done(&mut self, ticket: Ticket, result: AnyMessage, now: Now, out: &mut Out) {
         if self.certificates.awaits(ticket) {
-            return self.certificates_loaded((ticket, result), now, out);
+            return self.certificates_loaded(ticket, result, now, out);
         }
         let keyspace = &mut self.data.keyspace;
         let Some(result) = self.files.job_done(ticket, result) else { return };

@@ -263,8 +263,11 @@ impl Node {
             && self.scripting.paused().is_none();
         let aof_sync = last.then(|| self.files.aof_mut().sync_all(&self.stream, out)).flatten();
         let complete = [(last && saved).then_some(DataFile::Rdb), aof_sync.map(|_| DataFile::Aof)];
-        self.recovery
-            .close((complete.into_iter().flatten().collect(), self.stream.end_of_data()), aof_sync);
+        self.recovery.close(
+            complete.into_iter().flatten().collect(),
+            self.stream.end_of_data(),
+            aof_sync,
+        );
         self.lossless.shut_down(self.aof_ids(), now.mono, out);
         self.update_record(now, out);
         self.announce_shutdown(out);

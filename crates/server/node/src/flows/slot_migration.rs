@@ -109,7 +109,7 @@ impl Node {
     }
 
     pub(crate) fn finish_slot_job(&mut self, name: NodeId, end: JobEnd, now: Now, out: &mut Out) {
-        self.slot_jobs.finish((name, end), self.config.cluster.limits.migration_log, now, out);
+        self.slot_jobs.finish(name, end, self.config.cluster.limits.migration_log, now, out);
     }
 }
 
@@ -214,7 +214,7 @@ impl Node {
         }
         let importing = clustering.topology().map(|it| it.importing_slots()).unwrap_or_default();
         let closed = closed.intersection(&importing.union(clustering.shard_slots()));
-        self.slot_pause.update((closed, throttled), is_primary, now.mono);
+        self.slot_pause.update(closed, throttled, is_primary, now.mono);
     }
 }
 

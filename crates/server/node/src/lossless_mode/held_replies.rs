@@ -137,12 +137,7 @@ impl HeldReplies {
 impl HeldReplies {
     /// Closes the iteration's batch at replication offset `end`. If the lease has expired since
     /// the iteration's reads were admitted, their replies wait for the next one.
-    pub(crate) fn close_batch(
-        &mut self,
-        (end, has_lease): (u64, bool),
-        now: Instant,
-        out: &mut Out,
-    ) {
+    pub(crate) fn close_batch(&mut self, end: u64, has_lease: bool, now: Instant, out: &mut Out) {
         if !has_lease && !self.readers.is_empty() {
             let barrier = OutputBarrier::Committed(self.batches.open());
             self.readers.iter().for_each(|conn| out.gate_queued(*conn, barrier));

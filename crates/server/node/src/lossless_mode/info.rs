@@ -194,7 +194,7 @@ impl LosslessMode {
     pub(crate) fn log_changes(&mut self, problem: Option<String>, out: &mut Out) {
         let record = self.protocol.record();
         if record != self.reported.record.as_ref() {
-            log_record((self.reported.record.as_ref(), record), out);
+            log_record(self.reported.record.as_ref(), record, out);
             self.reported.record = record.cloned();
         }
         match (&problem, &self.reported.problem) {
@@ -210,7 +210,7 @@ impl LosslessMode {
     }
 }
 
-fn log_record((old, new): (Option<&Record>, Option<&Record>), out: &mut Out) {
+fn log_record(old: Option<&Record>, new: Option<&Record>, out: &mut Out) {
     let Some(new) = new else {
         return out.log(
             Level::Warning,

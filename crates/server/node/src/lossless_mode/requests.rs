@@ -62,11 +62,7 @@ impl Requests {
 
 impl LosslessMode {
     /// Makes a command wait.
-    pub(crate) fn add_request(
-        &mut self,
-        (conn, goal, answer): (ConnId, Goal, Answer),
-        now: Instant,
-    ) {
+    pub(crate) fn add_request(&mut self, conn: ConnId, goal: Goal, answer: Answer, now: Instant) {
         self.requests.0.push(Request { conn: Some(conn), goal, answer, deadline: now + TIMEOUT });
         self.wake();
     }

@@ -24,15 +24,8 @@ pub(super) struct IdleConnection {
 /// Connecting.
 impl Migrations {
     /// Starts a MIGRATE command for keys that exist on this node.
-    pub(crate) fn begin(
-        &mut self,
-        (requester, words): (ConnId, MigrateOptions),
-        (db, keys): (u32, Vec<Vec<u8>>),
-        keyspace: &Keyspace,
-        now: Now,
-        out: &mut Out,
-    ) {
-        self.jobs.push(MigrateJob::new(requester, words, db, keys));
+    pub(crate) fn begin(&mut self, job: MigrateJob, keyspace: &Keyspace, now: Now, out: &mut Out) {
+        self.jobs.push(job);
         self.connect(self.jobs.len() - 1, keyspace, now, out);
     }
 
@@ -171,7 +164,7 @@ impl Migrations {
     pub(crate) fn closed(&mut self, conn: ConnId, keyspace: &Keyspace, now: Now, out: &mut Out) {
         self.idle.retain(|idle| idle.conn != conn);
         if let Some(at) = self.job_of(conn) {
-            self.lost(at, (Failure::Closed, false), keyspace, now, out);
+            self.lost(at, Failure::Closed, false, keyspace, now, out);
         }
     }
 
@@ -195,13 +188,14 @@ impl Migrations {
         let Some(conn) = self.jobs[at].conn() else { return };
         let unsent = out.queued(conn) > 0;
         out.close(conn);
-        self.lost(at, (failure, unsent), keyspace, now, out);
+        self.lost(at, failure, unsent, keyspace, now, out);
     }
 
     fn lost(
         &mut self,
         at: usize,
-        (failure, unsent): (Failure, bool),
+        failure: Failure,
+        unsent: bool,
         keyspace: &Keyspace,
         now: Now,
         out: &mut Out,

@@ -23,7 +23,7 @@ pub(super) const MAX_QUEUED: usize = 1 << 20;
 const MAX_INLINE_ENCODE: usize = 64 << 10;
 
 /// One running MIGRATE command.
-pub(super) struct MigrateJob {
+pub(crate) struct MigrateJob {
     /// The client to reply to; `None` if it has disconnected.
     pub(super) client: Option<ConnId>,
     pub(super) options: MigrateOptions,
@@ -97,7 +97,7 @@ pub(super) enum Failure {
 }
 
 impl MigrateJob {
-    pub(super) fn new(
+    pub(crate) fn new(
         requester: ConnId,
         words: MigrateOptions,
         db: u32,

@@ -175,7 +175,8 @@ impl Aof {
     pub(crate) fn open(
         &mut self,
         config: &config::Aof,
-        (dump, empty): (Option<String>, Vec<u8>),
+        dump: Option<String>,
+        empty: Vec<u8>,
         torn: Option<TruncatedFile>,
         ids: &mut FileIds,
         out: &mut Out,
@@ -304,7 +305,7 @@ impl Aof {
                 }
             }
             Stage::On | Stage::AwaitingBase | Stage::BaseOnly => {
-                let action = self.rewrite_step((ticket, result), config, now, out);
+                let action = self.rewrite_step(ticket, result, config, now, out);
                 self.manifest_touched |= !matches!(action, AofAction::Foreign);
                 action
             }

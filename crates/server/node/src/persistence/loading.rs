@@ -124,7 +124,8 @@ impl Loading {
     /// Begins to load these files, of which there is at least one.
     pub(super) fn new(
         source: LoadSource,
-        (file, mut parts): (FileId, VecDeque<String>),
+        file: FileId,
+        mut parts: VecDeque<String>,
         settings: Settings,
         options: LoadOptions,
         since: Instant,
@@ -287,7 +288,8 @@ impl Loading {
     /// Inserts parsed RDB items into the keyspace, at the end of an event-loop iteration.
     pub(crate) fn insert_parsed(
         &mut self,
-        (keyspace, rdb): (&mut Keyspace, &Rdb),
+        keyspace: &mut Keyspace,
+        rdb: &Rdb,
         now: Instant,
         out: &mut Out,
     ) -> LoadStep {

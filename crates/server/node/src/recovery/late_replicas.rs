@@ -25,8 +25,10 @@ impl Recovery {
     /// Why a replica's PSYNC is rejected, if it is. `has_keys`: whether this primary has any.
     pub(crate) fn check_replica(
         &mut self,
-        (replica, handshake): (Target, &Handshake),
-        (own, has_keys): (ReplicationIds, bool),
+        replica: Target,
+        handshake: &Handshake,
+        own: ReplicationIds,
+        has_keys: bool,
         now: Instant,
         out: &mut Out,
     ) -> Option<Loss> {

@@ -23,7 +23,8 @@ impl Recovery {
     /// previous process, so that another crash leads to the same recovery.
     pub(crate) fn update_record(
         &mut self,
-        (history, role): (ReplicationIds, Role),
+        history: ReplicationIds,
+        role: Role,
         config: &Config,
         now: Instant,
         out: &mut Out,
@@ -103,11 +104,7 @@ impl Recovery {
 
     /// Records a clean shutdown, with the files that hold every write, up to offset `end`. The AOF
     /// does so only after `aof_sync`.
-    pub(crate) fn close(
-        &mut self,
-        (complete, end): (Vec<DataFile>, u64),
-        aof_sync: Option<Ticket>,
-    ) {
+    pub(crate) fn close(&mut self, complete: Vec<DataFile>, end: u64, aof_sync: Option<Ticket>) {
         (self.disk.record.shutdown, self.disk.record.final_offset) = (Some(complete), Some(end));
         self.disk.allow_retry();
         aof_sync.into_iter().for_each(|ticket| self.disk.await_aof_sync(ticket));

@@ -76,7 +76,8 @@ impl IncomingRdb {
     pub(crate) fn to_file(
         offer: FullResync,
         settings: Settings,
-        (file, path): (FileId, String),
+        file: FileId,
+        path: String,
         out: &mut Out,
     ) -> Self {
         let open = FileOp::Open { file, path: path.clone(), mode: OpenMode::Create };
@@ -90,7 +91,8 @@ impl IncomingRdb {
     pub(crate) fn to_memory(
         offer: FullResync,
         settings: Settings,
-        (keyspace, options): (Keyspace, LoadOptions),
+        keyspace: Keyspace,
+        options: LoadOptions,
         quiet: bool,
         since: Instant,
     ) -> Self {

@@ -14,7 +14,7 @@ impl Node {
         out: &mut Out,
     ) {
         let admission = &self.config.admission;
-        match admission.accept(&mut self.sessions, usize::MAX, (conn, peer), now.mono, out) {
+        match admission.accept(&mut self.sessions, usize::MAX, conn, peer, now.mono, out) {
             true => self.statistics.connections += 1,
             false => self.statistics.rejected_connections += 1,
         }

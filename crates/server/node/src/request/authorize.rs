@@ -30,9 +30,11 @@ impl Node {
     pub(super) fn deny(
         &mut self,
         denial: Denial,
-        (spec, args): (&Command, &[&[u8]]),
+        spec: &Command,
+        args: &[&[u8]],
         session: &mut Session,
-        (now, out): (Now, &Out),
+        now: Now,
+        out: &Out,
     ) -> CommandRejection {
         // These errors take precedence.
         let earlier = gate::PROTECTED | gate::AUTH | gate::SINGLE;
@@ -41,7 +43,7 @@ impl Node {
             return rejection;
         }
         session.activity.last = Some(spec.id);
-        let violation = Violation::of_request(denial, (spec, args), session, Context::of(session));
+        let violation = Violation::of_request(denial, spec, args, session, Context::of(session));
         self.log_violation(violation, session, now, out);
         CommandRejection::Error(format!("NOPERM {}", denial.message(session.user(), spec)))
     }
@@ -50,16 +52,18 @@ impl Node {
     #[inline]
     pub(super) fn authorize_nested(
         &mut self,
-        (spec, args): (&Command, &[&[u8]]),
+        spec: &Command,
+        args: &[&[u8]],
         session: &Session,
         context: Context,
-        (now, out): (Now, &Out),
+        now: Now,
+        out: &Out,
     ) -> Result<(), Denial> {
         if !session.is_restricted() {
             return Ok(());
         }
         self.check_user(spec, args, session).inspect_err(|denial| {
-            let violation = Violation::of_request(*denial, (spec, args), session, context);
+            let violation = Violation::of_request(*denial, spec, args, session, context);
             self.log_violation(violation, session, now, out);
         })
     }
@@ -74,6 +78,6 @@ impl Node {
         out: &Out,
     ) {
         let stats = client_stats(session, kind(session, &self.replica_links), out);
-        self.acl.log.record(violation, (session, &stats), &self.config.admission.acl, now);
+        self.acl.log.record(violation, session, &stats, &self.config.admission.acl, now);
     }
 }

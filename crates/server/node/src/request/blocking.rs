@@ -86,8 +86,8 @@ impl Node {
         out: &Out,
     ) -> Option<DelayedRequest> {
         let (db_slot, hash) = (self.data.db_slot(*db, key), self.data.keyspace.hash(key));
-        let when = (now, self.config.stamp(now));
-        let mut data = self.data.at(db_slot, when, &self.config.memory.thresholds);
+        let mut data =
+            self.data.at(db_slot, now, self.config.stamp(now), &self.config.memory.thresholds);
         let value = data.peek(hash, key).map(|entry| entry.view());
         let held = match value.is_some() || self.blocking.on_removal().contains_key(name) {
             true => waiting.find_map(|conn| {

@@ -22,7 +22,8 @@ impl Node {
     pub(super) fn record_cost(
         &mut self,
         spec: &'static Command,
-        (session, args): (&Session, &[&[u8]]),
+        session: &Session,
+        args: &[&[u8]],
         ticks: u64,
         reply: Range<usize>,
         now: Now,
@@ -55,7 +56,7 @@ impl Node {
             if cost >= log.threshold && len > 0 {
                 let args: Vec<&[u8]> = redacted_args(spec.id, args).collect();
                 let client = (session.remote(), session.label.name.clone());
-                log.add(&args, now.wall.secs(), shown, client, (len, config.entry));
+                log.add(&args, now.wall.secs(), shown, client, len, config.entry);
             }
         }
     }

@@ -21,7 +21,8 @@ impl Node {
     /// Runs every complete request in a client's input.
     pub(crate) fn received(
         &mut self,
-        (conn, bytes): (ConnId, &[u8]),
+        conn: ConnId,
+        bytes: &[u8],
         parsed: ParsedInput<'_>,
         now: Now,
         out: &mut Out,
@@ -60,7 +61,7 @@ impl Node {
         let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
         // Counted first, so that CLIENT INFO includes its own request. The rest is delivered again.
         session.activity.input_bytes += bytes.len() as u64;
-        let consumed = self.requests(&mut session, (bytes, parsed), &mut cx);
+        let consumed = self.requests(&mut session, bytes, parsed, &mut cx);
         session.activity.input_bytes -= (bytes.len() - consumed) as u64;
         out.consumed(consumed);
         session.decoder.set_unread(bytes.len() - consumed);
@@ -193,13 +194,14 @@ impl Node {
     fn requests(
         &mut self,
         session: &mut Session,
-        (bytes, mut parsed): (&[u8], ParsedInput<'_>),
+        bytes: &[u8],
+        mut parsed: ParsedInput<'_>,
         cx: &mut RequestContext<'_>,
     ) -> usize {
         let mut at = 0;
         let (mut batch, mut ahead) = (Batch::new(), [Lookahead::default(); BATCH]);
         while !session.closing && !session.waiting.is_on() {
-            match self.decode(session, (bytes, at, &mut parsed), &mut batch, &mut ahead) {
+            match self.decode(session, bytes, at, &mut parsed, &mut batch, &mut ahead) {
                 Ok(Progress::More { consumed }) => {
                     self.command_logs.expect_requests(consumed as u64);
                     match self.batch(session, &batch, &ahead[..batch.len()], cx) {
@@ -238,14 +240,16 @@ impl Node {
     fn decode<'a>(
         &self,
         session: &mut Session,
-        (bytes, at, parsed): (&'a [u8], usize, &mut ParsedInput<'_>),
+        bytes: &'a [u8],
+        at: usize,
+        parsed: &mut ParsedInput<'_>,
         batch: &mut Batch<'a>,
         ahead: &mut [Lookahead; BATCH],
     ) -> Result<Progress, ProtocolError> {
         batch.clear();
         if !parsed.is_empty() {
             if self.trusts_parser(session) {
-                let end = self.take_parsed((bytes, parsed), session.db, (batch, ahead));
+                let end = self.take_parsed(bytes, parsed, session.db, batch, ahead);
                 return Ok(Progress::More { consumed: end - at });
             }
             *parsed = ParsedInput::default();

@@ -148,7 +148,7 @@ impl Node {
                 self.guard_read(spec, session, call, start, cx);
             }
             if self.held.is_on() && self.specs[spec.id as usize].demands & gate::DATA != 0 {
-                self.guard_lossless_read(spec, session, (call, start), cx);
+                self.guard_lossless_read(spec, session, call, start, cx);
             }
         }
         if self.data.block.is_some() && self.block(spec, session, call, start, cx) {
@@ -194,7 +194,7 @@ impl Node {
         let mut shut = closed & (demands | gate::RESTRICTED) != 0;
         if shut && session.is_restricted() {
             if let Err(denial) = self.check_user(spec, args, session) {
-                return Err(self.deny(denial, (spec, args), session, (cx.now, cx.out)));
+                return Err(self.deny(denial, spec, args, session, cx.now, cx.out));
             }
             shut = closed & demands != 0;
         }
@@ -397,8 +397,7 @@ impl Node {
         }
         // Monitors already saw a blocked request when it first arrived.
         if !shown {
-            let request = (&*session, call.request.args);
-            self.monitors.feed(spec, request, cx.now.wall, cx.buffer, cx.out);
+            self.monitors.feed(spec, &*session, call.request.args, cx.now.wall, cx.buffer, cx.out);
         }
     }
 
@@ -608,7 +607,7 @@ impl Node {
             || self.command_logs.may_be_large(buffered)
             || !self.data.splices.is_empty()
         {
-            self.record_cost(spec, (session, args), spent, start..start + buffered, cx.now);
+            self.record_cost(spec, session, args, spent, start..start + buffered, cx.now);
         }
         if now.wrapping_sub(cx.read_at) >= self.statistics.thresholds.millisecond {
             self.advance_clock(now, session, cx);

@@ -115,9 +115,11 @@ impl Node {
     #[inline]
     pub(super) fn take_parsed<'a>(
         &self,
-        (bytes, parsed): (&'a [u8], &mut ParsedInput<'_>),
+        bytes: &'a [u8],
+        parsed: &mut ParsedInput<'_>,
         db: u32,
-        (batch, ahead): (&mut Batch<'a>, &mut [Lookahead; BATCH]),
+        batch: &mut Batch<'a>,
+        ahead: &mut [Lookahead; BATCH],
     ) -> usize {
         let count = parsed.requests.len().min(BATCH - batch.len());
         let (taken, rest) = parsed.requests.split_at(count);
@@ -156,7 +158,7 @@ impl Node {
             if let ([_], true, Some(session)) =
                 (parsed.requests, inputs.len() > 1, self.sessions.get(*conn))
             {
-                self.take_parsed((bytes, &mut parsed), session.db, (&mut batch, &mut ahead));
+                self.take_parsed(bytes, &mut parsed, session.db, &mut batch, &mut ahead);
             }
         }
         self.prefetch_batch(&batch, &ahead[..batch.len()]);

@@ -53,9 +53,8 @@ impl<'c> ScriptHost<'c> {
         if self.node.active_gates & demands & gate::FRESH != 0 {
             return Err("ERR Can not execute the command on a stale replica".into());
         }
-        let when = (self.now, &*self.out);
         if let Err(denial) =
-            self.node.authorize_nested((spec, args), self.session, Context::Lua, when)
+            self.node.authorize_nested(spec, args, self.session, Context::Lua, self.now, &*self.out)
         {
             let why = denial.message(self.session.user(), spec);
             return Err(format!("ERR ACL failure in script: {why}"));

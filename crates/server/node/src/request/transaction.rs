@@ -136,8 +136,9 @@ impl Node {
                 continue;
             }
             // The user may have changed since the request was queued.
-            let (request, when) = ((spec, &args[..]), (cx.now, &*cx.out));
-            if let Err(denial) = self.authorize_nested(request, session, Context::Multi, when) {
+            if let Err(denial) =
+                self.authorize_nested(spec, &args, session, Context::Multi, cx.now, cx.out)
+            {
                 let start = cx.buffer.len();
                 Reply::new(cx.buffer, session.protocol).error(&denial.message_at_exec());
                 self.statistics.rejected(Some(spec.id), &cx.buffer[start..]);

@@ -86,7 +86,7 @@ impl Libraries {
                 continue;
             }
             let mut batch = Batch::new();
-            let made = self.compile(text, (&mut batch, &mut BTreeSet::new()), out);
+            let made = self.compile(text, &mut batch, &mut BTreeSet::new(), out);
             if let Err(why) = made.and_then(|_| self.check(&batch)) {
                 out.log(
                     Level::Warning,
@@ -130,7 +130,7 @@ impl Libraries {
         out: &mut Out,
     ) -> Result<(), String> {
         let (mut batch, mut names) = (Batch::new(), BTreeSet::new());
-        let compile = |text: &&[u8]| self.compile(&Arc::from(*text), (&mut batch, &mut names), out);
+        let compile = |text: &&[u8]| self.compile(&Arc::from(*text), &mut batch, &mut names, out);
         let made = coming.iter().try_for_each(compile);
         let fits = made.and_then(|()| match policy {
             RestorePolicy::Flush => Ok(()),
@@ -176,7 +176,8 @@ impl Libraries {
     fn compile(
         &mut self,
         text: &Arc<[u8]>,
-        (batch, names): (&mut Batch, &mut BTreeSet<String>),
+        batch: &mut Batch,
+        names: &mut BTreeSet<String>,
         out: &mut Out,
     ) -> Result<(), String> {
         let title = library_header(text)?;

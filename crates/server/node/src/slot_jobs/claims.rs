@@ -69,7 +69,8 @@ impl SlotClaims {
     pub(crate) fn next_step(
         &mut self,
         markers: &Markers,
-        (topology, mine): (&Topology, &SlotSet),
+        topology: &Topology,
+        mine: &SlotSet,
         settle_time: Span,
         now: Instant,
     ) -> Option<ClaimStep> {
@@ -145,7 +146,8 @@ impl SlotClaims {
     /// Handles the control plane's answer. Returns the job if this node now has all of its slots.
     pub(crate) fn answered(
         &mut self,
-        (number, is_decided): (u64, bool),
+        number: u64,
+        is_decided: bool,
         mine: &SlotSet,
         now: Instant,
     ) -> Option<Job> {

@@ -1,5 +1,6 @@
 //! The source's connection to the target: the offer, the target's replies, and timeouts.
 
+use super::import::Offer;
 use super::sender::Sender;
 use cluster::NodeId;
 use connector::{ConnectAttempt, Credentials, Target, line};
@@ -56,26 +57,37 @@ pub(crate) struct ExportLink {
     flushes: u64,
 }
 
+/// The target of a migration, and how to connect to it.
+pub(crate) struct Destination {
+    pub(crate) peer: NodeId,
+    pub(crate) target: Target,
+    pub(crate) credentials: Option<Credentials>,
+    pub(crate) source: Option<IpAddr>,
+    pub(crate) tls: bool,
+}
+
 /// Connecting.
 impl ExportLink {
-    /// Connects to `peer`, to authenticate and send the `offer` of these slots.
+    /// Connects to a node, to authenticate and send the offer.
     pub(crate) fn connect(
-        (peer, target): (NodeId, &Target),
-        (credentials, source, tls): (Option<Credentials>, Option<IpAddr>, bool),
-        (offer, slots): (&[String], SlotSet),
-        (keyspace, random, now): (&Keyspace, u64, Instant),
+        to: Destination,
+        offer: Offer,
+        keyspace: &Keyspace,
+        random: u64,
+        now: Instant,
         out: &mut Out,
     ) -> Self {
+        let Destination { peer, target, credentials, source, tls } = to;
         let mut requests = Vec::new();
         credentials.iter().for_each(|credentials| credentials.encode(&mut requests));
-        encode(&offer.iter().collect::<Vec<_>>(), &mut requests);
+        encode(&offer.words().iter().collect::<Vec<_>>(), &mut requests);
         let attempt =
-            ConnectAttempt::begin_with(target, source, tls, Token(TOKENS | random >> 8), out);
+            ConnectAttempt::begin_with(&target, source, tls, Token(TOKENS | random >> 8), out);
         ExportLink {
             state: State::Connecting(attempt, requests),
             peer,
             address: format!("{}:{}", target.host, target.port),
-            slots,
+            slots: offer.job.slots,
             awaits_auth: credentials.is_some(),
             auth_error: None,
             heard: now,

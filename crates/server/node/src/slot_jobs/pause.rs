@@ -44,7 +44,8 @@ impl SlotPause {
     /// wait for a closed slot.
     pub(crate) fn update(
         &mut self,
-        (closed, throttled): (SlotSet, SlotSet),
+        closed: SlotSet,
+        throttled: SlotSet,
         is_primary: bool,
         now: Instant,
     ) {

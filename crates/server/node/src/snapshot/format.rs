@@ -22,11 +22,7 @@ pub(crate) struct SnapshotFormat {
 
 impl SnapshotFormat {
     /// RDB format with these AUX fields.
-    pub(crate) fn rdb(
-        (options, format): (Options, Format),
-        aux: &Aux,
-        functions: &Functions,
-    ) -> Self {
+    pub(crate) fn rdb(options: Options, format: Format, aux: &Aux, functions: &Functions) -> Self {
         let aux: Vec<_> = aux.iter().map(|(name, value)| (*name, value.as_str())).collect();
         let (mut encoder, mut header) = (rdb::Encoder::new(options, format), Encoded::default());
         encoder.begin(&aux, functions, &mut header);
@@ -34,7 +30,7 @@ impl SnapshotFormat {
     }
 
     /// Command format, between the annotations `first` and `last`.
-    pub(crate) fn commands((first, last): (&str, String), functions: &Functions) -> Self {
+    pub(crate) fn commands(first: &str, last: String, functions: &Functions) -> Self {
         let (mut encoder, mut header) = (aof::Encoder::new(last), Encoded::default());
         encoder.begin(first, functions, &mut header);
         SnapshotFormat {

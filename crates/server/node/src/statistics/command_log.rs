@@ -84,7 +84,8 @@ impl Log {
         seconds: u64,
         value: u64,
         client: (String, String),
-        (most, limits): (usize, EntryLimits),
+        most: usize,
+        limits: EntryLimits,
     ) {
         let (peer, name) = client;
         let entry =
@@ -161,7 +162,7 @@ mod tests {
         assert_eq!(kept[31], b"... (9 more arguments)");
         let mut log = Log::default();
         for _ in 0..5 {
-            log.add(&args, 0, 0, Default::default(), (3, limits));
+            log.add(&args, 0, 0, Default::default(), 3, limits);
         }
         assert_eq!((log.len(), log.entries[0].id), (3, 4));
     }

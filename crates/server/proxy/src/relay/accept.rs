@@ -29,7 +29,7 @@ impl Relay {
         let (front, paused) = self.effective_frontend(front);
         let capacity = self.setup.files.saturating_sub(self.links.len());
         let admission = &self.setup.frontends[usize::from(front)].admission;
-        if !admission.accept(&mut self.sessions, capacity, (conn, peer), now.mono, out) {
+        if !admission.accept(&mut self.sessions, capacity, conn, peer, now.mono, out) {
             return;
         }
         let login = match &self.backends[usize::from(front)] {

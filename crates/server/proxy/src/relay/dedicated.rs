@@ -48,8 +48,7 @@ impl Relay {
         cx.client.waits = true;
         let front = cx.client.front;
         let Some((server, _)) = owner else {
-            let way = (front, cx.client.login);
-            self.send(way, expected, sending.request, cx.now.mono, cx.out);
+            self.send(front, cx.client.login, expected, sending.request, cx.now.mono, cx.out);
             return true;
         };
         let link = match cx.client.dedicated.filter(|own| self.links.server(*own) == Some(server)) {
@@ -70,7 +69,8 @@ impl Relay {
     #[cold]
     pub(super) fn send_dedicated(
         &mut self,
-        (server, request_id): (u32, RequestId),
+        server: u32,
+        request_id: RequestId,
         expected: PendingRequest,
         request: &[u8],
         out: &mut Out,
@@ -111,7 +111,7 @@ impl Relay {
     ) -> LinkId {
         let id = self.links.take_idle(server, login).unwrap_or_else(|| {
             let target = &self.servers[server as usize].0;
-            self.links.open((server, target), login, out)
+            self.links.open(server, target, login, out)
         });
         if let Some(link) = self.links.get_mut(id) {
             link.owner = Some(owner);
@@ -124,7 +124,8 @@ impl Relay {
     pub(super) fn release_dedicated(
         &mut self,
         id: LinkId,
-        (owner, is_refused): (Owner, bool),
+        owner: Owner,
+        is_refused: bool,
         now: Instant,
         out: &mut Out,
     ) {

@@ -130,14 +130,15 @@ impl Relay {
     ) {
         let expected = PendingRequest::new(Recipient::Client(request_id), sending, cx.now.mono);
         let (front, login) = (cx.client.front, cx.client.login);
-        self.send((front, login), expected, sending.request, cx.now.mono, cx.out);
+        self.send(front, login, expected, sending.request, cx.now.mono, cx.out);
     }
 
     /// Sends a request to the owner of its shard, or queues it for retry if there is none.
     #[inline]
     pub(super) fn send(
         &mut self,
-        (front, login): (u16, super::LoginId),
+        front: u16,
+        login: super::LoginId,
         expected: PendingRequest,
         request: &[u8],
         now: Instant,
@@ -151,7 +152,7 @@ impl Relay {
         if let Recipient::Client(request_id) = expected.recipient
             && expected.dedicated
         {
-            return self.send_dedicated((first, request_id), expected, request, out);
+            return self.send_dedicated(first, request_id, expected, request, out);
         }
         // All requests of a client use the same connection, which preserves their order.
         let way = match expected.recipient {
@@ -179,7 +180,7 @@ impl Relay {
         }
         let link = self.links.shared(server, login).unwrap_or_else(|| {
             let target = &self.servers[server as usize].0;
-            let link = self.links.open((server, target), login, out);
+            let link = self.links.open(server, target, login, out);
             self.links.share(server, login, link);
             link
         });

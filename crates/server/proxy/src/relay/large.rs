@@ -45,7 +45,7 @@ impl Relay {
             let sending = OutgoingRequest { shard: spot, writes, request: &[] };
             let mut expected = PendingRequest::new(Recipient::Client(request_id), &sending, now);
             expected.words = Some(Arc::new(words.to_vec()));
-            relay.send((cx.client.front, cx.client.login), expected, &[], now, cx.out);
+            relay.send(cx.client.front, cx.client.login, expected, &[], now, cx.out);
         };
         Some(cx.in_isolation(|cx| self.route_by(key, cx, send)))
     }
@@ -54,7 +54,7 @@ impl Relay {
     #[cold]
     pub(super) fn borrow_link(&mut self, server: u32, login: LoginId, out: &mut Out) -> LinkId {
         let id = self.links.take_idle(server, login).unwrap_or_else(|| {
-            self.links.open((server, &self.servers[server as usize].0), login, out)
+            self.links.open(server, &self.servers[server as usize].0, login, out)
         });
         // Its reply must not take the fast path.
         self.links.get_mut(id).into_iter().for_each(|link| link.proven = false);

@@ -100,7 +100,8 @@ impl Links {
     /// Begins to connect.
     pub(crate) fn open(
         &mut self,
-        (server, target): (u32, &Target),
+        server: u32,
+        target: &Target,
         login: LoginId,
         out: &mut Out,
     ) -> LinkId {
@@ -142,8 +143,10 @@ impl Links {
     /// Starts the handshake on a new connection. Returns `None` if it is no longer needed.
     pub(crate) fn connected(
         &mut self,
-        (conn, token): (ConnId, Token),
-        (greeting, count): (Vec<u8>, u32),
+        conn: ConnId,
+        token: Token,
+        greeting: Vec<u8>,
+        count: u32,
         out: &mut Out,
     ) -> Option<LinkId> {
         let id = self.attempts.remove(&token)?;

@@ -146,13 +146,7 @@ impl Relay {
             b"ticket" => {
                 let (ticket, mut request) = (MigrationMarkers::of(&moving.name).ticket, Vec::new());
                 encode(&["GET", &ticket], &mut request);
-                self.ask_cluster(
-                    front,
-                    Recipient::Client(request_id()),
-                    (&request, 0),
-                    now,
-                    cx.out,
-                );
+                self.ask_cluster(front, Recipient::Client(request_id()), &request, 0, now, cx.out);
             }
             b"hold" if members.has_ejected() => {
                 cx.reply_error("ERR A server of the pool is ejected, and its keys map to others");
@@ -180,7 +174,8 @@ impl Relay {
         &mut self,
         front: u16,
         recipient: Recipient,
-        (request, passed): (&[u8], u32),
+        request: &[u8],
+        passed: u32,
         now: Instant,
         out: &mut Out,
     ) {
@@ -194,7 +189,8 @@ impl Relay {
             now,
         );
         self.send(
-            (to, login),
+            to,
+            login,
             PendingRequest { skip_replies: passed, ..expected },
             request,
             now,
@@ -233,7 +229,8 @@ impl Relay {
                     self.ask_cluster(
                         front,
                         Recipient::Migration(front),
-                        (&request, 0),
+                        &request,
+                        0,
                         now.mono,
                         out,
                     );
@@ -261,7 +258,7 @@ impl Relay {
         encode(&["DEL", &marks.ticket], &mut requests);
         encode(&["EXISTS", &marks.moved], &mut requests);
         self.set_stage(front, MigrationState::Asking(None));
-        self.ask_cluster(front, Recipient::Migration(front), (&requests, 1), now, out);
+        self.ask_cluster(front, Recipient::Migration(front), &requests, 1, now, out);
     }
 
     /// Handles the reply, or the error, to the check of a pool's marker keys.

@@ -161,13 +161,13 @@ impl Relay {
         let Retry { front, login, mut expected, mut bytes } = retry;
         expected.sent = now;
         let (Some(server), Recipient::Client(request_id)) = (importer, expected.recipient) else {
-            return self.send((front, login), expected, &bytes, now, out);
+            return self.send(front, login, expected, &bytes, now, out);
         };
         bytes.splice(..0, self.asking(front));
         expected.len = bytes.len();
         expected.skip_replies += 1;
         match expected.dedicated {
-            true => self.send_dedicated((server, request_id), expected, &bytes, out),
+            true => self.send_dedicated(server, request_id, expected, &bytes, out),
             false => self.send_to(server, login, expected, &bytes, out),
         }
     }

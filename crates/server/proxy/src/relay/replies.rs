@@ -24,8 +24,8 @@ impl Relay {
         // A node may take the proxy's certificate for a user's, whose rights are not the client's.
         let backend = &self.backends[usize::from(self.servers[server as usize].1)];
         let resets = self.links.tls && matches!(backend, Backend::Cluster(_));
-        let greeting = self.logins.get(login).greeting(resets, self.renames_at(server));
-        if self.links.connected((conn, token), greeting, out).is_none() {
+        let (greeting, count) = self.logins.get(login).greeting(resets, self.renames_at(server));
+        if self.links.connected(conn, token, greeting, count, out).is_none() {
             out.close(conn);
         }
     }
@@ -117,7 +117,7 @@ impl Relay {
             return;
         }
         if let Recipient::Client(request_id) = recipient
-            && self.repeats_read(id, (request_id, reply), now, out)
+            && self.repeats_read(id, request_id, reply, now, out)
         {
             return;
         }
@@ -126,7 +126,7 @@ impl Relay {
             // Its keys are still watched.
             (Some(_), _) if ran_singly => drop(self.links.remove(id, out)),
             (Some(owner), Recipient::Client(_)) => {
-                self.release_dedicated(id, (owner, is_error(reply)), now.mono, out);
+                self.release_dedicated(id, owner, is_error(reply), now.mono, out);
             }
             _ => {}
         }
@@ -211,7 +211,8 @@ impl Relay {
     fn repeats_read(
         &mut self,
         id: LinkId,
-        (request_id, reply): (RequestId, &[u8]),
+        request_id: RequestId,
+        reply: &[u8],
         now: Now,
         out: &mut Out,
     ) -> bool {
@@ -222,7 +223,7 @@ impl Relay {
         };
         let (expected, bytes) =
             (expected.clone(), link.resend_buffer.all()[..expected.len].to_vec());
-        if !self.has_overtaken((request_id, &expected), (&bytes, reply), now, out) {
+        if !self.has_overtaken(request_id, &expected, &bytes, reply, now, out) {
             return false;
         }
         if let Some((retry, _)) = self.take_for_retry(id, request_id, now.mono) {

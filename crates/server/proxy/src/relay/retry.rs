@@ -168,8 +168,10 @@ impl Relay {
     #[cold]
     pub(super) fn has_overtaken(
         &mut self,
-        (request_id, expected): (RequestId, &PendingRequest),
-        (bytes, reply): (&[u8], &[u8]),
+        request_id: RequestId,
+        expected: &PendingRequest,
+        bytes: &[u8],
+        reply: &[u8],
         now: Now,
         out: &mut Out,
     ) -> bool {

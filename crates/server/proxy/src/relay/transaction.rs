@@ -132,7 +132,7 @@ impl Relay {
             // Outside MULTI a blocking command would block a shared connection.
             if gate::demands(spec) & gate::QUEUED == 0
                 || spec.flags.has(flag::BLOCKING)
-                || self.append(&mut queue, (spec, &args, raw), cx).is_err()
+                || self.append(&mut queue, spec, &args, raw, cx).is_err()
             {
                 return false;
             }
@@ -148,7 +148,7 @@ impl Relay {
         cx: &mut ClientContext<'_>,
     ) {
         let Some(mut queue) = cx.client.transaction.take() else { return };
-        let appended = self.append(&mut queue, (spec, args, raw), cx);
+        let appended = self.append(&mut queue, spec, args, raw, cx);
         cx.client.transaction = Some(queue);
         match appended {
             Ok(()) => self.check_queued(raw, cx),
@@ -159,7 +159,9 @@ impl Relay {
     fn append(
         &self,
         queue: &mut Transaction,
-        (spec, args, raw): (&Command, &[&[u8]], &[u8]),
+        spec: &Command,
+        args: &[&[u8]],
+        raw: &[u8],
         cx: &ClientContext<'_>,
     ) -> Result<(), String> {
         if spec.flags.has(flag::NO_MULTI) {
@@ -241,9 +243,9 @@ impl Relay {
             self.fence(shard, cx);
             let (recipient, now) = (Recipient::Client(cx.expect()), cx.now.mono);
             let request = PendingRequest::new(recipient, &sending(shard), now);
-            let way = (cx.client.front, cx.client.login);
             return self.send(
-                way,
+                cx.client.front,
+                cx.client.login,
                 request.of_transaction(queue.framing()),
                 &queue.bytes,
                 now,

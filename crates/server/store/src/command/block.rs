@@ -63,7 +63,7 @@ impl WakeCondition {
                 group.is_none_or(|(group, log)| match self {
                     _ if log.has_after(group.last_id) => true,
                     WakeCondition::Claimable(_, idle) => {
-                        group.claimable(log, (*idle, now)).is_none_or(|mut it| it.next().is_some())
+                        group.claimable(log, *idle, now).is_none_or(|mut it| it.next().is_some())
                     }
                     _ => false,
                 })

@@ -117,7 +117,7 @@ fn is_taken(data: &mut Data<'_>, db_slot: DbSlot, hash: Hash, key: &[u8]) -> boo
     let Some(entry) = data.keyspace.get(db_slot, hash, key) else { return false };
     let due = is_expired(entry, data.now, data.expired);
     if due {
-        super::note_expired(entry, (db_slot, data.now), data.effects, data.counters);
+        super::note_expired(entry, db_slot, data.now, data.effects, data.counters);
         data.keyspace.edit(db_slot, hash, key).remove();
         let mut digits = itoa::Buffer::new();
         data.effects.command(0, &[b"SELECT", digits.format(db_slot.db()).as_bytes()]);

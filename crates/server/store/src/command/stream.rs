@@ -117,7 +117,8 @@ fn change<R>(
 /// Edits an existing group without triggering WATCH.
 fn change_group<R>(
     data: &mut Data<'_>,
-    (key, name): (Key<'_>, &[u8]),
+    key: Key<'_>,
+    name: &[u8],
     edit: impl FnOnce(&mut Group, &Log, &mut Effects) -> R,
 ) -> R {
     change(data, key, |stream, effects| {

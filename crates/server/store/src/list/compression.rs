@@ -62,7 +62,8 @@ impl List {
     /// Edits the chunk that holds `rank`, and compresses what becomes of it.
     pub(super) fn edit_at<R>(
         &mut self,
-        (rank, depth): (usize, usize),
+        rank: usize,
+        depth: usize,
         change: impl FnOnce(&mut ListChunk, usize) -> (R, Change<ListChunk>),
     ) -> Option<R> {
         let mut ranks = 0..0;

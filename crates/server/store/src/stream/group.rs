@@ -275,7 +275,8 @@ impl Group {
     pub fn claimable<'g>(
         &'g self,
         log: &'g Log,
-        (least_idle, now): (u64, u64),
+        least_idle: u64,
+        now: u64,
     ) -> Option<impl Iterator<Item = (Id, &'g Pending)>> {
         let ranks = self.claim_order.as_ref()?.entries.iter();
         let all = ranks.filter_map(|((.., id), ())| Some((*id, self.pending.get(id)?)));

@@ -167,7 +167,8 @@ impl Log {
     /// part is to be kept.
     pub fn excess_where(
         &self,
-        (keep, most): (TrimStrategy, usize),
+        keep: TrimStrategy,
+        most: usize,
         last: Id,
         may_go: impl Fn(Id) -> bool,
     ) -> Vec<Id> {

@@ -26,7 +26,8 @@ impl<'t, 'k> Edit<'t, 'k> {
     pub(super) fn new(
         table: &'t mut Table,
         snapshot: &'t mut Snapshot,
-        (hash, key): (Hash, &'k [u8]),
+        hash: Hash,
+        key: &'k [u8],
         place: Option<EntryPosition>,
     ) -> Self {
         Edit { table, snapshot, hash, key, position: place, access: 0, added: false }

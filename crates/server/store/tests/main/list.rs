@@ -56,7 +56,8 @@ struct Pair {
 }
 
 fn remove_matches(
-    (list, limit): (&mut List, ChunkLimit),
+    list: &mut List,
+    limit: ChunkLimit,
     text: &[u8],
     most: usize,
     side: Side,
@@ -77,7 +78,7 @@ impl Pair {
             at.reverse();
         }
         at.truncate(most);
-        assert_eq!(remove_matches((&mut self.list, self.limit), text, most, side), at.len());
+        assert_eq!(remove_matches(&mut self.list, self.limit, text, most, side), at.len());
         at.sort_unstable();
         at.iter().rev().for_each(|at| drop(self.model.remove(*at)));
     }
@@ -196,7 +197,7 @@ fn a_long_list_fills_and_frees_its_chunks() {
     assert_eq!((clone.len(), list.len()), (100_000, 99_999));
     (1..100_000).for_each(|_| list.pop(Side::Right));
     assert_eq!((list.len(), list.footprint()), (0, 0));
-    assert_eq!(remove_matches((&mut list, ChunkLimit::default()), b"x", 1, Side::Left), 0);
+    assert_eq!(remove_matches(&mut list, ChunkLimit::default(), b"x", 1, Side::Left), 0);
 }
 
 #[test]
@@ -236,12 +237,9 @@ fn equal_elements_are_removed_in_one_pass() {
         let text: &[u8] = if n.is_multiple_of(2) { b"same" } else { b"other" };
         list.push(Side::Right, NewElement::new(text), ChunkLimit::default());
     }
+    assert_eq!(remove_matches(&mut list, ChunkLimit::default(), b"same", 1000, Side::Right), 1000);
     assert_eq!(
-        remove_matches((&mut list, ChunkLimit::default()), b"same", 1000, Side::Right),
-        1000
-    );
-    assert_eq!(
-        remove_matches((&mut list, ChunkLimit::default()), b"same", usize::MAX, Side::Left),
+        remove_matches(&mut list, ChunkLimit::default(), b"same", usize::MAX, Side::Left),
         99_000
     );
     assert!(texts(ListRef::Large(&list), 0..list.len(), Side::Left) == vec![b"other"; 100_000]);
@@ -266,6 +264,6 @@ fn only_the_interior_is_compressed_and_it_stays_so_when_edited() {
     list.insert(12_000, NewElement::new(&long[..4000]), limit);
     list.set(7000, NewElement::new(b"changed"), limit);
     assert_compressed(&list);
-    assert_eq!(remove_matches((&mut list, limit), b"changed", 1, Side::Right), 1);
+    assert_eq!(remove_matches(&mut list, limit, b"changed", 1, Side::Right), 1);
     assert_compressed(&list);
 }

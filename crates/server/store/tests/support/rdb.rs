@@ -68,17 +68,18 @@ pub(crate) fn save_with(
     units: u32,
     change: impl FnMut(&mut Keyspace),
 ) -> Vec<u8> {
-    encode(keyspace, (options, Vendor::Redis), units, change)
+    encode(keyspace, options, Vendor::Redis, units, change)
 }
 
 /// Saves a keyspace in a vendor's format, if it needs one.
 pub(crate) fn save_as(keyspace: &mut Keyspace, vendor: Vendor) -> Vec<u8> {
-    encode(keyspace, (ALL, vendor), u32::MAX, |_| ())
+    encode(keyspace, ALL, vendor, u32::MAX, |_| ())
 }
 
 fn encode(
     keyspace: &mut Keyspace,
-    (options, vendor): (Options, Vendor),
+    options: Options,
+    vendor: Vendor,
     units: u32,
     mut change: impl FnMut(&mut Keyspace),
 ) -> Vec<u8> {

@@ -9,7 +9,8 @@ use wire::reply::Reply;
 impl Node {
     pub(super) fn kill_link(
         &self,
-        (direction, name): (&[u8], &[u8]),
+        direction: &[u8],
+        name: &[u8],
         reply: &mut Reply<'_>,
         out: &mut Out,
     ) {

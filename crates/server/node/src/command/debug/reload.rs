@@ -28,7 +28,7 @@ impl Node {
                     position = table.scan(position, |entry| entries.push(entry));
                 }
                 for entry in entries {
-                    copy(db, entry, &settings, (&mut loader, &mut fresh))?;
+                    copy(db, entry, &settings, &mut loader, &mut fresh)?;
                 }
             }
         }
@@ -41,7 +41,8 @@ fn copy(
     db: u32,
     entry: EntryRef<'_>,
     settings: &Settings,
-    (loader, fresh): (&mut Loader, &mut Keyspace),
+    loader: &mut Loader,
+    fresh: &mut Keyspace,
 ) -> Result<(), String> {
     let bytes = payload::encode(entry.view(), None).to_vec();
     let value = payload::decode(&bytes, settings).map_err(|error| error.to_string())?;

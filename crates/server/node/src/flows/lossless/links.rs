@@ -26,14 +26,14 @@ impl Node {
     pub(crate) fn on_witness_event(&mut self, event: Event<'_>, now: Now, out: &mut Out) {
         let mono = now.mono;
         let handle = |links: &mut Links, protocol: &mut _| match event {
-            Event::Received { conn, bytes } => links.received((conn, bytes), protocol, mono, out),
-            Event::Closed { conn, why } => links.closed((conn, why), protocol, mono, out),
-            Event::Connected { conn, token, peer } => links.connected(token, (conn, peer), out),
+            Event::Received { conn, bytes } => links.received(conn, bytes, protocol, mono, out),
+            Event::Closed { conn, why } => links.closed(conn, why, protocol, mono, out),
+            Event::Connected { conn, token, peer } => links.connected(token, conn, peer, out),
             Event::ConnectFailed { token, why } => {
-                links.connect_failed((token, why), protocol, mono, out)
+                links.connect_failed(token, why, protocol, mono, out)
             }
             Event::Resolved { token, addresses } => {
-                links.resolved((token, addresses), protocol, mono, out)
+                links.resolved(token, addresses, protocol, mono, out)
             }
             _ => {}
         };
@@ -44,11 +44,12 @@ impl Node {
     /// Handles the completion of an operation on the state file.
     pub(crate) fn state_file_done(
         &mut self,
-        done: (Ticket, &Result<FileOutput, FileError>),
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
         now: Now,
         out: &mut Out,
     ) {
-        match self.lossless.file_done(done, now.mono, out) {
+        match self.lossless.file_done(ticket, result, now.mono, out) {
             Ok(true) => self.finish_startup(now, out),
             Ok(false) if self.recovery.is_closing() => self.exit_if_recorded(now, out),
             Ok(false) => {}
@@ -87,11 +88,12 @@ impl Node {
     /// Sends the witness's replies that have waited for this file operation.
     pub(crate) fn witness_file_done(
         &mut self,
-        done: (Ticket, &Result<FileOutput, FileError>),
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
         now: Now,
         out: &mut Out,
     ) {
-        for (conn, reply) in self.witness.file_done(done, now.mono, out) {
+        for (conn, reply) in self.witness.file_done(ticket, result, now.mono, out) {
             self.sessions.reply_deferred(conn, Awaited::WitnessFile, reply.as_bytes(), out);
         }
     }

@@ -21,7 +21,7 @@ impl Node {
                 self.lossless.tenure_mut().into_iter().for_each(Tenure::disable);
             }
             Event::Elected(motive) => self.on_elected(motive, now, out),
-            Event::NotElected(motive, failure) => self.on_not_elected((motive, &failure), now, out),
+            Event::NotElected(motive, failure) => self.on_not_elected(motive, &failure, now, out),
             Event::WitnessesUnchanged(failure) => {
                 let requests = self.lossless.take_requests(|it| matches!(it, Goal::Witnesses(_)));
                 self.fail_requests(requests, &failure.to_string(), out);
@@ -91,7 +91,7 @@ impl Node {
         }
     }
 
-    fn on_not_elected(&mut self, (motive, failure): (Motive, &Failure), now: Now, out: &mut Out) {
+    fn on_not_elected(&mut self, motive: Motive, failure: &Failure, now: Now, out: &mut Out) {
         let reason = self.lossless.explain(&failure.to_string());
         let requests = self.lossless.take_requests(Goal::is_election);
         let is_requested = !requests.is_empty();

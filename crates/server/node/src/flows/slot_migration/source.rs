@@ -3,7 +3,7 @@
 
 use crate::node::Node;
 use crate::slot_jobs::{
-    ExportLink, JobEnd, LinkFailure, Offer, Operation, Phase, SlotExport, find_target,
+    Destination, ExportLink, JobEnd, LinkFailure, Offer, Operation, Phase, SlotExport, find_target,
     is_target_gone,
 };
 use authority::access::Operation::{ConfirmGive, LeadShard, MoveSlots, WriteMarker};
@@ -41,12 +41,10 @@ impl Node {
                 self.advance_copy(&mut export, topology, now, out)
             }
             Phase::Withdrawing { commit } => {
-                self.advance_withdrawal((&mut export, commit), now, out);
+                self.advance_withdrawal(&mut export, commit, now, out);
                 Ok(())
             }
-            Phase::Given { commit } => {
-                self.advance_given((&mut export, commit), topology, now, out)
-            }
+            Phase::Given { commit } => self.advance_given(&mut export, commit, topology, now, out),
             Phase::CleaningUp => self.await_purge(export.job()),
         };
         if let Some(link) = export.link_mut().filter(|_| result.is_ok()) {
@@ -160,7 +158,8 @@ impl Node {
     /// it, before it learned of the marker.
     fn advance_withdrawal(
         &mut self,
-        (export, commit): (&mut SlotExport, u64),
+        export: &mut SlotExport,
+        commit: u64,
         now: Now,
         out: &mut Out,
     ) {
@@ -181,7 +180,8 @@ impl Node {
     /// Offers given slots to the target until it claims them.
     fn advance_given(
         &mut self,
-        (export, commit): (&mut SlotExport, u64),
+        export: &mut SlotExport,
+        commit: u64,
         topology: &Topology,
         now: Now,
         out: &mut Out,
@@ -299,13 +299,14 @@ impl Node {
             some(&login.password).or_else(|| some(self.config.admission.acl.requirepass()));
         let credentials =
             password.map(|password| Credentials { user: some(&login.user), password });
-        ExportLink::connect(
-            (target.id, &Target { host: target.at.ip.clone(), port: target.at.port }),
-            (credentials, self.config.repl.source.parse().ok(), self.config.tls.cluster),
-            (&offer.words(), offer.job.slots),
-            (keyspace, self.random.number(), now.mono),
-            out,
-        )
+        let to = Destination {
+            peer: target.id,
+            target: Target { host: target.at.ip.clone(), port: target.at.port },
+            credentials,
+            source: self.config.repl.source.parse().ok(),
+            tls: self.config.tls.cluster,
+        };
+        ExportLink::connect(to, offer, keyspace, self.random.number(), now.mono, out)
     }
 
     /// Whether an event belongs to a link to a target.

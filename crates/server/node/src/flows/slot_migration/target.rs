@@ -75,7 +75,7 @@ impl Node {
             // Clients are waiting for the offered slots.
             self.fail_import("ERR Interrupted by the cutover of another migration", now, out);
         }
-        self.check_offer(&offer, (&topology, &taken), now, out)?;
+        self.check_offer(&offer, &topology, &taken, now, out)?;
         self.slot_jobs.begin(&offer.job, Operation::Import, now, out);
         self.write_marker(&Marker::Import(offer.job.clone()), now, out);
         let mut import = SlotImport::new(offer, self.data.keyspace.migration.flushes, now.mono);
@@ -103,7 +103,8 @@ impl Node {
     fn check_offer(
         &mut self,
         offer: &Offer,
-        (topology, taken): (&Topology, &SlotSet),
+        topology: &Topology,
+        taken: &SlotSet,
         now: Now,
         out: &mut Out,
     ) -> Result<(), String> {
@@ -198,7 +199,7 @@ impl ImportApplier<'_> {
         (is_write && !self.import.is_complete() && self.import.job().slots.contains(slot))
             .then_some(())?;
         let node = &mut *self.node;
-        node.apply_to_data(spec, (args, bodies), self.now, &mut self.reply).ok()?;
+        node.apply_to_data(spec, args, bodies, self.now, &mut self.reply).ok()?;
         if node.stream.has_backlog() {
             // The replicas apply what this node has applied, not its effects.
             self.raw.clear();
@@ -373,8 +374,13 @@ impl Node {
     fn advance_claim(&mut self, topology: &Topology, now: Now, out: &mut Out) {
         let (timeout, may_claim) = (self.migration_timeout(), self.may(MoveSlots(now.mono)));
         let Some(clustering) = self.clustering.as_mut().filter(|_| may_claim) else { return };
-        let view = (topology, clustering.shard_slots());
-        match self.slot_claims.next_step(self.slot_markers.get(), view, timeout, now.mono) {
+        match self.slot_claims.next_step(
+            self.slot_markers.get(),
+            topology,
+            clustering.shard_slots(),
+            timeout,
+            now.mono,
+        ) {
             Some(ClaimStep::Claim(job)) => {
                 self.slot_claims.begin(job, clustering.request_commit(), self.stream.end());
             }
@@ -420,8 +426,16 @@ impl Node {
     }
 
     /// Handles the control plane's answer to a claim.
-    pub(in crate::flows) fn on_claimed(&mut self, answer: (u64, bool), now: Now, out: &mut Out) {
-        if let Some(job) = self.slot_claims.answered(answer, &self.own_slots(), now.mono) {
+    pub(in crate::flows) fn on_claimed(
+        &mut self,
+        number: u64,
+        is_decided: bool,
+        now: Now,
+        out: &mut Out,
+    ) {
+        if let Some(job) =
+            self.slot_claims.answered(number, is_decided, &self.own_slots(), now.mono)
+        {
             self.finish_slot_job(job.name, JobEnd::Success, now, out);
         }
         self.update_slot_pause(now);

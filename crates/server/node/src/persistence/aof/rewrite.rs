@@ -285,7 +285,8 @@ impl Aof {
     /// Handles a completed file operation, if it belongs to the rewrite.
     pub(super) fn rewrite_step(
         &mut self,
-        (ticket, result): (Ticket, &Result<FileOutput, FileError>),
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
         config: &config::Aof,
         now: Now,
         out: &mut Out,

@@ -126,7 +126,7 @@ impl Change {
 }
 
 fn expire(cx: &mut Context<'_>, request: &Request<'_>, scale: TimeScale) -> Outcome {
-    let list = FieldList::find(request.args, (3, 1), |words| Conditions::parse(words).map(drop))?;
+    let list = FieldList::find(request.args, 3, 1, |words| Conditions::parse(words).map(drop))?;
     let conditions = list.parse(Conditions::parse)?;
     let at = scale.time(request.arg(2), cx.data.now, request.arg(0))?;
     let change = Change::expire_at(at, &cx.data);
@@ -186,7 +186,7 @@ fn parse_ex<'a>(
     sets: bool,
 ) -> Result<(ExOptions<'a>, std::ops::Range<usize>), &'static str> {
     let check = |words: &[&[u8]]| ExOptions::parse(words, sets).map(drop);
-    let list = FieldList::find(request.args, (2, 1 + usize::from(sets)), check)?;
+    let list = FieldList::find(request.args, 2, 1 + usize::from(sets), check)?;
     Ok((list.parse(|words| ExOptions::parse(words, sets))?, list.fields))
 }
 

@@ -22,7 +22,8 @@ impl<'a> FieldList<'a> {
     /// field takes `width` arguments.
     pub(super) fn find<E: From<&'static str>>(
         args: &'a [&'a [u8]],
-        (from, width): (usize, usize),
+        from: usize,
+        width: usize,
         check: impl Fn(&[&[u8]]) -> Result<(), E>,
     ) -> Result<Self, E> {
         let at = (from..args.len() - 1).find(|at| is(args[*at], "fields")).ok_or(WRONG_COUNT)?;

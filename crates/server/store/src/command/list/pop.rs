@@ -35,7 +35,8 @@ enum Taken {
 /// Takes up to `count` elements off an end of a key's list and answers with them.
 fn take(
     cx: &mut Context<'_>,
-    (hash, key): (Hash, &[u8]),
+    hash: Hash,
+    key: &[u8],
     side: Side,
     count: usize,
     shape: Shape,
@@ -93,7 +94,7 @@ pub(super) fn pop(cx: &mut Context<'_>, request: &Request<'_>, side: Side) {
             });
         }
     };
-    match take(cx, (request.hash, request.arg(1)), side, count, shape) {
+    match take(cx, request.hash, request.arg(1), side, count, shape) {
         Taken::Some(0) | Taken::Refused => {}
         Taken::Some(taken) => cx.data.effects.verbatim(taken as u64),
         Taken::Absent if shape == Shape::One => cx.reply.null(),
@@ -169,7 +170,7 @@ pub(super) fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, side: Sid
     };
     for key in &request.args[1..last] {
         let hash = cx.data.keyspace.hash(key);
-        match take(cx, (hash, key), side, 1, Shape::OneNamed) {
+        match take(cx, hash, key, side, 1, Shape::OneNamed) {
             Taken::Absent => {}
             Taken::Refused => return,
             Taken::Some(_) => {
@@ -186,7 +187,7 @@ pub(super) fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, side: Sid
 fn take_first(cx: &mut Context<'_>, many: &LmpopOptions<'_>) -> bool {
     for &key in many.keys {
         let hash = cx.data.keyspace.hash(key);
-        match take(cx, (hash, key), many.side, many.count, Shape::Named) {
+        match take(cx, hash, key, many.side, many.count, Shape::Named) {
             Taken::Absent => {}
             Taken::Refused => return true,
             Taken::Some(taken) => {

@@ -110,7 +110,8 @@ impl<'a> Options<'a> {
     fn propagate(
         &self,
         args: &[&[u8]],
-        (id, trimmed): (Option<&[u8]>, &Stream),
+        id: Option<&[u8]>,
+        trimmed: &Stream,
         changes: u64,
         effects: &mut Effects,
     ) {
@@ -181,7 +182,7 @@ pub(super) fn xadd(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         }
         let trimmed = options.trim.trim(stream, key.1, effects);
         let made = (options.wanted != IdSpec::Exactly(id)).then_some(&text[..]);
-        options.propagate(request.args, (made, stream), 1, effects);
+        options.propagate(request.args, made, stream, 1, effects);
         trimmed
     });
     data.notify(Event::XADD, key.1);
@@ -212,7 +213,7 @@ pub(super) fn xtrim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         change_entries(data, key, |stream, effects| {
             options.trim.trim(stream, key.1, effects);
             if !options.trim.has_references() {
-                options.propagate(request.args, (None, stream), excess as u64, effects);
+                options.propagate(request.args, None, stream, excess as u64, effects);
             }
         });
         data.notify(Event::XTRIM, key.1);

@@ -28,7 +28,7 @@ pub(super) fn visit(
     work: impl FnOnce(&mut Delivery<'_>),
 ) {
     let (now, names) = (data.now, [key.1, name]);
-    let new = change_group(data, (key, name), |group, log, effects| {
+    let new = change_group(data, key, name, |group, log, effects| {
         let ((consumer, new), previous) =
             (group.touch_consumer(consumer, now), (group.last_id, group.read.get()));
         let mut delivery = Delivery {

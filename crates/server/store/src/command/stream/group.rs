@@ -65,7 +65,7 @@ fn edit<R>(
     edit: impl FnOnce(&mut Group) -> R,
 ) -> R {
     propagate_and_notify(data, request, event);
-    change_group(data, (key_at(request, 2), request.arg(3)), |group, _, _| edit(group))
+    change_group(data, key_at(request, 2), request.arg(3), |group, _, _| edit(group))
 }
 
 fn propagate_and_notify(data: &mut Data<'_>, request: &Request<'_>, event: Event) {

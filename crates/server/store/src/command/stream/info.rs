@@ -55,7 +55,7 @@ pub(super) fn stream(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     if let Some(count) = full {
         reply_each(field(reply, "entries"), log.from(Id::MIN).take(count), reply_entry);
         field(reply, "groups").array(groups.len());
-        groups.iter().for_each(|(name, group)| group_in_full((name, group), stream, count, reply));
+        groups.iter().for_each(|(name, group)| group_in_full(name, group, stream, count, reply));
         return Ok(());
     }
     field(reply, "groups").integer(groups.len() as i64);
@@ -79,12 +79,7 @@ fn idempotency_fields(idempotency: &Idempotency) -> [(&'static str, u64); 6] {
     ]
 }
 
-fn group_in_full(
-    (name, group): (&[u8], &Group),
-    stream: &Stream,
-    count: usize,
-    reply: &mut Reply<'_>,
-) {
+fn group_in_full(name: &[u8], group: &Group, stream: &Stream, count: usize, reply: &mut Reply<'_>) {
     let (log, is_extended) = (&stream.log, stream.idempotency().is_some());
     reply.map(7 + usize::from(is_extended));
     field(reply, "name").bulk(name);

@@ -12,7 +12,7 @@ pub(super) fn xack(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let mut acknowledged = 0;
     if read(data, key)?.is_some_and(|stream| stream.groups().get(name).is_some()) {
         let ids = arguments::ids(&request.args[3..])?;
-        acknowledged = change_group(data, (key, name), |group, _, _| {
+        acknowledged = change_group(data, key, name, |group, _, _| {
             ids.iter().filter_map(|id| group.acknowledge(*id)).count()
         });
     }

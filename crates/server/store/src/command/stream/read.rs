@@ -184,13 +184,13 @@ pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) 
             delivery::visit(data, key, member, |delivery| {
                 if let Some(from) = after.next() {
                     begin(reply, key);
-                    deliver_again(delivery, (member[1], from), options.count, reply);
+                    deliver_again(delivery, member[1], from, options.count, reply);
                 } else if let Some(least_idle) = options.claim {
-                    claim_and_deliver(delivery, (least_idle, &options), reply, |it| begin(it, key));
+                    claim_and_deliver(delivery, least_idle, &options, reply, |it| begin(it, key));
                 } else if let Some(from) = next(delivery.log, delivery.group.last_id) {
                     begin(reply, key);
                     let start = reply.position();
-                    let count = deliver(delivery, (from, options.count), &options, reply);
+                    let count = deliver(delivery, from, options.count, &options, reply);
                     reply.insert(start, |reply| reply.array(count));
                 }
             });
@@ -226,7 +226,8 @@ fn next(log: &Log, after: Id) -> Option<Id> {
 /// Delivers up to `most` entries that are new to the group, and returns their number.
 fn deliver(
     delivery: &mut Delivery<'_>,
-    (from, most): (Id, usize),
+    from: Id,
+    most: usize,
     options: &XreadOptions<'_>,
     reply: &mut Reply<'_>,
 ) -> usize {
@@ -249,13 +250,14 @@ fn deliver(
 /// there are none.
 fn claim_and_deliver(
     delivery: &mut Delivery<'_>,
-    (least_idle, options): (u64, &XreadOptions<'_>),
+    least_idle: u64,
+    options: &XreadOptions<'_>,
     reply: &mut Reply<'_>,
     begin: impl FnOnce(&mut Reply<'_>),
 ) {
     let (log, now) = (delivery.log, delivery.now);
     delivery.group.prepare_claims();
-    let idle = delivery.group.claimable(log, (least_idle, now)).into_iter().flatten();
+    let idle = delivery.group.claimable(log, least_idle, now).into_iter().flatten();
     let idle: Vec<_> = idle.take(options.count).map(|(id, it)| (id, it.clone())).collect();
     let from = next(log, delivery.group.last_id);
     if idle.is_empty() && from.is_none() {
@@ -268,7 +270,7 @@ fn claim_and_deliver(
         delivery.assign(entry.id, now, old.next_count());
     }
     let most = options.count - idle.len();
-    let new = from.map_or(0, |from| deliver(delivery, (from, most), options, reply));
+    let new = from.map_or(0, |from| deliver(delivery, from, most, options, reply));
     reply.insert(start, |reply| reply.array(idle.len() + new));
 }
 
@@ -282,7 +284,8 @@ fn reply_claimed(reply: &mut Reply<'_>, entry: Entry<'_>, numbers: [u64; 2]) {
 /// Redelivers a consumer's pending entries; only the ID for deleted ones.
 fn deliver_again(
     delivery: &mut Delivery<'_>,
-    (consumer, from): (&[u8], Id),
+    consumer: &[u8],
+    from: Id,
     count: usize,
     reply: &mut Reply<'_>,
 ) {

@@ -32,7 +32,8 @@ impl References {
     pub(super) fn release(
         self,
         stream: &mut Stream,
-        (key, id): (&[u8], Id),
+        key: &[u8],
+        id: Id,
         effects: &mut Effects,
     ) -> bool {
         if self == References::Delete {
@@ -88,8 +89,8 @@ pub(super) fn xdelex(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let key = key_at(request, 1);
     let exists = find(&mut cx.data, key)?.is_some();
     let (references, words) = options(&request.args[2..])?;
-    delete_each(cx, key, (exists, words), |stream, id, effects| {
-        match references.release(stream, (key.1, id), effects) {
+    delete_each(cx, key, exists, words, |stream, id, effects| {
+        match references.release(stream, key.1, id, effects) {
             false => status::REFERENCED,
             true if stream.log.get(id).is_some() => status::DELETED,
             true => status::NO_ID,
@@ -101,11 +102,11 @@ pub(super) fn xackdel(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (key, name) = (key_at(request, 1), request.arg(2));
     let exists = read(&mut cx.data, key)?.is_some_and(|stream| stream.groups().get(name).is_some());
     let (references, words) = options(&request.args[3..])?;
-    delete_each(cx, key, (exists, words), |stream, id, effects| {
+    delete_each(cx, key, exists, words, |stream, id, effects| {
         if !acknowledge(stream, [key.1, name], id, effects) {
             return status::NO_ID;
         }
-        match references.release(stream, (key.1, id), effects) {
+        match references.release(stream, key.1, id, effects) {
             true => status::DELETED,
             false => status::REFERENCED,
         }
@@ -116,7 +117,8 @@ pub(super) fn xackdel(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
 fn delete_each(
     cx: &mut Context<'_>,
     key: Key<'_>,
-    (exists, words): (bool, &[&[u8]]),
+    exists: bool,
+    words: &[&[u8]],
     decide: impl Fn(&mut Stream, Id, &mut Effects) -> i64,
 ) -> Outcome {
     let (data, reply): (&mut Data<'_>, _) = (&mut cx.data, &mut cx.reply);

@@ -113,8 +113,7 @@ impl TrimOptions {
         let is_careful = references == References::Acked;
         let last_read = stream.groups().iter().map(|(_, group)| group.last_id).min();
         let last = last_read.filter(|_| is_careful).unwrap_or(Id::MAX);
-        let ids =
-            log.excess_where((keep, most), last, |id| !is_careful || !stream.is_referenced(id));
+        let ids = log.excess_where(keep, most, last, |id| !is_careful || !stream.is_referenced(id));
         match log.from(Id::MIN).zip(&ids).all(|(entry, id)| entry.id == *id) {
             true => Excess::Oldest(ids.len()),
             false => Excess::Scattered(ids),
@@ -132,7 +131,7 @@ impl TrimOptions {
                 if references == References::Delete {
                     let ids = stream.log.from(Id::MIN).take(*count).map(|entry| entry.id);
                     for id in ids.collect::<Vec<_>>() {
-                        references.release(stream, (key, id), effects);
+                        references.release(stream, key, id, effects);
                     }
                 }
                 stream.log.trim(*count);
