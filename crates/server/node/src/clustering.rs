@@ -48,7 +48,15 @@ pub(crate) struct ClusterState {
     lease: Lease,
     /// Slots whose requests need no further routing checks; see [`ClusterState::is_fast_path`].
     fast_slots: SlotSet,
-    serves: Service,
+    /// This node serves some slots.
+    serves: bool,
+    /// It owns or imports some, even if the cluster is down.
+    has_slots: bool,
+    /// Its own slots or, on a replica, its primary's.
+    shard_slots: SlotSet,
+    /// On a replica, the targets of the slots that its primary is migrating. The topology shows
+    /// them later, possibly after the first keys have been deleted.
+    noted_targets: BTreeMap<u16, NodeId>,
     /// CLUSTER commands that the control plane is processing, in order for each client.
     pending_commands: Vec<PendingCommand>,
     numbers: u64,
@@ -57,7 +65,9 @@ pub(crate) struct ClusterState {
     commits: Commits,
     /// The commit that covers the last deletion by MIGRATE.
     last_migrated: u64,
-    report: StatusReport,
+    is_report_due: bool,
+    /// The offset, link, loading state and standing in the last replication status report.
+    last_report: Option<(u64, bool, bool, Lossless)>,
     /// Nothing more of the primary's stream may be applied.
     frozen: bool,
     /// The election for which the stream is being read to its end.
@@ -68,28 +78,6 @@ pub(crate) struct ClusterState {
     proxy: Option<ProxyFeed>,
 }
 
-/// The replication status reports to the control plane.
-#[derive(Default)]
-struct StatusReport {
-    is_due: bool,
-    /// The offset, link, loading state and standing in the last one.
-    last: Option<(u64, bool, bool, Lossless)>,
-}
-
-/// This node's share of the slots.
-#[derive(Default)]
-struct Service {
-    /// It serves some.
-    is_on: bool,
-    /// It owns or imports some, even if the cluster is down.
-    has_slots: bool,
-    /// Its own slots or, on a replica, its primary's.
-    shard_slots: SlotSet,
-    /// On a replica, the targets of the slots that its primary is migrating. The topology shows
-    /// them later, possibly after the first keys have been deleted.
-    noted_targets: BTreeMap<u16, NodeId>,
-}
-
 impl ClusterState {
     /// Creates the state, without a topology, for the control plane at `address`.
     pub(crate) fn new(address: Address, proxy: Option<Address>) -> Self {
@@ -98,13 +86,17 @@ impl ClusterState {
             topology: None,
             lease: Lease::default(),
             fast_slots: SlotSet::default(),
-            serves: Service::default(),
+            serves: false,
+            has_slots: false,
+            shard_slots: SlotSet::default(),
+            noted_targets: BTreeMap::new(),
             pending_commands: Vec::new(),
             numbers: 0,
             notes: Vec::new(),
             commits: Commits::default(),
             last_migrated: 0,
-            report: StatusReport::default(),
+            is_report_due: false,
+            last_report: None,
             frozen: false,
             draining: None,
             writers: Vec::new(),
@@ -138,7 +130,7 @@ impl ClusterState {
             }
             _ => None,
         };
-        if std::mem::replace(&mut self.report.last, state) == state && state.is_some() {
+        if std::mem::replace(&mut self.last_report, state) == state && state.is_some() {
             out.send_lazy_message(self.address, Box::new(report));
         } else {
             self.send_to_control_plane(report, out);
@@ -147,17 +139,17 @@ impl ClusterState {
 
     /// Makes the next report count as news.
     pub(crate) fn forget_reported_state(&mut self) {
-        self.report.last = None;
+        self.last_report = None;
     }
 
     /// Schedules a replication status report for the end of this event-loop iteration.
     pub(crate) fn request_report(&mut self) {
-        self.report.is_due = true;
+        self.is_report_due = true;
     }
 
     /// Returns whether a report is due, and clears the flag.
     pub(crate) fn take_report_due(&mut self) -> bool {
-        std::mem::take(&mut self.report.is_due)
+        std::mem::take(&mut self.is_report_due)
     }
 }
 
@@ -182,7 +174,7 @@ impl ClusterState {
     /// Installs a new topology. Returns whether this node served slots before, and whether it does
     /// now.
     pub(crate) fn set_topology(&mut self, topology: Arc<Topology>) -> (bool, bool) {
-        let before = self.serves.is_on;
+        let before = self.serves;
         let same = |old: &Arc<Topology>| {
             Arc::ptr_eq(&old.owners, &topology.owners)
                 && (old.ok, &old.moving) == (topology.ok, &topology.moving)
@@ -191,18 +183,13 @@ impl ClusterState {
         if !self.topology.as_ref().is_some_and(same) {
             self.fast_slots = topology.stable_slots();
             let imports = topology.moving.as_ref().is_some_and(|it| !it.from.is_empty());
-            let has_slots = imports || topology.owners.contains(&0);
-            self.serves = Service {
-                is_on: topology.serves(),
-                has_slots,
-                shard_slots: topology.shard_slots(),
-                noted_targets: std::mem::take(&mut self.serves.noted_targets),
-            };
-            let (is_replica, slots) = (topology.me().primary.is_some(), &self.serves.shard_slots);
-            self.serves.noted_targets.retain(|slot, _| is_replica && slots.contains(*slot));
+            self.has_slots = imports || topology.owners.contains(&0);
+            (self.serves, self.shard_slots) = (topology.serves(), topology.shard_slots());
+            let (is_replica, slots) = (topology.me().primary.is_some(), &self.shard_slots);
+            self.noted_targets.retain(|slot, _| is_replica && slots.contains(*slot));
         }
         self.topology = Some(topology);
-        (before, self.serves.is_on)
+        (before, self.serves)
     }
 
     /// Whether this node owns any slots, even if the cluster is down.
@@ -212,12 +199,12 @@ impl ClusterState {
 
     /// Whether this node owns or imports any slots.
     pub(crate) fn holds_slots(&self) -> bool {
-        self.serves.has_slots
+        self.has_slots
     }
 
     /// The slots of this node or, on a replica, of its primary.
     pub(crate) fn shard_slots(&self) -> &SlotSet {
-        &self.serves.shard_slots
+        &self.shard_slots
     }
 
     /// When the write lease ends. Without one, that is in the past.
@@ -228,12 +215,12 @@ impl ClusterState {
 
     /// Whether this node serves slots and has no lease to write to them.
     pub(crate) fn lacks_lease(&self, now: Instant) -> bool {
-        self.serves.is_on && !self.lease.allows(now)
+        self.serves && !self.lease.allows(now)
     }
 
     /// Installs a new lease. Returns whether this node was serving slots under a valid one.
     pub(crate) fn set_lease(&mut self, lease: Lease, now: Instant) -> bool {
-        let served = self.lease.allows(now) && self.serves.is_on;
+        let served = self.lease.allows(now) && self.serves;
         self.lease = lease;
         served
     }
@@ -242,7 +229,7 @@ impl ClusterState {
     /// accepts writes, such as FUNCTION LOAD, without a lease.
     #[inline]
     pub(crate) fn note_writer(&mut self, conn: ConnId) {
-        if self.serves.has_slots && self.writers.last() != Some(&conn) {
+        if self.has_slots && self.writers.last() != Some(&conn) {
             self.writers.push(conn);
         }
     }

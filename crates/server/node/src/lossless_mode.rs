@@ -55,15 +55,11 @@ pub(crate) struct LosslessMode {
     /// When the protocol has to be advanced; `None` while it has nothing to do.
     due: Option<Instant>,
     upstream: Upstream,
-    reported: Reported,
-}
-
-/// What the log and the cluster's control plane were last told.
-#[derive(Default)]
-struct Reported {
-    record: Option<Record>,
-    problem: Option<String>,
-    standing: Lossless,
+    /// The record and the problem that were last logged.
+    logged_record: Option<Record>,
+    logged_problem: Option<String>,
+    /// What was last reported to the cluster's control plane.
+    reported_standing: Lossless,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -123,7 +119,9 @@ impl LosslessMode {
             provenance: Provenance::default(),
             due: None,
             upstream: Upstream::default(),
-            reported: Reported::default(),
+            logged_record: None,
+            logged_problem: None,
+            reported_standing: Lossless::default(),
         }
     }
 
@@ -286,7 +284,7 @@ impl LosslessMode {
     /// Whether the standing has changed since the last call.
     pub(crate) fn take_standing_change(&mut self) -> bool {
         let standing = self.standing();
-        std::mem::replace(&mut self.reported.standing, standing) != standing
+        std::mem::replace(&mut self.reported_standing, standing) != standing
     }
 
     /// The state of the lease, on a node that needs it.

@@ -167,7 +167,7 @@ impl ClusterState {
     fn is_open(&self, slot: u16) -> bool {
         self.moving()
             .is_some_and(|moving| moving.to.contains_key(&slot) || moving.from.contains_key(&slot))
-            || self.serves.noted_targets.contains_key(&slot)
+            || self.noted_targets.contains_key(&slot)
     }
 
     /// Routes a request for a migrating or importing slot.
@@ -190,7 +190,7 @@ impl ClusterState {
         let giving = match topology.is_mine(slot) {
             true => target,
             // A replica that would serve the read lacks the keys that have moved, too.
-            false => self.serves.noted_targets.get(&slot).or(target).filter(|_| usual.is_ok()),
+            false => self.noted_targets.get(&slot).or(target).filter(|_| usual.is_ok()),
         };
         let taking =
             giving.is_none() && self.moving().is_some_and(|it| it.from.contains_key(&slot));

@@ -179,9 +179,9 @@ impl ClusterState {
             let (slot, action) = (words.next().and_then(|it| it.parse().ok()), words.next());
             let target = words.next().and_then(|id| NodeId::parse(id.as_bytes()));
             match (slot, target.filter(|_| action == Some("migrating"))) {
-                (Some(slot), Some(target)) => drop(self.serves.noted_targets.insert(slot, target)),
-                (Some(slot), None) => drop(self.serves.noted_targets.remove(&slot)),
-                (None, _) => self.serves.noted_targets.clear(),
+                (Some(slot), Some(target)) => drop(self.noted_targets.insert(slot, target)),
+                (Some(slot), None) => drop(self.noted_targets.remove(&slot)),
+                (None, _) => self.noted_targets.clear(),
             }
         }
         self.send_to_control_plane(ToCluster::Note { text }, out);

@@ -193,11 +193,11 @@ impl LosslessMode {
     /// Logs changes of the record, and of the problem for which commands are rejected.
     pub(crate) fn log_changes(&mut self, problem: Option<String>, out: &mut Out) {
         let record = self.protocol.record();
-        if record != self.reported.record.as_ref() {
-            log_record(self.reported.record.as_ref(), record, out);
-            self.reported.record = record.cloned();
+        if record != self.logged_record.as_ref() {
+            log_record(self.logged_record.as_ref(), record, out);
+            self.logged_record = record.cloned();
         }
-        match (&problem, &self.reported.problem) {
+        match (&problem, &self.logged_problem) {
             (Some(reason), logged) if Some(reason) != logged.as_ref() => {
                 out.log(Level::Warning, format_args!("Lossless mode has stopped writes: {reason}"));
             }
@@ -206,7 +206,7 @@ impl LosslessMode {
             }
             _ => {}
         }
-        self.reported.problem = problem;
+        self.logged_problem = problem;
     }
 }
 
