@@ -45,13 +45,13 @@ pub const DATA: u32 = 1 << 16;
 /// Demanded by every command: closed when a session needs the slow path in any case.
 pub const ALL: u32 = 1 << 31;
 
-/// The end of the error for a command that a subscriber may not run.
-pub const SUBSCRIBED: &str = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET \
-    are allowed in this context";
-
 /// Returns the error for a command that a RESP2 subscriber may not run.
 pub fn subscribed(spec: &Command) -> String {
-    format!("ERR Can't execute '{}': {SUBSCRIBED}", spec.full_name())
+    format!(
+        "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are \
+         allowed in this context",
+        spec.full_name()
+    )
 }
 
 /// Whether a command subscribes or unsubscribes.

@@ -364,12 +364,10 @@ impl LosslessMode {
         connected.map(|member: &Member| &member.identity.address).find(|address| accepts(address))
     }
 
-    /// Adds this node's address to the error that invites a replica to replace it.
-    pub(crate) fn sign(&self, error: &str) -> String {
-        match self.identity.as_ref().filter(|_| error == replication::COPY_LOST) {
-            Some(identity) => format!("{error} at {}", identity.address),
-            None => error.into(),
-        }
+    /// The error that invites a replica to replace this node, with its address if that is known.
+    pub(crate) fn invitation(&self) -> String {
+        let address = self.identity.as_ref().map(|it| format!(" at {}", it.address));
+        format!("{}{}", replication::COPY_LOST, address.unwrap_or_default())
     }
 
     /// This host's address as the witnesses see it.

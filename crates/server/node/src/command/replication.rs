@@ -197,7 +197,7 @@ impl Node {
             return;
         }
         if let Some(why) = self.sync_rejection(session, cx) {
-            return Reply::new(cx.buffer, session.protocol).error(&self.lossless.sign(why));
+            return Reply::new(cx.buffer, session.protocol).error(&why);
         }
         if let Some(loss) = self.check_replica(session, cx.now, cx.out) {
             self.update_record(cx.now, cx.out);
@@ -246,7 +246,7 @@ impl Node {
             return;
         }
         if let Some(why) = self.sync_rejection(session, cx) {
-            return Reply::new(cx.buffer, session.protocol).error(&self.lossless.sign(why));
+            return Reply::new(cx.buffer, session.protocol).error(&why);
         }
         let replica_name = self.replica_links.name(session);
         cx.out.log(Level::Notice, format_args!("Replica {replica_name} asks for synchronization"));
@@ -255,29 +255,31 @@ impl Node {
     }
 
     /// Returns the error reply if this node cannot serve a sync now.
-    fn sync_rejection(&self, session: &Session, cx: &RequestContext<'_>) -> Option<&'static str> {
+    fn sync_rejection(&self, session: &Session, cx: &RequestContext<'_>) -> Option<String> {
         let recovering = self.clustering.as_ref().is_some_and(|it| it.is_recovering());
         let is_unelected = self.needs_witness_lease() && self.lossless.tenure().is_none();
         if (is_unelected || self.has_outdated_role()) && self.invites_replicas() {
-            return Some(replication::COPY_LOST);
+            return Some(self.lossless.invitation());
         }
         if recovering || self.recovery.is_undecided() || is_unelected {
-            return Some("LOADING this primary does not know yet whether its data is current");
+            return Some(
+                "LOADING this primary does not know yet whether its data is current".into(),
+            );
         }
         if self.failover.is_on() {
-            return Some("NOMASTERLINK Can't SYNC while failing over");
+            return Some("NOMASTERLINK Can't SYNC while failing over".into());
         }
         let linked = self.role.is_primary() || self.primary_link.is_up();
         // A restarted primary copies back its lost writes while the link to it is down.
         if !linked && !self.replica_links.is_recovering_primary(session.conn) {
-            return Some(replication::NO_PRIMARY_LINK);
+            return Some(replication::NO_PRIMARY_LINK.into());
         }
         // Pending replies would be mistaken for part of the snapshot.
         if !cx.buffer.is_empty() || cx.out.queued(session.conn) > 0 {
-            return Some("ERR SYNC and PSYNC are invalid with pending output");
+            return Some("ERR SYNC and PSYNC are invalid with pending output".into());
         }
         let endless = self.replica_links.wants_filter_without_eof(session.conn);
-        endless.then_some("ERR Filtered replica requires EOF capability")
+        endless.then(|| "ERR Filtered replica requires EOF capability".into())
     }
 
     /// Creates the backlog and marks the connection as a replica's. Returns whether the dataset

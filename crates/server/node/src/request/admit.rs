@@ -4,6 +4,7 @@
 use super::RequestContext;
 use crate::clustering::RouteError;
 use crate::node::Node;
+use GateError::{AofWrite, Fixed, Lossless, Subscribed};
 use script::Flags;
 use session::{Session, gate};
 use wire::command::{Command, CommandId};
@@ -15,18 +16,23 @@ pub(crate) enum CommandRejection {
     Error(String),
     /// A cluster redirect, or the cluster cannot serve the keys.
     Redirect(String),
+    /// An ASK redirect, which waits until the replicas have the last deletion by MIGRATE.
+    Ask(String),
 }
 
 impl From<RouteError> for CommandRejection {
     fn from(refusal: RouteError) -> Self {
-        CommandRejection::Redirect(refusal.to_string())
+        match refusal {
+            RouteError::Ask { .. } => CommandRejection::Ask(refusal.to_string()),
+            _ => CommandRejection::Redirect(refusal.to_string()),
+        }
     }
 }
 
 impl CommandRejection {
     /// Returns the error reply.
     pub(crate) fn text(&self) -> &str {
-        let (CommandRejection::Error(text) | CommandRejection::Redirect(text)) = self;
+        let (Self::Error(text) | Self::Redirect(text) | Self::Ask(text)) = self;
         text
     }
 }
@@ -38,7 +44,7 @@ pub(crate) fn refusal(
     closed: u32,
     demands: u32,
     reasons: GateReasons,
-) -> Option<&'static str> {
+) -> Option<GateError> {
     let shut = demands & (session.closed_gates | closed);
     GATES
         .iter()
@@ -128,7 +134,20 @@ impl Node {
     }
 }
 
-type Gate = (u32, fn(GateReasons) -> bool, &'static str);
+/// The error of an admission check.
+#[derive(Clone, Copy)]
+pub(crate) enum GateError {
+    /// Always this reply.
+    Fixed(&'static str),
+    /// A RESP2 subscriber may not run the command, which the reply names.
+    Subscribed,
+    /// [`AOF_WRITE_ERROR`] and its cause.
+    AofWrite,
+    /// Lossless mode rejects data commands, and the reply says why.
+    Lossless,
+}
+
+type Gate = (u32, fn(GateReasons) -> bool, GateError);
 
 /// The error while the dataset is loading.
 pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
@@ -142,42 +161,38 @@ const MISCONF: &str = "MISCONF Redis is configured to save RDB snapshots, but it
 /// The prefix of the error for a failed AOF write. The cause is appended.
 pub(crate) const AOF_WRITE_ERROR: &str = "MISCONF Errors writing to the AOF file: ";
 
-/// Stands for the error of lossless mode, which names its cause.
-pub(crate) const NO_LEASE: &str = "MASTERDOWN Lossless mode";
+const DIVERGED: &str =
+    "MASTERDOWN This replica has diverged from its master and is waiting for a full resync.";
 
 /// Gates and their errors, in the order in which Redis checks them after
 /// [`Admission::check`](session::Admission::check).
 const GATES: [Gate; 15] = [
-    (gate::SINGLE, |_| true, "ERR Command not allowed inside a transaction"),
-    (gate::MEMORY, |_| true, "OOM command not allowed when used memory > 'maxmemory'."),
-    (gate::WRITE, |reasons| reasons.misconf, MISCONF),
-    (gate::WRITE, |reasons| reasons.aof_failed, AOF_WRITE_ERROR),
+    (gate::SINGLE, |_| true, Fixed("ERR Command not allowed inside a transaction")),
+    (gate::MEMORY, |_| true, Fixed("OOM command not allowed when used memory > 'maxmemory'.")),
+    (gate::WRITE, |reasons| reasons.misconf, Fixed(MISCONF)),
+    (gate::WRITE, |reasons| reasons.aof_failed, AofWrite),
     // Health checks and Sentinels only send PING.
-    (gate::HEALTHY, |reasons| reasons.aof_failed && !reasons.misconf, AOF_WRITE_ERROR),
-    (gate::HEALTHY, |_| true, MISCONF),
+    (gate::HEALTHY, |reasons| reasons.aof_failed && !reasons.misconf, AofWrite),
+    (gate::HEALTHY, |_| true, Fixed(MISCONF)),
     (
         gate::WRITE,
         |reasons| reasons.too_few_replicas,
-        "NOREPLICAS Not enough good replicas to write.",
+        Fixed("NOREPLICAS Not enough good replicas to write."),
     ),
     (
         gate::WRITE,
         |reasons| reasons.readonly,
-        "READONLY You can't write against a read only replica.",
+        Fixed("READONLY You can't write against a read only replica."),
     ),
-    (gate::UNSUBSCRIBED, |_| true, gate::SUBSCRIBED),
-    (
-        gate::FRESH,
-        |reasons| reasons.diverged,
-        "MASTERDOWN This replica has diverged from its master and is waiting for a full resync.",
-    ),
+    (gate::UNSUBSCRIBED, |_| true, Subscribed),
+    (gate::FRESH, |reasons| reasons.diverged, Fixed(DIVERGED)),
     (
         gate::FRESH,
         |_| true,
-        "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+        Fixed("MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."),
     ),
-    (gate::LOADED, |_| true, LOADING),
-    (gate::SETTLED, |_| true, LOADING),
-    (gate::DATA, |_| true, NO_LEASE),
-    (gate::KEYSPACE, |_| true, "ERR Replica can't interact with the keyspace"),
+    (gate::LOADED, |_| true, Fixed(LOADING)),
+    (gate::SETTLED, |_| true, Fixed(LOADING)),
+    (gate::DATA, |_| true, Lossless),
+    (gate::KEYSPACE, |_| true, Fixed("ERR Replica can't interact with the keyspace")),
 ];

@@ -1,6 +1,6 @@
 //! Executes one command: admission, the handler, propagation and statistics.
 
-use super::admit::{self, AOF_WRITE_ERROR, CommandRejection, NO_LEASE};
+use super::admit::{self, AOF_WRITE_ERROR, CommandRejection, GateError};
 use crate::clustering::RouteContext;
 use crate::command::is_subscription;
 use crate::node::Node;
@@ -254,18 +254,17 @@ impl Node {
         session: &Session,
         demands: u32,
     ) -> Result<(), CommandRejection> {
-        let denied = self.config.admission.check(demands, session).err();
-        match denied.or_else(|| admit::refusal(session, self.active_gates, demands, self.reasons()))
-        {
-            Some(gate::SUBSCRIBED) => Err(CommandRejection::Error(gate::subscribed(spec))),
-            Some(AOF_WRITE_ERROR) => {
-                let why = self.files.aof().write_error().unwrap_or_default();
-                Err(CommandRejection::Error(format!("{AOF_WRITE_ERROR}{why}")))
+        let denied = self.config.admission.check(demands, session).err().map(GateError::Fixed);
+        let refusal = || admit::refusal(session, self.active_gates, demands, self.reasons());
+        Err(CommandRejection::Error(match denied.or_else(refusal) {
+            None => return Ok(()),
+            Some(GateError::Fixed(error)) => error.into(),
+            Some(GateError::Subscribed) => gate::subscribed(spec),
+            Some(GateError::AofWrite) => {
+                format!("{AOF_WRITE_ERROR}{}", self.files.aof().write_error().unwrap_or_default())
             }
-            Some(NO_LEASE) => Err(CommandRejection::Error(self.lossless_error(self.turn_began))),
-            Some(error) => Err(CommandRejection::Error(error.into())),
-            None => Ok(()),
-        }
+            Some(GateError::Lossless) => self.lossless_error(self.turn_began),
+        }))
     }
 
     /// Sends the error for a rejected request, and aborts its transaction.
@@ -290,13 +289,13 @@ impl Node {
                     let text = format!("EXECABORT Transaction discarded because of: {why}");
                     reply.error(&text);
                 }
-                CommandRejection::Redirect(_) => reply.error(error),
+                CommandRejection::Redirect(_) | CommandRejection::Ask(_) => reply.error(error),
             }
         } else {
             session.transaction.abort();
             reply.error(error);
         }
-        if let Some(clustering) = self.clustering.as_ref().filter(|_| error.starts_with("ASK ")) {
+        if let (CommandRejection::Ask(_), Some(clustering)) = (refused, &self.clustering) {
             session.written.commit = session.written.commit.max(clustering.commit_for_ask());
         }
         self.statistics.rejected(spec.map(|spec| spec.id), &cx.buffer[start..]);

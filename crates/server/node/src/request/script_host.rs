@@ -1,6 +1,6 @@
 //! The server side of `redis.call`: admits and runs the commands of a script.
 
-use super::admit;
+use super::admit::{self, GateError};
 use super::{Call, RequestContext};
 use crate::clustering::{RouteError, common_slot};
 use crate::node::Node;
@@ -67,8 +67,11 @@ impl<'c> ScriptHost<'c> {
             let reasons = self.node.reasons();
             let demands = demands & gate::WRITE;
             let closed = self.node.active_gates;
-            if let Some(why) = admit::refusal(self.session, closed, demands, reasons) {
-                return Err(why.into());
+            match admit::refusal(self.session, closed, demands, reasons) {
+                Some(GateError::Fixed(why)) => return Err(why.into()),
+                // No other error belongs to the check for writes.
+                Some(_) => return Err(admit::AOF_WRITE_ERROR.into()),
+                None => {}
             }
         }
         if self.run.rules.oom && !self.run.wrote && spec.flags.has(flag::DENYOOM) {
