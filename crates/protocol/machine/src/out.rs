@@ -496,7 +496,7 @@ impl Out {
         core::mem::take(&mut self.consumed)
     }
 
-    /// The length announced with [`Out::want`], if any; resets it.
+    /// The length announced with [`Out::request_body`], if any; resets it.
     pub fn take_body_request(&mut self) -> Option<usize> {
         self.want.take()
     }

@@ -22,7 +22,7 @@
 //! COPY deletes nothing, so it delays nothing.
 //!
 //! Keys are encoded one at a time, as fast as the target reads them. Buffered data is bounded by
-//! [`job::AHEAD`] plus one value, whose long strings are shared with the keyspace. Large
+//! [`job::MAX_QUEUED`] plus one value, whose long strings are shared with the keyspace. Large
 //! collections are encoded on a background thread.
 
 mod connection;

@@ -1,4 +1,5 @@
-//! Startup recovery: collects the facts for the [restart policy](restart) and tracks its progress.
+//! Startup recovery: collects the facts for the [restart policy](authority::restart) and tracks its
+//! progress.
 //!
 //! ```text
 //! loading ─┬─► waiting ◄─► copying

@@ -2,7 +2,7 @@
 //!
 //! [`NutcrackerConfig`] is a parsed nutcracker.yml. Each [`Pool`] listens on one address, and its
 //! [`Ring`] maps a key to the same server as nutcracker would, so existing data is found.
-//! [`counts`] holds the counters of the stats port.
+//! [`stats`] holds the counters of the stats port.
 
 mod config;
 pub(crate) mod filter;

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The caller passes the connection's input to [`Link::received`] until it returns
-//! [`Notice::NeedMore`] and acts on each [`Notice`]. Once the link is streaming, the caller applies
-//! the replication stream itself.
+//! [`LinkEvent::NeedMore`] and acts on each [`LinkEvent`]. Once the link is streaming, the
+//! caller applies the replication stream itself.
 
 use crate::ack::{AckOffsets, PendingFack};
 use crate::copy_report::{COPY_LOST, CopyReport, NO_PRIMARY_LINK};
@@ -95,7 +95,7 @@ pub enum LinkEvent<'b> {
     Continue(Option<ReplicationId>),
     /// The link is down and will be retried.
     Down,
-    /// Like [`Notice::Down`], but the peer rejected PSYNC. True if it rejected `PSYNC FAILOVER`
+    /// Like [`LinkEvent::Down`], but the peer rejected PSYNC. True if it rejected `PSYNC FAILOVER`
     /// because it is already a primary.
     Rejected(bool),
     /// The primary has lost writes that this replica holds, and sends no snapshot. The owner ends

@@ -81,7 +81,7 @@ const HUGE_VALUE_BYTES: usize = 1 << 20;
 unsafe impl Send for Table {}
 
 /// An entry's position: the bucket address, with the lane in the six low bits. One word, so that it
-/// fits in a register (see [`crate::keyspace::EntryPosition`]).
+/// fits in a register.
 ///
 /// Invariant: valid from the lookup that produced it until the table is otherwise modified.
 #[derive(Clone, Copy)]

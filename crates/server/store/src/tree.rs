@@ -4,9 +4,9 @@
 //! proportional to the height. Cloning copies one pointer. A write copies the shared nodes on its
 //! path and modifies unshared ones in place.
 //!
-//! Overfull nodes split, and small siblings merge after a removal. Only a node with [`FAN`]
+//! Overfull nodes split, and small siblings merge after a removal. Only a node with `FAN`
 //! children splits, so a tree of height `h` has had more than `(FAN / 4)^h` insertions, which
-//! bounds recursion by [`MAX_HEIGHT`].
+//! bounds recursion by `MAX_HEIGHT`.
 
 mod node;
 #[cfg(test)]

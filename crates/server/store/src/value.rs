@@ -1,8 +1,8 @@
 //! Value types and their in-memory representations.
 //!
 //! A small value is stored inline in its entry: an integer, a short string or a packed collection.
-//! Larger values are heap-allocated and shared with snapshots: [`Big`] for strings, [`Large`] for
-//! collections.
+//! Larger values are heap-allocated and shared with snapshots: [`BigString`] for strings, [`Large`]
+//! for collections.
 
 mod extension;
 mod large;

@@ -68,7 +68,7 @@ impl Node {
         }
     }
 
-    /// LOSSLESS TAKEOVER [FORCE].
+    /// `LOSSLESS TAKEOVER [FORCE]`.
     pub(super) fn lossless_takeover(
         &mut self,
         args: &[&[u8]],

@@ -1,6 +1,6 @@
 //! List commands.
 //!
-//! A key holds a packed or a large list ([`crate::list`]); [`change`] edits either and converts
+//! A key holds a packed or a large list ([`crate::list`]); [`ListEditor`] edits either and converts
 //! between them. Pops are functions of a key and a side, independent of the request, so blocked
 //! clients are served by the same code.
 
