@@ -27,24 +27,24 @@ pub(crate) fn survey(
             "slots": shard.slots.runs(),
             "nodes": Value::from_iter(shard.servers().map(name)),
             "served": deployment.is_served(shard),
-            "lossless": crate::doctor::lossless_json(deployment, shard),
+            "lossless": doctor::lossless_json(deployment, shard),
         })
     };
     let migrating = [deployment.open_slots.clone(), deployment.exported_slots()].concat();
     let migration =
         |it: &OpenSlot| json!({"slot": it.slot, "from": it.from.map(name), "to": it.to.map(name)});
-    let nodes = deployment.nodes.iter().map(|node| crate::doctor::node_json(deployment, node));
+    let nodes = deployment.nodes.iter().map(|node| doctor::node_json(deployment, node));
     let failovers = timeline.failovers(deployment);
     json!({
         "time": now,
         "kind": deployment.kind.name(),
-        "seed": crate::doctor::name(seed),
+        "seed": doctor::name(seed),
         "error": deployment.error(),
         "shards": Value::from_iter(deployment.shards.iter().map(shard)),
         "nodes": Value::from_iter(nodes),
         "migrations": Value::from_iter(migrating.iter().map(migration)),
         "slowlog": slow_log(deployment),
-        "failovers": Value::from_iter(failovers.iter().map(crate::doctor::failover_json)),
+        "failovers": Value::from_iter(failovers.iter().map(doctor::failover_json)),
         "risks": Value::from_iter(doctor::risks(deployment).iter().map(doctor::risk_json)),
         "series": series.json(),
     })
