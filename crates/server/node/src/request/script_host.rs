@@ -70,7 +70,10 @@ impl<'c> ScriptHost<'c> {
             match admit::refusal(self.session, closed, demands, reasons) {
                 Some(GateError::Fixed(why)) => return Err(why.into()),
                 // No other error belongs to the check for writes.
-                Some(_) => return Err(admit::AOF_WRITE_ERROR.into()),
+                Some(_) => {
+                    let why = self.node.files.aof().write_error().unwrap_or_default();
+                    return Err(format!("{}{why}", admit::AOF_WRITE_ERROR));
+                }
                 None => {}
             }
         }

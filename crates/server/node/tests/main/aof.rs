@@ -139,6 +139,7 @@ fn on_a_full_disk_reads_of_unsynced_data_fail_at_once() {
     d.world.fill_disk_after(d.hosts[0], 10);
     assert_eq!(d.try_ask(0, line("SET new 1")), None, "its outcome is unknown");
     const WHY: &str = "-MISCONF Errors writing to the AOF file: No space left on device";
+    assert!(d.ask(0, "EVAL redis.call('set','old',2) 0").starts_with(WHY));
     for (words, reply) in [("GET old", "1"), ("GET new", WHY), ("DBSIZE", WHY), ("SET old 2", WHY)]
     {
         let said = d.ask(0, words);
