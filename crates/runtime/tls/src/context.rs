@@ -29,6 +29,10 @@ impl Context {
     pub fn load(&self, settings: &TlsSettings) -> TlsLoaded {
         let TlsSettings { protocols, ciphers, ciphersuites, .. } = settings;
         let algorithms = Algorithms::parse(protocols, ciphers, ciphersuites)?;
+        // AWS-LC collects CPU jitter for the first random bytes of a process. That must not delay a
+        // handshake.
+        let seeded = algorithms.provider.secure_random.fill(&mut [0]);
+        seeded.map_err(|_| "cannot seed the random number generator")?;
         let trusted = read_trusted(&settings.ca_cert_file, &settings.ca_cert_dir)?;
         let server = Identity::load(&settings.server, &trusted)?;
         let client = Identity::load(&settings.client, &trusted)?;
