@@ -138,8 +138,10 @@ fn built(name: &str) -> PathBuf {
 }
 
 fn steps() -> Result<Vec<Step>> {
-    let clippy =
-        |targets: &[&'static str]| [&["clippy"], targets, &["--", "-D", "warnings"]].concat();
+    let clippy = |targets: &[&'static str]| {
+        [&["clippy", "--workspace"], targets, &["--", "-D", "warnings"]].concat()
+    };
+    let build = ["build", "--workspace", "--bin=sim", "--test=peers", "--test=runbooks"];
     let mut conformance = Step::task("conformance", 30, &["conformance", "--fast", "--jobs", "4"])?;
     conformance.command.arg("--ours").arg(built("holdfast"));
     Ok(vec![
@@ -152,7 +154,7 @@ fn steps() -> Result<Vec<Step>> {
         // Cargo stops at the first target that fails, so the log ends with the failure's output.
         Step::cargo("cargo test", 45, &["test"]),
         // Builds before the steps below, because the disk I/O of compiling stalls their clusters.
-        Step::cargo("build", 20, &["build", "--bin=sim", "--test=peers", "--test=runbooks"]),
+        Step::cargo("build", 20, &build),
         Step::cargo("peers", 30, &["test", "--test", "peers"]),
         Step::cargo("runbooks", 30, &["test", "--test", "runbooks"]),
         secured_runbooks(),
@@ -253,6 +255,21 @@ fn descendants(pid: u32) -> Vec<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cargo_test_runs_the_tests_of_every_member() {
+        let mut cargo = cargo_metadata::MetadataCommand::new();
+        let metadata = cargo.current_dir(tree::root()).no_deps().exec().unwrap();
+        let tested = |packages: Vec<&cargo_metadata::Package>| {
+            let targets = packages.into_iter().flat_map(|package| &package.targets);
+            let paths = targets.filter(|target| target.test).map(|target| &target.src_path);
+            paths.map(|path| path.canonicalize().unwrap()).collect::<Vec<_>>()
+        };
+        let by_default = tested(metadata.workspace_default_packages());
+        for path in tested(metadata.workspace_packages()) {
+            assert!(by_default.contains(&path), "add {path:?} to crates/holdfast/Cargo.toml");
+        }
+    }
 
     #[test]
     fn a_timeout_kills_the_command_and_its_children() {
