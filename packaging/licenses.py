@@ -26,8 +26,6 @@ COMPILER_DRIVERS = {"cc", "cmake"}
 BUNDLED: dict[str, tuple[str, str] | None] = {
     "aws-lc-sys": ("AWS-LC", "aws-lc/LICENSE"),
     "cmake": None,
-    "lua-src": ("Lua", "LICENSE"),
-    "luajit-src": ("LuaJIT", "luajit2/COPYRIGHT"),
     "luau0-src": ("Luau", "LICENSE"),
     "mlua-sys": None,
     "tikv-jemalloc-sys": ("jemalloc", "jemalloc/COPYING"),
@@ -64,11 +62,15 @@ def run(command: str) -> str:
 def dependencies() -> list[Crate]:
     """Returns the third-party crates that the binary is built from."""
     host = run("rustc --print host-tuple").strip()
-    command = f"cargo metadata --locked --format-version 1 --filter-platform {host}"
+    command = f"cargo metadata --locked --all-features --format-version 1 --filter-platform {host}"
     metadata = json.loads(run(command))
     packages = {(package["name"], package["version"]): package for package in metadata["packages"]}
     # Unlike `cargo metadata`, `cargo tree` leaves out the features that only tests enable.
-    tree = run("cargo tree --locked -p holdfast -e normal,build,no-proc-macro --prefix depth")
+    # The feature adds the crate whose source native/jemalloc.rs compiles.
+    tree = run(
+        "cargo tree --locked -p holdfast -e normal,build,no-proc-macro --prefix depth"
+        " --features driver/jemalloc-source"
+    )
     crates: dict[tuple[str, str], Crate] = {}
     ancestors: list[Crate] = []
     for depth, name, version in re.findall(r"^(\d+)(\S+) v(\S+)", tree, re.MULTILINE):

@@ -38,4 +38,5 @@ class Licenses(unittest.TestCase):
     def test_the_graph_has_native_code_and_no_test_dependencies(self) -> None:
         native = {crate.name: crate.compiles_native_code for crate in dependencies()}
         self.assertTrue(native["aws-lc-sys"] and native["luau0-src"] and not native["rustls"])
+        self.assertTrue(native["tikv-jemalloc-sys"])
         self.assertFalse({"holdfast", "proptest", "redis"} & native.keys())

@@ -1,7 +1,6 @@
 //! `holdfast server`: parses redis-server's arguments, sets up the process and runs the node.
 
 mod acl_file;
-mod build_flags;
 mod cluster_bus;
 mod data_files;
 mod sentinel;
@@ -219,9 +218,6 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     driver::crash::log_at(logs.file())?;
     driver::crash::report(config.process.crash_log)?;
     let warn = |why: &String| log().into_iter().for_each(|mut log| log(Level::Warning, why));
-    for notice in build_flags::notices() {
-        log()?(Level::Notice, &notice);
-    }
     acl_file::load(&mut config).inspect_err(warn)?;
     check(&config).map_err(String::from).inspect_err(warn)?;
     let (tls, certificates) = tls::load(&config).inspect_err(warn)?;

@@ -13,6 +13,7 @@
 //! used to allocate.
 
 mod counters;
+mod ffi;
 mod prefault;
 
 pub use prefault::{counted, excluded, start_prefaulting};
@@ -20,11 +21,10 @@ pub use prefault::{counted, excluded, start_prefaulting};
 pub(crate) use prefault::purge as purge_soon;
 
 use crate::options::Allocator;
+use ffi::{mallctl, mallocx, rallocx, sdallocx};
 use std::alloc::{GlobalAlloc, Layout};
 use std::ffi::c_uint;
 use std::ptr::null_mut;
-use tikv_jemalloc_ctl::{epoch, raw, stats};
-use tikv_jemalloc_sys::{MALLOCX_ALIGN, MALLOCX_ZERO, mallctl, mallocx, rallocx, sdallocx};
 
 /// jemalloc's default alignment.
 const NATURAL_ALIGN: usize = 8;
@@ -48,7 +48,7 @@ struct Text(*const std::ffi::c_char);
 unsafe impl Sync for Text {}
 
 fn flags(layout: Layout) -> i32 {
-    if layout.align() <= NATURAL_ALIGN { 0 } else { MALLOCX_ALIGN(layout.align()) }
+    if layout.align() <= NATURAL_ALIGN { 0 } else { ffi::align(layout.align()) }
 }
 
 // SAFETY: jemalloc's functions meet the trait's contract: sizes are not zero (the trait's own
@@ -61,7 +61,7 @@ unsafe impl GlobalAlloc for Jemalloc {
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the size is not zero.
-        unsafe { mallocx(layout.size(), flags(layout) | MALLOCX_ZERO).cast() }
+        unsafe { mallocx(layout.size(), flags(layout) | ffi::ZERO).cast() }
     }
 
     unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
@@ -91,15 +91,18 @@ fn report() -> [u64; 3] {
 }
 
 fn measure() -> [u64; 3] {
-    let read = || -> tikv_jemalloc_ctl::Result<[usize; 3]> {
-        epoch::advance()?;
+    let mut epoch = 1u64;
+    let new = (&raw mut epoch).cast();
+    // SAFETY: the name is terminated, and the new value is a `uint64_t`, as it asks for.
+    unsafe { mallctl(c"epoch".as_ptr(), null_mut(), null_mut(), new, size_of::<u64>()) };
+    let stat = |name| prefault::read_setting::<usize>(name).map(|bytes| bytes as u64);
+    let read = || {
         // Thread caches would otherwise count as allocated.
-        // SAFETY: the name is NUL-terminated, and the value is a `size_t`.
-        let at_hand: usize = unsafe { raw::read(b"stats.arenas.4096.tcache_bytes\0")? };
-        let allocated = stats::allocated::read()?.saturating_sub(at_hand);
-        Ok([allocated, stats::active::read()?, stats::resident::read()?])
+        let cached = stat(c"stats.arenas.4096.tcache_bytes")?;
+        let allocated = stat(c"stats.allocated")?.saturating_sub(cached);
+        Some([allocated, stat(c"stats.active")?, stat(c"stats.resident")?])
     };
-    read().map_or([0; 3], |stats| stats.map(|value| value as u64))
+    read().unwrap_or_default()
 }
 
 fn set_thread_cache(mut is_on: bool) {
@@ -136,6 +139,16 @@ fn purge() {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn size_classes_are_eight_bytes_apart() {
+        let counters = super::counters::Counters::of_this_thread().unwrap();
+        for size in (8..=64).step_by(8) {
+            let before = counters.held();
+            let block = std::hint::black_box(Vec::<u8>::with_capacity(size));
+            assert_eq!(counters.held() - before, block.capacity() as i64);
+        }
+    }
+
     #[test]
     fn alignment_is_kept_though_size_classes_are_eight_bytes_apart() {
         #[repr(align(16))]

@@ -282,3 +282,13 @@ fn fields_set_on_argv_do_not_leak_to_the_next_script() {
     run_for(&mut engine, "ARGV.y = 'secret' return 1", Protocol::Resp2);
     assert_eq!(run_for(&mut engine, "return ARGV.y", Protocol::Resp2), "$-1");
 }
+
+#[test]
+fn scripts_nest_200000_calls() {
+    let nest = |depth: u32| {
+        let function = "local function f(n) if n == 0 then return 1 end return f(n - 1) end";
+        run(&format!("{function} return f({depth})"))
+    };
+    assert_eq!(nest(199_900), ":1");
+    assert!(nest(200_100).contains("stack overflow"));
+}

@@ -10,6 +10,7 @@
 //! jemalloc holds a lock that allocation needs.
 
 use super::counters::{CounterList, Counters};
+use super::ffi::{ExtentHooks, mallctl};
 use crate::affinity::{self, Group};
 use crate::scheduling::{EventLoopThread, Throttle, lower_priority};
 use std::cell::{Cell, RefCell};
@@ -19,7 +20,6 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering:
 use std::sync::{Mutex, OnceLock};
 use std::thread::{self, Thread};
 use std::time::Duration;
-use tikv_jemalloc_sys::{extent_hooks_s, extent_hooks_t, mallctl};
 
 /// A huge page.
 const PAGE: usize = 2 << 20;
@@ -36,7 +36,7 @@ const REGION: usize = 1 << 30;
 const LARGEST: usize = REGION / 4;
 
 /// jemalloc's original extent hooks.
-static DEFAULT_HOOKS: OnceLock<extent_hooks_s> = OnceLock::new();
+static DEFAULT_HOOKS: OnceLock<ExtentHooks> = OnceLock::new();
 static THREAD: OnceLock<Thread> = OnceLock::new();
 static MACHINE: OnceLock<EventLoopThread> = OnceLock::new();
 static REGION_IN_USE: Mutex<Region> = Mutex::new(Region { start: 0, end: 0, next: 0, ready: 0 });
@@ -237,7 +237,7 @@ pub fn start_prefaulting() -> bool {
     let Some(arena) = read_setting::<c_uint>(c"thread.arena") else { return false };
     let name = format!("arena.{arena}.extent_hooks\0");
     let Ok(name) = std::ffi::CStr::from_bytes_with_nul(name.as_bytes()) else { return false };
-    let Some(before) = read_setting::<*mut extent_hooks_t>(name) else { return false };
+    let Some(before) = read_setting::<*mut ExtentHooks>(name) else { return false };
     if before.is_null() || DEFAULT_HOOKS.get().is_some() {
         return false;
     }
@@ -262,14 +262,14 @@ pub fn start_prefaulting() -> bool {
     };
     THREAD.get_or_init(|| handle.thread().clone());
     limit_growth(arena);
-    let hooks = extent_hooks_s {
+    let hooks = ExtentHooks {
         alloc: Some(alloc),
         split: Some(split),
         purge_forced: Some(purge_forced),
         ..before
     };
     // It must live as long as the arena.
-    let mut hooks: *mut extent_hooks_t = Box::leak(Box::new(hooks));
+    let mut hooks: *mut ExtentHooks = Box::leak(Box::new(hooks));
     // SAFETY: the name is terminated, and the new value is a pointer to hooks, as it asks for.
     let failed = unsafe {
         mallctl(name.as_ptr(), null_mut(), null_mut(), (&raw mut hooks).cast(), size_of_val(&hooks))
@@ -313,7 +313,7 @@ pub(super) fn read_setting<T>(name: &std::ffi::CStr) -> Option<T> {
 
 /// New extents come from the region, upwards.
 unsafe extern "C" fn alloc(
-    hooks: *mut extent_hooks_t,
+    hooks: *mut ExtentHooks,
     at: *mut c_void,
     size: usize,
     alignment: usize,
@@ -349,7 +349,7 @@ unsafe extern "C" fn alloc(
 
 /// Extent hook: an extent is split so that its first part can be used.
 unsafe extern "C" fn split(
-    hooks: *mut extent_hooks_t,
+    hooks: *mut ExtentHooks,
     at: *mut c_void,
     size: usize,
     first: usize,
@@ -374,7 +374,7 @@ thread_local! {
 /// Extent hook: returns pages to the OS, usually on jemalloc's thread. There are many after a save,
 /// so it sleeps between steps; no lock that allocation needs is held.
 unsafe extern "C" fn purge_forced(
-    hooks: *mut extent_hooks_t,
+    hooks: *mut ExtentHooks,
     at: *mut c_void,
     size: usize,
     offset: usize,

@@ -2,10 +2,8 @@
 //! + 0.2` would become `0.30000000000000004`.
 //!
 //! Luau has no option for this, but formats all numbers through one C++ function, `luai_num2str`,
-//! which this file overrides. The linker pulls a member from a static library only for an
-//! unresolved symbol, and this definition comes first, because rustc keeps the exported symbols of
-//! every crate. `luai_int2str` is in the same member and must be overridden too; otherwise the
-//! member would be linked for it and bring a second `luai_num2str`.
+//! which this file defines. `native/luau.rs` omits the source file with Luau's own definition,
+//! which also has `luai_int2str`.
 
 use std::ffi::c_char;
 use std::fmt;
