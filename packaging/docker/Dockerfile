@@ -2,14 +2,14 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked --bin holdfast
+RUN cargo build --profile dist --locked -p holdfast
 RUN python3 -B packaging/licenses.py >THIRD-PARTY-LICENSES
 
 FROM debian:bookworm-slim
 RUN groupadd --system --gid 999 holdfast \
  && useradd --system --uid 999 --gid 999 --home-dir /data --shell /usr/sbin/nologin holdfast \
  && install -d -o holdfast -g holdfast /data
-COPY --from=build /src/target/release/holdfast /usr/local/bin/holdfast
+COPY --from=build /src/target/dist/holdfast /usr/local/bin/holdfast
 COPY --from=build /src/LICENSE /src/THIRD-PARTY-LICENSES /usr/local/share/doc/holdfast/
 # Numeric, so that Kubernetes can verify runAsNonRoot.
 USER 999:999

@@ -28,7 +28,7 @@ struct Arguments {
     /// List the selected tests instead of running them
     #[arg(long)]
     list: bool,
-    /// A built `holdfast`, instead of the release build of this tree
+    /// A built `holdfast`, instead of the `dist` build of this tree
     #[arg(long, value_name = "PATH")]
     ours: Option<PathBuf>,
     /// How often a test repeats its measurement or fault; each has a default
@@ -81,7 +81,7 @@ fn run(arguments: &Arguments) -> Result<()> {
 
 fn build() -> Result<PathBuf> {
     let mut cargo = Command::new(tree::cargo());
-    cargo.args(["build", "--release", "-p", "holdfast"]).current_dir(tree::root());
-    ensure!(cargo.status()?.success(), "the release build failed");
-    Ok(tree::target_dir().join("release/holdfast"))
+    cargo.args(["build", "--profile=dist", "-p", "holdfast"]).current_dir(tree::root());
+    ensure!(cargo.status()?.success(), "the dist build failed");
+    Ok(tree::target_dir().join("dist/holdfast"))
 }

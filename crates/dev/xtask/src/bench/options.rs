@@ -7,7 +7,7 @@ use std::path::PathBuf;
 /// The options of `cargo xtask bench`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// The `holdfast` binary to measure. Default: build the release binary
+    /// The `holdfast` binary to measure. Default: build one with the `dist` profile
     #[arg(long, value_name = "PATH")]
     pub(crate) ours: Option<PathBuf>,
     /// The Valkey server to compare with

@@ -36,7 +36,7 @@ pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
     Ok(programs)
 }
 
-/// Holdfast: the binary given by `--ours`, or the release build of this tree.
+/// Holdfast: the binary given by `--ours`, or the `dist` build of this tree.
 pub(crate) fn ours(options: &Options) -> Result<CommandLine> {
     let path = match &options.ours {
         Some(path) => path.canonicalize().with_context(|| format!("{}", path.display()))?,
@@ -47,11 +47,11 @@ pub(crate) fn ours(options: &Options) -> Result<CommandLine> {
 
 fn build_ours() -> Result<PathBuf> {
     let mut cargo = Command::new(testkit::tree::cargo());
-    cargo.current_dir(testkit::tree::root()).args(["build", "--release", "-p", "holdfast"]);
+    cargo.current_dir(testkit::tree::root()).args(["build", "--profile=dist", "-p", "holdfast"]);
     if !cargo.status().context("starting cargo")?.success() {
         bail!("cannot build holdfast; pass --ours PATH to measure an existing binary");
     }
-    Ok(testkit::tree::target_dir().join("release/holdfast"))
+    Ok(testkit::tree::target_dir().join("dist/holdfast"))
 }
 
 /// The Valkey of [`programs`], or conda-forge's if that has not been built.
