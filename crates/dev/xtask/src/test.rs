@@ -151,6 +151,7 @@ fn steps() -> Result<Vec<Step>> {
         // `--all-targets` leaves out the tests that `cargo test` does not run.
         Step::cargo("clippy on the other tests", 20, &clippy(&["--test", "*"])),
         fuzz_targets()?,
+        rustdoc(),
         // Cargo stops at the first target that fails, so the log ends with the failure's output.
         Step::cargo("cargo test", 45, &["test"]),
         // Builds before the steps below, because the disk I/O of compiling stalls their clusters.
@@ -188,6 +189,14 @@ fn lossless_runbooks() -> Step {
         "replace_node::cluster",
         "cache_restart::standalone",
     ]);
+    step
+}
+
+/// Checks the doc comments, including those of private items.
+fn rustdoc() -> Step {
+    let arguments = ["doc", "--no-deps", "--workspace", "--document-private-items"];
+    let mut step = Step::cargo("rustdoc", 20, &arguments);
+    step.command.env("RUSTDOCFLAGS", "-D warnings");
     step
 }
 

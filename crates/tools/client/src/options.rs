@@ -21,6 +21,7 @@ pub struct ConnectionOptions {
     #[arg(long, value_name = "NAME", overrides_with = "user")]
     user: Option<OsString>,
     /// Address and credentials: redis://[[USER:]PASSWORD@]HOST[:PORT], or rediss:// for TLS
+    #[allow(rustdoc::broken_intra_doc_links, reason = "help text")]
     #[arg(short = 'u', value_name = "URI", value_parser = |text: &str| Uri::parse(text.as_bytes()))]
     uri: Option<Uri>,
     /// Prompt for the password

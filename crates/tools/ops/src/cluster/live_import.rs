@@ -5,7 +5,7 @@
 //! replication stream only identifies changed keys, which are copied again in rounds. Replaying its
 //! commands would fail for cross-slot keys, and would lose keys that expire in the cluster before
 //! their new TTL arrives. The last round runs while the proxies pause their clients: see
-//! [`proxy::Marks`].
+//! [`proxy::MigrationMarkers`].
 
 mod changes;
 mod peer;

@@ -201,7 +201,7 @@ impl Session {
         Ok(picture)
     }
 
-    /// As [`Session::picture`], once the nodes agree or `timeout` is over.
+    /// As [`Session::topology`], once the nodes agree or `timeout` is over.
     pub(super) fn settled_topology(
         &mut self,
         seed: &Address,
