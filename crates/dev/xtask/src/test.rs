@@ -153,11 +153,11 @@ fn steps() -> Result<Vec<Step>> {
         fuzz_targets()?,
         rustdoc(),
         // Cargo stops at the first target that fails, so the log ends with the failure's output.
-        Step::cargo("cargo test", 45, &["test"]),
+        Step::cargo("cargo test", 45, &["test", "--workspace"]),
         // Builds before the steps below, because the disk I/O of compiling stalls their clusters.
         Step::cargo("build", 20, &build),
-        Step::cargo("peers", 30, &["test", "--test", "peers"]),
-        Step::cargo("runbooks", 30, &["test", "--test", "runbooks"]),
+        Step::cargo("peers", 30, &["test", "--workspace", "--test", "peers"]),
+        Step::cargo("runbooks", 30, &["test", "--workspace", "--test", "runbooks"]),
         secured_runbooks(),
         lossless_runbooks(),
         conformance,
@@ -167,7 +167,8 @@ fn steps() -> Result<Vec<Step>> {
 /// A sample of the runbooks with TLS, ACL users and I/O threads: rolling restarts with cluster and
 /// Sentinel failovers, a reshard, an automatic Sentinel failover and a restore.
 fn secured_runbooks() -> Step {
-    let mut step = Step::cargo("runbooks with TLS", 15, &["test", "--test", "runbooks", "--"]);
+    let mut step =
+        Step::cargo("runbooks with TLS", 15, &["test", "--workspace", "--test", "runbooks", "--"]);
     step.command.env("HOLDFAST_TEST_IO_THREADS", "2");
     step.command.env("RUNBOOK_SECURITY", "tls").args([
         "rolling_restart::cluster",
@@ -182,7 +183,8 @@ fn secured_runbooks() -> Step {
 /// A sample of the runbooks in lossless mode, with the same three: a restore under
 /// Sentinels, the loss of a cluster primary that is a witness, and the loss of all copies.
 fn lossless_runbooks() -> Step {
-    let mut step = Step::cargo("lossless runbooks", 15, &["test", "--test", "runbooks", "--"]);
+    let mut step =
+        Step::cargo("lossless runbooks", 15, &["test", "--workspace", "--test", "runbooks", "--"]);
     step.command.env("HOLDFAST_TEST_IO_THREADS", "4");
     step.command.env("RUNBOOK_LOSSLESS", "yes").env("RUNBOOK_SECURITY", "tls").args([
         "backup_restore::sentinel",
@@ -264,21 +266,6 @@ fn descendants(pid: u32) -> Vec<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn cargo_test_runs_the_tests_of_every_member() {
-        let mut cargo = cargo_metadata::MetadataCommand::new();
-        let metadata = cargo.current_dir(tree::root()).no_deps().exec().unwrap();
-        let tested = |packages: Vec<&cargo_metadata::Package>| {
-            let targets = packages.into_iter().flat_map(|package| &package.targets);
-            let paths = targets.filter(|target| target.test).map(|target| &target.src_path);
-            paths.map(|path| path.canonicalize().unwrap()).collect::<Vec<_>>()
-        };
-        let by_default = tested(metadata.workspace_default_packages());
-        for path in tested(metadata.workspace_packages()) {
-            assert!(by_default.contains(&path), "add {path:?} to crates/holdfast/Cargo.toml");
-        }
-    }
 
     #[test]
     fn a_timeout_kills_the_command_and_its_children() {

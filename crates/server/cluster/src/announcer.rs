@@ -60,7 +60,7 @@ pub(crate) struct Announcer {
     /// The configuration version that `last` was taken from.
     pub(crate) as_of: Version,
     pub(crate) announced: Announcement,
-    /// See [`HoldfastFields::announcement`].
+    /// See [`wire::bus::HoldfastFields::announcement`].
     pub(crate) number: u64,
     /// What will be announced once all deferred actions have run.
     pub(crate) last: Announcement,
