@@ -274,6 +274,9 @@ impl Election {
         if cx.now < at {
             cx.steps.push(Step::WakeAt(at));
         } else if !self.defers_to_sibling(cx) {
+            cx.rules.assert(Rule::Rank, || self.rank >= cx.rank());
+            let has_drained = self.basis != FailureBasis::Timeout;
+            cx.rules.assert(Rule::Drain, || has_drained || !cx.primary_has_exited());
             self.stage = Stage::Freezing;
             self.asked.clear();
             self.votes.clear();

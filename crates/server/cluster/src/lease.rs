@@ -60,6 +60,8 @@ struct Grant {
     /// When the PING was sent.
     sent: Instant,
     duration: Span,
+    /// The link on which it arrived, unless it has outlasted that.
+    link: Option<ConnId>,
 }
 
 /// What the lease depends on, other than the grants and the time.
@@ -131,7 +133,7 @@ impl LeaseHolder {
         if reply != LeaseReply::Withheld && is_fresh {
             let sent = if rules.applies(Rule::SentTime) { asked } else { now };
             self.inherited.extend((reply == LeaseReply::GrantedToSuccessor).then_some(from));
-            self.granted.insert(from, Grant { sent, duration });
+            self.granted.insert(from, Grant { sent, duration, link: Some(conn) });
             self.acknowledged.insert(from);
             self.refused.remove(&from);
         } else {
@@ -150,7 +152,9 @@ impl LeaseHolder {
     pub(crate) fn on_closed(&mut self, conn: ConnId, voter: MemberKey, rules: &Rules) {
         self.changed = true;
         self.pending_pings.remove(&conn);
-        if !self.lasting.remove(&conn) && rules.applies(Rule::ClosedLink) {
+        if self.lasting.remove(&conn) {
+            self.granted.entry(voter).and_modify(|grant| _ = grant.link.take_if(|it| *it == conn));
+        } else if rules.applies(Rule::ClosedLink) {
             self.granted.remove(&voter);
         }
     }
@@ -250,7 +254,7 @@ impl LeaseHolder {
         let mut times: Vec<Instant> = granted.map(|(_, grant)| time(*grant)).collect();
         if standing.counts_itself {
             let sent = if size == 1 { Instant(now.0 / TICK.0 * TICK.0) } else { now };
-            times.push(time(Grant { sent, duration: standing.timeout }));
+            times.push(time(Grant { sent, duration: standing.timeout, link: None }));
         }
         (times.len() >= quorum)
             .then(|| *times.select_nth_unstable_by(quorum - 1, |a, b| b.cmp(a)).1)
@@ -262,17 +266,19 @@ impl LeaseHolder {
 
     /// Asserts the holder's rules for a lease that ends at `until`.
     fn check(&self, until: Instant, members: &Members, now: Instant, rules: &Rules) {
-        let has_majority = |counts: &dyn Fn(&Member, &Grant) -> bool| {
-            let voter = |key: &MemberKey| members.get(*key).filter(|it| it.is_voter());
-            let granted = self.granted.iter().filter_map(|(key, it)| Some((voter(key)?, it)));
-            let others = granted.filter(|(voter, grant)| counts(voter, grant)).count();
+        let has_majority = |counts: &dyn Fn(&Grant) -> bool| {
+            let is_voter = |key: &MemberKey| members.get(*key).is_some_and(Member::is_voter);
+            let others =
+                self.granted.iter().filter(|(key, it)| is_voter(key) && counts(it)).count();
             others + usize::from(self.standing.counts_itself) >= members.quorum()
         };
         let timeout = self.standing.timeout;
-        rules.assert(Rule::GrantMajority, || has_majority(&|_, _| true));
-        rules.assert(Rule::SentTime, || has_majority(&|_, it| until < it.sent + timeout));
-        rules.assert(Rule::StatedDuration, || has_majority(&|_, it| until < it.sent + it.duration));
-        rules.assert(Rule::FreshGrants, || has_majority(&|_, it| self.since <= it.sent));
+        rules.assert(Rule::GrantMajority, || has_majority(&|_| true));
+        rules.assert(Rule::SentTime, || has_majority(&|it| until < it.sent + timeout));
+        rules.assert(Rule::StatedDuration, || has_majority(&|it| until < it.sent + it.duration));
+        let is_open = |link| self.pending_pings.contains_key(&link);
+        rules.assert(Rule::ClosedLink, || has_majority(&|it| it.link.is_none_or(is_open)));
+        rules.assert(Rule::FreshGrants, || has_majority(&|it| self.since <= it.sent));
         rules.assert(Rule::Acknowledgement, || !self.standing.counts_itself || !self.unconfirmed);
         debug_assert!(until < now + timeout && members.me().is_primary());
     }

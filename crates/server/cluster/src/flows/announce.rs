@@ -85,6 +85,9 @@ impl Cluster {
         match then {
             Deferred::Announce(announcement) => {
                 let promoted = announcement.primary && !self.announcer.announced.primary;
+                let is_saved = || announcement.config_epoch <= self.storage.durable_epoch;
+                let is_failover = promoted && !announcement.slots.is_empty();
+                self.rules.assert(Rule::SavedFirst, || !is_failover || is_saved());
                 let had_none = !promoted && self.announcer.announced.slots.is_empty();
                 if had_none && !announcement.slots.is_empty() {
                     self.drop_unchecked_lease(now, out);

@@ -6,6 +6,7 @@ use crate::cluster::Cluster;
 use crate::election::voter::{Denial, ParkedRequest, Voter};
 use crate::election::{Candidacy, Election, Step, failover_cause};
 use crate::members::{Member, MemberKey};
+use crate::ownership::Claim;
 use crate::rule::{Mark, Rule};
 use alloc::vec::Vec;
 use machine::{Level, Now, Out};
@@ -125,9 +126,19 @@ impl Cluster {
     ) {
         let epoch = self.epochs.current;
         self.rules.assert(Rule::OneVote, || self.epochs.last_vote < epoch);
+        let (rules, replaced) = (&self.rules, self.members.known(primary));
+        let is_manual = header.packet_flags[0] & packet_flag::FORCE_ACK != 0
+            && !header.has_own_flag(own_flag::GONE);
+        let is_silent = || !replaced.was_heard_within(self.config.timeout(), now.mono);
+        let claim = Claim { sender: candidate, epoch: header.config_epoch, slots: &header.slots };
+        rules.assert(Rule::SilentPrimary, || is_manual || replaced.has_exited() || is_silent());
+        rules.assert(Rule::WitnessesDecide, || !replaced.status.is_lossless);
+        rules.assert(Rule::CurrentSlots, || self.slots.newer_owner(claim, &self.members).is_none());
         self.send_inheritance(candidate, header, out);
         self.epochs.last_vote = epoch;
         self.grantor.on_vote(candidate, primary, epoch, now.mono);
+        let grants = || self.grantor.has_no_promise_against(primary, now.mono, &self.rules);
+        self.rules.assert(Rule::PendingVote, || !grants());
         match self.rules.applies(Rule::SavedVote) {
             true => self.after_save(Deferred::Vote(candidate, epoch)),
             false => self.send_vote(candidate, epoch, out),

@@ -3,7 +3,8 @@
 use crate::cluster::Cluster;
 use crate::lease::{LeaseReply, LeaseRequest, Standing};
 use crate::members::{Member, MemberKey};
-use crate::message::ToNode;
+use crate::message::{Lossless, ToNode};
+use crate::ownership::Claim;
 use crate::rule::{Mark, Rule};
 use crate::topology::Lease;
 use alloc::vec::Vec;
@@ -28,6 +29,9 @@ impl Cluster {
     pub(crate) fn renew_lease(&mut self, now: Now, out: &mut Out) {
         let standing = self.standing(now);
         if let Some(lease) = self.lease.renew(standing, &self.members, now.mono, &self.rules, out) {
+            let is_final = || self.takeover.is_none() || self.data.lossless == Lossless::OutOfSync;
+            self.rules.assert(Rule::ProvisionalEpoch, || lease == Lease(None) || is_final());
+            self.rules.assert(Rule::Recovery, || lease == Lease(None) || !self.is_recovering());
             self.send_to_data_plane(ToNode::Lease(lease), out);
         }
         self.lease.retry_at(&self.members, now.mono).into_iter().for_each(|at| self.timers.arm(at));
@@ -90,7 +94,12 @@ impl Cluster {
 /// The voter.
 impl Cluster {
     /// The flags of the PONG to this sender.
-    pub(crate) fn pong_flags(&self, now: Now, sender: Option<MemberKey>, header: &Header) -> u16 {
+    pub(crate) fn pong_flags(
+        &mut self,
+        now: Now,
+        sender: Option<MemberKey>,
+        header: &Header,
+    ) -> u16 {
         if self.is_leaving {
             return own_flag::LEAVING | own_flag::WITHHELD;
         }
@@ -99,16 +108,29 @@ impl Cluster {
                 && header.primary.is_none()
                 && !header.has_own_flag(own_flag::RECOVERING)
         };
-        let reply = sender.filter(may_write).map_or(LeaseReply::Withheld, |sender| {
-            let (me, announced) = (self.members.my_key(), || self.announcer.slots());
-            let request = LeaseRequest {
-                sender,
-                owns_claim: self.slots.owns_all(sender, &header.slots, me, announced),
-                is_saved: !self.storage.is_behind(now.mono, Span(self.config.timeout().0 / 2)),
-            };
-            self.grantor.answer(request, &self.members, now.mono, &self.rules)
-        });
+        let sender = sender.filter(may_write);
+        let reply =
+            sender.map_or(LeaseReply::Withheld, |sender| self.answer_request(now, sender, header));
         reply.flags() | if self.lease.is_held(now.mono) { own_flag::LEASED } else { 0 }
+    }
+
+    fn answer_request(&mut self, now: Now, sender: MemberKey, header: &Header) -> LeaseReply {
+        let (me, announced) = (self.members.my_key(), || self.announcer.slots());
+        let request = LeaseRequest {
+            sender,
+            owns_claim: self.slots.owns_all(sender, &header.slots, me, announced),
+            is_saved: !self.storage.is_behind(now.mono, Span(self.config.timeout().0 / 2)),
+        };
+        let reply = self.grantor.answer(request, &self.members, now.mono, &self.rules);
+        if reply != LeaseReply::Withheld {
+            self.rules.assert(Rule::SavedClaim, || self.storage.claimed <= self.storage.saved);
+            self.rules.assert(Rule::OwnedSlots, || {
+                let claim = Claim { sender, epoch: header.config_epoch, slots: &header.slots };
+                let newer = self.slots.newer_owner(claim, &self.members);
+                newer.is_none_or(|owner| owner == me) || self.slots.has_imported_keys()
+            });
+        }
+        reply
     }
 
     /// Pings replaced Redis or Valkey primaries. They announce their new role only when pinged, and

@@ -179,6 +179,7 @@ impl Cluster {
     /// Records what a current header says about its sender, other than its role and slots.
     fn record_header(&mut self, now: Now, key: MemberKey, header: &Header) {
         let member = self.members.known_mut(key);
+        self.rules.assert(Rule::PacketOrder, || member.announced_epoch <= header.current_epoch);
         member.announcement = header.holdfast.map_or(0, |own| own.announcement);
         member.announced_epoch = header.current_epoch;
         member.boot = header.holdfast.map(|own| own.boot_id);

@@ -231,6 +231,8 @@ impl Cluster {
     /// Tells targets of the released slots that the data plane no longer serves.
     pub(crate) fn announce_released(&mut self, now: Now, out: &mut Out) {
         for (target, slots) in self.slots.due_releases(|| self.announcer.slots(), now.mono) {
+            self.rules
+                .assert(Rule::Release, || slots.intersection(&self.announcer.slots()).is_empty());
             self.send_handoff(target, Handoff::Released, slots, out);
         }
     }

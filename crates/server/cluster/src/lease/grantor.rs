@@ -66,6 +66,9 @@ pub(crate) struct Grantor {
     started: Instant,
     duration: GrantDuration,
     votes: Votes,
+    /// By owner: when its last grant expires. Only assertions read this, because it does not have
+    /// the grants of an earlier process.
+    outstanding: BTreeMap<MemberKey, Instant>,
     /// By successor.
     waits: BTreeMap<MemberKey, Wait>,
     /// By primary: the owner from which it took most of its first slots.
@@ -75,7 +78,7 @@ pub(crate) struct Grantor {
 /// The decision.
 impl Grantor {
     pub(crate) fn answer(
-        &self,
+        &mut self,
         request: LeaseRequest,
         members: &Members,
         now: Instant,
@@ -90,6 +93,9 @@ impl Grantor {
         let is_hindered = obstacles.into_iter().any(|(rule, is_hit)| is_hit && rules.applies(rule));
         if is_hindered || !self.has_no_promise_against(sender, now, rules) {
             return LeaseReply::Withheld;
+        }
+        if members.known(sender).is_voter() {
+            self.outstanding.insert(sender, now + self.duration.stated());
         }
         match self.is_direct_successor(sender, members) {
             true => LeaseReply::GrantedToSuccessor,
@@ -193,6 +199,10 @@ impl Grantor {
             None if owner.has_exited() || members.is_stepping_down(old) => return,
             None => Wait { predecessor: Some(old), until: Some(self.grants_expire(owner, rules)) },
         };
+        let covers =
+            |until: Option<Instant>| self.outstanding.get(&old).copied() <= until.max(Some(now));
+        rules.assert(Rule::LongestGrant, || covers(Some(self.grants_expire(owner, rules))));
+        rules.assert(Rule::Predecessor, || covers(wait.until));
         let earlier = self.waits.get(&new).and_then(|earlier| earlier.until);
         if wait.until > earlier.max(Some(now)) {
             self.waits.insert(new, wait);
@@ -210,6 +220,7 @@ impl Grantor {
     /// A former primary has exited or given up its lease: its successors no longer wait for it.
     pub(crate) fn on_conceded(&mut self, old: MemberKey) {
         self.waits.retain(|_, wait| wait.predecessor != Some(old));
+        self.outstanding.remove(&old);
     }
 
     /// A member is listed as a replica of `primary`.
@@ -227,6 +238,7 @@ impl Grantor {
     /// Forgets everything about a member.
     pub(crate) fn forget(&mut self, key: MemberKey) {
         self.votes.forget(key);
+        self.outstanding.remove(&key);
         self.waits.remove(&key);
         self.sources.remove(&key);
     }

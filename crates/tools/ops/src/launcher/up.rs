@@ -1,5 +1,5 @@
 //! `holdfast up`: runs and supervises a local cluster in the foreground. The Sentinel variant is in
-//! [`sentinel_group`].
+//! `sentinel_group`.
 
 mod access;
 mod data_dir;

@@ -100,7 +100,7 @@ fn without_numbers(line: &str) -> String {
         let word = words[index];
         let is_kept = word.contains(['<', '#']) || word.contains("10.0.");
         let is_epoch = words[index.saturating_sub(3)..index].iter().any(|it| it.ends_with("poch"));
-        if word.contains("..")
+        if word.contains("..") && !word.contains("...")
             || word.contains(|c: char| c.is_ascii_digit()) && !is_kept && !is_epoch
         {
             words[index] = "_";
