@@ -74,7 +74,9 @@ impl Votes {
                 && follows.is_some()
                 && follows != members.get(new).map(Member::id)
         };
-        if let Some(vote) = self.against(old).filter(is_rival)
+        // A later vote against `new` itself is valid for longer.
+        let is_last = |vote: &Vote| self.against(new).is_none_or(|own| own.cast_at <= vote.cast_at);
+        if let Some(vote) = self.against(old).filter(is_rival).filter(is_last)
             && rules.applies(Rule::RivalVote)
         {
             rules.mark(Mark::InheritedVote);
@@ -108,4 +110,29 @@ impl Votes {
 
 fn primary_of(key: MemberKey, members: &Members) -> Option<NodeId> {
     members.get(key)?.primary()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wire::bus::flag;
+
+    #[test]
+    fn an_inherited_vote_does_not_replace_a_later_one() {
+        let member = |name| Member::new(NodeId([name; 40]), flag::PRIMARY, Instant(0));
+        let mut members = Members::new(member(b'a'));
+        let [old, new] = [b'b', b'c'].map(|name| members.add(member(name)));
+        let [rival, candidate] = [(b'd', b'b'), (b'e', b'c')].map(|(name, primary)| {
+            let mut replica = member(name);
+            replica.become_replica(Some(NodeId([primary; 40])));
+            members.add(replica)
+        });
+        for (inherited_at, kept) in [(1, candidate), (3, rival)] {
+            let mut votes = Votes::default();
+            votes.record(old, Vote { cast_at: Instant(inherited_at), candidate: rival }, 1);
+            votes.record(new, Vote { cast_at: Instant(2), candidate }, 2);
+            votes.inherit(old, new, &members, &Rules::default());
+            assert_eq!(votes.against(new).map(|vote| vote.candidate), Some(kept));
+        }
+    }
 }
