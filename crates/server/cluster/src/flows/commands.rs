@@ -6,6 +6,7 @@ use crate::cluster::Cluster;
 use crate::command::{Command, CommandResult, lossy, ok, slot_number};
 use crate::members::MemberKey;
 use crate::message::DataPlaneState;
+use crate::ownership::MAY_BE_REPLACED;
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
@@ -47,7 +48,13 @@ impl Cluster {
     ) {
         let mut text = format!("*{}\r\n", commands.len());
         for (words, held) in commands {
-            text += &self.reply(now, words, *held, out);
+            // A transaction cannot wait.
+            text += &match self
+                .lacks_lease_for(now, &Command { number, words: words.clone(), held: *held })
+            {
+                true => format!("-ERR {MAY_BE_REPLACED}\r\n"),
+                false => self.reply(now, words, *held, out),
+            };
         }
         self.note_done(commands, out);
         self.after_apply_and_save(Deferred::Reply(number, text.into_bytes()));

@@ -67,6 +67,12 @@ impl Cluster {
         self.validate_setslot(arguments, command.held.keys_in_slot).ok()
     }
 
+    /// Whether a command is a SETSLOT that would have to wait for the lease.
+    pub(crate) fn lacks_lease_for(&self, now: Now, command: &Command) -> bool {
+        self.valid_setslot(command).is_some_and(|it| it.needs_lease(&self.slots, &self.members))
+            && self.may_have_successor(now)
+    }
+
     fn validate_setslot(&self, words: &[Vec<u8>], keys: u64) -> Result<SetSlot, String> {
         if self.members.me().is_replica() {
             return Err("Please use SETSLOT only with masters.".into());
@@ -117,8 +123,12 @@ impl Cluster {
     ) {
         let Some(command) = self.handoffs.take_noted(number) else { return };
         let request = self.validate_setslot(&command.words[1..], command.held.keys_in_slot);
+        // The lease may have ended while the command waited for the replicas.
+        let is_late =
+            |it: &SetSlot| it.gains(&self.slots, &self.members) && self.may_have_successor(now);
+        let is_safe = committed && !request.as_ref().is_ok_and(is_late);
         match request.map(|request| request.action) {
-            Ok(SetSlotAction::Migrating(_) | SetSlotAction::Node(_)) if !committed => {
+            Ok(SetSlotAction::Migrating(_) | SetSlotAction::Node(_)) if !is_safe => {
                 self.note_slot(&command.words[1], out);
                 return self.refuse_command(number, MAY_BE_REPLACED);
             }
@@ -147,6 +157,9 @@ impl Cluster {
             return ok();
         }
         let request = self.validate_setslot(words, keys)?;
+        self.rules.assert(Rule::NoEpochWhenReplaced, || {
+            !(request.gains(&self.slots, &self.members) && self.may_have_successor(now))
+        });
         let may_change_shard = self.config.migration_barrier.is_some();
         match self.slots.set_slot(request, keys > 0, may_change_shard, &mut self.members) {
             Assignment::Moved { is_last } => {

@@ -126,16 +126,12 @@ impl Waiting {
     /// Decides on a SETSLOT that is valid now.
     pub(crate) fn verdict(
         &self,
-        SetSlot { slot, action }: SetSlot,
+        request: SetSlot,
         node: &Readiness<'_>,
         slots: &Slots,
         members: &Members,
     ) -> Verdict {
-        let (me, is_mine) = (members.my_key(), slots.is_mine(slot, members));
-        let (gains, gives) = match action {
-            SetSlotAction::Node(key) => (key == me && !is_mine, key != me && is_mine),
-            _ => (false, false),
-        };
+        let (SetSlot { slot, action }, gains) = (request, request.gains(slots, members));
         let opens = matches!(action, SetSlotAction::Migrating(_) | SetSlotAction::Importing(_));
         if let Some(file) = node.unsaved_file.filter(|_| gains || opens) {
             return Verdict::Refuse(format!(
@@ -143,7 +139,7 @@ impl Waiting {
             ));
         }
         let waited = node.now.since(self.since);
-        if (gains || gives || opens) && node.may_have_successor {
+        if request.needs_lease(slots, members) && node.may_have_successor {
             return match waited < LEASE_TIMEOUT {
                 true => Verdict::Wait,
                 false => Verdict::Refuse(MAY_BE_REPLACED.into()),

@@ -24,6 +24,24 @@ pub(crate) struct SetSlot {
     pub(crate) action: SetSlotAction,
 }
 
+impl SetSlot {
+    /// Whether it gives this node the slot, and thereby a new epoch.
+    pub(crate) fn gains(self, slots: &Slots, members: &Members) -> bool {
+        self.action == SetSlotAction::Node(members.my_key())
+            && (!slots.is_mine(self.slot, members) || slots.open.importing.contains_key(&self.slot))
+    }
+
+    /// Whether it begins or ends a migration of this node, which a replaced primary must not do.
+    pub(crate) fn needs_lease(self, slots: &Slots, members: &Members) -> bool {
+        match self.action {
+            SetSlotAction::Migrating(_) | SetSlotAction::Importing(_) => true,
+            SetSlotAction::Stable => false,
+            SetSlotAction::Node(key) if key == members.my_key() => self.gains(slots, members),
+            SetSlotAction::Node(_) => slots.is_mine(self.slot, members),
+        }
+    }
+}
+
 /// The action of a SETSLOT.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum SetSlotAction {

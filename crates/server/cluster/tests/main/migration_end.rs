@@ -5,7 +5,7 @@ use crate::rig::{Rig, TIMEOUT};
 use crate::stub::Link;
 use cluster::NodeId;
 use cluster::markers::Job;
-use cluster::message::{MigrationReport, ToCluster};
+use cluster::message::{DataPlaneState, MigrationReport, ToCluster};
 use machine::{Instant, Span};
 
 const SECOND: Span = Span::secs(1);
@@ -127,6 +127,24 @@ pub(crate) fn a_replaced_primary_gains_no_epoch_by_setslot() {
     let reply = rig.set_slot(1, &format!("7 node {one}"));
     assert_eq!(rig.epoch(1), epoch, "it has a new epoch");
     assert!(reply.starts_with("-ERR My replicas do not"));
+    rig.world.heal_all();
+    rig.wait("it concedes", Span::secs(5), |rig| rig.is_replica(1));
+    all_agree(&mut rig, 6000, 4);
+}
+
+#[test]
+fn a_replaced_primary_gains_no_epoch_by_setslot_in_a_transaction() {
+    let mut rig = Rig::formed(6);
+    rig.cut(&[1]);
+    rig.wait("takeover", Span::secs(10), |rig| rig.writer(6000) == Some(4));
+    let (epoch, one) = (rig.epoch(1), rig.id(1));
+    let words = ["setslot", "7", "node", &one.to_string()].map(|word| word.as_bytes().to_vec());
+    let commands = vec![(words.to_vec(), DataPlaneState::default())];
+    rig.send(1, ToCluster::Transaction { number: 1, commands });
+    rig.run(SECOND);
+    assert_eq!(rig.epoch(1), epoch);
+    let reply = rig.servers[1].seen.borrow_mut().replies.pop().expect("a reply");
+    assert!(reply.starts_with("*1\r\n-ERR My replicas do not"), "{reply}");
     rig.world.heal_all();
     rig.wait("it concedes", Span::secs(5), |rig| rig.is_replica(1));
     all_agree(&mut rig, 6000, 4);
