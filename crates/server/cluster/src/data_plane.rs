@@ -54,6 +54,8 @@ pub(crate) struct ClusterView {
     pub(crate) is_refresh_due: bool,
     /// The cached owner table, with the versions of slots and members that it was built from.
     pub(crate) owners: Option<([u64; 2], Arc<[u16]>)>,
+    /// The first generation that shows this node as a replica, until that role is announced.
+    pub(crate) demoted_in: Option<u64>,
     /// The primary that the data plane was last told to replicate from.
     pub(crate) followed: Option<Followed>,
 }

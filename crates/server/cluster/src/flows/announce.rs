@@ -88,6 +88,8 @@ impl Cluster {
                 let is_saved = || announcement.config_epoch <= self.storage.durable_epoch;
                 let is_failover = promoted && !announcement.slots.is_empty();
                 self.rules.assert(Rule::SavedFirst, || !is_failover || is_saved());
+                let demoted_in = self.view.demoted_in.take_if(|_| !announcement.primary);
+                self.rules.assert(Rule::AppliedFirst, || demoted_in <= Some(self.view.applied));
                 let had_none = !promoted && self.announcer.announced.slots.is_empty();
                 if had_none && !announcement.slots.is_empty() {
                     self.drop_unchecked_lease(now, out);

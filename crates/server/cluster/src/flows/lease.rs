@@ -124,6 +124,8 @@ impl Cluster {
         let reply = self.grantor.answer(request, &self.members, now.mono, &self.rules);
         if reply != LeaseReply::Withheld {
             self.rules.assert(Rule::SavedClaim, || self.storage.claimed <= self.storage.saved);
+            self.rules
+                .assert(Rule::ReplacedEmpty, || self.members.successor_of_empty(sender).is_none());
             self.rules.assert(Rule::OwnedSlots, || {
                 let claim = Claim { sender, epoch: header.config_epoch, slots: &header.slots };
                 let newer = self.slots.newer_owner(claim, &self.members);

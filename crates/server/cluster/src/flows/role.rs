@@ -105,6 +105,9 @@ impl Cluster {
         self.revoke_lease(out);
         // The data plane must stop serving the slots before it starts replicating.
         self.publish_topology(out);
+        if self.announcer.is_primary() {
+            self.view.demoted_in.get_or_insert(self.view.generation);
+        }
         self.send_replication_target(out);
         // Resume paused writers only now, so that they are redirected to the new owner.
         self.end_manual(now, out);
@@ -163,6 +166,11 @@ impl Cluster {
         if is_new_shard {
             (self.data.offset, self.data.age) = (0, None);
         }
+        self.rules.assert(Rule::OwnShard, || {
+            let last = self.view.followed.as_ref().filter(|last| last.id != id);
+            let shards = last.and_then(|last| last.shard).zip(shard);
+            shards.is_none_or(|(before, now)| before == now) || self.data.offset == 0
+        });
         self.view.followed = Some(next);
         self.data.linked = false;
         self.send_to_data_plane(ToNode::ReplicateFrom { id, ip, port, is_new_shard }, out);

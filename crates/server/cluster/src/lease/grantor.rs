@@ -190,6 +190,12 @@ impl Grantor {
     ) {
         let Some(owner) = members.get(old) else { return };
         self.votes.inherit(old, new, members, rules);
+        rules.assert(Rule::RivalVote, || {
+            let candidate = self.votes.against(old).map(|vote| vote.candidate);
+            let rival = candidate.filter(|key| *key != new).and_then(|key| members.get(key));
+            let may_win = rival.is_some_and(|it| it.primary() == Some(owner.id()));
+            !(may_win && self.may_be_replaced(old, now)) || self.may_be_replaced(new, now)
+        });
         let wait = match self.current_wait(old, now) {
             // While the old owner waited for its own predecessor, this node granted it nothing.
             Some(inherited) => {

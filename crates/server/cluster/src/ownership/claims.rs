@@ -122,6 +122,15 @@ impl Slots {
                 && self.newer_claimant(*slot, claim.epoch, members).is_some()
         };
         rules.assert(Rule::HigherEpoch, || !runs.iter().any(is_lost));
+        rules.assert(Rule::OutdatedClaim, || {
+            let is_newer = |slot| self.newer_claimant(slot, claim.epoch, members).is_some();
+            runs.iter().all(|(slot, _)| self.claimant(*slot).is_some())
+                || !claim.slots.iter().any(is_newer)
+        });
+        rules.assert(Rule::Outbid, || {
+            let mut won = runs.iter().flat_map(|(first, last)| *first..=*last);
+            !has_lease || !won.any(|slot| self.has_given(slot, claim.sender, members))
+        });
         runs
     }
 
