@@ -7,6 +7,6 @@ use testkit::holdfast;
 #[test]
 fn the_binary_has_a_symbol_table() {
     let program = fs::read(holdfast()).expect("it was built");
-    let name = b"5shell5crash6handle";
+    let name = b"6driver5crash6handle";
     assert!(program.windows(name.len()).any(|part| part == name), "no symbol table");
 }
