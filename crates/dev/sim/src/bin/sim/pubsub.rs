@@ -39,14 +39,14 @@ impl Deployment {
         let (servers, raisers) = (self.servers.len(), self.clients.len());
         for home in 0..servers {
             let wish = (0..PLAIN_CHANNELS).map(|tag| Channel { sharded: false, tag }).collect();
-            let listener = Subscriber::new(home, Some(home), wish, servers, &mut rng, &record);
-            self.start_client(home, listener);
+            let subscriber = Subscriber::new(home, Some(home), wish, servers, &mut rng, &record);
+            self.start_client(home, subscriber);
         }
         for number in servers..servers + SHARD_SUBSCRIBERS {
             let tag = rng.between(0, TAGS as u64) as usize;
             let wish = vec![Channel { sharded: true, tag }];
-            let listener = Subscriber::new(number, None, wish, servers, &mut rng, &record);
-            self.start_client(number, listener);
+            let subscriber = Subscriber::new(number, None, wish, servers, &mut rng, &record);
+            self.start_client(number, subscriber);
         }
         for number in 0..PUBLISHERS {
             self.start_client(number, Publisher::new(servers, &mut rng, &record));
