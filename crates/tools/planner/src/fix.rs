@@ -1,7 +1,7 @@
 //! Repair plans for `fix`: close open slots, give every slot exactly one owner, and move each key
 //! to the owner of its slot.
 
-use crate::{KeyConflict, Node, Slots, Step, Topology, claim_slots, move_slot, text};
+use crate::{KeyConflict, Node, Slots, Step, Topology, claim_slots, move_slot};
 use std::collections::BTreeMap;
 
 /// The number of keys in one slot, by node ID. Nodes without keys may be omitted.
@@ -51,15 +51,14 @@ pub fn open_slot(topology: &Topology, slot: u16, keys: &KeyCounts) -> Result<Vec
         primaries.iter().copied().filter(|node| node.slots.contains(slot)).collect();
     for node in &primaries {
         if !node.slots.contains(slot) && count(keys, node) > 0 {
-            let at = text(&node.address());
             steps.push(Step::Print(format!(
-                "*** Found keys about slot {slot} in non-owner node {at}!"
+                "*** Found keys about slot {slot} in non-owner node {node}!"
             )));
         }
     }
     let names = |open: &dyn Fn(&Node) -> bool| {
         let nodes = primaries.iter().filter(|node| open(node));
-        nodes.map(|node| text(&node.address())).collect::<Vec<_>>().join(",")
+        nodes.map(|node| node.to_string()).collect::<Vec<_>>().join(",")
     };
     for (state, names) in [
         ("migrating", names(&|node| node.migrating.contains_key(&slot))),
@@ -86,23 +85,20 @@ fn one_owner(slot: u16, owner: &Node, primaries: &[&Node], keys: &KeyCounts) -> 
     let mut steps = Vec::new();
     let Some(to) = migration_target(slot, owner, primaries, keys) else {
         if owner.migrating.contains_key(&slot) {
-            let at = text(&owner.address());
-            steps.push(Step::Print(format!(">>> Case 4: Closing slot {slot} on {at}")));
+            steps.push(Step::Print(format!(">>> Case 4: Closing slot {slot} on {owner}")));
         }
         if owner.migrating.contains_key(&slot) || owner.importing.contains_key(&slot) {
             steps.push(Step::stable(owner, slot));
         }
         let rest = gather(slot, owner, primaries, keys);
         if rest.iter().any(|step| matches!(step, Step::MoveKeys { .. })) {
-            let at = text(&owner.address());
             steps.push(Step::Print(format!(
-                ">>> Case 2: Moving all the {slot} slot keys to its owner {at}"
+                ">>> Case 2: Moving all the {slot} slot keys to its owner {owner}"
             )));
         }
         steps.extend(rest);
         return steps;
     };
-    let (a, b) = (text(&owner.address()), text(&to.address()));
     let concerned = |node: &&Node| {
         node.importing.contains_key(&slot)
             || node.migrating.contains_key(&slot)
@@ -111,9 +107,9 @@ fn one_owner(slot: u16, owner: &Node, primaries: &[&Node], keys: &KeyCounts) -> 
     let third = |node: &&Node| node.id != owner.id && node.id != to.id;
     let closing = primaries.iter().copied().filter(third).any(|node| concerned(&node));
     steps.push(Step::Print(match closing {
-        false => format!(">>> Case 1: Moving slot {slot} from {a} to {b}"),
+        false => format!(">>> Case 1: Moving slot {slot} from {owner} to {to}"),
         true => format!(
-            ">>> Case 3: Moving slot {slot} from {a} to {b} and closing it on all the other \
+            ">>> Case 3: Moving slot {slot} from {owner} to {to} and closing it on all the other \
              importing nodes."
         ),
     }));
@@ -147,8 +143,7 @@ fn complete(slot: u16, from: &Node, to: &Node, nodes: &[&Node], keys: &KeyCounts
     if from.importing.contains_key(&slot) {
         steps.push(Step::stable(from, slot));
     }
-    let (at, there) = (text(&from.address()), text(&to.address()));
-    steps.push(Step::Print(format!("Moving slot {slot} from {at} to {there}: ")));
+    steps.push(Step::Print(format!("Moving slot {slot} from {from} to {to}: ")));
     steps.extend(move_slot(slot, from, to, KeyConflict::Source, nodes.iter().copied()));
     let third = |node: &&Node| node.id != from.id && node.id != to.id;
     let others: Vec<&Node> = nodes.iter().copied().filter(third).collect();
@@ -169,8 +164,7 @@ fn make_owner(slot: u16, nodes: &[&Node], keys: &KeyCounts) -> Result<Vec<Step>,
         // The source's keys take precedence over those of an importing node.
         (from, to) = (Some(to), other);
     }
-    let at = text(&to.address());
-    let mut steps = vec![Step::Print(format!("*** Configuring {at} as the slot owner"))];
+    let mut steps = vec![Step::Print(format!("*** Configuring {to} as the slot owner"))];
     let Some(from) = from else {
         if to.migrating.contains_key(&slot) || to.importing.contains_key(&slot) {
             steps.push(Step::stable(to, slot));
@@ -216,8 +210,7 @@ fn gather(slot: u16, owner: &Node, nodes: &[&Node], keys: &KeyCounts) -> Vec<Ste
             steps.push(Step::keys(slot, node, owner, KeyConflict::Target));
         }
         if claims || open || has {
-            let at = text(&node.address());
-            steps.push(Step::Print(format!(">>> Setting {slot} as STABLE in {at}")));
+            steps.push(Step::Print(format!(">>> Setting {slot} as STABLE in {node}")));
             steps.push(Step::stable(node, slot));
         }
     }
@@ -290,8 +283,7 @@ pub fn cover(
             _ => with_most_keys(&primaries, slot, keys).unwrap_or(primaries[0]),
         };
         let how = if holders > 1 { "moving keys to" } else { "with" };
-        let at = text(&owner.address());
-        steps.push(Step::Print(format!(">>> Covering slot {slot} {how} {at}")));
+        steps.push(Step::Print(format!(">>> Covering slot {slot} {how} {owner}")));
         if holders > 1 {
             moved.extend(make_owner(slot, &primaries, keys)?);
         } else {
@@ -346,8 +338,7 @@ pub fn reduce_to_one_owner(
     let mut claims = primaries.iter().copied().filter(|node| node.slots.contains(slot));
     match (claims.next(), claims.next()) {
         (Some(owner), None) => {
-            let at = text(&owner.address());
-            steps.push(Step::Print(format!(">>> Setting slot {slot} owner: {at}")));
+            steps.push(Step::Print(format!(">>> Setting slot {slot} owner: {owner}")));
             steps.extend(gather(slot, owner, &primaries, keys));
         }
         _ => steps.extend(make_owner(slot, &primaries, keys)?),

@@ -1,6 +1,6 @@
 //! JSON output of the cluster topology.
 
-use crate::{Node, Topology, text};
+use crate::{Node, Topology};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -57,8 +57,7 @@ pub fn node(node: &Node) -> Value {
 
 /// The topology and its problems as JSON.
 pub fn topology(picture: &Topology, problems: &[String]) -> Value {
-    let silent: Vec<String> =
-        picture.unreachable_nodes.iter().map(|node| text(&node.address())).collect();
+    let silent: Vec<String> = picture.unreachable_nodes.iter().map(Node::to_string).collect();
     json!({
         "ok": problems.is_empty(),
         "agreed": picture.agrees(),

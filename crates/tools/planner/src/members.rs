@@ -1,6 +1,6 @@
 //! Plans for adding and removing nodes.
 
-use crate::{Node, Step, Topology, text};
+use crate::{Node, Step, Topology};
 
 /// The role of a new node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,10 +36,7 @@ pub fn remove(topology: &Topology, id: &str) -> Result<Vec<Step>, String> {
     let node = topology.find(id).or_else(silent);
     let node = node.ok_or_else(|| format!("[ERR] No such node ID {id}"))?;
     if !node.slots.is_empty() {
-        return Err(format!(
-            "[ERR] Node {} is not empty! Reshard data away and try again.",
-            text(&node.address())
-        ));
+        return Err(format!("[ERR] Node {node} is not empty! Reshard data away and try again."));
     }
     if topology.members.len() == 1 && topology.find(id).is_some() {
         return Err(String::from("[ERR] Cannot remove the only node that can be reached."));
@@ -54,8 +51,7 @@ pub fn remove(topology: &Topology, id: &str) -> Result<Vec<Step>, String> {
     for orphan in orphans {
         let next = topology.fewest_replicas(&node.id).cloned();
         let next = next.ok_or("[ERR] No other master is left to take its replicas.")?;
-        let (from, to) = (text(&orphan.address()), text(&next.address()));
-        steps.push(Step::Print(format!(">>> {from} as replica of {to}")));
+        steps.push(Step::Print(format!(">>> {orphan} as replica of {next}")));
         steps.push(Step::command(&orphan, &format!("CLUSTER REPLICATE {}", next.id)));
         for member in topology.members.iter_mut().filter(|member| member.node.id == orphan.id) {
             member.node.primary = Some(next.id.clone());

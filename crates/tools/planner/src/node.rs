@@ -2,6 +2,7 @@
 
 use crate::{Address, Slots};
 use std::collections::BTreeMap;
+use std::fmt;
 use wire::slot::SLOTS;
 
 /// One line of CLUSTER NODES.
@@ -97,6 +98,13 @@ impl Node {
     /// It is a primary, with slots or without.
     pub fn is_primary(&self) -> bool {
         self.primary.is_none() && !self.is("slave")
+    }
+}
+
+/// The client address, as `host:port`.
+impl fmt::Display for Node {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}:{}", self.host, self.port)
     }
 }
 

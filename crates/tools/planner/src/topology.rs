@@ -1,6 +1,6 @@
 //! The cluster topology as each node reports it, and where the reports differ.
 
-use crate::{Address, Node, Slots, text};
+use crate::{Address, Node, Slots};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One node's reply to CLUSTER NODES.
@@ -108,7 +108,7 @@ impl Topology {
     pub fn agreeing_groups(&self) -> Vec<Vec<String>> {
         let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for member in &self.members {
-            groups.entry(&member.view).or_default().push(text(&member.node.address()));
+            groups.entry(&member.view).or_default().push(member.node.to_string());
         }
         let mut groups: Vec<Vec<String>> = groups.into_values().collect();
         groups.sort_by_key(|group| std::cmp::Reverse(group.len()));
@@ -139,7 +139,7 @@ impl Topology {
     pub fn shared_epochs(&self) -> Vec<(u64, Vec<String>)> {
         let mut epochs: BTreeMap<u64, Vec<String>> = BTreeMap::new();
         for node in self.primaries().filter(|node| !node.slots.is_empty()) {
-            epochs.entry(node.epoch).or_default().push(text(&node.address()));
+            epochs.entry(node.epoch).or_default().push(node.to_string());
         }
         epochs.into_iter().filter(|(_, nodes)| nodes.len() > 1).collect()
     }
@@ -148,7 +148,7 @@ impl Topology {
     pub fn unreachable(&self) -> BTreeMap<(Address, u16), Vec<String>> {
         let mut missed: BTreeMap<(Address, u16), Vec<String>> = BTreeMap::new();
         for member in &self.members {
-            let from = text(&member.node.address());
+            let from = member.node.to_string();
             for target in &member.unlinked {
                 missed.entry(target.clone()).or_default().push(from.clone());
             }

@@ -6,7 +6,7 @@ use crate::cluster::error::{Error, Result};
 use client::reason;
 use client::snapshot;
 use planner::json;
-use planner::{Node, Topology, text};
+use planner::{Node, Topology};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ pub(super) fn run(cx: &mut Context<'_>, [seed, dir]: [&str; 2]) -> Result<bool> 
     let earlier = earlier_snapshots(dir, &topology)?;
     let mut staged = Staged(Vec::new());
     for node in topology.primaries() {
-        cx.console.line(format!(">>> Node {} -> Saving RDB...", text(&node.address())));
+        cx.console.line(format!(">>> Node {node} -> Saving RDB..."));
         if cx.options.output.dry_run {
             continue;
         }
@@ -127,9 +127,7 @@ fn save(cx: &Context<'_>, node: &Node, file: &mut File) -> Result<u64> {
     let mut link = cx.session.connect(&node.address())?;
     // Spares the primary from buffering a replication stream. Older servers lack this option.
     let _ = link.call(&[b"REPLCONF", b"rdb-only", b"1"]);
-    let at = |error: io::Error| {
-        Error::Finding(format!("[ERR] {}: {}", text(&node.address()), reason(&error)))
-    };
+    let at = |error: io::Error| Error::Finding(format!("[ERR] {node}: {}", reason(&error)));
     link.set_timeout(SNAPSHOT_TIMEOUT).map_err(at)?;
     let size = snapshot::request(&mut link).map_err(at)?;
     snapshot::receive(&mut link, &size, file).map_err(at)

@@ -2,7 +2,7 @@
 
 use super::{Context, SETTLE_TIMEOUT};
 use crate::cluster::error::Result;
-use planner::{Address, Node, Slots, Topology, fix, json, text};
+use planner::{Address, Node, Slots, Topology, fix, json};
 use std::collections::BTreeMap;
 
 /// Prints each primary with its numbers of keys, slots and replicas.
@@ -33,13 +33,12 @@ pub(super) fn check(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
 /// Prints the unreachable nodes, and replicas of unknown primaries.
 pub(super) fn show_unreachable(cx: &Context<'_>, topology: &Topology) {
     for node in &topology.unreachable_nodes {
-        cx.console.line(format!("Could not connect to Redis at {}", text(&node.address())));
+        cx.console.line(format!("Could not connect to Redis at {node}"));
     }
     for node in topology.nodes() {
         if let Some(id) = node.primary.as_deref().filter(|id| topology.find(id).is_none()) {
-            let at = text(&node.address());
             cx.console
-                .line(format!("*** WARNING: {at} claims to be slave of unknown node ID {id}."));
+                .line(format!("*** WARNING: {node} claims to be slave of unknown node ID {id}."));
         }
     }
 }
@@ -49,8 +48,7 @@ pub(super) fn show_primaries(cx: &mut Context<'_>, topology: &Topology) -> Resul
     for node in topology.primaries() {
         let keys = cx.session.query_text(&node.address(), &["DBSIZE"])?;
         cx.console.line(format!(
-            "{} ({}...) -> {keys} keys | {} slots | {} slaves.",
-            text(&node.address()),
+            "{node} ({}...) -> {keys} keys | {} slots | {} slaves.",
             &node.id[..8.min(node.id.len())],
             node.slots.len(),
             topology.replicas(&node.id)
@@ -72,8 +70,7 @@ pub(super) fn examine(cx: &Context<'_>, topology: &Topology, quiet: bool) -> Vec
         problems.push(line);
     };
     let Some(first) = topology.nodes().next() else { return problems };
-    let at = text(&first.address());
-    console.line(format!(">>> Performing Cluster Check (using node {at})"));
+    console.line(format!(">>> Performing Cluster Check (using node {first})"));
     if !quiet {
         topology.nodes().for_each(|node| console.line(format_node(topology, node, "")));
     }
@@ -87,11 +84,10 @@ pub(super) fn examine(cx: &Context<'_>, topology: &Topology, quiet: bool) -> Vec
     }
     console.line(">>> Check for open slots...");
     for node in topology.primaries() {
-        let at = text(&node.address());
         for (state, slots) in [("migrating", &node.migrating), ("importing", &node.importing)] {
             if !slots.is_empty() {
                 let list = list(slots.keys());
-                problem(format!("[WARNING] Node {at} has slots in {state} state {list}."));
+                problem(format!("[WARNING] Node {node} has slots in {state} state {list}."));
             }
         }
     }
@@ -121,9 +117,8 @@ fn list<'s>(slots: impl Iterator<Item = &'s u16>) -> String {
 pub(super) fn format_node(topology: &Topology, node: &Node, indent: &str) -> String {
     let role = if node.is_primary() { "M" } else { "S" };
     let mut out = format!(
-        "{indent}{role}: {} {}\n{indent}   slots:{} ({} slots) {}",
+        "{indent}{role}: {} {node}\n{indent}   slots:{} ({} slots) {}",
         node.id,
-        text(&node.address()),
         if node.slots.is_empty() { String::from(" ") } else { node.slots.to_string() }.trim_end(),
         node.slots.len(),
         node.flags.join(",")
@@ -171,7 +166,7 @@ pub(super) fn show_owners(
             let problem = format!("[WARNING] Slot {slot} has {} owners:", owners.len());
             cx.console.line(&problem);
             for owner in owners {
-                cx.console.line(format!("    {}", text(&owner.address())));
+                cx.console.line(format!("    {owner}"));
             }
             problem
         })

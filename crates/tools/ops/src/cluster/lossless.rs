@@ -112,10 +112,8 @@ pub(super) fn check_migration(session: &mut Session, from: &Node, to: &Node) -> 
         return Ok(());
     }
     Err(Error::Finding(format!(
-        "[ERR] Node {} is in lossless mode, but the target {} is not. Run holdfast lossless enable \
-         or disable first.",
-        text(&from.address()),
-        text(&to.address())
+        "[ERR] Node {from} is in lossless mode, but the target {to} is not. Run holdfast lossless \
+         enable or disable first."
     )))
 }
 

@@ -43,7 +43,7 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
     };
     let primary = members::primary_for(&topology, &role).map_err(Error::Finding)?;
     if let (Some(node), Role::Replica) = (primary, &role) {
-        cx.console.line(format!("Automatically selected master {}", text(&node.address())));
+        cx.console.line(format!("Automatically selected master {node}"));
     }
     let member = cx.session.seed_member(&new).map_err(|error| match error {
         Error::Request(client::Error::Connect(..)) => {
@@ -150,8 +150,7 @@ fn join(
         wait_joined(&mut cx.session, &nodes, &topology.unreachable_nodes, JOIN_TIMEOUT)?;
     }
     if let Some(primary) = primary {
-        let at = text(&primary.address());
-        cx.console.line(format!(">>> Configure node as replica of {at}."));
+        cx.console.line(format!(">>> Configure node as replica of {primary}."));
         cx.session.query_text(new, &["CLUSTER", "REPLICATE", &primary.id])?;
         let replicas = [(cx.session.member(new)?.node.id, primary.id.clone())];
         if let Some(warning) = roles::wait_until_known(&mut cx.session, &nodes, &replicas) {

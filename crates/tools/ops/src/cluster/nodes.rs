@@ -4,7 +4,6 @@ use super::arguments::{Only, WRONG_COUNT, address};
 use super::{Context, inspect};
 use crate::cluster::error::{Error, Result};
 use client::reply::write_raw;
-use planner::text;
 use serde_json::{Value, json};
 use std::time::Duration;
 use wire::number::leading;
@@ -32,10 +31,9 @@ pub(super) fn call(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
         if !wanted {
             continue;
         }
-        let at = text(&node.address());
         if cx.options.output.dry_run {
-            cx.console.line(format!("    {at}: {}", command.join(" ")));
-            replies.push(json!({ "node": at, "reply": null }));
+            cx.console.line(format!("    {node}: {}", command.join(" ")));
+            replies.push(json!({ "node": node.to_string(), "reply": null }));
             continue;
         }
         let mut reply = Vec::new();
@@ -43,8 +41,8 @@ pub(super) fn call(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
             Ok(value) => write_raw(&value, b"\n", &mut reply).expect("writing to memory"),
             Err(_) => reply.extend_from_slice(b"Failed!"),
         }
-        cx.console.bytes(&[at.as_bytes(), b": ", &reply, b"\n"].concat());
-        replies.push(json!({ "node": at, "reply": String::from_utf8_lossy(&reply) }));
+        cx.console.bytes(&[node.to_string().as_bytes(), b": ", &reply, b"\n"].concat());
+        replies.push(json!({ "node": node.to_string(), "reply": String::from_utf8_lossy(&reply) }));
     }
     cx.result(|| Value::Array(replies));
     Ok(true)
@@ -63,9 +61,8 @@ pub(super) fn set_timeout(cx: &mut Context<'_>, [seed, timeout]: [&str; 2]) -> R
     cx.console.line(">>> Reconfiguring node timeout in every cluster node...");
     let (mut done, mut failed) = (0, 0);
     for node in topology.nodes() {
-        let at = text(&node.address());
         if cx.options.output.dry_run {
-            cx.console.line(format!("    {at}: CONFIG SET cluster-node-timeout {number}"));
+            cx.console.line(format!("    {node}: CONFIG SET cluster-node-timeout {number}"));
             continue;
         }
         let set = ["CONFIG", "SET", "cluster-node-timeout", &number.to_string()];
@@ -74,7 +71,7 @@ pub(super) fn set_timeout(cx: &mut Context<'_>, [seed, timeout]: [&str; 2]) -> R
         match result.and_then(|_| session.query_text(&node.address(), &["CONFIG", "REWRITE"])) {
             Ok(_) => {
                 done += 1;
-                cx.console.line(format!("*** New timeout set for {at}"));
+                cx.console.line(format!("*** New timeout set for {node}"));
             }
             Err(error) => {
                 failed += 1;
@@ -82,7 +79,7 @@ pub(super) fn set_timeout(cx: &mut Context<'_>, [seed, timeout]: [&str; 2]) -> R
                     Error::Request(error) => error.cause(),
                     other => other.to_string(),
                 };
-                cx.console.line(format!("ERR setting node-timeout for {at}: {error}"));
+                cx.console.line(format!("ERR setting node-timeout for {node}: {error}"));
             }
         }
     }

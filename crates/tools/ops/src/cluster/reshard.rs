@@ -5,7 +5,7 @@ use super::executor::Progress;
 use super::slot_mover::Mover;
 use super::{Context, SETTLE_TIMEOUT, inspect};
 use crate::cluster::error::{Error, Result};
-use planner::{Address, Node, Topology, reshard, text};
+use planner::{Address, Node, Topology, reshard};
 use serde_json::{Value, json};
 
 /// How many times a prompt is repeated after an invalid answer.
@@ -65,8 +65,7 @@ fn move_slots(
     let draws = cx.console.can_draw_progress();
     let begin = |console: &Console, (slot, from): &reshard::Move<'_>| {
         if !draws {
-            let (from, to) = (text(&from.address()), text(&target.address()));
-            console.part(&format!("Moving slot {slot} from {from} to {to}: "));
+            console.part(&format!("Moving slot {slot} from {from} to {target}: "));
         }
     };
     let end = |console: &Console| {

@@ -6,7 +6,7 @@ use super::session::{Session, refused};
 use crate::cluster::error::{Error, Result};
 use client::Code;
 use client::reply::field;
-use planner::{Address, Node, Slots, text};
+use planner::{Address, Node, Slots};
 use std::time::{Duration, Instant};
 use wire::value::Value;
 
@@ -149,7 +149,7 @@ impl Job<'_> {
                 "[ERR] Node {} has keys in slots {}, which it does not own, probably from an old \
                  file. Use --cluster-replace to delete them, or fix \
                  --cluster-search-multiple-owners to move them to the owner.",
-                text(&self.to.address()),
+                self.to,
                 self.slots.plain()
             ))),
             // MIGRATE uses the tool's credentials.
@@ -159,7 +159,7 @@ impl Job<'_> {
             (_, Some("OOM")) => Err(Error::Finding(format!(
                 "[ERR] Node {} has no room for slots {}, and has evicted nothing. Raise its \
                  maxmemory, or use --cluster-key-by-key to let it evict keys.",
-                text(&self.to.address()),
+                self.to,
                 self.slots.plain()
             ))),
             _ => Ok(Outcome::Failed(export.message)),
@@ -171,9 +171,9 @@ impl Job<'_> {
             "[ERR] Node {} has not claimed slots {}, which are not served meanwhile. The migration \
              completes when that node or a successor is available. If its shard is lost, remove \
              its nodes with CLUSTER FORGET: {} then takes the slots back.",
-            text(&self.to.address()),
+            self.to,
             self.slots.plain(),
-            text(&self.from.address())
+            self.from
         ))
     }
 }
