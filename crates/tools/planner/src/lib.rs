@@ -25,9 +25,7 @@ mod topology;
 
 pub use node::Node;
 pub use slots::Slots;
-pub use step::{
-    KeyConflict, MAX_BATCH_SLOTS, Step, claim_slots, merge_plans, move_slot, same_shape,
-};
+pub use step::{KeyConflict, MAX_BATCH_SLOTS, Step, claim_slots, merge_plans, move_slot};
 pub use topology::{Member, Topology};
 
 /// Host and port.

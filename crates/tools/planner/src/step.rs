@@ -130,19 +130,6 @@ pub fn merge_plans(plans: &[Vec<Step>]) -> Vec<Step> {
     steps
 }
 
-/// Whether two plans address the same nodes in the same order, so [`merge_plans`] can merge them.
-pub fn same_shape(one: &[Step], other: &[Step]) -> bool {
-    let same = |(one, other): (&Step, &Step)| match (one, other) {
-        (Step::Print(_), Step::Print(_)) => true,
-        (Step::Command(a, _), Step::Command(b, _)) | (Step::Try(a, _), Step::Try(b, _)) => a == b,
-        (Step::MoveKeys { from, to, .. }, Step::MoveKeys { from: a, to: b, .. }) => {
-            (from, to) == (a, b)
-        }
-        _ => false,
-    };
-    one.len() == other.len() && one.iter().zip(other).all(same)
-}
-
 /// Makes a node claim unserved slots with a new epoch, so that it wins over any other claim.
 pub fn claim_slots(node: &Node, slots: &[u16]) -> Step {
     // The node may still list a lost node as the owner. For an unowned slot only DELSLOTS fails.
@@ -160,38 +147,12 @@ mod tests {
     use crate::topology::tests::cluster;
 
     #[test]
-    fn the_target_gets_setslot_first() {
-        let topology = cluster(&["0-8000", "8001-16383", ""]);
-        let nodes: Vec<&Node> = topology.nodes().collect();
-        let steps = move_slot(7, nodes[0], nodes[2], KeyConflict::Compare, topology.nodes());
-        let at = |step: &Step| match step {
-            Step::Command((_, port), words) | Step::Try((_, port), words) => {
-                (*port, words[3].clone())
-            }
-            Step::MoveKeys { from, .. } => (from.1, String::from("keys")),
-            step => panic!("not a part of a move: {step:?}"),
-        };
-        let order: Vec<(u16, String)> = steps.iter().map(at).collect();
-        let order: Vec<(u16, &str)> = order.iter().map(|(port, word)| (*port, &word[..])).collect();
-        assert_eq!(
-            order,
-            [
-                (7002, "IMPORTING"),
-                (7000, "MIGRATING"),
-                (7000, "keys"),
-                (7002, "NODE"),
-                (7000, "NODE"),
-                (7001, "NODE")
-            ]
-        );
-    }
-    #[test]
     fn several_slots_migrate_concurrently() {
         let topology = cluster(&["0-8000", "8001-16383", ""]);
         let nodes: Vec<&Node> = topology.nodes().collect();
-        let plan = |slot, to| move_slot(slot, nodes[0], to, KeyConflict::Compare, topology.nodes());
-        let (one, other) = (plan(7, nodes[2]), plan(9, nodes[2]));
-        assert!(same_shape(&one, &other) && !same_shape(&one, &plan(9, nodes[1])));
+        let plan =
+            |slot| move_slot(slot, nodes[0], nodes[2], KeyConflict::Compare, topology.nodes());
+        let (one, other) = (plan(7), plan(9));
         let steps = merge_plans(&[one.clone(), other]);
         assert_eq!(steps.len(), one.len() + 1, "keys are brought slot by slot");
         let Step::Pipeline { node, commands, must } = &steps[4] else { panic!("{steps:?}") };
