@@ -7,7 +7,7 @@ use std::io;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     /// Connecting, authenticating or reading the slot map failed.
-    #[error("{}", describe(.0))]
+    #[error("{}", .0.in_redis_words())]
     Setup(#[from] ClientError),
     #[error("Error from server: {0}")]
     Reply(ErrorReply),
@@ -25,11 +25,4 @@ pub(crate) enum Error {
     Input(io::Error),
     #[error("interrupted")]
     Interrupted,
-}
-
-fn describe(error: &ClientError) -> String {
-    match error {
-        ClientError::Reply(node, reply) => format!("Node {node} replied with error:\n{reply}"),
-        other => other.to_string(),
-    }
 }

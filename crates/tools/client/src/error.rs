@@ -70,6 +70,14 @@ impl Error {
         format!("{}; {advice} {option}", message.trim_end_matches('.'))
     }
 
+    /// The message of `redis-cli --cluster` and redis-benchmark.
+    pub fn in_redis_words(&self) -> String {
+        match self {
+            Error::Reply(node, reply) => format!("Node {node} replied with error:\n{reply}"),
+            other => other.to_string(),
+        }
+    }
+
     /// An error reply as the server sent it; any other error with its address.
     pub fn cause(&self) -> String {
         match self {

@@ -1,12 +1,12 @@
 //! Reading replies: error codes, redirections, text and fields.
 
 use crate::Address;
-use std::fmt;
 use std::io::{self, Write};
 use wire::value::Value;
 
 /// An error reply, without the leading `-`.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct ErrorReply(String);
 
 /// The errors that tools react to.
@@ -130,12 +130,6 @@ impl ErrorReply {
         let (host, port) = words.next()?.rsplit_once(':')?;
         let to = (if host.is_empty() { from } else { host }.to_string(), port.parse().ok()?);
         Some(Redirect { slot, to, asking: code == "ASK" })
-    }
-}
-
-impl fmt::Display for ErrorReply {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(&self.0)
     }
 }
 

@@ -39,10 +39,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 pub use error::Error;
+pub(crate) use executor::interruption;
 pub use operation::{Observer, Operation};
 
 /// How long nodes may take to agree after a change.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a node may take to serve after it has joined.
+const SERVING_TIMEOUT: Duration = Duration::from_secs(10);
 
 const USAGE: &str = "\
 Cluster Manager Commands:
@@ -189,7 +193,8 @@ pub fn form(plan: &Plan, connector: &Connector, report: impl FnMut(&str)) -> Res
 /// their IDs. Returns a warning if some of them still do not.
 pub fn wait_for_role(
     nodes: &[Address],
-    (replica, primary): (&str, &str),
+    replica: &str,
+    primary: &str,
     connector: &Connector,
 ) -> Option<String> {
     let replicas = [(replica.into(), primary.into())];

@@ -20,10 +20,9 @@ use client::{Address, Connector};
 use guard::Guard;
 use job::Jobs;
 use monitor::Monitor;
-use signal_hook::consts::{SIGINT, SIGTERM};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -139,12 +138,8 @@ fn token() -> Result<(String, bool), Error> {
 /// The arguments are invalid, the given node cannot be read, or the port cannot be used.
 pub fn run(options: &Options) -> Result<(), Box<dyn std::error::Error>> {
     let (seed, access) = options.target.resolve()?;
-    let stop = Arc::new(AtomicBool::new(false));
-    for signal in [SIGINT, SIGTERM] {
-        // A second signal ends the process without waiting for the job.
-        signal_hook::flag::register_conditional_default(signal, Arc::clone(&stop))?;
-        signal_hook::flag::register(signal, Arc::clone(&stop))?;
-    }
+    // A second signal ends the process without waiting for the job.
+    let stop = crate::cluster::interruption()?;
     let monitor = Monitor::new(vec![seed.clone()], &access);
     monitor.start()?;
     let (address, actions) = ((options.bind, options.port).into(), options.actions);

@@ -5,6 +5,7 @@ use super::numbers::{count, decimal, integer};
 use crate::cluster::error::{Error, Result};
 use client::{ConnectionOptions, Connector, Credentials, OptionsError, TlsConnector, password};
 use planner::Address;
+use std::time::Duration;
 use std::{env, io};
 
 /// A parsed command line.
@@ -79,6 +80,13 @@ impl Default for Transfer {
             ignore_other_databases: false,
             proxies: Vec::new(),
         }
+    }
+}
+
+impl Transfer {
+    /// How long one MIGRATE may take: longer than its own timeout, which only counts silence.
+    pub(super) fn reply_timeout(&self) -> Duration {
+        Duration::from_millis(self.timeout_ms) + Duration::from_secs(600)
     }
 }
 

@@ -4,6 +4,7 @@ use super::executor::{Executor, Progress};
 use super::lossless;
 use super::session::Session;
 use super::slot_job::{self, Job, Outcome};
+use super::slot_mover::batch_size;
 use crate::cluster::error::{Error, Result};
 use client::info::Info;
 use planner::{Node, Slots, Topology};
@@ -43,7 +44,8 @@ impl<'m> AtomicMover<'m> {
     /// support.
     pub(super) fn new(
         session: &mut Session,
-        (from, to): (&Node, &Node),
+        from: &Node,
+        to: &Node,
         nodes: &'m [Node],
     ) -> Option<Self> {
         let info = |node: &Node| session.query_text(&node.address(), &["INFO", "server"]).ok();
@@ -55,13 +57,8 @@ impl<'m> AtomicMover<'m> {
             nodes.iter().filter(is_member).map(|node| &*node.id).collect()
         });
         let (from, to) = (from.clone(), to.clone());
-        (info.product().0 == "Holdfast").then_some(AtomicMover {
-            from,
-            to,
-            source_shard,
-            target_shard,
-            nodes,
-        })
+        let mover = AtomicMover { from, to, source_shard, target_shard, nodes };
+        (info.product().0 == "Holdfast").then_some(mover)
     }
 
     /// Migrates the leading ones of `slots`.
@@ -115,7 +112,7 @@ impl<'m> AtomicMover<'m> {
         lossless::check_migration(executor.session, &self.from, &self.to)?;
         if counts.is_empty() {
             *counts = executor.session.counts(&self.from.address(), slots)?;
-            counts.truncate(job_size(counts));
+            counts.truncate(batch_size(counts.iter().copied(), MAX_JOB_KEYS));
         }
         let slots = slots[..counts.len()].iter().copied().collect();
         let job = Job {
@@ -181,14 +178,4 @@ impl<'m> AtomicMover<'m> {
         let target = targets.max_by_key(|node| (node.slots.len(), node.epoch))?;
         Some((owner, target))
     }
-}
-
-/// How many of the slots with these numbers of keys go into one job.
-fn job_size(counts: &[u64]) -> usize {
-    let mut keys = 0;
-    let few = counts.iter().take_while(|count| {
-        keys += **count;
-        keys <= MAX_JOB_KEYS
-    });
-    few.count().max(1)
 }

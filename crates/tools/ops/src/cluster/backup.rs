@@ -1,7 +1,7 @@
 //! `backup`: saves an RDB snapshot of every primary, and the slot ownership, in a directory.
 
 use super::arguments::address;
-use super::{Context, SETTLE_TIMEOUT, inspect};
+use super::{Context, inspect};
 use crate::cluster::error::{Error, Result};
 use client::reason;
 use client::snapshot;
@@ -20,8 +20,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Backs the cluster up into a directory.
 pub(super) fn run(cx: &mut Context<'_>, [seed, dir]: [&str; 2]) -> Result<bool> {
-    let topology = cx.session.settled_topology(&address(seed)?, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(cx, &topology);
+    let topology = inspect::load(cx, &address(seed)?)?;
     let problems = inspect::examine(cx, &topology, false);
     let dir = Path::new(dir);
     fs::create_dir_all(dir).map_err(|error| named(dir, &error))?;

@@ -1,19 +1,22 @@
 //! Why a subcommand failed, and where that is printed.
 
 use client::{Code, Error as ClientError};
-use std::fmt::{self, Display};
+use std::fmt::Display;
 
 /// The result of a subcommand or of one of its steps.
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// Why a subcommand failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A request to a node failed.
-    Request(ClientError),
+    #[error("{}", .0.in_redis_words())]
+    Request(#[from] ClientError),
     /// The state of the cluster rules the operation out.
+    #[error("{0}")]
     Finding(String),
     /// The arguments are wrong, or the operation was aborted.
+    #[error("{0}")]
     Other(String),
 }
 
@@ -40,26 +43,6 @@ impl Error {
     pub(crate) fn followed_by(self, text: impl Display) -> Self {
         let text = format!("{self}{text}");
         if self.is_finding() { Error::Finding(text) } else { Error::Other(text) }
-    }
-}
-
-impl Display for Error {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Error::Request(ClientError::Reply(node, reply)) => {
-                write!(out, "Node {node} replied with error:\n{reply}")
-            }
-            Error::Request(error) => error.fmt(out),
-            Error::Finding(text) | Error::Other(text) => out.write_str(text),
-        }
-    }
-}
-
-impl std::error::Error for Error {}
-
-impl From<ClientError> for Error {
-    fn from(error: ClientError) -> Self {
-        Error::Request(error)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Executes a plan's steps against the nodes, and shows progress.
 
+use super::SERVING_TIMEOUT;
 use super::arguments::Options;
 use super::console::Console;
 use super::session::{Session, refused};
@@ -11,10 +12,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use wire::value::Value;
 
-/// How much longer than MIGRATE's own timeout, which only counts silence, one MIGRATE may take.
-const MIGRATE_EXTRA_TIMEOUT: Duration = Duration::from_secs(600);
-/// How long a node may take to serve after it joined.
-const SERVING_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many rounds may move no key before the slot's migration is aborted.
 const MAX_IDLE_ROUNDS: u32 = 1000;
 
@@ -48,18 +45,15 @@ impl Executor<'_> {
     fn step(&mut self, step: &Step) -> Result<()> {
         match step {
             Step::Print(line) => self.console.line(line),
-            Step::Command(node, words) => {
+            Step::Command(node, words) | Step::Try(node, words) => {
                 let words: Vec<&str> = words.iter().map(String::as_str).collect();
                 match self.session.query_text(node, &words) {
+                    // The command may be unnecessary, or the node gone; other nodes get it too.
+                    Err(_) if matches!(step, Step::Try(..)) => {}
                     // The node never knew the one that it is to forget.
                     Err(error) if words[1] == "FORGET" && error.is(Code::UnknownNode) => {}
                     result => drop(result?),
                 }
-            }
-            Step::Try(node, words) => {
-                let words: Vec<&str> = words.iter().map(String::as_str).collect();
-                // The command may be unnecessary by now, or the node gone; other nodes get it too.
-                let _ = self.session.query_text(node, &words);
             }
             Step::Transaction(node, commands) => self.session.transaction(node, commands)?,
             Step::Pipeline { node, commands, must } => {
@@ -85,12 +79,10 @@ impl Executor<'_> {
         to: &Address,
         twice: KeyConflict,
     ) -> Result<()> {
-        let slot_text = slot.to_string();
         let pipeline = self.options.transfer.pipeline.to_string();
-        let get = [&b"CLUSTER"[..], b"GETKEYSINSLOT", slot_text.as_bytes(), pipeline.as_bytes()];
         let mut idle = 0;
         loop {
-            let keys = keys_of(self.session.call(from, &get, None)?, from)?;
+            let keys = self.keys_in_slot(from, slot, &pipeline)?;
             if keys.is_empty() {
                 return Ok(());
             }
@@ -113,11 +105,9 @@ impl Executor<'_> {
     /// Migrates unserved keys to the slot's owner. A key that the owner has with a different value
     /// stays where it is, and is reported at the end.
     fn move_stray_keys(&mut self, slot: u16, from: &Address, to: &Address) -> Result<()> {
-        let slot = slot.to_string();
-        let count = ["CLUSTER", "COUNTKEYSINSLOT", &slot];
-        let count = self.session.query_text(from, &count)?;
-        let get = [&b"CLUSTER"[..], b"GETKEYSINSLOT", slot.as_bytes(), count.as_bytes()];
-        let keys = keys_of(self.session.call(from, &get, None)?, from)?;
+        let count =
+            self.session.query_text(from, &["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()])?;
+        let keys = self.keys_in_slot(from, slot, &count)?;
         for some in keys.chunks(self.options.transfer.pipeline) {
             match self.migrate_once(some, from, to, false) {
                 Err(error) if error.is(Code::BusyKey) => {
@@ -128,6 +118,18 @@ impl Executor<'_> {
             self.count_keys(some.len());
         }
         Ok(())
+    }
+
+    fn keys_in_slot(&mut self, node: &Address, slot: u16, count: &str) -> Result<Vec<Vec<u8>>> {
+        let slot = slot.to_string();
+        let words = ["CLUSTER", "GETKEYSINSLOT", &slot, count];
+        let reply = self.session.call(node, &words.map(str::as_bytes), None)?;
+        let Value::Array(items) = reply else { return Err(refused(node, &reply)) };
+        let key = |item| match item {
+            Value::Bulk(key) => Ok(key),
+            other => Err(refused(node, &other)),
+        };
+        items.into_iter().map(key).collect()
     }
 
     /// Deletes the source's copy of each key whose value equals the owner's.
@@ -202,8 +204,7 @@ impl Executor<'_> {
         words.extend(self.options.access.for_migrate());
         words.push(b"KEYS");
         words.extend(keys.iter().map(Vec::as_slice));
-        let reply_timeout = Duration::from_millis(transfer.timeout_ms) + MIGRATE_EXTRA_TIMEOUT;
-        match self.session.call(from, &words, Some(reply_timeout))? {
+        match self.session.call(from, &words, Some(transfer.reply_timeout()))? {
             Value::Simple(text) => Ok(text != b"NOKEY"),
             other => Err(refused(from, &other)),
         }
@@ -263,18 +264,9 @@ fn key_name(key: &[u8]) -> String {
     name
 }
 
-fn keys_of(reply: Value, node: &Address) -> Result<Vec<Vec<u8>>> {
-    let Value::Array(items) = reply else { return Err(refused(node, &reply)) };
-    let key = |item| match item {
-        Value::Bulk(key) => Ok(key),
-        other => Err(refused(node, &other)),
-    };
-    items.into_iter().map(key).collect()
-}
-
 /// Returns a flag set by SIGINT or SIGTERM, so that the current batch finishes or is cancelled,
 /// and no new one starts. A second signal exits at once.
-pub(super) fn interruption() -> Result<Arc<AtomicBool>> {
+pub(crate) fn interruption() -> Result<Arc<AtomicBool>> {
     let stop = Arc::new(AtomicBool::new(false));
     for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
         signal_hook::flag::register_conditional_default(signal, Arc::clone(&stop))

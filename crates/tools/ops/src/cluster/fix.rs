@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 
 /// Repairs the cluster. Returns whether no problem remains.
 pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
-    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(cx, &topology);
+    let topology = inspect::load(cx, seed)?;
     inspect::show_primaries(cx, &topology)?;
     inspect::examine(cx, &topology, false);
     let mut changed = open_slots(cx, &topology)?;
@@ -17,8 +16,7 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
     changed |= covered;
     let topology = after(cx, seed, topology, covered)?;
     if cx.options.search_owners {
-        let separated = owners(cx, &topology)?;
-        changed |= separated;
+        changed |= owners(cx, &topology)?;
     }
     if cx.options.output.dry_run {
         cx.result(|| json::topology(&topology, &[]));

@@ -2,19 +2,15 @@
 
 use super::arguments::{Options, address};
 use super::session::Session;
-use super::{Context, SETTLE_TIMEOUT, inspect};
+use super::{Context, inspect};
 use crate::cluster::error::{Error, Result};
 use client::reply::info_field;
 use client::{Code, Connection};
 use planner::{Address, Topology};
 use serde_json::json;
-use std::time::Duration;
 use store::rdb::payload;
 use wire::slot::slot;
 use wire::value::Value;
-
-/// Added to MIGRATE's own timeout, which only limits idle time.
-const MIGRATE_EXTRA_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Copies the function libraries, and moves or copies all keys of database 0.
 pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
@@ -30,7 +26,7 @@ pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
     })?;
     let (from_text, seed_text) = (planner::text(&from), planner::text(seed));
     desk.console.line(format!(">>> Importing data from {from_text} to cluster {seed_text}"));
-    let topology = checked_topology(desk, seed)?;
+    let topology = inspect::load_checked(desk, seed, "importing")?;
     let access = &desk.options.access;
     let source = access.connector(access.source.clone()).connect(&from);
     let mut source = source.map_err(|error| Error::from(error).followed_by("."))?;
@@ -92,16 +88,6 @@ pub(super) fn from(options: &Options) -> Result<&str, &'static str> {
     from.ok_or("[ERR] Option '--cluster-from' is required for subcommand 'import'.")
 }
 
-/// Loads the topology, and fails if the cluster check finds a problem.
-pub(super) fn checked_topology(cx: &mut Context<'_>, seed: &Address) -> Result<Topology> {
-    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(cx, &topology);
-    if !inspect::examine(cx, &topology, false).is_empty() {
-        return Err(Error::finding("*** Please fix your cluster problems before importing"));
-    }
-    Ok(topology)
-}
-
 struct Import<'i, 'd, 'o> {
     desk: &'i Context<'d>,
     /// The owner of each slot.
@@ -152,7 +138,7 @@ impl Import<'_, '_, '_> {
         }
         words.extend(options.access.for_migrate());
         self.source
-            .set_timeout(Duration::from_millis(options.transfer.timeout_ms) + MIGRATE_EXTRA_TIMEOUT)
+            .set_timeout(options.transfer.reply_timeout())
             .map_err(|error| error.to_string())?;
         let result = self.call(&words);
         self.desk.console.line(if result.is_ok() { "OK" } else { "" });

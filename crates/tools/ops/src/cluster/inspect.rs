@@ -1,7 +1,7 @@
 //! `info` and `check`: print a cluster's layout and its problems.
 
 use super::{Context, SETTLE_TIMEOUT};
-use crate::cluster::error::Result;
+use crate::cluster::error::{Error, Result};
 use planner::{Address, Node, Slots, Topology, fix, json};
 use std::collections::BTreeMap;
 
@@ -16,9 +16,7 @@ pub(super) fn info(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
 
 /// Prints and checks all nodes. Returns whether there is no problem.
 pub(super) fn check(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
-    // After a change nodes may differ for a moment.
-    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
-    show_unreachable(cx, &topology);
+    let topology = load(cx, seed)?;
     show_primaries(cx, &topology)?;
     let mut problems = examine(cx, &topology, false);
     if cx.options.search_owners {
@@ -28,6 +26,25 @@ pub(super) fn check(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
     }
     cx.result(|| json::topology(&topology, &problems));
     Ok(problems.is_empty())
+}
+
+/// Loads the topology, and prints the unreachable nodes.
+pub(super) fn load(cx: &mut Context<'_>, seed: &Address) -> Result<Topology> {
+    // After a change nodes may differ for a moment.
+    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
+    show_unreachable(cx, &topology);
+    Ok(topology)
+}
+
+/// As [`load`], but fails if the check finds a problem. `action` is what that prevents.
+pub(super) fn load_checked(cx: &mut Context<'_>, seed: &Address, action: &str) -> Result<Topology> {
+    let topology = load(cx, seed)?;
+    if !examine(cx, &topology, false).is_empty() {
+        return Err(Error::Finding(format!(
+            "*** Please fix your cluster problems before {action}"
+        )));
+    }
+    Ok(topology)
 }
 
 /// Prints the unreachable nodes, and replicas of unknown primaries.

@@ -15,7 +15,7 @@ mod switch;
 mod target;
 
 use super::console::Console;
-use super::{Context, import};
+use super::{Context, inspect};
 use crate::cluster::Error;
 use plan::Plan;
 use planner::Address;
@@ -42,7 +42,7 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool, Error> {
     let plan = Plan::new(options)?;
     let (pool, cluster) = (&plan.pool, planner::text(seed));
     cx.console.line(format!(">>> Moving pool {pool} into cluster {cluster}"));
-    let topology = import::checked_topology(cx, seed)?;
+    let topology = inspect::load_checked(cx, seed, "importing")?;
     let target = || Target::open(&topology, &options.access);
     let mut switch = Switch::new(&plan, target()?)?;
     let sources = (0..plan.servers.len()).map(|index| Source::open(&plan, index, target()?));

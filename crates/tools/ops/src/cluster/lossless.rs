@@ -46,7 +46,8 @@ pub(super) fn enable(cx: &Context<'_>, seed: &Address) -> Result<()> {
 pub(super) fn directives_for(
     session: &mut Session,
     topology: &Topology,
-    (new, primary): (&Address, Option<&Node>),
+    new: &Address,
+    primary: Option<&Node>,
 ) -> Result<Directives> {
     let model = match primary.filter(|primary| !primary.slots.is_empty()) {
         Some(primary) => is_on(session, primary)?.then(|| primary.address()),

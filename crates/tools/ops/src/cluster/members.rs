@@ -4,7 +4,7 @@ use super::arguments::address;
 use super::create::{JOIN_TIMEOUT, wait_joined};
 use super::executor::Progress;
 use super::session::resolved;
-use super::{Context, SETTLE_TIMEOUT, fix, inspect, lossless, rebalance, roles};
+use super::{Context, SERVING_TIMEOUT, SETTLE_TIMEOUT, fix, inspect, lossless, rebalance, roles};
 use crate::cluster::error::{Error, Result};
 use client::reply::info_field;
 use client::wait_until;
@@ -16,8 +16,6 @@ use wire::value::Value;
 
 /// How long gossip should take to spread a new node, unless nodes are ignoring it.
 const GOSSIP_TIMEOUT: Duration = Duration::from_secs(4);
-/// How long a new node may take to know that the cluster serves.
-const SERVING_TIMEOUT: Duration = Duration::from_secs(10);
 /// A drained node that has clients is reset after this long without a redirect. The proxy reads the
 /// slot map as often.
 const QUIET_TIME: Duration = Duration::from_secs(10);
@@ -31,11 +29,7 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
     let (new, seed) = (address(new)?, address(existing)?);
     let (new_text, seed_text) = (text(&new), text(&seed));
     cx.console.line(format!(">>> Adding node {new_text} to cluster {seed_text}"));
-    let topology = cx.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(cx, &topology);
-    if !inspect::examine(cx, &topology, false).is_empty() {
-        return Err(Error::finding("*** Please fix your cluster problems before adding nodes"));
-    }
+    let topology = inspect::load_checked(cx, &seed, "adding nodes")?;
     let role = match (&cx.options.master_id, cx.options.slave) {
         (Some(id), _) => Role::ReplicaOf(id.clone()),
         (None, true) => Role::Replica,
@@ -53,7 +47,7 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
         _ => error,
     })?;
     super::create::must_be_empty(&mut cx.session, &new, &member)?;
-    let directives = lossless::directives_for(&mut cx.session, &topology, (&new, primary))?;
+    let directives = lossless::directives_for(&mut cx.session, &topology, &new, primary)?;
     if cx.options.output.dry_run {
         cx.result(|| added(&member.node, primary));
         return Ok(true);
@@ -64,11 +58,8 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
     lossless::configure(cx, &new, &directives)?;
     cx.console
         .line(format!(">>> Send CLUSTER MEET to node {new_text} to make it join the cluster."));
-    let result = join(cx, &topology, &new, primary);
-    if let Err(error) = result {
-        undo_join(cx, &topology, &new, &member.node.id);
-        return Err(error);
-    }
+    join(cx, &topology, &new, primary)
+        .inspect_err(|_| undo_join(cx, &topology, &new, &member.node.id))?;
     // Until then it would refuse keys.
     wait_until(SERVING_TIMEOUT, || cx.session.is_serving(&new).unwrap_or(false));
     cx.console.line("[OK] New node added correctly.");
@@ -234,8 +225,7 @@ fn wait_for_clients(cx: &mut Context<'_>, node: &Address) {
 pub(super) fn remove(cx: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool> {
     let seed = address(seed)?;
     cx.console.line(format!(">>> Removing node {id} from cluster {}", text(&seed)));
-    let mut topology = cx.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(cx, &topology);
+    let mut topology = inspect::load(cx, &seed)?;
     if cx.options.drain {
         topology = drain(cx, &seed, topology, id)?;
     }

@@ -3,20 +3,19 @@
 use super::console::Console;
 use super::executor::Progress;
 use super::slot_mover::Mover;
-use super::{Context, SETTLE_TIMEOUT, inspect};
+use super::{Context, inspect};
 use crate::cluster::error::{Error, Result};
 use planner::{Address, Node, Topology, reshard};
 use serde_json::{Value, json};
+use wire::slot::SLOTS;
 
 /// How many times a prompt is repeated after an invalid answer.
 const TRIES: usize = 100;
-const SLOTS: usize = 16384;
 const PROBLEMS: &str = "*** Please fix your cluster problems before resharding";
 
 /// Runs `reshard`. Returns false if the operator declines the plan.
 pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
-    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(cx, &topology);
+    let topology = inspect::load(cx, seed)?;
     if !inspect::examine(cx, &topology, false).is_empty() {
         return Err(PROBLEMS.into());
     }

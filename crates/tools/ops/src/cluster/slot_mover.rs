@@ -59,7 +59,7 @@ impl Mover<'_> {
         mut moves: &'a [Move<'n>],
     ) -> Result<&'a [Move<'n>]> {
         let mover = (!executor.options.transfer.key_by_key)
-            .then(|| AtomicMover::new(executor.session, (moves[0].1, self.to), self.nodes));
+            .then(|| AtomicMover::new(executor.session, moves[0].1, self.to, self.nodes));
         let Some(mut mover) = mover.flatten() else { return Ok(moves) };
         while !moves.is_empty() {
             progress.check_interrupted()?;
@@ -96,7 +96,8 @@ impl Mover<'_> {
         let mut rest = moves;
         while !rest.is_empty() {
             progress.check_interrupted()?;
-            let (some, later) = rest.split_at(batch_size(rest, &counts));
+            let keys = rest.iter().take(MAX_BATCH_SLOTS).map(|(slot, _)| counts[slot]);
+            let (some, later) = rest.split_at(batch_size(keys, MAX_BATCH_KEYS));
             rest = later;
             self.move_batch(executor, some).map_err(|error| {
                 let slots: Slots = some.iter().map(|(slot, _)| *slot).collect();
@@ -129,12 +130,12 @@ impl Mover<'_> {
     }
 }
 
-/// The size of the next batch: leading moves with few keys in total.
-fn batch_size(moves: &[Move<'_>], counts: &BTreeMap<u16, u64>) -> usize {
+/// How many of the slots with these numbers of keys go into the next batch: at least one.
+pub(super) fn batch_size(counts: impl Iterator<Item = u64>, max_keys: u64) -> usize {
     let mut keys = 0;
-    let few = moves.iter().take(MAX_BATCH_SLOTS).take_while(|(slot, _)| {
-        keys += counts[slot];
-        keys <= MAX_BATCH_KEYS
+    let few = counts.take_while(|count| {
+        keys += count;
+        keys <= max_keys
     });
     few.count().max(1)
 }

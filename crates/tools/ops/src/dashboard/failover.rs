@@ -137,8 +137,12 @@ fn failover_command(primary: &Node, replica: &Node) -> Result<Vec<String>, Actio
 impl Promotion {
     pub(crate) fn run(&self, access: &Access, output: &Output) -> Result<(), ActionError> {
         let warning = self.election.as_ref().and_then(|it| {
-            let ids = (it.replica_id.as_str(), it.primary_id.as_str());
-            crate::cluster::wait_for_role(&it.voters, ids, &access.servers)
+            crate::cluster::wait_for_role(
+                &it.voters,
+                &it.replica_id,
+                &it.primary_id,
+                &access.servers,
+            )
         });
         if let Some(warning) = warning {
             output.output(&format!("{warning}\n"));
