@@ -1,5 +1,6 @@
 //! Reading a reply to INFO.
 
+use crate::Address;
 use crate::reply::info_field;
 
 /// A reply to INFO or CLUSTER INFO.
@@ -71,6 +72,11 @@ impl Info {
 /// One attribute of a value such as `name=lua,ver=1`.
 pub fn attribute<'v>(value: &'v str, name: &str) -> Option<&'v str> {
     value.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+}
+
+/// The attributes `ip` and `port`.
+pub fn address(value: &str) -> Option<Address> {
+    Some((attribute(value, "ip")?.into(), attribute(value, "port")?.parse().ok()?))
 }
 
 /// A numeric [`attribute`]; 0 if it is absent.

@@ -13,6 +13,16 @@ pub fn align<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
+/// The sections that have lines, each indented under its title.
+pub fn sections(sections: &[(&str, Vec<String>)]) -> String {
+    let section = |(title, lines): &(&str, Vec<String>)| {
+        // Names and errors come from the servers, and may contain control characters.
+        let lines = lines.iter().map(|line| format!("  {}\n", wire::words::one_line(line)));
+        format!("{title}\n{}\n", lines.collect::<String>())
+    };
+    sections.iter().filter(|(_, lines)| !lines.is_empty()).map(section).collect()
+}
+
 /// A count with its noun, such as `2 keys`.
 pub fn plural(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })

@@ -1,7 +1,7 @@
 //! Formats a report as text or JSON.
 
 use crate::report::{Check, Finding, Occurrences, Report, Severity, Verdict};
-use client::table::{align, plural};
+use client::table::{self, align, plural};
 use serde_json::{Value, json};
 use wire::words;
 
@@ -64,14 +64,7 @@ pub(crate) fn text(report: &Report) -> String {
     });
     let mut sections = vec![("Nodes", align(&nodes.collect::<Vec<_>>()))];
     sections.extend(SECTIONS.map(|(severity, title, _)| (title, section(&report.of(severity)))));
-    let mut out = String::new();
-    for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
-        out += &format!("{title}\n");
-        // Names and errors come from the server, and may contain control characters.
-        out.extend(lines.iter().map(|line| format!("  {}\n", words::one_line(line))));
-        out += "\n";
-    }
-    out + &verdict(report) + "\n"
+    table::sections(&sections) + &verdict(report) + "\n"
 }
 
 /// One row per finding. Adjacent findings share the lines for their nodes and next step.

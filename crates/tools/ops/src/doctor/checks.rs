@@ -10,7 +10,7 @@ mod placement;
 pub(crate) use configuration::{SECRETS, directives};
 pub(crate) use placement::NO_FAILOVER;
 
-use crate::doctor::deployment::{Deployment, Shard};
+use crate::doctor::deployment::Deployment;
 
 /// How urgent a risk is.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -69,11 +69,6 @@ struct Report<'d> {
 impl<'d> Report<'d> {
     fn add(&mut self, check: &'static str, severity: Severity, message: String, remedy: &str) {
         self.risks.push(Risk { check, severity, message, remedy: remedy.into() });
-    }
-
-    /// The shards that serve keys.
-    fn serving(&self) -> impl Iterator<Item = &'d Shard> + use<'d> {
-        self.deployment.serving()
     }
 
     fn name(&self, node: usize) -> String {

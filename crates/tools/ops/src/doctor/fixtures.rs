@@ -23,20 +23,20 @@ pub(crate) struct Fixture(Samples);
 impl Fixture {
     /// A cluster of nodes, each with its slots or the address of its primary. IDs are addresses.
     pub(crate) fn cluster(nodes: &[(&str, &str)]) -> Self {
+        let is_address = |owned: &&str| owned.contains(':') && !owned.contains('[');
         nodes.iter().fold(Fixture::default(), |fixture, (own, owned)| {
             let line = |(address, owned): &(&str, &str)| {
-                let myself = if address == own { "myself," } else { "" };
-                match owned.contains(':') && !owned.contains('[') {
-                    true => {
-                        format!("{address} {address}@1 {myself}slave {owned} 0 0 1 connected\n")
-                    }
-                    false => {
-                        format!("{address} {address}@1 {myself}master - 0 0 1 connected {owned}\n")
-                    }
+                let start = format!(
+                    "{address} {address}@1 {}",
+                    if address == own { "myself," } else { "" }
+                );
+                match is_address(owned) {
+                    true => format!("{start}slave {owned} 0 0 1 connected\n"),
+                    false => format!("{start}master - 0 0 1 connected {owned}\n"),
                 }
             };
-            let primary = Some(*owned).filter(|it| it.contains(':') && !it.contains('['));
-            let lines = nodes.iter().map(line).collect();
+            let (primary, lines) =
+                (Some(*owned).filter(is_address), nodes.iter().map(line).collect());
             fixture.server(own, primary).change(own, |reading| reading.cluster_nodes = lines)
         })
     }

@@ -1,9 +1,9 @@
 //! The lossless mode of a server and of a shard, from the `lossless` fields of INFO.
 
-use crate::doctor::deployment::{Deployment, Kind, Node, Shard};
+use crate::doctor::deployment::{Deployment, Node, Shard};
 use crate::doctor::reading::Reading;
 use client::Address;
-use client::info::{Info, attribute};
+use client::info::{Info, address, attribute};
 
 /// The value of the field `lossless`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -137,9 +137,7 @@ impl Witness {
 
 /// The lines with this prefix that have an address.
 fn addresses<'i>(info: &'i Info, prefix: &str) -> impl Iterator<Item = (Address, &'i str)> {
-    info.with_prefix(prefix).filter_map(|(_, line)| {
-        Some(((attribute(line, "ip")?.into(), attribute(line, "port")?.parse().ok()?), line))
-    })
+    info.with_prefix(prefix).filter_map(|(_, line)| Some((address(line)?, line)))
 }
 
 impl Reading {
@@ -222,13 +220,9 @@ impl Deployment {
 
     /// The servers of a shard that have no lossless mode, and are its primary or could become it.
     pub fn asynchronous_candidates(&self, shard: &Shard) -> Vec<usize> {
-        let is_barred = |reading: &Reading| match self.kind {
-            Kind::Cluster => reading.config.text(crate::doctor::checks::NO_FAILOVER) == Some("yes"),
-            _ => reading.info.field("slave_priority") == Some("0"),
-        };
         let is_candidate = |index: &usize| {
             self.nodes[*index].reading().is_some_and(|reading| {
-                let is_promotable = *index == shard.primary || !is_barred(reading);
+                let is_promotable = *index == shard.primary || !reading.is_barred(self.kind);
                 Status::read(&reading.info).is_none() && is_promotable
             })
         };

@@ -8,9 +8,8 @@ use crate::doctor::checks::{Risk, Severity};
 use crate::doctor::deployment::{Deployment, Node, Role};
 use crate::doctor::history::Failover;
 use crate::doctor::units::{date, name, size};
-use client::table::{align, plural};
+use client::table::{self, align, plural};
 use serde_json::{Value, json};
-use wire::words::one_line;
 
 /// How many failovers the text shows.
 const SHOWN_FAILOVERS: usize = 10;
@@ -99,13 +98,7 @@ pub(crate) fn text(deployment: &Deployment, risks: &[Risk], failovers: &[Failove
         ("Recent failovers", failover_lines(deployment, failovers)),
         ("Risks", risk_lines(risks)),
     ];
-    let mut out = String::new();
-    for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
-        out += &format!("{title}\n");
-        // Names and errors come from the servers, and may contain control characters.
-        out.extend(lines.iter().map(|line| format!("  {}\n", one_line(line))));
-        out += "\n";
-    }
+    let out = table::sections(&sections);
     let count = |severity| risks.iter().filter(|risk| risk.severity == severity).count() as u64;
     out + &match (count(Severity::Critical), count(Severity::Warning)) {
         (0, 0) => String::from("No risks found.\n"),

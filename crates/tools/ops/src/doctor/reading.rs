@@ -1,8 +1,10 @@
 //! What one node reports about itself and its peers at one moment.
 
 use crate::doctor::access_rules::AccessRules;
+use crate::doctor::checks::NO_FAILOVER;
+use crate::doctor::deployment::Kind;
 use crate::doctor::record::{Record, items};
-use client::info::{Info, attribute, number};
+use client::info::{Info, address, attribute, number};
 use client::reply::text;
 use client::{Address, Code, Connection, ErrorReply, Result};
 use std::sync::Arc;
@@ -249,6 +251,14 @@ impl Reading {
         self.groups.iter().map(|group| &group.primary).find(|it| it.text("name") == Some(name))
     }
 
+    /// Whether a directive keeps a cluster, or else Sentinels, from promoting this replica.
+    pub(crate) fn is_barred(&self, kind: Kind) -> bool {
+        match kind {
+            Kind::Cluster => self.config.text(NO_FAILOVER) == Some("yes"),
+            _ => self.info.field("slave_priority") == Some("0"),
+        }
+    }
+
     pub(crate) fn is_loading(&self) -> bool {
         self.info.field("loading") == Some("1")
     }
@@ -276,18 +286,14 @@ impl Reading {
 
     /// The connected replicas, as this node names them, with their acknowledged offsets.
     pub fn replicas(&self) -> impl Iterator<Item = (Address, u64)> {
-        self.info.with_prefix("slave").filter_map(|(_, value)| {
-            let address = (attribute(value, "ip")?.into(), attribute(value, "port")?.parse().ok()?);
-            Some((address, number(value, "offset")))
-        })
+        let lines = self.info.with_prefix("slave");
+        lines.filter_map(|(_, line)| Some((address(line)?, number(line, "offset"))))
     }
 
     /// The replicas that are waiting for their snapshot or receiving it.
     pub(crate) fn syncing_replicas(&self) -> impl Iterator<Item = Address> {
-        self.info.with_prefix("slave").filter_map(|(_, value)| {
-            attribute(value, "state").filter(|state| *state != "online")?;
-            Some((attribute(value, "ip")?.into(), attribute(value, "port")?.parse().ok()?))
-        })
+        let is_syncing = |line: &&str| attribute(line, "state").is_some_and(|it| it != "online");
+        self.info.with_prefix("slave").map(|(_, line)| line).filter(is_syncing).filter_map(address)
     }
 
     /// The state of a replica's link: `up`, `syncing` or `down`.

@@ -7,12 +7,11 @@ use crate::doctor::topology::short;
 use planner::Slots;
 use std::collections::BTreeMap;
 
-/// A state that one INFO field reveals.
+/// A state that the reading of one node reveals.
 struct Symptom {
     check: &'static str,
     severity: Severity,
-    field: &'static str,
-    is_bad: fn(&str) -> bool,
+    is_present: fn(&Reading) -> bool,
     /// Follows the addresses of the nodes.
     message: &'static str,
     remedy: &'static str,
@@ -28,56 +27,49 @@ const SYMPTOMS: &[Symptom] = &[
     Symptom {
         check: "diverged-replica",
         severity: Severity::Critical,
-        field: "master_diverged",
-        is_bad: |value| value == "1",
+        is_present: |it| it.info.field("master_diverged") == Some("1"),
         message: "could not apply a command from the primary, so its data differs",
         remedy: RESYNC,
     },
     Symptom {
         check: "diverged-replica",
         severity: Severity::Critical,
-        field: "master_refused",
-        is_bad: |_| true,
+        is_present: |it| it.info.field("master_refused").is_some(),
         message: "has data that the primary lost, and refuses to resync",
         remedy: "Decide which data to keep, and follow master_refused_hint in its INFO.",
     },
     Symptom {
         check: "diverged-replica",
         severity: Severity::Critical,
-        field: "refusing_replicas",
-        is_bad: |_| true,
+        is_present: |it| it.info.field("refusing_replicas").is_some(),
         message: "has lost data that a replica still has, and that replica refuses to resync",
         remedy: "Decide which data to keep, and follow refusing_replicas_hint in its INFO.",
     },
     Symptom {
         check: "diverged-replica",
         severity: Severity::Warning,
-        field: "unexpected_error_replies",
-        is_bad: |value| value != "0",
+        is_present: |it| it.info.field("unexpected_error_replies").is_some_and(|it| it != "0"),
         message: "has had errors in replication or while loading its AOF, so its data may differ",
         remedy: RESYNC,
     },
     Symptom {
         check: "cluster-down",
         severity: Severity::Critical,
-        field: "cluster_state",
-        is_bad: |value| value != "ok",
+        is_present: |it| it.info.field("cluster_state").is_some_and(|it| it != "ok"),
         message: "reports cluster_state:fail and rejects commands",
         remedy: "Restore the network, or follow the remedies for unreachable primaries and slots.",
     },
     Symptom {
         check: "persistence",
         severity: Severity::Critical,
-        field: "unsaved_state_files",
-        is_bad: |_| true,
+        is_present: |it| it.info.field("unsaved_state_files").is_some(),
         message: "cannot save its cluster or lossless state, so it takes no part in failovers",
         remedy: DISK,
     },
     Symptom {
         check: "unowned-keys",
         severity: Severity::Warning,
-        field: "cluster_unowned_keys",
-        is_bad: |value| value != "0",
+        is_present: |it| it.info.field("cluster_unowned_keys").is_some_and(|it| it != "0"),
         message: "has keys in slots that it does not own, and does not serve them",
         remedy: "List the slots with holdfast cluster check --search-multiple-owners. Move the \
                  keys to their owners with holdfast cluster fix and the same option, or delete \
@@ -86,43 +78,57 @@ const SYMPTOMS: &[Symptom] = &[
     Symptom {
         check: "persistence",
         severity: Severity::Critical,
-        field: "aof_last_write_status",
-        is_bad: |value| value != "ok",
+        is_present: |it| it.info.field("aof_last_write_status").is_some_and(|it| it != "ok"),
         message: "cannot write its AOF and rejects writes",
         remedy: DISK,
     },
     Symptom {
         check: "persistence",
         severity: Severity::Critical,
-        field: "rdb_last_bgsave_status",
-        is_bad: |value| value != "ok",
+        is_present: |it| it.info.field("rdb_last_bgsave_status").is_some_and(|it| it != "ok"),
         message: "could not save its last snapshot, and may reject writes",
         remedy: DISK,
     },
 ];
 
+/// Reported after the replication links.
+const LIMITS: &[Symptom] = &[
+    Symptom {
+        check: "certificate",
+        severity: Severity::Warning,
+        is_present: certificate_expires,
+        message: "has a TLS certificate that has expired, or expires within 14 days",
+        remedy: "Replace the certificate files and reload them with CONFIG SET tls-cert-file.",
+    },
+    Symptom {
+        check: "loading",
+        severity: Severity::Critical,
+        is_present: |it| !it.info.is_replica() && it.is_loading(),
+        message: "is loading its data, and rejects commands",
+        remedy: "Wait, because a restart begins again. INFO persistence shows the progress.",
+    },
+    Symptom {
+        check: "memory",
+        severity: Severity::Critical,
+        is_present: |it| !it.info.is_replica() && is_nearly_full(it) == Some(true),
+        message: "has used over 95% of maxmemory, at which noeviction rejects writes",
+        remedy: "Raise maxmemory, delete keys, or choose another maxmemory-policy.",
+    },
+    Symptom {
+        check: "min-replicas",
+        severity: Severity::Critical,
+        is_present: lacks_replicas,
+        message: "has fewer good replicas than min-replicas-to-write, and rejects writes",
+        remedy: "Restore its replicas. To end the outage now, send it CONFIG SET \
+                 min-replicas-to-write 0. Its writes then have no second copy.",
+    },
+];
+
 pub(super) fn check(report: &mut Report<'_>) {
     unreachable(report);
-    for symptom in SYMPTOMS {
-        let has_it =
-            |reading: &Reading| reading.info.field(symptom.field).is_some_and(symptom.is_bad);
-        for_nodes(
-            report,
-            has_it,
-            (symptom.check, symptom.severity),
-            symptom.message,
-            symptom.remedy,
-        );
-    }
+    SYMPTOMS.iter().for_each(|symptom| symptom.report(report));
     links(report);
-    for_nodes(
-        report,
-        certificate_expires,
-        ("certificate", Severity::Warning),
-        "has a TLS certificate that has expired, or expires within 14 days",
-        "Replace the certificate files and reload them with CONFIG SET tls-cert-file.",
-    );
-    rejected_writes(report);
+    LIMITS.iter().for_each(|symptom| symptom.report(report));
     if report.deployment.kind == Kind::Cluster {
         slots(report);
     }
@@ -139,10 +145,16 @@ fn links(report: &mut Report<'_>) {
         unlinked.partition(|it| deployment.is_syncing(&deployment.nodes[*it]));
     let remedy =
         "Check the primary, the network and masterauth. The replica's log names the error.";
-    let check = ("link-down", Severity::Warning);
-    add_for(report, &down, check, "is not connected to its primary", remedy);
+    add_for(
+        report,
+        &down,
+        "link-down",
+        Severity::Warning,
+        "is not connected to its primary",
+        remedy,
+    );
     let remedy = "Wait. The transfer starts after repl-diskless-sync-delay.";
-    add_for(report, &syncing, ("syncing", Severity::Warning), "is in a full resync", remedy);
+    add_for(report, &syncing, "syncing", Severity::Warning, "is in a full resync", remedy);
 }
 
 /// Sentinels that cannot use the servers cannot fail over either.
@@ -152,7 +164,7 @@ fn sentinel_views(report: &mut Report<'_>) {
     let is_up = |node: &Node| {
         !node.is_down() && node.lossless().is_none_or(|it| !it.is_on() || it.is_serving)
     };
-    for shard in report.serving().filter(|shard| is_up(&nodes[shard.primary])) {
+    for shard in report.deployment.serving().filter(|shard| is_up(&nodes[shard.primary])) {
         let sees_it_down = |sentinel: &usize| {
             let flags =
                 nodes[*sentinel].reading().and_then(|it| it.group(&shard.name)?.text("flags"));
@@ -169,24 +181,21 @@ fn sentinel_views(report: &mut Report<'_>) {
     }
 }
 
-/// Adds one risk for all nodes that match.
-fn for_nodes(
-    report: &mut Report<'_>,
-    matches: impl Fn(&Reading) -> bool,
-    check: (&'static str, Severity),
-    message: &str,
-    remedy: &str,
-) {
-    let nodes = &report.deployment.nodes;
-    let found: Vec<usize> =
-        (0..nodes.len()).filter(|it| nodes[*it].reading().is_some_and(&matches)).collect();
-    add_for(report, &found, check, message, remedy);
+impl Symptom {
+    /// Adds one risk for all nodes that have the symptom.
+    fn report(&self, report: &mut Report<'_>) {
+        let nodes = &report.deployment.nodes;
+        let has_it = |index: &usize| nodes[*index].reading().is_some_and(self.is_present);
+        let found: Vec<usize> = (0..nodes.len()).filter(has_it).collect();
+        add_for(report, &found, self.check, self.severity, self.message, self.remedy);
+    }
 }
 
 fn add_for(
     report: &mut Report<'_>,
     nodes: &[usize],
-    (check, severity): (&'static str, Severity),
+    check: &'static str,
+    severity: Severity,
     message: &str,
     remedy: &str,
 ) {
@@ -196,34 +205,10 @@ fn add_for(
     }
 }
 
-fn rejected_writes(report: &mut Report<'_>) {
-    for_nodes(
-        report,
-        |reading| !reading.info.is_replica() && reading.is_loading(),
-        ("loading", Severity::Critical),
-        "is loading its data, and rejects commands",
-        "Wait, because a restart begins again. INFO persistence shows the progress.",
-    );
-    for_nodes(
-        report,
-        |reading| !reading.info.is_replica() && is_nearly_full(reading) == Some(true),
-        ("memory", Severity::Critical),
-        "has used over 95% of maxmemory, at which noeviction rejects writes",
-        "Raise maxmemory, delete keys, or choose another maxmemory-policy.",
-    );
-    let lacks_replicas = |reading: &Reading| {
-        let good = reading.info.number("min_slaves_good_slaves");
-        let needed = reading.config.number("min-replicas-to-write");
-        !reading.info.is_replica() && good.zip(needed).is_some_and(|(good, needed)| good < needed)
-    };
-    for_nodes(
-        report,
-        lacks_replicas,
-        ("min-replicas", Severity::Critical),
-        "has fewer good replicas than min-replicas-to-write, and rejects writes",
-        "Restore its replicas. To end the outage now, send it CONFIG SET min-replicas-to-write 0. \
-         Its writes then have no second copy.",
-    );
+fn lacks_replicas(reading: &Reading) -> bool {
+    let good = reading.info.number("min_slaves_good_slaves");
+    let needed = reading.config.number("min-replicas-to-write");
+    !reading.info.is_replica() && good.zip(needed).is_some_and(|(good, needed)| good < needed)
 }
 
 fn is_nearly_full(Reading { info, .. }: &Reading) -> Option<bool> {
@@ -246,7 +231,7 @@ fn unreachable(report: &mut Report<'_>) {
     let deployment = report.deployment;
     for (index, node) in deployment.nodes.iter().enumerate() {
         let Some(error) = &node.error else { continue };
-        let shard = report.serving().find(|shard| shard.primary == index);
+        let shard = deployment.serving().find(|shard| shard.primary == index);
         let serves = shard.is_some();
         let role = match node.role {
             Role::Primary if serves => "Primary",
@@ -306,12 +291,13 @@ fn not_checked(report: &mut Report<'_>) {
         report.add("not-checked", Severity::Warning, message, remedy);
     }
     if deployment.kind == Kind::Replication {
-        for_nodes(
-            report,
-            |reading| reading.has_sentinels,
-            ("not-checked", Severity::Warning),
-            "is monitored by Sentinels, which were not checked",
-            "Give the address of a Sentinel instead.",
-        );
+        let monitored = Symptom {
+            check: "not-checked",
+            severity: Severity::Warning,
+            is_present: |it| it.has_sentinels,
+            message: "is monitored by Sentinels, which were not checked",
+            remedy: "Give the address of a Sentinel instead.",
+        };
+        monitored.report(report);
     }
 }

@@ -18,12 +18,12 @@ pub(super) fn check(report: &mut Report<'_>) {
         let remedy = "For production, spread primaries, replicas and Sentinels over three hosts.";
         report.add("same-host", Severity::Warning, message, remedy);
     }
-    for shard in report.serving() {
+    for shard in deployment.serving() {
         replicas(report, shard, is_one_host);
     }
     match deployment.kind {
         Kind::Cluster => {
-            let voters: Vec<usize> = report.serving().map(|shard| shard.primary).collect();
+            let voters: Vec<usize> = deployment.serving().map(|shard| shard.primary).collect();
             let electorate = Electorate {
                 needed: voters.len() / 2 + 1,
                 voters: &voters,
@@ -73,6 +73,7 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
         usable.iter().copied().filter(|index| nodes[*index].host == primary.host).collect();
     let is_syncing = shard.replicas.iter().any(|it| report.deployment.is_syncing(&nodes[*it]));
     let is_empty = primary.reading().is_some_and(|it| it.info.databases().all(|db| db.keys == 0));
+    let is_barred = |it: &usize| nodes[*it].reading().is_some_and(|it| it.is_barred(kind));
     if usable.is_empty() && is_syncing && is_empty {
         // A new shard has nothing to lose, and the resync is reported by itself.
     } else if usable.is_empty() {
@@ -85,7 +86,7 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
             _ => "Start a server on another host with the directive replicaof.",
         };
         report.add("no-replica", Severity::critical_if(kind != Kind::Replication), message, remedy);
-    } else if usable.iter().all(|it| nodes[*it].reading().is_some_and(|it| is_barred(it, kind))) {
+    } else if kind != Kind::Replication && usable.iter().all(is_barred) {
         let message = format!("No replica of {} may be promoted.", primary.name());
         let remedy = match kind {
             Kind::Cluster => "Set cluster-replica-no-failover to no on one of them.",
@@ -105,15 +106,6 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
             _ => "Move the replica to another host.",
         };
         report.add("same-host", Severity::critical_if(is_all), message, remedy);
-    }
-}
-
-/// Whether a directive excludes a replica from automatic failovers.
-fn is_barred(replica: &Reading, kind: Kind) -> bool {
-    match kind {
-        Kind::Cluster => replica.config.text(NO_FAILOVER) == Some("yes"),
-        Kind::Sentinel => replica.info.field("slave_priority") == Some("0"),
-        Kind::Replication => false,
     }
 }
 

@@ -172,6 +172,8 @@ fn faults_of_single_nodes_are_reported() {
     expect(&with("master_diverged:1"), "a:1", &["critical diverged-replica: b:2 could not"]);
     expect(&good_cluster().info("a:1", "loading:1"), "a:1", &["critical loading: a:1 is loading"]);
     expect(&with("aof_last_write_status:err"), "a:1", &["critical persistence: b:2 cannot"]);
+    let full_disk = good_cluster().info("c:1", "unsaved_state_files:cluster");
+    expect(&full_disk, "a:1", &["critical persistence: c:1 cannot save its cluster"]);
     expect(&with("tls_ca_cert_serial:none\ntls_ca_cert_expires_in_seconds:0"), "a:1", &[]);
     let expired = with("tls_ca_cert_serial:1F\ntls_ca_cert_expires_in_seconds:-5");
     expect(&expired, "a:1", &["warning certificate"]);
@@ -287,12 +289,6 @@ fn an_outage_has_a_command_that_ends_it() {
         let risks = risks(&fixture.assemble(seed));
         assert!(risks.iter().any(|risk| risk.remedy.contains(command)), "{command}: {risks:#?}");
     }
-}
-
-#[test]
-fn a_state_file_that_cannot_be_saved_is_critical() {
-    let fixture = good_cluster().info("c:1", "unsaved_state_files:cluster");
-    expect(&fixture, "a:1", &["critical persistence: c:1 cannot save its cluster"]);
 }
 
 #[test]
