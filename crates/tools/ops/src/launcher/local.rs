@@ -49,8 +49,8 @@ pub fn main(name: &str, args: &[String]) -> ExitCode {
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     let result = prepare(&words).and_then(|(settings, words)| match *words {
         ["start"] => settings.start(),
-        ["create"] => return_code(settings.create(false)),
-        ["create", "-f"] => return_code(settings.create(true)),
+        ["create"] => settings.create(false),
+        ["create", "-f"] => settings.create(true),
         ["stop"] => settings.stop(),
         ["restart"] => settings.stop().and_then(|()| settings.start()),
         ["watch"] => settings.watch(),
@@ -105,11 +105,6 @@ fn prepare<'w>(mut words: &'w [&'w str]) -> Result<(Settings, &'w [&'w str]), St
         settings.more.splice(..0, directives.map(String::from));
     }
     Ok((settings, words))
-}
-
-/// Converts the result of a tool that has already printed its error.
-fn return_code(done: bool) -> Result<(), String> {
-    if done { Ok(()) } else { Err(String::new()) }
 }
 
 /// The variables of `config.sh`.
@@ -271,7 +266,7 @@ impl Settings {
         ))
     }
 
-    fn create(&self, yes: bool) -> bool {
+    fn create(&self, yes: bool) -> Result<(), String> {
         let mut words = vec![String::from("create")];
         words.extend(self.ports().map(|port| format!("{}:{port}", self.host)));
         words.extend([String::from("--replicas"), self.replicas.to_string()]);
@@ -279,7 +274,8 @@ impl Settings {
             words.push(String::from("--yes"));
         }
         words.extend(self.connection_options());
-        crate::cluster::main(&words) == ExitCode::SUCCESS
+        // The tool has already printed its error.
+        (crate::cluster::main(&words) == ExitCode::SUCCESS).then_some(()).ok_or_else(String::new)
     }
 
     /// The credentials and TLS options for `holdfast cli` and `holdfast cluster`.

@@ -195,14 +195,8 @@ fn lock(dir: &Path) -> Result<File, String> {
     fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
     let path = dir.join("up.lock");
     let file = File::create(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-    rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive).map_err(
-        |_| {
-            format!(
-                "{} is in use by another 'holdfast up'; stop it, or choose another --dir",
-                dir.display()
-            )
-        },
-    )?;
+    let in_use = "is in use by another 'holdfast up'; stop it, or choose another --dir";
+    file.try_lock().map_err(|_| format!("{} {in_use}", dir.display()))?;
     Ok(file)
 }
 
@@ -267,14 +261,12 @@ impl Cluster {
                 args.extend([name.to_string(), value]);
             }
             if proxies {
-                args.extend([
-                    "--cluster-proxy-port".into(),
-                    (port + PROXY_PORT_OFFSET).to_string(),
-                ]);
+                let proxy_port = port + PROXY_PORT_OFFSET;
+                args.extend(["--cluster-proxy-port".into(), proxy_port.to_string()]);
             }
             args.extend(lossless::directives(options).iter().map(|word| word.to_string()));
             args.extend(options.directives.iter().cloned());
-            let mut process = Process::new("node", (port, dir), args, FIRST_PAUSE)?
+            let mut process = Process::new("node", port, dir, args, FIRST_PAUSE)?
                 .with_password(PASSWORD_DIRECTIVES, &cluster.access.connector);
             if let Err(error) = process.spawn() {
                 process::stop(&mut cluster.nodes);
@@ -346,10 +338,7 @@ impl Cluster {
     fn takes_writes(&self) -> bool {
         let view = self.view().unwrap_or_default();
         view.iter().filter(|node| !node.slots.is_empty()).all(|node| {
-            let owned = |key: &String| {
-                let slot = wire::slot::slot(key.as_bytes());
-                node.slots.contains(slot)
-            };
+            let owned = |key: &String| node.slots.contains(wire::slot::slot(key.as_bytes()));
             // Use a key that does not exist, so that nothing changes.
             let key = (0..1_000_000).map(|n| format!("holdfast:up:{n}")).find(owned);
             key.is_some_and(|key| {
@@ -402,7 +391,7 @@ impl Cluster {
             let count = node.slots.len();
             println!(
                 "{:<17} {:<8} {:>6}  {:<12} {:<11} {}",
-                format!("{}:{}", node.host, node.port),
+                node.to_string(),
                 if of.is_some() { "replica" } else { "primary" },
                 if count > 0 { count.to_string() } else { String::from("-") },
                 if count > 0 { node.slots.plain() } else { String::from("-") },

@@ -208,8 +208,8 @@ impl<'r> Manager<'r> {
             if node.lossless().is_none() || (!must_join && link.is_some_and(|it| it != "up")) {
                 continue;
             }
-            let goal = (deadline, if must_join { "in sync" } else { "updated" });
-            server::wait_for(&self.access.servers, &node.address, goal, |status| {
+            let goal = if must_join { "in sync" } else { "updated" };
+            server::wait_for(&self.access.servers, &node.address, deadline, goal, |status| {
                 let has_joined = status.is_in_sync && (status.is_serving || link.is_some());
                 is_applied(status, witnesses) && (has_joined || !must_join)
             })?;

@@ -42,7 +42,8 @@ pub(crate) fn status(connector: &Connector, server: &Address) -> client::Result<
 pub(crate) fn wait_for(
     connector: &Connector,
     server: &Address,
-    (deadline, goal): (Instant, &str),
+    deadline: Instant,
+    goal: &str,
     is_done: impl Fn(&Status) -> bool,
 ) -> Result<()> {
     let (mut connection, mut obstacle) = (None, None);

@@ -37,7 +37,8 @@ impl Process {
     /// Creates the process's directory without starting it.
     pub(super) fn new(
         what: &'static str,
-        (port, dir): (u16, PathBuf),
+        port: u16,
+        dir: PathBuf,
         args: Vec<String>,
         pause: Duration,
     ) -> Result<Self, String> {

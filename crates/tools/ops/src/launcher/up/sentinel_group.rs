@@ -119,8 +119,7 @@ impl Group {
             let more = more.iter().flat_map(|(name, value)| [*name, *value]);
             let more = more.chain(lossless::directives(options).iter().copied());
             let more = more.chain(options.directives.iter().map(String::as_str));
-            let server =
-                node("server", (options, port, tls), data_dir::SERVER, more, SERVER_PAUSE)?;
+            let server = node("server", options, port, tls, data_dir::SERVER, more, SERVER_PAUSE)?;
             write_once(&server.dir.join(data_dir::SERVER), "")?;
             group.servers.push(server.with_password(PASSWORD_DIRECTIVES, &group.access.connector));
         }
@@ -132,7 +131,7 @@ impl Group {
         );
         let auth_pass = format!("sentinel auth-pass {NAME}");
         for port in first + OFFSET..first + OFFSET + COUNT {
-            let watcher = node("sentinel", (options, port, tls), SENTINEL, [].into_iter(), PAUSE)?;
+            let watcher = node("sentinel", options, port, tls, SENTINEL, [].into_iter(), PAUSE)?;
             write_once(&watcher.dir.join(SENTINEL), &text)?;
             group.sentinels.push(watcher.with_password(&[&auth_pass], &group.access.connector));
         }
@@ -205,11 +204,11 @@ impl Group {
     fn is_monitored(&self) -> bool {
         let Some(primary) = self.primary() else { return false };
         let port = primary.to_string();
-        let (replicas, others) = ((COUNT - 1).to_string(), (COUNT - 1).to_string());
+        let others = (COUNT - 1).to_string();
         let wanted = [
             ("port", &*port),
             ("flags", "master"),
-            ("num-slaves", &*replicas),
+            ("num-slaves", &*others),
             ("num-other-sentinels", &*others),
         ];
         let agree = self.sentinels.iter().all(|node| {
@@ -324,7 +323,9 @@ fn saved_primary(text: &str) -> Option<(u64, u16)> {
 /// Prepares a process in a directory named after its port. `file` is its configuration file.
 fn node<'a>(
     what: &'static str,
-    (options, port, tls): (&Options, u16, &TlsOptions),
+    options: &Options,
+    port: u16,
+    tls: &TlsOptions,
     file: &str,
     more: impl Iterator<Item = &'a str>,
     pause: Duration,
@@ -333,20 +334,17 @@ fn node<'a>(
     let dir = std::path::absolute(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let mut args = vec![what.to_string(), dir.join(file).display().to_string()];
     args.extend(crate::launcher::port_args(port, tls));
-    for (name, value) in [
-        ("--bind", HOST.to_string()),
-        ("--dir", dir.display().to_string()),
-        ("--logfile", "node.log".to_string()),
-    ] {
-        args.extend([name.to_string(), value]);
-    }
+    let dir_text = dir.display().to_string();
+    args.extend(["--bind", HOST, "--dir", &dir_text, "--logfile", "node.log"].map(String::from));
     args.extend(more.map(String::from));
-    Process::new(what, (port, dir), args, pause)
+    Process::new(what, port, dir, args, pause)
 }
 
 fn start(nodes: &mut [Process]) -> Result<(), String> {
-    let mut started = nodes.iter_mut().map(Process::spawn);
-    started.try_for_each(|result| result).map_err(|error| format!("cannot start a node: {error}"))
+    nodes
+        .iter_mut()
+        .try_for_each(Process::spawn)
+        .map_err(|error| format!("cannot start a node: {error}"))
 }
 
 /// The role that a server reports.

@@ -20,8 +20,8 @@ impl Recovery<'_> {
             (Action::Promote, _) => self.send(chosen, &["REPLICAOF", "NO", "ONE"])?,
             (Action::Takeover, _) => self.send(chosen, &["LOSSLESS", "TAKEOVER", "FORCE"])?,
         }
-        let goal = (Instant::now() + self.timeout, "serving");
-        server::wait_for(&self.access.servers, &chosen.node.address, goal, |it| it.is_serving)?;
+        let (address, deadline) = (&chosen.node.address, Instant::now() + self.timeout);
+        server::wait_for(&self.access.servers, address, deadline, "serving", |it| it.is_serving)?;
         if plan.kind != Kind::Cluster {
             others(plan).try_for_each(|other| self.attach(other, chosen))?;
             self.save(plan);

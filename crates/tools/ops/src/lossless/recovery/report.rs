@@ -12,17 +12,8 @@ pub(super) fn lines(plan: &Plan) -> Vec<String> {
     let mut rows = vec![["server", "role", "in sync", "term", "offset", "keys"].map(String::from)];
     rows.extend(plan.copies.iter().map(row));
     for (name, is_listed) in &plan.unreachable {
-        rows.push(
-            [
-                name.as_str(),
-                "unreachable",
-                if *is_listed { "last known" } else { "no" },
-                "-",
-                "-",
-                "-",
-            ]
-            .map(String::from),
-        );
+        let in_sync = if *is_listed { "last known" } else { "no" };
+        rows.push([name, "unreachable", in_sync, "-", "-", "-"].map(String::from));
     }
     let mut lines = vec![format!("Shard {} is {}.", plan.name, plan.status.state.name())];
     lines.extend(align(&rows).into_iter().map(|line| format!("  {line}")));
