@@ -3,12 +3,10 @@
 use super::error::Error;
 use super::options::{Options, Style};
 use super::reply::{self, Reply, next};
-use super::targets::into_nonblocking;
+use super::targets::register;
 use client::Stream;
-use mio::unix::SourceFd;
-use mio::{Events, Interest, Poll, Token};
+use mio::{Events, Interest, Poll};
 use std::io::{self, Read, Write};
-use std::os::fd::{AsFd, AsRawFd};
 
 /// Opens them and waits until one of them fails.
 pub(crate) fn run(options: &Options) -> Result<(), Error> {
@@ -17,14 +15,8 @@ pub(crate) fn run(options: &Options) -> Result<(), Error> {
     let mut poll = Poll::new()?;
     let mut sockets = Vec::new();
     for index in 0..count {
-        let socket =
-            into_nonblocking(options.target.connector.open(options.target.endpoint.clone())?)?;
-        poll.registry().register(
-            &mut SourceFd(&socket.as_fd().as_raw_fd()),
-            Token(index),
-            Interest::READABLE,
-        )?;
-        sockets.push(socket);
+        let connection = options.target.connector.open(options.target.endpoint.clone())?;
+        sockets.push(register(connection, &poll, index, Interest::READABLE)?);
     }
     if matches!(options.style, Style::Full | Style::Quiet) {
         print!("clients: {count}\r");
@@ -53,7 +45,6 @@ fn listen(socket: &mut Stream) -> Result<(), Error> {
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => return Err(error.into()),
         }
     }

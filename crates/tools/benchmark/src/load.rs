@@ -3,14 +3,12 @@
 use super::error::Error;
 use super::options::{Load, Target};
 use super::reply::{self, Reply, next};
-use super::targets::{Node, TargetNodes, into_nonblocking, open_connection};
+use super::targets::{Node, TargetNodes, open_connection, register};
 use super::workload::Template;
 use client::Stream;
 use hdrhistogram::Histogram;
-use mio::unix::SourceFd;
-use mio::{Events, Interest, Poll, Token};
+use mio::{Events, Interest, Poll};
 use std::io::{self, Read, Write};
-use std::os::fd::{AsFd, AsRawFd};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -106,8 +104,6 @@ struct Generator<'a> {
 
 impl<'a> Generator<'a> {
     fn new(work: &'a Work<'a>) -> Result<Self, Error> {
-        let mut seed = [0; 8];
-        getrandom::fill(&mut seed).map_err(io::Error::other)?;
         Ok(Generator {
             work,
             spread: TargetNodes::new(work.target)?,
@@ -115,7 +111,7 @@ impl<'a> Generator<'a> {
             links: Vec::new(),
             left: work.requests,
             done: 0,
-            rng_state: u64::from_le_bytes(seed) | 1,
+            rng_state: getrandom::u64().map_err(io::Error::other)? | 1,
             outcome: Outcome::new(work.digits),
             last_reply: Instant::now(),
             stale: false,
@@ -159,13 +155,9 @@ impl<'a> Generator<'a> {
 
     fn connect(&mut self, index: usize) -> Result<Link, Error> {
         let node = (self.work.before + index) % self.spread.nodes.len();
-        let stream = into_nonblocking(open_connection(
-            self.work.target,
-            &self.spread.nodes[node].endpoint,
-        )?)?;
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        let registry = self.poll.registry();
-        registry.register(&mut SourceFd(&stream.as_fd().as_raw_fd()), Token(index), interest)?;
+        let connection = open_connection(self.work.target, &self.spread.nodes[node].endpoint)?;
+        let stream =
+            register(connection, &self.poll, index, Interest::READABLE | Interest::WRITABLE)?;
         let (out, input) = (Vec::new(), Vec::new());
         Ok(Link { stream, node, out, written: 0, awaited: 0, input, sent_at: Instant::now() })
     }
@@ -188,11 +180,11 @@ impl<'a> Generator<'a> {
             self.work.template.append(&mut link.out, tag.as_ref(), draw);
         }
         link.sent_at = Instant::now();
-        self.go_on(index, |link| link.write())
+        self.write(index)
     }
 
     fn serve(&mut self, index: usize) -> Result<(), Error> {
-        self.go_on(index, |link| link.write())?;
+        self.write(index)?;
         let Some(link) = &mut self.links[index] else { return Ok(()) };
         if link.awaited == 0 {
             return Ok(());
@@ -232,15 +224,8 @@ impl<'a> Generator<'a> {
         }
     }
 
-    fn go_on(
-        &mut self,
-        index: usize,
-        step: impl FnOnce(&mut Link) -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        match self.links[index].as_mut().map_or(Ok(()), step) {
-            Ok(()) => Ok(()),
-            Err(error) => self.lost(error),
-        }
+    fn write(&mut self, index: usize) -> Result<(), Error> {
+        self.links[index].as_mut().map_or(Ok(()), Link::write).or_else(|error| self.lost(error))
     }
 
     /// Handles a lost connection, which is fatal without `--cluster`.
@@ -279,8 +264,7 @@ impl<'a> Generator<'a> {
     fn reconnect(&mut self) -> Result<(), Error> {
         self.spread.refresh(self.work.target)?;
         for index in 0..self.links.len() {
-            let link = self.connect(index)?;
-            self.links[index] = Some(link);
+            self.links[index] = Some(self.connect(index)?);
         }
         Ok(())
     }
@@ -308,7 +292,6 @@ impl Link {
                 Ok(0) => return Err(Error::Closed),
                 Ok(n) => self.input.extend_from_slice(&buffer[..n]),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) => return Err(error.into()),
             }
             let micros = self.sent_at.elapsed().as_micros() as u64;

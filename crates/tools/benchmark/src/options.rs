@@ -121,22 +121,6 @@ pub(crate) enum Stop {
     Wrong(String),
 }
 
-/// Options with a value.
-const VALUED: [&[u8]; 13] = [
-    b"-h",
-    b"-p",
-    b"-s",
-    b"--dbnum",
-    b"-c",
-    b"-n",
-    b"-d",
-    b"-r",
-    b"-P",
-    b"-k",
-    b"-t",
-    b"--precision",
-    b"--threads",
-];
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_BYTES: i64 = 1 << 30;
 const MAX_THREADS: i64 = 500;
@@ -166,20 +150,10 @@ pub(crate) fn parse(args: &[Vec<u8>]) -> Result<Options, Stop> {
     };
     let mut args = args.iter();
     while let Some(arg) = args.next() {
-        if words.switch(arg)? {
-            continue;
-        }
-        let name = String::from_utf8_lossy(arg);
-        if ConnectionOptions::WITH_VALUE.contains(&&*name) {
-            let value = args.next().ok_or_else(|| Stop::Invalid(arg.clone()))?;
-            words.connection_option(&name, value)?;
-        } else if VALUED.contains(&arg.as_slice()) {
-            let value = args.next().ok_or_else(|| Stop::Invalid(arg.clone()))?;
-            words.with_value(arg, value)?;
-        } else if arg.starts_with(b"-") {
-            return Err(Stop::Invalid(arg.clone()));
-        } else {
+        if !arg.starts_with(b"-") {
             words.options.command = std::iter::once(arg).chain(args.by_ref()).cloned().collect();
+        } else if !words.switch(arg)? {
+            words.with_value(arg, args.next().ok_or_else(|| Stop::Invalid(arg.clone()))?)?;
         }
     }
     words.finish()
@@ -258,27 +232,28 @@ impl ArgParser {
     /// Applies an option with a value. Numbers are clamped to their range, as in redis-benchmark.
     fn with_value(&mut self, arg: &[u8], value: &[u8]) -> Result<(), Stop> {
         let (target, load) = (&mut self.options.target, &mut self.options.load);
-        let number = match arg {
-            b"-h" | b"-s" | b"-t" => 0,
-            _ => number(arg, value)?,
-        };
+        let number = || number(arg, value);
         match arg {
             b"-h" => self.host = String::from_utf8_lossy(value).into_owned(),
-            b"-p" => self.port = number,
+            b"-p" => self.port = number()?,
             b"-s" => self.socket = Some(PathBuf::from(OsString::from_vec(value.to_vec()))),
-            b"--dbnum" => target.database = number,
-            b"-c" => load.clients = number.max(1) as usize,
-            b"-n" => load.requests = number.max(0) as u64,
-            b"-d" => load.size = number.clamp(1, MAX_BYTES) as usize,
-            b"-r" => {
-                load.range = Some(number.max(0) as u64);
-            }
-            b"-P" => load.pipeline = number.max(1) as usize,
-            b"-k" => load.keep_alive = number != 0,
+            b"--dbnum" => target.database = number()?,
+            b"-c" => load.clients = number()?.max(1) as usize,
+            b"-n" => load.requests = number()?.max(0) as u64,
+            b"-d" => load.size = number()?.clamp(1, MAX_BYTES) as usize,
+            b"-r" => load.range = Some(number()?.max(0) as u64),
+            b"-P" => load.pipeline = number()?.max(1) as usize,
+            b"-k" => load.keep_alive = number()? != 0,
             b"-t" => self.tests(value),
-            b"--precision" if number < 0 => self.options.digits = DEFAULT_DIGITS,
-            b"--precision" => self.options.digits = number.clamp(1, MAX_DIGITS) as u8,
-            _ => self.threads(number),
+            b"--precision" if number()? < 0 => self.options.digits = DEFAULT_DIGITS,
+            b"--precision" => self.options.digits = number()?.clamp(1, MAX_DIGITS) as u8,
+            b"--threads" => self.threads(number()?),
+            _ => match str::from_utf8(arg) {
+                Ok(name) if ConnectionOptions::WITH_VALUE.contains(&name) => {
+                    self.connection_option(name, value)?
+                }
+                _ => return Err(Stop::Invalid(arg.to_vec())),
+            },
         }
         Ok(())
     }

@@ -4,6 +4,9 @@ use super::error::Error;
 use super::options::Target;
 use super::workload::TAG;
 use client::{Connection, Endpoint, Error as ClientError, Stream, cluster_nodes};
+use mio::unix::SourceFd;
+use mio::{Interest, Poll, Token};
+use std::os::fd::{AsFd, AsRawFd};
 use wire::slot::{SLOTS, slot};
 
 /// The nodes of a run, each with hash tags for its slots.
@@ -84,10 +87,16 @@ pub(crate) fn open_connection(target: &Target, endpoint: &Endpoint) -> Result<Co
     Ok(connection)
 }
 
-/// Converts a connection to a non-blocking socket.
-pub(crate) fn into_nonblocking(connection: Connection) -> std::io::Result<Stream> {
+/// Converts a connection to a non-blocking socket, and registers that under `index`.
+pub(crate) fn register(
+    connection: Connection,
+    poll: &Poll,
+    index: usize,
+    interest: Interest,
+) -> std::io::Result<Stream> {
     let socket = connection.into_stream();
     rustix::io::ioctl_fionbio(&socket, true)?;
+    poll.registry().register(&mut SourceFd(&socket.as_fd().as_raw_fd()), Token(index), interest)?;
     Ok(socket)
 }
 
