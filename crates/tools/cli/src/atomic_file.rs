@@ -3,14 +3,14 @@
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, openat};
 use std::fs::{self, File, OpenOptions, Permissions};
-use std::io::{self, Write};
+use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 /// A file that replaces its destination only when it is complete.
 pub(super) struct AtomicFile {
-    file: File,
+    pub(super) file: File,
     /// The destination; `None` if the file is written in place.
     path: Option<PathBuf>,
 }
@@ -55,14 +55,4 @@ fn nameless(path: &Path) -> io::Result<File> {
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
     let mode = Mode::from_raw_mode(0o644);
     Ok(File::from(openat(CWD, dir.unwrap_or(Path::new(".")), flags, mode)?))
-}
-
-impl Write for AtomicFile {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
-    }
 }

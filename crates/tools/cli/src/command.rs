@@ -7,8 +7,8 @@ use super::options::Options;
 use super::print::{Format, Style};
 use super::replica;
 use super::screen::Screen;
-use super::session::Session;
-use client::{ErrorReply, Redirect, reason};
+use super::session::{Session, lost};
+use client::{ErrorReply, Redirect};
 use reply_mode::ReplyMode;
 use session_state::update_session;
 use std::io::{self, IsTerminal, Write};
@@ -54,7 +54,7 @@ impl Sender<'_> {
             }
             refuse_wrong_database(self.session, &words)?;
             let outcome = self.interruptible(&words, asking);
-            match outcome.map_err(|error| format!("Error: {}", reason(&error)))? {
+            match outcome.map_err(lost)? {
                 Outcome::Redirected(redirect) => {
                     redirections += 1;
                     if redirections > REDIRECTIONS {

@@ -6,6 +6,7 @@ use wire::command::arguments::Argument;
 use wire::value::Value;
 
 /// A command or subcommand.
+#[derive(Default)]
 pub(super) struct Entry {
     /// In upper case, with its parent's: `CONFIG SET`.
     pub(super) name: String,
@@ -47,12 +48,10 @@ impl Docs {
 
     /// The command that a line begins with, and the number of words in its name.
     pub(super) fn find(&self, words: &[Vec<u8>]) -> Option<(&Entry, usize)> {
-        let matches = |entry: &&Entry| {
-            let count = entry.name.split(' ').count();
-            count <= words.len() && entry.begins_with(&words[..count])
-        };
-        let counted = |entry| (entry, Entry::words(entry).count());
-        self.entries.iter().filter(matches).map(counted).max_by_key(|(_, count)| *count)
+        let counted = self.entries.iter().map(|entry| (entry, entry.words().count()));
+        let matching = counted
+            .filter(|(entry, count)| words.get(..*count).is_some_and(|it| entry.begins_with(it)));
+        matching.max_by_key(|(_, count)| *count)
     }
 
     /// Prints help for a command or a group, or general help.
@@ -85,16 +84,14 @@ Lines such as \":set nohints\" can also go in ~/.redisclirc.
 ";
 
 impl Entry {
-    fn words(entry: &Entry) -> impl Iterator<Item = &str> {
-        entry.name.split(' ')
+    fn words(&self) -> impl Iterator<Item = &str> {
+        self.name.split(' ')
     }
 
     /// Whether these are the first words of its name, or all.
     fn begins_with(&self, words: &[Vec<u8>]) -> bool {
-        words.len() <= Entry::words(self).count()
-            && Entry::words(self)
-                .zip(words)
-                .all(|(own, word)| own.as_bytes().eq_ignore_ascii_case(word))
+        words.len() <= self.words().count()
+            && self.words().zip(words).all(|(own, word)| own.as_bytes().eq_ignore_ascii_case(word))
     }
 
     fn print(&self, group: bool, out: &mut dyn Write) -> io::Result<()> {
@@ -124,8 +121,6 @@ impl From<&wire::command::Command> for Entry {
 
 /// The pairs of a map, which is a flat list in the older protocol.
 fn pairs(value: &Value) -> Vec<(String, &Value)> {
-    let text =
-        |value: &Value| String::from_utf8_lossy(value.as_bytes().unwrap_or_default()).into_owned();
     match value {
         Value::Map(pairs) => pairs.iter().map(|(name, value)| (text(name), value)).collect(),
         Value::Array(items) => {
@@ -133,6 +128,10 @@ fn pairs(value: &Value) -> Vec<(String, &Value)> {
         }
         _ => Vec::new(),
     }
+}
+
+fn text(value: &Value) -> String {
+    String::from_utf8_lossy(value.as_bytes().unwrap_or_default()).into_owned()
 }
 
 fn items(value: &Value) -> &[Value] {
@@ -144,19 +143,12 @@ fn items(value: &Value) -> &[Value] {
 
 /// Adds what the server says of a command, and of its subcommands.
 fn entry(name: &str, about: &Value, entries: &mut Vec<Entry>) {
-    let mut entry = Entry {
-        name: name.replace('|', " ").to_ascii_uppercase(),
-        arguments: String::new(),
-        summary: String::new(),
-        group: String::new(),
-        since: String::new(),
-    };
+    let mut entry = Entry { name: name.replace('|', " ").to_ascii_uppercase(), ..Entry::default() };
     for (field, value) in pairs(about) {
-        let text = String::from_utf8_lossy(value.as_bytes().unwrap_or_default()).into_owned();
         match &*field {
-            "summary" => entry.summary = text,
-            "since" => entry.since = text,
-            "group" => entry.group = text,
+            "summary" => entry.summary = text(value),
+            "since" => entry.since = text(value),
+            "group" => entry.group = text(value),
             "arguments" => {
                 let all: Vec<String> =
                     items(value).iter().map(|argument| parse_argument(argument).text()).collect();
@@ -197,9 +189,6 @@ fn shape(argument: &Argument) -> ArgumentSyntax {
 fn parse_argument(value: &Value) -> ArgumentSyntax {
     let mut shape = ArgumentSyntax::default();
     for (field, value) in pairs(value) {
-        let text = |value: &Value| {
-            String::from_utf8_lossy(value.as_bytes().unwrap_or_default()).into_owned()
-        };
         match &*field {
             "name" => shape.name = text(value),
             "type" => shape.kind = text(value),

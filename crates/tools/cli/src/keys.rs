@@ -2,10 +2,8 @@
 
 use super::options::Options;
 use super::scan::KeyScan;
-use super::session::Session;
-use client::reason;
+use super::session::{Session, lost};
 use std::collections::VecDeque;
-use std::io;
 use wire::value::Value;
 
 /// What is measured.
@@ -47,14 +45,15 @@ struct Progress {
 
 impl Progress {
     fn begin(session: &mut Session, what: &str) -> Result<Self, String> {
-        let keys = match session.call(&[b"DBSIZE"]) {
-            Ok(Value::Integer(keys)) => keys.unsigned_abs(),
-            Ok(Value::Error(text)) => {
-                let text = String::from_utf8_lossy(&text).into_owned();
-                return Err(format!("Couldn't determine DBSIZE: {text}"));
+        let keys = match session.call(&[b"DBSIZE"]).map_err(lost)? {
+            Value::Integer(keys) => keys.unsigned_abs(),
+            Value::Error(text) => {
+                return Err(format!(
+                    "Couldn't determine DBSIZE: {}",
+                    String::from_utf8_lossy(&text)
+                ));
             }
-            Ok(_) => return Err(String::from("Non INTEGER response from DBSIZE!")),
-            Err(error) => return Err(lost(&error)),
+            _ => return Err(String::from("Non INTEGER response from DBSIZE!")),
         };
         println!("\n# Scanning the entire keyspace to find {what} keys as well as");
         println!("# average sizes per key type.  You can use -i 0.1 to sleep 0.1 sec");
@@ -88,10 +87,6 @@ fn share(part: u64, whole: u64) -> f64 {
 
 fn mean(total: u64, count: u64) -> f64 {
     if count == 0 { 0.0 } else { total as f64 / count as f64 }
-}
-
-fn lost(error: &io::Error) -> String {
-    format!("Error: {}", reason(error))
 }
 
 fn quoted(key: &[u8]) -> String {
@@ -183,10 +178,10 @@ fn ask<'k>(
     session: &mut Session,
     requests: impl Iterator<Item = Vec<&'k [u8]>>,
 ) -> Result<Vec<Value>, String> {
-    let connection = session.connection().map_err(|error| lost(&error))?;
+    let connection = session.connection().map_err(lost)?;
     let requests: Vec<Vec<&[u8]>> = requests.collect();
-    connection.send_all(requests.iter().map(Vec::as_slice)).map_err(|error| lost(&error))?;
-    requests.iter().map(|_| connection.receive().map_err(|error| lost(&error))).collect()
+    connection.send_all(requests.iter().map(Vec::as_slice)).map_err(lost)?;
+    requests.iter().map(|_| connection.receive().map_err(lost)).collect()
 }
 
 /// The type of each key as an index into `kinds`; `None` if the key is gone.

@@ -159,10 +159,7 @@ fn task(session: &mut Session, options: &Options) -> Result<bool, String> {
         Task::Latency => latency::watch(session, options, false)?,
         Task::LatencyHistory => latency::watch(session, options, true)?,
         Task::LatencySpectrum => latency::spectrum(session, options)?,
-        Task::Replica => {
-            replica::print_stream(session, false)
-                .map_err(|error| format!("Error: {}", reason(&error)))?;
-        }
+        Task::Replica => replica::print_stream(session, false).map_err(session::lost)?,
         Task::Snapshot(path) => replica::download_rdb(session, path, false)?,
         Task::Functions(path) => replica::download_rdb(session, path, true)?,
         Task::Pipe => return pipe::run(session, options.pipe_timeout),

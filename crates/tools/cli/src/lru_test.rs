@@ -1,9 +1,7 @@
 //! `--lru-test`: simulates a cache workload with an 80-20 key distribution.
 
 use super::options::Options;
-use super::session::Session;
-use client::reason;
-use std::io;
+use super::session::{Session, lost};
 use std::time::{Duration, Instant};
 use wire::value::Value;
 
@@ -14,7 +12,6 @@ const POWER: f64 = 7.2;
 
 /// Writes and reads until interrupted, printing the hit rate every second.
 pub(super) fn load(session: &mut Session, keys: u64, options: &Options) -> Result<(), String> {
-    let lost = |error: io::Error| format!("Error: {}", reason(&error));
     let mut rng = Rng::new().map_err(|error| error.to_string())?;
     loop {
         let began = Instant::now();

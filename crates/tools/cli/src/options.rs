@@ -105,7 +105,7 @@ pub(super) enum Task {
 }
 
 /// Options that have a value.
-const WITH_VALUE: [&str; 20] = [
+const WITH_VALUE: [&str; 19] = [
     "-h",
     "-p",
     "-s",
@@ -125,7 +125,6 @@ const WITH_VALUE: [&str; 20] = [
     "--intrinsic-latency",
     "--eval",
     "--show-pushes",
-    "--sni",
 ];
 
 /// Options of `--cluster` that take a value; they may also precede it.
@@ -185,9 +184,7 @@ pub(super) fn parse(args: &[Vec<u8>]) -> Result<(Options, &[Vec<u8>]), String> {
             tasks.push(Task::Help);
             continue;
         }
-        let mut known = WITH_VALUE.iter().chain(&ConnectionOptions::WITH_VALUE);
-        let value = rest.split_first().filter(|_| known.any(|known| *known == name));
-        let Some((value, after)) = value else {
+        let Some((value, after)) = rest.split_first() else {
             return Err(format!("Unrecognized option or bad number of args for: '{name}'"));
         };
         rest = after;

@@ -1,6 +1,6 @@
 //! `--pipe`: sends raw protocol from standard input and counts the replies.
 
-use super::session::Session;
+use super::session::{Session, lost};
 use client::{Stream, reason};
 use std::io::{self, Read, Write};
 use std::sync::{Arc, OnceLock};
@@ -54,7 +54,7 @@ pub(super) fn run(session: &mut Session, timeout: Duration) -> Result<bool, Stri
                 }
                 continue;
             }
-            Err(error) => return Err(format!("Error: {}", reason(&error))),
+            Err(error) => return Err(lost(error)),
         }
         replies += 1;
         last_received = Instant::now();

@@ -3,7 +3,7 @@
 use super::atomic_file::AtomicFile;
 use super::print::{Format, Style};
 use super::screen::Screen;
-use super::session::Session;
+use super::session::{Session, lost};
 use client::snapshot::{self, Size};
 use client::{Connection, reason};
 use std::io::{self, Write};
@@ -82,13 +82,12 @@ pub(super) fn download_rdb(
     path: &Path,
     functions: bool,
 ) -> Result<(), String> {
-    let at = |error: io::Error| format!("Error: {}", reason(&error));
-    replconf(session, b"capa", b"eof").map_err(at)?;
-    replconf(session, b"rdb-only", b"1").map_err(at)?;
-    if functions && !replconf(session, b"rdb-filter-only", b"functions").map_err(at)? {
+    replconf(session, b"capa", b"eof").map_err(lost)?;
+    replconf(session, b"rdb-only", b"1").map_err(lost)?;
+    if functions && !replconf(session, b"rdb-filter-only", b"functions").map_err(lost)? {
         return Err("Failed requesting functions only RDB from server, aborting".into());
     }
-    let connection = session.connection().map_err(at)?;
+    let connection = session.connection().map_err(lost)?;
     let size = snapshot::request(connection)
         .map_err(|error| format!("SYNC with master failed: {}", reason(&error)))?;
     let name = path.display();
@@ -101,11 +100,11 @@ pub(super) fn download_rdb(
     }
     let length = if path == Path::new("-") {
         let mut out = Screen::new(None);
-        snapshot::receive(connection, &size, &mut out).map_err(at)?
+        snapshot::receive(connection, &size, &mut out).map_err(lost)?
     } else {
-        let mut file = AtomicFile::create(path).map_err(opening)?;
-        let length = snapshot::receive(connection, &size, &mut file).map_err(at)?;
-        file.commit().map_err(|error| format!("Fail to fsync '{name}': {}", reason(&error)))?;
+        let mut atomic = AtomicFile::create(path).map_err(opening)?;
+        let length = snapshot::receive(connection, &size, &mut atomic.file).map_err(lost)?;
+        atomic.commit().map_err(|error| format!("Fail to fsync '{name}': {}", reason(&error)))?;
         length
     };
     match size {

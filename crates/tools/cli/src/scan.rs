@@ -3,8 +3,7 @@
 use super::options::Options;
 use super::print::Style;
 use super::screen::Screen;
-use super::session::Session;
-use client::reason;
+use super::session::{Session, lost};
 use signal_hook::consts::SIGINT;
 use std::io::Write;
 use std::sync::Arc;
@@ -46,7 +45,7 @@ impl<'o> KeyScan<'o> {
         if self.options.interval.is_none() {
             words.extend([&b"COUNT"[..], COUNT]);
         }
-        let reply = session.call(&words).map_err(|error| format!("Error: {}", reason(&error)))?;
+        let reply = session.call(&words).map_err(lost)?;
         let parts = match reply {
             Value::Array(parts) => parts,
             Value::Error(text) => {

@@ -60,16 +60,18 @@ impl Session {
             interrupt.watch(connection.socket().ok());
         }
         self.connection = Some(connection);
-        self.log_in().map_err(|error| format!("Error: {}", reason(&error)))
+        self.log_in().map_err(lost)
     }
 
     fn log_in(&mut self) -> io::Result<bool> {
-        let target = self.target.clone();
+        let protocol = self.target.protocol;
         let mut whole = self.authenticate()?;
         whole &= self.select()?;
-        if matches!(target.protocol, Protocol::Three | Protocol::ThreeIfKnown) {
-            let done = self.agreed(&[b"HELLO", b"3"], "HELLO 3")?;
-            whole &= done || target.protocol == Protocol::ThreeIfKnown;
+        if matches!(protocol, Protocol::Three | Protocol::ThreeIfKnown)
+            && let Value::Error(text) = self.call(&[b"HELLO", b"3"])?
+        {
+            warn!("HELLO 3 failed: {}", String::from_utf8_lossy(&text));
+            whole &= protocol == Protocol::ThreeIfKnown;
         }
         Ok(whole)
     }
@@ -107,13 +109,6 @@ impl Session {
             None => self.selected = wanted,
         }
         Ok(true)
-    }
-
-    /// Sends a command and returns whether it succeeded; an error is reported.
-    fn agreed(&mut self, words: &[&[u8]], what: &str) -> io::Result<bool> {
-        let Value::Error(text) = self.call(words)? else { return Ok(true) };
-        warn!("{what} failed: {}", String::from_utf8_lossy(&text));
-        Ok(false)
     }
 
     /// Connects if there is no connection.
@@ -160,4 +155,9 @@ impl Session {
         self.connector.credentials.clone_from(&self.initial);
         self.go(host, port);
     }
+}
+
+/// The message for a connection that has failed.
+pub(super) fn lost(error: io::Error) -> String {
+    format!("Error: {}", reason(&error))
 }

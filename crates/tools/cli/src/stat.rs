@@ -3,6 +3,7 @@
 use super::latency::{call_with_reconnect, flush};
 use super::options::Options;
 use super::session::Session;
+use client::info::Info;
 use std::thread::sleep;
 use std::time::Duration;
 use wire::value::Value;
@@ -24,23 +25,15 @@ pub(super) fn watch(session: &mut Session, options: &Options) -> Result<(), Stri
                 "keys       mem      clients blocked requests            connections          "
             );
         }
-        println!("{}", line(&info, &mut requests));
+        println!("{}", line(&Info(info), &mut requests));
         flush();
         sleep(pause);
     }
     Ok(())
 }
 
-fn line(info: &str, requests: &mut Option<i64>) -> String {
-    let field = |name: &str| -> i64 {
-        let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        value.and_then(|value| value.trim().parse().ok()).unwrap_or_default()
-    };
-    let keys = info.lines().filter_map(|line| {
-        let (database, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
-        database.parse::<u32>().ok()?;
-        rest.split(',').next()?.parse::<i64>().ok()
-    });
+fn line(info: &Info, requests: &mut Option<i64>) -> String {
+    let field = |name| info.field(name).and_then(|it| it.trim().parse::<i64>().ok()).unwrap_or(0);
     let total = field("total_commands_processed");
     let new = total - requests.unwrap_or(total);
     *requests = Some(total);
@@ -55,7 +48,7 @@ fn line(info: &str, requests: &mut Option<i64>) -> String {
         };
     format!(
         "{:<11}{:<8} {:<8}{:<8}{:<19} {:<12}{child}",
-        keys.sum::<i64>(),
+        info.databases().map(|database| database.keys).sum::<u64>(),
         human(field("used_memory")),
         field("connected_clients"),
         field("blocked_clients"),

@@ -66,10 +66,9 @@ pub fn run(options: &Options) -> Result<bool, Error> {
         options.duration.is_some_and(|secs| began.elapsed() >= Duration::from_secs(secs))
     };
     while !counts.stop.load(Ordering::Relaxed) && !over(began) {
-        std::thread::sleep(
-            Duration::from_secs(1)
-                .min(Duration::from_millis(1000 - u64::from(began.elapsed().subsec_millis()))),
-        );
+        std::thread::sleep(Duration::from_millis(
+            1000 - u64::from(began.elapsed().subsec_millis()),
+        ));
         if !options.json {
             println!("{}", line(&counts));
         }
@@ -194,13 +193,10 @@ impl Worker {
 
     /// Records whether a slot group responded.
     fn note(&mut self, part: usize, answered: bool, counts: &Counts) {
-        match (&mut self.down[part], answered) {
-            (since @ Some(_), true) => {
-                let micros = since.take().map_or(0, |since| since.elapsed().as_micros() as u64);
-                counts.longest_us.fetch_max(micros, Ordering::Relaxed);
-            }
-            (down @ None, false) => *down = Some(Instant::now()),
-            _ => {}
+        if !answered {
+            self.down[part].get_or_insert_with(Instant::now);
+        } else if let Some(since) = self.down[part].take() {
+            counts.longest_us.fetch_max(since.elapsed().as_micros() as u64, Ordering::Relaxed);
         }
     }
 

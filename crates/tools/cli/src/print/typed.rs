@@ -7,9 +7,9 @@ use wire::value::Value;
 /// Prints a value, prefixing every line but the first with `indent`.
 pub(super) fn value(value: &Value, indent: &str, out: &mut dyn Write) -> io::Result<()> {
     match value {
-        Value::Array(items) => return list(items, ("array", ')'), indent, out),
-        Value::Set(items) => return list(items, ("set", '~'), indent, out),
-        Value::Push(items) => return list(items, ("push", ')'), indent, out),
+        Value::Array(items) => return list(items, "array", ')', indent, out),
+        Value::Set(items) => return list(items, "set", '~', indent, out),
+        Value::Push(items) => return list(items, "push", ')', indent, out),
         Value::Map(pairs) => return map(pairs, indent, out),
         Value::Attributed { value, .. } => return self::value(value, indent, out),
         Value::Simple(text) | Value::BigNumber(text) | Value::Verbatim { text, .. } => {
@@ -29,7 +29,8 @@ pub(super) fn value(value: &Value, indent: &str, out: &mut dyn Write) -> io::Res
 
 fn list(
     items: &[Value],
-    (name, mark): (&str, char),
+    name: &str,
+    mark: char,
     indent: &str,
     out: &mut dyn Write,
 ) -> io::Result<()> {

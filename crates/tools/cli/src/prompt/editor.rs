@@ -29,14 +29,6 @@ struct Assistant {
     room: usize,
 }
 
-/// The result of reading a line.
-enum Typed {
-    Line(String),
-    /// Invalid UTF-8 interrupted the line; the rest is still unread.
-    Broken,
-    End,
-}
-
 impl Terminal {
     pub(super) fn open(docs: Docs, preferences: Preferences) -> Result<Self, String> {
         let config = Config::builder()
@@ -64,10 +56,13 @@ impl Terminal {
     /// The next line; none at the end: Ctrl-D, or Ctrl-C.
     pub(super) fn read(&mut self, prompt: &str) -> Result<Option<String>, String> {
         loop {
-            match self.read_some(prompt)? {
-                Typed::End => return Ok(None),
-                Typed::Line(line) => return Ok(Some(line)),
-                Typed::Broken => {
+            let columns = self.editor.dimensions().map_or(80, |(columns, _)| usize::from(columns));
+            self.assistant().room = columns.saturating_sub(prompt.chars().count());
+            match self.editor.readline(prompt) {
+                Ok(line) => return Ok(Some(line)),
+                Err(ReadlineError::Eof | ReadlineError::Interrupted) => return Ok(None),
+                // Invalid UTF-8 has interrupted the line; the rest is still unread.
+                Err(ReadlineError::Io(error)) if error.kind() == ErrorKind::InvalidData => {
                     say!(
                         "\nThis line is not UTF-8 and is ignored: press Enter to continue. Escape \
                          other bytes as in \"\\xe4\"."
@@ -76,20 +71,8 @@ impl Terminal {
                     let rest = io::stdin().lock().read_until(b'\n', &mut Vec::new());
                     rest.map_err(|error| error.to_string())?;
                 }
+                Err(error) => return Err(error.to_string()),
             }
-        }
-    }
-
-    fn read_some(&mut self, prompt: &str) -> Result<Typed, String> {
-        let columns = self.editor.dimensions().map_or(80, |(columns, _)| usize::from(columns));
-        self.assistant().room = columns.saturating_sub(prompt.chars().count());
-        match self.editor.readline(prompt) {
-            Ok(line) => Ok(Typed::Line(line)),
-            Err(ReadlineError::Eof | ReadlineError::Interrupted) => Ok(Typed::End),
-            Err(ReadlineError::Io(error)) if error.kind() == ErrorKind::InvalidData => {
-                Ok(Typed::Broken)
-            }
-            Err(error) => Err(error.to_string()),
         }
     }
 

@@ -39,12 +39,7 @@ pub(super) fn append(path: &Path, line: &str) -> io::Result<()> {
 /// Writes the file, readable only by its owner.
 fn write(path: &Path, append: bool, text: &str) -> io::Result<()> {
     let mut options = OpenOptions::new();
-    options.create(true).mode(0o600);
-    if append {
-        options.append(true)
-    } else {
-        options.write(true).truncate(true)
-    };
+    options.create(true).mode(0o600).write(true).append(append).truncate(!append);
     options.open(path)?.write_all(text.as_bytes())
 }
 
