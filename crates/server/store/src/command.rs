@@ -184,7 +184,7 @@ pub fn handler(id: CommandId) -> Option<Handler> {
 const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
     let mut table = [None; wire::command::COUNT];
     let mut family = 0;
-    let families: [&[(CommandId, Handler)]; 24] = [
+    let families: [&[(CommandId, Handler)]; 25] = [
         string::HANDLERS,
         substring::HANDLERS,
         incr::HANDLERS,
@@ -206,6 +206,7 @@ const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
         set::HANDLERS,
         set::ALGEBRA,
         zset::HANDLERS,
+        zset::ALGEBRA,
         list::HANDLERS,
         sort::HANDLERS,
         stream::HANDLERS,
@@ -224,9 +225,9 @@ const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
 
 /// Ends a command that may have stopped at an error.
 #[inline]
-fn finish(result: Result<(), impl AsRef<str>>, cx: &mut Context<'_>) {
+fn finish(result: Result<(), impl AsRef<[u8]>>, cx: &mut Context<'_>) {
     if let Err(error) = result {
-        cx.reply.error(error.as_ref());
+        cx.reply.error_bytes(error.as_ref());
     }
 }
 

@@ -32,6 +32,11 @@ pub(super) fn is(word: &[u8], keyword: &str) -> bool {
     word.eq_ignore_ascii_case(keyword.as_bytes())
 }
 
+/// Parses an integer above zero.
+pub(super) fn positive(word: &[u8]) -> Option<usize> {
+    usize::try_from(number::parse_i64(word)?).ok().filter(|count| *count > 0)
+}
+
 /// Reads arguments one by one. After the first error all reads are empty, and [`Args::finish`]
 /// returns the error.
 pub struct Args<'a> {

@@ -1,27 +1,23 @@
 //! Commands on databases.
 
 use super::args::text;
-use super::{Context, Data, Handler, Request};
+use super::{Context, Handler, Request, finish};
 use crate::events::Event;
 use wire::command::CommandId;
 use wire::number;
 
-pub(super) const HANDLERS: &[(CommandId, Handler)] =
-    &[(CommandId::Dbsize, dbsize), (CommandId::Swapdb, swapdb)];
+pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
+    (CommandId::Dbsize, dbsize),
+    (CommandId::Swapdb, |cx, request| finish(swapdb(cx, request), cx)),
+];
 
 fn dbsize(cx: &mut Context<'_>, _request: &Request<'_>) {
     let count = cx.data.keyspace.count_listed(cx.data.db_slot.db());
     cx.reply.integer(count as i64);
 }
 
-fn swapdb(cx: &mut Context<'_>, request: &Request<'_>) {
-    match try_swap(&mut cx.data, request) {
-        Ok(()) => cx.reply.ok(),
-        Err(error) => cx.reply.error(error),
-    }
-}
-
-fn try_swap(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+fn swapdb(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    let data = &mut cx.data;
     if data.keyspace.is_slotted() {
         return Err("ERR SWAPDB is not allowed in cluster mode");
     }
@@ -41,5 +37,6 @@ fn try_swap(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), &'static s
         [a, b].into_iter().for_each(|db| data.effects.notify(Event::SWAPPED, db, b""));
     }
     data.effects.verbatim(1);
+    cx.reply.ok();
     Ok(())
 }

@@ -1,14 +1,13 @@
 //! DUMP and RESTORE.
 
 use super::args::{is, text};
-use super::{Args, Context, Data, Expired, Handler, Request};
+use super::{Args, Context, Data, Expired, Handler, Request, finish};
 use crate::effects::Effects;
 use crate::events::Event;
 use crate::rdb::lzf::Compressor;
 use crate::rdb::payload::{self, PayloadError};
 use crate::rdb::{Error, ErrorKind, Settings};
 use crate::value::{Large, NewEntryValue, View};
-use std::borrow::Cow;
 use wire::command::CommandId;
 use wire::number;
 
@@ -34,10 +33,7 @@ fn dump(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn restore(cx: &mut Context<'_>, request: &Request<'_>) {
-    match try_restore(&mut cx.data, request) {
-        Ok(()) => cx.reply.ok(),
-        Err(error) => cx.reply.error(&error),
-    }
+    finish(try_restore(&mut cx.data, request).map(|()| cx.reply.ok()), cx);
 }
 
 /// The options of RESTORE.
@@ -79,7 +75,7 @@ impl Options {
 
 const BAD_FORMAT: &str = "ERR Bad data format";
 
-fn try_restore(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), Cow<'static, str>> {
+fn try_restore(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), Vec<u8>> {
     let options = Options::read(&request.args[4..])?;
     let (key, hash) = (request.arg(1), request.hash);
     if !options.replace && data.edit(hash, key).entry().is_some() {
@@ -94,7 +90,7 @@ fn try_restore(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), Cow<'st
             kind: ErrorKind::UnsupportedType { type_name, .. }, ..
         }) => {
             let kind = ErrorKind::UnsupportedType { type_name, key: key.to_vec() };
-            Cow::from(format!("{BAD_FORMAT}: {kind}"))
+            format!("{BAD_FORMAT}: {kind}")
         }
         PayloadError::Format(_) => BAD_FORMAT.into(),
     })?;

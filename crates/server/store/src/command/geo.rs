@@ -9,7 +9,6 @@ use super::{Context, Handler, Request, finish, zset};
 use crate::geo::Point;
 use options::Form;
 use search::search;
-use std::borrow::Cow;
 use wire::command::CommandId;
 use wire::number::{parse_f64, write_u64};
 use wire::reply::Reply;
@@ -28,7 +27,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
 ];
 
 /// The text of an error reply.
-type ErrorText = Cow<'static, str>;
+type ErrorText = Vec<u8>;
 
 /// Runs and propagates the equivalent ZADD.
 fn geoadd(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
@@ -51,7 +50,7 @@ fn geoadd(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> 
         args.extend([&digits[start..end], member]);
         start = end;
     }
-    Ok(zset::zadd_rewritten(cx, &Request { args: &args, hash: request.hash, bodies: &[] })?)
+    Ok(zset::zadd(cx, &Request { args: &args, hash: request.hash, bodies: &[] }, true)?)
 }
 
 fn geodist(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {

@@ -61,12 +61,12 @@ fn with_hash(
     }
 }
 
-fn reply_value(cx: &mut Context<'_>, key: &Request<'_>, field: &[u8]) {
+fn hget(cx: &mut Context<'_>, request: &Request<'_>) {
     let hasher = cx.data.keyspace.hasher();
     let cutoff = cx.data.field_cutoff();
-    match as_hash(cx.data.read(key.hash, key.arg(1)), cutoff) {
+    match as_hash(cx.data.read(request.hash, request.arg(1)), cutoff) {
         Err(error) => cx.reply.error(error),
-        Ok(hash) => match hash.and_then(|hash| hash.get(hasher, field)) {
+        Ok(hash) => match hash.and_then(|hash| hash.get(hasher, request.arg(2))) {
             None => cx.reply.null(),
             Some(Value { shared: Some(shared), .. }) => {
                 reply_shared(&mut cx.reply, cx.splices, shared);
@@ -74,10 +74,6 @@ fn reply_value(cx: &mut Context<'_>, key: &Request<'_>, field: &[u8]) {
             Some(value) => value.element.reply(&mut cx.reply),
         },
     }
-}
-
-fn hget(cx: &mut Context<'_>, request: &Request<'_>) {
-    reply_value(cx, request, request.arg(2));
 }
 
 fn hmget(cx: &mut Context<'_>, request: &Request<'_>) {

@@ -9,20 +9,12 @@ use wire::command::CommandId;
 use wire::number;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
-    (CommandId::Incr, incr),
-    (CommandId::Decr, decr),
+    (CommandId::Incr, |cx, request| add(cx, request, 1)),
+    (CommandId::Decr, |cx, request| add(cx, request, -1)),
     (CommandId::Incrby, incrby),
     (CommandId::Decrby, decrby),
     (CommandId::Incrbyfloat, incrbyfloat),
 ];
-
-fn incr(cx: &mut Context<'_>, request: &Request<'_>) {
-    add(cx, request, 1);
-}
-
-fn decr(cx: &mut Context<'_>, request: &Request<'_>) {
-    add(cx, request, -1);
-}
 
 fn incrby(cx: &mut Context<'_>, request: &Request<'_>) {
     match number::parse_i64(request.arg(2)) {

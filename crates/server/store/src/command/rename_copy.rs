@@ -1,7 +1,7 @@
 //! RENAME, RENAMENX, MOVE and COPY.
 
 use super::args::{is, text};
-use super::{Args, Context, Data, Handler, Request, is_expired};
+use super::{Args, Context, Data, Handler, Request, finish, is_expired};
 use crate::events::Event;
 use crate::keyspace::DbSlot;
 use crate::table::{EntryRef, Hash};
@@ -9,11 +9,17 @@ use crate::value::{BigString, Large, NewEntryValue, Packing, View};
 use wire::command::CommandId;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
-    (CommandId::Copy, copy),
-    (CommandId::Move, move_to),
-    (CommandId::Rename, rename),
-    (CommandId::Renamenx, renamenx),
+    (CommandId::Copy, |cx, request| reply_done(copy(&mut cx.data, request), cx)),
+    (CommandId::Move, |cx, request| reply_done(move_to(&mut cx.data, request), cx)),
+    (CommandId::Rename, |cx, request| {
+        finish(rename(cx, request, false).map(|_| cx.reply.ok()), cx)
+    }),
+    (CommandId::Renamenx, |cx, request| reply_done(rename(cx, request, true), cx)),
 ];
+
+fn reply_done(result: Result<bool, &'static str>, cx: &mut Context<'_>) {
+    finish(result.map(|done| cx.reply.integer(i64::from(done))), cx);
+}
 
 /// A value and its metadata, copied out of an entry. Heap values are shared.
 struct Copied {
@@ -61,35 +67,19 @@ impl Copied {
     }
 }
 
-fn rename(cx: &mut Context<'_>, request: &Request<'_>) {
-    if let Some(done) = rename_unless(cx, request, false) {
-        debug_assert!(done);
-        cx.reply.ok();
-    }
-}
-
-fn renamenx(cx: &mut Context<'_>, request: &Request<'_>) {
-    if let Some(done) = rename_unless(cx, request, true) {
-        cx.reply.integer(i64::from(done));
-    }
-}
-
-/// Renames, unless the new name is taken and must not be; `None` after an error reply.
-fn rename_unless(cx: &mut Context<'_>, request: &Request<'_>, taken: bool) -> Option<bool> {
+/// Renames, unless the new name is taken and must not be.
+fn rename(cx: &mut Context<'_>, request: &Request<'_>, taken: bool) -> Result<bool, &'static str> {
     let (from, to) = (request.arg(1), request.arg(2));
-    let Some(entry) = cx.data.edit(request.hash, from).into_entry() else {
-        cx.reply.error("ERR no such key");
-        return None;
-    };
+    let entry = cx.data.edit(request.hash, from).into_entry().ok_or("ERR no such key")?;
     if from == to {
-        return Some(!taken);
+        return Ok(!taken);
     }
     let copied = Copied::of(entry);
     let hash = cx.data.keyspace.hash(to);
     // An expired destination key is deleted first, and the deletion is propagated.
     let exists = cx.data.edit(hash, to).entry().is_some();
     if taken && exists {
-        return Some(false);
+        return Ok(false);
     }
     let db_slot = cx.data.db_slot;
     cx.data.edit(request.hash, from).move_away();
@@ -99,7 +89,7 @@ fn rename_unless(cx: &mut Context<'_>, request: &Request<'_>, taken: bool) -> Op
     cx.data.notify(Event::NEW, to);
     cx.data.notify(Event::RENAME_FROM, from);
     cx.data.notify(Event::RENAME_TO, to);
-    Some(true)
+    Ok(true)
 }
 
 /// Returns the current slot in database `db`, or an error if `db` is out of range.
@@ -127,14 +117,7 @@ fn is_taken(data: &mut Data<'_>, db_slot: DbSlot, hash: Hash, key: &[u8]) -> boo
     !due
 }
 
-fn move_to(cx: &mut Context<'_>, request: &Request<'_>) {
-    match try_move(&mut cx.data, request) {
-        Ok(moved) => cx.reply.integer(i64::from(moved)),
-        Err(error) => cx.reply.error(error),
-    }
-}
-
-fn try_move(data: &mut Data<'_>, request: &Request<'_>) -> Result<bool, &'static str> {
+fn move_to(data: &mut Data<'_>, request: &Request<'_>) -> Result<bool, &'static str> {
     if data.keyspace.is_slotted() {
         return Err("ERR MOVE is not allowed in cluster mode");
     }
@@ -161,14 +144,7 @@ fn try_move(data: &mut Data<'_>, request: &Request<'_>) -> Result<bool, &'static
     Ok(true)
 }
 
-fn copy(cx: &mut Context<'_>, request: &Request<'_>) {
-    match try_copy(&mut cx.data, request) {
-        Ok(copied) => cx.reply.integer(i64::from(copied)),
-        Err(error) => cx.reply.error(error),
-    }
-}
-
-fn try_copy(data: &mut Data<'_>, request: &Request<'_>) -> Result<bool, &'static str> {
+fn copy(data: &mut Data<'_>, request: &Request<'_>) -> Result<bool, &'static str> {
     let mut args = Args::new(&request.args[3..]);
     let mut target = data.db_slot;
     let mut replace = false;

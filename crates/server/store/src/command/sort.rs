@@ -1,7 +1,7 @@
 //! SORT and SORT_RO.
 
 use super::args::{is, text};
-use super::{Args, Context, Data, Handler, Request, list, reply_string};
+use super::{Args, Context, Data, Handler, Request, finish, list, reply_string};
 use crate::events::Event;
 use crate::hash::HashRef;
 use crate::list::{ListRef, Side};
@@ -14,38 +14,28 @@ use std::ops::Range;
 use wire::command::CommandId;
 use wire::number;
 
-pub(super) const HANDLERS: &[(CommandId, Handler)] =
-    &[(CommandId::Sort, sort), (CommandId::SortRo, sort_ro)];
+pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
+    (CommandId::Sort, |cx, request| finish(sort(cx, request, true), cx)),
+    (CommandId::SortRo, |cx, request| finish(sort(cx, request, false), cx)),
+];
 
 const NOT_A_SCORE: &str = "ERR One or more scores can't be converted into double";
 const BY_DENIED: &str = "ERR BY option of SORT denied due to insufficient ACL permissions.";
 const GET_DENIED: &str = "ERR GET option of SORT denied due to insufficient ACL permissions.";
 
-fn sort(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, true);
-}
-
-fn sort_ro(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, false);
-}
-
-fn run(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) {
+fn sort(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) -> Result<(), &'static str> {
     let (slotted, denied) = (cx.data.keyspace.is_slotted(), cx.data.counters.denies_patterns);
-    let options = match SortOptions::parse(&request.args[2..], may_store, slotted, denied) {
-        Ok(options) => options,
-        Err(error) => return cx.reply.error(error),
-    };
-    let elements = match elements(&mut cx.data, request, &options) {
-        Ok(elements) => elements,
-        Err(error) => return cx.reply.error(error),
-    };
+    let options = SortOptions::parse(&request.args[2..], may_store, slotted, denied)?;
+    let elements = elements(&mut cx.data, request, &options)?;
     match options.store {
         Some(key) => store(cx, key, &options, elements),
         None => reply(cx, &options, &elements),
     }
+    Ok(())
 }
 
 /// The options of SORT.
+#[derive(Default)]
 struct SortOptions<'a> {
     descending: bool,
     alpha: bool,
@@ -57,9 +47,10 @@ struct SortOptions<'a> {
 }
 
 /// The sort key.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 enum By<'a> {
     /// The elements themselves.
+    #[default]
     Element,
     /// What the keys of this pattern hold.
     Pattern(&'a [u8]),
@@ -76,14 +67,7 @@ impl<'a> SortOptions<'a> {
         slotted: bool,
         denied: bool,
     ) -> Result<Self, &'static str> {
-        let mut options = SortOptions {
-            descending: false,
-            alpha: false,
-            limit: (0, -1),
-            by: By::Element,
-            get: Vec::new(),
-            store: None,
-        };
+        let mut options = SortOptions { limit: (0, -1), ..SortOptions::default() };
         let mut args = Args::new(args);
         while let Some(word) = args.next() {
             match word {

@@ -14,7 +14,7 @@ mod release;
 mod trim;
 
 use super::args::text;
-use super::{Context, Data, Handler, Request};
+use super::{Data, Handler, Request, finish};
 use crate::effects::Effects;
 use crate::stream::{Entry, Group, Log, Stream};
 use crate::table::{Edit, EntryRef, Hash};
@@ -24,35 +24,35 @@ use wire::command::CommandId;
 use wire::reply::Reply;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
-    (CommandId::Xadd, |cx, request| answer(add::xadd(cx, request), cx)),
-    (CommandId::Xtrim, |cx, request| answer(add::xtrim(cx, request), cx)),
-    (CommandId::Xdel, |cx, request| answer(add::xdel(cx, request), cx)),
-    (CommandId::Xdelex, |cx, request| answer(references::xdelex(cx, request), cx)),
-    (CommandId::Xackdel, |cx, request| answer(references::xackdel(cx, request), cx)),
-    (CommandId::Xnack, |cx, request| answer(release::xnack(cx, request), cx)),
-    (CommandId::Xcfgset, |cx, request| answer(idempotent::xcfgset(cx, request), cx)),
-    (CommandId::Xidmprecord, |cx, request| answer(idempotent::xidmprecord(cx, request), cx)),
-    (CommandId::Xsetid, |cx, request| answer(add::xsetid(cx, request), cx)),
-    (CommandId::Xlen, |cx, request| answer(read::xlen(cx, request), cx)),
-    (CommandId::Xrange, |cx, request| answer(read::range(cx, request, false), cx)),
-    (CommandId::Xrevrange, |cx, request| answer(read::range(cx, request, true), cx)),
-    (CommandId::Xread, |cx, request| answer(read::xread(cx, request, false), cx)),
-    (CommandId::Xreadgroup, |cx, request| answer(read::xread(cx, request, true), cx)),
-    (CommandId::Xack, |cx, request| answer(pending::xack(cx, request), cx)),
-    (CommandId::Xpending, |cx, request| answer(pending::xpending(cx, request), cx)),
-    (CommandId::Xclaim, |cx, request| answer(claim::xclaim(cx, request), cx)),
-    (CommandId::Xautoclaim, |cx, request| answer(claim::xautoclaim(cx, request), cx)),
-    (CommandId::XgroupCreate, |cx, request| answer(group::create(cx, request), cx)),
-    (CommandId::XgroupSetid, |cx, request| answer(group::set_id(cx, request), cx)),
-    (CommandId::XgroupDestroy, |cx, request| answer(group::destroy(cx, request), cx)),
+    (CommandId::Xadd, |cx, request| finish(add::xadd(cx, request), cx)),
+    (CommandId::Xtrim, |cx, request| finish(add::xtrim(cx, request), cx)),
+    (CommandId::Xdel, |cx, request| finish(add::xdel(cx, request), cx)),
+    (CommandId::Xdelex, |cx, request| finish(references::xdelex(cx, request), cx)),
+    (CommandId::Xackdel, |cx, request| finish(references::xackdel(cx, request), cx)),
+    (CommandId::Xnack, |cx, request| finish(release::xnack(cx, request), cx)),
+    (CommandId::Xcfgset, |cx, request| finish(idempotent::xcfgset(cx, request), cx)),
+    (CommandId::Xidmprecord, |cx, request| finish(idempotent::xidmprecord(cx, request), cx)),
+    (CommandId::Xsetid, |cx, request| finish(add::xsetid(cx, request), cx)),
+    (CommandId::Xlen, |cx, request| finish(read::xlen(cx, request), cx)),
+    (CommandId::Xrange, |cx, request| finish(read::range(cx, request, false), cx)),
+    (CommandId::Xrevrange, |cx, request| finish(read::range(cx, request, true), cx)),
+    (CommandId::Xread, |cx, request| finish(read::xread(cx, request, false), cx)),
+    (CommandId::Xreadgroup, |cx, request| finish(read::xread(cx, request, true), cx)),
+    (CommandId::Xack, |cx, request| finish(pending::xack(cx, request), cx)),
+    (CommandId::Xpending, |cx, request| finish(pending::xpending(cx, request), cx)),
+    (CommandId::Xclaim, |cx, request| finish(claim::xclaim(cx, request), cx)),
+    (CommandId::Xautoclaim, |cx, request| finish(claim::xautoclaim(cx, request), cx)),
+    (CommandId::XgroupCreate, |cx, request| finish(group::create(cx, request), cx)),
+    (CommandId::XgroupSetid, |cx, request| finish(group::set_id(cx, request), cx)),
+    (CommandId::XgroupDestroy, |cx, request| finish(group::destroy(cx, request), cx)),
     (CommandId::XgroupCreateconsumer, |cx, request| {
-        answer(group::create_consumer(cx, request), cx)
+        finish(group::create_consumer(cx, request), cx)
     }),
-    (CommandId::XgroupDelconsumer, |cx, request| answer(group::delete_consumer(cx, request), cx)),
+    (CommandId::XgroupDelconsumer, |cx, request| finish(group::delete_consumer(cx, request), cx)),
     (CommandId::XgroupHelp, |cx, _| help(group::HELP, &mut cx.reply)),
-    (CommandId::XinfoStream, |cx, request| answer(info::stream(cx, request), cx)),
-    (CommandId::XinfoGroups, |cx, request| answer(info::groups(cx, request), cx)),
-    (CommandId::XinfoConsumers, |cx, request| answer(info::consumers(cx, request), cx)),
+    (CommandId::XinfoStream, |cx, request| finish(info::stream(cx, request), cx)),
+    (CommandId::XinfoGroups, |cx, request| finish(info::groups(cx, request), cx)),
+    (CommandId::XinfoConsumers, |cx, request| finish(info::consumers(cx, request), cx)),
     (CommandId::XinfoHelp, |cx, _| help(info::HELP, &mut cx.reply)),
 ];
 
@@ -61,12 +61,6 @@ type Outcome = Result<(), ErrorReply>;
 
 /// A key's hash and name.
 type Key<'a> = (Hash, &'a [u8]);
-
-fn answer(outcome: Outcome, cx: &mut Context<'_>) {
-    if let Err(refusal) = outcome {
-        cx.reply.error_bytes(&refusal.0);
-    }
-}
 
 fn help(lines: &[&str], reply: &mut Reply<'_>) {
     reply.array(lines.len());

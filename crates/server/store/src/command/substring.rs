@@ -2,7 +2,7 @@
 
 use super::args::text;
 use super::string::new_string;
-use super::{Context, Handler, Request, reply_range};
+use super::{Context, Handler, Request, finish, reply_range};
 use crate::events::Event;
 use crate::string::write;
 use crate::value::{Kind, View};
@@ -11,9 +11,9 @@ use wire::number;
 use wire::reply::EMPTY_BULK;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
-    (CommandId::Append, append),
+    (CommandId::Append, |cx, request| finish(append(cx, request), cx)),
     (CommandId::Getrange, getrange),
-    (CommandId::Setrange, setrange),
+    (CommandId::Setrange, |cx, request| finish(setrange(cx, request), cx)),
     (CommandId::Strlen, strlen),
     (CommandId::Substr, getrange),
 ];
@@ -54,71 +54,49 @@ fn clip(start: i64, end: i64, len: usize) -> Option<std::ops::Range<usize>> {
     (start <= end && len > 0).then(|| start as usize..end as usize + 1)
 }
 
-fn append(cx: &mut Context<'_>, request: &Request<'_>) {
+fn append(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
     let tail = request.arg(2);
     let max = cx.data.max_string_len();
     let mut edit = cx.data.edit(request.hash, request.arg(1));
-    let result = match edit.entry().map(|entry| entry.view()) {
+    let end = match edit.entry().map(|entry| entry.view()) {
         None => {
             edit.put(new_string(request, 2), None);
-            Ok(tail.len())
+            tail.len()
         }
-        Some(view) if view.kind() != Kind::String => Err(text::WRONG_TYPE),
+        Some(view) if view.kind() != Kind::String => return Err(text::WRONG_TYPE),
         Some(view) => {
             let len = view.string_len();
-            let end = fits(len, tail, max);
-            if end.is_ok() {
-                write(&mut edit, len, tail);
-            }
+            let end = fits(len, tail, max)?;
+            write(&mut edit, len, tail);
             end
         }
     };
     let new = edit.has_added();
-    match result {
-        Ok(len) => {
-            cx.data.effects.verbatim(1);
-            cx.data.notify_write(Event::APPEND, request.arg(1), new);
-            cx.reply.integer(len as i64);
-        }
-        Err(error) => cx.reply.error(error),
-    }
+    cx.data.effects.verbatim(1);
+    cx.data.notify_write(Event::APPEND, request.arg(1), new);
+    cx.reply.integer(end as i64);
+    Ok(())
 }
 
-fn setrange(cx: &mut Context<'_>, request: &Request<'_>) {
-    let Some(offset) = number::parse_i64(request.arg(2)) else {
-        return cx.reply.error(text::NOT_INTEGER);
-    };
-    let Ok(offset) = usize::try_from(offset) else {
-        return cx.reply.error("ERR offset is out of range");
-    };
+fn setrange(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    let offset = number::parse_i64(request.arg(2)).ok_or(text::NOT_INTEGER)?;
+    let offset = usize::try_from(offset).map_err(|_| "ERR offset is out of range")?;
     let bytes = request.arg(3);
     let max = cx.data.max_string_len();
     let mut edit = cx.data.edit(request.hash, request.arg(1));
-    let result = match edit.entry().map(|entry| entry.view()) {
-        Some(view) if view.kind() != Kind::String => Err(text::WRONG_TYPE),
-        old => {
-            let len = old.map_or(0, View::string_len);
-            if bytes.is_empty() {
-                Ok(len)
-            } else {
-                fits(offset, bytes, max).map(|end| {
-                    write(&mut edit, offset, bytes);
-                    len.max(end)
-                })
-            }
-        }
+    let mut len = match edit.entry().map(|entry| entry.view()) {
+        Some(view) if view.kind() != Kind::String => return Err(text::WRONG_TYPE),
+        old => old.map_or(0, View::string_len),
     };
-    let new = edit.has_added();
-    match result {
-        Ok(len) => {
-            if !bytes.is_empty() {
-                cx.data.effects.verbatim(1);
-                cx.data.notify_write(Event::SETRANGE, request.arg(1), new);
-            }
-            cx.reply.integer(len as i64);
-        }
-        Err(error) => cx.reply.error(error),
+    if !bytes.is_empty() {
+        len = len.max(fits(offset, bytes, max)?);
+        write(&mut edit, offset, bytes);
+        let new = edit.has_added();
+        cx.data.effects.verbatim(1);
+        cx.data.notify_write(Event::SETRANGE, request.arg(1), new);
     }
+    cx.reply.integer(len as i64);
+    Ok(())
 }
 
 /// Returns where `bytes` written at `at` end, unless that is beyond `max`.

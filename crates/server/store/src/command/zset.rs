@@ -10,7 +10,8 @@ mod read;
 mod remove;
 mod source;
 
-pub(super) use add::zadd_rewritten;
+pub(super) use add::zadd;
+pub(super) use algebra::HANDLERS as ALGEBRA;
 pub(super) use source::{Propagation, store};
 
 use super::args::text;
@@ -18,45 +19,41 @@ use super::{Context, Data, Handler, Request, finish};
 use crate::pack::Element;
 use crate::table::Hash;
 use crate::zset::{Limits, ZsetEditor, ZsetRef};
+use bounds::By;
+use pop::End;
+use remove::remove_range;
 use wire::command::CommandId;
 use wire::reply::{Protocol, Reply};
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
-    (CommandId::Bzmpop, pop::bzmpop),
-    (CommandId::Bzpopmax, pop::bzpopmax),
-    (CommandId::Bzpopmin, pop::bzpopmin),
-    (CommandId::Zadd, add::zadd),
+    (CommandId::Bzmpop, |cx, request| finish(pop::bzmpop(cx, request), cx)),
+    (CommandId::Bzpopmax, |cx, request| finish(pop::pop_or_wait(cx, request, End::Max), cx)),
+    (CommandId::Bzpopmin, |cx, request| finish(pop::pop_or_wait(cx, request, End::Min), cx)),
+    (CommandId::Zadd, |cx, request| finish(zadd(cx, request, false), cx)),
     (CommandId::Zcard, read::zcard),
-    (CommandId::Zcount, read::zcount),
-    (CommandId::Zdiff, algebra::zdiff),
-    (CommandId::Zdiffstore, algebra::zdiffstore),
-    (CommandId::Zincrby, add::zincrby),
-    (CommandId::Zinter, algebra::zinter),
-    (CommandId::Zintercard, algebra::zintercard),
-    (CommandId::Zinterstore, algebra::zinterstore),
-    (CommandId::Zlexcount, read::zlexcount),
-    (CommandId::Zmpop, pop::zmpop),
-    (CommandId::Zmscore, read::zmscore),
-    (CommandId::Zpopmax, pop::zpopmax),
-    (CommandId::Zpopmin, pop::zpopmin),
+    (CommandId::Zcount, |cx, request| finish(read::count(cx, request, By::Score), cx)),
+    (CommandId::Zincrby, |cx, request| finish(add::zincrby(cx, request), cx)),
+    (CommandId::Zlexcount, |cx, request| finish(read::count(cx, request, By::Lex), cx)),
+    (CommandId::Zmpop, |cx, request| finish(pop::zmpop(cx, request), cx)),
+    (CommandId::Zmscore, |cx, request| finish(read::zmscore(cx, request), cx)),
+    (CommandId::Zpopmax, |cx, request| finish(pop::pop(cx, request, End::Max), cx)),
+    (CommandId::Zpopmin, |cx, request| finish(pop::pop(cx, request, End::Min), cx)),
     (CommandId::Zrandmember, random::zrandmember),
-    (CommandId::Zrange, range::zrange),
-    (CommandId::Zrangebylex, range::zrangebylex),
-    (CommandId::Zrangebyscore, range::zrangebyscore),
-    (CommandId::Zrangestore, range::zrangestore),
-    (CommandId::Zrank, read::zrank),
+    (CommandId::Zrange, |cx, request| range::run(cx, request, None)),
+    (CommandId::Zrangebylex, |cx, request| range::run(cx, request, Some((By::Lex, false)))),
+    (CommandId::Zrangebyscore, |cx, request| range::run(cx, request, Some((By::Score, false)))),
+    (CommandId::Zrangestore, |cx, request| finish(range::zrangestore(cx, request), cx)),
+    (CommandId::Zrank, |cx, request| finish(read::rank(cx, request, false), cx)),
     (CommandId::Zrem, remove::zrem),
-    (CommandId::Zremrangebylex, remove::zremrangebylex),
-    (CommandId::Zremrangebyrank, remove::zremrangebyrank),
-    (CommandId::Zremrangebyscore, remove::zremrangebyscore),
-    (CommandId::Zrevrange, range::zrevrange),
-    (CommandId::Zrevrangebylex, range::zrevrangebylex),
-    (CommandId::Zrevrangebyscore, range::zrevrangebyscore),
-    (CommandId::Zrevrank, read::zrevrank),
+    (CommandId::Zremrangebylex, |cx, request| finish(remove_range(cx, request, By::Lex), cx)),
+    (CommandId::Zremrangebyrank, |cx, request| finish(remove_range(cx, request, By::Rank), cx)),
+    (CommandId::Zremrangebyscore, |cx, request| finish(remove_range(cx, request, By::Score), cx)),
+    (CommandId::Zrevrange, |cx, request| range::run(cx, request, Some((By::Rank, true)))),
+    (CommandId::Zrevrangebylex, |cx, request| range::run(cx, request, Some((By::Lex, true)))),
+    (CommandId::Zrevrangebyscore, |cx, request| range::run(cx, request, Some((By::Score, true)))),
+    (CommandId::Zrevrank, |cx, request| finish(read::rank(cx, request, true), cx)),
     (CommandId::Zscan, random::zscan),
     (CommandId::Zscore, read::zscore),
-    (CommandId::Zunion, algebra::zunion),
-    (CommandId::Zunionstore, algebra::zunionstore),
 ];
 
 /// The sum of two infinities.

@@ -9,7 +9,7 @@ use super::field_options::{
 use super::{as_hash, new_value, remove_fields};
 use crate::command::args::text;
 use crate::command::expiry::Conditions;
-use crate::command::{Context, Data, Expired, Handler, Request};
+use crate::command::{Context, Data, Expired, Handler, Request, finish};
 use crate::events::Event;
 use crate::hash::{self, Value};
 use smallvec::SmallVec;
@@ -17,28 +17,22 @@ use wire::command::CommandId;
 use wire::reply::Reply;
 
 pub(in crate::command) const HANDLERS: &[(CommandId, Handler)] = &[
-    (CommandId::Hexpire, |cx, r| answer(expire(cx, r, TimeScale::SECONDS), cx)),
-    (CommandId::Hpexpire, |cx, r| answer(expire(cx, r, TimeScale::MILLIS), cx)),
-    (CommandId::Hexpireat, |cx, r| answer(expire(cx, r, TimeScale::UNIX_SECONDS), cx)),
-    (CommandId::Hpexpireat, |cx, r| answer(expire(cx, r, TimeScale::UNIX_MILLIS), cx)),
-    (CommandId::Httl, |cx, r| answer(ttl(cx, r, TimeScale::SECONDS), cx)),
-    (CommandId::Hpttl, |cx, r| answer(ttl(cx, r, TimeScale::MILLIS), cx)),
-    (CommandId::Hexpiretime, |cx, r| answer(ttl(cx, r, TimeScale::UNIX_SECONDS), cx)),
-    (CommandId::Hpexpiretime, |cx, r| answer(ttl(cx, r, TimeScale::UNIX_MILLIS), cx)),
-    (CommandId::Hpersist, |cx, r| answer(persist(cx, r), cx)),
-    (CommandId::Hgetex, |cx, r| answer(hgetex(cx, r), cx)),
-    (CommandId::Hgetdel, |cx, r| answer(hgetdel(cx, r), cx)),
-    (CommandId::Hsetex, |cx, r| answer(hsetex(cx, r), cx)),
+    (CommandId::Hexpire, |cx, r| finish(expire(cx, r, TimeScale::SECONDS), cx)),
+    (CommandId::Hpexpire, |cx, r| finish(expire(cx, r, TimeScale::MILLIS), cx)),
+    (CommandId::Hexpireat, |cx, r| finish(expire(cx, r, TimeScale::UNIX_SECONDS), cx)),
+    (CommandId::Hpexpireat, |cx, r| finish(expire(cx, r, TimeScale::UNIX_MILLIS), cx)),
+    (CommandId::Httl, |cx, r| finish(ttl(cx, r, TimeScale::SECONDS), cx)),
+    (CommandId::Hpttl, |cx, r| finish(ttl(cx, r, TimeScale::MILLIS), cx)),
+    (CommandId::Hexpiretime, |cx, r| finish(ttl(cx, r, TimeScale::UNIX_SECONDS), cx)),
+    (CommandId::Hpexpiretime, |cx, r| finish(ttl(cx, r, TimeScale::UNIX_MILLIS), cx)),
+    (CommandId::Hpersist, |cx, r| finish(persist(cx, r), cx)),
+    (CommandId::Hgetex, |cx, r| finish(hgetex(cx, r), cx)),
+    (CommandId::Hgetdel, |cx, r| finish(hgetdel(cx, r), cx)),
+    (CommandId::Hsetex, |cx, r| finish(hsetex(cx, r), cx)),
 ];
 
 /// `Ok` if the handler replied; otherwise the error to reply with.
 type Outcome = Result<(), Vec<u8>>;
-
-fn answer(outcome: Outcome, cx: &mut Context<'_>) {
-    if let Err(error) = outcome {
-        cx.reply.error_bytes(&error);
-    }
-}
 
 /// Replies about one field.
 mod status {

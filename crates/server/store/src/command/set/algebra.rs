@@ -1,7 +1,7 @@
 //! Intersections, unions and differences of sets.
 
-use super::super::args::{is, text};
-use super::super::{Args, Context, Data, Handler, Request};
+use super::super::args::{is, positive, text};
+use super::super::{Context, Data, Handler, Request, finish};
 use super::as_set;
 use crate::events::Event;
 use crate::map::Map;
@@ -10,13 +10,13 @@ use crate::table::{Hash, Hasher};
 use wire::command::CommandId;
 
 pub(in super::super) const HANDLERS: &[(CommandId, Handler)] = &[
-    (CommandId::Sdiff, sdiff),
-    (CommandId::Sdiffstore, sdiffstore),
-    (CommandId::Sinter, sinter),
-    (CommandId::Sintercard, sintercard),
-    (CommandId::Sinterstore, sinterstore),
-    (CommandId::Sunion, sunion),
-    (CommandId::Sunionstore, sunionstore),
+    (CommandId::Sdiff, |cx, request| reply_result(cx, request, Operation::Difference)),
+    (CommandId::Sdiffstore, |cx, request| store_result(cx, request, Operation::Difference)),
+    (CommandId::Sinter, |cx, request| reply_result(cx, request, Operation::Intersection)),
+    (CommandId::Sintercard, |cx, request| finish(sintercard(cx, request), cx)),
+    (CommandId::Sinterstore, |cx, request| store_result(cx, request, Operation::Intersection)),
+    (CommandId::Sunion, |cx, request| reply_result(cx, request, Operation::Union)),
+    (CommandId::Sunionstore, |cx, request| store_result(cx, request, Operation::Union)),
 ];
 
 /// What is done with the sets.
@@ -25,30 +25,6 @@ enum Operation {
     Union,
     Intersection,
     Difference,
-}
-
-fn sdiff(cx: &mut Context<'_>, request: &Request<'_>) {
-    reply_result(cx, request, Operation::Difference);
-}
-
-fn sinter(cx: &mut Context<'_>, request: &Request<'_>) {
-    reply_result(cx, request, Operation::Intersection);
-}
-
-fn sunion(cx: &mut Context<'_>, request: &Request<'_>) {
-    reply_result(cx, request, Operation::Union);
-}
-
-fn sdiffstore(cx: &mut Context<'_>, request: &Request<'_>) {
-    store_result(cx, request, Operation::Difference);
-}
-
-fn sinterstore(cx: &mut Context<'_>, request: &Request<'_>) {
-    store_result(cx, request, Operation::Intersection);
-}
-
-fn sunionstore(cx: &mut Context<'_>, request: &Request<'_>) {
-    store_result(cx, request, Operation::Union);
 }
 
 fn reply_result(cx: &mut Context<'_>, request: &Request<'_>, operation: Operation) {
@@ -97,35 +73,23 @@ fn store(data: &mut Data<'_>, request: &Request<'_>, members: &[Vec<u8>]) -> boo
     existed
 }
 
-fn sintercard(cx: &mut Context<'_>, request: &Request<'_>) {
-    let mut args = Args::new(&request.args[1..]);
-    let keys = match wire::number::parse_i64(args.required()) {
-        Some(keys @ 1..) => keys as usize,
-        _ => return cx.reply.error("ERR numkeys should be greater than 0"),
-    };
-    if keys > request.args.len() - 2 {
-        return cx.reply.error("ERR Number of keys can't be greater than number of args");
+fn sintercard(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    let count = positive(request.arg(1)).ok_or("ERR numkeys should be greater than 0")?;
+    let split = request.args[2..].split_at_checked(count);
+    let (keys, options) = split.ok_or("ERR Number of keys can't be greater than number of args")?;
+    let mut most = usize::MAX;
+    for option in options.chunks(2) {
+        most = match option {
+            [name, b"0"] if is(name, "limit") => usize::MAX,
+            [name, limit] if is(name, "limit") => {
+                positive(limit).ok_or("ERR LIMIT can't be negative")?
+            }
+            _ => return Err(text::SYNTAX),
+        };
     }
-    let mut args = Args::new(&request.args[2 + keys..]);
-    let mut limit = 0;
-    while let Some(word) = args.next() {
-        if !is(word, "limit") || args.is_empty() {
-            args.fail(text::SYNTAX);
-            break;
-        }
-        limit = wire::number::parse_i64(args.required()).unwrap_or(-1);
-        if limit < 0 {
-            args.fail("ERR LIMIT can't be negative");
-        }
-    }
-    if let Err(error) = args.finish() {
-        return cx.reply.error(error);
-    }
-    let most = if limit == 0 { usize::MAX } else { limit as usize };
-    match members(cx, &request.args[2..2 + keys], Operation::Intersection, most) {
-        Ok(members) => cx.reply.integer(members.len() as i64),
-        Err(error) => cx.reply.error(error),
-    }
+    let members = members(cx, keys, Operation::Intersection, most)?;
+    cx.reply.integer(members.len() as i64);
+    Ok(())
 }
 
 /// Computes up to `most` members of the result. Checks every key's type even if the result is

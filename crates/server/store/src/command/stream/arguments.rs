@@ -14,6 +14,12 @@ impl From<&'static str> for ErrorReply {
     }
 }
 
+impl AsRef<[u8]> for ErrorReply {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
 impl ErrorReply {
     pub(super) fn of(parts: &[&[u8]]) -> Self {
         ErrorReply(parts.concat().into())
@@ -54,10 +60,6 @@ const NO_ID: &str = "ERR Invalid stream ID specified as stream command argument"
 
 pub(super) fn integer(word: &[u8]) -> Result<i64, &'static str> {
     parse_i64(word).ok_or(text::NOT_INTEGER)
-}
-
-pub(super) fn positive(word: &[u8]) -> Option<usize> {
-    usize::try_from(parse_i64(word)?).ok().filter(|count| *count > 0)
 }
 
 /// Parses a count; negative values become 0.

@@ -4,7 +4,7 @@
 //! Replicas get XACK and XDEL, which every version of Redis applies.
 
 use super::{Key, Outcome, arguments, change, change_entries, find, key_at, read};
-use crate::command::args::{is, text};
+use crate::command::args::{is, positive, text};
 use crate::command::{Context, Data, Request};
 use crate::effects::Effects;
 use crate::events::Event;
@@ -77,8 +77,7 @@ fn options<'a>(mut rest: &'a [&'a [u8]]) -> Result<(References, &'a [&'a [u8]]),
             continue;
         }
         let count = rest.split_off_first().filter(|_| is(word, "ids")).ok_or(text::SYNTAX)?;
-        let count =
-            arguments::positive(count).ok_or("ERR Number of IDs must be a positive integer");
+        let count = positive(count).ok_or("ERR Number of IDs must be a positive integer");
         let mismatch = "ERR The `numids` parameter must match the number of arguments";
         ids = Some(rest.split_off(..count?).ok_or(mismatch)?);
     }

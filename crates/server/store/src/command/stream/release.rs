@@ -2,7 +2,7 @@
 
 use super::arguments::{self, ErrorReply};
 use super::{Outcome, change, key_at, pending};
-use crate::command::args::is;
+use crate::command::args::{is, positive};
 use crate::command::{Context, Expired, Request};
 use crate::stream::Pending;
 
@@ -45,7 +45,7 @@ impl<'a> Options<'a> {
             }
             match rest.split_off_first() {
                 Some(count) if is(word, "ids") => {
-                    let count = arguments::positive(count);
+                    let count = positive(count);
                     let count = count.ok_or("ERR numids must be a positive integer")?;
                     let ids = rest.split_off(..count);
                     options.ids = ids.ok_or("ERR number of IDs doesn't match numids")?;

@@ -1,7 +1,7 @@
 //! ZADD and ZINCRBY.
 
 use super::super::args::{is, text};
-use super::{Context, ErrorText, NOT_A_NUMBER, Request, finish};
+use super::{Context, ErrorText, NOT_A_NUMBER, Request};
 use crate::events::Event;
 use crate::zset::ZsetEditor;
 use wire::number::parse_f64;
@@ -100,25 +100,19 @@ impl Options {
     }
 }
 
-pub(super) fn zadd(cx: &mut Context<'_>, request: &Request<'_>) {
-    let (options, count) = Options::parse(&request.args[2..]);
-    let result = add(cx, request, options, &request.args[2 + count..], false);
-    finish(result, cx);
-}
-
-/// Runs a ZADD that stands for another command, and propagates it instead of that command.
-pub(in crate::command) fn zadd_rewritten(
+/// If `rewritten`, the ZADD stands for another command, and is propagated instead of that command.
+pub(in crate::command) fn zadd(
     cx: &mut Context<'_>,
     request: &Request<'_>,
+    rewritten: bool,
 ) -> Result<(), ErrorText> {
     let (options, count) = Options::parse(&request.args[2..]);
-    add(cx, request, options, &request.args[2 + count..], true)
+    add(cx, request, options, &request.args[2 + count..], rewritten)
 }
 
-pub(super) fn zincrby(cx: &mut Context<'_>, request: &Request<'_>) {
+pub(super) fn zincrby(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
     let options = Options { increment: true, ..Options::default() };
-    let result = add(cx, request, options, &request.args[2..], false);
-    finish(result, cx);
+    add(cx, request, options, &request.args[2..], false)
 }
 
 fn add(

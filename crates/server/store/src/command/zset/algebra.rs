@@ -2,11 +2,23 @@
 
 use super::super::args::{is, text};
 use super::source::{Propagation, Source, check_types, sources, store};
-use super::{Context, Data, ErrorText, Pairs, Request};
+use super::{Context, Data, ErrorText, Handler, Pairs, Request};
 use crate::events::Event;
 use crate::map::Map;
 use crate::pack::Element;
+use Operation::{Diff, Inter, Union};
+use wire::command::CommandId;
 use wire::number::{parse_f64, parse_i64};
+
+pub(in crate::command) const HANDLERS: &[(CommandId, Handler)] = &[
+    (CommandId::Zdiff, |cx, request| run(cx, request, Diff, To::Client, "zdiff")),
+    (CommandId::Zdiffstore, |cx, request| run(cx, request, Diff, To::Key, "zdiffstore")),
+    (CommandId::Zinter, |cx, request| run(cx, request, Inter, To::Client, "zinter")),
+    (CommandId::Zintercard, |cx, request| run(cx, request, Inter, To::Count, "zintercard")),
+    (CommandId::Zinterstore, |cx, request| run(cx, request, Inter, To::Key, "zinterstore")),
+    (CommandId::Zunion, |cx, request| run(cx, request, Union, To::Client, "zunion")),
+    (CommandId::Zunionstore, |cx, request| run(cx, request, Union, To::Key, "zunionstore")),
+];
 
 /// The set operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -20,9 +32,9 @@ impl Operation {
     /// Returns the event for the destination key.
     fn event(self) -> Event {
         match self {
-            Operation::Union => Event::ZUNIONSTORE,
-            Operation::Inter => Event::ZINTERSTORE,
-            Operation::Diff => Event::ZDIFFSTORE,
+            Union => Event::ZUNIONSTORE,
+            Inter => Event::ZINTERSTORE,
+            Diff => Event::ZDIFFSTORE,
         }
     }
 }
@@ -57,20 +69,9 @@ impl Aggregate {
     fn of(self, one: f64, other: f64) -> f64 {
         match self {
             Aggregate::Sum | Aggregate::Count => number(one + other),
-            Aggregate::Min => {
-                if other < one {
-                    other
-                } else {
-                    one
-                }
-            }
-            Aggregate::Max => {
-                if other > one {
-                    other
-                } else {
-                    one
-                }
-            }
+            Aggregate::Min if other < one => other,
+            Aggregate::Max if other > one => other,
+            Aggregate::Min | Aggregate::Max => one,
         }
     }
 }
@@ -90,34 +91,6 @@ struct CombineOptions {
 
 /// Members with their scores.
 type Elements = Vec<(Vec<u8>, f64)>;
-
-pub(super) fn zunion(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Operation::Union, To::Client, "zunion");
-}
-
-pub(super) fn zunionstore(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Operation::Union, To::Key, "zunionstore");
-}
-
-pub(super) fn zinter(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Operation::Inter, To::Client, "zinter");
-}
-
-pub(super) fn zinterstore(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Operation::Inter, To::Key, "zinterstore");
-}
-
-pub(super) fn zintercard(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Operation::Inter, To::Count, "zintercard");
-}
-
-pub(super) fn zdiff(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Operation::Diff, To::Client, "zdiff");
-}
-
-pub(super) fn zdiffstore(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Operation::Diff, To::Key, "zdiffstore");
-}
 
 fn run(cx: &mut Context<'_>, request: &Request<'_>, operation: Operation, to: To, name: &str) {
     let words = &request.args[if to == To::Key { 2 } else { 1 }..];
@@ -139,7 +112,7 @@ fn run(cx: &mut Context<'_>, request: &Request<'_>, operation: Operation, to: To
 }
 
 fn parse(
-    words: &[&[u8]],
+    mut rest: &[&[u8]],
     keys: usize,
     operation: Operation,
     to: To,
@@ -150,37 +123,29 @@ fn parse(
         scores: false,
         limit: 0,
     };
-    let mut rest = words;
-    let weighted = operation != Operation::Diff && to != To::Count;
-    while let [word, others @ ..] = rest {
-        rest = others;
-        if weighted && is(word, "weights") && rest.len() >= keys {
-            for weight in &mut options.weights {
-                let [word, others @ ..] = rest else { return Err(text::SYNTAX) };
-                *weight = parse_f64(word).ok_or("ERR weight value is not a float")?;
-                rest = others;
-            }
-        } else if weighted
-            && is(word, "aggregate")
-            && let [word, others @ ..] = rest
+    let weighted = operation != Diff && to != To::Count;
+    while let Some(word) = rest.split_off_first() {
+        if weighted
+            && is(word, "weights")
+            && let Some(words) = rest.split_off(..keys)
         {
-            options.aggregate = match word {
+            for (weight, word) in options.weights.iter_mut().zip(words) {
+                *weight = parse_f64(word).ok_or("ERR weight value is not a float")?;
+            }
+        } else if weighted && is(word, "aggregate") {
+            options.aggregate = match rest.split_off_first().ok_or(text::SYNTAX)? {
                 word if is(word, "sum") => Aggregate::Sum,
                 word if is(word, "min") => Aggregate::Min,
                 word if is(word, "max") => Aggregate::Max,
                 word if is(word, "count") => Aggregate::Count,
                 _ => return Err(text::SYNTAX),
             };
-            rest = others;
         } else if to == To::Client && is(word, "withscores") {
             options.scores = true;
-        } else if to == To::Count
-            && is(word, "limit")
-            && let [word, others @ ..] = rest
-        {
-            let limit = parse_i64(word).and_then(|limit| usize::try_from(limit).ok());
+        } else if to == To::Count && is(word, "limit") {
+            let limit = parse_i64(rest.split_off_first().ok_or(text::SYNTAX)?);
+            let limit = limit.and_then(|limit| usize::try_from(limit).ok());
             options.limit = limit.ok_or("ERR LIMIT can't be negative")?;
-            rest = others;
         } else {
             return Err(text::SYNTAX);
         }
@@ -228,14 +193,14 @@ fn combine(
     let sources = sources(data, keys);
     let mut inputs: Vec<(Source<'_>, f64)> =
         sources.into_iter().zip(options.weights.iter().copied()).collect();
-    if operation != Operation::Diff {
+    if operation != Diff {
         // The smallest first: an intersection has no more members.
         inputs.sort_by_key(|(source, _)| source.len());
     }
     match operation {
-        Operation::Union => unite(data, &inputs, options.aggregate),
-        Operation::Inter => intersect(data, &inputs, options),
-        Operation::Diff => subtract(data, &inputs),
+        Union => unite(data, &inputs, options.aggregate),
+        Inter => intersect(data, &inputs, options),
+        Diff => subtract(data, &inputs),
     }
 }
 

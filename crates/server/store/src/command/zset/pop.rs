@@ -2,7 +2,7 @@
 
 use super::super::args::{is, text};
 use super::super::{Block, timeout};
-use super::{Context, Data, ErrorText, Pairs, Request, finish};
+use super::{Context, Data, ErrorText, Pairs, Request};
 use crate::events::Event;
 use crate::value::Kind;
 use crate::zset::ZsetEditor;
@@ -51,17 +51,7 @@ impl Data<'_> {
     }
 }
 
-pub(super) fn zpopmin(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = pop(cx, request, End::Min);
-    finish(result, cx);
-}
-
-pub(super) fn zpopmax(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = pop(cx, request, End::Max);
-    finish(result, cx);
-}
-
-fn pop(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), ErrorText> {
+pub(super) fn pop(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), ErrorText> {
     let count = match &request.args[2..] {
         [] => None,
         [word] => {
@@ -128,18 +118,11 @@ impl<'a> ZmpopOptions<'a> {
     }
 }
 
-pub(super) fn zmpop(cx: &mut Context<'_>, request: &Request<'_>) {
-    let options = ZmpopOptions::parse(&request.args[1..]);
-    let result = options.and_then(|options| pop_many(cx, &options).map(|_| ()));
-    finish(result, cx);
+pub(super) fn zmpop(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
+    pop_many(cx, &ZmpopOptions::parse(&request.args[1..])?).map(drop)
 }
 
-pub(super) fn bzmpop(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = pop_many_or_wait(cx, request);
-    finish(result, cx);
-}
-
-fn pop_many_or_wait(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
+pub(super) fn bzmpop(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
     let millis = timeout::parse(request.arg(1), cx.data.now)?;
     let options = ZmpopOptions::parse(&request.args[2..])?;
     if !pop_many(cx, &options)? {
@@ -148,17 +131,11 @@ fn pop_many_or_wait(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), E
     Ok(())
 }
 
-pub(super) fn bzpopmin(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = pop_or_wait(cx, request, End::Min);
-    finish(result, cx);
-}
-
-pub(super) fn bzpopmax(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = pop_or_wait(cx, request, End::Max);
-    finish(result, cx);
-}
-
-fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), ErrorText> {
+pub(super) fn pop_or_wait(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+    end: End,
+) -> Result<(), ErrorText> {
     let last = request.args.len() - 1;
     let millis = timeout::parse(request.arg(last), cx.data.now)?;
     let keys = &request.args[1..last];

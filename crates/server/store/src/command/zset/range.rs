@@ -86,31 +86,7 @@ impl<'a> RangeOptions<'a> {
     }
 }
 
-pub(super) fn zrange(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, None);
-}
-
-pub(super) fn zrevrange(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Some((By::Rank, true)));
-}
-
-pub(super) fn zrangebyscore(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Some((By::Score, false)));
-}
-
-pub(super) fn zrevrangebyscore(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Some((By::Score, true)));
-}
-
-pub(super) fn zrangebylex(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Some((By::Lex, false)));
-}
-
-pub(super) fn zrevrangebylex(cx: &mut Context<'_>, request: &Request<'_>) {
-    run(cx, request, Some((By::Lex, true)));
-}
-
-fn run(cx: &mut Context<'_>, request: &Request<'_>, named: Named) {
+pub(super) fn run(cx: &mut Context<'_>, request: &Request<'_>, named: Named) {
     let options = RangeOptions::parse(&request.args[2..], named, false);
     let result = options.and_then(|options| reply(cx, request, &options));
     finish(result, cx);
@@ -132,17 +108,8 @@ fn reply(
     Ok(())
 }
 
-pub(super) fn zrangestore(cx: &mut Context<'_>, request: &Request<'_>) {
-    let options = RangeOptions::parse(&request.args[3..], None, true);
-    let result = options.and_then(|options| keep(cx, request, &options));
-    finish(result, cx);
-}
-
-fn keep(
-    cx: &mut Context<'_>,
-    request: &Request<'_>,
-    options: &RangeOptions<'_>,
-) -> Result<(), ErrorText> {
+pub(super) fn zrangestore(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
+    let options = RangeOptions::parse(&request.args[3..], None, true)?;
     let (to, from) = (request.arg(1), request.arg(2));
     let hash = cx.data.keyspace.hash(from);
     let mut elements = Vec::new();

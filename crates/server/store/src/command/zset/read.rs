@@ -19,32 +19,23 @@ pub(super) fn zscore(cx: &mut Context<'_>, request: &Request<'_>) {
     }
 }
 
-pub(super) fn zmscore(cx: &mut Context<'_>, request: &Request<'_>) {
-    match cx.data.sorted(request) {
-        Err(error) => cx.reply.error(error),
-        Ok(zset) => {
-            cx.reply.array(request.args.len() - 2);
-            for member in &request.args[2..] {
-                match zset.and_then(|zset| zset.score(member)) {
-                    Some(score) => cx.reply.double(score),
-                    None => cx.reply.null(),
-                }
-            }
+pub(super) fn zmscore(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
+    let zset = cx.data.sorted(request)?;
+    cx.reply.array(request.args.len() - 2);
+    for member in &request.args[2..] {
+        match zset.and_then(|zset| zset.score(member)) {
+            Some(score) => cx.reply.double(score),
+            None => cx.reply.null(),
         }
     }
+    Ok(())
 }
 
-pub(super) fn zrank(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = rank(cx, request, false);
-    finish(result, cx);
-}
-
-pub(super) fn zrevrank(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = rank(cx, request, true);
-    finish(result, cx);
-}
-
-fn rank(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) -> Result<(), ErrorText> {
+pub(super) fn rank(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+    reverse: bool,
+) -> Result<(), ErrorText> {
     let with_score = match &request.args[3..] {
         [] => false,
         [word] if is(word, "withscore") => true,
@@ -67,17 +58,7 @@ fn rank(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) -> Result<()
     Ok(())
 }
 
-pub(super) fn zcount(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = count(cx, request, By::Score);
-    finish(result, cx);
-}
-
-pub(super) fn zlexcount(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = count(cx, request, By::Lex);
-    finish(result, cx);
-}
-
-fn count(cx: &mut Context<'_>, request: &Request<'_>, by: By) -> Result<(), ErrorText> {
+pub(super) fn count(cx: &mut Context<'_>, request: &Request<'_>, by: By) -> Result<(), ErrorText> {
     let ends = RangeSpec::parse(by, request.arg(2), request.arg(3))?;
     let count = cx.data.sorted(request)?.map_or(0, |zset| ends.ranks(zset, false).len());
     cx.reply.integer(count as i64);

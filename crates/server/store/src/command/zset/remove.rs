@@ -13,22 +13,11 @@ pub(super) fn zrem(cx: &mut Context<'_>, request: &Request<'_>) {
     finish(result, cx);
 }
 
-pub(super) fn zremrangebyrank(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = remove_range(cx, request, By::Rank);
-    finish(result, cx);
-}
-
-pub(super) fn zremrangebyscore(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = remove_range(cx, request, By::Score);
-    finish(result, cx);
-}
-
-pub(super) fn zremrangebylex(cx: &mut Context<'_>, request: &Request<'_>) {
-    let result = remove_range(cx, request, By::Lex);
-    finish(result, cx);
-}
-
-fn remove_range(cx: &mut Context<'_>, request: &Request<'_>, by: By) -> Result<(), ErrorText> {
+pub(super) fn remove_range(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+    by: By,
+) -> Result<(), ErrorText> {
     let ends = RangeSpec::parse(by, request.arg(2), request.arg(3))?;
     let mut zset = cx.data.change(request.hash, request.arg(1))?;
     let ranks = zset.sorted().map_or(0..0, |sorted| ends.ranks(sorted, false));
