@@ -37,6 +37,40 @@ pub(super) fn positive(word: &[u8]) -> Option<usize> {
     usize::try_from(number::parse_i64(word)?).ok().filter(|count| *count > 0)
 }
 
+/// The ranks from `start` to `end`, both included and counted from the end if negative.
+pub(super) fn clip(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
+    let len = len as i64;
+    let from_start = |at: i64| if at < 0 { len + at } else { at };
+    let (start, end) = (from_start(start).max(0), from_start(end).min(len - 1));
+    if start > end { 0..0 } else { start as usize..end as usize + 1 }
+}
+
+/// The arguments of LMPOP or ZMPOP: `numkeys key ... end [COUNT count]`.
+pub(super) struct MultiPop<'a, E> {
+    pub(super) keys: &'a [&'a [u8]],
+    pub(super) end: E,
+    pub(super) count: usize,
+}
+
+impl<'a, E> MultiPop<'a, E> {
+    pub(super) fn parse(
+        mut words: &'a [&'a [u8]],
+        parse_end: fn(&[u8]) -> Option<E>,
+    ) -> Result<Self, &'static str> {
+        let numkeys = positive(words.split_off_first().ok_or(text::SYNTAX)?);
+        let numkeys = numkeys.ok_or("ERR numkeys should be greater than 0")?;
+        let keys = words.split_off(..numkeys).ok_or(text::SYNTAX)?;
+        let end = words.split_off_first().and_then(|word| parse_end(word)).ok_or(text::SYNTAX)?;
+        let (count, rest) = match words {
+            [name, count, rest @ ..] if is(name, "count") => {
+                (positive(count).ok_or("ERR count should be greater than 0")?, rest)
+            }
+            rest => (1, rest),
+        };
+        if rest.is_empty() { Ok(MultiPop { keys, end, count }) } else { Err(text::SYNTAX) }
+    }
+}
+
 /// Reads arguments one by one. After the first error all reads are empty, and [`Args::finish`]
 /// returns the error.
 pub struct Args<'a> {

@@ -9,10 +9,11 @@ mod lmove;
 mod pop;
 mod read;
 
-use super::args::{is, text};
-use super::{Context, Data, Handler, Request, reply_string};
+use super::args::{clip, is, text};
+use super::{Context, Data, Handler, Request, finish, reply_string};
 use crate::events::Event;
 use crate::list::{ChunkLimit, Item, ListRef, NewElement, Side};
+use crate::table::EntryRef;
 use crate::value::{BigString, View};
 use editor::ListEditor;
 use machine::Splice;
@@ -22,26 +23,26 @@ use wire::number;
 use wire::reply::Reply;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
-    (CommandId::Blmove, lmove::blmove),
-    (CommandId::Blmpop, pop::blmpop),
-    (CommandId::Blpop, |cx, request| pop::pop_or_wait(cx, request, Side::Left)),
-    (CommandId::Brpop, |cx, request| pop::pop_or_wait(cx, request, Side::Right)),
-    (CommandId::Brpoplpush, lmove::brpoplpush),
+    (CommandId::Blmove, |cx, request| finish(lmove::blmove(cx, request), cx)),
+    (CommandId::Blmpop, |cx, request| finish(pop::blmpop(cx, request), cx)),
+    (CommandId::Blpop, |cx, request| finish(pop::pop_or_wait(cx, request, Side::Left), cx)),
+    (CommandId::Brpop, |cx, request| finish(pop::pop_or_wait(cx, request, Side::Right), cx)),
+    (CommandId::Brpoplpush, |cx, request| finish(lmove::brpoplpush(cx, request), cx)),
     (CommandId::Lindex, read::lindex),
     (CommandId::Linsert, linsert),
     (CommandId::Llen, read::llen),
-    (CommandId::Lmove, lmove::lmove),
-    (CommandId::Lmpop, pop::lmpop),
-    (CommandId::Lpop, |cx, request| pop::pop(cx, request, Side::Left)),
-    (CommandId::Lpos, read::lpos),
+    (CommandId::Lmove, |cx, request| finish(lmove::lmove(cx, request), cx)),
+    (CommandId::Lmpop, |cx, request| finish(pop::lmpop(cx, request), cx)),
+    (CommandId::Lpop, |cx, request| finish(pop::pop(cx, request, Side::Left), cx)),
+    (CommandId::Lpos, |cx, request| finish(read::lpos(cx, request), cx)),
     (CommandId::Lpush, |cx, request| push(cx, request, Side::Left, Absent::Make)),
     (CommandId::Lpushx, |cx, request| push(cx, request, Side::Left, Absent::Leave)),
     (CommandId::Lrange, read::lrange),
     (CommandId::Lrem, lrem),
-    (CommandId::Lset, lset),
+    (CommandId::Lset, |cx, request| finish(lset(cx, request), cx)),
     (CommandId::Ltrim, ltrim),
-    (CommandId::Rpop, |cx, request| pop::pop(cx, request, Side::Right)),
-    (CommandId::Rpoplpush, lmove::rpoplpush),
+    (CommandId::Rpop, |cx, request| finish(pop::pop(cx, request, Side::Right), cx)),
+    (CommandId::Rpoplpush, |cx, request| finish(lmove::rpoplpush(cx, request), cx)),
     (CommandId::Rpush, |cx, request| push(cx, request, Side::Right, Absent::Make)),
     (CommandId::Rpushx, |cx, request| push(cx, request, Side::Right, Absent::Leave)),
 ];
@@ -51,6 +52,12 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
 enum Absent {
     Make,
     Leave,
+}
+
+/// Returns the entry's list, `None` for a missing key, or WRONGTYPE.
+#[inline]
+fn as_list(entry: Option<EntryRef<'_>>) -> Result<Option<ListRef<'_>>, &'static str> {
+    entry.map(|entry| ListRef::of(entry.view()).ok_or(text::WRONG_TYPE)).transpose()
 }
 
 /// LEFT or RIGHT.
@@ -96,14 +103,6 @@ fn reply_item(reply: &mut Reply<'_>, splices: &mut Vec<Splice>, item: Item<'_>) 
             reply_string(reply, splices, View::Big(&BigString::Shared(Arc::clone(text))));
         }
     }
-}
-
-/// The ranks from `start` to `end`, both included and counted from the end if negative.
-fn clip(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
-    let len = len as i64;
-    let from_start = |at: i64| if at < 0 { len + at } else { at };
-    let (start, end) = (from_start(start).max(0), from_start(end).min(len - 1));
-    if start > end { 0..0 } else { start as usize..end as usize + 1 }
 }
 
 /// Replaces a key with a list, or deletes it if `texts` is empty. Returns whether the key existed.
@@ -158,24 +157,17 @@ fn linsert(cx: &mut Context<'_>, request: &Request<'_>) {
     cx.reply.integer(len as i64 + 1);
 }
 
-fn lset(cx: &mut Context<'_>, request: &Request<'_>) {
+fn lset(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
     let limit = limit(cx);
     let mut edit = cx.data.edit(request.hash, request.arg(1));
-    let list = match edit.entry().map(|entry| ListRef::of(entry.view())) {
-        None => return cx.reply.error("ERR no such key"),
-        Some(None) => return cx.reply.error(text::WRONG_TYPE),
-        Some(Some(list)) => list,
-    };
-    let Some(index) = number::parse_i64(request.arg(2)) else {
-        return cx.reply.error(text::NOT_INTEGER);
-    };
-    let Some(rank) = list.rank(index) else {
-        return cx.reply.error("ERR index out of range");
-    };
+    let list = as_list(edit.entry())?.ok_or("ERR no such key")?;
+    let index = number::parse_i64(request.arg(2)).ok_or(text::NOT_INTEGER)?;
+    let rank = list.rank(index).ok_or("ERR index out of range")?;
     ListEditor::new(&mut edit, limit).set(rank, element(request, 3));
     cx.data.effects.verbatim(1);
     cx.data.notify(Event::LSET, request.arg(1));
     cx.reply.ok();
+    Ok(())
 }
 
 fn lrem(cx: &mut Context<'_>, request: &Request<'_>) {
@@ -184,13 +176,8 @@ fn lrem(cx: &mut Context<'_>, request: &Request<'_>) {
         Some(i64::MIN) => return cx.reply.error(text::OUT_OF_SYMMETRIC_RANGE),
         Some(count) => count,
     };
-    let (side, most) = match count {
-        0 => (Side::Left, usize::MAX),
-        _ => (
-            if count < 0 { Side::Right } else { Side::Left },
-            usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX),
-        ),
-    };
+    let side = if count < 0 { Side::Right } else { Side::Left };
+    let most = if count == 0 { usize::MAX } else { count.unsigned_abs() as usize };
     let limit = limit(cx);
     let mut edit = cx.data.edit(request.hash, request.arg(1));
     match edit.entry().map(|entry| ListRef::of(entry.view())) {

@@ -3,7 +3,7 @@
 use super::super::args::text;
 use super::super::{Block, timeout};
 use super::editor::ListEditor;
-use super::{Context, Request, limit, popped, pushed, reply_item, side};
+use super::{Context, Request, as_list, limit, popped, pushed, reply_item, side};
 use crate::list::{Item, ListRef, Side};
 use crate::table::Hash;
 use crate::value::Kind;
@@ -17,88 +17,63 @@ struct End<'a> {
     side: Side,
 }
 
-pub(super) fn lmove(cx: &mut Context<'_>, request: &Request<'_>) {
-    match (side(request.arg(3)), side(request.arg(4))) {
-        (Some(from), Some(to)) => move_as_asked(cx, request, from, to),
-        _ => cx.reply.error(text::SYNTAX),
+pub(super) fn lmove(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    let (from, to) = side(request.arg(3)).zip(side(request.arg(4))).ok_or(text::SYNTAX)?;
+    if move_element(cx, request, from, to)? {
+        cx.data.effects.verbatim(1);
     }
+    Ok(())
 }
 
-pub(super) fn rpoplpush(cx: &mut Context<'_>, request: &Request<'_>) {
-    move_as_asked(cx, request, Side::Right, Side::Left);
-}
-
-/// BLMOVE.
-pub(super) fn blmove(cx: &mut Context<'_>, request: &Request<'_>) {
-    match (side(request.arg(3)), side(request.arg(4))) {
-        (Some(from), Some(to)) => move_or_wait(cx, request, from, to, 5),
-        _ => cx.reply.error(text::SYNTAX),
+pub(super) fn rpoplpush(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    if move_element(cx, request, Side::Right, Side::Left)? {
+        cx.data.effects.verbatim(1);
     }
+    Ok(())
 }
 
-/// BRPOPLPUSH.
-pub(super) fn brpoplpush(cx: &mut Context<'_>, request: &Request<'_>) {
-    move_or_wait(cx, request, Side::Right, Side::Left, 3);
+pub(super) fn blmove(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    let (from, to) = side(request.arg(3)).zip(side(request.arg(4))).ok_or(text::SYNTAX)?;
+    let effect = [b"LMOVE", request.arg(1), request.arg(2), request.arg(3), request.arg(4)];
+    move_or_wait(cx, request, from, to, &effect)
 }
 
-fn move_or_wait(cx: &mut Context<'_>, request: &Request<'_>, from: Side, to: Side, time: usize) {
-    let millis = match timeout::parse(request.arg(time), cx.data.now) {
-        Ok(millis) => millis,
-        Err(error) => return cx.reply.error(error),
-    };
-    let (source, target) = (request.arg(1), request.arg(2));
-    let from = End { key: source, hash: request.hash, side: from };
-    let to = End { key: target, hash: cx.data.keyspace.hash(target), side: to };
-    match move_element(cx, from, to) {
-        Moved::Refused => {}
-        Moved::Nothing => {
-            cx.reply.null();
-            *cx.block = Some(Block::new(1..2, Kind::List, millis));
-        }
-        Moved::Yes if time == 3 => cx.data.effects.command(1, &[b"RPOPLPUSH", source, target]),
-        Moved::Yes => {
-            let words = [b"LMOVE", source, target, request.arg(3), request.arg(4)];
-            cx.data.effects.command(1, &words);
-        }
+pub(super) fn brpoplpush(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    let effect = [b"RPOPLPUSH", request.arg(1), request.arg(2)];
+    move_or_wait(cx, request, Side::Right, Side::Left, &effect)
+}
+
+/// `effect` is the request without its timeout, as the command that does not block.
+fn move_or_wait(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+    from: Side,
+    to: Side,
+    effect: &[&[u8]],
+) -> Result<(), &'static str> {
+    let millis = timeout::parse(request.arg(effect.len()), cx.data.now)?;
+    match move_element(cx, request, from, to)? {
+        true => cx.data.effects.command(1, effect),
+        false => *cx.block = Some(Block::new(1..2, Kind::List, millis)),
     }
+    Ok(())
 }
 
-fn move_as_asked(cx: &mut Context<'_>, request: &Request<'_>, from: Side, to: Side) {
-    let (source, target) = (request.arg(1), request.arg(2));
-    let from = End { key: source, hash: request.hash, side: from };
-    let to = End { key: target, hash: cx.data.keyspace.hash(target), side: to };
-    match move_element(cx, from, to) {
-        Moved::Yes => cx.data.effects.verbatim(1),
-        Moved::Nothing => cx.reply.null(),
-        Moved::Refused => {}
-    }
-}
-
-/// The outcome of a move.
-enum Moved {
-    /// An element was moved and written to the reply.
-    Yes,
-    /// The source does not exist; no reply was written.
-    Nothing,
-    /// A WRONGTYPE error was written.
-    Refused,
-}
-
-/// Moves an element and answers with it.
-fn move_element(cx: &mut Context<'_>, from: End<'_>, to: End<'_>) -> Moved {
+/// Moves an element and replies with it, or with nil. Returns whether there was one.
+fn move_element(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+    from: Side,
+    to: Side,
+) -> Result<bool, &'static str> {
     let limit = limit(cx);
-    let wrong = match cx.data.peek(from.hash, from.key).map(|entry| ListRef::of(entry.view())) {
-        None => return Moved::Nothing,
-        Some(None) => true,
-        Some(Some(_)) => {
-            let target = cx.data.peek(to.hash, to.key);
-            target.is_some_and(|entry| ListRef::of(entry.view()).is_none())
-        }
-    };
-    if wrong {
-        cx.reply.error(text::WRONG_TYPE);
-        return Moved::Refused;
+    let from = End { key: request.arg(1), hash: request.hash, side: from };
+    let to = End { key: request.arg(2), hash: cx.data.keyspace.hash(request.arg(2)), side: to };
+    if as_list(cx.data.peek(from.hash, from.key))?.is_none() {
+        cx.reply.null();
+        return Ok(false);
     }
+    as_list(cx.data.peek(to.hash, to.key))?;
     let mut scratch = std::mem::take(&mut cx.data.keyspace.scratch);
     let mut edit = cx.data.edit(from.hash, from.key);
     let mut shared = None;
@@ -130,7 +105,9 @@ fn move_element(cx: &mut Context<'_>, from: End<'_>, to: End<'_>) -> Moved {
         }
         cx.data.notify_write(pushed(to.side), to.key, new);
         cx.data.notify_removal(popped(from.side), from.hash, from.key);
+    } else {
+        cx.reply.null();
     }
     cx.data.keyspace.scratch = scratch;
-    if moved { Moved::Yes } else { Moved::Nothing }
+    Ok(moved)
 }

@@ -1,10 +1,10 @@
 //! LPOP, RPOP, LMPOP and their blocking variants.
 
-use super::super::args::{is, text};
+use super::super::args::MultiPop;
 use super::super::{Block, timeout};
 use super::editor::ListEditor;
-use super::{Context, Request, limit, popped, reply_item, side};
-use crate::list::{Item, ListRef, Side};
+use super::{Context, Request, as_list, limit, popped, reply_item, side};
+use crate::list::{Item, Side};
 use crate::table::Hash;
 use crate::value::Kind;
 use wire::number;
@@ -22,17 +22,8 @@ enum Shape {
     OneNamed,
 }
 
-/// The outcome of a pop.
-enum Taken {
-    /// This many elements were popped and written to the reply.
-    Some(usize),
-    /// The key does not exist; no reply was written.
-    Absent,
-    /// A WRONGTYPE error was written.
-    Refused,
-}
-
-/// Takes up to `count` elements off an end of a key's list and answers with them.
+/// Takes up to `count` elements off an end of a key's list and replies with them. Returns their
+/// number, or `None` without a reply if the key does not exist.
 fn take(
     cx: &mut Context<'_>,
     hash: Hash,
@@ -40,17 +31,10 @@ fn take(
     side: Side,
     count: usize,
     shape: Shape,
-) -> Taken {
+) -> Result<Option<usize>, &'static str> {
     let limit = limit(cx);
     let mut edit = cx.data.edit(hash, key);
-    let list = match edit.entry().map(|entry| ListRef::of(entry.view())) {
-        None => return Taken::Absent,
-        Some(None) => {
-            cx.reply.error(text::WRONG_TYPE);
-            return Taken::Refused;
-        }
-        Some(Some(list)) => list,
-    };
+    let Some(list) = as_list(edit.entry())? else { return Ok(None) };
     let len = list.len();
     let taken = count.min(len);
     if matches!(shape, Shape::Named | Shape::OneNamed) {
@@ -69,135 +53,84 @@ fn take(
     }
     let mut change = ListEditor::new(&mut edit, limit);
     match (taken, side) {
-        (0, _) => return Taken::Some(0),
+        (0, _) => return Ok(Some(0)),
         (1, _) => change.pop(side),
         (_, Side::Left) => change.remove(0..taken),
         (_, Side::Right) => change.remove(len - taken..len),
     }
     change.finish();
     cx.data.notify_removal(popped(side), hash, key);
-    Taken::Some(taken)
+    Ok(Some(taken))
 }
 
 /// LPOP and RPOP.
-pub(super) fn pop(cx: &mut Context<'_>, request: &Request<'_>, side: Side) {
+pub(super) fn pop(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+    side: Side,
+) -> Result<(), &'static str> {
     let (count, shape) = match request.args {
         [_, _] => (1, Shape::One),
-        [_, _, count] => match number::parse_i64(count).and_then(|n| usize::try_from(n).ok()) {
-            Some(count) => (count, Shape::Array),
-            None => return cx.reply.error("ERR value is out of range, must be positive"),
-        },
-        _ => {
-            return cx.reply.error(match side {
-                Side::Left => "ERR wrong number of arguments for 'lpop' command",
-                Side::Right => "ERR wrong number of arguments for 'rpop' command",
-            });
+        [_, _, count] => {
+            let count = number::parse_i64(count).and_then(|n| usize::try_from(n).ok());
+            (count.ok_or("ERR value is out of range, must be positive")?, Shape::Array)
         }
+        _ if side == Side::Left => return Err("ERR wrong number of arguments for 'lpop' command"),
+        _ => return Err("ERR wrong number of arguments for 'rpop' command"),
     };
-    match take(cx, request.hash, request.arg(1), side, count, shape) {
-        Taken::Some(0) | Taken::Refused => {}
-        Taken::Some(taken) => cx.data.effects.verbatim(taken as u64),
-        Taken::Absent if shape == Shape::One => cx.reply.null(),
-        Taken::Absent => cx.reply.null_array(),
+    match take(cx, request.hash, request.arg(1), side, count, shape)? {
+        Some(0) => {}
+        Some(taken) => cx.data.effects.verbatim(taken as u64),
+        None if shape == Shape::One => cx.reply.null(),
+        None => cx.reply.null_array(),
     }
+    Ok(())
 }
 
-/// The arguments of LMPOP.
-struct LmpopOptions<'a> {
-    keys: &'a [&'a [u8]],
-    side: Side,
-    count: usize,
+pub(super) fn lmpop(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    take_first(cx, &MultiPop::parse(&request.args[1..], side)?).map(drop)
 }
 
-impl<'a> LmpopOptions<'a> {
-    fn parse(args: &'a [&'a [u8]]) -> Result<Self, &'static str> {
-        let positive = |word: &[u8]| {
-            number::parse_i64(word).and_then(|n| usize::try_from(n).ok()).filter(|n| *n > 0)
-        };
-        let (count, rest) = args.split_first().ok_or(text::SYNTAX)?;
-        let count = positive(count).ok_or("ERR numkeys should be greater than 0")?;
-        let (keys, rest) = rest.split_at_checked(count).ok_or(text::SYNTAX)?;
-        let (word, rest) = rest.split_first().ok_or(text::SYNTAX)?;
-        let side = side(word).ok_or(text::SYNTAX)?;
-        let count = match rest {
-            [] => 1,
-            [name, count, rest @ ..] if is(name, "count") => {
-                let count = positive(count).ok_or("ERR count should be greater than 0")?;
-                if !rest.is_empty() {
-                    return Err(text::SYNTAX);
-                }
-                count
-            }
-            _ => return Err(text::SYNTAX),
-        };
-        Ok(LmpopOptions { keys, side, count })
+pub(super) fn blmpop(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    let millis = timeout::parse(request.arg(1), cx.data.now)?;
+    let options = MultiPop::parse(&request.args[2..], side)?;
+    if !take_first(cx, &options)? {
+        *cx.block = Some(Block::new(3..3 + options.keys.len(), Kind::List, millis));
     }
-}
-
-pub(super) fn lmpop(cx: &mut Context<'_>, request: &Request<'_>) {
-    match LmpopOptions::parse(request.args.get(1..).unwrap_or_default()) {
-        Err(error) => cx.reply.error(error),
-        Ok(many) => {
-            if !take_first(cx, &many) {
-                cx.reply.null_array();
-            }
-        }
-    }
-}
-
-/// BLMPOP.
-pub(super) fn blmpop(cx: &mut Context<'_>, request: &Request<'_>) {
-    let asked = timeout::parse(request.arg(1), cx.data.now).and_then(|millis| {
-        LmpopOptions::parse(request.args.get(2..).unwrap_or_default()).map(|many| (many, millis))
-    });
-    match asked {
-        Err(error) => cx.reply.error(error),
-        Ok((many, millis)) => {
-            if !take_first(cx, &many) {
-                cx.reply.null_array();
-                *cx.block = Some(Block::new(3..3 + many.keys.len(), Kind::List, millis));
-            }
-        }
-    }
+    Ok(())
 }
 
 /// BLPOP and BRPOP.
-pub(super) fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, side: Side) {
+pub(super) fn pop_or_wait(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+    side: Side,
+) -> Result<(), &'static str> {
     let last = request.args.len() - 1;
-    let millis = match timeout::parse(request.arg(last), cx.data.now) {
-        Ok(millis) => millis,
-        Err(error) => return cx.reply.error(error),
-    };
+    let millis = timeout::parse(request.arg(last), cx.data.now)?;
     for key in &request.args[1..last] {
-        let hash = cx.data.keyspace.hash(key);
-        match take(cx, hash, key, side, 1, Shape::OneNamed) {
-            Taken::Absent => {}
-            Taken::Refused => return,
-            Taken::Some(_) => {
-                let name: &[u8] = if side == Side::Left { b"LPOP" } else { b"RPOP" };
-                return cx.data.effects.command(1, &[name, key]);
-            }
+        if take(cx, cx.data.keyspace.hash(key), key, side, 1, Shape::OneNamed)?.is_some() {
+            let name: &[u8] = if side == Side::Left { b"LPOP" } else { b"RPOP" };
+            cx.data.effects.command(1, &[name, key]);
+            return Ok(());
         }
     }
     cx.reply.null_array();
     *cx.block = Some(Block::new(1..last, Kind::List, millis));
+    Ok(())
 }
 
-/// Pops from the first non-empty key. Returns whether a reply was written.
-fn take_first(cx: &mut Context<'_>, many: &LmpopOptions<'_>) -> bool {
-    for &key in many.keys {
+/// Pops from the first key that has a list, and returns whether there was one.
+fn take_first(cx: &mut Context<'_>, options: &MultiPop<'_, Side>) -> Result<bool, &'static str> {
+    for &key in options.keys {
         let hash = cx.data.keyspace.hash(key);
-        match take(cx, hash, key, many.side, many.count, Shape::Named) {
-            Taken::Absent => {}
-            Taken::Refused => return true,
-            Taken::Some(taken) => {
-                let name: &[u8] = if many.side == Side::Left { b"LPOP" } else { b"RPOP" };
-                let mut digits = itoa::Buffer::new();
-                let count = digits.format(taken).as_bytes();
-                cx.data.effects.command(taken as u64, &[name, key, count]);
-                return true;
-            }
+        if let Some(taken) = take(cx, hash, key, options.end, options.count, Shape::Named)? {
+            let name: &[u8] = if options.end == Side::Left { b"LPOP" } else { b"RPOP" };
+            let mut digits = itoa::Buffer::new();
+            cx.data.effects.command(taken as u64, &[name, key, digits.format(taken).as_bytes()]);
+            return Ok(true);
         }
     }
-    false
+    cx.reply.null_array();
+    Ok(false)
 }

@@ -1,7 +1,7 @@
 //! LLEN, LINDEX, LRANGE and LPOS.
 
 use super::super::args::{is, text};
-use super::{Context, Request, clip, reply_item};
+use super::{Context, Request, as_list, clip, reply_item};
 use crate::list::{Item, ListRef, Side};
 use crate::pack::Needle;
 use smallvec::SmallVec;
@@ -119,26 +119,17 @@ impl Search {
     }
 }
 
-pub(super) fn lpos(cx: &mut Context<'_>, request: &Request<'_>) {
-    let search = match Search::parse(request.args.get(3..).unwrap_or_default()) {
-        Ok(search) => search,
-        Err(error) => return cx.reply.error(error),
-    };
-    let list =
-        match cx.data.read(request.hash, request.arg(1)).map(|entry| ListRef::of(entry.view())) {
-            None if search.count.is_some() => return cx.reply.raw(EMPTY_ARRAY),
-            None => return cx.reply.null(),
-            Some(None) => return cx.reply.error(text::WRONG_TYPE),
-            Some(Some(list)) => list,
-        };
-    let ranks = search.run(list, request.arg(2));
-    if search.count.is_none() {
-        match ranks.first() {
-            Some(rank) => cx.reply.integer(*rank as i64),
-            None => cx.reply.null(),
+pub(super) fn lpos(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    let search = Search::parse(request.args.get(3..).unwrap_or_default())?;
+    let list = as_list(cx.data.read(request.hash, request.arg(1)))?;
+    let ranks = list.map(|list| search.run(list, request.arg(2))).unwrap_or_default();
+    match (search.count, ranks.first()) {
+        (None, Some(rank)) => cx.reply.integer(*rank as i64),
+        (None, None) => cx.reply.null(),
+        (Some(_), _) => {
+            cx.reply.array(ranks.len());
+            ranks.iter().for_each(|rank| cx.reply.integer(*rank as i64));
         }
-        return;
     }
-    cx.reply.array(ranks.len());
-    ranks.iter().for_each(|rank| cx.reply.integer(*rank as i64));
+    Ok(())
 }

@@ -1,6 +1,6 @@
 //! Parsing of rank, score and lex ranges.
 
-use super::super::args::text;
+use super::super::args::{clip, text};
 use super::ErrorText;
 use crate::zset::{Bound, Lex, ZsetRef};
 use std::ops::Range;
@@ -46,7 +46,7 @@ impl<'a> RangeSpec<'a> {
     pub(super) fn ranks(self, sorted: ZsetRef<'_>, reverse: bool) -> Range<usize> {
         let (start, end) = match self {
             RangeSpec::Ranks(from, to) => {
-                let ranks = inside(from, to, sorted.len());
+                let ranks = clip(from, to, sorted.len());
                 return if reverse {
                     sorted.len() - ranks.end..sorted.len() - ranks.start
                 } else {
@@ -60,14 +60,6 @@ impl<'a> RangeSpec<'a> {
         };
         start..end.max(start)
     }
-}
-
-/// Clamps an inclusive index range to `len`.
-fn inside(from: i64, to: i64, len: usize) -> Range<usize> {
-    let len = len as i64;
-    let index = |index: i64| if index < 0 { index.saturating_add(len) } else { index };
-    let (from, to) = (index(from).max(0), index(to).min(len - 1));
-    if from > to { 0..0 } else { from as usize..to as usize + 1 }
 }
 
 /// Parses a score bound; `(` makes it exclusive. `end` marks the upper bound.

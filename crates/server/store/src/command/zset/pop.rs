@@ -1,6 +1,6 @@
 //! ZPOPMIN, ZPOPMAX, ZMPOP and their blocking variants.
 
-use super::super::args::{is, text};
+use super::super::args::{MultiPop, is, text};
 use super::super::{Block, timeout};
 use super::{Context, Data, ErrorText, Pairs, Request};
 use crate::events::Event;
@@ -16,6 +16,10 @@ pub(super) enum End {
 }
 
 impl End {
+    fn parse(word: &[u8]) -> Option<End> {
+        is(word, "min").then_some(End::Min).or(is(word, "max").then_some(End::Max))
+    }
+
     /// The command that takes from this end.
     fn command(self) -> &'static [u8] {
         match self {
@@ -82,49 +86,13 @@ pub(super) fn pop(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Resu
     Ok(())
 }
 
-/// The arguments of ZMPOP.
-struct ZmpopOptions<'a> {
-    keys: &'a [&'a [u8]],
-    end: End,
-    count: usize,
-}
-
-impl<'a> ZmpopOptions<'a> {
-    /// Reads what comes after the command's name.
-    fn parse(words: &'a [&'a [u8]]) -> Result<Self, ErrorText> {
-        let positive = |word: &[u8], error| {
-            parse_i64(word).and_then(|n| usize::try_from(n).ok()).filter(|n| *n > 0).ok_or(error)
-        };
-        let (number, words) = words.split_first().ok_or(text::SYNTAX)?;
-        let number = positive(number, "ERR numkeys should be greater than 0")?;
-        let (keys, words) = words.split_at_checked(number).ok_or(text::SYNTAX)?;
-        let end = match words.first() {
-            Some(word) if is(word, "min") => End::Min,
-            Some(word) if is(word, "max") => End::Max,
-            _ => return Err(text::SYNTAX),
-        };
-        let count = match &words[1..] {
-            [] => 1,
-            [word, count, rest @ ..] if is(word, "count") => {
-                let count = positive(count, "ERR count should be greater than 0")?;
-                if !rest.is_empty() {
-                    return Err(text::SYNTAX);
-                }
-                count
-            }
-            _ => return Err(text::SYNTAX),
-        };
-        Ok(ZmpopOptions { keys, end, count })
-    }
-}
-
 pub(super) fn zmpop(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
-    pop_many(cx, &ZmpopOptions::parse(&request.args[1..])?).map(drop)
+    pop_many(cx, &MultiPop::parse(&request.args[1..], End::parse)?).map(drop)
 }
 
 pub(super) fn bzmpop(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
     let millis = timeout::parse(request.arg(1), cx.data.now)?;
-    let options = ZmpopOptions::parse(&request.args[2..])?;
+    let options = MultiPop::parse(&request.args[2..], End::parse)?;
     if !pop_many(cx, &options)? {
         *cx.block = Some(Block::new(3..3 + options.keys.len(), Kind::Zset, millis));
     }
@@ -157,7 +125,7 @@ pub(super) fn pop_or_wait(
 }
 
 /// Pops from the first key that has any members; whether there was one.
-fn pop_many(cx: &mut Context<'_>, options: &ZmpopOptions<'_>) -> Result<bool, ErrorText> {
+fn pop_many(cx: &mut Context<'_>, options: &MultiPop<'_, End>) -> Result<bool, ErrorText> {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
     let Some((index, mut zset)) = data.change_first(options.keys)? else {
         reply.null_array();
