@@ -1,6 +1,7 @@
 //! Commands that set, show and remove expiries.
 
 use super::args::{is, text};
+use super::set_options::Unit;
 use super::string::remove_expiry;
 use super::{Context, Expired, Handler, Request};
 use crate::events::Event;
@@ -8,56 +9,16 @@ use wire::command::CommandId;
 use wire::number;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
-    (CommandId::Expire, expire),
-    (CommandId::Expireat, expireat),
-    (CommandId::Expiretime, expiretime),
+    (CommandId::Expire, |cx, request| change(cx, request, Unit::Ex, "expire")),
+    (CommandId::Expireat, |cx, request| change(cx, request, Unit::Exat, "expireat")),
+    (CommandId::Expiretime, |cx, request| show(cx, request, Unit::Exat)),
     (CommandId::Persist, persist),
-    (CommandId::Pexpire, pexpire),
-    (CommandId::Pexpireat, pexpireat),
-    (CommandId::Pexpiretime, pexpiretime),
-    (CommandId::Pttl, pttl),
-    (CommandId::Ttl, ttl),
+    (CommandId::Pexpire, |cx, request| change(cx, request, Unit::Px, "pexpire")),
+    (CommandId::Pexpireat, |cx, request| change(cx, request, Unit::Pxat, "pexpireat")),
+    (CommandId::Pexpiretime, |cx, request| show(cx, request, Unit::Pxat)),
+    (CommandId::Pttl, |cx, request| show(cx, request, Unit::Px)),
+    (CommandId::Ttl, |cx, request| show(cx, request, Unit::Ex)),
 ];
-
-fn expire(cx: &mut Context<'_>, request: &Request<'_>) {
-    let invalid = "ERR invalid expire time in 'expire' command";
-    change(cx, request, Scale { unit: 1000, relative: true, invalid });
-}
-
-fn pexpire(cx: &mut Context<'_>, request: &Request<'_>) {
-    let invalid = "ERR invalid expire time in 'pexpire' command";
-    change(cx, request, Scale { unit: 1, relative: true, invalid });
-}
-
-fn expireat(cx: &mut Context<'_>, request: &Request<'_>) {
-    let invalid = "ERR invalid expire time in 'expireat' command";
-    change(cx, request, Scale { unit: 1000, relative: false, invalid });
-}
-
-fn pexpireat(cx: &mut Context<'_>, request: &Request<'_>) {
-    let invalid = "ERR invalid expire time in 'pexpireat' command";
-    change(cx, request, Scale { unit: 1, relative: false, invalid });
-}
-
-/// The unit and origin of a command's time argument.
-#[derive(Clone, Copy)]
-struct Scale {
-    /// In milliseconds.
-    unit: i64,
-    /// Whether it counts from now.
-    relative: bool,
-    /// The error reply for an out-of-range time.
-    invalid: &'static str,
-}
-
-impl Scale {
-    fn at(self, word: &[u8], now: u64) -> Result<i64, &'static str> {
-        let value = number::parse_i64(word).ok_or(text::NOT_INTEGER)?;
-        let base = if self.relative { now as i64 } else { 0 };
-        let at = value.checked_mul(self.unit).and_then(|millis| millis.checked_add(base));
-        at.ok_or(self.invalid)
-    }
-}
 
 /// The NX, XX, GT and LT options.
 #[derive(Default)]
@@ -107,14 +68,17 @@ impl Conditions {
     }
 }
 
-fn change(cx: &mut Context<'_>, request: &Request<'_>, scale: Scale) {
+fn change(cx: &mut Context<'_>, request: &Request<'_>, unit: Unit, name: &str) {
     let conditions = match Conditions::parse(&request.args[3..]) {
         Ok(conditions) => conditions,
         Err(error) => return cx.reply.error_bytes(&error),
     };
-    let at = match scale.at(request.arg(2), cx.data.now) {
-        Ok(at) => at,
-        Err(error) => return cx.reply.error(error),
+    let at = match number::parse_i64(request.arg(2)).map(|value| unit.to_unix(value, cx.data.now)) {
+        Some(Some(at)) => at,
+        Some(None) => {
+            return cx.reply.error(&format!("ERR invalid expire time in '{name}' command"));
+        }
+        None => return cx.reply.error(text::NOT_INTEGER),
     };
     let key = request.arg(1);
     // Only a primary expires keys.
@@ -132,12 +96,12 @@ fn change(cx: &mut Context<'_>, request: &Request<'_>, scale: Scale) {
     }
     edit.set_expires(Some(at.max(0) as u64));
     cx.data.notify(Event::EXPIRE, key);
-    effect(cx, request, at, scale);
+    effect(cx, request, at, unit);
 }
 
 /// Propagates the command as PEXPIREAT with the same conditions.
-fn effect(cx: &mut Context<'_>, request: &Request<'_>, at: i64, scale: Scale) {
-    if scale.unit == 1 && !scale.relative {
+fn effect(cx: &mut Context<'_>, request: &Request<'_>, at: i64, unit: Unit) {
+    if unit == Unit::Pxat {
         return cx.data.effects.verbatim(1);
     }
     let mut digits = itoa::Buffer::new();
@@ -151,27 +115,11 @@ fn effect(cx: &mut Context<'_>, request: &Request<'_>, at: i64, scale: Scale) {
     cx.data.effects.command(1, &words);
 }
 
-fn ttl(cx: &mut Context<'_>, request: &Request<'_>) {
-    show(cx, request, |at, now| (at.saturating_sub(now) + 500) / 1000);
-}
-
-fn pttl(cx: &mut Context<'_>, request: &Request<'_>) {
-    show(cx, request, |at, now| at.saturating_sub(now));
-}
-
-fn expiretime(cx: &mut Context<'_>, request: &Request<'_>) {
-    show(cx, request, |at, _| (at + 500) / 1000);
-}
-
-fn pexpiretime(cx: &mut Context<'_>, request: &Request<'_>) {
-    show(cx, request, |at, _| at);
-}
-
-fn show(cx: &mut Context<'_>, request: &Request<'_>, how: impl Fn(u64, u64) -> u64) {
+fn show(cx: &mut Context<'_>, request: &Request<'_>, unit: Unit) {
     let now = cx.data.now;
     let answer = match cx.data.read_no_touch(request.hash, request.arg(1)) {
         None => -2,
-        Some(entry) => entry.expires().map_or(-1, |at| how(at, now) as i64),
+        Some(entry) => entry.expires().map_or(-1, |at| unit.of_unix(at, now)),
     };
     cx.reply.integer(answer);
 }

@@ -63,19 +63,33 @@ impl Unit {
     pub(super) fn is_absolute(self) -> bool {
         matches!(self, Unit::Exat | Unit::Pxat)
     }
+
+    /// Its length in milliseconds.
+    #[inline]
+    fn millis(self) -> i64 {
+        if matches!(self, Unit::Ex | Unit::Exat) { 1000 } else { 1 }
+    }
+
+    /// Converts a time in this unit to Unix milliseconds; `None` on overflow.
+    #[inline]
+    pub(super) fn to_unix(self, value: i64, now: u64) -> Option<i64> {
+        let base = if self.is_absolute() { 0 } else { now as i64 };
+        value.checked_mul(self.millis())?.checked_add(base)
+    }
+
+    /// Converts Unix milliseconds to the nearest time in this unit.
+    #[inline]
+    pub(super) fn of_unix(self, at: u64, now: u64) -> i64 {
+        let (base, unit) = (if self.is_absolute() { 0 } else { now }, self.millis() as u64);
+        ((at.saturating_sub(base) + unit / 2) / unit) as i64
+    }
 }
 
 impl Time<'_> {
     /// Returns the expiry in Unix milliseconds, or `invalid` if out of range.
     pub(super) fn at(&self, now: u64, invalid: &'static str) -> Result<u64, &'static str> {
         let value = number::parse_i64(self.word).ok_or(text::NOT_INTEGER)?;
-        if value <= 0 {
-            return Err(invalid);
-        }
-        let unit = if matches!(self.unit, Unit::Ex | Unit::Exat) { 1000 } else { 1 };
-        let base = if self.unit.is_absolute() { 0 } else { now as i64 };
-        let at = value.checked_mul(unit).and_then(|millis| millis.checked_add(base));
-        at.map(|at| at as u64).ok_or(invalid)
+        self.unit.to_unix(value, now).filter(|_| value > 0).map(|at| at as u64).ok_or(invalid)
     }
 }
 

@@ -4,11 +4,12 @@
 //! cannot tell which fields had expired when the primary ran the command.
 
 use super::field_options::{
-    ExOptions, ExpiryOption, FieldList, TimeScale, WRONG_COUNT, only_fields,
+    ExOptions, ExpiryOption, FieldList, WRONG_COUNT, only_fields, parse_time,
 };
 use super::{as_hash, new_value, remove_fields};
 use crate::command::args::text;
 use crate::command::expiry::Conditions;
+use crate::command::set_options::Unit;
 use crate::command::{Context, Data, Expired, Handler, Request, finish};
 use crate::events::Event;
 use crate::hash::{self, Value};
@@ -17,14 +18,14 @@ use wire::command::CommandId;
 use wire::reply::Reply;
 
 pub(in crate::command) const HANDLERS: &[(CommandId, Handler)] = &[
-    (CommandId::Hexpire, |cx, r| finish(expire(cx, r, TimeScale::SECONDS), cx)),
-    (CommandId::Hpexpire, |cx, r| finish(expire(cx, r, TimeScale::MILLIS), cx)),
-    (CommandId::Hexpireat, |cx, r| finish(expire(cx, r, TimeScale::UNIX_SECONDS), cx)),
-    (CommandId::Hpexpireat, |cx, r| finish(expire(cx, r, TimeScale::UNIX_MILLIS), cx)),
-    (CommandId::Httl, |cx, r| finish(ttl(cx, r, TimeScale::SECONDS), cx)),
-    (CommandId::Hpttl, |cx, r| finish(ttl(cx, r, TimeScale::MILLIS), cx)),
-    (CommandId::Hexpiretime, |cx, r| finish(ttl(cx, r, TimeScale::UNIX_SECONDS), cx)),
-    (CommandId::Hpexpiretime, |cx, r| finish(ttl(cx, r, TimeScale::UNIX_MILLIS), cx)),
+    (CommandId::Hexpire, |cx, r| finish(expire(cx, r, Unit::Ex), cx)),
+    (CommandId::Hpexpire, |cx, r| finish(expire(cx, r, Unit::Px), cx)),
+    (CommandId::Hexpireat, |cx, r| finish(expire(cx, r, Unit::Exat), cx)),
+    (CommandId::Hpexpireat, |cx, r| finish(expire(cx, r, Unit::Pxat), cx)),
+    (CommandId::Httl, |cx, r| finish(ttl(cx, r, Unit::Ex), cx)),
+    (CommandId::Hpttl, |cx, r| finish(ttl(cx, r, Unit::Px), cx)),
+    (CommandId::Hexpiretime, |cx, r| finish(ttl(cx, r, Unit::Exat), cx)),
+    (CommandId::Hpexpiretime, |cx, r| finish(ttl(cx, r, Unit::Pxat), cx)),
     (CommandId::Hpersist, |cx, r| finish(persist(cx, r), cx)),
     (CommandId::Hgetex, |cx, r| finish(hgetex(cx, r), cx)),
     (CommandId::Hgetdel, |cx, r| finish(hgetdel(cx, r), cx)),
@@ -119,10 +120,10 @@ impl Change {
     }
 }
 
-fn expire(cx: &mut Context<'_>, request: &Request<'_>, scale: TimeScale) -> Outcome {
+fn expire(cx: &mut Context<'_>, request: &Request<'_>, unit: Unit) -> Outcome {
     let list = FieldList::find(request.args, 3, 1, |words| Conditions::parse(words).map(drop))?;
     let conditions = list.parse(Conditions::parse)?;
-    let at = scale.time(request.arg(2), cx.data.now, request.arg(0))?;
+    let at = parse_time(unit, request.arg(2), cx.data.now, request.arg(0))?;
     let change = Change::expire_at(at, &cx.data);
     change.apply(cx, request, &request.args[list.fields], |value, reply| {
         let status = match value {
@@ -149,19 +150,17 @@ fn persist(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     })
 }
 
-fn ttl(cx: &mut Context<'_>, request: &Request<'_>, scale: TimeScale) -> Outcome {
+fn ttl(cx: &mut Context<'_>, request: &Request<'_>, unit: Unit) -> Outcome {
     let fields = only_fields(request.args, text::SYNTAX)?;
     let (hasher, cutoff) = (cx.data.keyspace.hasher(), cx.data.field_cutoff());
-    let (base, unit) = (if scale.relative { cx.data.now } else { 0 }, scale.unit as u64);
+    let now = cx.data.now;
     let hash = as_hash(cx.data.read(request.hash, request.arg(1)), cutoff)?;
     cx.reply.array(fields.len());
     for field in fields {
         cx.reply.integer(match hash.and_then(|hash| hash.get(hasher, field)) {
             None => status::NO_FIELD,
             Some(Value { expires: None, .. }) => status::NO_EXPIRY,
-            Some(Value { expires: Some(at), .. }) => {
-                ((at.saturating_sub(base) + unit / 2) / unit) as i64
-            }
+            Some(Value { expires: Some(at), .. }) => unit.of_unix(at, now),
         });
     }
     Ok(())
@@ -189,8 +188,8 @@ fn hgetex(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     // This lookup counts the hit or miss.
     as_hash(cx.data.read(request.hash, request.arg(1)), 0)?;
     let change = match options.expiry {
-        ExpiryOption::Time(scale, word) => {
-            Change::expire_at(scale.time(word, cx.data.now, request.arg(0))?, &cx.data)
+        ExpiryOption::Time(unit, word) => {
+            Change::expire_at(parse_time(unit, word, cx.data.now, request.arg(0))?, &cx.data)
         }
         ExpiryOption::Absent | ExpiryOption::Keyword => Change::Persist,
     };
@@ -226,7 +225,7 @@ fn hsetex(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         return Ok(());
     }
     let expires = match options.expiry {
-        ExpiryOption::Time(scale, word) => Some(scale.time(word, now, request.arg(0))?),
+        ExpiryOption::Time(unit, word) => Some(parse_time(unit, word, now, request.arg(0))?),
         ExpiryOption::Absent | ExpiryOption::Keyword => None,
     };
     let exists = |field: &[u8]| hash.is_some_and(|hash| hash.get(hasher, field).is_some());

@@ -3,6 +3,7 @@
 //! Errors are Valkey's. Options may also follow the fields, as Redis 8 allows.
 
 use crate::command::args::{is, text};
+use crate::command::set_options::Unit;
 use std::ops::Range;
 use wire::number::parse_i64;
 
@@ -61,31 +62,18 @@ pub(super) fn only_fields<'a>(
     if count == args.len() as i64 - 4 { Ok(&args[4..]) } else { Err(wrong_count) }
 }
 
-/// The unit and origin of a time argument.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct TimeScale {
-    /// In milliseconds.
-    pub(super) unit: i64,
-    pub(super) relative: bool,
-}
-
-impl TimeScale {
-    pub(super) const SECONDS: TimeScale = TimeScale { unit: 1000, relative: true };
-    pub(super) const MILLIS: TimeScale = TimeScale { unit: 1, relative: true };
-    pub(super) const UNIX_SECONDS: TimeScale = TimeScale { unit: 1000, relative: false };
-    pub(super) const UNIX_MILLIS: TimeScale = TimeScale { unit: 1, relative: false };
-
-    /// Converts an argument of `command` to Unix milliseconds.
-    pub(super) fn time(self, word: &[u8], now: u64, command: &[u8]) -> Result<u64, Vec<u8>> {
-        let value = parse_i64(word).ok_or(text::NOT_INTEGER)?;
-        let base = if self.relative { now as i64 } else { 0 };
-        let at = value.checked_mul(self.unit).and_then(|millis| millis.checked_add(base));
-        // 0 means "no expiry" in both vendors' files. A millisecond later has passed as well.
-        at.filter(|_| value >= 0).map(|at| at.max(1) as u64).ok_or_else(|| {
-            [b"ERR invalid expire time in '", &command.to_ascii_lowercase()[..], b"' command"]
-                .concat()
-        })
-    }
+/// Converts an argument of `command` to Unix milliseconds.
+pub(super) fn parse_time(
+    unit: Unit,
+    word: &[u8],
+    now: u64,
+    command: &[u8],
+) -> Result<u64, Vec<u8>> {
+    let value = parse_i64(word).ok_or(text::NOT_INTEGER)?;
+    // 0 means "no expiry" in both vendors' files. A millisecond later has passed as well.
+    unit.to_unix(value, now).filter(|_| value >= 0).map(|at| at.max(1) as u64).ok_or_else(|| {
+        [b"ERR invalid expire time in '", &command.to_ascii_lowercase()[..], b"' command"].concat()
+    })
 }
 
 /// What HGETEX or HSETEX does with the expiry of its fields.
@@ -95,7 +83,7 @@ pub(super) enum ExpiryOption<'a> {
     Absent,
     /// PERSIST or KEEPTTL, whichever the command has.
     Keyword,
-    Time(TimeScale, &'a [u8]),
+    Time(Unit, &'a [u8]),
 }
 
 /// The options of HGETEX and HSETEX.
@@ -114,20 +102,16 @@ impl<'a> ExOptions<'a> {
         let mut options = ExOptions::default();
         let require = |slot: &mut Option<bool>, value| sets && slot.replace(value) != Some(!value);
         while let Some(word) = words.split_off_first() {
-            let scale = match &word.to_ascii_lowercase()[..] {
+            let unit = match &word.to_ascii_lowercase()[..] {
                 b"nx" if require(&mut options.key_exists, false) => continue,
                 b"xx" if require(&mut options.key_exists, true) => continue,
                 b"fnx" if require(&mut options.fields_exist, false) => continue,
                 b"fxx" if require(&mut options.fields_exist, true) => continue,
                 b"keepttl" if sets => None,
                 b"persist" if !sets => None,
-                b"ex" => Some(TimeScale::SECONDS),
-                b"px" => Some(TimeScale::MILLIS),
-                b"exat" => Some(TimeScale::UNIX_SECONDS),
-                b"pxat" => Some(TimeScale::UNIX_MILLIS),
-                _ => return Err(text::SYNTAX),
+                _ => Some(Unit::of(word).ok_or(text::SYNTAX)?),
             };
-            options.expiry = match (options.expiry, scale) {
+            options.expiry = match (options.expiry, unit) {
                 (ExpiryOption::Absent | ExpiryOption::Keyword, None) => ExpiryOption::Keyword,
                 (ExpiryOption::Time(old, _), Some(new)) if old != new => return Err(text::SYNTAX),
                 (ExpiryOption::Absent | ExpiryOption::Time(..), Some(new)) => {
