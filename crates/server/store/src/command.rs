@@ -339,6 +339,14 @@ impl Data<'_> {
         self.keyspace.edit_existing(self.db_slot, hash, key).is_some_and(|mut edit| edit.remove())
     }
 
+    /// Like [`Data::clear`], and propagates and announces the deletion.
+    fn delete(&mut self, hash: Hash, key: &[u8]) {
+        if self.clear(hash, key) {
+            self.effects.command(1, &[b"DEL", key]);
+            self.notify(Event::DEL, key);
+        }
+    }
+
     /// Looks up a key for modification, deleting it first if expired.
     #[inline(always)]
     pub fn edit<'s, 'k>(&'s mut self, hash: Hash, key: &'k [u8]) -> Edit<'s, 'k> {
@@ -392,6 +400,11 @@ fn note_expired(
 #[inline]
 fn is_expired(entry: EntryRef<'_>, now: u64, rule: Expired) -> bool {
     entry.is_expired(now) && rule != Expired::Ignore
+}
+
+fn reply_help(lines: &[&str], reply: &mut Reply<'_>) {
+    reply.array(lines.len());
+    lines.iter().for_each(|line| reply.simple(line));
 }
 
 /// Strings of at least this length are sent without copying.

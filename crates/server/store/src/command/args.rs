@@ -32,6 +32,14 @@ pub(super) fn is(word: &[u8], keyword: &str) -> bool {
     word.eq_ignore_ascii_case(keyword.as_bytes())
 }
 
+/// Whether a number is negative, and its text without a sign.
+pub(super) fn split_sign(text: &[u8]) -> (bool, &[u8]) {
+    match text {
+        [sign @ (b'-' | b'+'), rest @ ..] => (*sign == b'-', rest),
+        _ => (false, text),
+    }
+}
+
 /// Parses an integer above zero.
 pub(super) fn positive(word: &[u8]) -> Option<usize> {
     usize::try_from(number::parse_i64(word)?).ok().filter(|count| *count > 0)

@@ -2,7 +2,6 @@
 
 use super::args::{is, text};
 use super::{Context, Handler, Request, finish};
-use crate::events::Event;
 use crate::string::StringRef;
 use crate::value::View;
 use std::hash::Hasher;
@@ -83,11 +82,8 @@ fn delifeq(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static s
 }
 
 fn delete_if(cx: &mut Context<'_>, request: &Request<'_>, matches: bool) {
-    let key = request.arg(1);
     if matches {
-        cx.data.clear(request.hash, key);
-        cx.data.effects.command(1, &[b"DEL", key]);
-        cx.data.notify(Event::DEL, key);
+        cx.data.delete(request.hash, request.arg(1));
     }
     cx.reply.integer(i64::from(matches));
 }

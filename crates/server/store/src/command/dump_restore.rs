@@ -101,10 +101,7 @@ fn try_restore(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), Vec<u8>
     };
     // Only a primary expires keys.
     if expires.is_some_and(|at| at <= data.now) && data.expired == Expired::Delete {
-        if data.clear(hash, key) {
-            data.effects.command(1, &[b"DEL", key]);
-            data.notify(Event::DEL, key);
-        }
+        data.delete(hash, key);
         return Ok(());
     }
     // Decoding rejects empty collections.

@@ -81,12 +81,17 @@ fn hmget(cx: &mut Context<'_>, request: &Request<'_>) {
     with_hash(cx, request, |hash, reply| {
         reply.array(request.args.len() - 2);
         for field in &request.args[2..] {
-            match hash.and_then(|hash| hash.get(hasher, field)) {
-                None => reply.null(),
-                Some(value) => value.element.reply(reply),
-            }
+            reply_value(hash.and_then(|hash| hash.get(hasher, field)), reply);
         }
     });
+}
+
+#[inline]
+fn reply_value(value: Option<Value<'_>>, reply: &mut Reply<'_>) {
+    match value {
+        Some(value) => value.element.reply(reply),
+        None => reply.null(),
+    }
 }
 
 fn hexists(cx: &mut Context<'_>, request: &Request<'_>) {

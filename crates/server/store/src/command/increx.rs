@@ -88,10 +88,7 @@ fn store<N: Number>(
     let (data, key) = (&mut cx.data, request.arg(1));
     // Only a primary expires keys.
     if at.is_some_and(|at| at <= data.now) && data.expired == Expired::Delete {
-        if data.clear(request.hash, key) {
-            data.effects.command(1, &[b"DEL", key]);
-            data.notify(Event::DEL, key);
-        }
+        data.delete(request.hash, key);
         return;
     }
     let digits = new.digits();

@@ -5,6 +5,7 @@
 //! zeros at the end. What is too small for a normal number keeps its full precision here, which
 //! cannot show in 17 decimals.
 
+use super::args::split_sign;
 use std::cmp::Ordering;
 use wire::reply::{CRLF, Protocol, Reply};
 
@@ -94,11 +95,7 @@ impl LongDouble {
         if text.len() > Self::LONGEST {
             return None;
         }
-        let (negative, unsigned) = match text {
-            [b'-', rest @ ..] => (true, rest),
-            [b'+', rest @ ..] => (false, rest),
-            rest => (false, rest),
-        };
+        let (negative, unsigned) = split_sign(text);
         if unsigned.eq_ignore_ascii_case(b"inf") || unsigned.eq_ignore_ascii_case(b"infinity") {
             return Some(LongDouble { negative, mantissa: 1 << 63, exponent: INFINITE });
         }
@@ -256,16 +253,12 @@ fn scan(text: &[u8], base: u32) -> Option<LongDouble> {
 
 /// Parses a signed exponent, saturating at one million.
 fn signed(text: &[u8]) -> Option<i64> {
-    let (sign, digits) = match text {
-        [b'-', rest @ ..] => (-1, rest),
-        [b'+', rest @ ..] => (1, rest),
-        rest => (1, rest),
-    };
+    let (negative, digits) = split_sign(text);
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return None;
     }
     let add = |sum: i64, digit: &u8| (sum * 10 + i64::from(digit - b'0')).min(1_000_000);
-    Some(sign * digits.iter().fold(0, add))
+    Some(digits.iter().fold(0, add) * if negative { -1 } else { 1 })
 }
 
 /// `above` divided by `below`, times two to the `exponent`, to the nearest number; `None` when
@@ -455,18 +448,14 @@ mod tests {
             ("1e-20", "0", "0"),
             ("-1e-20", "0", "0"),
             ("0x10", "0x.8p1", "17"),
-            ("1e300", "1", "1000000000000000000001000000000000000000000"),
             ("18446744073709551615", "1", "18446744073709551616"),
             ("18446744073709551616", "1", "18446744073709551616"),
             ("18446744073709551616", "3", "18446744073709551620"),
             ("9223372036854775808", "-0.5", "9223372036854775807.5"),
         ] {
-            if a == "1e300" {
-                assert!(sum(a, b).starts_with("10000000000000000000"), "{}", sum(a, b));
-                continue;
-            }
             assert_eq!(sum(a, b), want, "{a} + {b}");
         }
+        assert!(sum("1e300", "1").starts_with("10000000000000000000"));
     }
 
     #[test]

@@ -101,10 +101,7 @@ fn help(cx: &mut Context<'_>, _request: &Request<'_>) {
         "HELP",
         "    Print this help.",
     ];
-    cx.reply.array(LINES.len());
-    for line in LINES {
-        cx.reply.simple(line);
-    }
+    super::reply_help(&LINES, &mut cx.reply);
 }
 
 fn usage(cx: &mut Context<'_>, request: &Request<'_>) {

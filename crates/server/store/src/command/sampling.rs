@@ -1,5 +1,6 @@
 //! Random sampling for SRANDMEMBER, SPOP, HRANDFIELD and ZRANDMEMBER.
 
+use super::args::text;
 use crate::random::Random;
 
 /// Keeps `count` random items, using a partial Fisher-Yates shuffle.
@@ -52,13 +53,10 @@ pub(super) fn is_reply_too_large(count: i64, footprint: usize, len: usize) -> bo
 /// Parses a sample count: positive for distinct elements, negative to allow repeats.
 pub(super) fn parse_count(word: &[u8]) -> Result<i64, &'static str> {
     match wire::number::parse_i64(word) {
-        Some(i64::MIN) => {
-            Err("ERR value is out of range, value must between -9223372036854775807 and \
-                 9223372036854775807")
-        }
+        Some(i64::MIN) => Err(text::OUT_OF_SYMMETRIC_RANGE),
         Some(count) if count < -REPEATED_MAX => Err("ERR value is out of range"),
         Some(count) => Ok(count),
-        None => Err(super::args::text::NOT_INTEGER),
+        None => Err(text::NOT_INTEGER),
     }
 }
 

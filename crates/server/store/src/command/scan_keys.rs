@@ -1,6 +1,6 @@
 //! KEYS, SCAN and RANDOMKEY.
 
-use super::args::{is, text};
+use super::args::{is, split_sign, text};
 use super::{Args, Context, Expired, Handler, Request};
 use crate::keyspace::DbSlot;
 use crate::pack::Element;
@@ -15,16 +15,13 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] =
     &[(CommandId::Keys, keys), (CommandId::Randomkey, randomkey), (CommandId::Scan, scan)];
 
 /// Buffered bulk strings for an array whose length is not yet known.
+#[derive(Default)]
 pub(super) struct Found {
     bytes: Vec<u8>,
     count: usize,
 }
 
 impl Found {
-    pub(super) fn new() -> Self {
-        Found { bytes: Vec::new(), count: 0 }
-    }
-
     pub(super) fn add(&mut self, key: &[u8]) {
         Reply::new(&mut self.bytes, wire::reply::Protocol::Resp2).bulk(key);
         self.count += 1;
@@ -46,7 +43,7 @@ fn keys(cx: &mut Context<'_>, request: &Request<'_>) {
     let (now, rule) = (cx.data.now, cx.data.expired);
     let hidden = |entry: EntryRef<'_>| super::is_expired(entry, now, rule);
     let keyspace = &*cx.data.keyspace;
-    let mut found = Found::new();
+    let mut found = Found::default();
     if glob::is_literal(pattern) {
         let slot = if keyspace.is_slotted() { wire::slot::slot(pattern) } else { 0 };
         let table = keyspace.table(DbSlot::new(db, slot)).filter(|_| keyspace.is_listed(slot));
@@ -118,7 +115,7 @@ impl<'a> ScanOptions<'a> {
         collection: Option<Kind>,
     ) -> Result<Self, &'static str> {
         let mut args = Args::new(words);
-        let mut options = ScanOptions { ..ScanOptions::NONE };
+        let mut options = ScanOptions::NONE;
         while let Some(word) = args.next() {
             if is(word, "novalues") {
                 options.names_only = true;
@@ -163,12 +160,10 @@ impl<'a> ScanOptions<'a> {
 /// A cursor as strtoul reads it: empty is 0, a sign is allowed, and a NUL ends it.
 pub(super) fn parse_cursor(word: &[u8]) -> Option<u64> {
     let word = word.split(|&byte| byte == 0).next().unwrap_or_default();
-    let (negative, digits) = match word {
-        [] => return Some(0),
-        [b'-', rest @ ..] => (true, rest),
-        [b'+', rest @ ..] => (false, rest),
-        rest => (false, rest),
-    };
+    if word.is_empty() {
+        return Some(0);
+    }
+    let (negative, digits) = split_sign(word);
     if digits.is_empty() {
         return None;
     }
@@ -220,7 +215,7 @@ fn scan(cx: &mut Context<'_>, request: &Request<'_>) {
     };
     let slotted = cx.data.keyspace.is_slotted();
     let (db, now, rule) = (cx.data.db_slot.db(), cx.data.now, cx.data.expired);
-    let mut found = Found::new();
+    let mut found = Found::default();
     let mut expired: Vec<(DbSlot, Vec<u8>)> = Vec::new();
     let cursor = walk(cx, Cursor::of(number, slotted), options.count, |slot, entry| {
         if !super::is_expired(entry, now, rule) {

@@ -7,15 +7,10 @@ use crate::map::{Item, Map};
 use crate::value::View;
 
 /// The elements of one scan call and the next cursor (0 at the end).
+#[derive(Default)]
 pub(super) struct Step {
     pub(super) found: Found,
     pub(super) next: u64,
-}
-
-impl Default for Step {
-    fn default() -> Self {
-        Step { found: Found::new(), next: 0 }
-    }
 }
 
 /// Runs one scan call on the first key. `visit` gets the value, options and cursor, and returns

@@ -14,7 +14,7 @@ mod release;
 mod trim;
 
 use super::args::text;
-use super::{Data, Handler, Request, finish};
+use super::{Data, Handler, Request, finish, reply_help};
 use crate::effects::Effects;
 use crate::stream::{Entry, Group, Log, Stream};
 use crate::table::{Edit, EntryRef, Hash};
@@ -49,11 +49,11 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
         finish(group::create_consumer(cx, request), cx)
     }),
     (CommandId::XgroupDelconsumer, |cx, request| finish(group::delete_consumer(cx, request), cx)),
-    (CommandId::XgroupHelp, |cx, _| help(group::HELP, &mut cx.reply)),
+    (CommandId::XgroupHelp, |cx, _| reply_help(group::HELP, &mut cx.reply)),
     (CommandId::XinfoStream, |cx, request| finish(info::stream(cx, request), cx)),
     (CommandId::XinfoGroups, |cx, request| finish(info::groups(cx, request), cx)),
     (CommandId::XinfoConsumers, |cx, request| finish(info::consumers(cx, request), cx)),
-    (CommandId::XinfoHelp, |cx, _| help(info::HELP, &mut cx.reply)),
+    (CommandId::XinfoHelp, |cx, _| reply_help(info::HELP, &mut cx.reply)),
 ];
 
 /// `Ok` if the handler replied; otherwise the error to reply with.
@@ -61,11 +61,6 @@ type Outcome = Result<(), ErrorReply>;
 
 /// A key's hash and name.
 type Key<'a> = (Hash, &'a [u8]);
-
-fn help(lines: &[&str], reply: &mut Reply<'_>) {
-    reply.array(lines.len());
-    lines.iter().for_each(|line| reply.simple(line));
-}
 
 /// The stream that a key holds, if it holds anything.
 fn held(entry: Option<EntryRef<'_>>) -> Result<Option<&Stream>, &'static str> {

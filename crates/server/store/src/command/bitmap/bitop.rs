@@ -39,10 +39,7 @@ pub(super) fn bitop(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &
     cx.reply.integer(result.len() as i64);
     let hash = cx.data.keyspace.hash(key);
     if result.is_empty() {
-        if cx.data.clear(hash, key) {
-            cx.data.effects.command(1, &[b"DEL", key]);
-            cx.data.notify(Event::DEL, key);
-        }
+        cx.data.delete(hash, key);
         return Ok(());
     }
     let value = match result.len() {

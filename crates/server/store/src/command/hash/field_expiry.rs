@@ -6,7 +6,7 @@
 use super::field_options::{
     ExOptions, ExpiryOption, FieldList, WRONG_COUNT, only_fields, parse_time,
 };
-use super::{as_hash, new_value, remove_fields};
+use super::{as_hash, new_value, remove_fields, reply_value};
 use crate::command::args::text;
 use crate::command::expiry::Conditions;
 use crate::command::set_options::Unit;
@@ -164,13 +164,6 @@ fn ttl(cx: &mut Context<'_>, request: &Request<'_>, unit: Unit) -> Outcome {
         });
     }
     Ok(())
-}
-
-fn reply_value(value: Option<Value<'_>>, reply: &mut Reply<'_>) {
-    match value {
-        Some(value) => value.element.reply(reply),
-        None => reply.null(),
-    }
 }
 
 /// Parses the arguments of HGETEX, or of HSETEX if `sets`.

@@ -18,8 +18,7 @@ pub(super) fn spop(cx: &mut Context<'_>, request: &Request<'_>) {
         [_, _] => pop_one(cx, request),
         [_, _, count] => match wire::number::parse_i64(count) {
             Some(count @ 0..) => pop_many(cx, request, count as usize),
-            Some(_) => cx.reply.error("ERR value is out of range, must be positive"),
-            None => cx.reply.error("ERR value is out of range, must be positive"),
+            _ => cx.reply.error("ERR value is out of range, must be positive"),
         },
         _ => cx.reply.error(text::SYNTAX),
     }
@@ -29,9 +28,7 @@ fn pop_one(cx: &mut Context<'_>, request: &Request<'_>) {
     let hasher = cx.data.keyspace.hasher();
     let key = request.arg(1);
     let mut random = cx.data.keyspace.random.clone();
-    let Some(mut edit) = cx.data.edit_existing(request.hash, key) else {
-        return cx.reply.null();
-    };
+    let Some(mut edit) = cx.data.edit_existing(request.hash, key) else { return cx.reply.null() };
     let member = match as_set(edit.entry()) {
         Err(error) => return cx.reply.error(error),
         Ok(set) => set.and_then(|set| set.random(|| random.number())).map(Element::to_vec),

@@ -31,10 +31,10 @@ pub(super) fn xcfgset(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     for option in request.args[2..].chunks(2) {
         match option {
             [name, word] if is(name, "idmp-duration") => {
-                read_limit(&mut duration, word, ("IDMP-DURATION", most.duration, "seconds"))?;
+                read_limit(&mut duration, word, "IDMP-DURATION", most.duration, "seconds")?;
             }
             [name, word] if is(name, "idmp-maxsize") => {
-                read_limit(&mut max_size, word, ("IDMP-MAXSIZE", most.max_size, "entries"))?;
+                read_limit(&mut max_size, word, "IDMP-MAXSIZE", most.max_size, "entries")?;
             }
             _ => return Err(text::SYNTAX.into()),
         }
@@ -54,8 +54,7 @@ pub(super) fn xcfgset(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     Ok(())
 }
 
-fn read_limit(limit: &mut Option<u64>, word: &[u8], about: (&str, u64, &str)) -> Outcome {
-    let (name, most, unit) = about;
+fn read_limit(limit: &mut Option<u64>, word: &[u8], name: &str, most: u64, unit: &str) -> Outcome {
     let error = |text: String| ErrorReply(text.into_bytes().into());
     if limit.is_some() {
         return Err(error(format!("ERR {name} specified multiple times")));
