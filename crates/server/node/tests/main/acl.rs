@@ -1,6 +1,6 @@
 //! ACL with replication, the AOF and a failing disk.
 
-use crate::deployment::{Deployment, line, show};
+use crate::deployment::{Deployment, line, replies};
 use machine::Span;
 
 #[test]
@@ -71,7 +71,6 @@ fn concurrent_saves_and_loads_all_get_their_replies() {
     }
     d.world.run_for(Span::secs(60));
     for client in &clients {
-        let replies: Vec<String> = client.borrow().replies.iter().map(show).collect();
-        assert_eq!(replies, ["OK", "OK", "QUEUED", "OK", "OK", "default saved"]);
+        assert_eq!(replies(client), ["OK", "OK", "QUEUED", "OK", "OK", "default saved"]);
     }
 }

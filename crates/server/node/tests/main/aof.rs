@@ -40,7 +40,7 @@ fn an_aof_that_is_enabled_during_a_shutdown_is_completed() {
         }
         d.ask(0, "MSET a 1 b 2");
         assert_eq!(d.ask(0, "CONFIG SET rdb-key-save-delay 8000000"), "OK");
-        d.client(0).borrow_mut().outgoing.push_back(line(shutdown));
+        d.send(0, line(shutdown));
         d.world.run_for(Span::secs(1));
         assert_eq!(d.ask(0, "CONFIG SET appendonly yes"), "OK");
         let machine = d.machines[0];

@@ -1,12 +1,8 @@
 //! The memory that a snapshot or the AOF holds is bounded: writers wait, and a snapshot whose
 //! consumer has stopped is aborted.
 
-use crate::deployment::{Deployment, request};
+use crate::deployment::{Client, Deployment, request};
 use machine::Span;
-use std::cell::RefCell;
-use std::rc::Rc;
-
-use sim::local_client::ClientQueue;
 
 const KEYS: usize = 3_000;
 /// Short enough to be copied, so that few commands push much out.
@@ -14,14 +10,14 @@ const LEN: usize = 30_000;
 const MIB: usize = 1 << 20;
 
 /// Sets all keys in one pipeline.
-fn write_all(desk: &Rc<RefCell<ClientQueue>>, fill: u8) {
+fn write_all(desk: &Client, fill: u8) {
     let value = vec![fill; LEN];
     let requests = (0..KEYS).map(|n| request(&[b"SET", format!("key:{n}").as_bytes(), &value]));
     desk.borrow_mut().replies.clear();
     desk.borrow_mut().outgoing.extend(requests);
 }
 
-fn written(desk: &Rc<RefCell<ClientQueue>>) -> usize {
+fn written(desk: &Client) -> usize {
     desk.borrow().replies.len()
 }
 

@@ -1,23 +1,14 @@
 //! Blocking list commands, and the writes that unblock them.
 
-use crate::deployment::{Deployment, line};
+use crate::deployment::{Client, Deployment, line, replies, say};
 use machine::Span;
-use sim::local_client::ClientQueue;
-use std::cell::RefCell;
-use std::rc::Rc;
-use wire::value::Value;
 
 /// Returns a new client that is blocked in this command.
-fn waiter(d: &mut Deployment, words: &str) -> Rc<RefCell<ClientQueue>> {
-    let desk = d.client(0);
-    desk.borrow_mut().outgoing.push_back(line(words));
+fn waiter(d: &mut Deployment, words: &str) -> Client {
+    let desk = d.send(0, line(words));
     d.world.run_for(Span::millis(100));
     assert!(desk.borrow().replies.is_empty(), "{words} does not wait");
     desk
-}
-
-fn replies(desk: &Rc<RefCell<ClientQueue>>) -> Vec<Value> {
-    desk.borrow_mut().replies.drain(..).collect()
 }
 
 #[test]
@@ -34,13 +25,9 @@ fn blpop_is_served_by_any_command_that_creates_the_list() {
     ];
     for (lines, what) in ways {
         let desk = waiter(&mut d, "BLPOP k 0");
-        lines.iter().for_each(|words| drop(d.ask(0, words)));
+        d.ask_all(0, lines);
         d.world.run_for(Span::millis(100));
-        let reply = replies(&desk).pop().unwrap_or_else(|| panic!("{what} brings nothing"));
-        assert!(
-            matches!(&reply, Value::Array(items) if items[1].as_bytes() == Some(b"a")),
-            "{what}"
-        );
+        assert_eq!(replies(&desk), ["k a"], "{what}");
         assert_eq!(d.ask(0, "EXISTS k"), ":0", "{what}");
     }
     assert_eq!(d.info(0, "blocked_clients"), "0");
@@ -52,20 +39,18 @@ fn client_pause_does_not_extend_a_blocking_timeout() {
     let desk = waiter(&mut d, "BLPOP key 10");
     d.world.run_for(Span::secs(4));
     // The key is gone when the pause ends.
-    for words in ["MULTI", "CLIENT PAUSE 3000 WRITE", "RPUSH key a", "PEXPIRE key 1000", "EXEC"] {
-        d.ask(0, words);
-    }
+    d.ask_all(0, &["MULTI", "CLIENT PAUSE 3000 WRITE", "RPUSH key a", "PEXPIRE key 1000", "EXEC"]);
     d.world.run_for(Span::secs(5));
-    assert_eq!(replies(&desk), []);
+    assert!(replies(&desk).is_empty());
     assert_eq!(d.info(0, "clients_in_timeout_table"), "1");
     d.world.run_for(Span::secs(2));
-    assert_eq!(replies(&desk), [Value::Null]);
+    assert_eq!(replies(&desk), ["(null)"]);
     // The next blocking command has its own timeout.
-    desk.borrow_mut().outgoing.push_back(line("BLPOP key 5"));
+    say(&desk, "BLPOP key 5");
     d.world.run_for(Span::secs(4));
-    assert_eq!(replies(&desk), []);
+    assert!(replies(&desk).is_empty());
     d.world.run_for(Span::secs(2));
-    assert_eq!(replies(&desk), [Value::Null]);
+    assert_eq!(replies(&desk), ["(null)"]);
 }
 
 #[test]
@@ -94,17 +79,10 @@ fn a_blocked_request_counts_toward_client_memory() {
 fn a_client_of_a_writable_replica_is_served_by_what_the_primary_writes() {
     let mut d = Deployment::with(54, 2, |config| config.replica.read_only = false);
     d.attach(1, 0);
-    let desk = d.client(1);
-    desk.borrow_mut().outgoing.push_back(line("BLPOP k 0"));
+    let desk = d.send(1, line("BLPOP k 0"));
     d.world.run_for(Span::millis(100));
     // Blocked clients are not served within a transaction, and the list is gone at its end.
-    for words in ["MULTI", "RPUSH k a", "DEL k", "EXEC", "RPUSH k b"] {
-        d.ask(0, words);
-    }
+    d.ask_all(0, &["MULTI", "RPUSH k a", "DEL k", "EXEC", "RPUSH k b"]);
     d.world.run_for(Span::millis(100));
-    let replies = replies(&desk);
-    assert!(
-        matches!(&replies[..], [Value::Array(items)] if items[1].as_bytes() == Some(b"b")),
-        "{replies:?}"
-    );
+    assert_eq!(replies(&desk), ["k b"]);
 }

@@ -1,13 +1,8 @@
 //! Scripts that run for seconds: what continues concurrently, and what has to wait.
 
-use crate::deployment::{Deployment, line, request, show};
+use crate::deployment::{Client, Deployment, line, replies, request};
 use machine::Span;
 use node::config::Allowed;
-use sim::local_client::ClientQueue;
-use std::cell::RefCell;
-use std::rc::Rc;
-
-type Client = Rc<RefCell<ClientQueue>>;
 
 /// A script in which `rest(n)` lasts for n seconds, or up to one less.
 fn eval(text: &str) -> Vec<u8> {
@@ -26,8 +21,7 @@ fn eval(text: &str) -> Vec<u8> {
 
 /// A new client, whose requests have reached a server.
 fn sent(d: &mut Deployment, server: usize, requests: &[Vec<u8>]) -> Client {
-    let client = d.client(server);
-    client.borrow_mut().outgoing.push_back(requests.concat());
+    let client = d.send(server, requests.concat());
     pass(d, server, 400);
     client
 }
@@ -41,10 +35,6 @@ fn pass(d: &mut Deployment, server: usize, millis: u64) {
         d.world.resume(d.machines[server]);
         d.world.run_for(Span::micros(10));
     }
-}
-
-fn replies(client: &Client) -> Vec<String> {
-    client.borrow_mut().replies.drain(..).map(|value| show(&value)).collect()
 }
 
 /// It lasts for longer than `repl-timeout`.
@@ -157,9 +147,7 @@ fn a_key_that_expires_in_a_script_also_expires_on_replicas() {
     let mut d = Deployment::with(9, 2, |config| config.admission.debug_command = Allowed::Yes);
     d.attach(1, 0);
     d.ask(0, "DEBUG SET-ACTIVE-EXPIRE 0");
-    for words in ["SADD old x", "SADD new y", "PEXPIRE old 10"] {
-        d.ask(0, words);
-    }
+    d.ask_all(0, &["SADD old x", "SADD new y", "PEXPIRE old 10"]);
     sent(&mut d, 0, &[eval("rest(2) redis.call('sunionstore', 'all', 'old', 'new')")]);
     pass(&mut d, 0, 3000);
     assert_eq!([d.ask(0, "SMEMBERS all"), d.ask(1, "SMEMBERS all")], ["y", "y"]);

@@ -12,8 +12,7 @@ fn client_pause_stops_the_replication_stream() {
     d.ask(0, "SET short 1 PX 500");
     assert_eq!(d.ask(0, "CLIENT PAUSE 20000 WRITE"), "OK");
     let before = d.info(0, "master_repl_offset");
-    let writer = d.client(0);
-    writer.borrow_mut().outgoing.push_back(line("INCR k"));
+    let writer = d.send(0, line("INCR k"));
     // Long enough for replication PINGs to be due and for the key to expire.
     d.world.run_for(Span::secs(4));
     assert_eq!(d.ask(0, "GET short"), "(null)");
@@ -32,12 +31,9 @@ fn client_pause_stops_the_replication_stream() {
 fn a_client_killed_during_a_pause_does_not_write_after_it() {
     let mut d = Deployment::new(43, 1);
     assert_eq!(d.ask(0, "CLIENT PAUSE 20000 WRITE"), "OK");
-    let writer = d.client(0);
-    writer.borrow_mut().outgoing.push_back(line("SET k 1"));
+    let writer = d.send(0, line("SET k 1"));
     d.world.run_for(Span::millis(50));
-    for words in ["MULTI", "CLIENT KILL TYPE normal", "CLIENT UNPAUSE", "EXEC"] {
-        d.ask(0, words);
-    }
+    d.ask_all(0, &["MULTI", "CLIENT KILL TYPE normal", "CLIENT UNPAUSE", "EXEC"]);
     d.world.run_for(Span::millis(50));
     assert!(writer.borrow().replies.is_empty());
     assert_eq!(d.ask(0, "EXISTS k"), ":0");
@@ -53,9 +49,7 @@ fn a_replica_over_its_output_buffer_limit_is_disconnected() {
     d.world.link(d.hosts[0], d.hosts[1]).bandwidth = Some(10 << 10);
     let value = "v".repeat(100_000);
     for n in 0..70 {
-        let key = format!("k{n}");
-        let set = request(&[b"SET", key.as_bytes(), value.as_bytes()]);
-        d.try_ask(0, set).expect("an answer");
+        d.ask(0, &format!("SET k{n} {value}"));
     }
     d.world.run_for(Span::secs(1));
     assert_eq!(d.logged(0, "for overcoming of output buffer limits"), 1);
@@ -120,8 +114,7 @@ fn a_paused_replica_with_a_full_buffer_stays_connected() {
     assert_eq!(d.ask(1, "CLIENT PAUSE 60000 WRITE"), "OK");
     let value = vec![b'v'; 1 << 20];
     for n in 0..24 {
-        let set = request(&[b"SET", format!("k{n}").as_bytes(), &value]);
-        d.try_ask(0, set).expect("an answer");
+        d.ask_words(0, &[b"SET", format!("k{n}").as_bytes(), &value]);
     }
     // Several times `repl-timeout`.
     d.world.run_for(Span::secs(20));

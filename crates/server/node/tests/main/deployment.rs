@@ -11,13 +11,16 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use wire::value::Value;
 
+/// The requests and replies of a simulated client.
+pub(crate) type Client = Rc<RefCell<ClientQueue>>;
+
 pub(crate) struct Deployment {
     pub(crate) world: World,
     pub(crate) hosts: Vec<HostId>,
     pub(crate) machines: Vec<Address>,
     clients: HostId,
-    desks: Vec<Rc<RefCell<ClientQueue>>>,
-    chatters: Vec<Rc<RefCell<ClientQueue>>>,
+    desks: Vec<Client>,
+    chatters: Vec<Client>,
     /// The highest offset seen, by server and replication ID.
     offsets: BTreeMap<(usize, String), u64>,
 }
@@ -53,12 +56,8 @@ fn machine(number: usize, seed: u64, adjust: fn(&mut Config)) -> Box<Node> {
 }
 
 pub(crate) fn request(words: &[&[u8]]) -> Vec<u8> {
-    let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
-    for word in words {
-        bytes.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());
-        bytes.extend_from_slice(word);
-        bytes.extend_from_slice(b"\r\n");
-    }
+    let mut bytes = Vec::new();
+    wire::request::encode(words, &mut bytes);
     bytes
 }
 
@@ -74,6 +73,16 @@ pub(crate) fn show(value: &Value) -> String {
         Value::Array(items) => items.iter().map(show).collect::<Vec<_>>().join(" "),
         other => String::from_utf8_lossy(other.as_bytes().unwrap_or_default()).into_owned(),
     }
+}
+
+/// Queues a request of a client.
+pub(crate) fn say(client: &Client, words: &str) {
+    client.borrow_mut().outgoing.push_back(line(words));
+}
+
+/// The replies that a client has received since the last call.
+pub(crate) fn replies(client: &Client) -> Vec<String> {
+    client.borrow_mut().replies.drain(..).map(|value| show(&value)).collect()
 }
 
 impl Deployment {
@@ -104,12 +113,19 @@ impl Deployment {
     }
 
     /// Connects a new client to a server.
-    pub(crate) fn client(&mut self, server: usize) -> Rc<RefCell<ClientQueue>> {
+    pub(crate) fn client(&mut self, server: usize) -> Client {
         let desk = Rc::new(RefCell::new(ClientQueue::default()));
         let (target, copy) = (SocketAddr::new(ip(server), 6379), Rc::clone(&desk));
         self.world
             .start(self.clients, move |_| Box::new(LocalClient::new(target, Rc::clone(&copy))));
         desk
+    }
+
+    /// Connects a new client, which sends these bytes once time advances.
+    pub(crate) fn send(&mut self, server: usize, bytes: Vec<u8>) -> Client {
+        let client = self.client(server);
+        client.borrow_mut().outgoing.push_back(bytes);
+        client
     }
 
     /// Starts a load generator that sends a request every two milliseconds.
@@ -190,6 +206,16 @@ impl Deployment {
         show(
             &reply.unwrap_or_else(|| panic!("no answer to {words:?} at {server}: {}", self.tail())),
         )
+    }
+
+    /// Like [`Deployment::ask`], for arguments that are binary or contain spaces.
+    pub(crate) fn ask_words(&mut self, server: usize, words: &[&[u8]]) -> String {
+        show(&self.try_ask(server, request(words)).expect("an answer"))
+    }
+
+    /// Sends commands one after the other, and returns the last reply.
+    pub(crate) fn ask_all(&mut self, server: usize, commands: &[&str]) -> String {
+        commands.iter().fold(String::new(), |_, words| self.ask(server, words))
     }
 
     /// The last lines of the transcript.

@@ -20,10 +20,6 @@ fn writer() -> impl FnMut() -> Vec<u8> {
     }
 }
 
-fn number(d: &mut Deployment, server: usize, field: &str) -> u64 {
-    d.info(server, field).parse().unwrap_or_else(|_| panic!("{field} is no number"))
-}
-
 fn limit(d: &mut Deployment, server: usize, policy: &str) {
     d.ask(server, &format!("CONFIG SET maxmemory-policy {policy} maxmemory {LIMIT}"));
 }
@@ -47,8 +43,8 @@ fn evictions_are_replicated_under_every_policy() {
         d.world.run_for(Span::secs(3));
         d.hush();
         d.world.run_for(Span::secs(1));
-        assert!(number(&mut d, 0, "evicted_keys") > 500, "{policy}");
-        let used = number(&mut d, 0, "used_memory");
+        assert!(d.count(0, "evicted_keys") > 500, "{policy}");
+        let used = d.count(0, "used_memory");
         // The last write triggers eviction only with the next command.
         assert!((LIMIT / 2..=LIMIT + 1000).contains(&used), "{used} under {policy}");
         d.assert_equal(1, 0);
@@ -73,25 +69,22 @@ fn noeviction_evicts_nothing_and_rejects_writes() {
     assert!(d.ask(0, "EXEC").starts_with("-EXECABORT"));
     // Queued while there was room.
     d.ask(0, "CONFIG SET maxmemory 0");
-    for words in ["MULTI", "SET a 1", "CONFIG SET maxmemory 1", "SET b 1"] {
-        d.ask(0, words);
-    }
+    d.ask_all(0, &["MULTI", "SET a 1", "CONFIG SET maxmemory 1", "SET b 1"]);
     assert_eq!(d.ask(0, "EXEC"), "OK OK OK", "what runs is not refused half-way");
     d.ask(0, "CONFIG SET maxmemory 0");
     d.ask(0, "MULTI");
     d.ask(0, "SET c 1");
-    let other = d.client(0);
-    other.borrow_mut().outgoing.push_back(line("CONFIG SET maxmemory 1"));
+    d.send(0, line("CONFIG SET maxmemory 1"));
     d.world.run_for(Span::millis(100));
     let exec = d.ask(0, "EXEC");
     assert_eq!(exec, format!("-EXECABORT Transaction discarded because of: {}", &OOM[1..]));
     assert_eq!(d.ask(0, "DEL kept"), ":1");
     assert_eq!(d.info(0, "evicted_keys"), "0");
     d.world.run_for(Span::secs(3));
-    assert!(number(&mut d, 0, "current_eviction_exceeded_time") >= 3000);
+    assert!(d.count(0, "current_eviction_exceeded_time") >= 3000);
     d.ask(0, "CONFIG SET maxmemory 0");
     assert_eq!(d.info(0, "current_eviction_exceeded_time"), "0");
-    assert!(number(&mut d, 0, "total_eviction_exceeded_time") >= 3000);
+    assert!(d.count(0, "total_eviction_exceeded_time") >= 3000);
 }
 
 #[test]
@@ -108,7 +101,7 @@ fn volatile_policies_evict_only_keys_with_a_ttl() {
             refused += usize::from(reply.starts_with("-OOM"));
         }
         assert_eq!(refused, 0, "{policy}");
-        assert!(number(&mut d, 0, "evicted_keys") > 1000);
+        assert!(d.count(0, "evicted_keys") > 1000);
         for n in 0..200 {
             assert_eq!(d.ask(0, &format!("EXISTS kept:{n}")), ":1");
         }
@@ -129,17 +122,17 @@ fn an_idle_server_evicts_down_to_a_lowered_maxmemory() {
     for n in 0..8000 {
         d.ask(0, &format!("SET key:{n} {}", "v".repeat(100)));
     }
-    let limit = number(&mut d, 0, "used_memory") - 800_000;
+    let limit = d.count(0, "used_memory") - 800_000;
     d.ask(0, &format!("CONFIG SET maxmemory-policy allkeys-lru maxmemory {limit}"));
     d.world.run_for(Span::secs(5));
-    assert!(number(&mut d, 0, "used_memory") <= limit);
-    let evicted = number(&mut d, 0, "evicted_keys");
+    assert!(d.count(0, "used_memory") <= limit);
+    let evicted = d.count(0, "evicted_keys");
     assert!((5000..7500).contains(&evicted), "{evicted} keys of about 130 bytes for 800,000");
     // Nothing is evicted while clients are paused.
     d.ask(0, "CLIENT PAUSE 2000 WRITE");
     d.ask(0, "CONFIG SET maxmemory 1");
     d.world.run_for(Span::secs(1));
-    assert_eq!(number(&mut d, 0, "evicted_keys"), evicted);
+    assert_eq!(d.count(0, "evicted_keys"), evicted);
     d.world.run_for(Span::secs(20));
     assert_eq!(d.ask(0, "DBSIZE"), ":0");
 }
@@ -151,11 +144,11 @@ fn an_evicted_key_is_deleted_or_unlinked_in_the_stream() {
         d.attach(1, 0);
         d.ask(0, "SET a 1");
         d.ask(0, &format!("CONFIG SET lazyfree-lazy-eviction {lazy}"));
-        let before = number(&mut d, 0, "master_repl_offset");
+        let before = d.count(0, "master_repl_offset");
         d.ask(0, "CONFIG SET maxmemory-policy allkeys-random maxmemory 1");
         d.world.run_for(Span::secs(1));
         assert_eq!(d.ask(1, "DBSIZE"), ":0");
-        number(&mut d, 0, "master_repl_offset") - before
+        d.count(0, "master_repl_offset") - before
     };
     assert_eq!(added("no"), b"*2\r\n$3\r\nDEL\r\n$1\r\na\r\n".len() as u64);
     assert_eq!(added("yes"), b"*2\r\n$6\r\nUNLINK\r\n$1\r\na\r\n".len() as u64);

@@ -1,15 +1,14 @@
 //! Replication under partitions, kills and slow links.
 
-use crate::deployment::{Deployment, line, request};
+use crate::deployment::{Deployment, line};
 use crate::replication::writer;
 use machine::Span;
 
 /// Keys enough for a snapshot that takes a while on a slow link.
-fn fill(d: &mut Deployment, server: usize) {
-    d.ask(server, "CONFIG SET rdbcompression no");
+fn fill(d: &mut Deployment) {
+    d.ask(0, "CONFIG SET rdbcompression no");
     for n in 0..400 {
-        let (key, value) = (format!("big:{n}"), format!("{n}:").repeat(500));
-        d.try_ask(server, request(&[b"SET", key.as_bytes(), value.as_bytes()])).expect("an answer");
+        d.ask(0, &format!("SET big:{n} {}", format!("{n}:").repeat(500)));
     }
 }
 
@@ -82,7 +81,7 @@ fn an_empty_primary_that_gets_data_is_still_refused() {
 fn a_kill_during_a_full_sync_leaves_no_partial_data() {
     for seed in 0..6 {
         let mut d = Deployment::new(seed, 2);
-        fill(&mut d, 0);
+        fill(&mut d);
         d.ask(1, "SET own 1");
         d.world.link(d.hosts[0], d.hosts[1]).bandwidth = Some(200 << 10);
         d.follow(1, 0);
@@ -111,7 +110,7 @@ fn a_kill_during_a_full_sync_leaves_no_partial_data() {
 #[test]
 fn a_slow_link_takes_a_snapshot_and_the_writes_meanwhile() {
     let mut d = Deployment::new(3, 2);
-    fill(&mut d, 0);
+    fill(&mut d);
     d.world.link(d.hosts[0], d.hosts[1]).bandwidth = Some(60 << 10);
     d.chatter(0, writer(3));
     d.follow(1, 0);
@@ -125,8 +124,7 @@ fn a_slow_link_takes_a_snapshot_and_the_writes_meanwhile() {
 fn a_replica_stalled_in_a_full_sync_is_disconnected() {
     let mut d = Deployment::new(4, 3);
     for n in 0..3 {
-        let (key, value) = (format!("huge:{n}"), vec![b'h'; 3 << 20]);
-        d.try_ask(0, request(&[b"SET", key.as_bytes(), &value])).expect("an answer");
+        d.ask_words(0, &[b"SET", format!("huge:{n}").as_bytes(), &vec![b'h'; 3 << 20]]);
     }
     // Equal letters would be compressed away.
     d.ask(0, "CONFIG SET rdbcompression no");
@@ -190,7 +188,7 @@ fn a_sub_replica_stays_in_sync_when_its_primary_is_promoted() {
 fn a_received_snapshot_survives_a_crash_of_the_machine() {
     for seed in 0..8 {
         let mut d = Deployment::new(seed, 2);
-        fill(&mut d, 0);
+        fill(&mut d);
         d.attach(1, 0);
         d.world.run_for(Span::millis(20));
         let host = d.hosts[1];

@@ -246,8 +246,7 @@ fn a_sync_under_load_ends_when_the_link_carries_the_load() {
             config.rdb.compression = false;
         });
         for n in 0..200 {
-            let (key, value) = (format!("big:{n}"), vec![b'v'; 100_000]);
-            d.try_ask(0, request(&[b"SET", key.as_bytes(), &value])).expect("an answer");
+            d.ask(0, &format!("SET big:{n} {}", "v".repeat(100_000)));
         }
         d.ask(0, &format!("CONFIG SET repl-diskless-sync {straight}"));
         d.ask(1, &format!("CONFIG SET repl-diskless-load {load}"));
@@ -277,8 +276,7 @@ fn a_load_takes_the_time_that_key_load_delay_asks_for() {
     for load in ["disabled", "swapdb"] {
         let mut d = Deployment::new(8, 2);
         for n in 0..100 {
-            let (key, value) = (format!("k:{n}"), vec![b'v'; 10_000]);
-            d.try_ask(0, request(&[b"SET", key.as_bytes(), &value])).expect("an answer");
+            d.ask(0, &format!("SET k:{n} {}", "v".repeat(10_000)));
         }
         d.ask(0, "CONFIG SET rdbcompression no");
         d.ask(1, "CONFIG SET key-load-delay 20000");
@@ -302,8 +300,7 @@ fn a_shutdown_save_that_replaces_the_bgsave_of_a_sync_is_not_sent_to_replicas() 
         d.chatter(0, || request(&[b"INCR", b"counter"]));
         d.follow(1, 0);
         d.world.run_for(Span::millis(300));
-        let desk = d.client(0);
-        desk.borrow_mut().outgoing.push_back(request(&[b"SHUTDOWN", b"SAVE", b"NOW"]));
+        d.send(0, request(&[b"SHUTDOWN", b"SAVE", b"NOW"]));
         d.world.run_for(Span::millis(100));
         assert_eq!(d.ask(0, "SHUTDOWN ABORT"), "OK");
         d.wait(1, "master_link_status", "up");

@@ -1,7 +1,7 @@
 //! Function libraries are data: replicas and files have them, and they run without being loaded
 //! again.
 
-use crate::deployment::{Deployment, line, request, show};
+use crate::deployment::{Deployment, line, replies, request};
 use machine::Span;
 use node::config::Config;
 use std::cell::Cell;
@@ -14,8 +14,7 @@ const SHOP: &str = "#!lua name=shop
     end)";
 
 fn load(d: &mut Deployment, text: &str) -> String {
-    let reply = d.try_ask(0, request(&[b"FUNCTION", b"LOAD", b"REPLACE", text.as_bytes()]));
-    show(&reply.expect("an answer"))
+    d.ask_words(0, &[b"FUNCTION", b"LOAD", b"REPLACE", text.as_bytes()])
 }
 
 #[test]
@@ -53,8 +52,7 @@ fn functions_survive_a_restart() {
         let payload = d.try_ask(0, request(&[b"FUNCTION", b"DUMP"])).expect("an answer");
         assert_eq!(d.ask(0, "FUNCTION FLUSH"), "OK");
         let payload = payload.as_bytes().expect("a string");
-        let reply = d.try_ask(0, request(&[b"FUNCTION", b"RESTORE", payload]));
-        assert_eq!(show(&reply.expect("an answer")), "OK");
+        assert_eq!(d.ask_words(0, &[b"FUNCTION", b"RESTORE", payload]), "OK");
         if !logged {
             assert_eq!(d.ask(0, "SAVE"), "OK");
         }
@@ -68,14 +66,12 @@ fn functions_survive_a_restart() {
 fn a_running_function_shows_in_stats_and_can_be_killed() {
     let mut d = Deployment::new(4, 1);
     load(&mut d, "#!lua name=a\nredis.register_function('f', function() while true do end end)");
-    let caller = d.client(0);
-    caller.borrow_mut().outgoing.push_back(line("FCALL f 1 k"));
+    let caller = d.send(0, line("FCALL f 1 k"));
     d.world.run_for(Span::millis(100));
     let stats = d.ask(0, "FUNCTION STATS");
     assert!(stats.starts_with("running_script name f command FCALL f 1 k duration_ms"), "{stats}");
     assert!(d.ask(0, "SCRIPT KILL").starts_with("-BUSY"));
     assert_eq!(d.ask(0, "FUNCTION KILL"), "OK");
     assert!(d.ask(0, "FUNCTION STATS").starts_with("running_script (null)"));
-    let reply = caller.borrow_mut().replies.pop_front().expect("an answer");
-    assert!(show(&reply).starts_with("-ERR Script killed by user with FUNCTION KILL"));
+    assert!(replies(&caller)[0].starts_with("-ERR Script killed by user with FUNCTION KILL"));
 }

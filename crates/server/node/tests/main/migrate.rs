@@ -1,12 +1,7 @@
 //! MIGRATE between Holdfast servers: concurrent commands, errors, and where the keys end up.
 
-use crate::deployment::{Deployment, ip, line, request};
+use crate::deployment::{Client, Deployment, ip, line, replies, say};
 use machine::Span;
-use sim::local_client::ClientQueue;
-use std::cell::RefCell;
-use std::rc::Rc;
-
-type Client = Rc<RefCell<ClientQueue>>;
 
 /// Builds a `MIGRATE` command with server 1 as the target.
 fn migrate(rest: &str) -> String {
@@ -15,20 +10,9 @@ fn migrate(rest: &str) -> String {
 
 /// Another client of server 0 sends this.
 fn send(d: &mut Deployment, words: &str) -> Client {
-    let client = d.client(0);
-    client.borrow_mut().outgoing.push_back(line(words));
+    let client = d.send(0, line(words));
     d.world.run_for(Span::millis(100));
     client
-}
-
-/// The replies that a client has received so far.
-fn replies(client: &Client) -> Vec<String> {
-    let replies = &client.borrow().replies;
-    let text = |value: &wire::value::Value| match value {
-        wire::value::Value::Error(text) => format!("-{}", String::from_utf8_lossy(text)),
-        other => String::from_utf8_lossy(other.as_bytes().unwrap_or(b"?")).into_owned(),
-    };
-    replies.iter().map(text).collect()
 }
 
 #[test]
@@ -44,11 +28,7 @@ fn keys_arrive_with_their_ttl_and_are_deleted_from_the_source_and_its_replicas()
     assert_eq!(d.ask(0, &migrate("a 0 1000")), busy);
     assert_eq!(d.ask(0, "GET a"), "1");
     let words = ["MIGRATE", "10.0.0.2", "6379", "", "3", "1000", "REPLACE", "KEYS", "a", "b", "x"];
-    let bytes = request(&words.map(str::as_bytes));
-    assert_eq!(
-        d.try_ask(0, bytes).map(|reply| reply.as_bytes() == Some(b"OK".as_slice())),
-        Some(true)
-    );
+    assert_eq!(d.ask_words(0, &words.map(str::as_bytes)), "OK");
     assert_eq!(d.ask(0, "MGET a b c"), "(null) (null) 3");
     assert_eq!(d.info(0, "migrate_cached_sockets"), "1");
     d.ask(1, "SELECT 3");
@@ -68,11 +48,7 @@ fn keys_arrive_with_their_ttl_and_are_deleted_from_the_source_and_its_replicas()
     d.ask(0, "SETRANGE big 3000000 end");
     d.ask(0, "SETRANGE big2 3000000 end");
     let words = ["MIGRATE", "10.0.0.2", "6379", "", "0", "9000", "KEYS", "big", "big2", "d"];
-    let bytes = request(&words.map(str::as_bytes));
-    assert_eq!(
-        d.try_ask(0, bytes).map(|reply| reply.as_bytes() == Some(b"OK".as_slice())),
-        Some(true)
-    );
+    assert_eq!(d.ask_words(0, &words.map(str::as_bytes)), "OK");
     assert_eq!(d.ask(0, "DBSIZE"), ":0");
     d.ask(1, "SELECT 0");
     assert_eq!(d.ask(1, "STRLEN big2"), ":3000003");
@@ -108,8 +84,8 @@ fn only_writes_to_a_migrating_key_are_blocked() {
     let waiting = ["INCR a", "DEL b a", "FLUSHALL", "RENAME b a"].map(|words| send(&mut d, words));
     let again = send(&mut d, &migrate("a 0 5000"));
     let transaction = send(&mut d, "MULTI");
-    transaction.borrow_mut().outgoing.push_back(line("SET a 5"));
-    transaction.borrow_mut().outgoing.push_back(line("EXEC"));
+    say(&transaction, "SET a 5");
+    say(&transaction, "EXEC");
     d.world.run_for(Span::millis(100));
     assert_eq!(replies(&transaction), ["OK", "QUEUED"]);
     for client in waiting.iter().chain([&again, &mover]) {
@@ -130,7 +106,7 @@ fn only_writes_to_a_migrating_key_are_blocked() {
     assert_eq!(replies(&waiting[1]).len(), 1);
     assert_eq!(replies(&waiting[3]), ["-ERR no such key"]);
     assert_eq!(replies(&again), ["NOKEY"]);
-    assert_eq!(replies(&transaction).len(), 3);
+    assert_eq!(replies(&transaction).len(), 1);
     assert_eq!(d.ask(0, "MGET a b c d"), "5 (null) 4 1");
     assert_eq!(d.info(0, "blocked_clients"), "0");
 }
@@ -222,7 +198,8 @@ fn keys_are_deleted_after_a_pause_and_kept_after_a_demotion() {
     d.attach(0, 2);
     d.world.resume(d.machines[1]);
     d.world.run_for(Span::millis(500));
-    assert!(replies(&mover)[0].starts_with("-UNBLOCKED "), "{:?}", replies(&mover));
+    let reply = replies(&mover).remove(0);
+    assert!(reply.starts_with("-UNBLOCKED "), "{reply}");
     assert_eq!(d.ask(0, "GET b"), "2");
     d.assert_equal(0, 2);
 }

@@ -1,14 +1,9 @@
 //! Pub/Sub messages and client tracking invalidations.
 
-use crate::deployment::{Deployment, ip, line, request, show};
+use crate::deployment::{Client, Deployment, ip, line, request, say, show};
 use machine::Span;
-use sim::local_client::ClientQueue;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use wire::value::Value;
-
-type Client = Rc<RefCell<ClientQueue>>;
 
 /// The replies and pushes that a client has received since the last call.
 fn heard(d: &mut Deployment, client: &Client) -> Vec<String> {
@@ -21,10 +16,6 @@ fn show_all(value: &Value) -> String {
         Value::Push(items) => items.iter().map(show_all).collect::<Vec<_>>().join(" "),
         other => show(other),
     }
-}
-
-fn say(client: &Client, words: &str) {
-    client.borrow_mut().outgoing.push_back(line(words));
 }
 
 #[test]
@@ -46,9 +37,7 @@ fn messages_reach_subscribers_on_replicas_in_order() {
     assert_eq!(heard(&mut d, &listeners[1]), ["message news here"]);
     assert!(heard(&mut d, &listeners[2]).is_empty());
     // Databases are selected as before.
-    for words in ["SELECT 3", "SET k 3", "PUBLISH news 3", "SET l 4", "SELECT 0"] {
-        d.ask(0, words);
-    }
+    d.ask_all(0, &["SELECT 3", "SET k 3", "PUBLISH news 3", "SET l 4", "SELECT 0"]);
     let both = [&line("SELECT 5")[..], &line("PUBLISH news 4"), &line("SET k 5")].concat();
     d.try_ask(0, both);
     d.ask(0, "SET m 6");

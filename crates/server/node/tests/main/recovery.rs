@@ -1,6 +1,6 @@
 //! A killed primary recovers its data from its replicas on restart, even if its file is stale.
 
-use crate::deployment::{Deployment, line};
+use crate::deployment::{Deployment, line, say};
 use crate::replication::writer;
 use machine::Span;
 use node::config::Config;
@@ -10,7 +10,7 @@ use wire::value::Value;
 fn count_up(d: &mut Deployment, millis: u64) -> i64 {
     let desk = d.client(0);
     for _ in 0..millis {
-        desk.borrow_mut().outgoing.push_back(line("INCR count"));
+        say(&desk, "INCR count");
         let span = d.world.rng().between(900, 1_100);
         d.world.run_for(Span::micros(span));
     }
@@ -75,8 +75,7 @@ fn shutdown_during_recovery_loses_no_data() {
     d.world.run_for(Span::millis(100));
     d.world.restart(d.machines[0]);
     d.world.run_for(Span::millis(500));
-    let desk = d.client(0);
-    desk.borrow_mut().outgoing.push_back(line("SHUTDOWN"));
+    d.send(0, line("SHUTDOWN"));
     d.world.run_for(Span::secs(1));
     assert_eq!(d.logged(0, "bye bye"), 1);
     d.world.heal_all();
@@ -106,8 +105,7 @@ fn a_clean_shutdown_needs_no_recovery() {
     let mut d = Deployment::new(1, 2);
     d.attach(1, 0);
     d.ask(0, "SET a 1");
-    let desk = d.client(0);
-    desk.borrow_mut().outgoing.push_back(line("SHUTDOWN SAVE"));
+    d.send(0, line("SHUTDOWN SAVE"));
     d.world.run_for(Span::secs(1));
     assert_eq!(d.logged(0, "bye bye"), 1);
     d.world.cut(d.hosts[0], d.hosts[1]);

@@ -1,8 +1,7 @@
 //! Full and partial resyncs, replication offsets, propagation of writes, and WAIT.
 
-use crate::deployment::{Deployment, line, request};
+use crate::deployment::{Deployment, line, replies, say};
 use machine::Span;
-use wire::value::Value;
 
 /// Generates a mix of write commands on numbered keys in three databases.
 pub(crate) fn writer(mut n: u64) -> impl FnMut() -> Vec<u8> {
@@ -90,9 +89,7 @@ fn effects_in_all_databases_arrive() {
     d.ask(0, "SELECT 0");
     d.assert_equal(1, 0);
     d.ask(0, "FLUSHALL");
-    for words in ["SELECT 3", "SET x 1 PX 300", "SET y 2", "MOVE y 1", "SWAPDB 1 2"] {
-        d.ask(0, words);
-    }
+    d.ask_all(0, &["SELECT 3", "SET x 1 PX 300", "SET y 2", "MOVE y 1", "SWAPDB 1 2"]);
     d.assert_equal(1, 0);
     d.world.run_for(Span::secs(1));
     assert_eq!(d.content(1).get("3 size").map(String::as_str), Some(":0"));
@@ -106,7 +103,7 @@ fn a_large_value_goes_through_the_stream() {
     d.attach(1, 0);
     d.attach(2, 1);
     let value = "v".repeat(1 << 20);
-    d.try_ask(0, request(&[b"SET", b"big", value.as_bytes()])).expect("an answer");
+    d.ask_words(0, &[b"SET", b"big", value.as_bytes()]);
     d.ask(0, "SET after 1");
     d.assert_equal(1, 0);
     d.assert_equal(2, 0);
@@ -124,7 +121,7 @@ fn a_link_reset_within_a_large_value_causes_a_partial_resync() {
         d.world.link(d.hosts[0], d.hosts[1]).bandwidth = Some(1 << 20);
         d.ask(0, "SELECT 2");
         let value = "v".repeat(1 << 20);
-        d.try_ask(0, request(&[b"SET", b"big", value.as_bytes()])).expect("an answer");
+        d.ask_words(0, &[b"SET", b"big", value.as_bytes()]);
         d.ask(0, "SET after 1");
         d.world.run_for(Span::millis(100 + 90 * seed));
         d.world.reset(d.hosts[0], d.hosts[1]);
@@ -132,7 +129,7 @@ fn a_link_reset_within_a_large_value_causes_a_partial_resync() {
         d.assert_equal(1, 0);
         d.assert_equal(2, 0);
         assert_eq!(d.info(0, "sync_full"), "1");
-        partial += d.info(0, "sync_partial_ok").parse::<u64>().expect("a number");
+        partial += d.count(0, "sync_partial_ok");
         assert_eq!(d.logged(1, "Protocol error"), 0);
     }
     assert_eq!(partial, 10);
@@ -189,7 +186,7 @@ fn a_promoted_replica_accepts_partial_resyncs() {
         d.attach(0, 1);
         d.assert_equal(2, 1);
         d.assert_equal(0, 1);
-        let partial = d.info(1, "sync_partial_ok").parse::<u64>().expect("a number");
+        let partial = d.count(1, "sync_partial_ok");
         assert!(partial >= 1, "{partial}");
     }
 }
@@ -210,8 +207,7 @@ fn wait_counts_replicas() {
     d.ask(0, "SET a 3");
     assert_eq!(d.ask(0, "WAIT 2 200"), ":1");
     assert_eq!(d.ask(0, "WAIT 1 200"), ":1");
-    let leaver = d.client(0);
-    leaver.borrow_mut().outgoing.push_back(line("WAIT 3 0"));
+    let leaver = d.send(0, line("WAIT 3 0"));
     d.world.run_for(Span::millis(50));
     leaver.borrow_mut().disconnect = true;
     d.world.run_for(Span::millis(50));
@@ -223,13 +219,11 @@ fn wait_counts_replicas() {
 #[test]
 fn wait_is_unblocked_when_the_server_becomes_a_replica() {
     let mut d = Deployment::new(7, 2);
-    let waiting = d.client(0);
-    waiting.borrow_mut().outgoing.push_back(line("WAIT 1 0"));
+    let waiting = d.send(0, line("WAIT 1 0"));
     d.world.run_for(Span::millis(50));
     assert!(waiting.borrow().replies.is_empty());
     d.attach(0, 1);
-    let reply = waiting.borrow_mut().replies.pop_front().expect("an answer");
-    assert!(matches!(&reply, Value::Error(text) if text.starts_with(b"UNBLOCKED")), "{reply:?}");
+    assert!(replies(&waiting)[0].starts_with("-UNBLOCKED"));
 }
 
 #[test]
@@ -253,29 +247,24 @@ fn a_transaction_is_replicated_atomically() {
     let mut d = Deployment::new(31, 3);
     d.attach(1, 0);
     d.attach(2, 1);
-    let run = |d: &mut Deployment, lines: &[&str]| -> String {
-        let last = lines.iter().map(|words| d.ask(0, words)).last();
-        last.unwrap_or_default()
-    };
-    let offset =
-        |d: &mut Deployment| -> u64 { d.info(0, "master_repl_offset").parse().expect("a number") };
-    run(&mut d, &["SELECT 0", "SET first 1"]);
+    let offset = |d: &mut Deployment| d.count(0, "master_repl_offset");
+    d.ask_all(0, &["SELECT 0", "SET first 1"]);
     // Reads and errors are not propagated; a single write needs no MULTI/EXEC.
     let before = offset(&mut d);
-    assert_eq!(run(&mut d, &["MULTI", "GET k", "GET l", "EXEC"]), "(null) (null)");
+    assert_eq!(d.ask_all(0, &["MULTI", "GET k", "GET l", "EXEC"]), "(null) (null)");
     assert_eq!(offset(&mut d), before);
-    run(&mut d, &["MULTI", "SET k 1", "GET k", "EXEC"]);
+    d.ask_all(0, &["MULTI", "SET k 1", "GET k", "EXEC"]);
     let one = line("SET k 1").len() as u64;
     assert_eq!(offset(&mut d), before + one);
-    run(&mut d, &["MULTI", "SET k 2", "SET k 3", "EXEC"]);
+    d.ask_all(0, &["MULTI", "SET k 2", "SET k 3", "EXEC"]);
     let brackets = (line("MULTI").len() + line("EXEC").len()) as u64;
     assert_eq!(offset(&mut d), before + 3 * one + brackets);
     // Several databases, an effect of two commands, and an error in the middle.
-    run(&mut d, &["SET gone 1 PX 20", "SET word x"]);
+    d.ask_all(0, &["SET gone 1 PX 20", "SET word x"]);
     d.world.run_for(Span::millis(30));
     let lines = ["MULTI", "SET gone 2", "SELECT 2", "INCR n", "MOVE n 1", "SELECT 0", "INCR word"];
-    run(&mut d, &lines);
-    run(&mut d, &["SWAPDB 0 2", "EXEC", "SELECT 0", "SET last 1"]);
+    d.ask_all(0, &lines);
+    d.ask_all(0, &["SWAPDB 0 2", "EXEC", "SELECT 0", "SET last 1"]);
     d.assert_equal(1, 0);
     d.assert_equal(2, 0);
 }
@@ -300,9 +289,8 @@ fn a_key_that_had_expired_when_it_was_watched_may_be_removed() {
         d.ask(0, "WATCH k");
         for words in between {
             other.borrow_mut().replies.clear();
-            other.borrow_mut().outgoing.push_back(line(words));
-            let desk = std::rc::Rc::clone(&other);
-            let answered = d.world.run_until(Span::secs(1), |_| !desk.borrow().replies.is_empty());
+            say(&other, words);
+            let answered = d.world.run_until(Span::secs(1), |_| !other.borrow().replies.is_empty());
             assert!(answered, "{words}");
         }
         assert_eq!(d.ask(0, "MULTI"), "OK");
@@ -319,7 +307,7 @@ fn a_second_shutdown_does_not_abandon_a_lagging_replica() {
     d.world.pause(d.machines[1]);
     d.ask(0, "SET a 1");
     for _ in 0..2 {
-        d.client(0).borrow_mut().outgoing.push_back(line("SHUTDOWN NOSAVE"));
+        d.send(0, line("SHUTDOWN NOSAVE"));
         d.world.run_for(Span::secs(1));
     }
     assert_eq!(d.info(0, "blocked_clients"), "2");

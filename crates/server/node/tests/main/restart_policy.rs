@@ -415,9 +415,7 @@ fn diverge(d: &mut Deployment) {
     assert_eq!(d.ask(1, "CONFIG SET replica-read-only no"), "OK");
     assert_eq!(d.ask(1, "LPUSH clash x"), ":1");
     assert_eq!(d.ask(1, "CONFIG SET replica-read-only yes"), "OK");
-    for command in ["MULTI", "INCR half", "INCR clash", "EXEC"] {
-        d.ask(0, command);
-    }
+    d.ask_all(0, &["MULTI", "INCR half", "INCR clash", "EXEC"]);
     d.wait(1, "master_diverged", "1");
 }
 

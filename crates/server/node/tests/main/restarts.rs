@@ -1,12 +1,9 @@
 //! Restarts and shutdowns: the replication ID and offset survive in the RDB's auxiliary fields.
 
-use crate::deployment::{Deployment, ip, line, show};
+use crate::deployment::{Client, Deployment, ip, line, say, show};
 use crate::replication::writer;
 use machine::Span;
 use node::config::Config;
-use sim::local_client::ClientQueue;
-use std::cell::RefCell;
-use std::rc::Rc;
 use wire::value::Value;
 
 /// Configures server 1 as a replica of server 0.
@@ -274,8 +271,7 @@ fn a_primary_that_is_shut_down_loses_nothing_that_it_acknowledged() {
         d.attach(1, 0);
         d.chatter(0, writer(seed));
         d.world.run_for(Span::millis(700 + seed * 3));
-        let desk = d.client(0);
-        desk.borrow_mut().outgoing.push_back(line("SHUTDOWN SAVE"));
+        d.send(0, line("SHUTDOWN SAVE"));
         d.world.run_for(Span::secs(1));
         d.hush();
         assert_eq!(d.logged(0, "bye bye"), 1);
@@ -297,7 +293,7 @@ fn ended(d: &mut Deployment) -> u64 {
 }
 
 /// A replica that has stopped, and a SHUTDOWN of its primary, with the client that asked for it.
-fn leaving() -> (Deployment, Rc<RefCell<ClientQueue>>) {
+fn leaving() -> (Deployment, Client) {
     let mut d = Deployment::with(9, 2, |config| {
         config.repl_timeout = 60;
         config.process.shutdown_timeout = 5;
@@ -305,8 +301,7 @@ fn leaving() -> (Deployment, Rc<RefCell<ClientQueue>>) {
     d.attach(1, 0);
     d.world.pause(d.machines[1]);
     d.ask(0, "SET k 1");
-    let desk = d.client(0);
-    desk.borrow_mut().outgoing.push_back(line("SHUTDOWN NOSAVE"));
+    let desk = d.send(0, line("SHUTDOWN NOSAVE"));
     d.world.run_for(Span::secs(1));
     assert_eq!(d.logged(0, "Waiting for replicas before shutting down"), 1);
     (d, desk)
@@ -332,8 +327,7 @@ fn shutdown_waits_for_replicas_at_most_shutdown_timeout() {
 #[test]
 fn shutdown_abort_resumes_writes() {
     let (mut d, desk) = leaving();
-    let writer = d.client(0);
-    writer.borrow_mut().outgoing.push_back(line("SET late 1"));
+    d.send(0, line("SET late 1"));
     d.world.run_for(Span::secs(1));
     assert_eq!(d.ask(0, "GET late"), "(null)");
     // A BGSAVE that finishes meanwhile does not complete the shutdown.
@@ -358,7 +352,7 @@ fn first_reply(d: &mut Deployment, slowdown: u64) -> String {
     d.world.restart(d.machines[0]);
     let client = d.client(0);
     assert!(d.world.run_until(Span::secs(1), |_| client.borrow().connected));
-    client.borrow_mut().outgoing.push_back(line("GET a"));
+    say(&client, "GET a");
     assert!(d.world.run_until(Span::secs(10), |_| !client.borrow().replies.is_empty()));
     show(&client.borrow().replies[0])
 }

@@ -1,10 +1,7 @@
 //! Slow scripts on complete servers, as other clients see them.
 
-use crate::deployment::{Deployment, line, request, show};
+use crate::deployment::{Deployment, line, replies, request, show};
 use machine::Span;
-use sim::local_client::ClientQueue;
-use std::cell::RefCell;
-use std::rc::Rc;
 
 /// Runs for several event-loop iterations between its two writes.
 const SLOW: &str = "redis.call('incr','a') for i=1,2e6 do end redis.call('incr','b') return 'done'";
@@ -14,22 +11,12 @@ fn eval(text: &str) -> Vec<u8> {
     request(&[b"EVAL", text.as_bytes(), b"0"])
 }
 
-fn sent(d: &mut Deployment, bytes: Vec<u8>) -> Rc<RefCell<ClientQueue>> {
-    let desk = d.client(0);
-    desk.borrow_mut().outgoing.push_back(bytes);
-    desk
-}
-
-fn replies(desk: &Rc<RefCell<ClientQueue>>) -> Vec<String> {
-    desk.borrow_mut().replies.drain(..).map(|value| show(&value)).collect()
-}
-
 #[test]
 fn a_slow_script_is_atomic() {
     let mut d = Deployment::new(61, 2);
     d.attach(1, 0);
-    let script = sent(&mut d, eval(SLOW));
-    let both = sent(&mut d, line("MGET a b"));
+    let script = d.send(0, eval(SLOW));
+    let both = d.send(0, line("MGET a b"));
     d.world.run_for(Span::secs(1));
     assert_eq!((replies(&script), replies(&both)), (vec!["done".into()], vec!["1 1".into()]));
     d.assert_equal(1, 0);
@@ -39,10 +26,9 @@ fn a_slow_script_is_atomic() {
 fn a_transaction_continues_after_a_slow_script() {
     let mut d = Deployment::new(62, 2);
     d.attach(1, 0);
-    let desk = sent(&mut d, line("MULTI"));
-    for part in [eval(SLOW), line("INCR b"), eval(SLOW), line("GET b"), line("EXEC")] {
-        desk.borrow_mut().outgoing.push_back(part);
-    }
+    let desk = d.send(0, line("MULTI"));
+    let parts = [eval(SLOW), line("INCR b"), eval(SLOW), line("GET b"), line("EXEC")];
+    desk.borrow_mut().outgoing.extend(parts);
     d.world.run_for(Span::secs(1));
     assert_eq!(replies(&desk), ["OK", "QUEUED", "QUEUED", "QUEUED", "QUEUED", "done :2 done 3"]);
     d.assert_equal(1, 0);
@@ -52,9 +38,8 @@ fn a_transaction_continues_after_a_slow_script() {
 fn a_script_ends_although_its_client_is_gone() {
     let mut d = Deployment::new(63, 2);
     d.attach(1, 0);
-    let script = sent(&mut d, eval(SLOW));
+    d.send(0, eval(SLOW));
     d.ask(0, "PING");
-    let _ = script;
     d.ask(0, "CLIENT KILL TYPE normal SKIPME yes");
     d.world.run_for(Span::secs(1));
     assert_eq!(d.ask(0, "MGET a b"), "1 1");
@@ -64,8 +49,8 @@ fn a_script_ends_although_its_client_is_gone() {
 #[test]
 fn other_clients_get_busy_during_a_long_script() {
     let mut d = Deployment::with(64, 1, |config| config.clients.busy_after = 20);
-    let script = sent(&mut d, eval(ENDLESS));
-    let waits = sent(&mut d, line("GET a"));
+    let script = d.send(0, eval(ENDLESS));
+    let waits = d.send(0, line("GET a"));
     d.world.run_for(Span::millis(200));
     assert!(replies(&waits)[0].contains("BUSY Redis is busy running a script."));
     assert!(d.ask(0, "SHUTDOWN").contains("BUSY"));
@@ -79,9 +64,9 @@ fn other_clients_get_busy_during_a_long_script() {
 #[test]
 fn a_slow_script_serves_blocked_clients() {
     let mut d = Deployment::new(65, 1);
-    let waits = sent(&mut d, line("BLPOP l 0"));
+    let waits = d.send(0, line("BLPOP l 0"));
     d.world.run_for(Span::millis(50));
-    let script = sent(&mut d, eval("redis.call('rpush','l','x') for i=1,2e6 do end return 1"));
+    let script = d.send(0, eval("redis.call('rpush','l','x') for i=1,2e6 do end return 1"));
     d.world.run_for(Span::secs(1));
     assert_eq!((replies(&script), replies(&waits)), (vec![":1".into()], vec!["l x".into()]));
 }
@@ -102,10 +87,9 @@ fn a_new_script_runs_when_the_script_cache_is_full() {
 #[test]
 fn a_transaction_of_a_disconnected_client_leaves_no_subscription_or_tracking() {
     let mut d = Deployment::with(67, 1, |config| config.clients.busy_after = 20);
-    let gone = sent(&mut d, line("HELLO 3"));
-    for part in [line("MULTI"), eval(ENDLESS), line("SUBSCRIBE news"), line("CLIENT TRACKING ON")] {
-        gone.borrow_mut().outgoing.push_back(part);
-    }
+    let gone = d.send(0, line("HELLO 3"));
+    let parts = [line("MULTI"), eval(ENDLESS), line("SUBSCRIBE news"), line("CLIENT TRACKING ON")];
+    gone.borrow_mut().outgoing.extend(parts);
     gone.borrow_mut().outgoing.extend([line("INCR a"), line("EXEC")]);
     d.world.run_for(Span::millis(200));
     gone.borrow_mut().disconnect = true;

@@ -1,23 +1,17 @@
 //! Blocking XREAD and XREADGROUP.
 
-use crate::deployment::{Deployment, line, show};
+use crate::deployment::{Client, Deployment, line, replies};
 use machine::Span;
-use sim::local_client::ClientQueue;
-use std::cell::RefCell;
-use std::rc::Rc;
 
-type Reader = Rc<RefCell<ClientQueue>>;
-
-fn reader(d: &mut Deployment, server: usize, words: &str) -> Reader {
-    let desk = d.client(server);
-    desk.borrow_mut().outgoing.push_back(line(words));
+fn reader(d: &mut Deployment, server: usize, words: &str) -> Client {
+    let desk = d.send(server, line(words));
     assert_eq!(got(d, &desk), "", "{words} does not wait");
     desk
 }
 
-fn got(d: &mut Deployment, desk: &Reader) -> String {
+fn got(d: &mut Deployment, desk: &Client) -> String {
     d.world.run_for(Span::millis(500));
-    desk.borrow_mut().replies.drain(..).map(|reply| show(&reply)).collect()
+    replies(desk).concat()
 }
 
 #[test]

@@ -1,11 +1,8 @@
 //! WAITAOF: a write that was confirmed as fsynced survives a power loss.
 
-use crate::deployment::{Deployment, ip, line, show};
+use crate::deployment::{Client, Deployment, ip, line, say, show};
 use machine::Span;
 use node::config::Config;
-use sim::local_client::ClientQueue;
-use std::cell::RefCell;
-use std::rc::Rc;
 
 /// Servers with append-only files.
 fn files(seed: u64, count: usize) -> Deployment {
@@ -21,14 +18,13 @@ fn await_base(d: &mut Deployment, server: usize) {
 }
 
 /// Returns a new client that has sent this command.
-fn sent(d: &mut Deployment, server: usize, words: &str) -> Rc<RefCell<ClientQueue>> {
-    let client = d.client(server);
-    client.borrow_mut().outgoing.push_back(line(words));
+fn sent(d: &mut Deployment, server: usize, words: &str) -> Client {
+    let client = d.send(server, line(words));
     d.world.run_for(Span::millis(50));
     client
 }
 
-fn heard(client: &Rc<RefCell<ClientQueue>>) -> Option<String> {
+fn heard(client: &Client) -> Option<String> {
     client.borrow_mut().replies.pop_front().map(|reply| show(&reply))
 }
 
@@ -162,9 +158,7 @@ fn waitaof_does_not_block_in_a_transaction_and_can_be_unblocked() {
     d.ask(0, "CONFIG SET appendfsync no");
     for (before, expected) in [("PING", "OK :1 :0"), ("SET a 1", "OK :0 :0")] {
         d.ask(0, before);
-        for words in ["MULTI", "SET b 1", "WAITAOF 1 1 0"] {
-            d.ask(0, words);
-        }
+        d.ask_all(0, &["MULTI", "SET b 1", "WAITAOF 1 1 0"]);
         // WAITAOF reports on the writes before the transaction.
         assert_eq!(d.ask(0, "EXEC"), expected, "after {before}");
         assert_eq!(d.ask(0, "WAITAOF 1 0 10"), ":0 :0");
@@ -172,7 +166,7 @@ fn waitaof_does_not_block_in_a_transaction_and_can_be_unblocked() {
     for (how, reply) in [("TIMEOUT", ":1 :0"), ("ERROR", "UNBLOCKED")] {
         let waiting = sent(&mut d, 0, "CLIENT ID");
         let id = heard(&waiting).expect("an id");
-        waiting.borrow_mut().outgoing.push_back(line("WAITAOF 0 1 0"));
+        say(&waiting, "WAITAOF 0 1 0");
         d.world.run_for(Span::millis(50));
         assert_eq!(d.ask(0, &format!("CLIENT UNBLOCK {} {how}", id.trim_start_matches(':'))), ":1");
         d.world.run_for(Span::millis(50));
