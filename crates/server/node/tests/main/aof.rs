@@ -3,7 +3,7 @@
 use crate::deployment::{Deployment, ip, line};
 use crate::replication::writer;
 use machine::Span;
-use node::config::{Aof, Config};
+use node::config::Aof;
 use std::cell::Cell;
 
 thread_local! {
@@ -14,7 +14,7 @@ thread_local! {
 #[test]
 fn a_rewrite_that_was_never_finished_leaves_nothing_behind() {
     KEPT.set(false);
-    let mut d = Deployment::with(1, 1, |config: &mut Config| config.aof.on = KEPT.get());
+    let mut d = Deployment::with(1, 1, |config| config.aof.on = KEPT.get());
     d.ask(0, "SET dumped 1");
     assert_eq!(d.ask(0, "SAVE"), "OK");
     // The first base file is slow to write; concurrent writes go to the first incremental file.
@@ -33,7 +33,7 @@ fn a_rewrite_that_was_never_finished_leaves_nothing_behind() {
 fn an_aof_that_is_enabled_during_a_shutdown_is_completed() {
     for (shutdown, is_replica_stalled) in [("SHUTDOWN NOSAVE", true), ("SHUTDOWN SAVE", false)] {
         KEPT.set(false);
-        let mut d = Deployment::with(1, 2, |config: &mut Config| config.aof.on = KEPT.get());
+        let mut d = Deployment::with(1, 2, |config| config.aof.on = KEPT.get());
         if is_replica_stalled {
             d.attach(1, 0);
             d.world.pause(d.machines[1]);
@@ -53,7 +53,7 @@ fn an_aof_that_is_enabled_during_a_shutdown_is_completed() {
 fn a_shutdown_completes_the_initial_aof_or_is_refused() {
     for is_disk_full in [false, true] {
         KEPT.set(false);
-        let mut d = Deployment::with(1, 1, |config: &mut Config| config.aof.on = KEPT.get());
+        let mut d = Deployment::with(1, 1, |config| config.aof.on = KEPT.get());
         d.ask(0, "MSET a 1 b 2");
         assert_eq!(d.ask(0, "CONFIG SET rdb-key-save-delay 1000000 appendonly yes"), "OK");
         if is_disk_full {
@@ -72,7 +72,7 @@ fn a_shutdown_completes_the_initial_aof_or_is_refused() {
 #[test]
 fn a_replica_resyncs_partially_from_an_aof_with_timestamps() {
     for seed in 0..4 {
-        let mut d = Deployment::with(seed, 2, |config: &mut Config| {
+        let mut d = Deployment::with(seed, 2, |config| {
             if config.bind == ip(1).to_string() {
                 config.replicaof = format!("{} 6379", ip(0));
                 config.aof = Aof { on: true, timestamps: true, ..Aof::default() };
@@ -92,7 +92,7 @@ fn a_replica_resyncs_partially_from_an_aof_with_timestamps() {
 
 #[test]
 fn a_replica_restores_the_selected_database_from_its_aof() {
-    let mut d = Deployment::with(1, 2, |config: &mut Config| {
+    let mut d = Deployment::with(1, 2, |config| {
         if config.bind == ip(1).to_string() {
             config.replicaof = format!("{} 6379", ip(0));
             config.aof.on = true;
@@ -113,7 +113,7 @@ fn a_replica_restores_the_selected_database_from_its_aof() {
 #[test]
 fn appendfsync_always_loses_nothing_in_a_power_loss() {
     for seed in 0..8 {
-        let mut d = Deployment::with(seed, 1, |config: &mut Config| {
+        let mut d = Deployment::with(seed, 1, |config| {
             let fsync = String::from("always");
             config.aof = Aof { on: true, fsync, growth: 100, min_size: 20_000, ..Aof::default() };
         });
@@ -130,7 +130,7 @@ fn appendfsync_always_loses_nothing_in_a_power_loss() {
 
 #[test]
 fn on_a_full_disk_reads_of_unsynced_data_fail_at_once() {
-    let mut d = Deployment::with(1, 1, |config: &mut Config| {
+    let mut d = Deployment::with(1, 1, |config| {
         config.aof = Aof { on: true, fsync: "always".into(), ..Aof::default() };
     });
     d.wait(0, "loading", "0");
@@ -157,7 +157,7 @@ fn on_a_full_disk_reads_of_unsynced_data_fail_at_once() {
 
 #[test]
 fn writes_after_a_full_resync_are_not_appended_to_the_old_aof() {
-    let mut d = Deployment::with(1, 2, |config: &mut Config| config.aof.on = true);
+    let mut d = Deployment::with(1, 2, |config| config.aof.on = true);
     for (server, words) in [(0, "SET theirs 1"), (1, "SET ours 1")] {
         d.wait(server, "loading", "0");
         assert_eq!(d.ask(server, words), "OK");
@@ -177,7 +177,7 @@ fn writes_after_a_full_resync_are_not_appended_to_the_old_aof() {
 #[test]
 fn a_rewrite_never_writes_to_a_base() {
     for seed in 0..8 {
-        let mut d = Deployment::with(seed, 3, |config: &mut Config| {
+        let mut d = Deployment::with(seed, 3, |config| {
             config.aof.on = config.bind == ip(0).to_string();
         });
         d.wait(0, "loading", "0");

@@ -48,8 +48,7 @@ fn assert_one_link(d: &mut Deployment) {
 
 #[test]
 fn a_replica_stays_connected_to_a_busy_primary_and_sees_no_partial_script() {
-    let mut d = Deployment::new(1, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(1, 2);
     let script = sent(&mut d, 0, &[eval(LONG)]);
     pass(&mut d, 0, 8000);
     assert_eq!(d.info(1, "master_link_status"), "up");
@@ -61,8 +60,7 @@ fn a_replica_stays_connected_to_a_busy_primary_and_sees_no_partial_script() {
 
 #[test]
 fn a_primary_stays_connected_to_a_busy_replica() {
-    let mut d = Deployment::new(2, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(2, 2);
     let script = sent(&mut d, 1, &[eval("rest(10) return redis.call('exists', 'a')")]);
     d.ask(0, "SET a 1");
     pass(&mut d, 1, 11_000);
@@ -130,8 +128,7 @@ fn client_reply_off_and_skip_suppress_the_reply_of_a_slow_script() {
 
 #[test]
 fn a_script_replies_only_after_its_writes_are_fsynced() {
-    let mut d = Deployment::with(8, 1, |config| config.aof.on = true);
-    d.wait(0, "loading", "0");
+    let mut d = Deployment::with_aof(8, 1);
     d.ask(0, "CONFIG SET appendfsync always");
     // The first request opens a batch in the event-loop iteration in which the script writes.
     let client = sent(&mut d, 0, &[line("SET b 1"), eval("redis.call('incr', 'a') rest(3)")]);
@@ -155,8 +152,7 @@ fn a_key_that_expires_in_a_script_also_expires_on_replicas() {
 
 #[test]
 fn a_message_reaches_replicas_after_the_writes_of_its_script() {
-    let mut d = Deployment::new(10, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(10, 2);
     let listener = sent(&mut d, 1, &[line("SUBSCRIBE news")]);
     sent(&mut d, 0, &[eval("redis.call('incr', 'a') redis.call('publish', 'news', 'a') rest(2)")]);
     assert_eq!(replies(&listener), ["subscribe news :1"]);

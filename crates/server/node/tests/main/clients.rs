@@ -5,8 +5,7 @@ use machine::Span;
 
 #[test]
 fn client_pause_stops_the_replication_stream() {
-    let mut d = Deployment::new(41, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(41, 2);
     d.ask(0, "SET k 1");
     d.assert_equal(1, 0);
     d.ask(0, "SET short 1 PX 500");
@@ -91,8 +90,7 @@ fn a_writable_replica_expires_its_own_keys_and_no_others() {
 
 #[test]
 fn client_kill_closes_the_primary_link_by_type_or_address() {
-    let mut d = Deployment::new(45, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(45, 2);
     for (words, answer, downs) in [
         ("CLIENT KILL TYPE normal ADDR 10.0.0.1:6379", ":0", 0),
         ("CLIENT KILL 10.0.0.1:6379", "OK", 1),

@@ -43,7 +43,7 @@ fn config(number: usize) -> Config {
     }
 }
 
-fn machine(number: usize, seed: u64, adjust: fn(&mut Config)) -> Box<Node> {
+fn machine(number: usize, seed: u64, adjust: impl Fn(&mut Config)) -> Box<Node> {
     let mut config = config(number);
     adjust(&mut config);
     Box::new(Node::new(Setup {
@@ -90,8 +90,26 @@ impl Deployment {
         Self::with(seed, count, |_| {})
     }
 
+    /// Starts a chain in which each server replicates from the one before it.
+    pub(crate) fn chain(seed: u64, count: usize) -> Self {
+        let mut d = Self::new(seed, count);
+        (1..count).for_each(|server| d.attach(server, server - 1));
+        d
+    }
+
+    /// Starts primaries with an AOF, and waits until they have loaded it.
+    pub(crate) fn with_aof(seed: u64, count: usize) -> Self {
+        let mut d = Self::with(seed, count, |config| config.aof.on = true);
+        (0..count).for_each(|server| d.wait(server, "loading", "0"));
+        d
+    }
+
     /// Starts `count` primaries, each with a client.
-    pub(crate) fn with(seed: u64, count: usize, adjust: fn(&mut Config)) -> Self {
+    pub(crate) fn with(
+        seed: u64,
+        count: usize,
+        adjust: impl Fn(&mut Config) + Copy + 'static,
+    ) -> Self {
         let mut world = World::new(seed);
         let clients = world.host("clients", ip(200));
         let hosts: Vec<_> = (0..count).map(|n| world.host(&format!("s{n}"), ip(n))).collect();

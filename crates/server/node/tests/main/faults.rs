@@ -15,8 +15,7 @@ fn fill(d: &mut Deployment) {
 #[test]
 fn a_short_disconnect_resyncs_partially_and_a_long_one_fully() {
     for seed in 0..5 {
-        let mut d = Deployment::new(seed, 2);
-        d.attach(1, 0);
+        let mut d = Deployment::chain(seed, 2);
         d.ask(0, "SELECT 2");
         d.ask(0, "SET two 1");
         d.assert_equal(1, 0);
@@ -206,8 +205,7 @@ fn a_received_snapshot_survives_a_crash_of_the_machine() {
 fn a_replica_gets_a_write_that_crosses_a_backlog_chunk_before_the_client_gets_its_reply() {
     // One of these values ends in the backlog's second chunk.
     for round in 1..=20 {
-        let mut d = Deployment::new(round, 2);
-        d.attach(1, 0);
+        let mut d = Deployment::chain(round, 2);
         let set = |n: u64| format!("SET key:{n} {}", "x".repeat(4000));
         (1..round).for_each(|n| assert_eq!(d.ask(0, &set(n)), "OK"));
         d.world.run_for(Span::millis(50));

@@ -3,8 +3,6 @@
 
 use crate::deployment::{Deployment, line, replies, request};
 use machine::Span;
-use node::config::Config;
-use std::cell::Cell;
 
 const SHOP: &str = "#!lua name=shop
     redis.register_function{function_name='price', flags={'no-writes'},
@@ -37,16 +35,10 @@ fn a_replica_has_the_functions_of_its_primary() {
     assert_eq!(d.info(1, "number_of_libraries"), "0");
 }
 
-thread_local! {
-    /// Whether servers have an append-only file.
-    static LOGGED: Cell<bool> = const { Cell::new(false) };
-}
-
 #[test]
 fn functions_survive_a_restart() {
     for logged in [false, true] {
-        LOGGED.set(logged);
-        let mut d = Deployment::with(2, 1, |config: &mut Config| config.aof.on = LOGGED.get());
+        let mut d = Deployment::with(2, 1, move |config| config.aof.on = logged);
         d.world.run_for(Span::secs(1));
         assert_eq!(load(&mut d, SHOP), "shop");
         let payload = d.try_ask(0, request(&[b"FUNCTION", b"DUMP"])).expect("an answer");

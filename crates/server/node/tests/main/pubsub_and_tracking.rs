@@ -20,9 +20,7 @@ fn show_all(value: &Value) -> String {
 
 #[test]
 fn messages_reach_subscribers_on_replicas_in_order() {
-    let mut d = Deployment::new(61, 3);
-    d.attach(1, 0);
-    d.attach(2, 1);
+    let mut d = Deployment::chain(61, 3);
     let listeners = [0, 1, 2].map(|server| d.client(server));
     listeners.iter().for_each(|client| say(client, "SUBSCRIBE news"));
     listeners.iter().for_each(|client| drop(heard(&mut d, client)));
@@ -46,8 +44,7 @@ fn messages_reach_subscribers_on_replicas_in_order() {
 
 #[test]
 fn messages_are_not_written_to_the_aof() {
-    let mut d = Deployment::with(62, 2, |config| config.aof.on = true);
-    (0..2).for_each(|server| d.wait(server, "loading", "0"));
+    let mut d = Deployment::with_aof(62, 2);
     d.attach(1, 0);
     for n in 0..5 {
         d.ask(0, &format!("SET k{n} {n}"));
@@ -155,8 +152,7 @@ fn broadcast_tracking_invalidates_every_changed_key() {
 
 #[test]
 fn subscriptions_survive_the_promotion_of_their_server() {
-    let mut d = Deployment::new(63, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(63, 2);
     let listener = d.client(1);
     say(&listener, "PSUBSCRIBE n*");
     assert_eq!(heard(&mut d, &listener), ["psubscribe n* :1"]);
@@ -207,8 +203,7 @@ fn a_client_with_many_patterns_is_unsubscribed_incrementally() {
 #[test]
 fn messages_between_writes_keep_the_aof_and_the_replication_offset_valid() {
     for seed in 70..82 {
-        let mut d = Deployment::with(seed, 2, |config| config.aof.on = true);
-        (0..2).for_each(|server| d.wait(server, "loading", "0"));
+        let mut d = Deployment::with_aof(seed, 2);
         d.attach(1, 0);
         for _ in 0..3 {
             for n in 0..12 {

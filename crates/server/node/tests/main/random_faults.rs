@@ -1,6 +1,6 @@
 //! Seeded random faults in a replication tree. In the end all servers must have the same data.
 
-use crate::deployment::{Deployment, ip, line};
+use crate::deployment::{Deployment, line};
 use crate::replication::writer;
 use machine::Span;
 use node::config::Config;

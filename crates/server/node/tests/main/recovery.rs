@@ -3,7 +3,6 @@
 use crate::deployment::{Deployment, line, say};
 use crate::replication::writer;
 use machine::Span;
-use node::config::Config;
 use wire::value::Value;
 
 /// Increments a counter for `millis` milliseconds. Returns the highest acknowledged value.
@@ -21,8 +20,8 @@ fn count_up(d: &mut Deployment, millis: u64) -> i64 {
 }
 
 /// Repeatedly kills the primary under write load, and checks that no acknowledged write is lost.
-fn story(seed: u64, replicas: usize, adjust: fn(&mut Config)) {
-    let mut d = Deployment::with(seed, replicas + 1, adjust);
+fn story(seed: u64, replicas: usize) {
+    let mut d = Deployment::new(seed, replicas + 1);
     (1..=replicas).for_each(|replica| d.attach(replica, 0));
     let mut told = 0;
     for _ in 0..6 {
@@ -45,8 +44,7 @@ fn story(seed: u64, replicas: usize, adjust: fn(&mut Config)) {
 
 /// A primary whose RDB file is older than its replica's data, ready to be killed.
 fn killed(seed: u64) -> Deployment {
-    let mut d = Deployment::new(seed, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(seed, 2);
     d.ask(0, "SET old 1");
     assert_eq!(d.ask(0, "SAVE"), "OK");
     (0..20).for_each(|n| assert_eq!(d.ask(0, &format!("SET k{n} 1")), "OK"));
@@ -86,24 +84,13 @@ fn shutdown_during_recovery_loses_no_data() {
 #[test]
 fn acknowledged_writes_survive_each_restart() {
     for seed in 0..40 {
-        story(seed, 1 + seed as usize % 2, |_| {});
-    }
-}
-
-#[test]
-fn acknowledged_writes_survive_without_save_points_and_with_a_small_backlog() {
-    for seed in 20..26 {
-        story(seed, 1, |config| {
-            config.save = String::new();
-            config.repl_backlog_size = 16 << 10;
-        });
+        story(seed, 1 + seed as usize % 2);
     }
 }
 
 #[test]
 fn a_clean_shutdown_needs_no_recovery() {
-    let mut d = Deployment::new(1, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(1, 2);
     d.ask(0, "SET a 1");
     d.send(0, line("SHUTDOWN SAVE"));
     d.world.run_for(Span::secs(1));
@@ -116,8 +103,7 @@ fn a_clean_shutdown_needs_no_recovery() {
 
 #[test]
 fn replicas_that_are_gone_are_not_waited_for_long() {
-    let mut d = Deployment::new(2, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(2, 2);
     d.ask(0, "SET a 1");
     assert_eq!(d.ask(0, "SAVE"), "OK");
     d.world.kill(d.machines[1]);

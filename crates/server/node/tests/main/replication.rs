@@ -99,9 +99,7 @@ fn effects_in_all_databases_arrive() {
 
 #[test]
 fn a_large_value_goes_through_the_stream() {
-    let mut d = Deployment::new(3, 3);
-    d.attach(1, 0);
-    d.attach(2, 1);
+    let mut d = Deployment::chain(3, 3);
     let value = "v".repeat(1 << 20);
     d.ask_words(0, &[b"SET", b"big", value.as_bytes()]);
     d.ask(0, "SET after 1");
@@ -228,8 +226,7 @@ fn wait_is_unblocked_when_the_server_becomes_a_replica() {
 
 #[test]
 fn a_replica_hides_expired_keys_and_rejects_writes() {
-    let mut d = Deployment::new(8, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(8, 2);
     assert_eq!(d.ask(1, "SET a 1"), "-READONLY You can't write against a read only replica.");
     d.ask(0, "SET k v PX 100");
     assert_eq!(d.ask(0, "WAIT 1 1000"), ":1");
@@ -244,9 +241,7 @@ fn a_replica_hides_expired_keys_and_rejects_writes() {
 
 #[test]
 fn a_transaction_is_replicated_atomically() {
-    let mut d = Deployment::new(31, 3);
-    d.attach(1, 0);
-    d.attach(2, 1);
+    let mut d = Deployment::chain(31, 3);
     let offset = |d: &mut Deployment| d.count(0, "master_repl_offset");
     d.ask_all(0, &["SELECT 0", "SET first 1"]);
     // Reads and errors are not propagated; a single write needs no MULTI/EXEC.
@@ -302,8 +297,7 @@ fn a_key_that_had_expired_when_it_was_watched_may_be_removed() {
 /// A supervisor may send SHUTDOWN and then SIGTERM.
 #[test]
 fn a_second_shutdown_does_not_abandon_a_lagging_replica() {
-    let mut d = Deployment::new(1, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(1, 2);
     d.world.pause(d.machines[1]);
     d.ask(0, "SET a 1");
     for _ in 0..2 {

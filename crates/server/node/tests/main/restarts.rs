@@ -39,8 +39,7 @@ fn a_restarted_replica_resyncs_partially_from_its_rdb() {
 
 #[test]
 fn replicaof_after_a_restart_resyncs_partially_from_the_rdb() {
-    let mut d = Deployment::new(1, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(1, 2);
     d.ask(0, "SET a 1");
     d.assert_equal(1, 0);
     assert_eq!(d.ask(1, "SAVE"), "OK");
@@ -94,8 +93,7 @@ fn a_restarted_primary_accepts_partial_resyncs_up_to_its_rdb_offset() {
 
 #[test]
 fn keys_that_expired_while_the_primary_was_down_go_from_its_replicas() {
-    let mut d = Deployment::new(3, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(3, 2);
     d.ask(0, "SELECT 2");
     d.ask(0, "SET gone 1 PX 1500");
     d.ask(0, "SET stays 1");
@@ -116,8 +114,7 @@ fn keys_that_expired_while_the_primary_was_down_go_from_its_replicas() {
 
 #[test]
 fn a_primary_with_a_stale_rdb_is_refused_even_at_a_higher_offset() {
-    let mut d = Deployment::new(4, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(4, 2);
     d.ask(0, "SET a 1");
     assert_eq!(d.ask(0, "SAVE"), "OK");
     d.ask(0, "SET acknowledged 1");
@@ -179,8 +176,7 @@ fn reused_offsets_do_not_allow_a_partial_resync() {
 
 #[test]
 fn heartbeats_after_the_last_save_are_no_loss() {
-    let mut d = Deployment::new(5, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(5, 2);
     d.ask(0, "SET a 1");
     assert_eq!(d.ask(0, "WAIT 1 1000"), ":1");
     assert_eq!(d.ask(0, "SAVE"), "OK");
@@ -267,8 +263,7 @@ fn a_primary_without_enough_replicas_refuses_writes() {
 #[test]
 fn a_primary_that_is_shut_down_loses_nothing_that_it_acknowledged() {
     for seed in 0..6 {
-        let mut d = Deployment::new(seed, 2);
-        d.attach(1, 0);
+        let mut d = Deployment::chain(seed, 2);
         d.chatter(0, writer(seed));
         d.world.run_for(Span::millis(700 + seed * 3));
         d.send(0, line("SHUTDOWN SAVE"));

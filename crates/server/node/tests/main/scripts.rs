@@ -13,8 +13,7 @@ fn eval(text: &str) -> Vec<u8> {
 
 #[test]
 fn a_slow_script_is_atomic() {
-    let mut d = Deployment::new(61, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(61, 2);
     let script = d.send(0, eval(SLOW));
     let both = d.send(0, line("MGET a b"));
     d.world.run_for(Span::secs(1));
@@ -24,8 +23,7 @@ fn a_slow_script_is_atomic() {
 
 #[test]
 fn a_transaction_continues_after_a_slow_script() {
-    let mut d = Deployment::new(62, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(62, 2);
     let desk = d.send(0, line("MULTI"));
     let parts = [eval(SLOW), line("INCR b"), eval(SLOW), line("GET b"), line("EXEC")];
     desk.borrow_mut().outgoing.extend(parts);
@@ -36,8 +34,7 @@ fn a_transaction_continues_after_a_slow_script() {
 
 #[test]
 fn a_script_ends_although_its_client_is_gone() {
-    let mut d = Deployment::new(63, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(63, 2);
     d.send(0, eval(SLOW));
     d.ask(0, "PING");
     d.ask(0, "CLIENT KILL TYPE normal SKIPME yes");
@@ -105,8 +102,7 @@ fn a_transaction_of_a_disconnected_client_leaves_no_subscription_or_tracking() {
 
 #[test]
 fn a_write_that_is_not_propagated_does_not_wait_for_the_aof() {
-    let mut d = Deployment::with(68, 1, |config| config.aof.on = true);
-    d.wait(0, "loading", "0");
+    let mut d = Deployment::with_aof(68, 1);
     let script = eval("redis.set_repl(redis.REPL_NONE) return redis.call('incr', 'a')");
     assert_eq!(d.try_ask(0, script).map(|value| show(&value)).as_deref(), Some(":1"));
 }

@@ -57,8 +57,7 @@ fn deleting_a_group_unblocks_only_its_consumers() {
 
 #[test]
 fn a_replica_serves_xread_and_keeps_pending_entries_when_promoted() {
-    let mut d = Deployment::new(83, 2);
-    d.attach(1, 0);
+    let mut d = Deployment::chain(83, 2);
     d.ask(0, "XGROUP CREATE s g $ MKSTREAM");
     let member = reader(&mut d, 0, "XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
     let plain = reader(&mut d, 1, "XREAD BLOCK 0 STREAMS s $");

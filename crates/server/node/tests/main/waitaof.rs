@@ -2,14 +2,6 @@
 
 use crate::deployment::{Client, Deployment, ip, line, say, show};
 use machine::Span;
-use node::config::Config;
-
-/// Servers with append-only files.
-fn files(seed: u64, count: usize) -> Deployment {
-    let mut d = Deployment::with(seed, count, |config: &mut Config| config.aof.on = true);
-    (0..count).for_each(|server| d.wait(server, "loading", "0"));
-    d
-}
 
 /// Advances time until the AOF has its base file.
 fn await_base(d: &mut Deployment, server: usize) {
@@ -31,7 +23,7 @@ fn heard(client: &Client) -> Option<String> {
 #[test]
 fn writes_confirmed_by_waitaof_survive_a_power_loss() {
     for seed in 0..8 {
-        let mut d = files(seed, 2);
+        let mut d = Deployment::with_aof(seed, 2);
         d.attach(1, 0);
         d.world.run_for(Span::millis(seed * 170));
         d.ask(0, "SET a 1");
@@ -48,7 +40,7 @@ fn writes_confirmed_by_waitaof_survive_a_power_loss() {
 
 #[test]
 fn waitaof_returns_as_soon_as_the_replica_has_fsynced() {
-    let mut d = files(1, 2);
+    let mut d = Deployment::with_aof(1, 2);
     d.attach(1, 0);
     d.ask(1, "CONFIG SET appendfsync always");
     await_base(&mut d, 1);
@@ -61,7 +53,7 @@ fn waitaof_returns_as_soon_as_the_replica_has_fsynced() {
 
 #[test]
 fn servers_with_appendfsync_no_are_not_counted() {
-    let mut d = files(2, 2);
+    let mut d = Deployment::with_aof(2, 2);
     d.attach(1, 0);
     await_base(&mut d, 1);
     d.ask(0, "CONFIG SET appendfsync no");
@@ -95,7 +87,7 @@ fn a_replica_is_counted_only_once_its_aof_has_a_base() {
 
 #[test]
 fn an_aof_from_before_a_full_resync_is_not_counted() {
-    let mut d = files(4, 2);
+    let mut d = Deployment::with_aof(4, 2);
     // Its own replication offset is higher than that of its future primary.
     for n in 0..50 {
         d.ask(1, &format!("SET own{n} {n}"));
@@ -112,7 +104,7 @@ fn an_aof_from_before_a_full_resync_is_not_counted() {
 
 #[test]
 fn disabling_the_aof_fails_a_pending_local_waitaof() {
-    let mut d = files(5, 1);
+    let mut d = Deployment::with_aof(5, 1);
     const WHY: &str = "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
     d.ask(0, "CONFIG SET appendfsync no");
     let (local, remote) = (d.client(0), d.client(0));
@@ -133,7 +125,7 @@ fn disabling_the_aof_fails_a_pending_local_waitaof() {
 
 #[test]
 fn requests_are_checked_in_valkeys_order() {
-    let mut d = files(6, 2);
+    let mut d = Deployment::with_aof(6, 2);
     d.follow(1, 0);
     for (words, error) in [
         ("x x x", "value is not an integer or out of range"),
@@ -154,7 +146,7 @@ fn requests_are_checked_in_valkeys_order() {
 
 #[test]
 fn waitaof_does_not_block_in_a_transaction_and_can_be_unblocked() {
-    let mut d = files(7, 1);
+    let mut d = Deployment::with_aof(7, 1);
     d.ask(0, "CONFIG SET appendfsync no");
     for (before, expected) in [("PING", "OK :1 :0"), ("SET a 1", "OK :0 :0")] {
         d.ask(0, before);
@@ -178,7 +170,7 @@ fn waitaof_does_not_block_in_a_transaction_and_can_be_unblocked() {
 
 #[test]
 fn waitaof_is_unblocked_when_the_server_becomes_a_replica() {
-    let mut d = files(8, 2);
+    let mut d = Deployment::with_aof(8, 2);
     let waiting = sent(&mut d, 0, "WAITAOF 0 1 0");
     assert_eq!(heard(&waiting), None);
     assert!(d.ask(0, &format!("REPLICAOF {} 6379", ip(1))).starts_with("OK"));
