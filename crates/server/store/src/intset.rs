@@ -159,17 +159,6 @@ pub fn remove(buffer: &mut impl Buffer, value: i64) -> bool {
     true
 }
 
-/// Removes up to `count` integers starting at `index`.
-pub fn remove_at(buffer: &mut impl Buffer, index: usize, count: usize) {
-    let set = Intset::new(buffer.bytes());
-    let from = index.min(set.len());
-    let to = from.saturating_add(count).min(set.len());
-    let range = HEADER + from * set.width..HEADER + to * set.width;
-    if !range.is_empty() {
-        buffer.splice(range, &[]);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -185,8 +174,6 @@ mod tests {
         assert!(remove(&mut bytes, i64::MIN) && !remove(&mut bytes, i64::MIN));
         assert!(remove(&mut bytes, 0x8000) && bytes[0] == 8);
         assert_eq!(Intset::new(&bytes).iter().collect::<Vec<_>>(), [-3, 5]);
-        remove_at(&mut bytes, 1, 7);
-        assert_eq!(Intset::new(&bytes).iter().collect::<Vec<_>>(), [-3]);
     }
 
     #[test]

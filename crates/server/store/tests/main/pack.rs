@@ -189,13 +189,7 @@ proptest! {
             match op % 8 {
                 0..4 => prop_assert_eq!(intset::insert(&mut bytes, n), model.insert(n)),
                 4..6 => prop_assert_eq!(intset::remove(&mut bytes, n), model.remove(&n)),
-                6 => prop_assert_eq!(Intset::new(&bytes).contains(n), model.contains(&n)),
-                _ => {
-                    let (from, count) = (n as u8 as usize % 9, usize::from(op >> 6));
-                    let gone: Vec<_> = model.iter().copied().skip(from).take(count).collect();
-                    model.retain(|n| !gone.contains(n));
-                    intset::remove_at(&mut bytes, from, count);
-                }
+                _ => prop_assert_eq!(Intset::new(&bytes).contains(n), model.contains(&n)),
             }
             let set = Intset::new(&bytes);
             prop_assert!(set.iter().eq(model.iter().copied()));
