@@ -117,18 +117,12 @@ impl Digest {
             }
             all.chain(&db.to_be_bytes());
             for (_, table) in keyspace.visible_tables(db) {
-                let mut position = 0;
-                loop {
-                    position = table.scan(position, |entry| {
-                        let mut digest = Digest::default();
-                        digest.chain(entry.key());
-                        digest.chain_value(entry);
-                        all.join(&digest.0);
-                    });
-                    if position == 0 {
-                        break;
-                    }
-                }
+                table.each(|entry| {
+                    let mut digest = Digest::default();
+                    digest.chain(entry.key());
+                    digest.chain_value(entry);
+                    all.join(&digest.0);
+                });
             }
         }
         all

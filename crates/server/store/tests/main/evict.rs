@@ -1,6 +1,6 @@
 //! Eviction: which keys are evicted, how many, and the resulting hit rate.
 
-use crate::support::harness::Store;
+use crate::support::harness::{Store, entries};
 use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::BTreeMap;
@@ -22,17 +22,9 @@ type Sizes = BTreeMap<(u32, Vec<u8>), (usize, bool)>;
 fn sizes(store: &Store) -> Sizes {
     let mut sizes = Sizes::new();
     for db in 0..store.keyspace.databases() {
-        for (_, table) in store.keyspace.tables(db) {
-            let mut position = 0;
-            loop {
-                position = table.scan(position, |entry| {
-                    let facts = (entry.footprint(), entry.expires().is_some());
-                    sizes.insert((db, entry.key().to_vec()), facts);
-                });
-                if position == 0 {
-                    break;
-                }
-            }
+        for entry in entries(&store.keyspace, db) {
+            let facts = (entry.footprint(), entry.expires().is_some());
+            sizes.insert((db, entry.key().to_vec()), facts);
         }
     }
     sizes

@@ -1,7 +1,7 @@
 //! List commands: random commands against plain vectors, their effects against a second store, and
 //! the exact error messages.
 
-use crate::support::harness::Store;
+use crate::support::harness::{Store, entries};
 use crate::support::lists::{line, right_line};
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -202,27 +202,17 @@ impl Model {
 /// All lists of a store; a key of another type appears as a single-element list.
 fn contents(store: &Store) -> Lists {
     let mut lists = Lists::new();
-    for (_, table) in store.keyspace.tables(0) {
-        let mut position = 0;
-        loop {
-            position = table.scan(position, |entry| {
-                let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-                let elements = match ListRef::of(entry.view()) {
-                    Some(list) => {
-                        assert!(!list.is_empty(), "an empty list stays");
-                        let mut all = Vec::new();
-                        list.each(0..list.len(), Side::Left, |it| {
-                            all.push(text(&it.element().to_vec()))
-                        });
-                        all
-                    }
-                    None => vec![text(&entry.view().to_vec())],
-                };
-                lists.insert(text(entry.key()), elements);
-            });
-            if position == 0 {
-                break;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    for entry in entries(&store.keyspace, 0) {
+        let elements = lists.entry(text(entry.key())).or_default();
+        match ListRef::of(entry.view()) {
+            Some(list) => {
+                assert!(!list.is_empty(), "an empty list stays");
+                list.each(0..list.len(), Side::Left, |it| {
+                    elements.push(text(&it.element().to_vec()))
+                });
             }
+            None => elements.push(text(&entry.view().to_vec())),
         }
     }
     lists

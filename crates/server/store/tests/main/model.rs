@@ -1,7 +1,7 @@
 //! Random command sequences against a plain map, with time advancing; and their effects against a
 //! second store, which must end up the same.
 
-use crate::support::harness::Store;
+use crate::support::harness::{Store, entries};
 use crate::support::script::line;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -198,18 +198,10 @@ fn known_line() -> impl Strategy<Value = String> {
 fn contents(keyspace: &Keyspace, db: u32) -> Map {
     let mut map = Map::new();
     let mut volatile = 0;
-    for (_, table) in keyspace.tables(db) {
-        let mut position = 0;
-        loop {
-            position = table.scan(position, |entry| {
-                let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-                volatile += usize::from(entry.expires().is_some());
-                map.insert(text(entry.key()), (text(&entry.view().to_vec()), entry.expires()));
-            });
-            if position == 0 {
-                break;
-            }
-        }
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    for entry in entries(keyspace, db) {
+        volatile += usize::from(entry.expires().is_some());
+        map.insert(text(entry.key()), (text(&entry.view().to_vec()), entry.expires()));
     }
     assert_eq!((map.len(), volatile), (keyspace.len(db), keyspace.volatile_len(db)));
     map

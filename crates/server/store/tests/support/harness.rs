@@ -6,6 +6,7 @@ use store::command::{Context, Counters, Data, Expired, Request, handler};
 use store::effects::Effects;
 use store::events::{EventClasses, KeyEvents};
 use store::keyspace::{DbSlot, Keyspace};
+use store::table::EntryRef;
 use store::thresholds::Thresholds;
 use wire::command::{lookup, lookup_sub};
 use wire::reply::{Protocol, Reply};
@@ -140,6 +141,13 @@ impl Store {
         });
         Outcome { reply, effects, changes: taken.changes, events: events.collect() }
     }
+}
+
+/// All entries of a database.
+pub(crate) fn entries(keyspace: &Keyspace, db: u32) -> Vec<EntryRef<'_>> {
+    let mut entries = Vec::new();
+    keyspace.tables(db).for_each(|(_, table)| table.each(|entry| entries.push(entry)));
+    entries
 }
 
 /// Decodes commands into their arguments.

@@ -2,6 +2,7 @@
 
 pub(crate) mod collections;
 
+use crate::support::harness::entries;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::keyspace::{DbSlot, Keyspace};
@@ -45,17 +46,8 @@ pub(crate) fn keyspace(model: &Model, slotted: bool) -> Keyspace {
 pub(crate) fn contents(keyspace: &Keyspace) -> Model {
     let mut model = Model::new();
     for db in 0..keyspace.databases() {
-        for (_, table) in keyspace.tables(db) {
-            let mut position = 0;
-            loop {
-                position = table.scan(position, |entry| {
-                    let value = (entry.view().to_vec(), entry.expires());
-                    model.insert((db, entry.key().to_vec()), value);
-                });
-                if position == 0 {
-                    break;
-                }
-            }
+        for entry in entries(keyspace, db) {
+            model.insert((db, entry.key().to_vec()), (entry.view().to_vec(), entry.expires()));
         }
     }
     model

@@ -2,6 +2,7 @@
 
 use crate::rdb::corruption::file;
 use crate::rdb::mutated_payloads::{bodies, tiny};
+use crate::support::harness::entries;
 use crate::support::rdb::settings;
 use std::collections::BTreeMap;
 use store::digest::Digest;
@@ -15,17 +16,9 @@ type Outcome = (Digest, BTreeMap<Vec<u8>, String>, Option<String>);
 /// The exact values of the keys, and all their metadata.
 fn held(keyspace: &Keyspace) -> BTreeMap<Vec<u8>, String> {
     let mut held = BTreeMap::new();
-    for (_, table) in keyspace.tables(0) {
-        let mut position = 0;
-        loop {
-            position = table.scan(position, |entry| {
-                let said = (entry.view(), entry.expires(), entry.access());
-                held.insert(entry.key().to_vec(), format!("{said:?}"));
-            });
-            if position == 0 {
-                break;
-            }
-        }
+    for entry in entries(keyspace, 0) {
+        let said = (entry.view(), entry.expires(), entry.access());
+        held.insert(entry.key().to_vec(), format!("{said:?}"));
     }
     held
 }

@@ -1,6 +1,6 @@
 //! Fixtures for the tests in the modules named `rdb::collections`.
 
-use crate::support::harness::Store;
+use crate::support::harness::{Store, entries};
 use store::keyspace::Keyspace;
 
 /// Commands that create a value of every encoding, and at the thresholds between encodings.
@@ -79,17 +79,9 @@ pub(crate) fn filled() -> Store {
 /// Keys with their types and encodings.
 pub(crate) fn encodings(keyspace: &Keyspace) -> Vec<(String, &'static str)> {
     let mut found = vec![];
-    for (_, table) in keyspace.tables(0) {
-        let mut position = 0;
-        loop {
-            position = table.scan(position, |entry| {
-                let key = String::from_utf8_lossy(entry.key()).into_owned();
-                found.push((key, store::command::encoding_name(entry)));
-            });
-            if position == 0 {
-                break;
-            }
-        }
+    for entry in entries(keyspace, 0) {
+        let key = String::from_utf8_lossy(entry.key()).into_owned();
+        found.push((key, store::command::encoding_name(entry)));
     }
     found.sort();
     found
