@@ -1,15 +1,7 @@
 //! Individual commands: their replies, the precedence of their errors, and what they replicate.
 
-use crate::support::harness::Store;
+use crate::support::harness::{Store, bulk};
 use store::command::Expired;
-
-#[track_caller]
-fn check(lines: &[(&str, &str)]) {
-    let mut store = Store::new(false);
-    for (line, reply) in lines {
-        assert_eq!(store.say(line), format!("{reply}\r\n"), "{line}");
-    }
-}
 
 #[track_caller]
 fn effects(store: &mut Store, line: &str, effects: &[&str]) {
@@ -18,7 +10,7 @@ fn effects(store: &mut Store, line: &str, effects: &[&str]) {
 
 #[test]
 fn expiry_option_errors_have_a_fixed_precedence() {
-    check(&[
+    Store::new(false).check(&[
         ("set k v ex abc foo", "-ERR syntax error"),
         ("set k v ex abc", "-ERR value is not an integer or out of range"),
         ("set k v ex 0", "-ERR invalid expire time in 'set' command"),
@@ -55,7 +47,7 @@ fn expiry_option_errors_have_a_fixed_precedence() {
 
 #[test]
 fn other_errors() {
-    check(&[
+    Store::new(false).check(&[
         ("mset a", "-ERR wrong number of arguments for 'mset' command"),
         ("mset a 1 b", "-ERR wrong number of arguments for 'mset' command"),
         ("msetnx a 1 b", "-ERR wrong number of arguments for 'msetnx' command"),
@@ -176,7 +168,7 @@ fn encodings() {
             store.line(line);
         }
         let reply = store.say("object encoding k");
-        assert_eq!(reply, format!("${}\r\n{encoding}\r\n", encoding.len()), "{lines:?}");
+        assert_eq!(reply, bulk(encoding), "{lines:?}");
     }
 }
 
@@ -245,7 +237,7 @@ fn scans_find_every_key_once() {
             store.say(&format!("del {key}"));
         }
         assert_eq!(store.say("dbsize"), ":1\r\n");
-        assert_eq!(store.say("randomkey"), format!("${}\r\n{}\r\n", keys[0].len(), keys[0]));
+        assert_eq!(store.say("randomkey"), bulk(&keys[0]));
         store.say(&format!("del {}", keys[0]));
         assert_eq!(store.say("randomkey"), "$-1\r\n");
     }

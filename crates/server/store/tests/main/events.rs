@@ -29,9 +29,7 @@ fn arguments(line: &str) -> Vec<Vec<u8>> {
 fn payload() -> Vec<u8> {
     let mut store = Store::new(false);
     store.line("set k v");
-    let reply = store.line("dump k").reply;
-    let start = reply.iter().position(|byte| *byte == b'\n').expect("a length") + 1;
-    reply[start..reply.len() - 2].to_vec()
+    store.dump(b"k")
 }
 
 /// Collects from Redis the notifications of the given classes for each line.

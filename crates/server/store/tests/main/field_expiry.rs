@@ -3,16 +3,15 @@
 mod model;
 
 use crate::support::field_expiry::HashLines;
-use crate::support::harness::{Store, words};
+use crate::support::harness::{Store, value};
 use crate::support::rdb::{ALL, load, save_as, save_with};
-use crate::support::streams::value;
 use machine::Rng;
 use model::Model;
 use std::collections::BTreeMap;
 use store::command::Expired;
 use store::hash::HashRef;
 use store::keyspace::{Keyspace, Reclaimed};
-use store::rdb::{Encoded, LoadOptions, Vendor};
+use store::rdb::{LoadOptions, Vendor};
 use store::value::Large;
 use testkit::client::show;
 
@@ -30,10 +29,6 @@ fn contents(keyspace: &Keyspace, cutoff: u64) -> Contents {
         });
     }
     all
-}
-
-fn say(store: &mut Store, line: &str) -> String {
-    show(&value(&store.line(line).reply))
 }
 
 fn lines(seed: u64) -> HashLines {
@@ -107,18 +102,18 @@ fn expired_fields_are_hidden_from_every_read() {
         store.line("hsetex a px 99 fields 2 x 1 y 1");
         store.line("rpush names a");
         store.now += 11;
-        assert_eq!(say(&mut store, "hlen a"), format!(":{}", count + 2));
-        assert_eq!(say(&mut store, "hvals a"), "[1 1]");
-        assert_eq!(say(&mut store, "sort names by nosort get *->f0 get *->x"), "[(null) 1]");
+        assert_eq!(store.show("hlen a"), format!(":{}", count + 2));
+        assert_eq!(store.show("hvals a"), "[1 1]");
+        assert_eq!(store.show("sort names by nosort get *->f0 get *->x"), "[(null) 1]");
         for line in
             ["hgetall a", "hkeys a", "hscan a 0 count 9999", "hrandfield a 5", "hrandfield a -50"]
         {
-            let reply = say(&mut store, line);
+            let reply = store.show(line);
             assert!(reply.contains('x') && reply.contains('y') && !reply.contains('f'), "{reply}");
         }
         store.now += 99;
-        assert_eq!(say(&mut store, "hrandfield a"), "(null)");
-        assert_eq!(say(&mut store, "hrandfield a -3"), "[]");
+        assert_eq!(store.show("hrandfield a"), "(null)");
+        assert_eq!(store.show("hrandfield a -3"), "[]");
     }
 }
 
@@ -147,9 +142,9 @@ fn a_hash_whose_fields_have_all_expired_is_absent_for_every_command() {
             outcome.effects.iter().for_each(|effect| drop(replica.line(effect)));
             replica.expired = Expired::Hide;
             for check in ["type a", "ttl a"] {
-                let expected = say(&mut without, check);
-                assert_eq!(say(&mut store, check), expected, "{line}");
-                assert_eq!(say(&mut replica, check), expected, "{line}");
+                let expected = without.show(check);
+                assert_eq!(store.show(check), expected, "{line}");
+                assert_eq!(replica.show(check), expected, "{line}");
             }
         }
     }
@@ -166,19 +161,13 @@ fn files_and_payloads_of_both_vendors_and_aof_commands_keep_expiries() {
             assert!(file.starts_with(signature));
             assert_eq!(contents(&load(&file, &[1, 7, 300], LoadOptions::default()).0, 0), before);
             store.thresholds.rdb.vendor = vendor;
-            let payload = value(&store.line("dump a").reply);
-            store.run(&[b"restore", b"a", b"0", payload.as_bytes().expect("bytes"), b"replace"]);
+            let payload = store.dump(b"a");
+            store.run(&[b"restore", b"a", b"0", &payload, b"replace"]);
             assert_eq!(contents(&store.keyspace, 0), before);
-        }
-        let (mut encoder, mut out) = (store::aof::Encoder::new(String::new()), Encoded::default());
-        store.keyspace.start_snapshot();
-        store.keyspace.walk_snapshot(u32::MAX).expect("it is complete");
-        while let Some(portion) = store.keyspace.snapshot().next_batch() {
-            while !encoder.records(&portion, &mut out) {}
         }
         let mut replayed = Store::new(false);
         replayed.expired = Expired::Ignore;
-        words(&out.to_vec())[1..].iter().for_each(|line| drop(replayed.line(line)));
+        replayed.replay_aof_of(&mut store);
         assert_eq!(contents(&replayed.keyspace, 0), before);
     }
 }
@@ -215,10 +204,10 @@ fn version_10_is_written_as_soon_as_no_field_has_an_expiry() {
 #[test]
 fn options_may_follow_the_fields_as_in_redis() {
     let mut store = Store::new(false);
-    assert_eq!(say(&mut store, "hsetex a fields 2 f 1 fields 2 fnx ex 100"), ":1");
-    assert_eq!(say(&mut store, "hexpire a 50 fields 1 f gt"), "[:0]");
-    assert_eq!(say(&mut store, "hgetex a fields 1 f persist"), "[1]");
-    assert_eq!(say(&mut store, "httl a fields 2 f fields"), "[:-1 :100]");
+    assert_eq!(store.show("hsetex a fields 2 f 1 fields 2 fnx ex 100"), ":1");
+    assert_eq!(store.show("hexpire a 50 fields 1 f gt"), "[:0]");
+    assert_eq!(store.show("hgetex a fields 1 f persist"), "[1]");
+    assert_eq!(store.show("httl a fields 2 f fields"), "[:-1 :100]");
 }
 
 #[test]

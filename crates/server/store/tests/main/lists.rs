@@ -1,7 +1,7 @@
 //! List commands: random commands against plain vectors, their effects against a second store, and
 //! the exact error messages.
 
-use crate::support::harness::{Store, entries};
+use crate::support::harness::{Store, bulk, entries, integer};
 use crate::support::lists::{line, right_line};
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -13,14 +13,6 @@ use store::list::{ListRef, Side};
 type Lists = BTreeMap<String, Vec<String>>;
 const NIL: &str = "$-1\r\n";
 const NIL_ARRAY: &str = "*-1\r\n";
-
-fn integer(n: impl std::fmt::Display) -> String {
-    format!(":{n}\r\n")
-}
-
-fn bulk(text: &str) -> String {
-    format!("${}\r\n{text}\r\n", text.len())
-}
 
 fn array(replies: Vec<String>) -> String {
     format!("*{}\r\n{}", replies.len(), replies.concat())

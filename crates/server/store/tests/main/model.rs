@@ -1,7 +1,7 @@
 //! Random command sequences against a plain map, with time advancing; and their effects against a
 //! second store, which must end up the same.
 
-use crate::support::harness::{Store, entries};
+use crate::support::harness::{Store, bulk, entries, integer};
 use crate::support::script::line;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -15,14 +15,6 @@ type Map = BTreeMap<String, (String, Option<u64>)>;
 struct Model {
     map: Map,
     now: u64,
-}
-
-fn bulk(text: &str) -> String {
-    format!("${}\r\n{text}\r\n", text.len())
-}
-
-fn integer(n: impl std::fmt::Display) -> String {
-    format!(":{n}\r\n")
 }
 
 const NIL: &str = "$-1\r\n";

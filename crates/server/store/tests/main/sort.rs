@@ -3,13 +3,6 @@
 use crate::support::harness::Store;
 use store::command::Expired;
 
-#[track_caller]
-fn check(store: &mut Store, lines: &[(&str, &str)]) {
-    for (line, reply) in lines {
-        assert_eq!(store.say(line), format!("{reply}\r\n"), "{line}");
-    }
-}
-
 /// The elements of a reply, joined by spaces; a null is shown as `nil`.
 fn words(store: &mut Store, line: &str) -> String {
     let reply = store.say(line);
@@ -45,32 +38,29 @@ fn filled(slotted: bool) -> Store {
 fn invalid_arguments_return_errors() {
     let store = &mut filled(false);
     let (syntax, integer) = ("-ERR syntax error", "-ERR value is not an integer or out of range");
-    check(
-        store,
-        &[
-            ("sort l by", syntax),
-            ("sort l get", syntax),
-            ("sort l limit 1", syntax),
-            ("sort l limit x", syntax),
-            ("sort l limit x 1", integer),
-            ("sort l limit 1 x foo", integer),
-            ("sort l foo", syntax),
-            ("sort_ro l store d", syntax),
-            ("sort none", "*0"),
-            ("sort none foo", syntax),
-            ("set str 1", "+OK"),
-            ("sort str foo", syntax),
-        ],
-    );
+    store.check(&[
+        ("sort l by", syntax),
+        ("sort l get", syntax),
+        ("sort l limit 1", syntax),
+        ("sort l limit x", syntax),
+        ("sort l limit x 1", integer),
+        ("sort l limit 1 x foo", integer),
+        ("sort l foo", syntax),
+        ("sort_ro l store d", syntax),
+        ("sort none", "*0"),
+        ("sort none foo", syntax),
+        ("set str 1", "+OK"),
+        ("sort str foo", syntax),
+    ]);
     let wrong = "-WRONGTYPE Operation against a key holding the wrong kind of value";
     for line in ["sort str", "sort str by nosort", "sort_ro str alpha store_"] {
         let expected = if line.ends_with('_') { syntax } else { wrong };
-        check(store, &[(line, expected)]);
+        store.check(&[(line, expected)]);
     }
     let score = "-ERR One or more scores can't be converted into double";
-    check(store, &[("rpush words a b", ":2"), ("sort words", score)]);
-    check(store, &[("sort words limit 0 0", score), ("sort words store d", score)]);
-    check(store, &[("set w_1 x", "+OK"), ("sort l by w_*", score)]);
+    store.check(&[("rpush words a b", ":2"), ("sort words", score)]);
+    store.check(&[("sort words limit 0 0", score), ("sort words store d", score)]);
+    store.check(&[("set w_1 x", "+OK"), ("sort l by w_*", score)]);
 }
 
 #[test]
@@ -167,17 +157,17 @@ fn store_saves_the_result() {
     assert_eq!(line.effects, ["sort l store d"]);
     store.line("expire d 10");
     store.line("set n_1 one");
-    check(store, &[("sort l get n_* get # store x store d", ":8"), ("ttl d", ":-1")]);
+    store.check(&[("sort l get n_* get # store x store d", ":8"), ("ttl d", ":-1")]);
     sorts(store, &[("lrange d 0 -1", "one 1  2  3  10")]);
     // The list that is sorted may be what is replaced, and so may a value of another type.
-    check(store, &[("sort l desc store l", ":4"), ("sort s by nosort store s", ":4")]);
+    store.check(&[("sort l desc store l", ":4"), ("sort s by nosort store s", ":4")]);
     sorts(store, &[("lrange l 0 -1", "10 3 2 1"), ("lrange s 0 -1", "1 10 2 3")]);
     // An empty result removes the key.
     let line = store.line("sort none store d");
     assert_eq!((&*line.reply, line.changes, line.effects.len()), (&b":0\r\n"[..], 1, 1));
     let line = store.line("sort none store d");
     assert_eq!((&*line.reply, line.changes, line.effects.len()), (&b":0\r\n"[..], 0, 0));
-    check(store, &[("exists d", ":0")]);
+    store.check(&[("exists d", ":0")]);
 }
 
 #[test]
@@ -210,13 +200,10 @@ fn limit_sorts_a_large_input_partially() {
 #[test]
 fn key_patterns_are_rejected_in_cluster_mode() {
     let store = &mut filled(true);
-    check(
-        store,
-        &[
-            ("sort l by w_*", "-ERR BY option of SORT denied in cluster mode."),
-            ("sort l get #", "-ERR GET option of SORT denied in cluster mode."),
-            ("sort l by", "-ERR syntax error"),
-        ],
-    );
+    store.check(&[
+        ("sort l by w_*", "-ERR BY option of SORT denied in cluster mode."),
+        ("sort l get #", "-ERR GET option of SORT denied in cluster mode."),
+        ("sort l by", "-ERR syntax error"),
+    ]);
     sorts(store, &[("sort l", "1 2 3 10"), ("sort l by nosort", "3 10 1 2")]);
 }

@@ -3,18 +3,17 @@
 mod model;
 
 use crate::streams::model::Model;
-use crate::support::harness::{Store, words};
+use crate::support::harness::Store;
 use crate::support::streams::lines::Lines;
-use crate::support::streams::{FULL, dump, used, value, without};
+use crate::support::streams::{FULL, used, without};
 use store::command::Expired;
-use store::rdb::{Encoded, Vendor};
+use store::rdb::Vendor;
 use store::stream::{Id, NodeLimits, Stream};
 use store::thresholds::Thresholds;
-use testkit::client::show;
 
 /// The abbreviated reply to a line; for an error, its first word.
 fn say(store: &mut Store, line: &str) -> String {
-    let said = show(&value(&store.line(line).reply));
+    let said = store.show(line);
     if said.starts_with('-') { said.split(' ').next().unwrap_or_default().into() } else { said }
 }
 
@@ -114,15 +113,8 @@ fn a_long_stream_is_written_in_pieces_in_both_forms() {
     }
     store.line("xgroup create empty g $ mkstream");
     let (mut restored, mut replayed) = (Store::new(false), Store::new(false));
-    restored.run(&[b"restore", b"s", b"0", &dump(&mut store)]);
-    let (mut encoder, mut out) = (store::aof::Encoder::new(String::new()), Encoded::default());
-    store.keyspace.start_snapshot();
-    store.keyspace.walk_snapshot(u32::MAX).expect("it is complete");
-    while let Some(portion) = store.keyspace.snapshot().next_batch() {
-        while !encoder.records(&portion, &mut out) {}
-    }
-    // All but SELECT.
-    words(&out.to_vec())[1..].iter().for_each(|line| drop(replayed.line(line)));
+    restored.run(&[b"restore", b"s", b"0", &store.dump(b"s")]);
+    replayed.replay_aof_of(&mut store);
     let whole = state(&mut store);
     assert!(state(&mut restored) == whole && state(&mut replayed) == whole);
     assert_eq!(replayed.say("xinfo stream empty full"), store.say("xinfo stream empty full"));
@@ -146,14 +138,8 @@ fn payloads_and_aof_commands_keep_released_entries_and_idempotent_ids() {
     let claim = "xreadgroup group g c claim 1000000000000 streams s >";
     for seed in 0..6 {
         let (mut store, mut restored, mut replayed) = (extended(seed), used(0, 0), used(0, 0));
-        restored.run(&[b"restore", b"s", b"0", &dump(&mut store)]);
-        let (mut encoder, mut out) = (store::aof::Encoder::new(String::new()), Encoded::default());
-        store.keyspace.start_snapshot();
-        store.keyspace.walk_snapshot(u32::MAX).expect("it is complete");
-        while let Some(portion) = store.keyspace.snapshot().next_batch() {
-            while !encoder.records(&portion, &mut out) {}
-        }
-        words(&out.to_vec())[1..].iter().for_each(|line| drop(replayed.line(line)));
+        restored.run(&[b"restore", b"s", b"0", &store.dump(b"s")]);
+        replayed.replay_aof_of(&mut store);
         assert!(state(&mut restored) == state(&mut store), "{seed}");
         let lines = [claim, "xadd s idmp p1 i1999 * a b", "xpending s last - + 9999"];
         for (line, expected) in lines.map(|line| (line, store.say(line))) {
@@ -167,7 +153,7 @@ fn for_valkey_released_entries_get_a_consumer() {
     let (mut store, mut copy) = (extended(0), Store::new(false));
     store.line("xgroup createconsumer s last released");
     store.thresholds.rdb.vendor = Vendor::Valkey;
-    let payload = dump(&mut store);
+    let payload = store.dump(b"s");
     assert_eq!((payload[0], payload[payload.len() - 10]), (19, 10), "the type and the version");
     copy.run(&[b"restore", b"s", b"0", &payload]);
     assert!(say(&mut copy, "xpending s last").ends_with("[[released_ 2000]]]"));

@@ -117,8 +117,7 @@ fn run(peer: &mut Peer, script: &[String]) -> (u64, Vec<Vec<u8>>, Vec<String>) {
 
 /// Redis's clock, in Unix milliseconds.
 fn time(peer: &mut Peer) -> u64 {
-    peer.send(&[b"time"]);
-    let reply = String::from_utf8(peer.reply()).expect("text");
+    let reply = String::from_utf8(peer.line("time")).expect("text");
     let numbers: Vec<u64> = reply.lines().filter_map(|line| line.parse().ok()).collect();
     numbers[0] * 1000 + numbers[1] / 1000
 }

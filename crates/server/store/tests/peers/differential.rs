@@ -43,10 +43,10 @@ fn compare(program: Program, protocol: Protocol, lines: Vec<String>) {
     store.protocol = protocol;
     store.propagated = Some(Vec::new());
     if protocol == Protocol::Resp3 {
-        ask(&mut peer, "hello 3");
+        peer.line("hello 3");
     }
     for line in &lines {
-        let theirs = ask(&mut peer, line);
+        let theirs = peer.line(line);
         if let Some(bytes) = line.strip_prefix("config set hll-sparse-max-bytes ") {
             store.thresholds.hll_sparse_bytes = bytes.parse().expect("a number");
             continue;
@@ -62,7 +62,7 @@ fn compare(program: Program, protocol: Protocol, lines: Vec<String>) {
 fn check_replica(store: &mut Store) {
     let mut replica = Peer::of(Program::Redis72);
     let sparse_max = store.thresholds.hll_sparse_bytes;
-    ask(&mut replica, &format!("config set hll-sparse-max-bytes {sparse_max}"));
+    replica.line(&format!("config set hll-sparse-max-bytes {sparse_max}"));
     store.protocol = Protocol::Resp2;
     for command in store.propagated.take().expect("it was recorded") {
         replica.send(&command.iter().map(Vec::as_slice).collect::<Vec<_>>());
@@ -72,14 +72,9 @@ fn check_replica(store: &mut Store) {
     for key in KEYS {
         for read in ["get KEY", "zrange KEY 0 -1 withscores", "pexpiretime KEY"] {
             let line = read.replace("KEY", key);
-            assert_same(&line, &ask(&mut replica, &line), &store.line(&line).reply);
+            assert_same(&line, &replica.line(&line), &store.line(&line).reply);
         }
     }
-}
-
-fn ask(peer: &mut Peer, line: &str) -> Vec<u8> {
-    peer.send(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-    peer.reply()
 }
 
 fn assert_same(line: &str, theirs: &[u8], ours: &[u8]) {

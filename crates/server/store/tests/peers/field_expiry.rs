@@ -2,9 +2,8 @@
 //! vendors.
 
 use crate::support::field_expiry::HashLines;
-use crate::support::harness::Store;
+use crate::support::harness::{Store, value};
 use crate::support::peer::Peer;
-use crate::support::streams::value;
 use machine::Rng;
 use store::rdb::Vendor;
 use testkit::Program;
@@ -71,11 +70,10 @@ fn payloads_are_exchanged_with_both_vendors() {
             store.thresholds.rdb.vendor = vendor;
             (0..600).for_each(|_| drop(store.line(&lines.valid(FUTURE))));
             store.line("hsetex a pxat 4000000000123 fields 1 f1 v");
-            let names = show(&value(&store.line("hkeys a").reply)).replace(['[', ']'], "");
+            let names = store.show("hkeys a").replace(['[', ']'], "");
             let fields = format!("fields {} {names}", names.split(' ').count());
             let reads = [format!("hpexpiretime a {fields}"), format!("hgetex a {fields}")];
-            let ours = value(&store.line("dump a").reply);
-            peer.send(&[b"restore", b"a", b"0", ours.as_bytes().expect("a payload"), b"replace"]);
+            peer.send(&[b"restore", b"a", b"0", &store.dump(b"a"), b"replace"]);
             assert_eq!(peer.reply(), b"+OK\r\n");
             let (theirs, mut copy) = (value(&peer.line("dump a")), Store::new(false));
             copy.run(&[b"restore", b"a", b"0", theirs.as_bytes().expect("a payload")]);

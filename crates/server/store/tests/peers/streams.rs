@@ -1,9 +1,9 @@
 //! Streams under random commands, compared with Redis.
 
-use crate::support::harness::Store;
+use crate::support::harness::{Store, value};
 use crate::support::peer::Peer;
 use crate::support::streams::lines::Lines;
-use crate::support::streams::{FULL, dump, used, value, without};
+use crate::support::streams::{FULL, used, without};
 use testkit::Program;
 use testkit::client::show;
 
@@ -25,7 +25,7 @@ fn stream_replies_and_payloads_match_redis() {
         let (theirs, mut copy) = (value(&peer.line("dump s")), Store::new(false));
         copy.run(&[b"restore", b"s", b"0", theirs.as_bytes().expect("a payload")]);
         assert_eq!(common(&copy.line(FULL).reply), common(&peer.line(FULL)), "{seed}");
-        peer.send(&[b"restore", b"s", b"0", &dump(&mut store), b"replace"]);
+        peer.send(&[b"restore", b"s", b"0", &store.dump(b"s"), b"replace"]);
         assert_eq!(peer.reply(), b"+OK\r\n");
         assert_eq!(common(&store.line(FULL).reply), common(&peer.line(FULL)), "{seed}");
     }
@@ -56,10 +56,10 @@ fn the_additions_of_redis_8_match_it() {
         copy.run(&[b"restore", b"s", b"0", theirs.as_bytes().expect("a payload")]);
         let before = without(&peer.line(FULL), &["radix", "lag"]);
         assert_eq!(without(&copy.line(FULL).reply, &["radix", "lag"]), before, "{seed}");
-        peer.send(&[b"restore", b"s", b"0", &dump(&mut copy), b"replace"]);
+        peer.send(&[b"restore", b"s", b"0", &copy.dump(b"s"), b"replace"]);
         assert_eq!(peer.reply(), b"+OK\r\n");
         assert_eq!(without(&peer.line(FULL), &["radix", "lag"]), before, "{seed}");
         let retry = "xadd s idmpauto p * b 2 a 1";
-        assert_eq!(show(&value(&copy.line(retry).reply)), show(&value(&peer.line(retry))));
+        assert_eq!(copy.show(retry), show(&value(&peer.line(retry))));
     }
 }

@@ -6,10 +6,13 @@ use store::command::{Context, Counters, Data, Expired, Request, handler};
 use store::effects::Effects;
 use store::events::{EventClasses, KeyEvents};
 use store::keyspace::{DbSlot, Keyspace};
+use store::rdb::Encoded;
 use store::table::EntryRef;
 use store::thresholds::Thresholds;
+use testkit::client::show;
 use wire::command::{lookup, lookup_sub};
 use wire::reply::{Protocol, Reply};
+use wire::value::{Value, decode};
 
 /// The reply and the effects of one command.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -71,6 +74,35 @@ impl Store {
         String::from_utf8_lossy(&self.line(line).reply).into_owned()
     }
 
+    /// The reply to a line, as `testkit::client::show` abbreviates it.
+    pub(crate) fn show(&mut self, line: &str) -> String {
+        show(&value(&self.line(line).reply))
+    }
+
+    /// Checks the reply to each line. The final line break is implied.
+    #[track_caller]
+    pub(crate) fn check(&mut self, lines: &[(&str, &str)]) {
+        for (line, reply) in lines {
+            assert_eq!(self.say(line), format!("{reply}\r\n"), "{line}");
+        }
+    }
+
+    /// The payload that DUMP gives for a key.
+    pub(crate) fn dump(&mut self, key: &[u8]) -> Vec<u8> {
+        value(&self.run(&[b"dump", key]).reply).as_bytes().expect("a payload").to_vec()
+    }
+
+    /// Runs the commands of an AOF base file of `source`, apart from the leading SELECT.
+    pub(crate) fn replay_aof_of(&mut self, source: &mut Store) {
+        let (mut encoder, mut out) = (store::aof::Encoder::new(String::new()), Encoded::default());
+        source.keyspace.start_snapshot();
+        source.keyspace.walk_snapshot(u32::MAX).expect("it is complete");
+        while let Some(portion) = source.keyspace.snapshot().next_batch() {
+            while !encoder.records(&portion, &mut out) {}
+        }
+        words(&out.to_vec())[1..].iter().for_each(|line| drop(self.line(line)));
+    }
+
     pub(crate) fn run(&mut self, args: &[&[u8]]) -> Outcome {
         let mut bytes = Vec::new();
         let mut splices = Vec::new();
@@ -121,15 +153,11 @@ impl Store {
         reply.extend_from_slice(&bytes[at..]);
         let mut encoded = Vec::new();
         let taken = self.effects.take(&mut encoded);
+        let mut commands = commands(&encoded);
+        commands.extend(taken.verbatim.then(|| args.iter().map(|arg| arg.to_vec()).collect()));
+        let effects = commands.iter().map(|command| joined(command)).collect();
         if let Some(propagated) = &mut self.propagated {
-            propagated.extend(commands(&encoded));
-            propagated
-                .extend(taken.verbatim.then(|| args.iter().map(|arg| arg.to_vec()).collect()));
-        }
-        let mut effects = words(&encoded);
-        if taken.verbatim {
-            let words: Vec<_> = args.iter().map(|arg| String::from_utf8_lossy(arg)).collect();
-            effects.push(words.join(" "));
+            propagated.extend(commands);
         }
         let mut events = KeyEvents::default();
         self.effects.take_key_events(&mut events);
@@ -167,15 +195,25 @@ fn commands(mut encoded: &[u8]) -> Vec<Vec<Vec<u8>>> {
     commands
 }
 
-/// Encoded commands as lines of words, for words without line breaks.
+/// Encoded commands as lines of words.
 pub(crate) fn words(encoded: &[u8]) -> Vec<String> {
-    let text = String::from_utf8_lossy(encoded);
-    let mut lines = text.split("\r\n");
-    let mut commands = Vec::new();
-    while let Some(count) = lines.next().and_then(|line| line.strip_prefix('*')) {
-        let count: usize = count.parse().unwrap();
-        let args: Vec<&str> = (0..count).map(|_| lines.by_ref().nth(1).unwrap()).collect();
-        commands.push(args.join(" "));
-    }
-    commands
+    commands(encoded).iter().map(|command| joined(command)).collect()
+}
+
+fn joined(command: &[Vec<u8>]) -> String {
+    String::from_utf8_lossy(&command.join(&b' ')).into_owned()
+}
+
+pub(crate) fn value(reply: &[u8]) -> Value {
+    decode(reply).expect("a reply").expect("all of it").0
+}
+
+/// The encoding of a bulk string.
+pub(crate) fn bulk(text: &str) -> String {
+    format!("${}\r\n{text}\r\n", text.len())
+}
+
+/// The encoding of an integer.
+pub(crate) fn integer(n: impl std::fmt::Display) -> String {
+    format!(":{n}\r\n")
 }

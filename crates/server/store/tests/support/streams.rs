@@ -2,14 +2,9 @@
 
 pub(crate) mod lines;
 
-use crate::support::harness::Store;
+use crate::support::harness::{Store, value};
 use crate::support::streams::lines::Lines;
 use testkit::client::show;
-use wire::value::{Value, decode};
-
-pub(crate) fn value(reply: &[u8]) -> Value {
-    decode(reply).expect("a reply").expect("all of it").0
-}
 
 /// XINFO STREAM FULL without the fields that begin with these words.
 pub(crate) fn without(reply: &[u8], names: &[&str]) -> String {
@@ -32,8 +27,4 @@ pub(crate) fn used(seed: u64, commands: usize) -> Store {
     store.thresholds.stream_entries = 7;
     (0..commands).for_each(|_| drop(store.line(&lines.any())));
     store
-}
-
-pub(crate) fn dump(store: &mut Store) -> Vec<u8> {
-    value(&store.line("dump s").reply).as_bytes().expect("a payload").to_vec()
 }

@@ -1,11 +1,8 @@
 //! Fixtures for the tests in the modules named `zset`.
 
+use crate::support::script::word;
 use proptest::prelude::*;
 use proptest::sample::select;
-
-pub(crate) fn word(words: &'static [&'static str]) -> impl Strategy<Value = String> {
-    select(words).prop_map(String::from)
-}
 
 /// `l` holds one score only, so that its lexical ranges are defined; `s` is a string.
 pub(crate) fn key() -> impl Strategy<Value = String> {

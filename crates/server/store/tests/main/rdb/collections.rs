@@ -31,14 +31,11 @@ fn dump_and_restore_support_every_encoding() {
     let before = encodings(&store.keyspace);
     let keys: Vec<Vec<u8>> = commands().into_iter().map(|command| command[1].clone()).collect();
     for key in keys {
-        let mut reply = store.run(&[b"DUMP", &key]).reply;
-        let start = reply.iter().position(|byte| *byte == b'\n').expect("a bulk string") + 1;
-        reply.truncate(reply.len() - 2);
+        let payload = store.dump(&key);
         let expires = store.run(&[b"PEXPIRETIME", &key]).reply;
         let expires = expires[1..expires.len() - 2].to_vec();
         let expires = if expires == b"-1" { b"0".to_vec() } else { expires };
-        let restore: [&[u8]; 6] =
-            [b"RESTORE", &key, &expires, &reply[start..], b"REPLACE", b"ABSTTL"];
+        let restore: [&[u8]; 6] = [b"RESTORE", &key, &expires, &payload, b"REPLACE", b"ABSTTL"];
         assert_eq!(store.run(&restore).reply, b"+OK\r\n");
     }
     assert_eq!(Digest::of_all(&store.keyspace), digest);

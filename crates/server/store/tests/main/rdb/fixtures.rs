@@ -3,9 +3,7 @@
 
 use crate::support::harness::Store;
 use crate::support::rdb::load;
-use crate::support::streams::value;
 use store::rdb::LoadOptions;
-use testkit::client::show;
 
 /// When the files were written, in Unix milliseconds.
 const WRITTEN: u64 = 1_798_299_822_000;
@@ -18,7 +16,7 @@ fn assert_replies(file: &[u8], expected: &[(&str, &str)]) {
     let mut store = Store::new(false);
     (store.keyspace, store.now) = (load(file, &[7], LoadOptions::default()).0, WRITTEN);
     for (line, reply) in expected {
-        assert_eq!(show(&value(&store.line(line).reply)), *reply, "{line}");
+        assert_eq!(store.show(line), *reply, "{line}");
     }
 }
 

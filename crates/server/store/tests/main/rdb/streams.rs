@@ -3,11 +3,10 @@
 use crate::streams::state;
 use crate::support::harness::Store;
 use crate::support::rdb::{ALL, read, save};
-use crate::support::streams::{dump, used, value};
+use crate::support::streams::used;
 use store::pack::{Element, Listpack};
 use store::rdb::{CollectionError, ErrorKind, LoadOptions, Loader};
 use store::stream::Id;
-use testkit::client::show;
 
 /// The RDB fields of a stream with one node and one group.
 #[derive(Clone, Copy)]
@@ -77,7 +76,7 @@ fn each_format_is_read_with_any_read_size() {
         );
         for cut in 1..40 {
             let mut store = load(&file(Said { code, ..SOUND }), cut).expect("it is sound");
-            assert_eq!(show(&value(&store.line("xinfo stream s full").reply)), whole);
+            assert_eq!(store.show("xinfo stream s full"), whole);
         }
     }
 }
@@ -135,7 +134,7 @@ fn a_stream_loaded_from_a_mutated_file_can_be_used_and_saved() {
             store.line(line);
         }
         let mut copy = Store::new(false);
-        copy.run(&[b"restore", b"s", b"0", &dump(&mut store)]);
+        copy.run(&[b"restore", b"s", b"0", &store.dump(b"s")]);
         assert_eq!(state(&mut copy), state(&mut store), "bit {bit} of byte {at}");
     }
 }
