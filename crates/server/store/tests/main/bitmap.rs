@@ -2,13 +2,11 @@
 
 use crate::support::harness::Store;
 use store::command::Expired;
-use store::keyspace::DbSlot;
 use store::random::Random;
 use store::value::{BigString, PAGE, View};
 
 fn bits(store: &mut Store, key: &[u8]) -> Vec<bool> {
-    let entry = store.keyspace.get(DbSlot::default(), store.keyspace.hash(key), key);
-    let bytes = entry.expect("the key").view().to_vec();
+    let bytes = store.keyspace.find(0, key).expect("the key").view().to_vec();
     bytes.iter().flat_map(|byte| (0..8).map(move |bit| byte << bit & 0x80 != 0)).collect()
 }
 
@@ -57,7 +55,7 @@ fn a_write_during_a_snapshot_copies_one_page() {
     assert_eq!(store.keyspace.held_for_snapshot(), held + 2 * PAGE);
 
     let batch = store.keyspace.snapshot().next_batch().expect("a batch");
-    let live = store.keyspace.get(DbSlot::default(), store.keyspace.hash(b"k"), b"k");
+    let live = store.keyspace.find(0, b"k");
     let views = [batch.iter().next().expect("a record").value, live.expect("the key").view()];
     let [View::Big(BigString::Paged(old)), View::Big(BigString::Paged(new))] = views else {
         panic!("both are paged");
@@ -73,13 +71,10 @@ fn a_write_during_a_snapshot_copies_one_page() {
 #[test]
 fn writes_within_a_string_do_not_move_it() {
     let mut store = Store::new(false);
-    let address = |store: &Store| {
-        let entry = store.keyspace.get(DbSlot::default(), store.keyspace.hash(b"k"), b"k");
-        match entry.expect("the key").view() {
-            View::Bytes(bytes) => bytes.as_ptr(),
-            View::Big(big) => big.runs()[0].bytes.as_ptr(),
-            _ => panic!("it is a string"),
-        }
+    let address = |store: &Store| match store.keyspace.find(0, b"k").expect("the key").view() {
+        View::Bytes(bytes) => bytes.as_ptr(),
+        View::Big(big) => big.runs()[0].bytes.as_ptr(),
+        _ => panic!("it is a string"),
     };
     let mut check = |setup: &[&str], write: &str| {
         setup.iter().for_each(|line| drop(store.line(line)));

@@ -2,7 +2,6 @@
 
 use crate::support::harness::Store;
 use store::defrag::{DefragCounts, DefragPass};
-use store::keyspace::DbSlot;
 use store::value::View;
 
 const READS: [&str; 8] = [
@@ -41,9 +40,7 @@ fn filled(slotted: bool) -> Store {
 
 /// The address of each value of the large hash.
 fn addresses(store: &Store) -> Vec<*const u8> {
-    let (keyspace, mut all) = (&store.keyspace, Vec::new());
-    let slot = if keyspace.is_slotted() { wire::slot::slot(b"hash") } else { 0 };
-    let entry = keyspace.get(DbSlot::new(0, slot), keyspace.hash(b"hash"), b"hash").unwrap();
+    let (entry, mut all) = (store.keyspace.find(0, b"hash").unwrap(), Vec::new());
     let View::Large(store::value::Large::Hash(map)) = entry.view() else { panic!("not large") };
     assert_eq!(map.footprint(), map.recounted());
     map.each(|item| all.push(item.value.as_ptr()));

@@ -2,12 +2,10 @@
 
 use crate::support::harness::Store;
 use std::collections::BTreeSet;
-use store::keyspace::DbSlot;
 use store::random::Random;
 
 fn value(store: &Store, key: &[u8]) -> Vec<u8> {
-    let entry = store.keyspace.get(DbSlot::default(), store.keyspace.hash(key), key);
-    entry.map(|entry| entry.view().to_vec()).unwrap_or_default()
+    store.keyspace.find(0, key).map(|entry| entry.view().to_vec()).unwrap_or_default()
 }
 
 #[test]

@@ -4,6 +4,7 @@ use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::keyspace::{DbSlot, Keyspace};
+use store::table::Edit;
 use store::value::{BigString, NewEntryValue, Pages, View};
 
 /// A key's value and expiry, in plain form.
@@ -69,21 +70,18 @@ impl Pair {
         Pair { keyspace, model: Model::new(), slotted, snapshot: None }
     }
 
-    fn place(&self, db: u32, key: &[u8]) -> DbSlot {
-        DbSlot::new(db, if self.slotted { wire::slot::slot(key) % 3 } else { 0 })
+    fn edit<'k>(&mut self, db: u32, key: &'k [u8]) -> Edit<'_, 'k> {
+        let slot = if self.slotted { wire::slot::slot(key) % 3 } else { 0 };
+        self.keyspace.edit(DbSlot::new(db, slot), self.keyspace.hash(key), key)
     }
 
     fn put(&mut self, db: u32, key: &[u8], value: &[u8], expires: Option<u64>) {
-        let hash = self.keyspace.hash(key);
-        let place = self.place(db, key);
-        self.keyspace.edit(place, hash, key).put(NewEntryValue::raw(value), expires);
+        self.edit(db, key).put(NewEntryValue::raw(value), expires);
         self.model.insert((db, key.to_vec()), (value.to_vec(), expires));
     }
 
     fn remove(&mut self, db: u32, key: &[u8]) {
-        let hash = self.keyspace.hash(key);
-        let place = self.place(db, key);
-        let was = self.keyspace.edit(place, hash, key).remove();
+        let was = self.edit(db, key).remove();
         assert_eq!(was, self.model.remove(&(db, key.to_vec())).is_some());
     }
 
@@ -95,14 +93,8 @@ impl Pair {
         gone.for_each(|(_, key)| self.remove(db, key));
     }
 
-    fn shrink(&mut self, units: u32) {
-        self.keyspace.shrink(units, true);
-    }
-
     fn append(&mut self, db: u32, key: &[u8]) {
-        let (hash, place) = (self.keyspace.hash(key), self.place(db, key));
-        let mut edit = self.keyspace.edit(place, hash, key);
-        let changed = edit.change_big(|big| {
+        let changed = self.edit(db, key).change_big(|big| {
             if let BigString::Shared(bytes) = big {
                 *big = BigString::Paged(Pages::of(bytes));
             }
@@ -128,8 +120,7 @@ impl Pair {
             Op::Remove { db, key } => self.remove(db, &name(key)),
             Op::Expire { db, key, expires } => {
                 let key = name(key);
-                let (hash, place) = (self.keyspace.hash(&key), self.place(db, &key));
-                let was = self.keyspace.edit(place, hash, &key).set_expires(expires);
+                let was = self.edit(db, &key).set_expires(expires);
                 let entry = self.model.get_mut(&(db, key));
                 assert_eq!(was, entry.is_some());
                 if let Some(entry) = entry {
@@ -162,7 +153,7 @@ impl Pair {
                 }
             }
             Op::Thin { db, one_of } => self.thin(db, one_of.into()),
-            Op::Shrink { units } => self.shrink(units),
+            Op::Shrink { units } => _ = self.keyspace.shrink(units, true),
             Op::Start => {
                 if self.snapshot.is_none() {
                     self.keyspace.start_snapshot();
@@ -179,8 +170,7 @@ impl Pair {
     }
 
     fn put_int(&mut self, db: u32, key: Vec<u8>, n: i64) {
-        let (hash, place) = (self.keyspace.hash(&key), self.place(db, &key));
-        let mut edit = self.keyspace.edit(place, hash, &key);
+        let mut edit = self.edit(db, &key);
         if !edit.set_int(n) {
             edit.put_keeping_expiry(NewEntryValue::Int(n));
         }

@@ -41,6 +41,15 @@ fn hasher() -> Hasher {
     Hasher::new([7; 16])
 }
 
+/// A map in which the numbers below `count` have this value.
+fn numbers(count: u32, value: &[u8]) -> Map {
+    let (hasher, mut map) = (hasher(), Map::default());
+    for key in (0..count).map(u32::to_le_bytes) {
+        map.put(hasher, (hasher.hash(&key), &key), value, None);
+    }
+    map
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
@@ -124,22 +133,11 @@ fn a_scan_misses_nothing_that_stays_while_the_map_grows_and_shrinks() {
 
 #[test]
 fn random_elements_are_uniformly_distributed() {
-    let hasher = hasher();
-    let mut map = Map::default();
-    for n in 0..2000u32 {
-        let key = n.to_le_bytes();
-        map.put(hasher, (hasher.hash(&key), &key), b"", None);
-    }
-    let mut state = 12345u64;
-    let mut random = || {
-        state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let z = (state ^ (state >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
-    };
+    let map = numbers(2000, b"");
+    let mut rng = machine::Rng::new(12345);
     let mut counts = vec![0u32; 2000];
     for _ in 0..400_000 {
-        let item = map.random(&mut random).unwrap();
+        let item = map.random(|| rng.next_u64()).unwrap();
         counts[u32::from_le_bytes(item.key.try_into().unwrap()) as usize] += 1;
     }
     // Chi-square with 1999 degrees of freedom: 2250 is four standard deviations above the mean.
@@ -157,25 +155,17 @@ fn an_untouched_map_accounts_for_what_it_takes() {
 
 #[test]
 fn freeing_a_large_map_yields_to_other_work() {
-    let (hasher, mut map, mut pauses) = (hasher(), Map::default(), 0);
-    for key in (0..20_000u32).map(u32::to_le_bytes) {
-        map.put(hasher, (hasher.hash(&key), &key), b"value", None);
-    }
-    map.free(&mut || pauses += 1);
+    let mut pauses = 0;
+    numbers(20_000, b"value").free(&mut || pauses += 1);
     assert!(pauses > 5, "{pauses}");
 }
 
 #[test]
 fn an_emptied_map_gives_its_memory_back() {
-    let hasher = hasher();
-    let mut map = Map::default();
-    let keys: Vec<[u8; 4]> = (0..20_000u32).map(u32::to_le_bytes).collect();
-    for key in &keys {
-        map.put(hasher, (hasher.hash(key), key), b"value", None);
-    }
+    let (hasher, mut map) = (hasher(), numbers(20_000, b"value"));
     assert!(map.footprint() > 20_000 * 11);
-    for key in &keys[5..] {
-        assert!(map.remove(hasher, hasher.hash(key), key));
+    for key in (5..20_000u32).map(u32::to_le_bytes) {
+        assert!(map.remove(hasher, hasher.hash(&key), &key));
     }
     assert_eq!(map.len(), 5);
     assert!(map.footprint() < 1000, "{}", map.footprint());

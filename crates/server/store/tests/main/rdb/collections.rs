@@ -1,5 +1,6 @@
 //! Lists, sets, hashes and sorted sets: saved incrementally, and loaded in the right encoding.
 
+use crate::rdb::mutated_payloads::tiny;
 use crate::support::rdb::collections::{commands, encodings, filled};
 use crate::support::rdb::{ALL, load, read, save, settings};
 use store::digest::Digest;
@@ -47,14 +48,7 @@ fn the_config_at_load_time_chooses_the_encoding() {
     let mut store = filled();
     let digest = Digest::of_all(&store.keyspace);
     let file = save(&mut store.keyspace, ALL);
-    let small = Thresholds {
-        list_size: 2,
-        intset_entries: 0,
-        set_entries: 0,
-        hash_entries: 0,
-        zset_entries: 0,
-        ..Thresholds::default()
-    };
+    let small = Thresholds { list_size: 2, ..tiny() };
     let large = Thresholds {
         list_size: -5,
         intset_entries: u64::MAX,

@@ -111,8 +111,7 @@ proptest! {
     ) {
         let _ = read_bounded(&file(version, &body), cut);
         let _ = payload::decode(&body, &settings());
-        let mut sealed = [&[0u8], body.as_slice(), &[10, 0]].concat();
-        sealed.extend(crc64::checksum(&sealed).to_le_bytes());
+        let sealed = sealed(&[&[0], body.as_slice()].concat());
         if let Err(error) = payload::decode(&sealed, &settings()) {
             prop_assert!(error != PayloadError::VersionOrChecksum);
         }

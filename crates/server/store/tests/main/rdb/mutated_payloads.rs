@@ -39,8 +39,7 @@ pub(super) fn bodies() -> Vec<(String, Vec<u8>)> {
             let reply = store.run(&words).reply;
             assert!(reply.starts_with(b":"), "{line}: {}", reply.escape_ascii());
             for compressor in [None, Some(&mut Compressor::new())] {
-                let hash = store.keyspace.hash(words[1]);
-                let entry = store.keyspace.get(DbSlot::default(), hash, words[1]).expect("a key");
+                let entry = store.keyspace.find(0, words[1]).expect("a key");
                 let payload = payload::encode(entry.view(), compressor).to_vec();
                 bodies.push((line.clone(), payload[..payload.len() - 10].to_vec()));
             }

@@ -1,16 +1,13 @@
 //! RDB data that newer Redis and Valkey versions write and Redis 7.0 does not.
 
 use crate::rdb::corruption::file;
+use crate::rdb::old::listpack;
 use crate::support::rdb::{ALL, items, load, save};
-use store::pack::{Pack, PackMut, write_listpack};
 use store::rdb::{ErrorKind, Item, LoadOptions, payload};
 
 /// The hash `h` of Redis 7.4 and later, in a listpack of fields, values and expiries.
 fn hash(texts: &[&str]) -> Vec<u8> {
-    let mut pack = vec![];
-    texts.iter().for_each(|text| PackMut::new(&mut pack).push_back(text.as_bytes()));
-    let mut listpack = vec![];
-    write_listpack(Pack::new(&pack), &mut listpack);
+    let listpack = listpack(texts);
     [&[25, 1, b'h'][..], &[0; 8], &[listpack.len() as u8], &listpack].concat()
 }
 

@@ -4,7 +4,6 @@ use crate::rdb::interop::server::{Server, text};
 use crate::support::rdb::collections::{commands, encodings, filled};
 use crate::support::rdb::{ALL, load, save, settings};
 use store::digest::Digest;
-use store::keyspace::DbSlot;
 use store::rdb::{LoadOptions, Options, payload};
 
 /// A Redis server with the data that the commands create.
@@ -45,8 +44,7 @@ fn digests_equal_those_of_redis() {
     assert_eq!(Digest::of_all(&store.keyspace).to_string(), digest);
     let forms = encodings(&store.keyspace);
     for (key, _) in &forms {
-        let hash = store.keyspace.hash(key.as_bytes());
-        let entry = store.keyspace.get(DbSlot::default(), hash, key.as_bytes()).expect("a key");
+        let entry = store.keyspace.find(0, key.as_bytes()).expect("a key");
         let theirs = server.array(&[b"DEBUG", b"DIGEST-VALUE", key.as_bytes()]);
         assert_eq!(Digest::of_value(entry).to_string(), text(&theirs[0]), "{key}");
     }
@@ -96,8 +94,7 @@ fn payloads_of_collections_go_both_ways() {
     let digest = text(&server.call(&[b"DEBUG", b"DIGEST"]));
     for (key, _) in encodings(&store.keyspace) {
         let key = key.as_bytes();
-        let entry = store.keyspace.get(DbSlot::default(), store.keyspace.hash(key), key);
-        let entry = entry.expect("a key");
+        let entry = store.keyspace.find(0, key).expect("a key");
         let theirs = server.call(&[b"DUMP", key]);
         payload::decode(&theirs, &settings()).expect("what Redis gives");
         let ours = payload::encode(entry.view(), Some(&mut Default::default())).to_vec();
