@@ -109,8 +109,8 @@ impl Engine {
     /// Compiles a script, or returns the compiler's error message.
     pub fn compile(&mut self, text: &[u8]) -> std::result::Result<Script, String> {
         let compiler = self.compiler.clone();
-        let source = (text, "@user_script");
-        let function = source::compile(&self.lua, source, |chunk| chunk.set_compiler(compiler))?;
+        let function =
+            source::compile(&self.lua, text, "@user_script", |chunk| chunk.set_compiler(compiler))?;
         raw::registry_ref(&self.lua, &function).map(Script).map_err(|error| error_message(&error))
     }
 

@@ -149,7 +149,7 @@ impl Engine {
         let globals = lua.create_table()?;
         globals.set_metatable(lua.globals().metatable())?;
         let (compiler, environment) = (self.compiler.clone(), globals.clone());
-        let library = crate::source::compile(lua, (text, "@user_function"), |chunk| {
+        let library = crate::source::compile(lua, text, "@user_function", |chunk| {
             chunk.set_compiler(compiler).set_environment(environment)
         });
         let library = match library {

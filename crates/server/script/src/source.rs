@@ -11,7 +11,8 @@ use mlua::{Function, Lua};
 /// A text that is not Lua 5.1 is compiled as Luau, whose extensions earlier releases accepted.
 pub(crate) fn compile(
     lua: &Lua,
-    (text, name): (&[u8], &str),
+    text: &[u8],
+    name: &str,
     prepare: impl for<'a> FnOnce(Chunk<'a>) -> Chunk<'a>,
 ) -> Result<Function, String> {
     let load = |text: &[u8]| {

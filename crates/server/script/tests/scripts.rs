@@ -47,13 +47,13 @@ impl Host for Echo {
     }
 }
 
-fn run_for(engine: &mut Engine, text: &str, protocol: Protocol) -> String {
+fn run_in(engine: &mut Engine, text: &str) -> String {
     let mut buffer = Vec::new();
     let name = digest(text.as_bytes());
     match engine.compile(text.as_bytes()) {
         Ok(script) => {
             let call = Call { name: &name, keys: &[b"k1"], args: &[b"a1", b"a2"] };
-            let (mut host, mut reply) = (Echo::default(), Reply::new(&mut buffer, protocol));
+            let (mut host, mut reply) = (Echo::default(), Reply::new(&mut buffer, Protocol::Resp2));
             let mut outcome = engine.start(&script, call, &mut host, &mut reply);
             while outcome == Outcome::Paused {
                 outcome = engine.resume(&name, &mut host, &mut reply);
@@ -67,14 +67,14 @@ fn run_for(engine: &mut Engine, text: &str, protocol: Protocol) -> String {
 }
 
 fn run(text: &str) -> String {
-    run_for(&mut Engine::new("7.0.15").unwrap(), text, Protocol::Resp2)
+    run_in(&mut Engine::new("7.0.15").unwrap(), text)
 }
 
 #[track_caller]
 fn check(cases: &[(&str, &str)]) {
     let mut engine = Engine::new("7.0.15").unwrap();
     for (text, reply) in cases {
-        assert_eq!(run_for(&mut engine, text, Protocol::Resp2), *reply, "{text}");
+        assert_eq!(run_in(&mut engine, text), *reply, "{text}");
     }
 }
 
@@ -230,36 +230,28 @@ fn a_killed_script_ends_whatever_it_catches() {
         let text = String::from_utf8(buffer).unwrap();
         assert!(text.starts_with("-ERR Script killed by user with SCRIPT KILL..."), "{text}");
         // The next one runs.
-        assert_eq!(run_for(&mut engine, "return 1", Protocol::Resp2), ":1");
+        assert_eq!(run_in(&mut engine, "return 1"), ":1");
     }
 }
 
 #[test]
 fn memory_exhaustion_and_endless_callbacks_are_errors() {
     let mut engine = Engine::new("7.0.15").unwrap();
-    let text = run_for(
-        &mut engine,
-        "local t={} while true do t[#t+1]=('x'):rep(1e6)..#t end",
-        Protocol::Resp2,
-    );
+    let text = run_in(&mut engine, "local t={} while true do t[#t+1]=('x'):rep(1e6)..#t end");
     assert!(text.starts_with("-ERR") && text.contains("not enough memory"), "{text}");
-    assert_eq!(run_for(&mut engine, "return 1", Protocol::Resp2), ":1");
-    let text = run_for(
-        &mut engine,
-        "table.sort({3,2,1}, function() while true do end end)",
-        Protocol::Resp2,
-    );
+    assert_eq!(run_in(&mut engine, "return 1"), ":1");
+    let text = run_in(&mut engine, "table.sort({3,2,1}, function() while true do end end)");
     assert!(text.contains("runs too long inside a function"), "{text}");
     let catches = "table.sort({3,2,1}, function() while true do pcall(function() while true do end \
                    end) end end)";
-    assert!(run_for(&mut engine, catches, Protocol::Resp2).starts_with("-ERR"));
-    assert_eq!(run_for(&mut engine, "return 1", Protocol::Resp2), ":1");
+    assert!(run_in(&mut engine, catches).starts_with("-ERR"));
+    assert_eq!(run_in(&mut engine, "return 1"), ":1");
 }
 
 #[test]
 fn each_call_has_its_own_keys() {
     let mut engine = Engine::new("7.0.15").unwrap();
-    run_for(&mut engine, "setmetatable(KEYS, {__index=error}) KEYS[9]=1", Protocol::Resp2);
+    run_in(&mut engine, "setmetatable(KEYS, {__index=error}) KEYS[9]=1");
     let script = engine.compile(b"return {KEYS[1] or '-', ARGV[1] or '-'}").unwrap();
     type Words = &'static [&'static [u8]];
     let given: [(Words, Words); 3] = [(&[], &[]), (&[b"k"], &[b"v"]), (&[b"l"], &[])];
@@ -279,8 +271,8 @@ fn each_call_has_its_own_keys() {
 #[test]
 fn fields_set_on_argv_do_not_leak_to_the_next_script() {
     let mut engine = Engine::new("7.0.15").unwrap();
-    run_for(&mut engine, "ARGV.y = 'secret' return 1", Protocol::Resp2);
-    assert_eq!(run_for(&mut engine, "return ARGV.y", Protocol::Resp2), "$-1");
+    run_in(&mut engine, "ARGV.y = 'secret' return 1");
+    assert_eq!(run_in(&mut engine, "return ARGV.y"), "$-1");
 }
 
 #[test]

@@ -12,7 +12,7 @@ const SHOW: &str = include_str!("answers/show.lua");
 /// Evaluates an expression in Holdfast's VM.
 fn answer(lua: &Lua, expression: &str) -> String {
     let source = format!("{SHOW} return all({expression})");
-    let compiled = crate::source::compile(lua, (source.as_bytes(), "=user_script"), |chunk| chunk);
+    let compiled = crate::source::compile(lua, source.as_bytes(), "=user_script", |chunk| chunk);
     let answer = compiled.and_then(|script| script.call(()).map_err(|error| error_message(&error)));
     answer.unwrap_or_else(|error| format!("error: {}", text(&error)))
 }

@@ -205,7 +205,7 @@ fn load(given: &Arguments) -> Result<MultiValue> {
 }
 
 fn compile(lua: &Lua, text: &[u8], name: &str) -> MultiValue {
-    match crate::source::compile(lua, (text, name), |chunk| chunk) {
+    match crate::source::compile(lua, text, name, |chunk| chunk) {
         Ok(function) => [Value::Function(function)].into_iter().collect(),
         Err(error) => failure(lua, &error),
     }
