@@ -37,7 +37,8 @@ impl Activity {
 /// Answers requests until the connection closes or exceeds a limit.
 pub(crate) async fn serve(
     stream: TcpStream,
-    (peer, activity): (Peer, Arc<Activity>),
+    peer: Peer,
+    activity: Arc<Activity>,
     router: Router,
     limits: Limits,
 ) {

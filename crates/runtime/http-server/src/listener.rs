@@ -39,9 +39,9 @@ impl Connections {
                 open.remove(quietest).1.abort();
             }
             let (activity, router) = (Arc::new(Activity::new()), self.router.clone());
-            let client = (Peer(address), Arc::clone(&activity));
-            let task = tokio::spawn(connection::serve(stream, client, router, self.limits));
-            open.push((activity, task));
+            let shared = Arc::clone(&activity);
+            let serve = connection::serve(stream, Peer(address), shared, router, self.limits);
+            open.push((activity, tokio::spawn(serve)));
             drop(open);
             // Lets this client's request be read before a burst of connections can replace it.
             tokio::task::yield_now().await;
