@@ -61,16 +61,16 @@ mod tests {
         actions.iter().filter(|action| matches!(action, Action::ResumeReads { .. })).count()
     }
 
+    fn with_client(conn: ConnId) -> Sessions {
+        let (mut sessions, peer) = (Sessions::default(), Peer::Unix { path: "socket".into() });
+        sessions.open(conn, peer, Instant(0), crate::acl::Acl::default().default_user());
+        sessions
+    }
+
     #[test]
     fn a_client_resumes_only_when_all_its_waits_have_ended() {
         let (conn, mut out) = (ConnId(3), Out::new(Stopwatch::Virtual(0)));
-        let mut sessions = Sessions::default();
-        sessions.open(
-            conn,
-            Peer::Unix { path: String::from("socket") },
-            Instant(0),
-            crate::acl::Acl::default().default_user(),
-        );
+        let mut sessions = with_client(conn);
         for awaited in [Awaited::Memory, Awaited::Listeners] {
             sessions.get_mut(conn).unwrap().waiting.begin(awaited);
         }
@@ -84,13 +84,7 @@ mod tests {
     #[test]
     fn a_reply_that_is_to_be_skipped_is_the_late_one() {
         let (conn, mut out) = (ConnId(0), Out::new(Stopwatch::Virtual(0)));
-        let mut sessions = Sessions::default();
-        sessions.open(
-            conn,
-            Peer::Unix { path: String::from("socket") },
-            Instant(0),
-            crate::acl::Acl::default().default_user(),
-        );
+        let mut sessions = with_client(conn);
         sessions.get_mut(conn).unwrap().modes.replies = Replies::Skip;
         for queued in [0, 5] {
             sessions.reply_deferred(conn, Awaited::Save, b"+OK\r\n", &mut out);

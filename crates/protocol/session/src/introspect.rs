@@ -26,14 +26,15 @@ pub fn command(id: CommandId, args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>)
             }
         }
         CommandId::CommandDocs => all_docs(names, mode, reply),
-        CommandId::CommandGetkeys => {
-            if let Some(keys) = keys_of(names, mode, reply) {
+        CommandId::CommandGetkeys => match keys_of(names, mode) {
+            Ok(keys) => {
                 reply.array(keys.len());
                 keys.iter().for_each(|key| reply.bulk(names[key.index]));
             }
-        }
-        CommandId::CommandGetkeysandflags => {
-            if let Some(keys) = keys_of(names, mode, reply) {
+            Err(error) => reply.error(error),
+        },
+        CommandId::CommandGetkeysandflags => match keys_of(names, mode) {
+            Ok(keys) => {
                 reply.array(keys.len());
                 for key in keys {
                     reply.array(2);
@@ -41,7 +42,8 @@ pub fn command(id: CommandId, args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>)
                     use_names(key.uses, reply);
                 }
             }
-        }
+            Err(error) => reply.error(error),
+        },
         id => return help(id, mode, reply),
     }
     Handled::Yes
@@ -284,8 +286,8 @@ fn list_arguments(arguments: &[Argument], reply: &mut Reply<'_>) {
     }
 }
 
-/// The keys of a request; an error is written when there are none.
-fn keys_of(args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) -> Option<KeyPositions> {
+/// The keys of a request, or the error reply.
+fn keys_of(args: &[&[u8]], mode: Mode) -> Result<KeyPositions, &'static str> {
     let spec = command::lookup(args[0]).filter(|spec| exists(spec, mode));
     let spec = match (spec, args.get(1)) {
         (Some(spec), Some(word)) if !spec.subcommands.is_empty() => {
@@ -293,22 +295,16 @@ fn keys_of(args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) -> Option<KeyPosit
         }
         (spec, _) => spec,
     };
-    let Some(spec) = spec else {
-        reply.error("ERR Invalid command specified");
-        return None;
-    };
+    let spec = spec.ok_or("ERR Invalid command specified")?;
     if spec.keys.is_empty() {
-        reply.error("ERR The command has no key arguments");
-        return None;
+        return Err("ERR The command has no key arguments");
     }
     if !spec.accepts(args.len()) {
-        reply.error("ERR Invalid number of arguments specified for command");
-        return None;
+        return Err("ERR Invalid number of arguments specified for command");
     }
     let keys = command::key_positions(spec, args);
     if keys.is_empty() && !spec.flags.has(flag::NO_MANDATORY_KEYS) {
-        reply.error("ERR Invalid arguments specified for command");
-        return None;
+        return Err("ERR Invalid arguments specified for command");
     }
-    Some(keys)
+    Ok(keys)
 }
