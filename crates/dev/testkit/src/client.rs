@@ -1,7 +1,7 @@
 //! A client that can send arbitrary bytes, and formats replies as text.
 
-use crate::TIMEOUT;
 use crate::connection::{Connection, field};
+use crate::{TIMEOUT, wait_until};
 use std::io::ErrorKind;
 use std::net::{Shutdown, TcpStream};
 use std::ops::{Deref, DerefMut};
@@ -71,12 +71,35 @@ impl Client {
         value
     }
 
+    /// A numeric field of INFO.
+    pub fn number(&mut self, field: &str) -> u64 {
+        self.info(field).parse().unwrap_or_else(|_| panic!("{field} is not a number"))
+    }
+
     /// Several fields of one INFO reply.
     pub fn infos<const N: usize>(&mut self, fields: [&str; N]) -> [String; N] {
         let text = self.call(&["INFO", "everything"]);
         fields.map(|name| {
             field(&text, name).unwrap_or_else(|| panic!("INFO has no {name}:\n{text}")).to_owned()
         })
+    }
+
+    /// Waits until a field of INFO has this value.
+    #[track_caller]
+    pub fn wait_for_info(&mut self, field: &str, value: &str) {
+        wait_until(&format!("INFO has {field}:{value}"), || self.info(field) == value);
+    }
+
+    /// Repeats a line until it gets this reply.
+    #[track_caller]
+    pub fn repeat_until(&mut self, words: &str, reply: &str) {
+        wait_until(&format!("'{words}' gets {reply}"), || self.line(words) == reply);
+    }
+
+    /// Repeats a line until its reply contains this text.
+    #[track_caller]
+    pub fn wait_for_text(&mut self, words: &str, text: &str) {
+        wait_until(&format!("'{words}' shows {text}"), || self.line(words).contains(text));
     }
 
     /// Reads one reply.

@@ -1,7 +1,7 @@
 //! The temporary directory of a test.
 
 use crate::process::{Process, read_log};
-use crate::wait::or_panic;
+use crate::wait::{or_panic, wait_until};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -49,6 +49,12 @@ impl TestDir {
     /// The output of all processes that were started in this directory.
     pub fn log(&self) -> String {
         read_log(&self.log_path(), 0)
+    }
+
+    /// Waits until [`TestDir::log`] contains this text.
+    #[track_caller]
+    pub fn wait_for_log(&self, text: &str) {
+        wait_until(&format!("the log has '{text}'"), || self.log().contains(text));
     }
 
     /// Starts a process that appends its output to the log.

@@ -34,3 +34,4 @@ pub use script::Script;
 pub use server::Server;
 pub use server_options::ServerOptions;
 pub use wait::{TIMEOUT, retry, retry_interrupted, try_until, until, wait_for_port};
+pub use wait::{try_wait_until, wait_until};

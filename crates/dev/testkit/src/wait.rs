@@ -27,6 +27,17 @@ pub fn try_until<T>(what: &str, mut poll: impl FnMut() -> Result<Option<T>>) -> 
     }
 }
 
+/// Polls until a condition holds. Panics after [`TIMEOUT`].
+#[track_caller]
+pub fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    until(what, || holds().then_some(()));
+}
+
+/// Like [`wait_until`], but returns an error at the timeout, or as soon as `holds` does.
+pub fn try_wait_until(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
+    try_until(what, || Ok(holds()?.then_some(())))
+}
+
 /// Retries an expensive check until it succeeds. Panics with its last error after `timeout`.
 #[track_caller]
 pub fn retry<T>(what: &str, timeout: Duration, mut check: impl FnMut() -> Result<T>) -> T {

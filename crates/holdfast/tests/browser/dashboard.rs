@@ -10,7 +10,7 @@ use crate::support::lossless_tools::lossless;
 use std::process::Command;
 use testkit::client::Client;
 use testkit::peers::on_path;
-use testkit::{Program, Script, TIMEOUT, TestDir, until};
+use testkit::{Program, Script, TIMEOUT, TestDir, wait_until};
 
 const PLAYWRIGHT: &str = "playwright-core@1.64.1";
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/browser/dashboard.js");
@@ -76,9 +76,9 @@ fn wait_until_synced(nodes: &Nodes, replica: u16) {
         let view = nodes.query(index, "CLUSTER NODES");
         view.lines().any(|line| line.starts_with(&id) && line.contains("slave"))
     };
-    until("the replica is in sync", || {
+    wait_until("the replica is in sync", || {
         let is_synced = nodes.query(replica, "INFO replication").contains("master_link_status:up");
-        (is_synced && (0..6).all(knows_replica)).then_some(())
+        is_synced && (0..6).all(knows_replica)
     });
 }
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 use testkit::client::{Client, requests, show};
-use testkit::{Program, Server, ServerOptions, TestDir, until};
+use testkit::{Program, Server, ServerOptions, TestDir};
 
 pub(crate) const KEY_DENIED: &str = "-NOPERM No permissions to access a key";
 
@@ -25,10 +25,6 @@ fn with_app(rules: &str) -> (Server, Client) {
     let mut admin = server.client();
     ok(&mut admin, &format!("ACL SETUSER app on >pw {rules}"));
     (server, admin)
-}
-
-fn wait_until_blocked(admin: &mut Client) {
-    until("it is blocked", || (admin.info("blocked_clients") == "1").then_some(()));
 }
 
 #[test]
@@ -57,7 +53,7 @@ fn a_blocked_client_takes_no_element_after_losing_access() {
         ok(&mut admin, "ACL SETUSER app allkeys");
         let mut app = log_in(server.port, "app");
         app.send(&requests(["BLPOP list 0"]));
-        wait_until_blocked(&mut admin);
+        admin.wait_for_info("blocked_clients", "1");
         admin.send(&requests([change, "RPUSH list x", "LPOP list"]));
         assert_eq!([(); 3].map(|()| show(&admin.read()))[2], "x", "{change}");
         app.finish();
@@ -71,7 +67,7 @@ fn a_paused_request_is_checked_when_it_runs() {
     let mut app = log_in(server.port, "app");
     ok(&mut admin, "CLIENT PAUSE 600000 WRITE");
     app.send(&requests(["SET a 1"]));
-    wait_until_blocked(&mut admin);
+    admin.wait_for_info("blocked_clients", "1");
     ok(&mut admin, "ACL SETUSER app resetkeys");
     ok(&mut admin, "CLIENT UNPAUSE");
     assert_eq!(show(&app.read()), KEY_DENIED);

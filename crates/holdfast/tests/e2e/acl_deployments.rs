@@ -3,7 +3,7 @@
 use crate::acl::{log_in, ok};
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
 use std::fs;
-use testkit::{Program, Server, ServerOptions, until};
+use testkit::{Program, Server, ServerOptions, until, wait_until};
 
 const USERS: &str = "user default off\nuser admin on >pw ~* &* +@all\n\
     user replica on >pw +psync +replconf +ping\n\
@@ -35,7 +35,7 @@ fn wait(server: &Server, field: &str, value: &str) {
 fn replicate(primary: &Server, replica: &Server, key: &str) {
     wait(replica, "master_link_status", "up");
     let mut client = log_in(primary.port, "admin");
-    until("it accepts writes", || (client.line(&format!("SET {key} 1")) == "+OK").then_some(()));
+    client.repeat_until(&format!("SET {key} 1"), "+OK");
     assert_eq!(client.line("WAIT 1 0"), ":1");
 }
 
@@ -57,7 +57,7 @@ fn a_primary_recovers_from_its_replica_and_fails_over() {
     replicate(&primary, &replica, "unsaved");
     primary.process.kill();
     primary.restart();
-    until("it has recovered", || (ask(&primary, "GET unsaved") == "1").then_some(()));
+    wait_until("it has recovered", || ask(&primary, "GET unsaved") == "1");
     replicate(&primary, &replica, "recovered");
     assert_eq!(ask(&primary, "FAILOVER"), "+OK");
     wait(&replica, "role", "master");
@@ -103,10 +103,9 @@ fn sentinels(primary: &Server) -> [Server; 2] {
     for sentinel in &sentinels {
         // A stall of the machine must not suspend failovers.
         assert_eq!(ask(sentinel, "SENTINEL DEBUG tilt-trigger 60000"), "+OK");
-        until("it knows all", || {
+        wait_until("it knows all", || {
             let shown = ask(sentinel, "SENTINEL MASTER db");
-            (shown.contains("num-slaves 1") && shown.contains("num-other-sentinels 1"))
-                .then_some(())
+            shown.contains("num-slaves 1") && shown.contains("num-other-sentinels 1")
         });
     }
     sentinels
@@ -121,7 +120,7 @@ fn sentinels_fail_over_a_killed_primary() {
     for sentinel in &sentinels {
         let address = format!("[127.0.0.1 {}]", replica.port);
         let is_known = || ask(sentinel, "SENTINEL GET-MASTER-ADDR-BY-NAME db") == address;
-        until("the new primary is known", || is_known().then_some(()));
+        wait_until("the new primary is known", || is_known());
     }
     assert_nothing_denied(&[&replica, &sentinels[0], &sentinels[1]]);
 }
@@ -130,7 +129,7 @@ fn sentinels_fail_over_a_killed_primary() {
 fn a_manual_failover_logs_what_it_would_need_to_lose_no_write() {
     let [primary, replica] = pair();
     let [mut sentinel, _peer] = sentinels(&primary);
-    until("it starts", || (ask(&sentinel, "SENTINEL FAILOVER db") == "+OK").then_some(()));
+    wait_until("it starts", || ask(&sentinel, "SENTINEL FAILOVER db") == "+OK");
     wait(&replica, "role", "master");
     for command in ["client|pause", "failover"] {
         let text = format!("to run the '{command}' command): grant that command to 'sentinel auth");
@@ -184,12 +183,12 @@ fn a_cluster_fails_over_manually_and_after_a_kill() {
     }
     let id = ask(&nodes[0], "CLUSTER MYID");
     let replicates = || ask(&nodes[3], &format!("CLUSTER REPLICATE {id}")) == "+OK";
-    until("it knows its primary", || replicates().then_some(()));
+    wait_until("it knows its primary", || replicates());
     let wait_until_all_know_a_replica_of = |nodes: &[Server], primary: usize| {
         let line = format!("slave {}", ask(&nodes[primary], "CLUSTER MYID"));
         for node in nodes {
             let is_up = || ask(node, "CLUSTER INFO").contains("cluster_state:ok");
-            until(&line, || (ask(node, "CLUSTER NODES").contains(&line) && is_up()).then_some(()));
+            wait_until(&line, || ask(node, "CLUSTER NODES").contains(&line) && is_up());
         }
     };
     wait_until_all_know_a_replica_of(&nodes, 0);
@@ -198,6 +197,6 @@ fn a_cluster_fails_over_manually_and_after_a_kill() {
     wait_until_all_know_a_replica_of(&nodes, 3);
     replicate(&nodes[3], &nodes[0], "b");
     nodes[3].process.kill();
-    until("it has taken over", || (ask(&nodes[0], "GET b") == "1").then_some(()));
+    wait_until("it has taken over", || ask(&nodes[0], "GET b") == "1");
     assert_nothing_denied(&[&nodes[0], &nodes[1], &nodes[2]]);
 }

@@ -1,11 +1,12 @@
 //! The AOF of real processes: kills, rewrites, write errors and older formats.
 
-use crate::support::aof::{LOG, check, part, rewrite, start, write};
+use crate::support::aof::{LOG, check, part, rewrite, start, wait_for_rewrites, write};
+use crate::support::replication::{count, linked};
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
 use testkit::client::requests;
-use testkit::{Program, Server, ServerOptions, TestDir, until};
+use testkit::{Program, Server, ServerOptions, TestDir, wait_until};
 
 #[test]
 fn nothing_acknowledged_is_missing_after_a_kill() {
@@ -49,7 +50,7 @@ fn temporary_files_of_a_killed_server_are_removed_at_startup() {
                 name.starts_with("temp-") || name.contains("base.rdb.")
             })
         };
-        until("it is being written", || is_begun(&server.dir).then_some(()));
+        wait_until("it is being written", || is_begun(&server.dir));
         let dir = server.stop(Signal::KILL).1;
         assert!(is_begun(&dir), "{command}");
         let server = start(dir, &[]);
@@ -136,10 +137,7 @@ fn appendonly_can_be_toggled_at_runtime() {
     write(&mut client, 1);
     assert_eq!(client.line("CONFIG SET appendonly yes"), "+OK");
     write(&mut client, 2);
-    until("it has a base", || {
-        let [running, waits] = client.infos(["aof_rewrite_in_progress", "aof_rewrite_scheduled"]);
-        (running == "0" && waits == "0").then_some(())
-    });
+    wait_for_rewrites(&mut client);
     write(&mut client, 3);
     let server = start(server.stop(Signal::KILL).1, &[]);
     let mut client = server.client();
@@ -154,9 +152,9 @@ fn appendonly_can_be_toggled_at_runtime() {
     let server = Server::of(Program::Holdfast, dir, &["--save", ""]);
     write(&mut server.client(), 1);
     assert_eq!(server.client().line("CONFIG SET appendonly yes"), "+OK");
-    until("it has a base", || {
+    wait_until("it has a base", || {
         let fields = ["aof_rewrites", "aof_rewrite_in_progress", "aof_rewrite_scheduled"];
-        (server.client().infos(fields) == ["1", "0", "0"]).then_some(())
+        server.client().infos(fields) == ["1", "0", "0"]
     });
     let dir = server.stop(Signal::KILL).1;
     let files = fs::read_dir(dir.file("appendonlydir")).expect("a directory").count();
@@ -179,7 +177,7 @@ fn an_aof_write_error_rejects_writes_until_a_rewrite() {
     let refused = refused.expect("32 KiB are soon full");
     assert!(refused.is_empty() || refused.starts_with("-MISCONF Errors writing to the AOF file: "));
     assert_eq!(client.line("GET key"), value);
-    until("writes are taken again", || (client.line("SET key 1") == "+OK").then_some(()));
+    client.repeat_until("SET key 1", "+OK");
     assert_eq!(client.info("aof_last_write_status"), "ok");
     let server = start(server.stop(Signal::KILL).1, &[]);
     assert_eq!(server.client().line("GET key"), "1");
@@ -193,22 +191,13 @@ fn a_replica_and_a_primary_resume_replication_from_their_aofs() {
     let port = primary.port.to_string();
     let follow = ["--replicaof", &format!("127.0.0.1 {port}")];
     let replica = start(TestDir::new(), &follow);
-    let linked = |replica: &Server| {
-        until("the replica follows", || {
-            (replica.client().info("master_link_status") == "up").then_some(())
-        });
-        let offset = |server: &Server| -> u64 {
-            server.client().info("master_repl_offset").parse().expect("an offset")
-        };
-        let end = offset(&primary);
-        until("it has everything", || (offset(replica) >= end).then_some(()));
+    let catch_up = |replica: &Server| {
+        linked(replica);
+        let end = count(&primary, "master_repl_offset");
+        wait_until("it has everything", || count(replica, "master_repl_offset") >= end);
     };
-    linked(&replica);
-    until("the replica has a base", || {
-        let [running, waits] =
-            replica.client().infos(["aof_rewrite_in_progress", "aof_rewrite_scheduled"]);
-        (running == "0" && waits == "0").then_some(())
-    });
+    catch_up(&replica);
+    wait_for_rewrites(&mut replica.client());
     let mut writer = primary.client();
     write(&mut writer, 2);
     // A replica applies a write before its AOF has it.
@@ -217,7 +206,7 @@ fn a_replica_and_a_primary_resume_replication_from_their_aofs() {
     let replica = start(replica.stop(Signal::KILL).1, &follow);
     check(&mut replica.client(), 2);
     write(&mut primary.client(), 3);
-    linked(&replica);
+    catch_up(&replica);
     check(&mut replica.client(), 3);
     assert_eq!(primary.client().info("sync_full"), full, "it went on from its file");
 }

@@ -5,7 +5,7 @@ use crate::support::replication::{follow, linked, start, start_in};
 use std::fs;
 use std::io::Write;
 use testkit::client::{Client, request, requests};
-use testkit::{Program, Server, ServerOptions, until};
+use testkit::{Program, Server, ServerOptions, wait_until};
 
 #[test]
 fn writes_to_a_writable_replica_survive_promotion_and_restart() {
@@ -47,7 +47,7 @@ fn keys_that_expire_or_are_evicted_on_a_replica_leave_its_aof() {
     for line in [&format!("{limit} 1"), "CONFIG SET maxmemory 0", "SET expired 5 PX 1"] {
         assert_eq!(client.line(line), "+OK");
         if line != "CONFIG SET maxmemory 0" {
-            until("no key is left", || (client.line("DBSIZE") == ":0").then_some(()));
+            client.repeat_until("DBSIZE", ":0");
         }
     }
     assert_eq!(client.line("REPLICAOF NO ONE"), "+OK");
@@ -101,7 +101,7 @@ fn scripts_in_the_stream_of_an_old_primary_are_run() {
     link.send(format!("+FULLRESYNC {} 0\r\n${}\r\n", "7".repeat(40), dump.len()).as_bytes());
     link.send(&[dump, verbatim_scripts()].concat());
     let is_applied = |server: &Server| server.client().line("LRANGE list 0 -1") == "[a b c]";
-    until("the scripts have run", || is_applied(&replica).then_some(()));
+    wait_until("the scripts have run", || is_applied(&replica));
     assert_eq!(replica.client().line("GET n"), "7");
     assert_eq!(replica.client().info("unexpected_error_replies"), "0");
 }

@@ -6,7 +6,9 @@ use std::fs;
 use std::process::Command;
 use testkit::client::{Client, show};
 use testkit::connection::text;
-use testkit::{Process, Program, Server, ServerOptions, TestDir, holdfast, ports, until};
+use testkit::{
+    Process, Program, Server, ServerOptions, TestDir, holdfast, ports, until, wait_until,
+};
 use wire::value::Value;
 
 /// The slot of the hash tag `{b}`, which the first of two nodes owns.
@@ -38,9 +40,7 @@ fn id(server: &Server) -> String {
 }
 
 fn wait_for(server: &Server, line: &str, part: &str) {
-    until(&format!("{line} shows {part}"), || {
-        client(server).line(line).contains(part).then_some(())
-    });
+    wait_until(&format!("{line} shows {part}"), || client(server).line(line).contains(part));
 }
 
 /// The state and the message of a node's newest job, once it has ended.
@@ -73,10 +73,15 @@ impl Pair {
         ok(&source, "CLUSTER ADDSLOTSRANGE 0 8191");
         ok(&target, "CLUSTER ADDSLOTSRANGE 8192 16383");
         ok(&source, &format!("CLUSTER MEET 127.0.0.1 {}", target.port));
-        [&source, &target]
-            .into_iter()
-            .for_each(|it| wait_for(it, "CLUSTER INFO", "cluster_state:ok"));
-        Pair { source, target }
+        let pair = Pair { source, target };
+        pair.wait_for("CLUSTER INFO", "cluster_state:ok");
+        pair
+    }
+
+    /// Waits until the replies of both nodes contain this text.
+    fn wait_for(&self, line: &str, part: &str) {
+        wait_for(&self.source, line, part);
+        wait_for(&self.target, line, part);
     }
 
     fn add_replica(&self, primary: &Server) -> Server {
@@ -84,9 +89,7 @@ impl Pair {
         ok(&replica, &format!("CLUSTER MEET 127.0.0.1 {}", primary.port));
         wait_for(&replica, &format!("CLUSTER REPLICATE {}", id(primary)), "+OK");
         wait_for(&replica, "INFO replication", "master_link_status:up");
-        [&self.source, &self.target]
-            .into_iter()
-            .for_each(|it| wait_for(it, "CLUSTER NODES", &id(&replica)));
+        self.wait_for("CLUSTER NODES", &id(&replica));
         replica
     }
 
@@ -163,18 +166,16 @@ fn every_type_reaches_the_target_its_replica_and_its_aof() {
         server.process.kill();
         server.restart();
     }
-    [&pair.source, &pair.target]
-        .into_iter()
-        .for_each(|it| wait_for(it, "CLUSTER INFO", "cluster_state:ok"));
+    pair.wait_for("CLUSTER INFO", "cluster_state:ok");
     assert_eq!(read_all(&pair.target, &reads), expected);
     assert_eq!(client(&pair.source).line("DBSIZE"), ":0");
 
     let replicas = [&pair.source, &pair.target].map(|primary| pair.add_replica(primary));
     assert_eq!(migrate(&pair.target, &pair.source), "success");
     wait_for(&replicas[1], "DBSIZE", ":0");
-    until("the replica serves the slot", || {
+    wait_until("the replica serves the slot", || {
         let mut client = client(&replicas[0]);
-        (client.line("READONLY") + &client.line("GET {b}string") == "+OKvalue").then_some(())
+        client.line("READONLY") + &client.line("GET {b}string") == "+OKvalue"
     });
     assert_eq!(read_all(&replicas[0], &reads[1..]), expected[1..]);
 }
@@ -263,7 +264,7 @@ fn a_target_without_room_evicts_nothing_and_the_source_keeps_the_slot() {
         source.line(&format!("SET {{b}}{number} {}", "x".repeat(100_000)));
         target.line(&format!("SET {{a}}{number} value"));
     }
-    let used: u64 = target.info("used_memory").parse().unwrap();
+    let used = target.number("used_memory");
     ok(&pair.target, &format!("CONFIG SET maxmemory {}", used + 10_000_000));
     assert!(pair.migrate().contains("replied: OOM"));
     assert_eq!([source.integer("DBSIZE"), target.integer("DBSIZE")], [200, 200]);
@@ -443,9 +444,7 @@ fn keys_from_an_old_file_do_not_return_with_their_slot() {
     pair.source.process.kill();
     pair.source.restart();
     let back = Pair { source: pair.target, target: pair.source };
-    [&back.source, &back.target]
-        .into_iter()
-        .for_each(|it| wait_for(it, "CLUSTER INFO", "state:ok"));
+    back.wait_for("CLUSTER INFO", "cluster_state:ok");
     let mut tool = reshard(&back, "--slots 1");
     assert!(
         !tool.wait().success() && tool.log().contains("Use --cluster-replace"),
@@ -506,7 +505,7 @@ fn a_lossless_shard_without_slots_imports_after_it_has_lost_its_files() {
     empty.process.kill();
     empty.restart();
     wait_for(&empty, "CLUSTER INFO", "cluster_state:ok");
-    until("the import succeeds", || (migrate(&pair.source, &empty) == "success").then_some(()));
+    wait_until("the import succeeds", || migrate(&pair.source, &empty) == "success");
     wait_for(&empty, "GET {b}key", "1");
 }
 
@@ -543,9 +542,9 @@ fn reshard_waits_for_the_replicas_of_a_new_node() {
     assert!(added.unwrap().status.success());
     ok(&pair.target, "CONFIG SET min-replicas-to-write 1");
     let mut tool = reshard(&pair, "--slots 10");
-    until("the tool has tried more than five times", || {
+    wait_until("the tool has tried more than five times", || {
         let jobs = client(&pair.source).line("CLUSTER GETSLOTMIGRATIONS");
-        (jobs.matches("NOREPLICAS").count() > 5).then_some(())
+        jobs.matches("NOREPLICAS").count() > 5
     });
     let _replica = pair.add_replica(&pair.target);
     assert!(tool.wait().success(), "{}", tool.log());
@@ -557,9 +556,9 @@ fn reshard_stops_if_another_job_moves_a_part_of_its_slots() {
     ok(&pair.target, "CLIENT PAUSE 600000 WRITE");
     ok(&pair.source, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 3 3 NODE {}", id(&pair.target)));
     let mut tool = reshard(&pair, "--slots 10");
-    until("the tool is rejected", || {
+    wait_until("the tool is rejected", || {
         let stats = client(&pair.source).info("cmdstat_cluster|migrateslots");
-        stats.contains("failed_calls=1").then_some(())
+        stats.contains("failed_calls=1")
     });
     pair.release();
     assert!(!tool.wait().success() && tool.log().contains("Another migration"), "{}", tool.log());
@@ -624,7 +623,7 @@ fn a_replica_redirects_reads_of_keys_that_were_migrated_key_by_key() {
     assert_eq!([reader.line("GET {b}kept"), reader.line("SET {b}moved 2")], ["2", &moved]);
     assert!(reader.line("MGET {b}moved {b}kept").starts_with("-TRYAGAIN"));
     ok(&pair.source, &format!("CLUSTER SETSLOT {SLOT} STABLE"));
-    until("the slot is closed", || (reader.line("GET {b}other") == "(null)").then_some(()));
+    reader.repeat_until("GET {b}other", "(null)");
 }
 
 #[test]

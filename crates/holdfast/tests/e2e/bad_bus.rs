@@ -101,7 +101,7 @@ fn invalid_packets_are_logged_and_the_cluster_keeps_serving() {
     let view = up.query(0, &["cluster", "nodes"]);
     assert_eq!(view.lines().count(), nodes, "an unknown node was added: {view}");
     assert!(!view.contains("fail"), "{view}");
-    up.wait("all slots", |up| up.query(5, &["cluster", "info"]).contains("cluster_state:ok"));
+    up.wait_for_text(5, &["cluster", "info"], "cluster_state:ok");
     drop(silent);
 }
 

@@ -76,7 +76,7 @@ fn set_accepts_its_options_and_rejects_conflicting_ones() {
     assert!(client.call(&["INFO", "keyspace"]).contains("db0:keys=3,expires=2,"));
     // The TTL runs in real time: a key set for a millisecond soon expires.
     assert_eq!(client.line("SET short v PX 1"), "+OK");
-    testkit::until("a key expires", || (client.line("GET short") == "(null)").then_some(()));
+    client.repeat_until("GET short", "(null)");
 }
 
 #[test]

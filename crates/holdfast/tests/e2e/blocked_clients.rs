@@ -1,8 +1,8 @@
 //! No element is popped for a blocked client that has disconnected.
 
 use rustix::process::Signal;
+use testkit::Server;
 use testkit::client::{Client, request, requests};
-use testkit::{Server, until};
 
 fn for_each_thread_count(test: impl Fn(&Server, Client)) {
     for threads in ["1", "2", "4"] {
@@ -11,14 +11,10 @@ fn for_each_thread_count(test: impl Fn(&Server, Client)) {
     }
 }
 
-fn wait_until_blocked(admin: &mut Client, count: &str) {
-    until("the clients are blocked", || (admin.info("blocked_clients") == count).then_some(()));
-}
-
 fn blocked(server: &Server, admin: &mut Client, line: &str, count: &str) -> Client {
     let mut client = server.client();
     client.send(&requests([line]));
-    wait_until_blocked(admin, count);
+    admin.wait_for_info("blocked_clients", count);
     client
 }
 
@@ -35,7 +31,7 @@ fn a_disconnect_that_the_server_has_not_read_yet_counts() {
             server.process.signal(Signal::CONT);
             assert_eq!(admin.read_raw(), b":1\r\n");
             assert!(next.read_raw().starts_with(b"*"));
-            wait_until_blocked(&mut admin, "0");
+            admin.wait_for_info("blocked_clients", "0");
         }
     });
 }
@@ -55,7 +51,7 @@ fn a_disconnect_behind_a_long_pipeline_is_noticed() {
         let mut client = blocked(server, &mut admin, "BLPOP q 0", "1");
         client.send(&request(&["SET", "k", &"x".repeat(20 << 20)]));
         drop(client);
-        wait_until_blocked(&mut admin, "0");
+        admin.wait_for_info("blocked_clients", "0");
         assert_eq!([admin.line("RPUSH q a"), admin.line("LLEN q")], [":1", ":1"]);
     });
 }

@@ -1,7 +1,7 @@
 //! CLIENT, MONITOR, and the limits of clients.
 
 use testkit::client::{Client, requests, show};
-use testkit::{Server, until};
+use testkit::{Server, wait_until};
 
 #[test]
 fn client_list_has_the_fields_of_redis_7_2_and_then_newer_ones() {
@@ -85,7 +85,7 @@ fn client_pause_delays_requests_and_expiry() {
     assert_eq!(queued.line("GET k"), "+QUEUED");
     assert_eq!(queued.line("EXEC"), "[1]");
     assert_eq!(reader.line("GET k"), "1");
-    until("it has expired", || (reader.integer("EXISTS short") == 0).then_some(()));
+    wait_until("it has expired", || reader.integer("EXISTS short") == 0);
     // The key is hidden, not deleted: a deletion would be replicated.
     assert_eq!(reader.info("expired_keys"), "0");
     // A longer pause is not cut short.
@@ -96,7 +96,7 @@ fn client_pause_delays_requests_and_expiry() {
     assert_eq!(admin.line("CLIENT UNPAUSE"), "+OK");
     let rest: Vec<String> = (0..5).map(|_| show(&writer.read())).collect();
     assert_eq!(rest, ["+OK", "2", "+OK", "+QUEUED", "[:3]"]);
-    until("it is removed", || (reader.info("expired_keys") == "1").then_some(()));
+    reader.wait_for_info("expired_keys", "1");
     // A pause of all commands, with a timeout.
     assert_eq!(admin.line("CLIENT PAUSE 150"), "+OK");
     assert!(reader.ping().as_millis() >= 100);
@@ -120,7 +120,7 @@ fn idle_clients_and_those_that_do_not_read_are_closed() {
         assert_eq!(admin.call(&set(limit)), "+OK");
         let mut deaf = server.client();
         deaf.send(&requests(["GET large"; 60]));
-        until("it is closed", || (admin.info("connected_clients") == "1").then_some(()));
+        admin.wait_for_info("connected_clients", "1");
     }
     assert_eq!(admin.info("client_output_buffer_limit_disconnections"), "2");
     assert_eq!(admin.call(&set("normal 0 0 0")), "+OK");
@@ -130,7 +130,7 @@ fn idle_clients_and_those_that_do_not_read_are_closed() {
     assert_eq!(small.line("PING"), "+PONG");
     let mut large = server.client();
     large.send(&requests(["GET large"; 60]));
-    until("it is evicted", || (admin.info("evicted_clients") == "1").then_some(()));
+    admin.wait_for_info("evicted_clients", "1");
     assert_eq!(small.line("PING"), "+PONG");
 }
 
@@ -140,7 +140,7 @@ fn maxclients_can_be_set_at_runtime() {
     let mut admin = server.client();
     assert_eq!(admin.line("CONFIG SET maxclients 2"), "+OK");
     let _second = server.client();
-    until("the second is there", || (admin.info("connected_clients") == "2").then_some(()));
+    admin.wait_for_info("connected_clients", "2");
     assert_eq!(server.client().rest(), r"-ERR max number of clients reached\r\n");
     assert_eq!(admin.line("CONFIG SET maxclients 3"), "+OK");
     assert_eq!(server.client().line("PING"), "+PONG");
@@ -159,7 +159,7 @@ fn a_blocked_client_is_unblocked() {
         let id = waiting.integer("CLIENT ID");
         waiting.send(&requests(["WAIT 1 0", "PING"]));
         let line = format!("CLIENT UNBLOCK {id}{reason}");
-        until("it is woken", || (admin.integer(&line) == 1).then_some(()));
+        wait_until("it is woken", || admin.integer(&line) == 1);
         assert_eq!(show(&waiting.read()), answer);
         assert_eq!(show(&waiting.read()), "+PONG");
     }
@@ -177,7 +177,7 @@ fn a_blocking_command_that_gets_nothing_counts_as_a_call() {
         let id = waiting.integer("CLIENT ID");
         waiting.send(&requests(["BLPOP list 0"]));
         let line = format!("CLIENT UNBLOCK {id} {reason}");
-        until("it is woken", || (admin.integer(&line) == 1).then_some(()));
+        wait_until("it is woken", || admin.integer(&line) == 1);
         assert_eq!(show(&waiting.read()), answer);
         let stats = admin.line("INFO commandstats");
         let (_, stats) = stats.split_once("cmdstat_blpop:").expect("it is counted");

@@ -6,7 +6,7 @@ use rustix::process::{Signal, kill_process};
 use std::fs;
 use std::process::Command;
 use testkit::client::{Client, show};
-use testkit::{Process, Program, Server, holdfast, until};
+use testkit::{Process, Program, Server, holdfast, wait_until};
 
 /// Starts `holdfast check` for this many seconds.
 fn check(up: &Up, seconds: &str, options: &[&str]) -> Process {
@@ -25,10 +25,8 @@ fn a_killed_primary_is_replaced_and_nothing_acknowledged_is_lost() {
     wait_for_increments(up.port + replica, 1000);
     stop_check(check, Signal::TERM);
     // The old primary was restarted without data, and replicates from the new one.
-    up.wait("the old primary back as a replica", |up| {
-        up.query(0, &["info", "replication"]).contains("master_link_status:up")
-    });
-    up.wait("all slots", |up| up.query(0, &["cluster", "info"]).contains("cluster_state:ok"));
+    up.wait_until_synced(0);
+    up.wait_for_text(0, &["cluster", "info"], "cluster_state:ok");
 }
 
 #[test]
@@ -95,7 +93,7 @@ fn the_bus_uses_the_latest_configured_source_address() {
     assert_eq!(caller.line(&format!("CLUSTER MEET 127.0.0.1 {}", one.port)), "+OK");
     // A node that announces no address is known by the source address of its connection.
     let address = format!(" 127.0.0.2:{}@", other.port);
-    until("it is known there", || client.line("CLUSTER NODES").contains(&address).then_some(()));
+    client.wait_for_text("CLUSTER NODES", &address);
 }
 
 #[test]
@@ -110,9 +108,9 @@ fn setting_an_announced_address_does_not_wait_for_the_disk() {
     let nodes = client.line("CLUSTER NODES");
     assert!(nodes.contains(":7001@"), "{nodes}");
     fs::remove_dir(&conf).expect("it is empty");
-    until("the file", || {
+    wait_until("the file", || {
         let text = fs::read_to_string(&conf).unwrap_or_default();
-        text.contains(":7001@").then_some(())
+        text.contains(":7001@")
     });
 }
 
@@ -126,9 +124,9 @@ fn debug_drops_packets_of_the_bus() {
     let (port, bus) = (deaf.port, deaf.port.wrapping_add(10_000));
     // A MEET that is not answered is forgotten after a while.
     let mut meet = |what: &str, done: &mut dyn FnMut() -> bool| {
-        until(what, || {
+        wait_until(what, || {
             assert_eq!(at_other.line(&format!("CLUSTER MEET 127.0.0.1 {port} {bus}")), "+OK");
-            done().then_some(())
+            done()
         });
     };
     let logged = |text: &str| deaf.dir.log().contains(text);
@@ -151,12 +149,12 @@ fn a_node_timeout_too_short_for_a_lease_is_warned_of() {
         let text = format!("WARNING: cluster-node-timeout is {timeout} milliseconds");
         server.dir.log().contains(&text)
     };
-    until("a warning at the start", || warned(150).then_some(()));
+    wait_until("a warning at the start", || warned(150));
     // Directives are applied in order: after the last one, all warnings have been logged.
     for timeout in [200, 150, 199] {
         assert_eq!(client.line(&format!("CONFIG SET cluster-node-timeout {timeout}")), "+OK");
     }
-    until("a warning of another", || warned(199).then_some(()));
+    wait_until("a warning of another", || warned(199));
     assert!(!warned(200));
 }
 
@@ -181,7 +179,7 @@ fn clients_are_not_redirected_to_a_node_without_an_address() {
     let owner = nodes.at(0);
     assert_eq!(nodes.query(1, "GET b"), format!("-MOVED 3300 {owner}"));
     assert_eq!(nodes.query(0, "CLUSTER RESET HARD"), "+OK");
-    until("noaddr", || nodes.query(1, "CLUSTER NODES").contains("noaddr").then_some(()));
+    wait_until("noaddr", || nodes.query(1, "CLUSTER NODES").contains("noaddr"));
     assert!(nodes.query(1, "GET b").starts_with("-CLUSTERDOWN "));
 }
 
@@ -191,20 +189,18 @@ fn a_new_replica_serves_wait_after_its_promotion_and_unsubscribes_when_it_leaves
     let (mut admin, mut subscriber) = (nodes.nodes[3].client(), nodes.nodes[3].client());
     let join = |admin: &mut Client, node| {
         let line = format!("CLUSTER REPLICATE {}", nodes.id(node));
-        until("it knows the node", || (admin.line(&line) == "+OK").then_some(()));
+        admin.repeat_until(&line, "+OK");
     };
     for line in ["FLUSHALL".into(), format!("CLUSTER MEET 127.0.0.1 {}", nodes.port)] {
         assert_eq!(admin.line(&line), "+OK");
     }
     join(&mut admin, 0);
-    until("it subscribes", || {
-        (subscriber.line("SSUBSCRIBE b") == "[ssubscribe b :1]").then_some(())
-    });
+    subscriber.repeat_until("SSUBSCRIBE b", "[ssubscribe b :1]");
     join(&mut admin, 1);
     assert_eq!(show(&subscriber.read()), "[sunsubscribe b :0]");
-    until("it is in sync", || (admin.info("master_link_status") == "up").then_some(()));
+    admin.wait_for_info("master_link_status", "up");
     assert_eq!(admin.line("CLUSTER FAILOVER TAKEOVER"), "+OK");
-    until("it is promoted", || (admin.info("role") == "master").then_some(()));
+    admin.wait_for_info("role", "master");
     assert!(admin.line("WAIT 0 0").starts_with(':'));
 }
 
@@ -221,10 +217,8 @@ fn manual_failovers_cause_no_client_errors() {
             let pair = [shard, replicas[usize::from(shard)]];
             let (other, replica) = (pair[round % 2], pair[1 - round % 2]);
             assert_eq!(up.query(replica, &["cluster", "failover"]).trim(), "OK");
-            up.wait("the new role", |up| up.query(replica, &["role"]).contains("master"));
-            up.wait("the old one's", |up| {
-                up.query(other, &["info", "replication"]).contains("master_link_status:up")
-            });
+            up.wait_for_text(replica, &["role"], "master");
+            up.wait_until_synced(other);
         }
     }
     let refused = up.query(replicas[0], &["cluster", "failover"]);
@@ -264,11 +258,11 @@ fn clients_are_not_sent_to_a_loading_replica() {
     assert_eq!(up.query(0, &["cluster", "meet", "127.0.0.1", &port, &bus]).trim(), "OK");
     let primary = up.query(0, &["cluster", "myid"]);
     let follow = format!("CLUSTER REPLICATE {}", primary.trim());
-    until("it follows", || (client.line(&follow) == "+OK").then_some(()));
-    up.wait("it loads", |up| up.query(0, &["cluster", "shards"]).contains("loading"));
+    client.repeat_until(&follow, "+OK");
+    up.wait_for_text(0, &["cluster", "shards"], "loading");
     assert!(!up.query(0, &["cluster", "slots"]).contains(&id));
     assert_eq!(client.line("CONFIG SET key-load-delay 0"), "+OK");
-    up.wait("it serves", |up| up.query(0, &["cluster", "slots"]).contains(&id));
+    up.wait_for_text(0, &["cluster", "slots"], &id);
     assert!(!up.query(0, &["cluster", "shards"]).contains("loading"));
 }
 
@@ -300,7 +294,7 @@ fn a_replica_redirects_writes() {
     let set = ["config", "set", "cluster-replica-no-failover", "yes"];
     assert_eq!(up.query(5, &set).trim(), "OK");
     for (index, shown) in [(5, "myself,slave,nofailover "), (0, " slave,nofailover ")] {
-        up.wait(shown, |up| up.query(index, &["cluster", "nodes"]).contains(shown));
+        up.wait_for_text(index, &["cluster", "nodes"], shown);
     }
 }
 
@@ -314,9 +308,7 @@ fn a_stopped_primary_acknowledges_no_writes_when_resumed() {
     up.wait("a new primary", |up| up.query(replica, &["role"]).starts_with("master"));
     wait_for_increments(up.port + replica, 1000);
     kill_process(pid, Signal::CONT).expect("it is there");
-    up.wait("the old primary back as a replica", |up| {
-        up.query(1, &["info", "replication"]).contains("master_link_status:up")
-    });
+    up.wait_until_synced(1);
     stop_check(check, Signal::TERM);
 }
 

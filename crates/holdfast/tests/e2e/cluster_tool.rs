@@ -10,7 +10,7 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::Command;
 use testkit::client::{Client, requests, show};
-use testkit::{Process, Program, Server, holdfast, until};
+use testkit::{Process, Program, Server, holdfast, wait_until};
 
 /// Counts how often a node saves nodes.conf, which it replaces each time.
 struct Saves(OwnedFd);
@@ -169,10 +169,10 @@ fn a_drained_node_redirects_its_clients_before_it_is_reset() {
     command.args(["cluster", "del-node", "--drain", &nodes.at(1), &nodes.id(0)]);
     let mut tool =
         Process::spawn_logged(&mut command, &nodes.nodes[0].dir.path("tool.log")).unwrap();
-    until("the tool waits for the client", || {
+    wait_until("the tool waits for the client", || {
         let reply = client.line("GET b");
         assert!(reply == "(null)" || reply.starts_with("-MOVED"), "{reply}");
-        tool.log().contains("still redirects clients").then_some(())
+        tool.log().contains("still redirects clients")
     });
     assert!(client.line("GET b").starts_with("-MOVED"));
     drop(client);

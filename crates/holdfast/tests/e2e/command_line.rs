@@ -3,7 +3,7 @@
 use crate::support::command_line::texts;
 use std::fs;
 use std::process::{Command, Output};
-use testkit::{Server, TestDir, holdfast, run_with_input, until};
+use testkit::{Server, TestDir, holdfast, run_with_input};
 
 fn run(arguments: &[&str]) -> Output {
     Command::new(holdfast()).args(arguments).output().expect("the program runs")
@@ -92,7 +92,7 @@ fn a_file_is_read_with_comments_and_quotes_and_arguments_come_after_it() {
     ] {
         assert_eq!(client.call(&["CONFIG", "GET", directive]), format!("[{directive} {value}]"));
     }
-    until("it can save", || (client.line("SAVE") == "+OK").then_some(()));
+    client.repeat_until("SAVE", "+OK");
     assert!(server.dir.file("other name.rdb").exists());
 }
 
@@ -169,7 +169,7 @@ fn a_link_named_redis_server_is_a_server() {
         command
     });
     let mut client = server.client();
-    until("it answers", || (client.line("SET a 1") == "+OK").then_some(()));
+    client.repeat_until("SET a 1", "+OK");
 }
 
 #[test]

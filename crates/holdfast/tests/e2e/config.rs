@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 use testkit::client::{requests, show};
-use testkit::{Program, Server, TestDir, holdfast, ports, until};
+use testkit::{Program, Server, TestDir, holdfast, ports};
 
 #[test]
 fn valkey_directives_are_accepted() {
@@ -137,12 +137,12 @@ fn renamed_commands_work_when_blocking_or_large() {
     client.line("ST small old");
     client.line("CLIENT PAUSE 100000 WRITE");
     other.send(&requests(["ST small new", "SET small er"]));
-    until("it waits", || (client.info("blocked_clients") == "1").then_some(()));
+    client.wait_for_info("blocked_clients", "1");
     client.line("CLIENT UNPAUSE");
     assert_eq!(show(&other.read()), "+OK");
     assert_eq!(show(&other.read()), ":5");
     let mut replica = replica.client();
-    until("the replica has it", || (replica.line("GET small") == "newer").then_some(()));
+    replica.repeat_until("GET small", "newer");
     assert_eq!(replica.line("STRLEN big"), format!(":{}", 2 << 20));
 }
 

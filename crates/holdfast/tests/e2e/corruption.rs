@@ -4,7 +4,9 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
 use testkit::client::{request, requests};
-use testkit::{Program, Server, ServerOptions, TestDir, holdfast, ports, run_with_input, until};
+use testkit::{
+    Program, Server, ServerOptions, TestDir, holdfast, ports, run_with_input, wait_until,
+};
 
 const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots, but it's currently \
     unable to persist to disk. Commands that may modify the data set are disabled, because this \
@@ -75,7 +77,7 @@ fn a_full_disk_stops_writes_but_not_reads() {
     let before = fs::read(server.dir.file("dump.rdb")).expect("a file");
     assert_eq!(client.call(&["SET", "large", &"x".repeat(1 << 20)]), "+OK");
     assert_eq!(client.line("BGSAVE"), "+Background saving started");
-    until("the save fails", || (client.info("rdb_last_bgsave_status") == "err").then_some(()));
+    client.wait_for_info("rdb_last_bgsave_status", "err");
     assert_eq!(client.line("SET a 2"), MISCONF);
     assert_eq!(client.line("DEL a"), MISCONF);
     assert_eq!(client.line("GET a"), "1");
@@ -84,7 +86,7 @@ fn a_full_disk_stops_writes_but_not_reads() {
     let primary = ["--replicaof", "127.0.0.1", &server.port.to_string()];
     let replica = Server::with(&primary);
     let mut copy = replica.client();
-    until("a replica follows", || (copy.line("GET a") == "1").then_some(()));
+    copy.repeat_until("GET a", "1");
     assert_eq!(client.line("SAVE"), "-ERR");
     assert_eq!(client.line("CONFIG SET stop-writes-on-bgsave-error no"), "+OK");
     assert_eq!(client.line("SET a 3"), "+OK");
@@ -96,10 +98,10 @@ fn a_full_disk_stops_writes_but_not_reads() {
     assert_eq!(client.call(&["CONFIG", "SET", "save", "3600 1"]), "+OK");
     assert_eq!(client.line("SET a 6"), MISCONF);
     assert_eq!(fs::read(server.dir.file("dump.rdb")).expect("a file"), before);
-    until("the failed save leaves no file behind", || {
+    wait_until("the failed save leaves no file behind", || {
         let entries = fs::read_dir(server.dir.data()).expect("a directory").flatten();
         let mut entries = entries.map(|entry| entry.file_name());
-        (!entries.any(|name| name.as_bytes().starts_with(b"temp-"))).then_some(())
+        !entries.any(|name| name.as_bytes().starts_with(b"temp-"))
     });
     assert!(server.dir.log().contains("Background saving error: "));
 

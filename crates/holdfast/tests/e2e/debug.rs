@@ -4,7 +4,7 @@ use crate::support::debug::OPEN;
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use testkit::client::show;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, wait_until};
 use wire::value::Value;
 
 #[test]
@@ -104,8 +104,8 @@ fn a_crash_leaves_a_report() {
         Server::of(Program::Holdfast, dir, &[&OPEN[..], &["--logfile", &name]].concat());
     server.client().send(&testkit::client::requests(["DEBUG SEGFAULT"]));
     server.process.wait();
-    until("the report is in the file", || {
+    wait_until("the report is in the file", || {
         let log = fs::read_to_string(&logfile).expect("a log");
-        log.contains("BUG REPORT END").then_some(())
+        log.contains("BUG REPORT END")
     });
 }

@@ -7,7 +7,7 @@ use anyhow::ensure;
 use rustix::process::Signal;
 use serde_json::json;
 use std::process::Command;
-use testkit::{Program, Relay, Server, ServerOptions, TIMEOUT, holdfast, ports, retry, until};
+use testkit::{Program, Relay, Server, ServerOptions, TIMEOUT, holdfast, ports, retry};
 
 #[test]
 fn a_crash_is_explained_after_the_primary_has_returned() {
@@ -37,15 +37,15 @@ fn the_discarded_part_of_the_replication_stream_is_exact() {
     let replica = Server::with(&["--replicaof", "127.0.0.1", &relay.port.to_string()]);
     let (mut old, mut new) = (primary.client(), replica.client());
     old.line("SET kept 1");
-    until("it replicates", || (new.line("GET kept") == "1").then_some(()));
+    new.repeat_until("GET kept", "1");
     relay.cut();
-    until("the link is down", || (new.info("master_link_status") == "down").then_some(()));
-    let before: u64 = new.info("master_repl_offset").parse().unwrap();
+    new.wait_for_info("master_link_status", "down");
+    let before = new.number("master_repl_offset");
     old.call(&["SET", "lost", &"x".repeat(1000)]);
-    let after: u64 = old.info("master_repl_offset").parse().unwrap();
+    let after = old.number("master_repl_offset");
     assert_eq!(new.line("REPLICAOF NO ONE"), "+OK");
     assert_eq!(old.line(&format!("REPLICAOF 127.0.0.1 {}", replica.port)), "+OK");
-    until("it resyncs", || (old.info("master_link_status") == "up").then_some(()));
+    old.wait_for_info("master_link_status", "up");
     let (_, report) = doctor(replica.port, &[]);
     assert!(after > before + 1000);
     assert_eq!(report["failovers"][0]["discarded_bytes"], after - before, "{report:#}");

@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 use testkit::client::{Client, show};
-use testkit::{Program, Server, ServerOptions, TestDir, ports, until};
+use testkit::{Program, Server, ServerOptions, TestDir, ports, until, wait_until};
 use wire::value::Value;
 
 /// An event's fields, formatted by [`show`].
@@ -94,7 +94,7 @@ fn a_cluster_records_a_crash_and_manual_failovers() {
     // The conversion between the server's two clocks may round down by a millisecond.
     event.assert_contact_after(written - 1);
 
-    up.wait("the old primary is back", |up| up.query(0, &["role"]).contains("connected"));
+    up.wait_for_text(0, &["role"], "connected");
     assert_eq!(wait_for(old, "started").fields("previous"), "crash");
     assert_eq!(wait_for(old, "demoted").fields("new-primary"), format!("127.0.0.1:{new}"));
 
@@ -104,14 +104,14 @@ fn a_cluster_records_a_crash_and_manual_failovers() {
     let event = wait_for(old, "promoted");
     assert_eq!(event.fields("old-primary cause replid"), format!("127.0.0.1:{new} manual {id}"));
     event.assert_contact_after(requested - 1);
-    until("the demotion", || (names(new)[0] == "demoted").then_some(()));
+    wait_until("the demotion", || names(new)[0] == "demoted");
     assert_eq!(history(new)[0].fields("replid offset"), event.fields("replid offset"));
 
     for (port, other, cause) in [(new, old, "force"), (old, new, "takeover")] {
         replicate_write(other);
         assert_eq!(Client::connect(port).line(&format!("CLUSTER FAILOVER {cause}")), "+OK");
         until(cause, || find(port, "promoted").filter(|it| it.fields("cause") == cause));
-        until("the demotion", || (names(other)[0] == "demoted").then_some(()));
+        wait_until("the demotion", || names(other)[0] == "demoted");
     }
 }
 
@@ -132,10 +132,10 @@ fn the_leading_sentinel_records_its_failovers_and_keeps_them_across_a_kill() {
 
     for sentinel in &group.sentinels {
         let ask = |about| sentinel.client().call(&["SENTINEL", about, "db"]);
-        until("it has reached all servers", || {
+        wait_until("it has reached all servers", || {
             let shown = ["MASTER", "REPLICAS"].map(ask);
             let is_ready = shown[1].matches("master-link-status ok").count() == 2;
-            (is_ready && shown[0].contains(" flags master ")).then_some(())
+            is_ready && shown[0].contains(" flags master ")
         });
     }
     let killed = now_ms();

@@ -4,7 +4,7 @@ use crate::support::full_sync::sync;
 use crate::support::replication::count;
 use std::io::{BufRead, Read, Write};
 use std::net::TcpStream;
-use testkit::{Server, until};
+use testkit::Server;
 
 #[test]
 fn sync_returns_a_length_prefixed_rdb_and_then_the_replication_stream() {
@@ -29,7 +29,7 @@ fn sync_returns_a_length_prefixed_rdb_and_then_the_replication_stream() {
     let mut rest = Vec::new();
     let _ = reader.read_to_end(&mut rest);
     assert!(!rest.windows(4).any(|window| window == b"PONG"));
-    until("it is gone", || (client.info("connected_slaves") == "0").then_some(()));
+    client.wait_for_info("connected_slaves", "0");
     let printed = server.dir.log();
     assert!(printed.contains("Replica generated a reply to command 'ping', disconnecting it: "));
 }

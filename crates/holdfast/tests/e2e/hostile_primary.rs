@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use testkit::client::request;
-use testkit::{Server, TIMEOUT, until};
+use testkit::{Server, TIMEOUT, wait_until};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 
@@ -137,7 +137,7 @@ fn survives(rdb: &[u8], load: &str) {
     let mut client = replica.client();
     for manner in manners(rdb) {
         let name = manner.name;
-        until("it is let go", || (client.line("REPLICAOF NO ONE") == "+OK").then_some(()));
+        client.repeat_until("REPLICAOF NO ONE", "+OK");
         assert_eq!(client.line("FLUSHALL"), "+OK");
         client.send(&request(&["SET", "own", name]));
         assert_eq!(client.rest_or_reply(), "+OK");
@@ -145,9 +145,9 @@ fn survives(rdb: &[u8], load: &str) {
         let served = Arc::new(AtomicUsize::new(0));
         let port = serve(manner, Arc::clone(&served));
         assert_eq!(client.line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
-        until(name, || (served.load(Relaxed) >= 2).then_some(()));
+        wait_until(name, || served.load(Relaxed) >= 2);
         // Partially read data is discarded.
-        until(name, || (client.info("loading") == "0").then_some(()));
+        client.wait_for_info("loading", "0");
         assert_eq!(client.line("PING"), "+PONG", "{name}");
         if takes {
             assert_eq!(client.line("GET from"), "hostile", "{name}");
@@ -156,13 +156,13 @@ fn survives(rdb: &[u8], load: &str) {
             assert_eq!(client.line("DBSIZE"), ":1", "{name}");
         }
     }
-    until("it is let go", || (client.line("REPLICAOF NO ONE") == "+OK").then_some(()));
+    client.repeat_until("REPLICAOF NO ONE", "+OK");
     // The change of role is saved in the background, through a temporary file.
     let port = replica.port;
     let expected =
         ["dump.rdb".into(), format!("replicas-{port}.conf"), format!("events-{port}.log")];
-    until("no temporary file is left", || {
-        replica.dir.file_names().iter().all(|name| expected.contains(name)).then_some(())
+    wait_until("no temporary file is left", || {
+        replica.dir.file_names().iter().all(|name| expected.contains(name))
     });
 }
 

@@ -1,7 +1,7 @@
 //! COMMAND, INFO, SLOWLOG, and CONFIG at runtime.
 
 use testkit::client::show;
-use testkit::{Server, until};
+use testkit::{Server, wait_until};
 use wire::value::Value;
 
 #[test]
@@ -61,7 +61,7 @@ fn info_counts_clients() {
     let (mut client, mut other, mut waiting) = (server.client(), server.client(), server.client());
     assert_eq!(other.line("WATCH a b"), "+OK");
     waiting.send(&testkit::client::requests(["WAIT 1 100000"]));
-    until("it waits", || (client.info("blocked_clients") == "1").then_some(()));
+    client.wait_for_info("blocked_clients", "1");
     for (field, value) in [
         ("connected_clients", "3"),
         ("clients_in_timeout_table", "1"),
@@ -72,11 +72,11 @@ fn info_counts_clients() {
     ] {
         assert_eq!(client.info(field), value, "{field}");
     }
-    until("commands are seen to be many", || {
+    wait_until("commands are seen to be many", || {
         client.send(&testkit::client::requests(["PING"; 500]));
         (0..500).for_each(|_| drop(client.read()));
-        let rate: u64 = client.info("instantaneous_ops_per_sec").parse().expect("a number");
-        (rate > 10).then_some(())
+        let rate = client.number("instantaneous_ops_per_sec");
+        rate > 10
     });
     let text = client.line("INFO everything");
     let mut names: Vec<&str> = text.lines().filter_map(|line| line.split(':').next()).collect();
@@ -179,13 +179,13 @@ fn info_reports_fields_and_counters() {
     assert_eq!(client.info("redis_mode"), "standalone");
     assert_eq!(client.info("role"), "master");
     assert_eq!(client.info("run_id").len(), 40);
-    let processed: u64 = client.info("total_commands_processed").parse().expect("a number");
+    let processed = client.number("total_commands_processed");
     assert_eq!(client.line("SET a 1"), "+OK");
     for line in ["GET a", "GET a", "GET none", "NOSUCH", "GET", "INCR a"] {
         client.line(line);
     }
     // INFO itself is counted when it has ended, like the six before it that ran.
-    let now: u64 = client.info("total_commands_processed").parse().expect("a number");
+    let now = client.number("total_commands_processed");
     assert_eq!(now - processed, 6);
     assert_eq!(client.info("keyspace_hits"), "2");
     assert_eq!(client.info("keyspace_misses"), "1");
@@ -251,9 +251,9 @@ fn event_loop_fields_count_a_nested_command_once() {
     let difference = number("eventloop_duration_cmd_sum", ":") - outer.iter().sum::<i64>() - others;
     // Each total is rounded.
     assert!(difference.abs() <= 4, "{info}");
-    until("the iteration is reported", || {
+    wait_until("the iteration is reported", || {
         let values = client.infos(["eventloop_cycles", "eventloop_duration_sum"]);
         let [cycles, micros] = values.map(|value| value.parse::<i64>().expect("a number"));
-        (cycles >= 4 && micros >= outer[1]).then_some(())
+        cycles >= 4 && micros >= outer[1]
     });
 }

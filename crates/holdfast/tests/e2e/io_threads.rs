@@ -5,7 +5,7 @@ use crate::support::replication::{follow, linked};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread;
 use testkit::client::{Client, request, requests};
-use testkit::{Program, Server, ServerOptions, until};
+use testkit::{Program, Server, ServerOptions, until, wait_until};
 
 /// The clients of each I/O thread.
 fn clients_by_thread(client: &mut Client) -> Vec<u64> {
@@ -54,9 +54,9 @@ fn under_load(server: &Server, steps: usize, mut step: impl FnMut(usize)) {
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             for number in 0..steps {
                 let goal = rounds.load(Relaxed) + 30;
-                until("the clients make progress", || {
+                wait_until("the clients make progress", || {
                     assert!(!clients.iter().any(|client| client.is_finished()));
-                    (rounds.load(Relaxed) >= goal).then_some(())
+                    rounds.load(Relaxed) >= goal
                 });
                 step(number);
             }
@@ -90,11 +90,10 @@ fn clients_are_spread_over_the_threads_but_replicas_are_not() {
     for (count, active, expected) in [(2, "1", 2), (4, "1", 4), (1, "0", 0)] {
         assert_eq!(clients[0].line(&format!("CONFIG SET io-threads {count}")), "+OK");
         assert_eq!(clients[0].info("io_threads_active"), active);
-        until("the clients have moved", || {
+        wait_until("the clients have moved", || {
             let spread = clients_by_thread(&mut clients[0]);
             let used = spread.iter().filter(|count| **count > 0).count();
-            (used == expected && spread.iter().sum::<u64>() == 8 * u64::from(count > 1))
-                .then_some(())
+            used == expected && spread.iter().sum::<u64>() == 8 * u64::from(count > 1)
         });
         clients.iter_mut().for_each(|client| assert_eq!(client.line("GET k"), "v"));
     }
@@ -108,7 +107,7 @@ fn blocked_clients_are_served_time_out_and_can_be_killed() {
     let id = killed.integer("CLIENT ID");
     served.send(&requests(["BLPOP list 0", "BLPOP list 0.01", "PING"]));
     killed.send(&requests(["BLPOP other 0"]));
-    until("both are blocked", || (admin.info("blocked_clients") == "2").then_some(()));
+    admin.wait_for_info("blocked_clients", "2");
     assert_eq!(admin.line(&format!("CLIENT KILL ID {id}")), ":1");
     assert_eq!(killed.rest(), "");
     assert_eq!(admin.line("RPUSH list a"), ":1");

@@ -1,8 +1,8 @@
 //! Values of many sizes, and clients that are slow to send or to read.
 
 use std::io::{ErrorKind, Read, Write};
+use testkit::Server;
 use testkit::client::{Client, request, requests, show};
-use testkit::{Server, until};
 use wire::value::Value;
 
 /// Bytes without a repeating pattern, so that a wrong offset is detected.
@@ -132,7 +132,7 @@ fn a_client_that_never_reads_does_no_harm() {
     let grown = server.resident().saturating_sub(before);
     assert!(grown < 256 << 20, "{grown} bytes more after {sent} requests of a deaf client");
     drop(deaf);
-    until("the deaf client is gone", || (other.info("connected_clients") == "1").then_some(()));
+    other.wait_for_info("connected_clients", "1");
 }
 
 #[test]
@@ -146,10 +146,10 @@ fn a_huge_string_is_saved_in_parts_and_is_not_counted_as_retained() {
             |client: &mut Client| ["DIGEST whole", "DIGEST paged"].map(|it| client.line(it));
         let before = digests(&mut client);
         assert_eq!(client.line("SAVE"), "+OK");
-        let retained: u64 = client.info("rdb_last_cow_size").parse().expect("a number");
+        let retained = client.number("rdb_last_cow_size");
         assert!(retained < 16 << 20, "{retained} bytes");
         assert!(client.line("BGREWRITEAOF").starts_with('+'));
-        until("it is rewritten", || (client.info("aof_rewrite_in_progress") == "0").then_some(()));
+        client.wait_for_info("aof_rewrite_in_progress", "0");
         server.restart();
         assert_eq!(digests(&mut server.client()), before);
     }

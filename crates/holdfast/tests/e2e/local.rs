@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 use testkit::client::Client;
-use testkit::{holdfast, ports, until};
+use testkit::{holdfast, ports, wait_until};
 
 /// The servers of a directory, which stop when the test ends.
 struct Directory {
@@ -108,7 +108,7 @@ fn local_servers_start_stop_and_clean_up() {
     dir.good("local stop");
     assert!(!Path::new("/proc").join(pid).exists(), "it says that it has ended");
     dir.good("local start");
-    until("the cluster serves again", || dir.is_ok().then_some(()));
+    wait_until("the cluster serves again", || dir.is_ok());
     assert_eq!(dir.shape(), before);
     dir.good("local stop");
     dir.good("local clean");

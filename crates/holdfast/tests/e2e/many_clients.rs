@@ -2,7 +2,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use testkit::client::{Client, requests, show};
-use testkit::{Server, until};
+use testkit::{Server, wait_until};
 use wire::value::Value;
 
 const CROWD: usize = 9_500;
@@ -34,7 +34,7 @@ fn ten_thousand_idle_clients_cost_little() {
         crowd.push(server.client());
     }
     let all = (CROWD + 1).to_string();
-    until("all are accepted", || (witness.info("connected_clients") == all).then_some(()));
+    wait_until("all are accepted", || witness.info("connected_clients") == all);
     let each = server.resident().saturating_sub(before) / CROWD as u64;
     assert!(each < 4 << 10, "an idle client costs {each} bytes");
     // The memory of an earlier request is not retained.
@@ -44,7 +44,7 @@ fn ten_thousand_idle_clients_cost_little() {
     let each = server.resident().saturating_sub(before) / CROWD as u64;
     assert!(each < 4 << 10, "an idle client that has spoken costs {each} bytes");
     drop(crowd);
-    until("all are gone", || (witness.info("connected_clients") == "1").then_some(()));
+    witness.wait_for_info("connected_clients", "1");
 }
 
 #[test]
@@ -52,21 +52,21 @@ fn a_client_over_maxclients_gets_an_error() {
     let server = Server::with(&["--save", "", "--maxclients", "3"]);
     // The connections of the readiness check count until the server has seen them close.
     let mut clients: Vec<Client> = Vec::new();
-    until("three clients are in", || {
+    wait_until("three clients are in", || {
         let mut client = server.client();
         let reply = client.call(&["PING"]);
         (reply == "+PONG").then(|| clients.push(client));
-        (clients.len() == 3).then_some(())
+        clients.len() == 3
     });
     let mut refused = server.client();
     assert_eq!(refused.rest(), r"-ERR max number of clients reached\r\n");
     assert_eq!(clients[0].line("SET a 1"), "+OK");
     assert_ne!(clients[0].info("rejected_connections"), "0");
     clients.pop();
-    until("there is room again", || {
+    wait_until("there is room again", || {
         let mut client = server.client();
         client.send(b"GET a\r\n");
-        (client.rest_or_reply() == "1").then_some(())
+        client.rest_or_reply() == "1"
     });
 }
 
@@ -82,7 +82,7 @@ fn a_long_client_list_is_complete_and_delays_only_its_caller() {
     let server = Server::with(&["--save", "", "--tcp-backlog", "4096"]);
     let mut first = server.client();
     let mut crowd: Vec<Client> = (0..2_000).map(|_| server.client()).collect();
-    until("all are in", || (first.info("connected_clients") == "2001").then_some(()));
+    first.wait_for_info("connected_clients", "2001");
     let mine = crowd[1_000].integer("CLIENT ID") as u64;
     // What follows in the pipeline is answered after it.
     crowd[1_000].send(&requests(["CLIENT LIST", "ECHO after"]));
@@ -114,11 +114,11 @@ fn a_long_client_list_is_complete_and_delays_only_its_caller() {
     let mut leaving = crowd.pop().expect("a client");
     leaving.send(&requests(["CLIENT LIST"; 50]));
     drop(leaving);
-    until("it is gone", || (first.info("connected_clients") == "2000").then_some(()));
+    first.wait_for_info("connected_clients", "2000");
     let kill = first.line("CLIENT KILL TYPE normal");
     assert_eq!(kill, ":1999");
     for client in &mut crowd {
         assert_eq!(client.rest(), "");
     }
-    until("all are gone", || (first.info("connected_clients") == "1").then_some(()));
+    first.wait_for_info("connected_clients", "1");
 }

@@ -4,14 +4,9 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
 use testkit::client::{Client, requests};
-use testkit::{Program, Server, ServerOptions, ports, until};
+use testkit::{Program, Server, ServerOptions, ports, until, wait_until};
 
 const MIB: u64 = 1 << 20;
-
-fn number(client: &mut Client, field: &str) -> u64 {
-    let [number] = numbers(client, [field]);
-    number
-}
 
 /// Fields from a single INFO reply.
 fn numbers<const N: usize>(client: &mut Client, fields: [&str; N]) -> [u64; N] {
@@ -50,10 +45,10 @@ fn press(client: &mut Client, limit: u64, mut midway: impl FnMut()) {
 
 /// Waits until a replica has all that its primary has sent, and compares the keys.
 fn assert_same_keys(client: &mut Client, other: &mut Client) {
-    until("the replica has caught up", || {
+    wait_until("the replica has caught up", || {
         let up = other.info("master_link_status") == "up";
         let at = other.info("slave_repl_offset") == client.info("master_repl_offset");
-        (up && at).then_some(())
+        up && at
     });
     // Pending replies use memory too.
     client.line("CONFIG SET maxmemory 0");
@@ -78,7 +73,7 @@ fn maxmemory_holds_under_writes_and_the_replica_matches() {
     let replica = Server::with(&["--save", ""]);
     let (mut client, mut other) = (primary.client(), replica.client());
     fill(&mut client, 0..1000, "");
-    let limit = number(&mut client, "used_memory") + 8 * MIB;
+    let limit = client.number("used_memory") + 8 * MIB;
     client.line(&format!("CONFIG SET maxmemory {limit}"));
     client.line("CONFIG SET maxmemory-policy allkeys-lru");
     press(&mut client, limit, || {
@@ -101,14 +96,10 @@ fn maxmemory_holds_in_cluster_mode_and_the_replica_matches() {
     let meet = format!("CLUSTER MEET 127.0.0.1 {} {bus}", primary.port);
     assert_eq!(other.line(&meet), "+OK");
     let id = client.line("CLUSTER MYID");
-    until("the primary is known", || {
-        (other.line(&format!("CLUSTER REPLICATE {id}")) == "+OK").then_some(())
-    });
-    until("all slots are served", || {
-        client.line("CLUSTER INFO").contains("cluster_state:ok").then_some(())
-    });
+    other.repeat_until(&format!("CLUSTER REPLICATE {id}"), "+OK");
+    client.wait_for_text("CLUSTER INFO", "cluster_state:ok");
     fill(&mut client, 0..1000, "");
-    let limit = number(&mut client, "used_memory") + 8 * MIB;
+    let limit = client.number("used_memory") + 8 * MIB;
     client.line(&format!("CONFIG SET maxmemory {limit}"));
     client.line("CONFIG SET maxmemory-policy allkeys-lru");
     press(&mut client, limit, || {});
@@ -120,7 +111,7 @@ fn maxmemory_holds_in_cluster_mode_and_the_replica_matches() {
 fn client_memory_includes_the_calling_client() {
     let server = Server::start();
     let mut client = server.client();
-    until("nobody else is there", || (client.info("connected_clients") == "1").then_some(()));
+    client.wait_for_info("connected_clients", "1");
     assert_ne!(client.info("mem_clients_normal"), "0");
     let stats = client.line("MEMORY STATS");
     assert!(!stats.contains("clients.normal :0"), "{stats}");
@@ -152,12 +143,12 @@ fn maxmemory_clients_can_be_a_percentage() {
     };
     // Without `maxmemory`, a percentage of it is no limit.
     let patient = greedy(&server);
-    until("its replies wait", || (client.line("CLIENT LIST").contains("oll=")).then_some(()));
+    client.wait_for_text("CLIENT LIST", "oll=");
     assert_eq!(client.info("evicted_clients"), "0");
     drop(patient);
     client.line("CONFIG SET maxmemory 100mb");
     let _greedy = greedy(&server);
-    until("it is closed", || (client.info("evicted_clients") == "1").then_some(()));
+    client.wait_for_info("evicted_clients", "1");
     assert_eq!(client.info("evicted_keys"), "0");
 }
 
@@ -175,13 +166,13 @@ fn snapshot_memory_causes_no_eviction() {
     write(&mut client, "a");
     // Allocations by other threads are counted up to 200 ms late. A busy machine allocates a lot in
     // that time, but less than the snapshot will hold.
-    let limit = number(&mut client, "used_memory") + 6 * MIB;
+    let limit = client.number("used_memory") + 6 * MIB;
     client.line(&format!("CONFIG SET maxmemory-policy allkeys-random maxmemory {limit}"));
     // A replica that reads nothing.
     let mut replica = server.client();
     assert_eq!(replica.line("REPLCONF capa eof capa psync2"), "+OK");
     replica.send(&requests(["PSYNC ? -1"]));
-    until("a snapshot runs", || (client.info("rdb_bgsave_in_progress") == "1").then_some(()));
+    client.wait_for_info("rdb_bgsave_in_progress", "1");
     // The snapshot copies every bucket before it changes, and holds the copy.
     write(&mut client, "b");
     let fields = ["used_memory", "mem_not_counted_for_evict", "current_cow_size"];
@@ -193,7 +184,7 @@ fn snapshot_memory_causes_no_eviction() {
     assert!(used - free > 8000 * 4000, "{used}, {free} apart");
     assert_eq!(client.info("evicted_keys"), "0");
     drop(replica);
-    until("all is let go", || (number(&mut client, "used_memory") < limit).then_some(()));
+    wait_until("all is let go", || client.number("used_memory") < limit);
     assert_eq!(client.info("evicted_keys"), "0");
 }
 
@@ -203,7 +194,7 @@ fn snapshot_data_queued_for_replicas_causes_no_eviction() {
     let server = Server::with(&[&["--save", ""][..], &gather].concat());
     let mut client = server.client();
     fill(&mut client, 0..16_000, "");
-    let limit = number(&mut client, "used_memory") + 3 * MIB;
+    let limit = client.number("used_memory") + 3 * MIB;
     client.line(&format!("CONFIG SET maxmemory-policy allkeys-random maxmemory {limit}"));
     // Together they are smaller than the send-ahead window, so the snapshot ends before they read
     // it.
@@ -214,9 +205,9 @@ fn snapshot_data_queued_for_replicas_causes_no_eviction() {
         replica
     });
     let mut both_are = |state: &str| {
-        until(state, || {
+        wait_until(state, || {
             let both = client.infos(["slave0", "slave1"]);
-            both.iter().all(|one| one.contains(&format!("state={state}"))).then_some(())
+            both.iter().all(|one| one.contains(&format!("state={state}")))
         });
     };
     both_are("wait_bgsave");
@@ -227,7 +218,7 @@ fn snapshot_data_queued_for_replicas_causes_no_eviction() {
     assert!(used > limit && free > 4 * MIB, "{used} of {limit}, {free} apart");
     assert_eq!(client.info("evicted_keys"), "0");
     drop(replicas);
-    until("it is let go", || (number(&mut client, "used_memory") < limit).then_some(()));
+    wait_until("it is let go", || client.number("used_memory") < limit);
 }
 
 #[test]
@@ -242,10 +233,10 @@ fn active_defragmentation_frees_the_pages_of_deleted_keys() {
         let [active, allocated] = numbers(client, ["allocator_active", "allocator_allocated"]);
         active.saturating_sub(allocated)
     };
-    until("the pages are sparse", || (unused(&mut client) > 16 * MIB).then_some(()));
+    wait_until("the pages are sparse", || unused(&mut client) > 16 * MIB);
     assert_eq!(client.line("CONFIG SET activedefrag yes active-defrag-ignore-bytes 1mb"), "+OK");
-    until("they are freed", || (unused(&mut client) < 4 * MIB).then_some(()));
-    assert!(number(&mut client, "active_defrag_key_hits") > 4000);
+    wait_until("they are freed", || unused(&mut client) < 4 * MIB);
+    assert!(client.number("active_defrag_key_hits") > 4000);
     assert_eq!(client.line("DEBUG DIGEST"), digest);
 }
 

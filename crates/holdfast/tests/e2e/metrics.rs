@@ -89,9 +89,7 @@ fn config_set_opens_moves_and_closes_the_port() {
     assert!(error.contains("'metrics-port') - Unable to listen on this port"), "{error}");
     expect_readiness(first, "ok");
     ports::release(occupant);
-    until("the port is free", || {
-        (client.line(&format!("CONFIG SET metrics-port {second}")) == "+OK").then_some(())
-    });
+    client.repeat_until(&format!("CONFIG SET metrics-port {second}"), "+OK");
     assert_eq!(get(first, "/readyz"), None);
     assert_eq!(client.line("CONFIG REWRITE"), "+OK");
     assert_eq!(client.line("CONFIG SET bind 127.0.0.2"), "+OK");

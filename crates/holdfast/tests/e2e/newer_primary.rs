@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
+use testkit::Server;
 use testkit::client::{request, show};
-use testkit::{Server, until};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 /// An empty snapshot in Valkey 9's version.
@@ -72,7 +72,7 @@ fn the_replication_stream_of_a_newer_primary_is_applied() {
     let replica = Server::start();
     let mut client = replica.client();
     assert_eq!(client.line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
-    until("all is applied", || (client.line("GET last") == "1").then_some(()));
+    client.repeat_until("GET last", "1");
     assert_eq!(client.info("slave_repl_offset"), end);
     let got = client.ask(&["MGET", "a", "b", "m1", "m2", "n1", "n2", "c", "r"]);
     assert_eq!(show(&got), "[2 2 1 3 3 4 5 2]");

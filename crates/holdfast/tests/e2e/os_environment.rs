@@ -5,7 +5,7 @@ use rustix::net::{SendFlags, send};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::net::TcpStream;
-use testkit::{Program, Server, TestDir, ports, until};
+use testkit::{Program, Server, TestDir, ports, until, wait_until};
 
 #[test]
 fn a_closed_terminal_does_not_stop_a_server() {
@@ -29,7 +29,7 @@ fn a_closed_terminal_stops_holdfast_up_and_its_nodes() {
         // The parent may be slow to reap the process.
         let runs =
             || fs::read_to_string(format!("{node}/cmdline")).is_ok_and(|line| !line.is_empty());
-        until("the node ends", || (!runs()).then_some(()));
+        wait_until("the node ends", || !runs());
     }
 }
 
@@ -86,7 +86,7 @@ fn requests_after_tcp_urgent_data_are_read() {
         assert_eq!(send(&stream, bytes, flags).expect("room"), bytes.len());
     }
     server.process.signal(Signal::CONT);
-    until("both are executed", || (client.line("MGET a b") == "[1 2]").then_some(()));
+    client.repeat_until("MGET a b", "[1 2]");
 }
 
 #[test]

@@ -8,7 +8,9 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::{Daemon, Program, Server, TestDir, holdfast, ports, until, wait_for_port};
+use testkit::{
+    Daemon, Program, Server, TestDir, holdfast, ports, until, wait_for_port, wait_until,
+};
 
 #[test]
 fn a_server_daemonizes_and_cleans_up() {
@@ -35,20 +37,20 @@ fn a_server_daemonizes_and_cleans_up() {
         });
         let process = Daemon(Pid::from_raw(pid).expect("a pid"), Signal::KILL);
         wait_for_port(port);
-        until("the socket stands", || socket.exists().then_some(()));
+        wait_until("the socket stands", || socket.exists());
         let proc = Path::new("/proc").join(pid.to_string());
         let read = |name: &str| fs::read_to_string(proc.join(name)).expect("a file under /proc");
         assert_eq!(read("comm"), "redis-server\n");
         assert_eq!(read("cmdline"), format!("redis-server 127.0.0.1:{port}\0"));
         let mut client = Client::connect(port);
-        until("it is loaded", || (client.line("PING") == "+PONG").then_some(()));
+        client.repeat_until("PING", "+PONG");
         if by_signal {
             kill_process(process.0, Signal::TERM).expect("a signal");
         } else {
             client.send(b"SHUTDOWN\r\n");
             assert_eq!(client.rest(), "");
         }
-        until("it is gone", || (!proc.exists()).then_some(()));
+        wait_until("it is gone", || !proc.exists());
         assert!(!pid_file.exists() && !socket.exists() && dir.file("dump.rdb").exists());
     }
     let log = fs::read_to_string(dir.file("log")).expect("a log");
@@ -133,7 +135,7 @@ fn the_log_respects_loglevel() {
     assert_eq!(server.dir.log(), "");
     client.line("CONFIG SET loglevel notice");
     client.line("SAVE");
-    until("the save is logged", || server.dir.log().contains("DB saved on disk").then_some(()));
+    server.dir.wait_for_log("DB saved on disk");
 }
 
 #[test]
@@ -146,12 +148,12 @@ fn a_forced_exit_does_not_wait_for_the_save() {
     let temporary = server.dir.file(&format!("temp-{pid}.rdb"));
     client.line("DEBUG PAUSE-CRON 1");
     server.process.signal(Signal::TERM);
-    until("the signal was noticed", || server.dir.log().contains("Received SIGTERM").then_some(()));
+    server.dir.wait_for_log("Received SIGTERM");
     assert_eq!(client.line("SHUTDOWN ABORT"), "+OK");
     client.line("DEBUG PAUSE-CRON 0");
     assert_eq!(client.line("PING"), "+PONG");
     server.process.signal(Signal::INT);
-    until("it saves", || temporary.exists().then_some(()));
+    wait_until("it saves", || temporary.exists());
     server.process.signal(Signal::INT);
     assert_eq!(server.process.wait().code(), Some(1));
     assert!(!temporary.exists());

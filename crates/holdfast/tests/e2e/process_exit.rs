@@ -9,7 +9,7 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use testkit::client::{Client, request};
-use testkit::{Process, Server, holdfast, ports, until};
+use testkit::{Process, Server, holdfast, ports, until, wait_until};
 
 /// The process that keeps a server's memory until its sockets are closed.
 struct Keeper {
@@ -80,7 +80,7 @@ fn sockets_are_closed_before_memory_is_freed() {
     let resident = memory.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok());
     assert!(resident.expect("a number") * 4096 > 160 << 20, "{memory}");
     keeper.signal(Signal::CONT);
-    until("the keeper has ended", || keeper.threads().is_empty().then_some(()));
+    wait_until("the keeper has ended", || keeper.threads().is_empty());
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::support::sentinel::SentinelGroup;
 use rustix::process::{Signal, kill_process};
 use std::thread;
 use testkit::client::{Client, requests};
-use testkit::{Program, Server, ServerOptions, ports, until, wait_for_port};
+use testkit::{Program, Server, ServerOptions, ports, wait_for_port, wait_until};
 
 #[test]
 fn a_primary_dies_behind_a_proxy() {
@@ -95,7 +95,7 @@ fn a_pool_is_one_server_to_its_clients() {
     let refused = |client: &mut Client| {
         keys.iter().filter(|key| client.line(&format!("SET {key} 1")).starts_with('-')).count()
     };
-    until("the others have its keys", || (refused(&mut client) == 0).then_some(()));
+    wait_until("the others have its keys", || refused(&mut client) == 0);
 }
 
 #[test]
@@ -107,12 +107,11 @@ fn the_primary_of_sentinels_has_one_address() {
     let proxy = proxy(&["--sentinel", &sentinels, "--master", "db"]);
     assert_eq!(proxy.client().line("SET a 1"), "+OK");
     let new = watched.fail_over(0);
-    until("clients reach the new primary", || {
+    wait_until("clients reach the new primary", || {
         // A client that connects just before the proxy learns of the failover is disconnected.
         let mut client = proxy.client();
         client.send(&requests(["ROLE", "SET a 2"]));
-        (client.rest_or_reply().starts_with("[master") && client.rest_or_reply() == "+OK")
-            .then_some(())
+        client.rest_or_reply().starts_with("[master") && client.rest_or_reply() == "+OK"
     });
     assert_eq!(watched.servers[new].client().line("GET a"), "2");
 }
@@ -126,10 +125,10 @@ fn a_sentinel_that_names_a_replica_or_a_dead_server_is_ignored() {
         let sentinels = [stale.port, watched.sentinels[0].port];
         let sentinels = sentinels.map(|port| format!("127.0.0.1:{port}")).join(",");
         let proxy = proxy(&["--sentinel", &sentinels, "--master", "db"]);
-        until("clients reach the primary", || {
+        wait_until("clients reach the primary", || {
             let mut client = proxy.client();
             client.send(&requests(["SET a 1"]));
-            (client.rest_or_reply() == "+OK").then_some(())
+            client.rest_or_reply() == "+OK"
         });
     }
 }
@@ -186,15 +185,13 @@ fn a_config_reload_disconnects_no_clients() {
     };
     write(&pool, "pool: nothing\n");
     pool.process.signal(Signal::HUP);
-    until("it complains", || {
-        pool.dir.log().contains("Keeping the previous configuration").then_some(())
-    });
+    pool.dir.wait_for_log("Keeping the previous configuration");
     assert_eq!(client.line("GET a"), "old");
     write(&pool, &settings_of(&old, new.port));
     pool.process.signal(Signal::HUP);
-    until("the port is taken", || pool.dir.log().contains("failed").then_some(()));
+    pool.dir.wait_for_log("failed");
     wait_for_port(pool.port);
     write(&pool, &settings_of(&new, pool.port));
     pool.process.signal(Signal::HUP);
-    until("it asks the other server", || (client.line("GET a") == "new").then_some(()));
+    client.repeat_until("GET a", "new");
 }

@@ -4,7 +4,7 @@ use rustix::process::{Pid, Signal};
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use testkit::{Daemon, Server, TestDir, holdfast, ports, until};
+use testkit::{Daemon, Server, TestDir, holdfast, ports, until, wait_until};
 
 const PASSED_OVER: &str = "Pool \"cache\" is for memcached, and not served";
 
@@ -47,7 +47,7 @@ fn pools_for_memcached_are_named_whenever_the_file_is_read() {
     let before = said(&proxy);
     assert_ne!(before, 0);
     proxy.process.signal(Signal::HUP);
-    until("it is said again", || (said(&proxy) > before).then_some(()));
+    wait_until("it is said again", || said(&proxy) > before);
     let (status, said) = ended(nutcracker(&TestDir::new(), ports::reserve()).arg("-t"));
     assert!(status == Some(0) && said.contains(PASSED_OVER), "{said}");
 }
@@ -95,5 +95,5 @@ fn the_pid_file_is_that_of_the_proxy_that_serves() {
     assert!(status == Some(1) && said.contains("in use"), "{said}");
     assert_eq!(read(), Some(pid));
     drop(daemon);
-    until("the pid file is removed", || read().is_none().then_some(()));
+    wait_until("the pid file is removed", || read().is_none());
 }

@@ -3,7 +3,7 @@
 use crate::proxy::pool_of;
 use std::process::Command;
 use testkit::client::{Client, request, requests};
-use testkit::{Server, TestDir, holdfast, ports, until};
+use testkit::{Server, TestDir, holdfast, ports, wait_until};
 
 /// A node that serves all slots, and the port of its proxy.
 fn node_with_proxy(arguments: &[&str]) -> (Server, u16) {
@@ -86,13 +86,13 @@ fn updates_of_the_slot_map_do_not_add_up_in_used_memory() {
     let mut client = node.client();
     let slots: Vec<String> = (1..2000).map(|n| (2 * n).to_string()).collect();
     assert_eq!(client.line(&format!("CLUSTER DELSLOTS {}", slots.join(" "))), "+OK");
-    let used = |client: &mut Client| client.info("used_memory").parse::<u64>().expect("a number");
+    let used = |client: &mut Client| client.number("used_memory");
     let before = used(&mut client);
     // Each map takes 200 KB.
     for line in ["CLUSTER DELSLOTS 0", "CLUSTER ADDSLOTS 0"].repeat(50) {
         assert_eq!(client.line(line), "+OK");
     }
-    until("the maps are freed", || (used(&mut client) < before + (4 << 20)).then_some(()));
+    wait_until("the maps are freed", || used(&mut client) < before + (4 << 20));
 }
 
 #[test]
@@ -105,8 +105,8 @@ fn buffers_of_a_proxy_port_are_bounded_and_evict_no_keys() {
     let mut subscriber = Client::connect(port);
     assert_eq!(subscriber.line("SUBSCRIBE news"), "[subscribe news :1]");
     let news = &value[..1 << 16];
-    until("the subscriber is disconnected", || {
-        (0..64).any(|_| client.call(&["PUBLISH", "news", news]) == ":0").then_some(())
+    wait_until("the subscriber is disconnected", || {
+        (0..64).any(|_| client.call(&["PUBLISH", "news", news]) == ":0")
     });
     let (mut greedy, reads) = (Client::connect(port), requests(["GET key"]).repeat(100_000));
     while std::io::Write::write_all(&mut greedy.stream, &reads).is_ok() {

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Command, Stdio};
 use std::{fs, thread};
-use testkit::{Pty, Server, TestDir, holdfast, until};
+use testkit::{Pty, Server, TestDir, holdfast, until, wait_until};
 
 /// Holdfast's CLI, pointed at `server`.
 fn ours(server: &Server) -> Command {
@@ -68,7 +68,7 @@ fn the_prompt_survives_an_interrupted_command() {
     terminal.enter("select 2").expect("it is typed");
     terminal.expect("[2]> ").expect("a prompt");
     terminal.enter("blpop none 0").expect("it is typed");
-    until("it waits", || (server.client().info("blocked_clients") == "1").then_some(()));
+    wait_until("it waits", || server.client().info("blocked_clients") == "1");
     terminal.interrupt().expect("it is there");
     terminal.expect("[2]> ").expect("a prompt");
     terminal.enter("exit").expect("it is typed");
@@ -82,7 +82,7 @@ fn lines_that_are_pasted_run_one_by_one() {
     let (_home, mut terminal) = prompt(&server);
     let lines: Vec<String> = (0..300).map(|n| format!("set key:{n} value")).collect();
     terminal.enter(&lines.join("\r")).expect("they are pasted");
-    until("all have run", || (server.client().integer("DBSIZE") == 300).then_some(()));
+    wait_until("all have run", || server.client().integer("DBSIZE") == 300);
     terminal.enter("exit").expect("it is typed");
     terminal.rest().expect("it ends");
     assert_eq!(server.client().info("total_error_replies"), "0");
@@ -95,7 +95,7 @@ fn commands_continue_when_stdout_is_closed() {
     let script = format!("seq 1 5000 | sed 's/.*/set key:& 1/' | \"$0\" cli -p {port} | head -1");
     let output = Command::new("bash").args(["-c", &script, holdfast()]).output().expect("a shell");
     assert_eq!(text(&output.stdout), "OK\n");
-    until("all have run", || (server.client().integer("DBSIZE") == 5000).then_some(()));
+    wait_until("all have run", || server.client().integer("DBSIZE") == 5000);
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn a_suspended_cli_resumes() {
     let mut child = command.spawn().expect("it runs");
     let mut input = child.stdin.take().expect("a pipe");
     input.write_all(b"SET a 1\r\n").expect("it reads");
-    until("it has sent that", || (server.client().line("GET a") == "1").then_some(()));
+    wait_until("it has sent that", || server.client().line("GET a") == "1");
     let pid = Pid::from_child(&child);
     let states = format!("/proc/{}/stat", child.id());
     kill_process(pid, Signal::STOP).expect("it is there");

@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use testkit::client::request;
-use testkit::{Server, TIMEOUT, until};
+use testkit::{Server, TIMEOUT, wait_until};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 /// A snapshot with one key, and without a checksum.
@@ -103,5 +103,5 @@ fn a_replica_never_acks_an_offset_that_it_failed_to_apply() {
     assert!(again.len() <= 2, "{again:?}");
     assert_eq!([client.line("KEYS *"), client.info("master_link_status")], ["[s]", "up"]);
     let logged = || replica.dir.log().contains("cannot apply the command 'NOSUCH'");
-    until("it is logged", || logged().then_some(()));
+    wait_until("it is logged", || logged());
 }

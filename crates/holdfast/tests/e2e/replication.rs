@@ -2,7 +2,7 @@
 
 use crate::support::replication::{count, follow, linked};
 use testkit::client::{requests, show};
-use testkit::{Server, until};
+use testkit::{Server, wait_until};
 
 #[test]
 fn monitor_on_a_replica_shows_replicated_commands() {
@@ -33,8 +33,8 @@ fn the_replication_link_uses_the_configured_source_address() {
         "5",
     ]);
     let mut client = primary.client();
-    until("the replica comes from there", || {
-        client.info("slave0").starts_with("ip=127.0.0.2,").then_some(())
+    wait_until("the replica comes from there", || {
+        client.info("slave0").starts_with("ip=127.0.0.2,")
     });
     let log = replica.dir.log();
     assert!(log.contains("repl-timeout (5) is not larger than repl-ping-replica-period (10)"));
@@ -51,9 +51,9 @@ fn a_scheduled_save_waits_for_the_data() {
     let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
     client.send(&requests(["BGSAVE", "BGSAVE SCHEDULE", &follow]));
     (0..3).for_each(|_| drop(client.read()));
-    until("it has the data", || (client.line("DBSIZE") == ":200000").then_some(()));
+    client.repeat_until("DBSIZE", ":200000");
     client.line("CONFIG SET rdb-key-save-delay 0");
-    until("all is saved", || (client.info("rdb_bgsave_in_progress") == "0").then_some(()));
+    client.wait_for_info("rdb_bgsave_in_progress", "0");
     let log = replica.dir.log();
     let load = log.find("Loading DB in memory").expect("it was loaded");
     let done = log[load..].find("Finished with success").expect("it was loaded") + load;
@@ -89,10 +89,10 @@ fn repl_disable_tcp_nodelay_is_applied() {
         assert_eq!(replica.line("PING"), "+PONG");
         assert_eq!(sends_at_once(&mut primary, port), Some(true), "a client");
         replica.send(b"PSYNC ? -1\r\n");
-        until("it is a replica", || (count(&primary, "connected_slaves") == 1).then_some(()));
+        wait_until("it is a replica", || count(&primary, "connected_slaves") == 1);
         assert_eq!(sends_at_once(&mut primary, port), Some(at_once), "{setting}");
         drop(replica);
-        until("it is gone", || (count(&primary, "connected_slaves") == 0).then_some(()));
+        wait_until("it is gone", || count(&primary, "connected_slaves") == 0);
     }
 }
 
@@ -111,7 +111,7 @@ fn a_replica_configured_to_panic_on_errors_exits() {
             let said = "This replica panicked sending an error to its master";
             assert!(replica.dir.log().contains(said), "{behavior}");
         } else {
-            until("it goes on", || (replica.client().line("GET k") == "1").then_some(()));
+            wait_until("it goes on", || replica.client().line("GET k") == "1");
         }
     }
 }

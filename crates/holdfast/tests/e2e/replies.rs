@@ -4,7 +4,7 @@ use crate::support::replication::{follow, linked};
 use crate::support::replies::eval;
 use std::fs;
 use testkit::client::request;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, wait_until};
 
 #[test]
 fn keys_that_a_script_reads_are_tracked() {
@@ -57,9 +57,8 @@ fn info_reports_expiry_times_and_output_buffers() {
     let ttl = client.info("db0").rsplit('=').next().map(str::parse::<u64>);
     assert!(matches!(ttl, Some(Ok(500_000..=1_000_000))), "{ttl:?}");
     slow.send(&request(&["GET", "k"]).repeat(100));
-    until("the buffer is reported", || {
-        let bytes = client.info("client_recent_max_output_buffer").parse::<u64>();
-        bytes.ok().filter(|bytes| *bytes > 1 << 19)
+    wait_until("the buffer is reported", || {
+        client.number("client_recent_max_output_buffer") > 1 << 19
     });
 }
 
@@ -68,10 +67,10 @@ fn the_log_names_roles_and_replicas() {
     let (primary, replica) = (Server::start(), Server::start());
     follow(&replica, primary.port);
     linked(&replica);
-    until("a line has the role", || replica.dir.log().contains(":S ").then_some(()));
+    replica.dir.wait_for_log(":S ");
     let lost = format!("Connection with replica 127.0.0.1:{} lost.", replica.port);
     drop(replica);
-    until("the loss is logged", || primary.dir.log().contains(&lost).then_some(()));
+    primary.dir.wait_for_log(&lost);
 }
 
 #[test]

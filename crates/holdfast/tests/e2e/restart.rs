@@ -2,7 +2,7 @@
 
 use std::fs;
 use testkit::client::Client;
-use testkit::{Program, Server, ServerOptions, TestDir, until};
+use testkit::{Program, Server, ServerOptions, TestDir, wait_until};
 
 /// A server with a password and otherwise default settings, which keeps its port over restarts.
 struct Installed(Server);
@@ -30,8 +30,7 @@ impl Installed {
     }
 
     fn wait(&self, field: &str, value: &str) {
-        let mut client = self.client();
-        until(field, || (client.info(field) == value).then_some(()));
+        self.client().wait_for_info(field, value);
     }
 
     /// Sets a key, and waits until the replica has it.
@@ -51,8 +50,7 @@ impl Installed {
     }
 
     fn wait_for_keys(&self, expected: &str) {
-        let mut client = self.client();
-        until(expected, || (client.line("KEYS *") == expected).then_some(()));
+        self.client().repeat_until("KEYS *", expected);
     }
 }
 
@@ -81,7 +79,7 @@ fn an_aof_truncated_to_a_timestamp_after_a_crash_is_restored_once() {
     let mut client = primary.client();
     let mut seconds = || client.line("TIME")[1..11].to_owned();
     let time = seconds();
-    until("a later second", || (seconds() != time).then_some(()));
+    wait_until("a later second", || seconds() != time);
     assert_eq!(primary.client().line("FLUSHALL"), "+OK");
     replica.wait_for_keys("[]");
     primary.0.process.kill();
@@ -120,7 +118,7 @@ fn a_killed_primary_copies_its_data_back_and_keeps_the_operators_file() {
     let kept = primary.0.dir.file_names().into_iter().find(|name| name.starts_with("dump-kept-"));
     let kept = kept.expect("the backup is kept");
     assert_eq!(fs::read(primary.0.dir.file(&kept)).expect("the kept file"), backup);
-    until("it is logged", || primary.0.dir.log().contains(&kept).then_some(()));
+    primary.0.dir.wait_for_log(&kept);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::{fs, thread};
 use testkit::client::{Client, request, requests, show};
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until, wait_until};
 
 /// Sets `count` keys in one pipeline: `key:N` to `value:N` and some padding.
 fn fill(client: &mut Client, count: usize, padding: usize) {
@@ -20,10 +20,6 @@ fn fill(client: &mut Client, count: usize, padding: usize) {
         client.send(&bytes);
         (from..to).for_each(|_| assert_eq!(show(&client.read()), "+OK"));
     }
-}
-
-fn settle(client: &mut Client) {
-    until("the save ends", || (client.info("rdb_bgsave_in_progress") == "0").then_some(()));
 }
 
 #[test]
@@ -57,10 +53,10 @@ fn a_snapshot_under_writes_is_point_in_time() {
         let (stop, rounds) = (&stop, &rounds);
         let _stop = Stop(stop);
         scope.spawn(move || write_on(&mut Client::connect(port), COUNT, stop, rounds));
-        until("the writer writes", || (rounds.load(Relaxed) > 5).then_some(()));
+        wait_until("the writer writes", || rounds.load(Relaxed) > 5);
         assert_eq!(client.line("BGSAVE"), "+Background saving started");
         let before = rounds.load(Relaxed);
-        settle(&mut client);
+        client.wait_for_info("rdb_bgsave_in_progress", "0");
         let during = rounds.load(Relaxed) - before;
         assert!(during > 0, "nothing was written while the save ran");
     });
@@ -127,7 +123,7 @@ fn a_second_save_is_refused_while_one_runs() {
     let busy = "-ERR Background save already in progress";
     let scheduled = "+Background saving scheduled";
     assert_eq!(replies, ["+Background saving started", busy, busy, scheduled]);
-    until("both saves end", || (client.info("rdb_saves") == "2").then_some(()));
+    client.wait_for_info("rdb_saves", "2");
 }
 
 #[test]
@@ -149,21 +145,21 @@ fn a_client_that_leaves_while_its_save_runs_leaves_no_reply_behind() {
     let server = Server::start();
     let mut witness = server.client();
     fill(&mut witness, 300_000, 100);
-    until("a client leaves before its save ends", || {
+    wait_until("a client leaves before its save ends", || {
         let mut gone = server.client();
         gone.send(&requests(["SAVE"]));
-        until("the save runs", || (witness.info("rdb_bgsave_in_progress") == "1").then_some(()));
+        witness.wait_for_info("rdb_bgsave_in_progress", "1");
         drop(gone);
-        until("it has left", || (witness.info("connected_clients") == "1").then_some(()));
+        witness.wait_for_info("connected_clients", "1");
         // One of these reuses the connection number of the client that disconnected.
         let mut others: Vec<Client> = (0..4).map(|_| server.client()).collect();
         others.iter_mut().for_each(|client| assert_eq!(client.line("ECHO first"), "first"));
         let in_time = witness.info("rdb_bgsave_in_progress") == "1";
-        settle(&mut witness);
+        witness.wait_for_info("rdb_bgsave_in_progress", "0");
         others.iter_mut().for_each(|client| assert_eq!(client.line("ECHO second"), "second"));
         drop(others);
-        until("they have left", || (witness.info("connected_clients") == "1").then_some(()));
-        in_time.then_some(())
+        witness.wait_for_info("connected_clients", "1");
+        in_time
     });
 }
 
@@ -237,7 +233,7 @@ fn a_save_point_triggers_a_save() {
     fill(&mut client, 9, 0);
     assert_eq!(client.info("rdb_changes_since_last_save"), "9");
     assert_eq!(client.line("SET tenth 1"), "+OK");
-    until("it is saved", || (client.info("rdb_saves") == "1").then_some(()));
+    client.wait_for_info("rdb_saves", "1");
     assert_eq!(client.info("rdb_changes_since_last_save"), "0");
     let server = Server::of(Program::Holdfast, server.into_dir(), &["--save", ""]);
     assert_eq!(server.client().line("DBSIZE"), ":10");
@@ -297,7 +293,7 @@ fn commands_wait_until_a_large_file_is_loaded() {
     assert_eq!(client.line("GET key:1"), loading);
     assert_eq!(client.line("PING"), loading);
     assert_eq!(client.info("loading"), "1");
-    until("the data is loaded", || (client.info("loading") == "0").then_some(()));
+    client.wait_for_info("loading", "0");
     assert_eq!(client.line("DBSIZE"), ":1000000");
     assert_eq!(client.info("rdb_last_load_keys_loaded"), "1000000");
     assert!(client.line("GET key:999999").starts_with("value:999999xxx"));
@@ -310,9 +306,7 @@ fn a_save_takes_the_time_that_rdb_key_save_delay_asks_for() {
     fill(&mut client, 20, 0);
     assert_eq!(client.line("CONFIG SET rdb-key-save-delay 100000000"), "+OK");
     assert_eq!(client.line("BGSAVE"), "+Background saving started");
-    until("the first keys are taken", || {
-        (client.info("current_save_keys_processed") != "0").then_some(())
-    });
+    wait_until("the first keys are taken", || client.info("current_save_keys_processed") != "0");
     // Twenty keys take half an hour, so the save is still running and incomplete.
     assert_eq!(client.info("rdb_bgsave_in_progress"), "1");
     assert_eq!(client.info("current_save_keys_total"), "20");
@@ -322,7 +316,7 @@ fn a_save_takes_the_time_that_rdb_key_save_delay_asks_for() {
     assert_ne!(client.info("current_cow_size"), "0");
     assert_eq!(client.info("rdb_bgsave_in_progress"), "1");
     assert_eq!(client.line("CONFIG SET rdb-key-save-delay 0"), "+OK");
-    settle(&mut client);
+    client.wait_for_info("rdb_bgsave_in_progress", "0");
     assert_eq!(client.info("rdb_last_bgsave_status"), "ok");
     assert_ne!(client.info("rdb_last_cow_size"), "0");
     let server = Server::of(Program::Holdfast, server.into_dir(), &["--save", ""]);

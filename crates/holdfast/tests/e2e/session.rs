@@ -1,7 +1,7 @@
 //! Connection state: authentication, protocol version, name and QUIT.
 
+use testkit::Server;
 use testkit::client::{request, requests, show};
-use testkit::{Server, until};
 use wire::value::Value;
 
 const NOAUTH: &str = "-NOAUTH Authentication required.";
@@ -136,5 +136,5 @@ fn clients_see_each_other() {
     assert_eq!(first.line("CLIENT INFO").trim().split(' ').next(), Some(&*format!("id={id}")));
     assert_eq!(second.info("connected_clients"), "2");
     drop(first);
-    until("the client is gone", || (second.info("connected_clients") == "1").then_some(()));
+    second.wait_for_info("connected_clients", "1");
 }

@@ -4,7 +4,7 @@
 use rustix::process::Signal;
 use std::fs;
 use testkit::client::Client;
-use testkit::{Process, Program, ServerOptions, TestDir, ports, until};
+use testkit::{Process, Program, ServerOptions, TestDir, ports, wait_until};
 
 const AOF: &[&str] = &["--appendonly", "yes"];
 
@@ -149,7 +149,7 @@ fn startup_waits_for_the_previous_server_to_exit() {
         let (port, mut before) = dir.running.pop().expect("it was started");
         let temporary = dir.dir.file(&format!("temp-{}.rdb", before.id()));
         client.send(b"SHUTDOWN\r\n");
-        until("it saves", || temporary.exists().then_some(()));
+        wait_until("it saves", || temporary.exists());
         let mut after = dir.spawn(port + next);
         assert_eq!(before.wait().code(), Some(0));
         let mut client = answers(port + next, &mut after);

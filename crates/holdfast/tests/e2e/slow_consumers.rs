@@ -4,7 +4,7 @@ use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up};
 use crate::support::replication::{follow, linked};
 use rustix::process::{Signal, kill_process};
 use testkit::client::{Client, request};
-use testkit::{Server, until};
+use testkit::{Server, wait_until};
 
 /// Requests in flight: a usual load, and ten times that.
 const DEPTHS: [usize; 2] = [16, 160];
@@ -50,7 +50,7 @@ fn a_replica_is_disconnected() {
         linked(&replica);
         replica.process.signal(Signal::STOP);
         flood(&mut client, "SET", depth, 600);
-        until("it is disconnected", || (client.info("connected_slaves") == "0").then_some(()));
+        client.wait_for_info("connected_slaves", "0");
         assert_eq!(client.line("DBSIZE"), ":101");
         assert!(primary.peak_mebibytes() < 256 + 100, "{} MiB", primary.peak_mebibytes());
     }
@@ -64,16 +64,16 @@ fn the_link_to_a_cluster_node_is_closed() {
     populate(&mut client);
     let limits = "maxmemory 20mb maxmemory-policy allkeys-lru cluster-link-sendbuf-limit 150mb";
     assert_eq!(client.line(&format!("CONFIG SET {limits}")), "+OK");
-    until("it is linked to all nodes", || {
+    wait_until("it is linked to all nodes", || {
         let nodes = up.query(0, &["cluster", "nodes"]);
-        (nodes.matches(" connected").count() == 6 && !nodes.contains("handshake")).then_some(())
+        nodes.matches(" connected").count() == 6 && !nodes.contains("handshake")
     });
     let peer = up.pid(up.replica_of(1));
     kill_process(peer, Signal::STOP).expect("a signal");
     DEPTHS.into_iter().for_each(|depth| flood(&mut client, "PUBLISH", depth, 200));
     kill_process(peer, Signal::CONT).expect("a signal");
-    until("a link was closed", || {
-        (!client.line("CLUSTER INFO").contains("links_buffer_limit_exceeded:0")).then_some(())
+    wait_until("a link was closed", || {
+        !client.line("CLUSTER INFO").contains("links_buffer_limit_exceeded:0")
     });
     assert_eq!(client.line("DBSIZE"), ":100", "{}", client.line("INFO"));
 }

@@ -4,7 +4,7 @@ use crate::support::cluster::Up;
 use crate::support::slow_scripts::{ENDLESS, begin};
 use rustix::process::Signal;
 use testkit::client::{Client, request};
-use testkit::{Program, Server, until};
+use testkit::{Program, Server, until, wait_until};
 
 /// The fields of a node's line in another node's CLUSTER NODES.
 fn seen(client: &mut Client, id: &str) -> Vec<String> {
@@ -40,7 +40,7 @@ fn a_primary_keeps_its_role_during_an_endless_script() {
     assert_eq!(epoch(&mut other), era);
     assert_eq!(Client::connect(up.port).line("SCRIPT KILL"), "+OK");
     assert!(busy.rest_or_reply().contains("Script killed by user"));
-    until("it takes writes", || (busy.line("SET hello 1") == "+OK").then_some(()));
+    busy.repeat_until("SET hello 1", "+OK");
 }
 
 #[test]
@@ -57,9 +57,7 @@ fn a_client_that_disconnects_during_its_script_is_freed() {
     begin(&server, &mut client);
     drop(client);
     assert_eq!(other.line("SCRIPT KILL"), "+OK");
-    until("the client is gone", || {
-        (!other.line("CLIENT LIST").contains("name=gone")).then_some(())
-    });
+    wait_until("the client is gone", || !other.line("CLIENT LIST").contains("name=gone"));
     assert_eq!(other.line("PUBSUB NUMSUB a"), "[a :0]");
     assert_eq!(other.line("PUBSUB NUMPAT"), ":0");
     assert_eq!(other.info("tracking_clients"), "0");
@@ -115,9 +113,7 @@ fn script_writes_during_an_aof_rewrite_are_persisted_once() {
         client.line("CONFIG SET rdb-key-save-delay 10000000");
         if meanwhile {
             assert!(client.line("BGREWRITEAOF").starts_with("+Background"));
-            until("it is being rewritten", || {
-                (client.info("aof_rewrite_in_progress") == "1").then_some(())
-            });
+            client.wait_for_info("aof_rewrite_in_progress", "1");
             client.send(&script);
             assert_eq!(client.rest_or_reply(), "[:1 :1]");
         } else {
@@ -127,9 +123,9 @@ fn script_writes_during_an_aof_rewrite_are_persisted_once() {
             client.read();
         }
         client.line("CONFIG SET rdb-key-save-delay 0");
-        until("it is rewritten", || {
+        wait_until("it is rewritten", || {
             let now = client.infos(["aof_rewrites", "aof_rewrite_in_progress"]);
-            (now == ["1", "0"]).then_some(())
+            now == ["1", "0"]
         });
         let dir = server.stop(Signal::KILL).1;
         server = Server::of(Program::Holdfast, dir, &LOG);

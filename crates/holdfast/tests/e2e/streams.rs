@@ -2,7 +2,7 @@
 
 use crate::support::slot_migration::Pair;
 use testkit::client::{Client, requests, show};
-use testkit::{Program, Server, until};
+use testkit::{Program, Server, wait_until};
 
 #[test]
 fn blocked_readers_are_redirected_when_their_stream_migrates() {
@@ -13,7 +13,7 @@ fn blocked_readers_are_redirected_when_their_stream_migrates() {
     let read = "XREADGROUP GROUP g c BLOCK 0 STREAMS bar >";
     member.send(&requests([read]));
     plain.send(&requests(["XREAD BLOCK 0 STREAMS bar $"]));
-    until("both wait", || (watcher.info("blocked_clients") == "2").then_some(()));
+    watcher.wait_for_info("blocked_clients", "2");
     pair.query(1, &format!("CLUSTER SETSLOT 5061 IMPORTING {from}"));
     pair.query(0, &format!("CLUSTER SETSLOT 5061 MIGRATING {to}"));
     assert_eq!(pair.query(0, &format!("MIGRATE 127.0.0.1 {port} bar 0 60000")), "+OK");
@@ -25,7 +25,7 @@ fn blocked_readers_are_redirected_when_their_stream_migrates() {
         pair.query(node, &format!("CLUSTER SETSLOT 5061 NODE {to}"));
     }
     assert_eq!(show(&plain.read()), format!("-MOVED 5061 127.0.0.1:{port}"));
-    until("it may write", || (pair.query(1, "XADD bar 1 a b") == "1-0").then_some(()));
+    wait_until("it may write", || pair.query(1, "XADD bar 1 a b") == "1-0");
     assert_eq!(show(&member.read()), "[[bar [[1-0 [a b]]]]]");
 }
 
@@ -53,7 +53,7 @@ fn a_blocked_claim_is_served_when_an_entry_becomes_idle_or_is_released() {
     let idle = claimed.strip_prefix("[[s [[1-0 [a b] :").and_then(|it| it.strip_suffix(" :1]]]]"));
     assert!(idle.and_then(|idle| idle.parse().ok()) >= Some(300), "{claimed}");
     claimer.send(&requests(["XREADGROUP GROUP g third BLOCK 0 CLAIM 90000000 STREAMS s >"]));
-    until("it blocks", || (client.info("blocked_clients") == "1").then_some(()));
+    client.wait_for_info("blocked_clients", "1");
     assert_eq!(client.line("XNACK s g SILENT IDS 1 1-0"), ":1");
     assert!(show(&claimer.read()).starts_with("[[s [[1-0 [a b] :"));
     assert_eq!(client.line("XPENDING s g"), "[:1 1-0 1-0 [[third 1]]]");

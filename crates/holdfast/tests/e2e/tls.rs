@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use testkit::client::show;
 use testkit::connection::Connection;
-use testkit::{Certificates, Program, Server, ServerOptions, TestDir, ports, until};
+use testkit::{Certificates, Program, Server, ServerOptions, TestDir, ports, wait_until};
 
 fn start(arguments: &[&str]) -> Server {
     ServerOptions::new(Program::Holdfast).tls().no_sync_delay().args(arguments).start()
@@ -32,7 +32,7 @@ fn config_set_opens_moves_and_closes_the_tls_port() {
     assert_eq!(kept.show("SET a 1").unwrap(), "+OK");
     let taken = client.line(&format!("CONFIG SET tls-port {}", server.port));
     assert!(taken.ends_with("'tls-port') - Unable to listen on this port. Check server logs."));
-    until("the port is open again", || ping(first, &certificates).then_some(()));
+    wait_until("the port is open again", || ping(first, &certificates));
     assert_eq!(client.line(&format!("CONFIG SET tls-port {second}")), "+OK");
     assert!(ping(second, &certificates) && !ping(first, &certificates));
     assert_eq!(client.line("CONFIG SET tls-port 0"), "+OK");
@@ -46,7 +46,7 @@ fn rotation_keeps_connections_and_a_bad_file_keeps_the_certificate() {
     let server = ServerOptions::new(Program::Holdfast).tls_with(old.clone()).start();
     let mut client = server.client();
     let serial = client.info("tls_server_cert_serial");
-    assert!(client.info("tls_server_cert_expires_in_seconds").parse::<u64>().unwrap() > 86_400);
+    assert!(client.number("tls_server_cert_expires_in_seconds") > 86_400);
     assert!(client.line(&format!("CONFIG SET tls-cert-file {}", new.cert())).starts_with("-ERR"));
     assert!(server.dir.log().contains(&old.key()), "the log names the key that does not match");
     assert_eq!(client.line("CONFIG GET tls-cert-file"), format!("[tls-cert-file {}]", old.cert()));
@@ -68,7 +68,7 @@ fn a_config_set_that_fails_later_restores_the_certificates() {
     let other = Server::start();
     let line = format!("{} port {}", set_files(&new), other.port);
     assert!(server.client().line(&line).starts_with("-ERR"));
-    until("they are restored", || ping(server.port, &old).then_some(()));
+    wait_until("they are restored", || ping(server.port, &old));
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn servers_and_sentinels_reload_changed_files() {
     let before = serial(&servers[0]);
     certificates.issue("node", "node");
     for server in &servers {
-        until("it has reloaded", || (serial(server) != before).then_some(()));
+        wait_until("it has reloaded", || serial(server) != before);
     }
 }
 
@@ -121,7 +121,7 @@ fn plaintext_and_stalled_handshakes_do_not_disturb_clients() {
     assert!(!reply.starts_with(b"+"));
     let mut client = server.client();
     assert_eq!(client.line("DBSIZE"), ":0");
-    until("only it counts", || (client.info("connected_clients") == "1").then_some(()));
+    client.wait_for_info("connected_clients", "1");
     drop(stalled);
 }
 
@@ -137,12 +137,12 @@ fn replication_recovery_failover_and_migrate_use_tls() {
     assert_eq!([client.line("SET unsaved 1"), client.line("WAIT 1 0")], ["+OK", ":1"]);
     let record = primary.dir.file(&format!("replicas-{}.conf", primary.port));
     let names_replica = |text: String| text.contains(&replica.port.to_string());
-    until("it is recorded", || fs::read_to_string(&record).is_ok_and(names_replica).then_some(()));
+    wait_until("it is recorded", || fs::read_to_string(&record).is_ok_and(names_replica));
     primary.process.kill();
     primary.restart();
-    until("it has recovered", || (primary.client().line("GET unsaved") == "1").then_some(()));
+    wait_until("it has recovered", || primary.client().line("GET unsaved") == "1");
     linked(&replica);
-    until("it starts", || (primary.client().line("FAILOVER") == "+OK").then_some(()));
+    wait_until("it starts", || primary.client().line("FAILOVER") == "+OK");
     linked(&primary);
     let target = start(&[]);
     let migrate = format!("MIGRATE 127.0.0.1 {} large 0 60000", target.port);

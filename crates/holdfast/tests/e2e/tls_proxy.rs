@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
 use testkit::connection::Connection;
-use testkit::{Certificates, Process, Program, Server, ServerOptions, TestDir};
+use testkit::{Certificates, Process, Program, Server, ServerOptions, TestDir, wait_until};
 use testkit::{holdfast, ports, until};
 
 fn tls_server() -> ServerOptions {
@@ -16,7 +16,7 @@ fn node(options: ServerOptions, arguments: &[&str]) -> Server {
     let node = options.cluster_node(5000).args(arguments).start();
     let mut client = node.client();
     assert_eq!(client.line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
-    until("it serves", || (client.line("SET a 1") == "+OK").then_some(()));
+    client.repeat_until("SET a 1", "+OK");
     node
 }
 
@@ -120,9 +120,7 @@ fn sentinel_proxies_pass_tls_through_and_follow_a_failover() {
     let address = format!("127.0.0.1:{}", sentinel.port);
     let _proxy = proxy(&dir, &["--sentinel", &address, "--port", &other.to_string()]);
     let is_linked = |text: String| text.contains("master-link-status ok");
-    until("it knows the replica", || {
-        is_linked(client.line("SENTINEL REPLICAS mymaster")).then_some(())
-    });
+    wait_until("it knows the replica", || is_linked(client.line("SENTINEL REPLICAS mymaster")));
     let wait_for = |server: &Server| {
         let is_it = |info: &String| info.contains(&format!("tcp_port:{}\r", server.port));
         for port in [own, other] {

@@ -1,14 +1,14 @@
 //! The CLI over a Unix socket.
 
 use std::process::Command;
-use testkit::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, TestDir, holdfast, wait_until};
 
 #[test]
 fn the_cli_connects_over_a_unix_socket() {
     let dir = TestDir::new();
     let path = dir.path("server.sock").to_string_lossy().into_owned();
     let server = Server::of(Program::Holdfast, dir, &["--unixsocket", &path]);
-    until("the socket stands", || std::path::Path::new(&path).exists().then_some(()));
+    wait_until("the socket stands", || std::path::Path::new(&path).exists());
     let cli = |arguments: &[&str]| {
         let output = Command::new(holdfast()).arg("cli").args(arguments).output().expect("it runs");
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()

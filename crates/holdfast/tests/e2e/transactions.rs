@@ -1,7 +1,7 @@
 //! MULTI, EXEC and WATCH.
 
+use testkit::Server;
 use testkit::client::Client;
-use testkit::{Server, until};
 use wire::value::Value;
 
 #[test]
@@ -54,7 +54,7 @@ fn a_disconnect_frees_watched_keys_and_queued_commands() {
             assert!(other.line(line).starts_with('+'), "{line}");
         }
     }
-    until("they are gone", || (client.info("connected_clients") == "1").then_some(()));
+    client.wait_for_info("connected_clients", "1");
     assert_eq!(client.line("SET k 2"), "+OK");
     assert_eq!(client.integer("DBSIZE"), before + 1);
 }
@@ -93,13 +93,13 @@ fn watch_detects_changes_by_restore_and_by_the_primary() {
     assert_eq!(client.line("WATCH k"), "+OK");
     let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
     assert_eq!(reader.line(&follow), "+OK");
-    until("the data is there", || (reader.line("GET k") == "1").then_some(()));
+    reader.repeat_until("GET k", "1");
     assert_eq!(run(&mut client), "(null)");
     assert_eq!(client.line("WATCH k"), "+OK");
     assert_eq!(run(&mut client), "[1]");
     assert_eq!(client.line("WATCH k"), "+OK");
     assert_eq!(other.line("SET k 2"), "+OK");
-    until("the change is there", || (reader.line("GET k") == "2").then_some(()));
+    reader.repeat_until("GET k", "2");
     assert_eq!(run(&mut client), "(null)");
     // A transaction is replicated completely or not at all; a failed command in it changes nothing.
     assert_eq!(other.line("MULTI"), "+OK");
@@ -107,6 +107,6 @@ fn watch_detects_changes_by_restore_and_by_the_primary() {
         assert_eq!(other.line(line), "+QUEUED");
     }
     assert!(other.line("EXEC").starts_with("[+OK -ERR value is not an integer"));
-    until("the end is there", || (reader.line("GET last") == "1").then_some(()));
+    reader.repeat_until("GET last", "1");
     assert_eq!(reader.line("GET k"), "x");
 }

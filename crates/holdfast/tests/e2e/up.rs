@@ -5,7 +5,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
-use testkit::{Server, TestDir, holdfast, ports, until};
+use testkit::{Server, TestDir, holdfast, ports, wait_until};
 
 /// Runs `up`, expects it to fail, and returns its message.
 fn refused(dir: &Path, args: &[&str]) -> String {
@@ -47,7 +47,7 @@ fn orphaned_nodes_are_reported() {
         let pid = *pid;
         kill_process(pid, Signal::TERM).expect("it runs");
         let path = format!("/proc/{}/exe", pid.as_raw_nonzero());
-        until("it ends", || std::fs::read_link(&path).is_err().then_some(()));
+        wait_until("it ends", || std::fs::read_link(&path).is_err());
     }
     let said = refused(&up.dir.data(), &["--port", &port, "--primaries", "4"]);
     assert!(said.contains("holds a cluster of 3 primaries with 1 replicas each"), "{said}");
@@ -101,10 +101,10 @@ fn all_nodes_may_be_killed_at_once() {
     keys.iter().for_each(|key| assert!(found(&["set", key, "kept"]), "{key}"));
     let pids: Vec<Pid> = (0..6).map(|node| up.pid(node)).collect();
     pids.iter().for_each(|pid| kill_process(*pid, Signal::KILL).expect("it runs"));
-    until("new processes serve all slots", || {
+    wait_until("new processes serve all slots", || {
         let serves = |node| up.query(node, &["cluster", "info"]).contains("cluster_state:ok");
         let others = (0..6).all(|node| !pids.contains(&up.pid(node)));
-        (others && (0..6).all(serves)).then_some(())
+        others && (0..6).all(serves)
     });
     for key in &keys {
         let kept = (0..6).any(|node| up.query(node, &["get", key]).trim() == "kept");

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Command, Output};
 use testkit::client::Client;
-use testkit::{Process, holdfast, ports, until};
+use testkit::{Process, holdfast, ports, until, wait_until};
 
 /// Servers, and as many Sentinels.
 const COUNT: u16 = 3;
@@ -75,19 +75,16 @@ fn a_killed_primary_is_replaced_under_writes_and_the_group_restarts() {
 
     // The check discovers the other Sentinels from the one that it is given.
     let process = Process::capture(&mut check(&sentinels[0], &[]));
-    until("it writes", || (Client::connect(old).integer("DBSIZE") > 0).then_some(()));
+    wait_until("it writes", || Client::connect(old).integer("DBSIZE") > 0);
     let new = group.replace(old);
-    let writes = |port| Client::connect(port).info("total_commands_processed");
+    let writes = |port| Client::connect(port).number("total_commands_processed");
     let before = writes(new);
-    until("the check goes on there", || {
-        let count = |text: String| text.parse::<u64>().expect("a number");
-        (count(writes(new)) > count(before.clone()) + 2000).then_some(())
-    });
+    wait_until("the check goes on there", || writes(new) > before + 2000);
     let output = stop_check(process, Signal::INT);
     assert!(metric(&output, "longest_unavailability_s") > 0.0, "{output:?}");
 
     // The old primary returns as a replica. Then the whole group restarts in the same state.
-    until("it follows", || cli(old, &["role"]).starts_with("slave").then_some(()));
+    wait_until("it follows", || cli(old, &["role"]).starts_with("slave"));
     assert_eq!(Client::connect(new).line("SET kept yes"), "+OK");
     let Up { process, dir, .. } = group;
     process.signal(Signal::TERM);
@@ -113,9 +110,7 @@ fn a_group_with_a_password_fails_over_and_restarts_only_with_it() {
             None
         })
     });
-    until("the old primary replicates", || {
-        query(old, &["ROLE"]).contains("connected").then_some(())
-    });
+    wait_until("the old primary replicates", || query(old, &["ROLE"]).contains("connected"));
     let mut proxy = Command::new(holdfast());
     proxy.args(["proxy", "--master", "mymaster", "-a", "wrong", "--port"]);
     // A server stands in for a Sentinel that has a password.

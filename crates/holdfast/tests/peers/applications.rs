@@ -166,7 +166,7 @@ fn go_on_when_a_primary_is_killed(program: impl Fn(&str) -> Command) {
     limiter.many("refused", 1);
     // The log's limit.
     assert_eq!(limiter.get("most"), 10, "{}", limiter.0);
-    up.wait("the killed primary back as a replica", follows);
+    up.wait_until_synced(0);
 }
 
 /// Subscribers miss messages around the kill only, and get none twice.
@@ -185,12 +185,7 @@ fn work_on_when_a_primary_is_killed(mut command: Command, more: &[&str]) -> Metr
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
     program.send_line("killed").expect("it reads");
     program.line("back").expect("it works again");
-    up.wait("the killed primary back as a replica", follows);
+    up.wait_until_synced(0);
     program.send_line("well").expect("it reads");
     Metrics(program.line("figures").expect("it ends"))
-}
-
-/// Whether the first node has become a replica, and has its primary's data.
-fn follows(up: &Up) -> bool {
-    up.query(0, &["info", "replication"]).contains("master_link_status:up")
 }

@@ -201,13 +201,13 @@ fn an_interrupt_stops_the_benchmark_and_a_hangup_does_not() {
             command.args(["-p", &server.port.to_string()]).args(words(line));
             command.stdin(Stdio::null()).stdout(Stdio::null());
             let mut child = Process::spawn(&mut command).expect("it starts");
-            until("its connections", || (client.info("connected_clients") == "10").then_some(()));
+            client.wait_for_info("connected_clients", "10");
             for signal in [Signal::HUP, Signal::INT] {
                 child.signal(signal);
             }
             let status = child.wait();
             assert_eq!(status.signal(), Some(Signal::INT.as_raw()), "{command:?}");
-            until("they are closed", || (client.info("connected_clients") == "1").then_some(()));
+            client.wait_for_info("connected_clients", "1");
         }
     }
 }

@@ -7,7 +7,7 @@
 use crate::support::slot_migration::Pair;
 use std::process::{Command, Stdio};
 use testkit::client::{Client, request};
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir};
 use wire::slot::slot;
 
 /// A server, and the replies that its clients have received so far.
@@ -51,8 +51,7 @@ impl Stage {
 
     /// Waits until the expected number of clients are blocked.
     fn settle(&mut self) {
-        let (teller, waiting) = (&mut self.teller, self.waiting.to_string());
-        until("so many wait", || (teller.info("blocked_clients") == waiting).then_some(()));
+        self.teller.wait_for_info("blocked_clients", &self.waiting.to_string());
     }
 
     /// Commands, each with its reply.
@@ -226,7 +225,7 @@ fn pops_by_blocked_clients_are_replicated() {
     let replica = ["--save", "", "--replicaof", "127.0.0.1", &port];
     let replica = Server::of(Program::Redis, TestDir::new(), &replica);
     let mut teller = ours.client();
-    until("it follows", || (teller.info("connected_slaves") == "1").then_some(()));
+    teller.wait_for_info("connected_slaves", "1");
     let mut stage = Stage { server: ours, teller, waiting: 0, heard: Vec::new() };
     let waits = ["BLPOP k 0", "BLMOVE k l LEFT RIGHT 0", "BRPOP l 0", "BLMPOP 0 1 k LEFT COUNT 2"];
     let mut clients = waits.map(|words| stage.wait(words));
@@ -250,7 +249,7 @@ fn redis_cli_runs_a_blocking_command() {
     command.args(["-p", &server.port.to_string(), "blpop", "one", "two", "60"]);
     let waits = command.stdout(Stdio::piped()).spawn().expect("redis-cli runs");
     let mut client = server.client();
-    until("it waits", || (client.info("blocked_clients") == "1").then_some(()));
+    client.wait_for_info("blocked_clients", "1");
     assert_eq!(client.line("RPUSH two x"), ":1");
     let output = waits.wait_with_output().expect("it ends");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "two\nx\n");
@@ -264,35 +263,33 @@ fn a_blocked_client_is_redirected_when_its_slot_migrates() {
         let at = slot(b"bar");
         let mut clients = pair.ports.map(Client::connect);
         let mut waiters = pair.ports.map(Client::connect);
-        let waiting = |client: &mut Client, number: &str| {
-            until("so many wait", || (client.info("blocked_clients") == number).then_some(()));
-        };
+
         let query = |client: &mut Client, words: String| {
             assert_eq!(client.line(&words), "+OK", "{words}");
         };
         let [old, new] = &mut clients;
         waiters[0].send(b"BLPOP bar 0\r\n");
-        waiting(old, "1");
+        old.wait_for_info("blocked_clients", "1");
         query(new, format!("CLUSTER SETSLOT {at} IMPORTING {}", pair.names[0]));
         query(old, format!("CLUSTER SETSLOT {at} MIGRATING {}", pair.names[1]));
         // A client may block on the target node, whatever else happens in the cluster.
         waiters[1].send(b"ASKING\r\nBLPOP bar 0\r\n");
         assert_eq!(waiters[1].rest_or_reply(), "+OK");
-        waiting(new, "1");
+        new.wait_for_info("blocked_clients", "1");
         query(old, format!("CLUSTER SETSLOT 1 MIGRATING {}", pair.names[1]));
         query(new, format!("CLUSTER SETSLOT 1 IMPORTING {}", pair.names[0]));
         for client in [&mut *old, &mut *new] {
             query(client, String::from("CLUSTER SETSLOT 1 STABLE"));
         }
-        waiting(old, "1");
-        waiting(new, "1");
+        old.wait_for_info("blocked_clients", "1");
+        new.wait_for_info("blocked_clients", "1");
         query(new, String::from("ASKING"));
         let pushed = new.line("RPUSH bar x");
         let served = waiters[1].rest_or_reply();
         query(new, format!("CLUSTER SETSLOT {at} NODE {}", pair.names[1]));
         query(old, format!("CLUSTER SETSLOT {at} NODE {}", pair.names[1]));
         let moved = waiters[0].rest_or_reply().replace(&pair.ports[1].to_string(), "PORT");
-        waiting(old, "0");
+        old.wait_for_info("blocked_clients", "0");
         [pushed, served, moved]
     };
     let expected = [":1", "[bar x]", "-MOVED 5061 127.0.0.1:PORT"];

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use testkit::client::{Client, requests};
-use testkit::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, TestDir, holdfast, wait_until};
 
 /// A proxy for a pool of the servers at these ports, with more lines for its file.
 fn pool(servers: &[u16], lines: &str) -> Server {
@@ -91,7 +91,7 @@ fn a_pool_is_imported_under_load_without_data_loss() {
     command.args(["check", "127.0.0.1", &proxies[0].port.to_string()]);
     command.args(["--json", "--timeout-ms", "60000"]);
     let mut check = dir.spawn(command);
-    until("all counters are there", || (client.integer("DBSIZE") == 4003).then_some(()));
+    wait_until("all counters are there", || client.integer("DBSIZE") == 4003);
     let (file, stop) = (proxies[0].dir.file("nutcracker.yml"), AtomicBool::new(false));
     let other = pool(&ports[..2], &lines);
     for (from, proxy, why) in [
@@ -113,7 +113,7 @@ fn a_pool_is_imported_under_load_without_data_loss() {
     // The check reads a counter before it increments it.
     let counters = (0..1000).map(|n| format!("GET key_{n}"));
     for (before, counter) in counters.map(|line| (client.line(&line), line)).collect::<Vec<_>>() {
-        until("it is checked", || (client.line(&counter) != before).then_some(()));
+        wait_until("it is checked", || client.line(&counter) != before);
     }
     check.signal(Signal::TERM);
     assert!(check.wait().success(), "{}", dir.log());

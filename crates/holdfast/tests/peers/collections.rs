@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use testkit::client::{Client, request, show};
-use testkit::{Program, Server, until};
+use testkit::{Program, Server, wait_until};
 
 /// Creates values of every encoding: small, at a threshold, and large.
 fn fill(client: &mut Client) {
@@ -117,9 +117,7 @@ fn replicas_get_collections_while_they_change() {
             linked(&replica);
         });
         let at = |server: &Server| server.client().info("master_repl_offset");
-        until("the replica is where its primary is", || {
-            (at(&replica) == at(&primary)).then_some(())
-        });
+        wait_until("the replica is where its primary is", || at(&replica) == at(&primary));
         assert_eq!(digest(&replica), digest(&primary), "{of_primary:?} {of_replica:?}");
     }
 }

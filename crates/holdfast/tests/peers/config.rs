@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 use testkit::client::{Client, show};
-use testkit::{Program, Server, TestDir, holdfast, ports, until};
+use testkit::{Program, Server, TestDir, holdfast, ports};
 use wire::value::Value;
 
 /// The directives that only Holdfast has.
@@ -227,7 +227,7 @@ fn rename_command_matches_redis() {
         assert_eq!(ours.call(words), theirs.call(words), "{words:?}");
     }
     let mut replica = replica.client();
-    until("the replica has it", || (replica.line("GET b") == "2").then_some(()));
+    replica.repeat_until("GET b", "2");
     assert_eq!(replica.line("GET a"), "(null)");
     for line in ["rename-command nosuch x", "rename-command get set"] {
         let said = |program: Program| {

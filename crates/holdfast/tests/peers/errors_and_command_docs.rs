@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use testkit::client::Client;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir};
 use wire::command;
 use wire::value::Value;
 
@@ -58,7 +58,7 @@ fn errors_in_a_cluster_are_those_of_redis() {
         }
         for client in [&mut ours, &mut theirs] {
             client.line("CLUSTER ADDSLOTSRANGE 0 16383");
-            until("it serves", || (client.line("GET a") == "(null)").then_some(()));
+            client.repeat_until("GET a", "(null)");
         }
     };
     compare("nobody has a slot");

@@ -68,7 +68,7 @@ fn redis_benchmark_exits_and_works_after_the_failover() {
     let error = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(error.contains("Server closed the connection") || error.contains("reset"), "{error}");
     up.wait("a new primary", |up| up.query(replica, &["role"]).starts_with("master"));
-    up.wait("all slots", |up| up.query(5, &["cluster", "info"]).contains("cluster_state:ok"));
+    up.wait_for_text(5, &["cluster", "info"], "cluster_state:ok");
     up.wait("the old primary", |up| up.query(0, &["role"]).starts_with("slave"));
     let output = benchmark("redis-benchmark", &up).args(["5000", "-q"]).output().expect("it runs");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();

@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
-use testkit::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, TestDir, holdfast, wait_until};
 
 /// Replaces a server with one of `program` in the same directory.
 fn then(server: Server, program: Program, arguments: &[&str]) -> Server {
@@ -23,7 +23,7 @@ fn functions_survive_rdb_files_and_full_syncs() {
     assert_eq!(ours.client().line("SET a 2"), "+OK");
     let port = ours.port.to_string();
     let replica = Server::of(Program::Redis, TestDir::new(), &["--replicaof", "127.0.0.1", &port]);
-    until("the replica has it", || (replica.client().line("GET a") == "2").then_some(()));
+    wait_until("the replica has it", || replica.client().line("GET a") == "2");
     assert_eq!(replica.client().call(&["FUNCTION", "LIST"]).matches("shop").count(), 1);
     drop(replica);
     let last = then(ours, Program::Redis, &["--save", ""]);
@@ -32,10 +32,10 @@ fn functions_survive_rdb_files_and_full_syncs() {
     // Through a full sync from Redis, and one from Holdfast.
     let port = last.port.to_string();
     let middle = Server::with(&["--replicaof", "127.0.0.1", &port]);
-    until("ours has it", || (middle.client().line("GET a") == "2").then_some(()));
+    wait_until("ours has it", || middle.client().line("GET a") == "2");
     let port = middle.port.to_string();
     let replica = Server::of(Program::Redis, TestDir::new(), &["--replicaof", "127.0.0.1", &port]);
-    until("the replica has it", || (replica.client().line("GET a") == "2").then_some(()));
+    wait_until("the replica has it", || replica.client().line("GET a") == "2");
     assert_eq!(replica.client().call(&["FUNCTION", "LIST"]).matches("shop").count(), 1);
 }
 
@@ -49,7 +49,7 @@ fn redis_starts_on_our_nodes_conf() {
     client.call(&["CONFIG", "SET", "cluster-announce-human-nodename", "bücher"]);
     assert_eq!(client.line("CLUSTER ADDSLOTS 1 2 3 9"), "+OK");
     assert_eq!(client.line(&format!("CLUSTER MEET 127.0.0.1 {}", other.port)), "+OK");
-    until("it knows the name", || client.line("CLUSTER NODES").contains("b.example").then_some(()));
+    client.wait_for_text("CLUSTER NODES", "b.example");
     assert_eq!(client.line("CLUSTER SAVECONFIG"), "+OK");
     let id = client.line("CLUSTER MYID");
     // It would tell its name again.

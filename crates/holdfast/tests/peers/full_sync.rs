@@ -5,7 +5,7 @@ use crate::support::full_sync::sync;
 use crate::support::replication::{count, follow, linked, start};
 use std::io::Read;
 use std::process::Command;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir};
 
 #[test]
 fn full_sync_works_with_every_send_and_load_mode() {
@@ -42,7 +42,7 @@ fn a_tool_fetches_a_file_that_redis_loads() {
     let output = Command::new("redis-cli").args(["-p", &port, "--rdb"]).arg(&file).output();
     let output = output.expect("redis-cli");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    until("it is gone", || (client.info("connected_slaves") == "0").then_some(()));
+    client.wait_for_info("connected_slaves", "0");
     let redis = Server::of(Program::Redis, dir, &["--save", ""]);
     assert_eq!(redis.client().line("DBSIZE"), ":1000");
     assert_eq!(redis.client().line("GET key:77"), "77");

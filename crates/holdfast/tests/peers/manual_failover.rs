@@ -2,7 +2,7 @@
 
 use crate::replication::{assert_equal, settle, under_writes};
 use crate::support::replication::{count, follow, linked, start};
-use testkit::{Program, Relay, Server, until};
+use testkit::{Program, Relay, Server, wait_until};
 
 const PAIRS: [(Program, Program); 4] = [
     (Program::Holdfast, Program::Redis),
@@ -17,10 +17,7 @@ fn role(server: &Server) -> String {
 }
 
 fn over(server: &Server) {
-    let mut client = server.client();
-    until("the handover is over", || {
-        (client.info("master_failover_state") == "no-failover").then_some(())
-    });
+    server.client().wait_for_info("master_failover_state", "no-failover");
 }
 
 #[test]
@@ -81,9 +78,9 @@ fn chained_replication_survives_disconnects_and_a_promotion_in_the_middle() {
             let cuts = |server: &Server| count(server, "sync_partial_ok") >= cut;
             under_writes(&top, || {
                 upper.interrupt();
-                until("the middle asks again", || cuts(&top).then_some(()));
+                wait_until("the middle asks again", || cuts(&top));
                 lower.interrupt();
-                until("the leaf asks again", || cuts(&middle).then_some(()));
+                wait_until("the leaf asks again", || cuts(&middle));
             });
         }
         settle(&top);
@@ -140,8 +137,8 @@ fn errors_and_states_are_those_of_redis() {
         }
         follow(&replica, primary.port);
         linked(&replica);
-        until("the replica is online", || {
-            primary.client().info("slave0").contains("state=online").then_some(())
+        wait_until("the replica is online", || {
+            primary.client().info("slave0").contains("state=online")
         });
         for words in INVALID_ON_A_PRIMARY {
             ask(&primary, words);
@@ -198,7 +195,7 @@ fn too_few_replicas_forbid_writes_as_with_redis() {
         follow(&replica, primary.port);
         linked(&replica);
         let mut other = primary.client();
-        until("the replica counts", || (other.info("min_slaves_good_slaves") == "1").then_some(()));
+        other.wait_for_info("min_slaves_good_slaves", "1");
         ask("SET a 3");
         ask("CONFIG SET min-replicas-to-write 2");
         ask("DEL a");

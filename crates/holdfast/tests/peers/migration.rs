@@ -3,13 +3,14 @@
 mod data;
 
 use crate::shard::{add_replica, meet, node, wait_for_reply};
+use crate::support::aof::wait_for_rewrites;
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
-use crate::support::replication::{follow, linked, start, start_in};
+use crate::support::replication::{count, follow, linked, start, start_in};
 use data::{assert_same, items, write};
 use rustix::process::Signal;
 use std::process::Command;
 use testkit::client::show;
-use testkit::{Program, Server, ServerOptions, TestDir, until};
+use testkit::{Program, Server, ServerOptions, TestDir, until, wait_until};
 use wire::value::Value;
 
 const PEERS: [Program; 4] = [Program::Redis62, Program::Redis72, Program::Redis88, Program::Valkey];
@@ -25,15 +26,14 @@ fn start_on_files_of(server: &Server, program: Program, arguments: &[&str]) -> S
     let mut copy = Command::new("cp");
     copy.arg("-r").arg(server.dir.file(".")).arg(dir.data());
     // The server may just be deleting the files that an AOF rewrite has replaced.
-    until("they are copied", || copy.status().expect("cp runs").success().then_some(()));
+    wait_until("they are copied", || copy.status().expect("cp runs").success());
     start_in(dir, program, arguments)
 }
 
 fn wait_for_offset(primary: &Server, replica: &Server) {
     let mut client = replica.client();
-    let offset = |text: String| text.parse::<u64>().expect("an offset");
-    let end = offset(primary.client().info("master_repl_offset"));
-    until("it has caught up", || (offset(client.info("master_repl_offset")) >= end).then_some(()));
+    let end = count(primary, "master_repl_offset");
+    wait_until("it has caught up", || client.number("master_repl_offset") >= end);
     assert!(!replica.dir.log().contains("CRITICAL"), "{}", replica.dir.log());
 }
 
@@ -105,12 +105,9 @@ fn copy_by_payloads(source: &Server, target: &Server) {
 
 fn rewrite_aof(server: &Server) {
     let mut client = server.client();
-    let is_idle = |client: &mut testkit::client::Client| {
-        client.infos(["aof_rewrite_in_progress", "aof_rewrite_scheduled"]) == ["0"; 2]
-    };
-    until("no rewrite runs", || is_idle(&mut client).then_some(()));
+    wait_for_rewrites(&mut client);
     assert!(client.line("BGREWRITEAOF").starts_with('+'));
-    until("it is rewritten", || is_idle(&mut client).then_some(()));
+    wait_for_rewrites(&mut client);
 }
 
 #[test]
@@ -161,11 +158,11 @@ fn replicas_of_both_vendors_get_their_own_format_and_follow_field_expiries() {
         let replicas =
             [Program::Valkey, Program::Redis88, Program::Holdfast].map(|it| start(it, &[]));
         replicas.iter().for_each(|replica| follow(replica, ours.port));
-        until("all ask at once", || (client.info("connected_slaves") == "3").then_some(()));
+        client.wait_for_info("connected_slaves", "3");
         client.line("CONFIG SET repl-diskless-sync-delay 0");
         replicas.iter().for_each(linked);
         assert_eq!(client.line("HPEXPIRE h 1 FIELDS 1 soon"), "[:1]");
-        until("the field expires", || (client.info("expired_fields") == "1").then_some(()));
+        client.wait_for_info("expired_fields", "1");
         assert_eq!(client.line("HINCRBYFLOAT h kept 0.5"), "1.5");
         for replica in &replicas {
             wait_for_offset(&ours, replica);
@@ -236,9 +233,9 @@ fn a_redis_8_replica_follows_the_whole_workload() {
 fn fail_over(replica: &Server, primary: &Server) {
     let mut client = replica.client();
     assert_eq!(client.line("CLUSTER FAILOVER"), "+OK");
-    until("the roles are swapped", || (primary.client().info("role") == "slave").then_some(()));
+    wait_until("the roles are swapped", || primary.client().info("role") == "slave");
     linked(primary);
-    until("it accepts writes", || (client.line("DEL {tag}") == ":0").then_some(()));
+    client.repeat_until("DEL {tag}", ":0");
 }
 
 #[test]
@@ -249,18 +246,16 @@ fn holdfast_joins_a_cluster_of_every_peer_and_takes_over() {
         let (mut client, id) = (ours.client(), theirs.client().line("CLUSTER MYID"));
         let slots: Vec<String> = (0..16384).map(|slot| slot.to_string()).collect();
         theirs.client().line(&format!("CLUSTER ADDSLOTS {}", slots.join(" ")));
-        until("it is up", || (theirs.client().line("DEL {tag}") == ":0").then_some(()));
+        wait_until("it is up", || theirs.client().line("DEL {tag}") == ":0");
         write(&theirs, "before");
         client.line(&format!("CLUSTER MEET 127.0.0.1 {}", theirs.port));
-        until("it joins", || {
-            (client.line(&format!("CLUSTER REPLICATE {id}")) == "+OK").then_some(())
-        });
+        client.repeat_until(&format!("CLUSTER REPLICATE {id}"), "+OK");
         linked(&ours);
         write(&theirs, "after");
         wait_for_offset(&theirs, &ours);
         assert_same(&theirs, &ours);
-        until("it is known", || {
-            theirs.client().line("CLUSTER NODES").contains(&format!("slave {id}")).then_some(())
+        wait_until("it is known", || {
+            theirs.client().line("CLUSTER NODES").contains(&format!("slave {id}"))
         });
         fail_over(&ours, &theirs);
         assert_eq!(client.line("SET {tag}later 1"), "+OK");
@@ -305,11 +300,11 @@ fn an_unsupported_type_is_named_once_and_resyncs_back_off() {
     assert_eq!(refused, format!("-ERR Bad data format: {named}"));
     let began = std::time::Instant::now();
     follow(&ours, theirs.port);
-    until("four attempts", || (primary.info("sync_full") == "4").then_some(()));
+    primary.wait_for_info("sync_full", "4");
     assert!(began.elapsed().as_secs() >= 3, "the pauses are 0, 1 and 2 s");
     assert_eq!(ours.dir.log().matches(named).count(), 1);
     assert!(replica.info("master_sync_error").starts_with(named));
-    until("it is saved", || (primary.line("SAVE") == "+OK").then_some(()));
+    primary.repeat_until("SAVE", "+OK");
     primary.line("DEL grid");
     linked(&ours);
     assert_eq!(replica.line("GET other"), "1");

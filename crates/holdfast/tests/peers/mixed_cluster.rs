@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use testkit::client::{requests, show};
-use testkit::{Process, Program, Server, ServerOptions, holdfast, until};
+use testkit::{Process, Program, Server, ServerOptions, holdfast, until, wait_until};
 
 /// The `cluster-node-timeout` of tests in which a Redis replica must detect a failure.
 const NODE_TIMEOUT_MS: u32 = 3000;
@@ -87,15 +87,15 @@ impl Mixed {
             command.args(["127.0.0.1", &node.port.to_string()]);
         }
         let load = Process::capture(&mut command);
-        until("the check writes", || {
+        wait_until("the check writes", || {
             let keys = |index: usize| self.nodes[index].client().integer("DBSIZE");
-            (0..3).all(|index| keys(index) > 100).then_some(())
+            (0..3).all(|index| keys(index) > 100)
         });
         for node in &self.nodes {
             let mut client = node.client();
             if client.info("role") == "slave" {
                 let before = client.info("slave_repl_offset");
-                until("it is fed", || (client.info("slave_repl_offset") != before).then_some(()));
+                wait_until("it is fed", || client.info("slave_repl_offset") != before);
             }
         }
         load
@@ -130,7 +130,7 @@ impl Mixed {
     }
 
     fn promoted(&self, index: usize) {
-        until("it is a primary", || self.query(index, "ROLE").contains("master").then_some(()));
+        wait_until("it is a primary", || self.query(index, "ROLE").contains("master"));
     }
 
     /// `redis-cli --cluster` with a node; what it prints.
@@ -162,8 +162,8 @@ impl Mixed {
             assert!(!text.contains("[WARNING]") && !text.contains("[ERR]"), "{text}");
         }
         for (primary, replica) in pairs {
-            until("the replica holds the same", || {
-                (self.content(primary) == self.content(replica)).then_some(())
+            wait_until("the replica holds the same", || {
+                self.content(primary) == self.content(replica)
             });
         }
     }
@@ -222,7 +222,7 @@ fn a_fast_failover_does_not_overtake_a_redis_replica_with_more_data() {
     mixed.nodes[0].process.kill();
     let is_primary = |index: &usize| mixed.query(*index, "ROLE").starts_with("[master");
     assert_eq!(until("a failover", || [3, 4].into_iter().find(is_primary)), 4);
-    until("it serves the write", || (mixed.query(4, "GET bar") == "new").then_some(()));
+    wait_until("it serves the write", || mixed.query(4, "GET bar") == "new");
 }
 
 #[test]
@@ -244,15 +244,15 @@ fn roles_and_slots_move_between_redis_and_holdfast() {
     // A replica without data cannot take over, so the primary is not asked to pause writes.
     assert_eq!(mixed.query(2, "CONFIG SET repl-diskless-sync-delay 60"), "+OK");
     assert_eq!(mixed.query(3, &format!("CLUSTER REPLICATE {}", mixed.ids[2])), "+OK");
-    until("it is about to sync", || {
+    wait_until("it is about to sync", || {
         let known = mixed.query(2, &format!("CLUSTER REPLICAS {}", mixed.ids[2]));
         let waits = mixed.query(2, "INFO replication").contains("state=wait_bgsave");
-        (waits && known.contains(&mixed.ids[3])).then_some(())
+        waits && known.contains(&mixed.ids[3])
     });
     assert_eq!(mixed.query(3, "CLUSTER FAILOVER"), "+OK");
-    until("it has given up", || {
+    wait_until("it has given up", || {
         assert_eq!(mixed.query(2, "SET foo 1"), "+OK");
-        mixed.has_logged(3, "Manual failover timed out.").then_some(())
+        mixed.has_logged(3, "Manual failover timed out.")
     });
     // Redis logs this when it pauses its writers, as node 0 did above.
     let paused = |node| mixed.has_logged(node, "Manual failover requested by replica");
@@ -266,5 +266,5 @@ fn roles_and_slots_move_between_redis_and_holdfast() {
 fn a_manual_failover_from_redis_does_not_wait_for_the_node_timeout() {
     let mixed = Mixed::start(LONG_NODE_TIMEOUT_MS);
     assert_eq!(mixed.query(3, "CLUSTER FAILOVER"), "+OK");
-    until("a write", || (mixed.query(3, "SET bar 1") == "+OK").then_some(()));
+    wait_until("a write", || mixed.query(3, "SET bar 1") == "+OK");
 }

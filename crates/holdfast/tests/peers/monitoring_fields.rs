@@ -7,7 +7,7 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::process::Command;
 use testkit::client::{Client, request, show};
-use testkit::{Program, Server, ServerOptions, TestDir, holdfast, until};
+use testkit::{Program, Server, ServerOptions, TestDir, holdfast, until, wait_until};
 use wire::value::Value;
 
 /// Section and name of every field.
@@ -59,35 +59,33 @@ fn monitored_fields_have_correct_values() {
         command
     });
     let mut client = primary.client();
-    let number = |client: &mut Client, name: &str| -> u64 {
-        client.info(name).parse().unwrap_or_else(|_| panic!("{name}"))
-    };
+
     let file = primary.dir.path("server.conf");
     assert_eq!(client.info("config_file"), file.to_string_lossy());
     assert_eq!(client.info("configured_hz"), "50");
-    let before = number(&mut client, "total_reads_processed");
-    assert!(number(&mut client, "total_writes_processed") > 0);
-    assert_eq!(number(&mut client, "total_reads_processed"), before + 2);
+    let before = client.number("total_reads_processed");
+    assert!(client.number("total_writes_processed") > 0);
+    assert_eq!(client.number("total_reads_processed"), before + 2);
 
     client.call(&["SET", "big", &"x".repeat(100_000)]);
     let replica = Server::with(&["--replicaof", "127.0.0.1", &primary.port.to_string()]);
     let mut other = replica.client();
-    until("it has the snapshot", || (other.line("STRLEN big") == ":100000").then_some(()));
+    other.repeat_until("STRLEN big", ":100000");
     client.call(&["SET", "big2", &"y".repeat(200_000)]);
-    until("it has the stream", || (other.line("STRLEN big2") == ":200000").then_some(()));
+    other.repeat_until("STRLEN big2", ":200000");
     // The snapshot is compressed.
-    assert!(number(&mut client, "total_net_repl_output_bytes") > 200_000);
-    assert!(number(&mut other, "total_net_repl_input_bytes") > 200_000);
-    assert_eq!(number(&mut other, "total_net_repl_output_bytes"), 0);
+    assert!(client.number("total_net_repl_output_bytes") > 200_000);
+    assert!(other.number("total_net_repl_input_bytes") > 200_000);
+    assert_eq!(other.number("total_net_repl_output_bytes"), 0);
 
     client.line("SET gone 1 PX 1");
-    until("it is found", || (client.info("expired_keys") == "1").then_some(()));
+    client.wait_for_info("expired_keys", "1");
     assert_ne!(client.info("expired_stale_perc"), "0.00");
     let library = "#!lua name=shop\nredis.register_function('price', function() return 7 end)";
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     theirs.client().call(&["FUNCTION", "LOAD", library]);
     other.line(&format!("REPLICAOF 127.0.0.1 {}", theirs.port));
-    until("it has the library", || (other.info("number_of_libraries") == "1").then_some(()));
+    other.wait_for_info("number_of_libraries", "1");
 }
 
 /// The names in a reply of INFO, CLIENT LIST or MEMORY STATS.
@@ -161,13 +159,13 @@ fn subscribers_evicted_scripts_and_oversized_queries_are_counted_as_by_valkey() 
         let _ = oversized.write_all(&[request(&["MULTI"]), queued].concat());
         let names =
             ["pubsub_clients", "evicted_scripts", "client_query_buffer_limit_disconnections"];
-        until("the client is disconnected", || (client.info(names[2]) != "0").then_some(()));
+        wait_until("the client is disconnected", || client.info(names[2]) != "0");
         assert_eq!(client.infos(names), ["1", "3", "1"], "{}", server.name);
         client.line("CONFIG RESETSTAT");
         assert_eq!(client.infos(names), ["1", "0", "0"], "{}", server.name);
         let mut oversized = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
         let _ = oversized.write_all(&request(&["SET", "key", &"x".repeat(4 << 20)]));
-        until("one argument counts too", || (client.info(names[2]) == "1").then_some(()));
+        wait_until("one argument counts too", || client.info(names[2]) == "1");
         assert_eq!(client.line("EXISTS key"), ":0", "{}", server.name);
     }
 }

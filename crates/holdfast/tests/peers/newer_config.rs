@@ -2,7 +2,7 @@
 
 use std::fs;
 use testkit::client::{Client, show};
-use testkit::{Program, Server, ServerOptions, TestDir, ports, until};
+use testkit::{Program, Server, ServerOptions, TestDir, ports};
 
 const PEERS: [Program; 4] = [Program::Redis62, Program::Redis72, Program::Redis88, Program::Valkey];
 
@@ -147,6 +147,6 @@ fn a_replica_can_delete_its_data_before_a_diskless_load() {
         assert_eq!(client.line("INFO keyspace").contains("keys=1"), keeps, "{value}");
         primary.client().line("CONFIG SET rdb-key-save-delay 0");
         primary.client().line("CLIENT KILL TYPE replica");
-        until("it has synced", || (client.line("MGET a old") == "[1 (null)]").then_some(()));
+        client.repeat_until("MGET a old", "[1 (null)]");
     }
 }

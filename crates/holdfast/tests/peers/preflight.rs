@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use std::process::Command;
 use testkit::client::{Client, requests};
-use testkit::{Program, Pty, Server, ServerOptions, TestDir, holdfast, until};
+use testkit::{Program, Pty, Server, ServerOptions, TestDir, holdfast, wait_until};
 
 fn start(program: Program, arguments: &[&str]) -> Server {
     ServerOptions::new(program).args(&["--save", ""]).args(arguments).start()
@@ -234,9 +234,9 @@ fn every_node_of_a_cluster_with_a_password_is_inspected() {
     let [mut first, mut second] = nodes.each_ref().map(Server::client);
     execute(&mut second, &["CLUSTER ADDSLOTSRANGE 0 16383"]);
     execute(&mut first, &[&format!("CLUSTER MEET 127.0.0.1 {}", nodes[1].port)]);
-    until("the cluster is up", || {
+    wait_until("the cluster is up", || {
         let up = |client: &mut Client| client.line("CLUSTER INFO").contains("cluster_state:ok");
-        (up(&mut first) && up(&mut second)).then_some(())
+        up(&mut first) && up(&mut second)
     });
     execute(&mut second, &["SET a x", "SELECT 1", "SET b x", "HSETEX h EX 9000 FIELDS 1 f x"]);
     for client in [&mut first, &mut second] {

@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 use std::fs;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, wait_until};
 
 #[test]
 fn shutdown_can_be_aborted_and_signals_use_their_configured_flags() {
@@ -19,7 +19,7 @@ fn shutdown_can_be_aborted_and_signals_use_their_configured_flags() {
     assert_eq!(client.line("CONFIG SET rdb-key-save-delay 1000000"), "+OK");
     let mut other = server.client();
     other.send(b"SHUTDOWN\r\n");
-    until("it saves", || (client.info("rdb_bgsave_in_progress") == "1").then_some(()));
+    client.wait_for_info("rdb_bgsave_in_progress", "1");
     assert_eq!(client.line("SHUTDOWN ABORT"), "+OK");
     assert_eq!(other.rest_or_reply(), "-ERR Errors trying to SHUTDOWN. Check logs.");
     assert_eq!(other.line("PING"), "+PONG");
@@ -44,7 +44,7 @@ fn oom_score_adj_matches_redis() {
     // The OOM score is updated shortly after a role change.
     let is_as = |expected: &str, why: &str| {
         assert_eq!(score(theirs), expected, "{why}");
-        until(why, || (score(ours) == expected).then_some(()));
+        wait_until(why, || score(ours) == expected);
     };
     let base: i64 = before.trim().parse().expect("a number");
     let relative = |add: i64| format!("{}\n", (base + add).min(1000));
@@ -73,7 +73,7 @@ fn oom_score_adj_matches_redis() {
     for words in ["MULTI", "CONFIG SET oom-score-adj yes", "EXEC"] {
         client.line(words);
     }
-    until("it has followed a transaction", || (score(ours) == relative(7)).then_some(()));
+    wait_until("it has followed a transaction", || score(ours) == relative(7));
     set("CONFIG SET oom-score-adj-values 1 2");
     set("CONFIG SET oom-score-adj-values x");
 }

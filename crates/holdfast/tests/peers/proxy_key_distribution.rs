@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Command;
 use std::thread;
 use testkit::client::{request, show};
-use testkit::{Server, TIMEOUT, TestDir, until};
+use testkit::{Server, TIMEOUT, TestDir, until, wait_until};
 use wire::value::decode;
 
 const HASHES: [&str; 12] = [
@@ -207,8 +207,8 @@ fn keys_of_an_ejected_server_go_where_nutcracker_sends_them() {
         let lost = |key: &&Vec<u8>| ring.server_for(key, 0).is_some_and(|at| !live[at]);
         let lost = keys.iter().find(lost).expect("a key of the missing server").clone();
         // The first request finds that the server is missing.
-        until("the server is left out", || {
-            (!answers(pool, std::slice::from_ref(&lost))[0].starts_with('-')).then_some(())
+        wait_until("the server is left out", || {
+            !answers(pool, std::slice::from_ref(&lost))[0].starts_with('-')
         });
         ring.rebuild(&live);
         compare(pool, &ring, &keys);

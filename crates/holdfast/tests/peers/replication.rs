@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
 use testkit::client::{Client, request, requests, show};
-use testkit::{Program, Relay, Server, TestDir, until};
+use testkit::{Program, Relay, Server, TestDir, wait_until};
 
 pub(crate) const PAIRS: [(Program, Program); 3] = [
     (Program::Holdfast, Program::Redis),
@@ -51,7 +51,7 @@ pub(crate) fn under_writes(primary: &Server, disturb: impl FnOnce()) {
     let (stop, rounds) = (AtomicBool::new(false), AtomicUsize::new(0));
     let written = |what: &str| {
         let before = rounds.load(Relaxed);
-        until(what, || (rounds.load(Relaxed) > before + 10).then_some(()));
+        wait_until(what, || rounds.load(Relaxed) > before + 10);
     };
     thread::scope(|scope| {
         let _stop = Stop(&stop);
@@ -85,9 +85,9 @@ pub(crate) fn content(server: &Server) -> Vec<String> {
 pub(crate) fn assert_equal(replica: &Server, primary: &Server) {
     linked(replica);
     let (mut ours, mut theirs) = (replica.client(), primary.client());
-    until("the replica is where its primary is", || {
+    wait_until("the replica is where its primary is", || {
         let at = theirs.info("master_repl_offset");
-        (ours.info("master_repl_offset") == at).then_some(())
+        ours.info("master_repl_offset") == at
     });
     let (ours, theirs) = (content(replica), content(primary));
     let differing = ours.iter().zip(&theirs).find(|(ours, theirs)| ours != theirs);
@@ -100,12 +100,12 @@ pub(crate) fn settle(primary: &Server) {
     let mut client = primary.client();
     for db in 0..3 {
         assert_eq!(client.line(&format!("SELECT {db}")), "+OK");
-        until("short-lived keys are gone", || {
+        wait_until("short-lived keys are gone", || {
             let asked: Vec<u8> =
                 (0..5000).flat_map(|n| request(&["GET", &format!("e:{n}")])).collect();
             client.send(&asked);
             let left = (0..5000).filter(|_| show(&client.read()) != "(null)").count();
-            (left == 0).then_some(())
+            left == 0
         });
     }
 }
@@ -125,9 +125,7 @@ fn full_and_partial_syncs_under_writes() {
             assert_eq!(primary.client().line("SELECT 1"), "+OK");
             under_writes(&primary, || {
                 relay.interrupt();
-                until("the replica asks again", || {
-                    (count(&primary, "sync_partial_ok") >= cut).then_some(())
-                });
+                wait_until("the replica asks again", || count(&primary, "sync_partial_ok") >= cut);
             });
             assert_equal(&replica, &primary);
         }
@@ -255,9 +253,7 @@ fn a_primary_with_a_password() {
         let replica = start(of_replica, &["--masterauth", "wrong"]);
         follow(&replica, primary.port);
         let mut client = replica.client();
-        until("the password is refused", || {
-            replica.dir.log().contains("Unable to AUTH").then_some(())
-        });
+        replica.dir.wait_for_log("Unable to AUTH");
         assert_eq!(client.info("master_link_status"), "down");
         assert_eq!(client.line("CONFIG SET masterauth secret"), "+OK");
         linked(&replica);
@@ -291,8 +287,7 @@ fn an_unavailable_address_does_not_break_replication() {
     for program in [Program::Holdfast, Program::Redis] {
         let source = ["--bind-source-addr", "192.0.2.1", "--replicaof", "127.0.0.1", &port];
         let replica = Server::of(program, TestDir::new(), &source);
-        let mut client = replica.client();
-        until("the link stands", || (client.info("master_link_status") == "up").then_some(()));
+        linked(&replica);
     }
 }
 
@@ -303,20 +298,20 @@ fn a_paused_replica_applies_nothing() {
         let port = primary.port.to_string();
         let replica = Server::with(&["--replicaof", "127.0.0.1", &port]);
         let (mut writer, mut client) = (primary.client(), replica.client());
-        until("the link stands", || (client.info("master_link_status") == "up").then_some(()));
+        client.wait_for_info("master_link_status", "up");
         writer.line("SET a 1");
-        until("it is there", || (client.line("GET a") == "1").then_some(()));
+        client.repeat_until("GET a", "1");
         assert_eq!(client.line("CLIENT PAUSE 1000000 WRITE"), "+OK");
         let applied = client.info("slave_repl_offset");
         writer.line("SET b 2");
-        until("it has come", || {
+        wait_until("it has come", || {
             let offset = writer.info("master_repl_offset");
-            (client.info("slave_read_repl_offset") == offset).then_some(())
+            client.info("slave_read_repl_offset") == offset
         });
         assert_eq!(client.info("slave_repl_offset"), applied);
         assert_eq!(client.line("GET b"), "(null)");
         assert_eq!(client.line("CLIENT UNPAUSE"), "+OK");
-        until("it is applied", || (client.line("GET b") == "2").then_some(()));
+        client.repeat_until("GET b", "2");
     }
 }
 
@@ -330,9 +325,7 @@ fn a_snapshot_of_more_databases_is_refused_and_nothing_lost() {
     let mut client = replica.client();
     client.line("SET mine 1");
     client.line(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
-    until("it is refused", || {
-        replica.dir.log().contains("it has keys in database 50").then_some(())
-    });
+    replica.dir.wait_for_log("it has keys in database 50");
     assert_eq!(client.line("GET mine"), "1");
     assert_eq!(client.line("REPLICAOF NO ONE"), "+OK");
     assert_eq!(client.line("PING"), "+PONG");

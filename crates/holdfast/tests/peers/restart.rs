@@ -3,7 +3,7 @@
 use crate::replication::{assert_equal, settle, under_writes};
 use crate::support::replication::{count, follow, linked, start_in};
 use rustix::process::Signal;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, wait_until};
 
 /// The last pair is the reference for the others.
 const PAIRS: [(Program, Program); 4] = [
@@ -110,7 +110,7 @@ fn a_killed_primary_claims_no_offset_beyond_its_rdb() {
         linked(&replica);
         under_writes(&primary, || {});
         let mut client = primary.client();
-        until("it has saved", || (client.line("SAVE") == "+OK").then_some(()));
+        client.repeat_until("SAVE", "+OK");
         under_writes(&primary, || {});
         let (_, dir) = primary.stop(Signal::KILL);
         let primary = saving(of_primary, dir, &[]);
@@ -171,7 +171,7 @@ fn the_primary_of_a_replication_chain_restarts() {
             follow(&middle, top.port);
             linked(&middle);
             // The replication ID has changed, which the sub-replica learns when it reconnects.
-            until("the leaf asks again", || (count(&middle, "sync_partial_ok") == 1).then_some(()));
+            wait_until("the leaf asks again", || count(&middle, "sync_partial_ok") == 1);
         });
         assert_equal(&middle, &top);
         assert_equal(&leaf, &top);

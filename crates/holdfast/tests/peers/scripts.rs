@@ -3,7 +3,7 @@
 use crate::support::scripts::{cluster, eval};
 use std::collections::BTreeSet;
 use testkit::client::Client;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir};
 
 const BOTH: [Program; 2] = [Program::Redis, Program::Holdfast];
 
@@ -59,7 +59,7 @@ fn a_script_that_a_replica_rejects_is_not_queued() {
         let names = [writes, reads].map(|text| client.call(&["SCRIPT", "LOAD", text]));
         let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
         assert_eq!(client.line(&follow), "+OK");
-        until("it follows", || (client.info("master_link_status") == "up").then_some(()));
+        client.wait_for_info("master_link_status", "up");
         let calls: [&[&str]; 10] = [
             &["EVAL", writes, "0"],
             &["EVAL", reads, "0"],

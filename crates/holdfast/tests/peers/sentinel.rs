@@ -4,7 +4,7 @@ use crate::support::sentinel::{SentinelGroup, place, primary};
 use rustix::process::Signal;
 use std::fs;
 use testkit::client::Client;
-use testkit::{Program, Server, ports, until, wait_for_port};
+use testkit::{Program, Server, ports, until, wait_for_port, wait_until};
 
 /// The reply to a request; empty if the connection is closed first.
 fn query(port: u16, request: &[u8]) -> String {
@@ -30,14 +30,14 @@ fn follows_one_port(sentinels: &[Server; 3]) {
     assert_eq!(plain.line("INCR passed-on"), ":1");
     // The last one may not be over.
     let fail_over = || sentinels[2].client().line("SENTINEL FAILOVER db") == "+OK";
-    until("another begins", || fail_over().then_some(()));
+    wait_until("another begins", || fail_over());
     // The client is disconnected when the primary changes.
     assert_eq!(plain.rest(), "");
-    until("writes go on", || {
+    wait_until("writes go on", || {
         // The port may briefly still lead to the old primary.
         let said = query(fixed, b"INCR passed-on\r\n");
         assert!(said == ":2" || said.is_empty() || said.starts_with("-READONLY"), "{said}");
-        (said == ":2").then_some(())
+        said == ":2"
     });
     // Redis Sentinel would not accept that directive.
     assert_eq!(sentinels[0].client().line("SENTINEL SET db proxy-port 0"), "+OK");
@@ -49,7 +49,7 @@ fn holdfast_and_redis_sentinels_agree_on_a_failover_and_read_each_others_files()
     let group = SentinelGroup::start(programs, 1000);
     group.servers[0].client().line("SET key value");
     for replica in &group.servers[1..] {
-        until("it has the key", || (replica.client().line("GET key") == "value").then_some(()));
+        wait_until("it has the key", || replica.client().line("GET key") == "value");
     }
     group.servers[0].process.signal(Signal::STOP);
     let new = group.wait_for_new_primary(0);
@@ -58,7 +58,7 @@ fn holdfast_and_redis_sentinels_agree_on_a_failover_and_read_each_others_files()
     group.servers[0].process.signal(Signal::CONT);
     // Clients are disconnected then, and this may be one of them.
     let old = group.servers[0].port;
-    until("it follows", || (query(old, b"GET key\r\n") == "other").then_some(()));
+    wait_until("it follows", || query(old, b"GET key\r\n") == "other");
 
     follows_one_port(&group.sentinels);
     let new = &group.servers[group.wait_for_new_primary(new)];

@@ -4,7 +4,9 @@ use crate::support::sentinel_process::{script_output, start_with_script};
 use std::fs;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::{Program, Server, ServerOptions, TestDir, holdfast, ports, until, wait_for_port};
+use testkit::{
+    Program, Server, ServerOptions, TestDir, holdfast, ports, wait_for_port, wait_until,
+};
 
 /// Runs a program for which `pidfd_open` does not exist, as before Linux 5.3.
 const WITHOUT_PIDFD: &str = r#"
@@ -29,7 +31,7 @@ fn a_script_that_runs_too_long_is_killed_without_pidfd_open() {
     let sentinel = start_with_script(options, &primary, "echo $$ > script; exec sleep 100", "");
     let script = format!("/proc/{}", script_output(&sentinel, "script").trim());
     assert_eq!(Client::connect(sentinel.port).line("SENTINEL DEBUG script-max-runtime 1"), "+OK");
-    until("the script is killed", || (!fs::exists(&script).expect("/proc")).then_some(()));
+    wait_until("the script is killed", || !fs::exists(&script).expect("/proc"));
 }
 
 #[test]
@@ -47,7 +49,7 @@ fn a_sentinel_with_pid_1_reaps_orphans() {
         own.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
     };
     let pid = children(&sentinel.process.id().to_string()).remove(0);
-    until("no zombie is left", || children(&pid).is_empty().then_some(()));
+    wait_until("no zombie is left", || children(&pid).is_empty());
 }
 
 #[test]
@@ -88,15 +90,15 @@ fn pair_with_sentinel(program: Program, primary_options: &[&str]) -> [Server; 3]
     let port = primary.port.to_string();
     let upstream = ["--masterauth", "secret", "--replicaof", "127.0.0.1", &port];
     let replica = Server::of(program, TestDir::new(), &[&options[..], &upstream].concat());
-    until("it is linked", || (login(&replica).info("master_link_status") == "up").then_some(()));
+    wait_until("it is linked", || login(&replica).info("master_link_status") == "up");
     let config = format!(
         "sentinel monitor db 127.0.0.1 {port} 1\nsentinel auth-pass db secret\n\
          sentinel down-after-milliseconds db 600000\n"
     );
     let sentinel = ServerOptions::new(Program::Holdfast).sentinel(&config).start();
     assert_eq!(sentinel.client().line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
-    until("the replica is known", || {
-        sentinel.client().line("SENTINEL REPLICAS db").contains("link-status ok").then_some(())
+    wait_until("the replica is known", || {
+        sentinel.client().line("SENTINEL REPLICAS db").contains("link-status ok")
     });
     [primary, replica, sentinel]
 }
@@ -109,14 +111,14 @@ fn login(server: &Server) -> Client {
 
 /// Requests a failover, again if a busy machine makes it time out, and waits for it.
 fn fail_over(sentinel: &Server, replica: &Server) {
-    until("the replica is the primary", || {
+    wait_until("the replica is the primary", || {
         let mut client = sentinel.client();
         let shown = client.line("SENTINEL MASTER db");
         let is_done = shown.contains(&format!(" port {} ", replica.port));
         if !is_done && !shown.contains("failover_in_progress") {
             client.line("SENTINEL FAILOVER db");
         }
-        is_done.then_some(())
+        is_done
     });
     assert_eq!(login(replica).line("GET key"), "value");
 }
@@ -128,10 +130,10 @@ fn a_manual_failover_does_not_wait_for_a_write_pause() {
         let mut admin = login(&primary);
         admin.line("SET key value");
         assert_eq!(admin.line("CLIENT PAUSE 600000 WRITE"), "+OK");
-        until("a hello message is blocked", || {
+        wait_until("a hello message is blocked", || {
             let list = admin.line("CLIENT LIST");
             let is_blocked = |line: &str| line.contains("-cmd ") && line.contains("flags=b");
-            list.lines().any(is_blocked).then_some(())
+            list.lines().any(is_blocked)
         });
         fail_over(&sentinel, &replica);
     }

@@ -1,7 +1,7 @@
 //! Small clusters of individually started nodes.
 
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
-use testkit::{Program, Server, ServerOptions, until};
+use testkit::{Program, Server, ServerOptions};
 
 /// A cluster node that serves a range of slots, such as `0 99`, or none.
 pub(crate) fn node(program: Program, slots: &str, arguments: &[&str]) -> Server {
@@ -15,8 +15,7 @@ pub(crate) fn node(program: Program, slots: &str, arguments: &[&str]) -> Server 
 
 /// Waits until a node's reply to a request contains `text`.
 pub(crate) fn wait_for_reply(server: &Server, line: &str, text: &str) {
-    let mut client = server.client();
-    until(&format!("{line}: {text}"), || client.line(line).contains(text).then_some(()));
+    server.client().wait_for_text(line, text);
 }
 
 /// Introduces two nodes, and waits until each knows the other's ID.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use testkit::client::Client;
-use testkit::{Process, Program, Server, TestDir, until};
+use testkit::{Process, Program, Server, TestDir, until, wait_until};
 use wire::slot::slot;
 
 impl Pair {
@@ -44,7 +44,7 @@ impl Pair {
     }
 
     fn check(&self) {
-        until("the nodes agree", || self.tool(&["check"]).0.then_some(()));
+        wait_until("the nodes agree", || self.tool(&["check"]).0);
         let (_, printed) = self.tool(&["check"]);
         assert!(printed.contains("[OK] All nodes agree about slots configuration."), "{printed}");
         assert!(printed.contains("[OK] All 16384 slots covered."), "{printed}");
@@ -164,7 +164,7 @@ fn a_slot_is_migrated_manually() {
             assert_eq!(pair.query(index, &format!("CLUSTER SETSLOT 5061 NODE {to}")), "+OK");
         }
         assert_eq!(pair.slots(1), "5061 8192-16383");
-        until("the source knows", || (pair.slots(0) == "0-5060 5062-8191").then_some(()));
+        wait_until("the source knows", || pair.slots(0) == "0-5060 5062-8191");
         assert_eq!(pair.query(0, "GET bar"), format!("-MOVED 5061 127.0.0.1:{port}"));
         let left = Client::connect(port).integer("PTTL x{bar}");
         assert!((90_000..=100_000).contains(&left), "{left}");
@@ -387,6 +387,6 @@ fn open_slots_survive_a_restart() {
         let (_, dir) = server.stop(rustix::process::Signal::KILL);
         let server = Server::of(programs[1], dir, &arguments);
         let mut client = server.client();
-        until("the slots", || client.line("CLUSTER NODES").contains(&open).then_some(()));
+        client.wait_for_text("CLUSTER NODES", &open);
     }
 }

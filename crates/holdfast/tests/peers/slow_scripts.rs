@@ -2,7 +2,7 @@
 
 use crate::support::slow_scripts::begin;
 use rustix::process::Signal;
-use testkit::{Program, Server, until};
+use testkit::{Program, Server};
 
 #[test]
 fn signals_stop_a_server_in_an_endless_script() {
@@ -12,9 +12,7 @@ fn signals_stop_a_server_in_an_endless_script() {
         begin(&server, &mut client);
         server.process.signal(Signal::TERM);
         // The server exits when the script ends, unless the shutdown is forced.
-        until("the signal has come", || {
-            server.dir.log().contains("Received SIGTERM scheduling shutdown").then_some(())
-        });
+        server.dir.wait_for_log("Received SIGTERM scheduling shutdown");
         assert!(server.process.exit_status().is_none());
         server.process.signal(Signal::INT);
         assert_eq!(server.process.wait().code(), Some(1), "{program:?}");

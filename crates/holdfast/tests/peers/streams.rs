@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 use testkit::client::Client;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, wait_until};
 
 const BOTH_WAYS: [[Program; 2]; 2] =
     [[Program::Holdfast, Program::Redis], [Program::Redis, Program::Holdfast]];
@@ -35,9 +35,9 @@ fn streams_replicate_between_redis_and_holdfast() {
         let mut client = primary.client();
         work(&mut client);
         replica.client().line(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
-        until("it has the snapshot", || (state(&replica) == state(&primary)).then_some(()));
+        wait_until("it has the snapshot", || state(&replica) == state(&primary));
         work(&mut client);
-        until("it has the changes", || (state(&replica) == state(&primary)).then_some(()));
+        wait_until("it has the changes", || state(&replica) == state(&primary));
         assert_eq!(client.info("sync_full"), "1");
     }
 }

@@ -1,7 +1,7 @@
 //! Replication, clusters and Sentinel quorums in which Holdfast, Redis and Valkey use only TLS.
 
 use crate::support::replication::{follow, linked};
-use testkit::{Program, Server, ServerOptions, until};
+use testkit::{Program, Server, ServerOptions, wait_until};
 
 const PEERS: [Program; 4] = [Program::Redis, Program::Redis72, Program::Redis88, Program::Valkey];
 
@@ -12,7 +12,7 @@ fn options(program: Program) -> ServerOptions {
 fn replicate(primary: &Server, replica: &Server, key: &str) {
     linked(replica);
     let mut client = primary.client();
-    until("it accepts writes", || (client.line(&format!("SET {key} 1")) == "+OK").then_some(()));
+    client.repeat_until(&format!("SET {key} 1"), "+OK");
     assert_eq!(client.line("WAIT 1 0"), ":1");
 }
 
@@ -42,8 +42,8 @@ fn a_mixed_cluster_redirects_migrates_and_fails_over() {
         }
         let (their_id, our_id) = (theirs.line("CLUSTER MYID"), ours.line("CLUSTER MYID"));
         let moved = |slot, node: &Server| format!("-MOVED {slot} 127.0.0.1:{}", node.port);
-        until("they redirect", || (theirs.line("GET a") == moved(15495, &nodes[1])).then_some(()));
-        until("we redirect", || (ours.line("GET b") == moved(3300, &nodes[0])).then_some(()));
+        wait_until("they redirect", || theirs.line("GET a") == moved(15495, &nodes[1]));
+        wait_until("we redirect", || ours.line("GET b") == moved(3300, &nodes[0]));
         assert_eq!(ours.line("SET a 1"), "+OK");
         assert_eq!(theirs.line(&format!("CLUSTER SETSLOT 15495 IMPORTING {our_id}")), "+OK");
         assert_eq!(ours.line(&format!("CLUSTER SETSLOT 15495 MIGRATING {their_id}")), "+OK");
@@ -52,15 +52,15 @@ fn a_mixed_cluster_redirects_migrates_and_fails_over() {
             assert_eq!(client.line(&format!("CLUSTER SETSLOT 15495 NODE {their_id}")), "+OK");
         }
         let line = format!("CLUSTER REPLICATE {their_id}");
-        until("it joins", || (replica.line(&line) == "+OK").then_some(()));
+        replica.repeat_until(&line, "+OK");
         replicate(&nodes[0], &nodes[2], "b");
         for client in [&mut theirs, &mut ours] {
             let line = format!("slave {their_id}");
-            until("it is known", || client.line("CLUSTER NODES").contains(&line).then_some(()));
+            client.wait_for_text("CLUSTER NODES", &line);
         }
-        until("it knows us", || (replica.line("GET d") == moved(11298, &nodes[1])).then_some(()));
+        wait_until("it knows us", || replica.line("GET d") == moved(11298, &nodes[1]));
         assert_eq!(replica.line("CLUSTER FAILOVER"), "+OK");
-        until("it is a replica", || (nodes[0].client().info("role") == "slave").then_some(()));
+        wait_until("it is a replica", || nodes[0].client().info("role") == "slave");
         replicate(&nodes[2], &nodes[0], "b");
         assert_eq!(replica.line("GET a"), "1", "{peer:?}");
     }
@@ -83,17 +83,16 @@ fn a_mixed_quorum_fails_over() {
     for (client, _) in &mut sentinels {
         // A stall of the machine must not suspend failovers.
         assert_eq!(client.line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
-        until("it knows all", || {
+        wait_until("it knows all", || {
             let shown = client.line("SENTINEL MASTER db");
-            (shown.contains("num-slaves 1") && shown.contains("num-other-sentinels 2"))
-                .then_some(())
+            shown.contains("num-slaves 1") && shown.contains("num-other-sentinels 2")
         });
     }
     primary.process.kill();
     for (client, _) in &mut sentinels {
         let address = format!("[127.0.0.1 {}]", replica.port);
         let line = "SENTINEL GET-MASTER-ADDR-BY-NAME db";
-        until("it has failed over", || (client.line(line) == address).then_some(()));
+        wait_until("it has failed over", || client.line(line) == address);
     }
     assert_eq!(replica.client().line("INCR a"), ":2");
 }

@@ -3,8 +3,8 @@
 use std::process::Command;
 use std::sync::Arc;
 use testkit::client::request;
-use testkit::{Certificates, Process, Program, Server, ServerOptions, TestDir};
-use testkit::{holdfast, run_with_input, until};
+use testkit::{Certificates, Process, Program, Server, ServerOptions, TestDir, wait_until};
+use testkit::{holdfast, run_with_input};
 
 fn start(program: Program, arguments: &[&str]) -> Server {
     ServerOptions::new(program).tls().no_sync_delay().args(arguments).start()
@@ -66,9 +66,9 @@ fn cli_follows_subscriptions_and_the_replication_stream() {
         let mut command = tool("cli", &args, &format!("-p {} {mode}", server.port));
         let log = server.dir.path(&format!("cli-{index}.log"));
         let cli = Process::spawn_logged(&mut command, &log).unwrap();
-        until("the message arrives", || {
+        wait_until("the message arrives", || {
             client.line("PUBLISH news headline");
-            cli.log().contains("headline").then_some(())
+            cli.log().contains("headline")
         });
     }
 }
@@ -103,9 +103,7 @@ fn a_cluster_is_created_changed_and_checked() {
     let seed = &addresses[0];
     succeed("cluster", &format!("create {} --yes", addresses.join(" ")));
     for node in &nodes {
-        until("the cluster is up", || {
-            node.client().line("CLUSTER INFO").contains("state:ok").then_some(())
-        });
+        wait_until("the cluster is up", || node.client().line("CLUSTER INFO").contains("state:ok"));
     }
     // With `tls-cluster`, MIGRATE uses TLS.
     let source = start(Program::Redis72, &[]);

@@ -1,6 +1,6 @@
 //! MULTI, EXEC and WATCH, compared with `redis-server` command by command.
 
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, wait_until};
 
 /// Lines of `client request`, where a client is a letter, as `redis-server` answers them.
 const SAME: &[&str] = &[
@@ -78,9 +78,7 @@ fn play(server: &Server, script: &str) -> Vec<String> {
         let words = step[1..].trim();
         match words.strip_prefix("AWAIT ") {
             Some(key) => {
-                until("it expires", || {
-                    (client.integer(&format!("EXISTS {key}")) == 0).then_some(())
-                });
+                wait_until("it expires", || client.integer(&format!("EXISTS {key}")) == 0);
                 String::new()
             }
             None => client.line(words),

@@ -3,7 +3,7 @@
 use crate::shard::{add_replica, meet, node, wait_for_reply};
 use std::collections::BTreeSet;
 use testkit::client::{Client, show};
-use testkit::{Program, Server, until};
+use testkit::{Program, Server, wait_until};
 use wire::value::Value;
 
 #[test]
@@ -134,9 +134,7 @@ fn a_flushed_slot_is_empty_on_replicas_and_a_replica_can_leave() {
             assert_eq!(replica.client().line("CLUSTER REPLICATE NO ONE"), "+OK");
             assert_eq!(replica.client().infos(["role", "cluster_enabled"]), ["master", "1"]);
             assert_eq!(replica.client().line("DBSIZE"), ":0");
-            until("no replica", || {
-                (!primary.client().line("CLUSTER NODES").contains("slave")).then_some(())
-            });
+            wait_until("no replica", || !primary.client().line("CLUSTER NODES").contains("slave"));
             assert!(replica.client().line("GET c").starts_with("-MOVED"));
             assert_eq!(primary.client().line("INCR c"), ":2");
         }
@@ -196,8 +194,8 @@ fn a_promoted_replica_drops_the_partial_import_of_its_primary() {
         (0..500).for_each(|n| drop(source.client().call(&["SET", &format!("{{b}}{n}"), &value])));
         source.client().line("CONFIG SET rdb-key-save-delay 500000");
         migrate(3300);
-        let offset = || replica.client().info("slave_repl_offset").parse::<u64>().unwrap();
-        until("a key is copied", || (offset() > 100_000).then_some(()));
+        let offset = || replica.client().number("slave_repl_offset");
+        wait_until("a key is copied", || offset() > 100_000);
         // This one learns of the import from its snapshot.
         let late = add_replica(&target, Program::Holdfast, &[]);
         for server in [&replica, &late] {
@@ -205,9 +203,7 @@ fn a_promoted_replica_drops_the_partial_import_of_its_primary() {
         }
         target.process.kill();
         assert_eq!(replica.client().line("CLUSTER FAILOVER TAKEOVER"), "+OK");
-        until("the import is aborted", || {
-            replica.dir.log().contains("Aborted slot import").then_some(())
-        });
+        replica.dir.wait_for_log("Aborted slot import");
         assert_eq!(replica.client().line("CLUSTER COUNTKEYSINSLOT 3300"), ":0");
         assert_eq!(replica.client().line("DBSIZE"), ":2");
     }

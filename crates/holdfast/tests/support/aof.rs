@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use testkit::client::{Client, requests};
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until, wait_until};
 
 pub(crate) const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
 
@@ -22,6 +22,12 @@ pub(crate) fn rewrite(client: &mut Client) {
             client.infos(["aof_rewrites", "aof_rewrite_in_progress", "aof_last_bgrewrite_status"]);
         (count != rewrites && running == "0").then(|| assert_eq!(last, "ok"))
     });
+}
+
+/// Waits until no rewrite is running or scheduled.
+pub(crate) fn wait_for_rewrites(client: &mut Client) {
+    let fields = ["aof_rewrite_in_progress", "aof_rewrite_scheduled"];
+    wait_until("no rewrite runs", || client.infos(fields) == ["0"; 2]);
 }
 
 /// Writes in many ways; returns what `check` compares.

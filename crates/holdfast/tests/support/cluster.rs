@@ -73,6 +73,16 @@ impl Up {
         replicas.expect("each has one")
     }
 
+    /// Waits until a node's reply to a command contains this text.
+    pub(crate) fn wait_for_text(&self, index: u16, words: &[&str], text: &str) {
+        self.wait(text, |up| up.query(index, words).contains(text));
+    }
+
+    /// Waits until a node is a replica with its primary's data.
+    pub(crate) fn wait_until_synced(&self, index: u16) {
+        self.wait_for_text(index, &["info", "replication"], "master_link_status:up");
+    }
+
     /// Waits for a state of the cluster.
     pub(crate) fn wait(&self, what: &str, mut done: impl FnMut(&Self) -> bool) {
         retry(what, TIMEOUT, || done(self).then_some(()).context("timed out"));

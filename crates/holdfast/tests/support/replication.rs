@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir};
 
 pub(crate) fn start(program: Program, more: &[&str]) -> Server {
     start_in(TestDir::new(), program, more)
@@ -24,12 +24,11 @@ pub(crate) fn follow(replica: &Server, port: u16) {
 }
 
 pub(crate) fn linked(replica: &Server) {
-    let mut client = replica.client();
-    until("the link is up", || (client.info("master_link_status") == "up").then_some(()));
+    replica.client().wait_for_info("master_link_status", "up");
 }
 
 pub(crate) fn count(server: &Server, field: &str) -> u64 {
-    server.client().info(field).parse().expect("a number")
+    server.client().number(field)
 }
 
 /// Stops the writer even if the test fails; otherwise joining its thread would hang.

@@ -1,14 +1,14 @@
 //! Fixtures for the tests in the modules named `scripts`.
 
 use testkit::client::Client;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir};
 
 /// A cluster of one.
 pub(crate) fn cluster(program: Program) -> (Server, Client) {
     let server = Server::of(program, TestDir::new(), &["--cluster-enabled", "yes", "--save", ""]);
     let mut client = server.client();
     assert_eq!(client.line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
-    until("it serves", || (client.line("SET ready 1") == "+OK").then_some(()));
+    client.repeat_until("SET ready 1", "+OK");
     (server, client)
 }
 

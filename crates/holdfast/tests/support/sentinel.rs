@@ -1,6 +1,6 @@
 //! Fixtures for the tests in the modules named `sentinel`.
 
-use testkit::{Program, Server, ServerOptions, until};
+use testkit::{Program, Server, ServerOptions, until, wait_until};
 
 /// A primary, two replicas, and three Sentinels that know each other and all of them.
 pub(crate) struct SentinelGroup {
@@ -26,10 +26,10 @@ impl SentinelGroup {
             // Otherwise each would enter TILT mode for 30 seconds after the machine stalls for a
             // few seconds.
             assert_eq!(sentinel.client().line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
-            until("all know each other", || {
+            wait_until("all know each other", || {
                 let shown = sentinel.client().line("SENTINEL MASTER db");
                 let all = shown.contains("num-slaves 2") && shown.contains("num-other-sentinels 2");
-                all.then_some(())
+                all
             });
         }
         SentinelGroup { servers, sentinels }

@@ -1,7 +1,7 @@
 //! Fixtures for the tests in the modules named `slot_migration`.
 
 use testkit::client::Client;
-use testkit::{Program, Server, ServerOptions, until};
+use testkit::{Program, Server, ServerOptions};
 
 /// Two primaries in one cluster: the first has the lower half of the slots.
 pub(crate) struct Pair {
@@ -22,11 +22,7 @@ impl Pair {
         }
         pair.query(0, &format!("CLUSTER MEET 127.0.0.1 {}", ports[1]));
         for port in ports {
-            let mut client = Client::connect(port);
-            until("the cluster is up", || {
-                let info = client.line("CLUSTER INFO");
-                info.contains("cluster_state:ok").then_some(())
-            });
+            Client::connect(port).wait_for_text("CLUSTER INFO", "cluster_state:ok");
         }
         // Links of nodes that have just met may reconnect, which ends the lease: writers
         // wait for the next one.

@@ -6,7 +6,7 @@ use super::servers::{BACKLOG, FullSync, sync_obstacle};
 use super::writer::Writer;
 use anyhow::{Context, Result, bail};
 use testkit::connection::Connection;
-use testkit::{Program, Relay, Server, try_until};
+use testkit::{Program, Relay, Server, try_wait_until};
 
 /// The number of full and partial syncs that a server served.
 type Syncs = [u64; 2];
@@ -171,10 +171,10 @@ impl Chain {
             let now = chain.syncs()?;
             Ok([0, 1].map(|i| [0, 1].map(|j| now[i][j].saturating_sub(before[i][j]))))
         };
-        let linked = try_until("all are linked again", || {
+        let linked = try_wait_until("all are linked again", || {
             let got = since(self)?;
             let enough = [0, 1].into_iter().all(|i| sum(got[i]) >= sum(step.syncs[i]));
-            Ok((enough && self.are_linked()?).then_some(()))
+            Ok(enough && self.are_linked()?)
         });
         linked.with_context(|| format!("syncs {}", since(self).map(show).unwrap_or_default()))?;
         self.writer.go_on()?;
@@ -229,9 +229,9 @@ impl Chain {
 
     fn join(&mut self) -> Result<()> {
         follow(&self.middle, self.upper.port)?;
-        try_until("the middle is linked", || {
+        try_wait_until("the middle is linked", || {
             let state = self.middle.connect()?.info("master_link_status")?;
-            Ok((state == "up").then_some(()))
+            Ok(state == "up")
         })?;
         follow(&self.leaf, self.lower.port)
     }
@@ -250,9 +250,9 @@ impl Chain {
         let cut: Vec<_> = ends.iter().filter(|(place, ..)| places.contains(place)).collect();
         cut.iter().for_each(|(_, relay, _)| relay.cut());
         for (_, _, replica) in &cut {
-            try_until("the link is down", || {
+            try_wait_until("the link is down", || {
                 let state = replica.connect()?.info("master_link_status")?;
-                Ok((state == "down").then_some(()))
+                Ok(state == "down")
             })?;
         }
         // Much more than the smallest backlog holds.
@@ -293,9 +293,9 @@ impl Chain {
     fn hand_over(&mut self) -> Result<()> {
         let words = format!("FAILOVER TO 127.0.0.1 {} TIMEOUT 20000", self.top.port);
         expect(&self.middle, &words, "OK")?;
-        try_until("the role is handed over", || {
+        try_wait_until("the role is handed over", || {
             let over = self.middle.connect()?.info("master_failover_state")? == "no-failover";
-            Ok(over.then_some(()))
+            Ok(over)
         })?;
         self.aim(&self.top);
         let mut connection: Connection = self.top.connect()?;

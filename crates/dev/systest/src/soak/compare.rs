@@ -4,7 +4,7 @@ use super::writer::{DATABASES, touches};
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
 use testkit::connection::{Address, Connection, text};
-use testkit::try_until;
+use testkit::try_wait_until;
 use wire::value::Value;
 
 /// Type, value and expiry by database and key.
@@ -40,10 +40,10 @@ pub(super) fn settled(primary: Address, replicas: &[Address]) -> Result<usize> {
 /// Waits until all servers have the same replication offset.
 pub(super) fn level(primary: Address, replicas: &[Address]) -> Result<()> {
     let offset = |at: Address| Connection::open(at)?.info("master_repl_offset");
-    try_until("all are at the same position", || {
+    try_wait_until("all are at the same position", || {
         let at = offset(primary)?;
         let same = replicas.iter().map(|replica| Ok(offset(*replica)? == at));
-        Ok(same.collect::<Result<Vec<bool>>>()?.iter().all(|same| *same).then_some(()))
+        Ok(same.collect::<Result<Vec<bool>>>()?.iter().all(|same| *same))
     })
 }
 
@@ -52,9 +52,9 @@ fn settle(primary: u16) -> Result<()> {
     let touches: Vec<String> = touches().collect();
     for db in 0..DATABASES {
         connection.ask(&format!("SELECT {db}"))?;
-        try_until("short-lived keys are gone", || {
+        try_wait_until("short-lived keys are gone", || {
             let replies = connection.pipeline(&touches)?;
-            Ok(replies.iter().all(|reply| *reply == Value::Null).then_some(()))
+            Ok(replies.iter().all(|reply| *reply == Value::Null))
         })?;
     }
     Ok(())

@@ -15,7 +15,7 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 use testkit::connection::Connection;
-use testkit::{Program, Server, TestDir, try_until};
+use testkit::{Program, Server, TestDir, try_until, try_wait_until};
 
 const FULL: &str = "-MISCONF Errors writing to the AOF file: No space left on device";
 /// What was being written when the disk failed, or came after that.
@@ -70,18 +70,18 @@ impl Fixture {
 
     /// Waits until a field of INFO is as said.
     fn wait(&self, field: &str, value: &str) -> Result<()> {
-        try_until(&format!("{field} is {value}"), || {
-            Ok((self.server.connect()?.info(field)? == value).then_some(()))
+        try_wait_until(&format!("{field} is {value}"), || {
+            Ok(self.server.connect()?.info(field)? == value)
         })
     }
 
     /// Waits until writes are taken, or until they are refused in such words.
     fn wait_for(&self, replies: &[&str]) -> Result<()> {
         let mut said = String::new();
-        let answered = try_until(&format!("the answer to a write is {replies:?}"), || {
+        let answered = try_wait_until(&format!("the answer to a write is {replies:?}"), || {
             // The server disconnects a client whose write has an unknown outcome.
             said = self.ask(PROBE).unwrap_or_default();
-            Ok(replies.contains(&said.as_str()).then_some(()))
+            Ok(replies.contains(&said.as_str()))
         });
         answered
             .with_context(|| format!("it is {said}; the log:\n{}", self.server.process.log_tail()))
@@ -205,10 +205,10 @@ fn save_on_a_full_disk(_: &mut Rng) -> Result<()> {
             ensure!(!said.starts_with('-'), "{line}: {said}");
         }
         fixture.wait(failed, "err").with_context(|| format!("{begin:?}"))?;
-        try_until("nothing half-written is left", || {
+        try_wait_until("nothing half-written is left", || {
             let names = fixture.disk.names()?;
             let left = |name: &String| name.starts_with("temp-") || name.ends_with(".tmp");
-            Ok((!names.iter().any(left)).then_some(()))
+            Ok(!names.iter().any(left))
         })?;
         fixture.disk.empty()?;
     }

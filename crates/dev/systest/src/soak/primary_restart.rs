@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
-use testkit::{Program, Server, try_until};
+use testkit::{Program, Server, try_until, try_wait_until};
 
 /// A round kills within this time, in milliseconds.
 const LIFE: u64 = 900;
@@ -81,9 +81,10 @@ fn follow_back(primary: &Server, replica: &Server) -> Result<()> {
 
 fn follow(replica: &Server, primary: &Server) -> Result<()> {
     replica.connect()?.ask(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
-    try_until("the link is up", || {
-        Ok((replica.connect()?.info("master_link_status")? == "up").then_some(()))
-    })?;
+    try_wait_until(
+        "the link is up",
+        || Ok(replica.connect()?.info("master_link_status")? == "up"),
+    )?;
     // A moment later the primary has noted that it has a replica.
     let id = primary.connect()?.info("master_replid")?;
     let mark = format!("replicas-{}.conf", primary.port);

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle, sleep};
 use std::time::Duration;
 use testkit::connection::Connection;
-use testkit::try_until;
+use testkit::try_wait_until;
 
 /// Between two rounds of commands.
 const PACE: Duration = Duration::from_millis(10);
@@ -57,9 +57,7 @@ impl Writer {
     /// Waits until it has written some more.
     pub(super) fn go_on(&self) -> Result<()> {
         let before = self.shared.rounds.load(SeqCst);
-        try_until("the writer writes", || {
-            Ok((self.shared.rounds.load(SeqCst) > before + 20).then_some(()))
-        })
+        try_wait_until("the writer writes", || Ok(self.shared.rounds.load(SeqCst) > before + 20))
     }
 }
 

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use testkit::connection::field;
 use testkit::measured::CommandLine;
-use testkit::{Server, try_until};
+use testkit::{Server, try_wait_until};
 
 /// The command line of a primary or replica whose link survives any lag.
 pub(crate) fn configured(program: &CommandLine) -> CommandLine {
@@ -17,9 +17,9 @@ pub(crate) fn wait_for(primary: &Server, replica: &Server) -> Result<()> {
     };
     let written = offset(&primary.connect()?.query("INFO replication")?)?;
     let mut connection = replica.connect()?;
-    try_until("the replica catches up", || {
+    try_wait_until("the replica catches up", || {
         let info = connection.query("INFO replication")?;
         let is_up = field(&info, "master_link_status") == Some("up");
-        Ok((is_up && offset(&info)? >= written).then_some(()))
+        Ok(is_up && offset(&info)? >= written)
     })
 }

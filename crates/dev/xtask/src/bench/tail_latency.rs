@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::measured::CommandLine;
-use testkit::{Server, cores, try_until};
+use testkit::{Server, cores, try_wait_until};
 
 const KEYS: u64 = 3_000_000;
 /// Five SETs every 250 µs are 20,000 per second.
@@ -77,9 +77,9 @@ pub(crate) fn measure(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<
 
 fn wait_until_zero(server: &Server, field: &str) -> Result<()> {
     let mut connection = server.connect()?;
-    try_until(field, || {
+    try_wait_until(field, || {
         thread::sleep(Duration::from_millis(50));
-        Ok((connection.info_in("persistence", field)?.as_deref() == Some("0")).then_some(()))
+        Ok(connection.info_in("persistence", field)?.as_deref() == Some("0"))
     })
 }
 
@@ -124,10 +124,10 @@ fn full_sync(server: &Server, program: &CommandLine) -> Result<Option<Server>> {
     program.command.splice(..0, ["nice", "-n", "19"].map(String::from));
     let replica = cores::on_all_cores(|| program.start())?;
     let mut connection = replica.connect()?;
-    try_until("the full sync ends", || {
+    try_wait_until("the full sync ends", || {
         thread::sleep(Duration::from_millis(50));
         let status = connection.info_in("replication", "master_link_status")?;
-        Ok((status.as_deref() == Some("up")).then_some(()))
+        Ok(status.as_deref() == Some("up"))
     })?;
     replicas::wait_for(server, &replica).map(|()| Some(replica))
 }

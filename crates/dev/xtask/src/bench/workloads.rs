@@ -9,7 +9,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::measured::CommandLine;
-use testkit::{Server, try_until};
+use testkit::{Server, try_until, try_wait_until};
 use wire::value::Value;
 
 /// The names of a workload's rows, and how to measure them.
@@ -62,7 +62,7 @@ fn load(
 }
 
 fn wait_for(client: &mut Connection, field: &str, value: &str) -> Result<()> {
-    try_until(field, || Ok((client.info(field)? == value).then_some(())))
+    try_wait_until(field, || Ok(client.info(field)? == value))
 }
 
 fn used_megabytes(client: &mut Connection) -> Result<f64> {

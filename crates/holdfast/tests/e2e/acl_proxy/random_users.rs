@@ -6,7 +6,7 @@ use crate::acl::{log_in, ok};
 use crate::support::proxy::proxy;
 use machine::Rng;
 use testkit::client::{Client, requests, show};
-use testkit::{Program, Server, ServerOptions, ports, until, wait_for_port};
+use testkit::{Program, Server, ServerOptions, ports, wait_for_port, wait_until};
 use wire::command::{self, Command, CommandId};
 
 /// These stop a server, take over a connection, wait or connect to other hosts. The nodes of a
@@ -53,9 +53,9 @@ impl Port {
 
     /// Returns the replies, and a digest of the data afterwards.
     fn run(&mut self, user: &str, case: &Case) -> (Vec<String>, String) {
-        until("the last subscriber has left", || {
+        wait_until("the last subscriber has left", || {
             let subscribers = self.admin.line("CLIENT LIST TYPE pubsub");
-            subscribers.lines().all(|it| it.contains("name=sentinel")).then_some(())
+            subscribers.lines().all(|it| it.contains("name=sentinel"))
         });
         self.admin.send(&requests(["FLUSHALL", "SET 1 5", "SET 2 5", "SET {1}b 5"]));
         (0..4).for_each(|_| assert_eq!(show(&self.admin.read()), "+OK"));
@@ -91,7 +91,7 @@ fn replies_and_effects_equal_those_of_a_direct_connection() {
     let of_sentinel =
         proxy(&["--sentinel", &format!("127.0.0.1:{}", sentinel.port), "--master", "db"]);
     wait_for_port(forwarded);
-    until("the node serves", || (admin.line("SET 1 5") == "+OK").then_some(()));
+    admin.repeat_until("SET 1 5", "+OK");
     let mut direct = Port::new("server", server.port, &server);
     let mut direct_node = Port::new("node", node.port, &node);
     let mut proxies = [

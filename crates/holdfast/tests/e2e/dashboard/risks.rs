@@ -3,7 +3,7 @@
 use crate::acl::{log_in, ok};
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
 use crate::support::dashboard::{column, doctor, local};
-use testkit::{Program, Server, ServerOptions, until};
+use testkit::{Program, Server, ServerOptions};
 
 #[test]
 fn users_and_passwords_that_would_fail_later_are_found() {
@@ -12,7 +12,7 @@ fn users_and_passwords_that_would_fail_later_are_found() {
     let port = primary.port.to_string();
     let replica = Server::with(&[&secure[..], &["--replicaof", "127.0.0.1", &port]].concat());
     let [mut first, mut second] = [&primary, &replica].map(|it| log_in(it.port, "default"));
-    until("it replicates", || (second.info("master_link_status") == "up").then_some(()));
+    second.wait_for_info("master_link_status", "up");
     let findings = || {
         let (_, report) = doctor(primary.port, &["-a", "pw"]);
         let mut messages = column(&report["risks"], "message");
@@ -37,14 +37,14 @@ fn keys_in_slots_that_a_node_does_not_own_are_logged_and_found() {
         ServerOptions::new(Program::Holdfast).cluster_node(LONG_NODE_TIMEOUT_MS).start();
     let mut client = server.client();
     ok(&mut client, "CLUSTER ADDSLOTSRANGE 0 16383");
-    until("it serves", || (client.line("MSET {b}1 1 {b}2 2") == "+OK").then_some(()));
+    client.repeat_until("MSET {b}1 1 {b}2 2", "+OK");
     ok(&mut client, "SET c 1");
     assert!(!client.line("CLUSTER INFO").contains("unowned"));
     ok(&mut client, "CLUSTER DELSLOTS 3300");
     server.shut_down(&mut client, "SHUTDOWN SAVE").unwrap();
     server.restart();
     let logged = "has loaded 2 keys in slots that it does not own";
-    until("it is logged", || server.dir.log().contains(logged).then_some(()));
+    server.dir.wait_for_log(logged);
     let (_, report) = doctor(server.port, &[]);
     assert!(column(&report["risks"], "check").contains(&"unowned-keys"), "{report:#}");
 }

@@ -18,7 +18,7 @@ use std::process::Command;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use testkit::{Process, holdfast, try_until};
+use testkit::{Process, holdfast, try_wait_until};
 use wire::slot::slot;
 
 /// `cluster-node-timeout`, in milliseconds.
@@ -88,7 +88,7 @@ impl Run<'_> {
         let (source, target) = self.ends()?;
         let mut tool = self.reshard(source, target)?;
         let started = self.await_job(source, &tool)?;
-        try_until("the job ends", || Ok((!self.has_job(source)?).then_some(())))?;
+        try_wait_until("the job ends", || Ok(!self.has_job(source)?))?;
         let duration = started.elapsed();
         ensure!(tool.try_wait()?.success(), "reshard has failed: {}", tool.log());
         let mut all: BTreeMap<Fault, Totals> = BTreeMap::new();
@@ -116,8 +116,8 @@ impl Run<'_> {
         // The tool continues after a failover.
         ensure!(fault == Fault::Tool || tool.try_wait()?.success(), "reshard: {}", tool.log());
         let nodes = 0..self.cluster.nodes.len();
-        try_until("all jobs end", || {
-            Ok(nodes.clone().all(|node| self.has_job(node).is_ok_and(|it| !it)).then_some(()))
+        try_wait_until("all jobs end", || {
+            Ok(nodes.clone().all(|node| self.has_job(node).is_ok_and(|it| !it)))
         })?;
         self.cluster.settle()?;
         self.cluster.check()?;
@@ -195,10 +195,7 @@ impl Run<'_> {
     /// Waits until the clients have had time to increment every counter, and checks for losses.
     fn await_writes(&self) -> Result<()> {
         let goal = self.counts.writes.load(Relaxed) + (usize::from(SLOTS) * KEYS * 4) as u64;
-        try_until(
-            "clients write",
-            || Ok((self.counts.writes.load(Relaxed) >= goal).then_some(())),
-        )?;
+        try_wait_until("clients write", || Ok(self.counts.writes.load(Relaxed) >= goal))?;
         let lost = self.counts.lost.load(Relaxed);
         ensure!(lost == 0, "{lost} acknowledged writes are lost");
         Ok(())
@@ -210,9 +207,9 @@ impl Run<'_> {
             let is_owner = self.shard(node)? == self.shard(owner)?;
             let expected = if is_owner { usize::from(SLOTS) * (KEYS + CONSTANT_KEYS) } else { 0 };
             let (port, mut keys) = (self.cluster.port(node), String::new());
-            try_until("each key is in one shard", || {
+            try_wait_until("each key is in one shard", || {
                 keys = self.cluster.ask(node, "DBSIZE")?;
-                Ok((keys == expected.to_string()).then_some(()))
+                Ok(keys == expected.to_string())
             })
             .with_context(|| format!("port {port} has {keys} keys, not {expected}"))?;
         }

@@ -15,7 +15,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use testkit::{holdfast, try_until};
+use testkit::{holdfast, try_wait_until};
 
 /// `cluster-node-timeout`, in milliseconds.
 const NODE_TIMEOUT: u16 = 2000;
@@ -81,18 +81,14 @@ fn rounds(
         let fault = faults[rng.below(faults.len())];
         let after = Duration::from_millis(rng.below(MOVE as usize) as u64);
         let before = counts.writes.load(Relaxed);
-        try_until("clients write", || {
-            Ok((counts.writes.load(Relaxed) > before + 2000).then_some(()))
-        })?;
+        try_wait_until("clients write", || Ok(counts.writes.load(Relaxed) > before + 2000))?;
         let lost = counts.lost.load(Relaxed);
         let (open, took) = play(cluster, rng, fault, after)
             .with_context(|| format!("round {round}: {fault:?} after {after:?}"))?;
         // Every counter is looked at before the next round.
         let before = counts.writes.load(Relaxed);
         let all = (usize::from(SLOTS) * KEYS * 2) as u64;
-        try_until("clients write", || {
-            Ok((counts.writes.load(Relaxed) > before + all).then_some(()))
-        })?;
+        try_wait_until("clients write", || Ok(counts.writes.load(Relaxed) > before + all))?;
         let lost = counts.lost.load(Relaxed) - lost;
         if lost > 0 {
             println!("round {round}: {fault:?} after {after:?}: {lost} lost");
@@ -147,7 +143,7 @@ fn play(
     }
     let began = Instant::now();
     let (mut said, mut back) = (String::new(), false);
-    let mended = try_until("fix mends it", || {
+    let mended = try_wait_until("fix mends it", || {
         // `fix` refuses to start while an unreachable primary may still be failed over.
         let output = self::tool(cluster, survivor, &["fix", "--yes"])?.wait_with_output()?;
         said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -157,7 +153,7 @@ fn play(
             cluster.restart(node)?;
             back = true;
         }
-        Ok((output.status.success() && (back || killed.is_none())).then_some(()))
+        Ok(output.status.success() && (back || killed.is_none()))
     });
     mended.with_context(|| said)?;
     let took = began.elapsed();

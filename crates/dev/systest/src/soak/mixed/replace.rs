@@ -6,7 +6,7 @@ use super::cluster::Cluster;
 use super::load::Metrics;
 use super::rows::load;
 use anyhow::{Result, ensure};
-use testkit::{Program, try_until};
+use testkit::{Program, try_wait_until};
 
 /// Three primaries, a replica each.
 pub(super) fn play(sync: FullSync, old: Program, new: Program) -> Result<Metrics> {
@@ -48,9 +48,9 @@ fn join(cluster: &mut Cluster, program: Program, primary: &str) -> Result<String
     let known = index(cluster, primary);
     let words = [&new, "--cluster-slave", "--cluster-master-id", primary];
     cluster.tool(known, "add-node", &words)?;
-    try_until("it has its primary's data", || {
+    try_wait_until("it has its primary's data", || {
         let up = cluster.ask(node, "INFO replication")?.contains("master_link_status:up");
-        Ok(up.then_some(()))
+        Ok(up)
     })?;
     cluster.settle()?;
     Ok(cluster.nodes[node].id.clone())
@@ -61,9 +61,7 @@ fn leave(cluster: &mut Cluster, known: &str, gone: &str) -> Result<()> {
     cluster.tool(index(cluster, known), "del-node", &[gone])?;
     // The removed node still runs, and must not mislead clients or other nodes.
     let left = index(cluster, gone);
-    try_until("it is alone", || {
-        Ok((cluster.ask(left, "CLUSTER NODES")?.lines().count() == 1).then_some(()))
-    })?;
+    try_wait_until("it is alone", || Ok(cluster.ask(left, "CLUSTER NODES")?.lines().count() == 1))?;
     cluster.drop_node(gone);
     cluster.settle()
 }

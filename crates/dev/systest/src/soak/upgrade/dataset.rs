@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use testkit::client::{request, show};
 use testkit::connection::{Connection, text};
-use testkit::{Server, try_until};
+use testkit::{Server, try_wait_until};
 use wire::value::Value;
 
 /// The value and expiry time by database and key. A function library counts as a key.
@@ -30,9 +30,9 @@ pub(super) fn populate(deployment: &Deployment) -> Result<()> {
     for server in &deployment.servers {
         let mut server = connect(server)?;
         server.query("BGREWRITEAOF")?;
-        try_until("the AOF is rewritten", || {
+        try_wait_until("the AOF is rewritten", || {
             let fields = ["aof_rewrite_scheduled", "aof_rewrite_in_progress"];
-            Ok((server.info(fields[0])? == "0" && server.info(fields[1])? == "0").then_some(()))
+            Ok(server.info(fields[0])? == "0" && server.info(fields[1])? == "0")
         })?;
     }
     write(deployment, TAGS / 2..TAGS)

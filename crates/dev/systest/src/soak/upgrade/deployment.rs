@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use testkit::connection::{Connection, field};
-use testkit::{Program, Server, ServerOptions, holdfast, try_until};
+use testkit::{Program, Server, ServerOptions, holdfast, try_until, try_wait_until};
 
 const PASSWORD: &str = "secret";
 
@@ -102,10 +102,10 @@ impl Deployment {
             }
             Kind::Sentinel => connect(&self.sentinels[0])?.query("SENTINEL FAILOVER db")?,
         };
-        try_until("the former primary is a replica", || {
+        try_wait_until("the former primary is a replica", || {
             // A Sentinel disconnects the clients of a server whose role changes.
             let role = connect(&self.servers[shard.primary]).and_then(|mut it| it.info("role"));
-            Ok(role.is_ok_and(|role| role == "slave").then_some(()))
+            Ok(role.is_ok_and(|role| role == "slave"))
         })?;
         self.wait_for_writes()
     }
@@ -124,8 +124,8 @@ impl Deployment {
         const WRITES: u64 = 200;
         for shard in self.wait_until_healthy()? {
             let before = increments(&self.servers[shard.primary])?;
-            try_until("`holdfast check` writes", || {
-                Ok((increments(&self.servers[shard.primary])? > before + WRITES).then_some(()))
+            try_wait_until("`holdfast check` writes", || {
+                Ok(increments(&self.servers[shard.primary])? > before + WRITES)
             })?;
         }
         Ok(())
@@ -137,9 +137,7 @@ impl Deployment {
         for shard in &shards {
             let goal = offset(&self.servers[shard.primary])?;
             for replica in shard.replicas.iter().map(|replica| &self.servers[*replica]) {
-                try_until("the replica catches up", || {
-                    Ok((offset(replica)? >= goal).then_some(()))
-                })?;
+                try_wait_until("the replica catches up", || Ok(offset(replica)? >= goal))?;
             }
         }
         Ok(shards)
