@@ -57,6 +57,18 @@ impl Client {
         self.call(&words.split(' ').collect::<Vec<_>>())
     }
 
+    /// Sends lines as one pipeline, and returns their replies formatted by [`show`].
+    pub fn lines<L: AsRef<str>>(&mut self, lines: &[L]) -> Vec<String> {
+        self.send(&requests(lines.iter().map(AsRef::as_ref)));
+        self.replies(lines.len())
+    }
+
+    /// Sends a line whose reply must be `+OK`.
+    #[track_caller]
+    pub fn ok(&mut self, words: &str) {
+        assert_eq!(self.line(words), "+OK", "{words}");
+    }
+
     /// Like [`Client::line`], for an integer reply.
     pub fn integer(&mut self, words: &str) -> i64 {
         match self.ask(&words.split(' ').collect::<Vec<_>>()) {
@@ -107,6 +119,11 @@ impl Client {
         self.try_read().expect("a reply, but the connection was closed")
     }
 
+    /// Reads this many replies, formatted by [`show`].
+    pub fn replies(&mut self, count: usize) -> Vec<String> {
+        (0..count).map(|_| show(&self.read())).collect()
+    }
+
     /// Reads one reply; `None` once the connection is closed.
     pub fn try_read(&mut self) -> Option<Value> {
         self.0.try_reply().expect("a reply")
@@ -135,6 +152,13 @@ impl Client {
     pub fn finish(&mut self) {
         // The server may have closed first.
         let _ = self.stream.shutdown(Shutdown::Write);
+    }
+
+    /// Sends bytes, half-closes the connection, and returns [`Client::rest`].
+    pub fn exchange(mut self, bytes: &[u8]) -> String {
+        self.send(bytes);
+        self.finish();
+        self.rest()
     }
 
     /// How long a PING takes.
@@ -185,6 +209,25 @@ pub fn show(value: &Value) -> String {
         Value::BigNumber(bytes) => format!("({}", text(bytes)),
         Value::Verbatim { text: bytes, .. } => text(bytes),
         Value::Attributed { value, .. } => show(value),
+    }
+}
+
+/// The elements of a reply that must be an array.
+#[track_caller]
+pub fn items(value: Value) -> Vec<Value> {
+    if let Value::Array(items) = value { items } else { panic!("no array: {}", show(&value)) }
+}
+
+/// Asserts that two servers give the same reply to each line, sent to one and then to the other.
+#[track_caller]
+pub fn assert_same_replies<L: AsRef<str>>(
+    ours: &mut Client,
+    theirs: &mut Client,
+    lines: impl IntoIterator<Item = L>,
+) {
+    for line in lines {
+        let line = line.as_ref();
+        assert_eq!(ours.line(line), theirs.line(line), "{line}");
     }
 }
 

@@ -14,16 +14,11 @@ pub(crate) fn log_in(port: u16, user: &str) -> Client {
     client
 }
 
-#[track_caller]
-pub(crate) fn ok(client: &mut Client, line: &str) {
-    assert_eq!(client.line(line), "+OK", "{line}");
-}
-
 /// A server with the user `app`, and an unrestricted client.
 fn with_app(rules: &str) -> (Server, Client) {
     let server = Server::start();
     let mut admin = server.client();
-    ok(&mut admin, &format!("ACL SETUSER app on >pw {rules}"));
+    admin.ok(&format!("ACL SETUSER app on >pw {rules}"));
     (server, admin)
 }
 
@@ -31,15 +26,15 @@ fn with_app(rules: &str) -> (Server, Client) {
 fn a_change_applies_to_connected_clients_in_both_directions() {
     let (server, mut admin) = with_app("+@all ~* &*");
     let mut app = log_in(server.port, "app");
-    ok(&mut admin, "ACL SETUSER app resetkeys ~a");
+    admin.ok("ACL SETUSER app resetkeys ~a");
     assert_eq!([app.line("GET a"), app.line("GET b")], ["(null)", KEY_DENIED]);
-    ok(&mut admin, "ACL SETUSER app allkeys off");
+    admin.ok("ACL SETUSER app allkeys off");
     assert_eq!(app.line("GET b"), "(null)");
     assert!(admin.line("CLIENT LIST USER app").contains(" cmd=get user=app "));
     // The sessions of the default user must follow it through a change of `requirepass`.
     let mut other = server.client();
-    ok(&mut other, "CONFIG SET requirepass pw");
-    ok(&mut admin, "ACL SETUSER default -get");
+    other.ok("CONFIG SET requirepass pw");
+    admin.ok("ACL SETUSER default -get");
     assert!(other.line("GET a").starts_with("-NOPERM User default has no permissions to run"));
     assert_eq!(admin.line("CLIENT KILL USER app"), ":1");
     assert_eq!(app.rest(), "");
@@ -50,12 +45,11 @@ fn a_blocked_client_takes_no_element_after_losing_access() {
     let (server, mut admin) = with_app("+@all ~*");
     let denied = format!("{KEY_DENIED}\\r\\n");
     for (change, rest) in [("ACL SETUSER app resetkeys", &*denied), ("ACL DELUSER app", "")] {
-        ok(&mut admin, "ACL SETUSER app allkeys");
+        admin.ok("ACL SETUSER app allkeys");
         let mut app = log_in(server.port, "app");
         app.send(&requests(["BLPOP list 0"]));
         admin.wait_for_info("blocked_clients", "1");
-        admin.send(&requests([change, "RPUSH list x", "LPOP list"]));
-        assert_eq!([(); 3].map(|()| show(&admin.read()))[2], "x", "{change}");
+        assert_eq!(admin.lines(&[change, "RPUSH list x", "LPOP list"])[2], "x", "{change}");
         app.finish();
         assert_eq!(app.rest(), rest);
     }
@@ -65,11 +59,11 @@ fn a_blocked_client_takes_no_element_after_losing_access() {
 fn a_paused_request_is_checked_when_it_runs() {
     let (server, mut admin) = with_app("+@all ~*");
     let mut app = log_in(server.port, "app");
-    ok(&mut admin, "CLIENT PAUSE 600000 WRITE");
+    admin.ok("CLIENT PAUSE 600000 WRITE");
     app.send(&requests(["SET a 1"]));
     admin.wait_for_info("blocked_clients", "1");
-    ok(&mut admin, "ACL SETUSER app resetkeys");
-    ok(&mut admin, "CLIENT UNPAUSE");
+    admin.ok("ACL SETUSER app resetkeys");
+    admin.ok("CLIENT UNPAUSE");
     assert_eq!(show(&app.read()), KEY_DENIED);
 }
 
@@ -91,7 +85,7 @@ fn subscribers_and_monitors_are_closed_when_they_lose_access() {
         assert!(!client.line(line).starts_with('-'));
         client
     });
-    ok(&mut admin, "ACL SETUSER app resetchannels &a &p? -monitor");
+    admin.ok("ACL SETUSER app resetchannels &a &p? -monitor");
     assert_eq!(admin.line("PUBLISH a secret"), ":1");
     for mut client in closed {
         assert!(!client.rest().contains("secret"));
@@ -104,8 +98,8 @@ fn broadcast_tracking_names_only_readable_keys() {
     let (server, mut admin) = with_app("+@all ~a* %W~b*");
     let mut app = log_in(server.port, "app");
     app.line("HELLO 3");
-    ok(&mut app, "CLIENT TRACKING ON BCAST");
-    ok(&mut admin, "MSET a1 x b1 x c1 x");
+    app.ok("CLIENT TRACKING ON BCAST");
+    admin.ok("MSET a1 x b1 x c1 x");
     assert_eq!(show(&app.read()), ">[invalidate [a1]]");
 }
 
@@ -115,9 +109,9 @@ fn users_survive_a_rewrite_and_a_restart() {
     let mut server = ServerOptions::new(Program::Holdfast).config(directives).start();
     let mut admin = log_in(server.port, "default");
     assert_eq!(admin.line("ACL DELUSER old"), ":1");
-    ok(&mut admin, "ACL SETUSER new on >pw ~it's (%R~b +get db=1)");
-    ok(&mut admin, "ACL SETUSER default -flushall");
-    ok(&mut admin, "CONFIG REWRITE");
+    admin.ok("ACL SETUSER new on >pw ~it's (%R~b +get db=1)");
+    admin.ok("ACL SETUSER default -flushall");
+    admin.ok("CONFIG REWRITE");
     let users = admin.line("ACL LIST");
     server.process.kill();
     server.restart();
@@ -143,7 +137,7 @@ fn an_acl_file_is_loaded_entirely_or_not_at_all() {
     fs::remove_file(&file).expect("a file");
     assert!(a.line("ACL LOAD").starts_with("-ERR Error loading ACLs, opening file 'users.acl'"));
     assert_eq!(a.line("ACL LIST"), users);
-    ok(&mut a, "ACL SAVE");
+    a.ok("ACL SAVE");
     let saved = fs::read_to_string(&file).expect("it is saved");
     assert_eq!(format!("[{}]", saved.trim_end().replace('\n', " ")), users);
     // The client that deletes its own user still gets the reply.
@@ -167,11 +161,11 @@ fn passwords_reach_no_log_and_no_process_title() {
     let arguments: Vec<&str> = arguments.iter().flat_map(|words| words.split(' ')).collect();
     let server = Server::with(&[&arguments[..], &["--loglevel", "debug"]].concat());
     let (mut monitor, mut client) = (server.client(), server.client());
-    ok(&mut monitor, "MONITOR");
+    monitor.ok("MONITOR");
     for line in ["AUTH app secret2", "HELLO 2 AUTH app secret1", "ACL SETUSER b >secret3", "PING"] {
         client.line(line);
     }
-    let monitored = [(); 3].map(|()| show(&monitor.read())).concat();
+    let monitored = monitor.replies(3).concat();
     let (slow, denied) = (client.line("SLOWLOG GET -1"), client.line("ACL LOG"));
     assert!(monitored.contains("PING") && slow.contains("SETUSER") && denied.contains("auth"));
     for text in [monitored, slow, denied, server.dir.log(), server.proc("cmdline")] {

@@ -1,6 +1,6 @@
 //! Replication, recovery and failover with the minimal users that Redis documents.
 
-use crate::acl::{log_in, ok};
+use crate::acl::log_in;
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
 use std::fs;
 use testkit::{Program, Server, ServerOptions, until, wait_until};
@@ -145,7 +145,7 @@ fn a_sentinel_saves_its_users() {
     let mut old = log_in(sentinel.port, "old");
     assert!(old.line("SENTINEL MASTERS").contains("run the 'sentinel|masters' command"));
     assert_eq!([admin.line("ACL DELUSER old"), old.rest()], [":1", ""]);
-    ok(&mut admin, "ACL SETUSER app on >pw +sentinel|masters");
+    admin.ok("ACL SETUSER app on >pw +sentinel|masters");
     sentinel.process.kill();
     // The saved users must not keep an edited `requirepass` from taking effect.
     let saved = fs::read_to_string(sentinel.config_file()).expect("a file");
@@ -153,7 +153,7 @@ fn a_sentinel_saves_its_users() {
     sentinel.restart();
     assert_eq!(log_in(sentinel.port, "app").line("SENTINEL MASTERS"), "[]");
     let mut admin = sentinel.client();
-    ok(&mut admin, "AUTH new");
+    admin.ok("AUTH new");
     assert_eq!(admin.line("ACL USERS"), "[app default]");
 }
 
@@ -164,12 +164,12 @@ fn a_sentinel_loads_and_saves_an_acl_file() {
     let options = ServerOptions::new(Program::Holdfast).sentinel("aclfile users.acl");
     let sentinel = options.try_start_in(dir).expect("it starts");
     let (mut admin, mut app) = (sentinel.client(), log_in(sentinel.port, "app"));
-    ok(&mut admin, "ACL SETUSER saved");
-    ok(&mut admin, "ACL SAVE");
+    admin.ok("ACL SETUSER saved");
+    admin.ok("ACL SAVE");
     let file = sentinel.dir.file("users.acl");
     let saved = fs::read_to_string(&file).expect("a file");
     fs::write(&file, saved.replace("user app", "user renamed")).expect("a file");
-    ok(&mut admin, "ACL LOAD");
+    admin.ok("ACL LOAD");
     assert_eq!([admin.line("ACL USERS"), app.rest()], ["[default renamed saved]", ""]);
 }
 

@@ -2,7 +2,7 @@
 
 mod random_users;
 
-use crate::acl::{KEY_DENIED, log_in, ok};
+use crate::acl::{KEY_DENIED, log_in};
 use crate::support::proxy::{proxy, start_pool};
 use testkit::client::Client;
 use testkit::{Program, Server, ServerOptions, ports, until, wait_for_port};
@@ -11,17 +11,17 @@ use testkit::{Program, Server, ServerOptions, ports, until, wait_for_port};
 fn cluster_node(arguments: &[&str]) -> (Server, Client) {
     let node = Server::with(&[&["--cluster-enabled", "yes"], arguments].concat());
     let mut admin = node.client();
-    ok(&mut admin, "CLUSTER ADDSLOTSRANGE 0 16383");
+    admin.ok("CLUSTER ADDSLOTSRANGE 0 16383");
     (node, admin)
 }
 
 /// Creates, restricts and deletes users while their clients are connected to `port`.
 fn assert_enforced(port: u16, admin: &mut Client) {
     let mut default = Client::connect(port);
-    ok(&mut default, "MSET a1 x b1 y");
-    ok(admin, "ACL SETUSER a on >pw ~a* &news +@all");
-    ok(admin, "ACL SETUSER b on >pw ~b* +@all");
-    ok(admin, "ACL SETUSER default off");
+    default.ok("MSET a1 x b1 y");
+    admin.ok("ACL SETUSER a on >pw ~a* &news +@all");
+    admin.ok("ACL SETUSER b on >pw ~b* +@all");
+    admin.ok("ACL SETUSER default off");
     // Authenticated connections to the server exist by now, for a proxy that would share them.
     let (mut a, mut b) = (log_in(port, "a"), log_in(port, "b"));
     assert_eq!([a.line("GET a1"), a.line("GET b1")], ["x", KEY_DENIED]);
@@ -35,8 +35,8 @@ fn assert_enforced(port: u16, admin: &mut Client) {
     assert!(unknown.line("HELLO 3 SETNAME auth AUTH b pw").contains("proto: :3"));
     assert_eq!(unknown.line("ACL WHOAMI"), "b");
     // A connection on which one user has watched keys must not serve the next.
-    ok(&mut unknown, "WATCH b1");
-    ok(&mut unknown, "AUTH a pw");
+    unknown.ok("WATCH b1");
+    unknown.ok("AUTH a pw");
     assert_eq!(unknown.line("BLPOP b1 0"), KEY_DENIED);
     assert_eq!(unknown.line("RESET"), "+RESET");
     assert!(unknown.line("GET a1").starts_with("-NOAUTH"));
@@ -44,7 +44,7 @@ fn assert_enforced(port: u16, admin: &mut Client) {
     let mut subscriber = log_in(port, "a");
     assert!(subscriber.line("SUBSCRIBE other").starts_with("-NOPERM"));
     assert_eq!(subscriber.line("SUBSCRIBE news"), "[subscribe news :1]");
-    ok(admin, "ACL SETUSER a resetkeys resetchannels");
+    admin.ok("ACL SETUSER a resetkeys resetchannels");
     assert_eq!([a.line("GET a1"), subscriber.rest()], [KEY_DENIED, ""]);
     assert_eq!(admin.line("ACL DELUSER b"), ":1");
     b.send(b"GET b1\r\n");
@@ -57,7 +57,7 @@ fn at_a_cluster_proxy_port() {
     let port = ports::reserve();
     let (_node, mut admin) = cluster_node(&["--cluster-proxy-port", &port.to_string()]);
     assert_enforced(port, &mut admin);
-    ok(&mut admin, "ACL SETUSER default on resetpass >pw resetkeys");
+    admin.ok("ACL SETUSER default on resetpass >pw resetkeys");
     let mut default = until("the proxy knows the password", || {
         let mut client = Client::connect(port);
         (client.line("AUTH pw") == "+OK").then_some(client)
@@ -69,7 +69,7 @@ fn at_a_cluster_proxy_port() {
 #[test]
 fn at_a_standalone_cluster_proxy_with_a_user_of_its_own() {
     let (node, mut admin) = cluster_node(&[]);
-    ok(&mut admin, "ACL SETUSER proxy on >pw +cluster|slots");
+    admin.ok("ACL SETUSER proxy on >pw +cluster|slots");
     let seed = format!("127.0.0.1:{}", node.port);
     let proxy = proxy(&["--cluster", &seed, "--user", "proxy", "--pass", "pw"]);
     assert_enforced(proxy.port, &mut admin);
@@ -79,7 +79,7 @@ fn at_a_standalone_cluster_proxy_with_a_user_of_its_own() {
 fn at_the_proxy_port_of_a_sentinel() {
     let (server, port) = (Server::start(), ports::reserve());
     let mut admin = server.client();
-    ok(&mut admin, "ACL SETUSER sentinel on >pw allchannels +@all");
+    admin.ok("ACL SETUSER sentinel on >pw allchannels +@all");
     let config = format!(
         "sentinel monitor db 127.0.0.1 {} 1\nsentinel proxy-port db {port}\n\
          sentinel auth-user db sentinel\nsentinel auth-pass db pw",
@@ -94,7 +94,7 @@ fn at_the_proxy_port_of_a_sentinel() {
 fn a_pool_has_the_permissions_of_the_default_user() {
     let server = Server::with(&["--requirepass", "pw"]);
     let mut admin = log_in(server.port, "default");
-    ok(&mut admin, "ACL SETUSER other on >pw +ping");
+    admin.ok("ACL SETUSER other on >pw +ping");
     let pool = start_pool(|port| {
         format!(
             "pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n  redis_auth: pw\n  servers:\n   \
@@ -105,9 +105,9 @@ fn a_pool_has_the_permissions_of_the_default_user() {
     let mut client = pool.client();
     assert!(client.line("AUTH other pw").starts_with("-WRONGPASS"));
     assert!(client.line("GET a").starts_with("-NOAUTH"));
-    ok(&mut client, "AUTH pw");
-    ok(&mut client, "SET a 1");
-    ok(&mut admin, "ACL SETUSER default resetkeys");
+    client.ok("AUTH pw");
+    client.ok("SET a 1");
+    admin.ok("ACL SETUSER default resetkeys");
     assert_eq!(client.line("GET a"), KEY_DENIED);
 }
 
@@ -116,10 +116,10 @@ fn users_that_have_left_do_not_fill_maxclients() {
     let (node, mut admin) = cluster_node(&["--maxclients", "20"]);
     let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", node.port)]);
     for user in (0..100).map(|n| format!("user{n}")) {
-        ok(&mut admin, &format!("ACL SETUSER {user} on >pw ~* +@all"));
+        admin.ok(&format!("ACL SETUSER {user} on >pw ~* +@all"));
         let mut client = log_in(proxy.port, &user);
-        ok(&mut client, "SET a 1");
-        ok(&mut client, "QUIT");
+        client.ok("SET a 1");
+        client.ok("QUIT");
         assert_eq!(client.rest(), "");
     }
 }
@@ -129,11 +129,11 @@ fn a_transaction_does_not_run_after_its_user_has_lost_multi() {
     let port = ports::reserve();
     let (_node, mut admin) = cluster_node(&["--cluster-proxy-port", &port.to_string()]);
     for watch in ["UNWATCH", "WATCH n"] {
-        ok(&mut admin, "ACL SETUSER app on >pw ~* +@all");
+        admin.ok("ACL SETUSER app on >pw ~* +@all");
         let mut app = log_in(port, "app");
         let replies = [watch, "MULTI", "INCR n"].map(|line| app.line(line));
         assert_eq!(replies, ["+OK", "+OK", "+QUEUED"]);
-        ok(&mut admin, "ACL SETUSER app -multi");
+        admin.ok("ACL SETUSER app -multi");
         let reply = app.line("EXEC");
         assert!(
             reply.starts_with("-EXECABORT Transaction discarded because of: NOPERM"),

@@ -171,7 +171,7 @@ fn an_aof_write_error_rejects_writes_until_a_rewrite() {
         // A client whose write has an unknown outcome is disconnected.
         let mut client = server.client();
         client.send(&requests([format!("SET key {value}").as_str()]));
-        let reply = client.try_read().map_or(String::new(), |reply| testkit::client::show(&reply));
+        let reply = client.rest_or_reply();
         (reply != "+OK").then_some(reply)
     });
     let refused = refused.expect("32 KiB are soon full");

@@ -4,12 +4,11 @@ use crate::support::admin::Nodes;
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
-use testkit::client::{Client, show};
+use testkit::client::{Client, items, show};
 use testkit::connection::text;
 use testkit::{
     Process, Program, Server, ServerOptions, TestDir, holdfast, ports, until, wait_until,
 };
-use wire::value::Value;
 
 /// The slot of the hash tag `{b}`, which the first of two nodes owns.
 const SLOT: u16 = 3300;
@@ -32,7 +31,7 @@ fn client(server: &Server) -> Client {
 }
 
 fn ok(server: &Server, line: &str) {
-    assert_eq!(client(server).line(line), "+OK", "{line}");
+    client(server).ok(line);
 }
 
 fn id(server: &Server) -> String {
@@ -46,9 +45,8 @@ fn wait_for(server: &Server, line: &str, part: &str) {
 /// The state and the message of a node's newest job, once it has ended.
 fn outcome(server: &Server) -> String {
     until("the job ends", || {
-        let jobs = client(server).ask(&["CLUSTER", "GETSLOTMIGRATIONS"]);
-        let Value::Array(jobs) = jobs else { panic!("{}", show(&jobs)) };
-        let Value::Array(fields) = jobs.first()? else { panic!("a job is not an array") };
+        let jobs = items(client(server).ask(&["CLUSTER", "GETSLOTMIGRATIONS"]));
+        let fields = items(jobs.into_iter().next()?);
         let (state, message) = (text(&fields[17]), text(&fields[19]));
         let has_ended = ["success", "failed", "cancelled"].contains(&&*state);
         has_ended.then(|| format!("{state} {message}").trim_end().to_string())
@@ -194,7 +192,7 @@ fn writes_transactions_and_scripts_during_the_copy_are_redirected_once_and_kept(
     loop {
         let rename = format!("EVAL {script} 3 {{b}}{done} {{b}}renamed{done} {{b}}count");
         let lines = ["MULTI", &rename, &format!("RPUSH {{b}}list {done}"), "EXEC"];
-        let replies: Vec<String> = writer.pipeline(&lines).unwrap().iter().map(show).collect();
+        let replies = writer.lines(&lines);
         if replies.contains(&pair.moved()) {
             break;
         }

@@ -117,10 +117,7 @@ fn half_sent(up: &Up, whole: &[u8]) -> Vec<Client> {
         })
         .collect();
     for cut in [3, 8, HEADER / 2, HEADER - 1] {
-        let mut client = Client::connect(up.port + 10_000);
-        client.send(&whole[..cut]);
-        client.finish();
-        assert_eq!(client.rest(), "");
+        assert_eq!(Client::connect(up.port + 10_000).exchange(&whole[..cut]), "");
     }
     for seed in 2..200 {
         let mut client = Client::connect(up.port + 10_000);

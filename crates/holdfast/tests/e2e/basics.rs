@@ -1,7 +1,7 @@
 //! Basic key commands, with every way of framing a request.
 
 use testkit::Server;
-use testkit::client::{request, requests, show};
+use testkit::client::{request, requests};
 use wire::value::Value;
 
 #[test]
@@ -83,16 +83,9 @@ fn set_accepts_its_options_and_rejects_conflicting_ones() {
 fn ten_thousand_requests_in_one_write_are_answered_in_order() {
     let server = Server::start();
     let mut client = server.client();
-    let many: Vec<u8> = (0..10_000)
-        .flat_map(|n| {
-            let key = format!("key:{n}");
-            [request(&["SET", &key, &n.to_string()]), request(&["GET", &key])].concat()
-        })
-        .collect();
-    client.send(&many);
-    for n in 0..10_000 {
-        assert_eq!(show(&client.read()), "+OK");
-        assert_eq!(show(&client.read()), n.to_string());
+    let lines = (0..10_000).flat_map(|n| [format!("SET key:{n} {n}"), format!("GET key:{n}")]);
+    for (n, replies) in client.lines(&Vec::from_iter(lines)).chunks(2).enumerate() {
+        assert_eq!(replies, ["+OK", &n.to_string()]);
     }
     assert_eq!(client.line("DBSIZE"), ":10000");
 }
@@ -107,8 +100,7 @@ fn requests_split_at_any_byte_are_parsed_identically() {
         // A reply from another connection shows that the first piece has been read by then.
         assert_eq!(server.client().line("PING"), "+PONG");
         client.send(&bytes[cut..]);
-        let replies: Vec<String> = (0..4).map(|_| show(&client.read())).collect();
-        assert_eq!(replies, ["+OK", ":2", "2", ":1"], "cut at {cut}");
+        assert_eq!(client.replies(4), ["+OK", ":2", "2", ":1"], "cut at {cut}");
     }
 }
 
@@ -119,11 +111,9 @@ fn inline_requests_are_lines() {
     client.send(
         b"\r\n\n  \r\nPING\r\nset  'a b'\t\"\\x41\\n\\\"\"\nGET 'a b'\r\n*0\r\n*-1\r\nDBSIZE\n",
     );
-    let replies: Vec<String> = (0..4).map(|_| show(&client.read())).collect();
-    assert_eq!(replies, ["+PONG", "+OK", "A\n\"", ":1"]);
+    assert_eq!(client.replies(4), ["+PONG", "+OK", "A\n\"", ":1"]);
     client.send(&[&b"ECHO x\r\n"[..], &request(&["PING"]), b"ECHO y\r\n"].concat());
-    let replies: Vec<String> = (0..3).map(|_| show(&client.read())).collect();
-    assert_eq!(replies, ["x", "+PONG", "y"]);
+    assert_eq!(client.replies(3), ["x", "+PONG", "y"]);
 }
 
 #[test]

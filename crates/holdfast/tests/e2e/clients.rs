@@ -8,8 +8,7 @@ fn client_list_has_the_fields_of_redis_7_2_and_then_newer_ones() {
     let server = Server::start();
     let mut client = server.client();
     let mut other = server.client();
-    other.send(&requests(["MULTI", "SET k 1", "PING"]));
-    (0..3).for_each(|_| drop(other.read()));
+    other.lines(&["MULTI", "SET k 1", "PING"]);
     let fields = "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free \
                   argv-mem multi-mem rbs rbp obl oll omem tot-mem events cmd user redir resp \
                   lib-name lib-ver \
@@ -94,8 +93,7 @@ fn client_pause_delays_requests_and_expiry() {
     let list = admin.line("CLIENT LIST");
     assert_eq!(list.lines().count(), 4, "{list}");
     assert_eq!(admin.line("CLIENT UNPAUSE"), "+OK");
-    let rest: Vec<String> = (0..5).map(|_| show(&writer.read())).collect();
-    assert_eq!(rest, ["+OK", "2", "+OK", "+QUEUED", "[:3]"]);
+    assert_eq!(writer.replies(5), ["+OK", "2", "+OK", "+QUEUED", "[:3]"]);
     reader.wait_for_info("expired_keys", "1");
     // A pause of all commands, with a timeout.
     assert_eq!(admin.line("CLIENT PAUSE 150"), "+OK");

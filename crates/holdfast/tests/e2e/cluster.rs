@@ -346,34 +346,29 @@ fn a_transaction_stays_in_one_slot_of_its_node() {
     }
     let [(_, one), (_, two)] = &here[..2] else { panic!("two keys of the first node") };
     let (slot, elsewhere) = &there[0];
-    let run = |client: &mut Client, lines: &[String]| -> Vec<String> {
-        lines.iter().map(|line| client.line(line)).collect()
-    };
-    let lines = ["MULTI".into(), format!("SET {one} 1"), format!("GET {one}"), "EXEC".into()];
-    assert_eq!(run(&mut client, &lines), ["+OK", "+QUEUED", "+QUEUED", "[+OK 1]"]);
+    let mut run = |lines: &[&str]| Vec::from_iter(lines.iter().map(|line| client.line(line)));
+    let lines = ["MULTI", &format!("SET {one} 1"), &format!("GET {one}"), "EXEC"];
+    assert_eq!(run(&lines), ["+OK", "+QUEUED", "+QUEUED", "[+OK 1]"]);
     // A command that is rejected when queued aborts the transaction.
-    let lines = ["MULTI".into(), format!("SET {elsewhere} 1"), "EXEC".into(), "EXEC".into()];
-    let replies = run(&mut client, &lines);
+    let replies = run(&["MULTI", &format!("SET {elsewhere} 1"), "EXEC", "EXEC"]);
     assert!(replies[1].starts_with(&format!("-MOVED {slot} 127.0.0.1:")), "{replies:?}");
     let aborted = "-EXECABORT Transaction discarded because of previous errors.";
     assert_eq!(replies[2..], [aborted, "-ERR EXEC without MULTI"]);
-    let lines = ["MULTI".into(), format!("MSET {one} 1 {two} 2"), "EXEC".into()];
+    let lines = ["MULTI", &format!("MSET {one} 1 {two} 2"), "EXEC"];
     let crossing = "-CROSSSLOT Keys in request don't hash to the same slot";
-    assert_eq!(run(&mut client, &lines), ["+OK", crossing, aborted]);
+    assert_eq!(run(&lines), ["+OK", crossing, aborted]);
     // Each command is valid alone, but not in one transaction with the others.
-    let lines = [
-        "MULTI".into(),
-        format!("SET {one} 2"),
-        format!("SET {two} 2"),
-        "EXEC".into(),
-        "EXEC".into(),
-        format!("GET {one}"),
-    ];
-    let replies = run(&mut client, &lines);
+    let replies = run(&[
+        "MULTI",
+        &format!("SET {one} 2"),
+        &format!("SET {two} 2"),
+        "EXEC",
+        "EXEC",
+        &format!("GET {one}"),
+    ]);
     assert_eq!(replies[3..], [crossing, "-ERR EXEC without MULTI", "1"]);
     // The control plane cannot reply in time to keep the order of the replies.
-    let lines = ["MULTI", "CLUSTER BUMPEPOCH", "CLUSTER MYID", "EXEC"];
-    let replies: Vec<String> = lines.iter().map(|line| client.line(line)).collect();
+    let replies = run(&["MULTI", "CLUSTER BUMPEPOCH", "CLUSTER MYID", "EXEC"]);
     assert!(replies[3].starts_with("[-ERR Command not allowed inside a transaction "));
     assert!(client.line("CLUSTER HELP").contains("KEYSLOT"));
 }

@@ -9,7 +9,7 @@ use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::Command;
-use testkit::client::{Client, requests, show};
+use testkit::client::Client;
 use testkit::{Process, Program, Server, holdfast, wait_until};
 
 /// Counts how often a node saves nodes.conf, which it replaces each time.
@@ -43,9 +43,7 @@ fn slot_migration_saves_nodes_conf_rarely() {
     let saves = Saves::of(&nodes.nodes[0].dir.data());
     let (mut first, mut second) = (Client::connect(nodes.port), Client::connect(nodes.port + 1));
     let all = |client: &mut Client, slots: std::ops::Range<u16>, how: &str| -> Vec<String> {
-        let lines = slots.clone().map(|slot| format!("CLUSTER SETSLOT {slot} {how}"));
-        client.send(&requests(lines.collect::<Vec<_>>().iter().map(String::as_str)));
-        slots.map(|_| show(&client.read())).collect()
+        client.lines(&Vec::from_iter(slots.map(|slot| format!("CLUSTER SETSLOT {slot} {how}"))))
     };
     // The replies come in order: slots up to 5460 belong to the first node.
     let replies = all(&mut first, 5440..5525, &format!("IMPORTING {b}"));

@@ -151,14 +151,10 @@ fn deferred_replies_keep_their_order() {
     let server = Server::start();
     let mut client = server.client();
     client.send(&requests(["CLIENT REPLY SKIP", "SAVE", "ECHO a", "SAVE", "ECHO b"]));
-    assert_eq!(
-        [show(&client.read()), show(&client.read()), show(&client.read())],
-        ["a", "+OK", "b"]
-    );
+    assert_eq!(client.replies(3), ["a", "+OK", "b"]);
     let port = ports::reserve();
     let lines = ["MULTI", &format!("CONFIG SET port {port}"), "PING", "EXEC", "ECHO c"];
-    client.send(&requests(lines));
-    let replies: Vec<String> = (0..5).map(|_| show(&client.read())).collect();
+    let replies = client.lines(&lines);
     assert!(replies[3].starts_with("[-ERR CONFIG SET failed") && replies[3].ends_with("+PONG]"));
     assert_eq!(replies[4], "c");
 }

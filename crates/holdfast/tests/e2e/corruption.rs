@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
-use testkit::client::{request, requests};
+use testkit::client::requests;
 use testkit::{
     Program, Server, ServerOptions, TestDir, holdfast, ports, run_with_input, wait_until,
 };
@@ -106,9 +106,7 @@ fn a_full_disk_stops_writes_but_not_reads() {
     assert!(server.dir.log().contains("Background saving error: "));
 
     // A server that cannot save also refuses a graceful shutdown.
-    client.send(&request(&["SHUTDOWN"]));
-    let error = "-ERR Errors trying to SHUTDOWN. Check logs.";
-    assert_eq!(client.rest_or_reply(), error);
+    assert_eq!(client.line("SHUTDOWN"), "-ERR Errors trying to SHUTDOWN. Check logs.");
     assert_eq!(client.line("GET a"), "5");
 
     // Once there is space again, a successful save re-enables writes.

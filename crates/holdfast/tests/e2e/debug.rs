@@ -3,7 +3,7 @@
 use crate::support::debug::OPEN;
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
-use testkit::client::show;
+use testkit::client::{items, requests, show};
 use testkit::{Program, Server, TestDir, wait_until};
 use wire::value::Value;
 
@@ -45,7 +45,7 @@ fn latency_events_are_recorded() {
     let slept = std::time::Instant::now();
     client.line("DEBUG SLEEP 0.05");
     assert!(slept.elapsed().as_millis() >= 50);
-    let Value::Array(latest) = client.ask(&["LATENCY", "LATEST"]) else { panic!("an array") };
+    let latest = items(client.ask(&["LATENCY", "LATEST"]));
     let Value::Array(fields) = &latest[0] else { panic!("an array") };
     let fields: Vec<String> = fields.iter().map(show).collect();
     assert_eq!((fields[0].as_str(), &fields[2]), ("command", &fields[3]));
@@ -79,9 +79,7 @@ fn debug_reload_preserves_the_data() {
         assert_eq!(client.line(line), "+QUEUED");
     }
     assert_eq!(client.line("EXEC"), "[+OK +OK 1]");
-    client.send(&testkit::client::requests(["DEBUG RELOAD", "SET after 1", "GET after"]));
-    let replies: Vec<String> = (0..3).map(|_| show(&client.read())).collect();
-    assert_eq!(replies, ["+OK", "+OK", "1"]);
+    assert_eq!(client.lines(&["DEBUG RELOAD", "SET after 1", "GET after"]), ["+OK", "+OK", "1"]);
 }
 
 #[test]
@@ -89,7 +87,7 @@ fn a_crash_leaves_a_report() {
     for (how, signal) in [("SEGFAULT", 11), ("PANIC", 6)] {
         let mut server = Server::with(&OPEN);
         let mut client = server.client();
-        client.send(&testkit::client::requests([format!("DEBUG {how}").as_str()]));
+        client.send(&requests([format!("DEBUG {how}").as_str()]));
         assert_eq!(client.rest(), "");
         let status = server.process.wait();
         assert_eq!(status.signal(), Some(signal), "{how}");
@@ -102,7 +100,7 @@ fn a_crash_leaves_a_report() {
     let name = logfile.to_string_lossy().into_owned();
     let mut server =
         Server::of(Program::Holdfast, dir, &[&OPEN[..], &["--logfile", &name]].concat());
-    server.client().send(&testkit::client::requests(["DEBUG SEGFAULT"]));
+    server.client().send(&requests(["DEBUG SEGFAULT"]));
     server.process.wait();
     wait_until("the report is in the file", || {
         let log = fs::read_to_string(&logfile).expect("a log");

@@ -9,7 +9,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
-use testkit::client::{Client, show};
+use testkit::client::{Client, items, show};
 use testkit::{Program, Server, ServerOptions, TestDir, ports, until, wait_until};
 use wire::value::Value;
 
@@ -36,12 +36,9 @@ impl Event {
 
 /// Newest first.
 fn history(port: u16) -> Vec<Event> {
-    let Value::Array(events) = Client::connect(port).ask(&["EVENTLOG", "GET"]) else { panic!() };
-    let event = |event: &Value| {
-        let Value::Array(fields) = event else { panic!("{event:?}") };
-        Event(fields.chunks(2).map(|pair| (show(&pair[0]), show(&pair[1]))).collect())
-    };
-    events.iter().map(event).collect()
+    let events = items(Client::connect(port).ask(&["EVENTLOG", "GET"]));
+    let field = |pair: &[Value]| (show(&pair[0]), show(&pair[1]));
+    events.into_iter().map(|event| Event(items(event).chunks(2).map(field).collect())).collect()
 }
 
 fn names(port: u16) -> Vec<String> {

@@ -139,8 +139,7 @@ fn survives(rdb: &[u8], load: &str) {
         let name = manner.name;
         client.repeat_until("REPLICAOF NO ONE", "+OK");
         assert_eq!(client.line("FLUSHALL"), "+OK");
-        client.send(&request(&["SET", "own", name]));
-        assert_eq!(client.rest_or_reply(), "+OK");
+        assert_eq!(client.call(&["SET", "own", name]), "+OK");
         let takes = name == "a stream that is none";
         let served = Arc::new(AtomicUsize::new(0));
         let port = serve(manner, Arc::clone(&served));

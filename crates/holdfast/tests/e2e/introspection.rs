@@ -1,20 +1,16 @@
 //! COMMAND, INFO, SLOWLOG, and CONFIG at runtime.
 
-use testkit::client::show;
+use testkit::client::{items, requests, show};
 use testkit::{Server, wait_until};
-use wire::value::Value;
 
 #[test]
 fn command_lists_the_implemented_commands() {
     let server = Server::start();
     let mut client = server.client();
     let count = client.integer("COMMAND COUNT");
-    let Value::Array(all) = client.ask(&["COMMAND"]) else { panic!("COMMAND answers an array") };
+    let all = items(client.ask(&["COMMAND"]));
     assert_eq!(all.len() as i64, count);
-    let names: Vec<String> = match client.ask(&["COMMAND", "LIST"]) {
-        Value::Array(names) => names.iter().map(show).collect(),
-        other => panic!("COMMAND LIST answered {}", show(&other)),
-    };
+    let names: Vec<String> = items(client.ask(&["COMMAND", "LIST"])).iter().map(show).collect();
     let whole = names.iter().filter(|name| !name.contains('|')).count();
     assert_eq!(whole as i64, count);
     for name in ["get", "set", "del", "incr", "ping", "config", "config|get", "info", "bgsave"] {
@@ -38,7 +34,7 @@ fn help_lists_the_implemented_subcommands() {
     let list = client.line("COMMAND LIST");
     let names: Vec<&str> = list.trim_matches(['[', ']']).split(' ').collect();
     for container in ["CLIENT", "COMMAND", "CONFIG", "LATENCY", "MEMORY", "SLOWLOG"] {
-        let Value::Array(lines) = client.ask(&[container, "HELP"]) else { panic!("{container}") };
+        let lines = items(client.ask(&[container, "HELP"]));
         let lines: Vec<String> = lines.iter().map(show).collect();
         let head = format!("+{container} <subcommand> [<arg> [value] [opt] ...].");
         assert!(lines[0].starts_with(&head), "{lines:?}");
@@ -60,7 +56,7 @@ fn info_counts_clients() {
     let server = Server::start();
     let (mut client, mut other, mut waiting) = (server.client(), server.client(), server.client());
     assert_eq!(other.line("WATCH a b"), "+OK");
-    waiting.send(&testkit::client::requests(["WAIT 1 100000"]));
+    waiting.send(&requests(["WAIT 1 100000"]));
     client.wait_for_info("blocked_clients", "1");
     for (field, value) in [
         ("connected_clients", "3"),
@@ -73,8 +69,7 @@ fn info_counts_clients() {
         assert_eq!(client.info(field), value, "{field}");
     }
     wait_until("commands are seen to be many", || {
-        client.send(&testkit::client::requests(["PING"; 500]));
-        (0..500).for_each(|_| drop(client.read()));
+        client.lines(&["PING"; 500]);
         let rate = client.number("instantaneous_ops_per_sec");
         rate > 10
     });
@@ -215,7 +210,7 @@ fn slowlog_and_latency_histograms_record_commands() {
         assert!(!client.line(line).starts_with('-'), "{line}");
     }
     assert_eq!(client.line("CONFIG SET slowlog-log-slower-than -1"), "+OK");
-    let Value::Array(entries) = client.ask(&["SLOWLOG", "GET", "-1"]) else { panic!("an array") };
+    let entries = items(client.ask(&["SLOWLOG", "GET", "-1"]));
     assert_eq!(entries.len() as i64, client.integer("SLOWLOG LEN"));
     let shown: Vec<String> = entries.iter().map(show).collect();
     assert!(shown.iter().any(|entry| entry.contains(" [GET a] 127.0.0.1:")), "{shown:?}");

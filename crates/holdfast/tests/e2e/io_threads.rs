@@ -9,11 +9,7 @@ use testkit::{Program, Server, ServerOptions, until, wait_until};
 
 /// The clients of each I/O thread.
 fn clients_by_thread(client: &mut Client) -> Vec<u64> {
-    let info = String::from_utf8_lossy(&{
-        client.send(&requests(["INFO cpu"]));
-        client.read_raw()
-    })
-    .into_owned();
+    let info = client.line("INFO cpu");
     let count = |line: &str| line.split_once(":clients=")?.1.split(',').next()?.parse().ok();
     info.lines().filter(|line| line.starts_with("io_thread_")).filter_map(count).collect()
 }

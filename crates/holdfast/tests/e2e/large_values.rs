@@ -74,9 +74,8 @@ fn large_and_small_requests_share_a_pipeline() {
     // The replies fit the socket's buffer, so one write without reading cannot block.
     client.send(&bytes);
     for n in 0..values.len() {
-        let replies: Vec<String> = (0..4).map(|_| show(&client.read())).collect();
         let [one, two] = [2 * n + 1, 2 * n + 2].map(|n| format!(":{n}"));
-        assert_eq!(replies, [&one, "+PONG", "+OK", &two]);
+        assert_eq!(client.replies(4), [&one, "+PONG", "+OK", &two]);
     }
     for (n, value) in values.iter().enumerate() {
         assert_holds(&mut client, &format!("k{n}"), value);

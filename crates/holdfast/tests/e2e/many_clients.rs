@@ -102,7 +102,7 @@ fn a_long_client_list_is_complete_and_delays_only_its_caller() {
     assert_eq!(ids(&first.line(&some)), [mine, found[0], mine]);
     // In a transaction the reply is immediate, and a suppressed reply is never sent.
     first.send(&requests(["MULTI", "CLIENT LIST", "EXEC"]));
-    (0..2).for_each(|_| drop(first.read()));
+    first.replies(2);
     let Value::Array(replies) = first.read() else { panic!("no array") };
     assert_eq!(ids(&show(&replies[0])), found);
     first.send(&requests(["CLIENT REPLY SKIP", "CLIENT LIST", "ECHO next"]));

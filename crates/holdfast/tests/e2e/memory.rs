@@ -18,10 +18,9 @@ fn fill(client: &mut Client, keys: std::ops::Range<u32>, expiry: &str) {
     let value = "v".repeat(500);
     let all: Vec<u32> = keys.collect();
     for some in all.chunks(100) {
-        let lines: Vec<String> =
-            some.iter().map(|key| format!("SET key:{key} {value}{expiry}")).collect();
-        client.send(&requests(lines.iter().map(String::as_str)));
-        some.iter().for_each(|_| drop(client.read()));
+        client.lines(&Vec::from_iter(
+            some.iter().map(|key| format!("SET key:{key} {value}{expiry}")),
+        ));
     }
 }
 

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 use testkit::Server;
-use testkit::client::{request, show};
+use testkit::client::{request, requests, show};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 /// An empty snapshot in Valkey 9's version.
@@ -33,7 +33,7 @@ fn speak(mut stream: &TcpStream, said: &[u8]) -> std::io::Result<()> {
 
 #[test]
 fn the_replication_stream_of_a_newer_primary_is_applied() {
-    let mut said: Vec<u8> = [
+    let mut said = requests([
         "SELECT 0",
         "SET a 1",
         "SET a 2 IFEQ 1",
@@ -51,10 +51,7 @@ fn the_replication_stream_of_a_newer_primary_is_applied() {
         "SET c 5 IFEQ 4",
         "PUBLISH channel a",
         "EXEC",
-    ]
-    .iter()
-    .flat_map(|line| request(&line.split(' ').collect::<Vec<_>>()))
-    .collect();
+    ]);
     // As Valkey 9.1 dumps the string "2".
     let payload = b"\0\xc0\x02P\0@\x88y-f\x86\x19?";
     let restore: [&[u8]; 5] = [b"RESTORE", b"r", b"0", payload, b"ABSTTL"];

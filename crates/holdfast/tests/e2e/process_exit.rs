@@ -8,7 +8,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use testkit::client::{Client, request};
+use testkit::client::Client;
 use testkit::{Process, Server, holdfast, ports, until, wait_until};
 
 /// The process that keeps a server's memory until its sockets are closed.
@@ -55,8 +55,7 @@ fn large() -> (Server, Keeper) {
     // The kernel may reclaim pages that hold only zeros.
     let value = "x".repeat(10 << 20);
     for key in 0..16 {
-        client.send(&request(&["SET", &key.to_string(), &value]));
-        assert_eq!(client.rest_or_reply(), "+OK");
+        assert_eq!(client.call(&["SET", &key.to_string(), &value]), "+OK");
     }
     let keeper = Keeper::of(server.process.id());
     (server, keeper)

@@ -164,10 +164,7 @@ fn a_client_that_does_not_read_slows_only_itself() {
 fn a_half_closed_client_gets_its_replies() {
     let server = Server::start();
     let pool = pool_of(&server);
-    let mut client = pool.client();
-    client.send(&requests(["SET a 1", "GET a"]));
-    client.finish();
-    assert_eq!(client.rest(), r"+OK\r\n$1\r\n1\r\n");
+    assert_eq!(pool.client().exchange(&requests(["SET a 1", "GET a"])), r"+OK\r\n$1\r\n1\r\n");
     let mut client = pool.client();
     client.send(&requests(["GET a", "QUIT", "GET a"]));
     assert_eq!(client.rest(), r"$1\r\n1\r\n+OK\r\n");

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
-use testkit::client::request;
+use testkit::client::requests;
 use testkit::{Server, TIMEOUT, wait_until};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
@@ -77,8 +77,7 @@ fn a_replica_never_acks_an_offset_that_it_failed_to_apply() {
     let mut primary: TcpStream = incoming.recv_timeout(TIMEOUT).expect("it comes");
     await_line(&hears, "ack 0");
     let query = |primary: &mut TcpStream, lines: &[&str]| {
-        let bytes: Vec<u8> =
-            lines.iter().flat_map(|line| request(&line.split(' ').collect::<Vec<_>>())).collect();
+        let bytes = requests(lines.iter().copied());
         primary.write_all(&bytes).expect("it listens");
         bytes.len()
     };

@@ -1,7 +1,7 @@
 //! Replication between Holdfast processes.
 
 use crate::support::replication::{count, follow, linked};
-use testkit::client::{requests, show};
+use testkit::client::show;
 use testkit::{Server, wait_until};
 
 #[test]
@@ -49,8 +49,7 @@ fn a_scheduled_save_waits_for_the_data() {
     let mut client = replica.client();
     client.line("DEBUG POPULATE 10000 own");
     let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
-    client.send(&requests(["BGSAVE", "BGSAVE SCHEDULE", &follow]));
-    (0..3).for_each(|_| drop(client.read()));
+    client.lines(&["BGSAVE", "BGSAVE SCHEDULE", &follow]);
     client.repeat_until("DBSIZE", ":200000");
     client.line("CONFIG SET rdb-key-save-delay 0");
     client.wait_for_info("rdb_bgsave_in_progress", "0");

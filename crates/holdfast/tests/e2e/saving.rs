@@ -6,19 +6,16 @@ use rustix::process::Signal;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::{fs, thread};
-use testkit::client::{Client, request, requests, show};
+use testkit::client::{Client, request, requests};
 use testkit::{Program, Server, TestDir, until, wait_until};
 
 /// Sets `count` keys in one pipeline: `key:N` to `value:N` and some padding.
 fn fill(client: &mut Client, count: usize, padding: usize) {
     let padding = "x".repeat(padding);
     for from in (0..count).step_by(10_000) {
-        let to = count.min(from + 10_000);
-        let bytes: Vec<u8> = (from..to)
-            .flat_map(|n| request(&["SET", &format!("key:{n}"), &format!("value:{n}{padding}")]))
-            .collect();
-        client.send(&bytes);
-        (from..to).for_each(|_| assert_eq!(show(&client.read()), "+OK"));
+        let set = |n| format!("SET key:{n} value:{n}{padding}");
+        let lines: Vec<String> = (from..count.min(from + 10_000)).map(set).collect();
+        client.lines(&lines).iter().for_each(|reply| assert_eq!(reply, "+OK"));
     }
 }
 
@@ -69,19 +66,11 @@ fn a_snapshot_under_writes_is_point_in_time() {
 fn write_on(writer: &mut Client, count: usize, stop: &AtomicBool, rounds: &AtomicUsize) {
     while !stop.load(Relaxed) {
         let round = rounds.fetch_add(1, Relaxed);
-        let bytes: Vec<u8> = (0..100)
-            .flat_map(|i| {
-                let at = (round * 100 + i) * 7919 % count;
-                let (kept, added) = (format!("key:{at}"), format!("added:{at}"));
-                requests([
-                    &*format!("SET {kept} changed"),
-                    &format!("SET {added} x"),
-                    &format!("DEL {kept}"),
-                ])
-            })
-            .collect();
-        writer.send(&bytes);
-        (0..300).for_each(|_| drop(writer.read()));
+        let change = |i| {
+            let at = (round * 100 + i) * 7919 % count;
+            [format!("SET key:{at} changed"), format!("SET added:{at} x"), format!("DEL key:{at}")]
+        };
+        writer.lines(&Vec::from_iter((0..100).flat_map(change)));
     }
 }
 
@@ -91,15 +80,10 @@ fn assert_one_moment(server: &Server, count: usize) {
     let mut client = server.client();
     let (mut kept, mut added, mut both) = (0, 0, 0);
     for from in (0..count).step_by(10_000) {
-        let bytes: Vec<u8> = (from..from + 10_000)
-            .flat_map(|n| {
-                let key = format!("key:{n}");
-                [request(&["GET", &key]), request(&["EXISTS", &format!("added:{n}")])].concat()
-            })
-            .collect();
-        client.send(&bytes);
-        for n in from..from + 10_000 {
-            let (old, new) = (show(&client.read()), show(&client.read()) == ":1");
+        let read = |n| [format!("GET key:{n}"), format!("EXISTS added:{n}")];
+        let replies = client.lines(&Vec::from_iter((from..from + 10_000).flat_map(read)));
+        for (n, pair) in (from..).zip(replies.chunks(2)) {
+            let (old, new) = (pair[0].as_str(), pair[1] == ":1");
             match (old == format!("value:{n}"), new) {
                 (true, false) => kept += 1,
                 (false, true) if old == "(null)" => added += 1,
@@ -117,9 +101,7 @@ fn a_second_save_is_refused_while_one_runs() {
     let server = Server::start();
     let mut client = server.client();
     fill(&mut client, 100_000, 100);
-    let bytes = requests(["BGSAVE", "BGSAVE", "SAVE", "BGSAVE SCHEDULE"]);
-    client.send(&bytes);
-    let replies: Vec<String> = (0..4).map(|_| show(&client.read())).collect();
+    let replies = client.lines(&["BGSAVE", "BGSAVE", "SAVE", "BGSAVE SCHEDULE"]);
     let busy = "-ERR Background save already in progress";
     let scheduled = "+Background saving scheduled";
     assert_eq!(replies, ["+Background saving started", busy, busy, scheduled]);
@@ -134,8 +116,7 @@ fn save_replies_in_order_and_does_not_block_other_clients() {
     client.send(&requests(["INCR n", "SAVE", "INCR n", "PING", "INCR n"]));
     let mut other = server.client();
     assert_eq!(other.line("PING"), "+PONG");
-    let replies: Vec<String> = (0..5).map(|_| show(&client.read())).collect();
-    assert_eq!(replies, [":1", "+OK", ":2", "+PONG", ":3"]);
+    assert_eq!(client.replies(5), [":1", "+OK", ":2", "+PONG", ":3"]);
     let server = Server::of(Program::Holdfast, server.into_dir(), &["--save", ""]);
     assert_eq!(server.client().line("GET n"), "1");
 }
@@ -195,9 +176,8 @@ fn shutdown_saves_the_last_write_despite_a_running_save() {
     let server = Server::with(&["--save", "3600 1"]);
     let mut client = server.client();
     fill(&mut client, 200_000, 50);
-    client.send(&requests(["BGSAVE", "SET key:1 last", "SET key:2 last"]));
-    assert_eq!(show(&client.read()), "+Background saving started");
-    (0..2).for_each(|_| assert_eq!(show(&client.read()), "+OK"));
+    let replies = client.lines(&["BGSAVE", "SET key:1 last", "SET key:2 last"]);
+    assert_eq!(replies, ["+Background saving started", "+OK", "+OK"]);
     let (status, dir) = server.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0));
     assert_eq!(dir.file_names(), ["dump.rdb"]);
@@ -252,8 +232,7 @@ fn flushed_keys_do_not_return_after_a_restart() {
         assert_eq!(client.line("CONFIG SET rdb-key-save-delay 60000000"), "+OK");
         assert!(client.line(busy).ends_with("started"));
         let lines = if inside { &["MULTI", "FLUSHALL", "EXEC"][..] } else { &["FLUSHALL"] };
-        client.send(&requests(lines.iter().copied()));
-        lines.iter().for_each(|_| drop(client.read()));
+        client.lines(lines);
         let server = Server::of(Program::Holdfast, server.stop(Signal::KILL).1, &[]);
         assert_eq!(server.client().line("DBSIZE"), left);
     }

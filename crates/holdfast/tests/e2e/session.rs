@@ -36,9 +36,7 @@ fn a_password_is_asked_for_before_anything_else() {
     assert_eq!(second.line("GET a"), "1");
     // AUTH in the middle of a pipeline applies to the commands after it.
     let mut third = server.client();
-    third.send(&requests(["GET a", "AUTH other", "GET a"]));
-    let replies: Vec<String> = (0..3).map(|_| show(&third.read())).collect();
-    assert_eq!(replies, [NOAUTH, "+OK", "1"]);
+    assert_eq!(third.lines(&["GET a", "AUTH other", "GET a"]), [NOAUTH, "+OK", "1"]);
 }
 
 #[test]

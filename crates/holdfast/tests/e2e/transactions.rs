@@ -1,7 +1,7 @@
 //! MULTI, EXEC and WATCH.
 
 use testkit::Server;
-use testkit::client::Client;
+use testkit::client::{Client, request};
 use wire::value::Value;
 
 #[test]
@@ -36,7 +36,7 @@ fn the_multi_queue_is_limited_and_keeps_large_arguments_intact() {
     assert_eq!(client.call(&["GET", "k"]), large);
     assert_eq!(client.line("MULTI"), "+OK");
     let queued = (0..10).take_while(|_| {
-        client.send(&testkit::client::request(&["SET", "k", &large]));
+        client.send(&request(&["SET", "k", &large]));
         client.try_read().is_some()
     });
     assert!((5..=6).contains(&queued.count()), "the connection ends at a megabyte");
@@ -64,11 +64,9 @@ fn a_pipelined_transaction_is_answered_in_order() {
     let server = Server::start();
     let mut client: Client = server.client();
     let lines = ["MULTI", "SET k 1", "INCR k", "EXEC", "GET k", "MULTI", "EXEC", "PING"];
-    client.send(&testkit::client::requests(lines));
-    let replies: Vec<String> =
-        lines.iter().map(|_| testkit::client::show(&client.read())).collect();
+
     let expected = ["+OK", "+QUEUED", "+QUEUED", "[+OK :2]", "2", "+OK", "[]", "+PONG"];
-    assert_eq!(replies, expected);
+    assert_eq!(client.lines(&lines), expected);
     let stats = client.info("cmdstat_exec");
     assert!(stats.starts_with("calls=2,"), "{stats}");
     assert!(client.info("cmdstat_incr").starts_with("calls=1,"));

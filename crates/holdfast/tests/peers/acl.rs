@@ -5,7 +5,7 @@ use crate::support::cluster::{NODES, Up};
 use anyhow::Result;
 use machine::Rng;
 use std::collections::BTreeSet;
-use testkit::client::{Client, request, show};
+use testkit::client::{Client, assert_same_replies, items, request, show};
 use testkit::connection::Connection;
 use testkit::{Certificates, Program, Server, TestDir};
 use wire::command::{self, Command, CommandId, category};
@@ -91,7 +91,7 @@ fn has_key_count(spec: &Command) -> Option<usize> {
 
 fn replies(client: &mut Client, requests: &[Vec<String>]) -> Vec<String> {
     client.send(&requests.iter().flat_map(|words| request(words)).collect::<Vec<u8>>());
-    requests.iter().map(|_| show(&client.read())).collect()
+    client.replies(requests.len())
 }
 
 /// Generates users, and compares their descriptions and ACL DRYRUN of every shared command.
@@ -207,12 +207,10 @@ const SESSION: &str = "ACL CAT;ACL CAT nosuch;ACL CAT a b;ACL GENPASS 0;ACL GENP
 fn replies_and_the_log_match_redis_7_2() {
     let servers = [Server::start(), Server::of(Program::Redis72, TestDir::new(), &["--save", ""])];
     let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
-    for line in SESSION.split(';') {
-        assert_eq!(ours.line(line), theirs.line(line), "{line}");
-    }
+    assert_same_replies(&mut ours, &mut theirs, SESSION.split(';'));
     let log = |client: &mut Client| {
         client.line("HELLO 3");
-        let Value::Array(entries) = client.ask(&["ACL", "LOG", "99"]) else { panic!("no log") };
+        let entries = items(client.ask(&["ACL", "LOG", "99"]));
         let varies =
             |name: &str| name.contains("time") || ["age-seconds", "client-info"].contains(&name);
         let fields = |entry: &Value| {

@@ -3,7 +3,7 @@
 use crate::support::aof::{LOG, check, part, rewrite, start, write};
 use rustix::process::Signal;
 use std::fs;
-use testkit::client::{Client, requests};
+use testkit::client::Client;
 use testkit::{Program, Server, TestDir};
 
 #[test]
@@ -43,8 +43,7 @@ fn fill(client: &mut Client) {
         lines.push(format!("ZADD scores {}.25 {word} {} negative{n}", n * 3, -n));
         lines.push(format!("SET expires:{n} {word} PX {}", 100_000_000 + n));
     }
-    client.send(&requests(lines.iter().map(String::as_str)));
-    lines.iter().for_each(|_| drop(client.read()));
+    client.lines(&lines);
 }
 
 #[test]

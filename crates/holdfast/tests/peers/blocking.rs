@@ -264,30 +264,27 @@ fn a_blocked_client_is_redirected_when_its_slot_migrates() {
         let mut clients = pair.ports.map(Client::connect);
         let mut waiters = pair.ports.map(Client::connect);
 
-        let query = |client: &mut Client, words: String| {
-            assert_eq!(client.line(&words), "+OK", "{words}");
-        };
         let [old, new] = &mut clients;
         waiters[0].send(b"BLPOP bar 0\r\n");
         old.wait_for_info("blocked_clients", "1");
-        query(new, format!("CLUSTER SETSLOT {at} IMPORTING {}", pair.names[0]));
-        query(old, format!("CLUSTER SETSLOT {at} MIGRATING {}", pair.names[1]));
+        new.ok(&format!("CLUSTER SETSLOT {at} IMPORTING {}", pair.names[0]));
+        old.ok(&format!("CLUSTER SETSLOT {at} MIGRATING {}", pair.names[1]));
         // A client may block on the target node, whatever else happens in the cluster.
         waiters[1].send(b"ASKING\r\nBLPOP bar 0\r\n");
         assert_eq!(waiters[1].rest_or_reply(), "+OK");
         new.wait_for_info("blocked_clients", "1");
-        query(old, format!("CLUSTER SETSLOT 1 MIGRATING {}", pair.names[1]));
-        query(new, format!("CLUSTER SETSLOT 1 IMPORTING {}", pair.names[0]));
+        old.ok(&format!("CLUSTER SETSLOT 1 MIGRATING {}", pair.names[1]));
+        new.ok(&format!("CLUSTER SETSLOT 1 IMPORTING {}", pair.names[0]));
         for client in [&mut *old, &mut *new] {
-            query(client, String::from("CLUSTER SETSLOT 1 STABLE"));
+            client.ok("CLUSTER SETSLOT 1 STABLE");
         }
         old.wait_for_info("blocked_clients", "1");
         new.wait_for_info("blocked_clients", "1");
-        query(new, String::from("ASKING"));
+        new.ok("ASKING");
         let pushed = new.line("RPUSH bar x");
         let served = waiters[1].rest_or_reply();
-        query(new, format!("CLUSTER SETSLOT {at} NODE {}", pair.names[1]));
-        query(old, format!("CLUSTER SETSLOT {at} NODE {}", pair.names[1]));
+        new.ok(&format!("CLUSTER SETSLOT {at} NODE {}", pair.names[1]));
+        old.ok(&format!("CLUSTER SETSLOT {at} NODE {}", pair.names[1]));
         let moved = waiters[0].rest_or_reply().replace(&pair.ports[1].to_string(), "PORT");
         old.wait_for_info("blocked_clients", "0");
         [pushed, served, moved]

@@ -64,12 +64,7 @@ fn client_subcommands_match_redis() {
     let ours = Server::start();
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     for line in SAME {
-        let answer = |server: &Server| {
-            let mut client = server.client();
-            client.send(&requests([*line]));
-            client.finish();
-            client.rest()
-        };
+        let answer = |server: &Server| server.client().exchange(&requests([*line]));
         assert_eq!(answer(&ours), answer(&theirs), "{line}");
     }
     for (value, error) in [
@@ -123,10 +118,7 @@ fn client_reply_suppresses_replies() {
     ] {
         let answer = |server: &Server| {
             assert_eq!(server.client().call(&["SET", "large", &large]), "+OK");
-            let mut client = server.client();
-            client.send(&requests(lines.iter().copied()));
-            client.finish();
-            client.rest()
+            server.client().exchange(&requests(lines.iter().copied()))
         };
         assert_eq!(answer(&ours), answer(&theirs), "{lines:?}");
     }
@@ -184,6 +176,5 @@ fn monitor_shows_executed_commands() {
         assert_eq!(monitor.line("GET k"), "1");
         shown
     };
-    let drain = |shown: Vec<String>| shown.join("\n");
-    assert_eq!(drain(shown(&ours)), drain(shown(&theirs)));
+    assert_eq!(shown(&ours), shown(&theirs));
 }

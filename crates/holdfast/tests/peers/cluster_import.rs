@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use std::process::Command;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use testkit::client::{Client, requests};
+use testkit::client::Client;
 use testkit::{Program, Server, TestDir, holdfast, wait_until};
 
 /// A proxy for a pool of the servers at these ports, with more lines for its file.
@@ -84,9 +84,8 @@ fn a_pool_is_imported_under_load_without_data_loss() {
         assert_eq!(said, ["+OK"; 3]);
     }
     let mut client = proxies[0].client();
-    let filling: Vec<String> = (0..3000).map(|n| format!("HSET user{n} name {n}")).collect();
-    client.send(&requests(filling.iter().map(String::as_str).chain(["SET twice fresh EX 9000"])));
-    (0..=3000).for_each(|_| drop(client.read()));
+    let filling = (0..3000).map(|n| format!("HSET user{n} name {n}"));
+    client.lines(&Vec::from_iter(filling.chain(["SET twice fresh EX 9000".into()])));
     let (dir, mut command) = (TestDir::new(), Command::new(holdfast()));
     command.args(["check", "127.0.0.1", &proxies[0].port.to_string()]);
     command.args(["--json", "--timeout-ms", "60000"]);

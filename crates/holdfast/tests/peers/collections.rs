@@ -5,7 +5,7 @@ use crate::support::replication::{Stop, follow, linked, start, start_in};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
-use testkit::client::{Client, request, show};
+use testkit::client::Client;
 use testkit::{Program, Server, wait_until};
 
 /// Creates values of every encoding: small, at a threshold, and large.
@@ -28,8 +28,8 @@ fn fill(client: &mut Client) {
             let (key, between) = key.split_once(' ').unwrap_or((key, ""));
             let key = format!("{key}:of:{len}");
             let words = [line, &key, between, &text];
-            client.send(&request(&words.into_iter().filter(|w| !w.is_empty()).collect::<Vec<_>>()));
-            assert_eq!(show(&client.read()), ":1");
+            let words: Vec<_> = words.into_iter().filter(|word| !word.is_empty()).collect();
+            assert_eq!(client.call(&words), ":1");
         }
     }
     assert_eq!(client.line("PEXPIREAT hash:middle 7000000000123"), ":1");
@@ -39,8 +39,7 @@ fn add(client: &mut Client, words: &[&str], args: impl Iterator<Item = String>) 
     let args: Vec<String> = args.collect();
     for args in args.chunks(1000) {
         let args = args.iter().map(String::as_str);
-        client.send(&request(&words.iter().copied().chain(args).collect::<Vec<_>>()));
-        let reply = show(&client.read());
+        let reply = client.call(&words.iter().copied().chain(args).collect::<Vec<_>>());
         assert!(reply.starts_with(':'), "{words:?}: {reply}");
     }
 }
@@ -90,14 +89,11 @@ fn carry(ours: &Server, redis: &Server, content: &str) {
     }
     assert_eq!(digest(ours), content);
     assert_eq!(redis.client().line("FLUSHALL"), "+OK");
-    let keys = keys.join(" ");
+
     for (from, to) in [(ours, redis), (redis, ours)] {
-        let line = format!("MIGRATE 127.0.0.1 {} NOTHING 0 60000 KEYS {keys}", to.port);
-        let line: Vec<&str> =
-            line.split(' ').map(|word| if word == "NOTHING" { "" } else { word }).collect();
-        let mut client = from.client();
-        client.send(&request(&line));
-        assert_eq!(show(&client.read()), "+OK");
+        let (mut client, port) = (from.client(), to.port.to_string());
+        let migrate = ["MIGRATE", "127.0.0.1", &port, "", "0", "60000", "KEYS"];
+        assert_eq!(client.call(&[&migrate, &keys[..]].concat()), "+OK");
         assert_eq!(client.line("DBSIZE"), ":0");
         assert_eq!(digest(to), content);
     }
@@ -140,7 +136,6 @@ fn change(port: u16, stop: &AtomicBool) {
             format!("HSET hash:small {} {round}", number % 10),
             format!("SADD set:new:{} {round}", round % 50),
         ];
-        client.send(&testkit::client::requests(lines.each_ref().map(String::as_str)));
-        lines.iter().for_each(|_| drop(client.read()));
+        client.lines(&lines);
     }
 }

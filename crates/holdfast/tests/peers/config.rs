@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
-use testkit::client::{Client, show};
+use testkit::client::{Client, items, show};
 use testkit::{Program, Server, TestDir, holdfast, ports};
-use wire::value::Value;
 
 /// The directives that only Holdfast has.
 const OWN: [&str; 10] = [
@@ -22,10 +21,8 @@ const OWN: [&str; 10] = [
 ];
 
 fn all(server: &Server) -> BTreeMap<String, String> {
-    let Value::Array(items) = server.client().ask(&["CONFIG", "GET", "*"]) else {
-        panic!("no list");
-    };
-    let texts: Vec<String> = items.iter().map(show).collect();
+    let texts: Vec<String> =
+        items(server.client().ask(&["CONFIG", "GET", "*"])).iter().map(show).collect();
     texts.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect()
 }
 

@@ -1,7 +1,7 @@
 //! Cluster error messages and the arguments in COMMAND DOCS, compared with Redis.
 
 use std::collections::BTreeSet;
-use testkit::client::Client;
+use testkit::client::{Client, items};
 use testkit::{Program, Server, TestDir};
 use wire::command;
 use wire::value::Value;
@@ -67,7 +67,7 @@ fn errors_in_a_cluster_are_those_of_redis() {
 
 /// The arguments in an answer to COMMAND DOCS of one command.
 fn arguments(client: &mut Client, name: &str) -> Option<Value> {
-    let Value::Array(answer) = client.ask(&["COMMAND", "DOCS", name]) else { panic!("no list") };
+    let answer = items(client.ask(&["COMMAND", "DOCS", name]));
     let Some(Value::Array(fields)) = answer.into_iter().nth(1) else { return None };
     let at = fields.iter().position(|field| *field == Value::Bulk(b"arguments".to_vec()))?;
     fields.into_iter().nth(at + 1)

@@ -52,14 +52,9 @@ fn a_tool_fetches_a_file_that_redis_loads() {
 fn a_client_with_pending_replies_gets_no_snapshot_among_them() {
     let answers = |program: Program| {
         let server = Server::of(program, TestDir::new(), &["--save", ""]);
-        let answer = |request: &[u8]| {
-            let mut client = server.client();
-            client.send(request);
-            client.finish();
-            client.rest()
-        };
+
         [&b"PING\r\nPSYNC ? -1\r\n"[..], b"PING\r\nSYNC\r\n", b"REPLCONF x\r\nPSYNC ? -1\r\n"]
-            .map(answer)
+            .map(|request| server.client().exchange(request))
     };
     let ours = answers(Program::Holdfast);
     assert!(ours[0].ends_with(r"-ERR SYNC and PSYNC are invalid with pending output\r\n"));

@@ -1,5 +1,6 @@
 //! `maxmemory` and memory reporting, compared with Redis.
 
+use testkit::client::assert_same_replies;
 use testkit::{Program, Server, TestDir};
 
 /// Sent to both servers; the replies must be equal.
@@ -80,9 +81,7 @@ fn oom_errors_match_redis() {
     let ours = Server::start();
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
-    for line in REFUSED_OR_NOT {
-        assert_eq!(ours.line(line), theirs.line(line), "{line}");
-    }
+    assert_same_replies(&mut ours, &mut theirs, REFUSED_OR_NOT);
 }
 
 #[test]

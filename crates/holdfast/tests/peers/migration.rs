@@ -6,10 +6,10 @@ use crate::shard::{add_replica, meet, node, wait_for_reply};
 use crate::support::aof::wait_for_rewrites;
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
 use crate::support::replication::{count, follow, linked, start, start_in};
-use data::{assert_same, items, write};
+use data::{assert_same, write};
 use rustix::process::Signal;
 use std::process::Command;
-use testkit::client::show;
+use testkit::client::{items, show};
 use testkit::{Program, Server, ServerOptions, TestDir, until, wait_until};
 use wire::value::Value;
 

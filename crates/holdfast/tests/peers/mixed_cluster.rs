@@ -5,7 +5,6 @@ use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, metric, stop_check, wait_for
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
-use testkit::client::{requests, show};
 use testkit::{Process, Program, Server, ServerOptions, holdfast, until, wait_until};
 
 /// The `cluster-node-timeout` of tests in which a Redis replica must detect a failure.
@@ -173,8 +172,7 @@ impl Mixed {
         let mut client = self.nodes[index].client();
         assert_eq!(client.line("READONLY"), "+OK");
         let lines: Vec<String> = (0..1000).map(|n| format!("GET key_{n}")).collect();
-        client.send(&requests(lines.iter().map(String::as_str)));
-        let replies = lines.iter().map(|line| (line, show(&client.read())));
+        let replies = lines.iter().zip(client.lines(&lines));
         let here = replies.filter(|(_, reply)| !reply.starts_with("-MOVED"));
         let here: Vec<String> = here.map(|(line, reply)| format!("{line} {reply}")).collect();
         assert!(here.len() > 100, "{here:?}");

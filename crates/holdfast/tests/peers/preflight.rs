@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use std::process::Command;
-use testkit::client::{Client, requests};
+use testkit::client::Client;
 use testkit::{Program, Pty, Server, ServerOptions, TestDir, holdfast, wait_until};
 
 fn start(program: Program, arguments: &[&str]) -> Server {
@@ -58,9 +58,7 @@ fn execute(client: &mut Client, lines: &[&str]) {
 }
 
 fn fill(client: &mut Client, keys: usize) {
-    let lines: Vec<String> = (0..keys).map(|key| format!("SET key:{key} x")).collect();
-    client.send(&requests(lines.iter().map(String::as_str)));
-    lines.iter().for_each(|_| drop(client.read()));
+    client.lines(&Vec::from_iter((0..keys).map(|key| format!("SET key:{key} x"))));
 }
 
 /// The statistics of every command except those that preflight is documented to send.

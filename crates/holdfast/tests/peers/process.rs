@@ -2,6 +2,7 @@
 
 use rustix::process::Signal;
 use std::fs;
+use testkit::client::assert_same_replies;
 use testkit::{Program, Server, TestDir, wait_until};
 
 #[test]
@@ -12,10 +13,9 @@ fn shutdown_can_be_aborted_and_signals_use_their_configured_flags() {
         assert_eq!(client.line(&format!("SET {key} x")), "+OK");
     }
     let real = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
-    let mut redis = real.client();
-    for words in ["SHUTDOWN ABORT", "SHUTDOWN SAVE NOSAVE", "SHUTDOWN ABORT NOW", "SHUTDOWN x"] {
-        assert_eq!(client.line(words), redis.line(words), "{words}");
-    }
+
+    let invalid = ["SHUTDOWN ABORT", "SHUTDOWN SAVE NOSAVE", "SHUTDOWN ABORT NOW", "SHUTDOWN x"];
+    assert_same_replies(&mut client, &mut real.client(), invalid);
     assert_eq!(client.line("CONFIG SET rdb-key-save-delay 1000000"), "+OK");
     let mut other = server.client();
     other.send(b"SHUTDOWN\r\n");

@@ -2,7 +2,7 @@
 
 use crate::support::cluster::Up;
 use crate::support::proxy::proxy;
-use testkit::client::Client;
+use testkit::client::{Client, show};
 use testkit::{Program, Server, TestDir};
 
 /// Commands that must get the same replies from the proxy as from a single server. The keys are in
@@ -92,7 +92,7 @@ fn a_standalone_client_can_use_the_whole_cluster() {
         let more = usize::from(line == "SUBSCRIBE one two");
         let query = |client: &mut Client| {
             let first = client.line(line);
-            (0..more).fold(first, |all, _| all + &testkit::client::show(&client.read()))
+            (0..more).fold(first, |all, _| all + &show(&client.read()))
         };
         assert_eq!(query(&mut ours), query(&mut theirs), "{line}");
     }

@@ -4,7 +4,7 @@ use crate::support::replication::{Stop, count, follow, linked, start};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
-use testkit::client::{Client, request, requests, show};
+use testkit::client::{Client, request, show};
 use testkit::{Program, Relay, Server, TestDir, wait_until};
 
 pub(crate) const PAIRS: [(Program, Program); 3] = [
@@ -41,8 +41,7 @@ fn write_on(port: u16, stop: &AtomicBool, rounds: &AtomicUsize) {
             ])
             .chain((round.is_multiple_of(10)).then(|| String::from("SWAPDB 0 2")))
             .collect();
-        client.send(&requests(lines.iter().map(String::as_str)));
-        lines.iter().for_each(|_| drop(client.read()));
+        client.lines(&lines);
     }
 }
 
@@ -97,15 +96,12 @@ pub(crate) fn assert_equal(replica: &Server, primary: &Server) {
 /// Reads short-lived keys until all have expired: their deletion advances the replication offset
 /// even after the writers have stopped.
 pub(crate) fn settle(primary: &Server) {
+    let reads: Vec<String> = (0..5000).map(|n| format!("GET e:{n}")).collect();
     let mut client = primary.client();
     for db in 0..3 {
         assert_eq!(client.line(&format!("SELECT {db}")), "+OK");
         wait_until("short-lived keys are gone", || {
-            let asked: Vec<u8> =
-                (0..5000).flat_map(|n| request(&["GET", &format!("e:{n}")])).collect();
-            client.send(&asked);
-            let left = (0..5000).filter(|_| show(&client.read()) != "(null)").count();
-            left == 0
+            client.lines(&reads).iter().all(|it| it == "(null)")
         });
     }
 }
@@ -138,11 +134,8 @@ fn full_and_partial_syncs_under_writes() {
 fn the_other_rdb_framing_is_read_with_the_replication_stream_after_it() {
     let arguments = ["--repl-diskless-sync", "no"];
     let (primary, replica) = (start(Program::Redis, &arguments), start(Program::Holdfast, &[]));
-    let mut client = primary.client();
-    let values: Vec<u8> =
-        (0..50_000).flat_map(|n| request(&["SET", &format!("k:{n}"), &"v".repeat(100)])).collect();
-    client.send(&values);
-    (0..50_000).for_each(|_| drop(client.read()));
+    let writes = (0..50_000).map(|n| format!("SET k:{n} {}", "v".repeat(100)));
+    primary.client().lines(&Vec::from_iter(writes));
     under_writes(&primary, || {
         follow(&replica, primary.port);
         linked(&replica);
@@ -179,14 +172,9 @@ fn transactions_from_redis_are_replicated_completely() {
     follow(&replica, primary.port);
     linked(&replica);
     let mut client = primary.client();
-    let padding = "x".repeat(100_000);
+    let padding = format!("SET p {}", "x".repeat(100_000));
     for n in 0..50 {
-        let n = n.to_string();
-        let words = [vec!["MULTI"], vec!["SET", "a", &n], vec!["SET", "p", &padding]];
-        let rest = [vec!["SET", "b", &n], vec!["EXEC"]];
-        let bytes: Vec<u8> = words.iter().chain(&rest).flat_map(|line| request(line)).collect();
-        client.send(&bytes);
-        (0..5).for_each(|_| drop(client.read()));
+        client.lines(&["MULTI", &format!("SET a {n}"), &padding, &format!("SET b {n}"), "EXEC"]);
         let pair = replica.client().line("MGET a b");
         let pair: Vec<&str> = pair.trim_matches(['[', ']']).split(' ').collect();
         assert_eq!(pair[0], pair[1]);

@@ -65,10 +65,7 @@ fn the_proxy_port_serves_half_closed_clients_with_4096_descriptors() {
         (port, "SET key value\r\nGET key\r\n", r"+OK\r\n$5\r\nvalue\r\n"),
         (sentinel.port, "SENTINEL SET db quorum 2\r\nPING\r\n", r"+OK\r\n+PONG\r\n"),
     ] {
-        let mut client = Client::connect(port);
-        client.send(requests.as_bytes());
-        client.finish();
-        assert_eq!(client.rest(), replies);
+        assert_eq!(Client::connect(port).exchange(requests.as_bytes()), replies);
     }
 }
 

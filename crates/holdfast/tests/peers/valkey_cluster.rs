@@ -2,7 +2,7 @@
 
 use crate::shard::{add_replica, meet, node, wait_for_reply};
 use std::collections::BTreeSet;
-use testkit::client::{Client, show};
+use testkit::client::{Client, assert_same_replies, show};
 use testkit::{Program, Server, wait_until};
 use wire::value::Value;
 
@@ -47,9 +47,7 @@ fn slot_commands_reply_as_in_valkey() {
         CLUSTERSCAN 0-{c}-0 SLOT 7365 TYPE set;DBSIZE";
     let servers = [Program::Holdfast, Program::Valkey].map(|it| whole_cluster(it, &[]));
     let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
-    for line in script.split(';') {
-        assert_eq!(ours.line(line), theirs.line(line), "{line}");
-    }
+    assert_same_replies(&mut ours, &mut theirs, script.split(';'));
 }
 
 #[test]

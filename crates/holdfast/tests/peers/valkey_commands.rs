@@ -2,7 +2,7 @@
 
 use crate::shard::wait_for_reply;
 use crate::support::proxy::start_pool;
-use testkit::client::{Client, request, show};
+use testkit::client::{Client, items, request, show};
 use testkit::{Program, Server, TestDir, ports};
 use wire::value::Value;
 
@@ -157,12 +157,9 @@ fn a_background_save_can_be_cancelled() {
 
 /// The sizes and arguments in a command log, newest first.
 fn log_entries(client: &mut Client, kind: &str) -> Vec<String> {
-    let Value::Array(entries) = client.ask(&["COMMANDLOG", "GET", "-1", kind]) else { panic!() };
-    let describe = |entry: &Value| match entry {
-        Value::Array(fields) => format!("{} {}", show(&fields[2]), show(&fields[3])),
-        other => panic!("{other:?}"),
-    };
-    entries.iter().map(describe).collect()
+    let entries = items(client.ask(&["COMMANDLOG", "GET", "-1", kind]));
+    let describe = |fields: Vec<Value>| format!("{} {}", show(&fields[2]), show(&fields[3]));
+    entries.into_iter().map(items).map(describe).collect()
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use crate::shard::wait_for_reply;
 use crate::support::sentinel::SentinelGroup;
+use testkit::client::assert_same_replies;
 use testkit::{Program, ServerOptions, ports, until};
 
 #[test]
@@ -20,9 +21,8 @@ fn aliases_and_multiple_settings_work_as_in_valkey() {
          CONFIG GET announce-port announce-* x;FAILOVER db x;FAILOVER x COORDINATED;\
          FAILOVER db COORDINATED x"
     );
-    for line in script.split(';').map(|line| format!("SENTINEL {line}")) {
-        assert_eq!(ours.line(&line), theirs.line(&line), "{line}");
-    }
+    let lines = script.split(';').map(|line| format!("SENTINEL {line}"));
+    assert_same_replies(&mut ours, &mut theirs, lines);
     assert!(ours.line("SENTINEL PRIMARY db").starts_with("[name db "));
     assert!(ours.line("SENTINEL PRIMARIES").starts_with("[[name db "));
 }

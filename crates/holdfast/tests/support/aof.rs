@@ -1,7 +1,7 @@
 //! Fixtures for the tests in the modules named `aof`.
 
 use std::path::PathBuf;
-use testkit::client::{Client, requests};
+use testkit::client::Client;
 use testkit::{Program, Server, TestDir, until, wait_until};
 
 pub(crate) const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
@@ -44,8 +44,7 @@ pub(crate) fn write(client: &mut Client, round: u32) {
         format!("SET other {round} PX 100000000"),
         "SELECT 0".into(),
     ];
-    client.send(&requests(lines.iter().map(String::as_str)));
-    lines.iter().for_each(|_| drop(client.read()));
+    client.lines(&lines);
 }
 
 pub(crate) fn check(client: &mut Client, rounds: u32) {

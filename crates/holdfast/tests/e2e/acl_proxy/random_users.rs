@@ -2,10 +2,10 @@
 //! connection.
 
 use super::cluster_node;
-use crate::acl::{log_in, ok};
+use crate::acl::log_in;
 use crate::support::proxy::proxy;
 use machine::Rng;
-use testkit::client::{Client, requests, show};
+use testkit::client::Client;
 use testkit::{Program, Server, ServerOptions, ports, wait_for_port, wait_until};
 use wire::command::{self, Command, CommandId};
 
@@ -57,15 +57,13 @@ impl Port {
             let subscribers = self.admin.line("CLIENT LIST TYPE pubsub");
             subscribers.lines().all(|it| it.contains("name=sentinel"))
         });
-        self.admin.send(&requests(["FLUSHALL", "SET 1 5", "SET 2 5", "SET {1}b 5"]));
-        (0..4).for_each(|_| assert_eq!(show(&self.admin.read()), "+OK"));
+        let reset = ["FLUSHALL", "SET 1 5", "SET 2 5", "SET {1}b 5"];
+        assert_eq!(self.admin.lines(&reset), ["+OK"; 4]);
         let mut client = log_in(self.number, user);
-        let lines = case.lines.iter().map(String::as_str);
-        let mut replies: Vec<String> = if case.is_pipelined {
-            client.send(&requests(lines.clone()));
-            lines.map(|_| show(&client.read())).collect()
+        let mut replies = if case.is_pipelined {
+            client.lines(&case.lines)
         } else {
-            lines.map(|line| client.line(line)).collect()
+            case.lines.iter().map(|line| client.line(line)).collect()
         };
         if let Some(last) = replies.last_mut().filter(|it| case.varies && !it.starts_with('-')) {
             last.clear();
@@ -100,14 +98,14 @@ fn replies_and_effects_equal_those_of_a_direct_connection() {
         Port::new("sentinel proxy-port", forwarded, &server),
         Port::new("proxy --sentinel", of_sentinel.port, &server),
     ];
-    proxies.iter().for_each(|port| ok(&mut Client::connect(port.number), "SET 1 5"));
+    proxies.iter().for_each(|port| Client::connect(port.number).ok("SET 1 5"));
     let nothing = Case { lines: Vec::new(), is_pipelined: false, varies: false };
     let (_, unchanged) = direct.run("default", &nothing);
 
     for seed in 0..12 {
         let (mut rng, user) = (Rng::new(seed), format!("user{seed}"));
         let rules = format!("ACL SETUSER {user} on >pw {}", random_rules(&mut rng));
-        [&mut direct, &mut direct_node].into_iter().for_each(|it| ok(&mut it.admin, &rules));
+        [&mut direct, &mut direct_node].into_iter().for_each(|it| it.admin.ok(&rules));
         for case in cases(seed, &mut rng) {
             let expected = direct.run(&user, &case);
             for port in &mut proxies {

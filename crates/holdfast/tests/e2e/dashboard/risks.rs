@@ -1,6 +1,6 @@
 //! Risks that `doctor` and the dashboard find in what real servers report.
 
-use crate::acl::{log_in, ok};
+use crate::acl::log_in;
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
 use crate::support::dashboard::{column, doctor, local};
 use testkit::{Program, Server, ServerOptions};
@@ -20,13 +20,13 @@ fn users_and_passwords_that_would_fail_later_are_found() {
         messages.join(" ").replace(&local(replica.port), "REPLICA")
     };
     assert_eq!(findings(), "");
-    ok(&mut first, "ACL SETUSER app on >pw +@all");
-    ok(&mut second, "CONFIG SET masterauth wrong");
+    first.ok("ACL SETUSER app on >pw +@all");
+    second.ok("CONFIG SET masterauth wrong");
     let found = findings();
     assert!(found.starts_with("User 'app' does not exist on REPLICA. Another server"), "{found}");
     assert!(found.contains("rejects the masteruser or masterauth of REPLICA."), "{found}");
-    ok(&mut second, "ACL SETUSER app on >pw +@read");
-    ok(&mut second, "CONFIG SET masteruser app masterauth pw");
+    second.ok("ACL SETUSER app on >pw +@read");
+    second.ok("CONFIG SET masteruser app masterauth pw");
     let differs = "User 'app' has other passwords or rules on REPLICA than on";
     assert_eq!(findings(), format!("{differs} {}.", local(primary.port)));
 }
@@ -36,11 +36,11 @@ fn keys_in_slots_that_a_node_does_not_own_are_logged_and_found() {
     let mut server =
         ServerOptions::new(Program::Holdfast).cluster_node(LONG_NODE_TIMEOUT_MS).start();
     let mut client = server.client();
-    ok(&mut client, "CLUSTER ADDSLOTSRANGE 0 16383");
+    client.ok("CLUSTER ADDSLOTSRANGE 0 16383");
     client.repeat_until("MSET {b}1 1 {b}2 2", "+OK");
-    ok(&mut client, "SET c 1");
+    client.ok("SET c 1");
     assert!(!client.line("CLUSTER INFO").contains("unowned"));
-    ok(&mut client, "CLUSTER DELSLOTS 3300");
+    client.ok("CLUSTER DELSLOTS 3300");
     server.shut_down(&mut client, "SHUTDOWN SAVE").unwrap();
     server.restart();
     let logged = "has loaded 2 keys in slots that it does not own";

@@ -1,7 +1,7 @@
 //! The workload of the migration tests, and a comparison of data that any version supports.
 
 use std::collections::{BTreeMap, BTreeSet};
-use testkit::client::{Client, show};
+use testkit::client::{Client, items, show};
 use testkit::{Program, Server};
 use wire::value::Value;
 
@@ -28,10 +28,6 @@ pub(super) fn write(server: &Server, prefix: &str) -> BTreeSet<String> {
 
 fn bytes(value: &Value) -> Vec<u8> {
     value.as_bytes().expect("a string").to_vec()
-}
-
-pub(super) fn items(value: Value) -> Vec<Value> {
-    if let Value::Array(items) = value { items } else { panic!("no array: {}", show(&value)) }
 }
 
 /// Asserts that both servers have the same data, as far as the older one can report it.
