@@ -2,6 +2,7 @@
 
 use crate::peers::{conda_server, on_path};
 use crate::wait::or_panic;
+use crate::{Server, TestDir};
 use anyhow::{Context, Result};
 use std::env;
 use std::path::{Path, PathBuf};
@@ -56,6 +57,18 @@ impl Program {
             Program::Redis88 => conda_server("redis-server", "8.8.0"),
             Program::Valkey => conda_server("valkey-server", "9.1.0"),
         }
+    }
+
+    /// Starts a server without save points.
+    #[track_caller]
+    pub fn start(self) -> Server {
+        self.start_with(&["--save", ""])
+    }
+
+    /// Starts a server with these arguments, in a new directory.
+    #[track_caller]
+    pub fn start_with(self, arguments: &[&str]) -> Server {
+        Server::of(self, TestDir::new(), arguments)
     }
 
     /// The command that starts a server, without directives.

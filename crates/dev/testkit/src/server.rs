@@ -29,13 +29,13 @@ impl Server {
     /// Starts Holdfast without save points.
     #[track_caller]
     pub fn start() -> Self {
-        Self::with(&["--save", ""])
+        Program::Holdfast.start()
     }
 
     /// Starts Holdfast with these arguments.
     #[track_caller]
     pub fn with(arguments: &[&str]) -> Self {
-        Self::of(Program::Holdfast, TestDir::new(), arguments)
+        Program::Holdfast.start_with(arguments)
     }
 
     /// Starts a program in a directory, and waits until it has loaded its data.

@@ -2,6 +2,7 @@
 
 use crate::acl::log_in;
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
+use crate::support::sentinel::wait_until_ready;
 use std::fs;
 use testkit::{Program, Server, ServerOptions, until, wait_until};
 
@@ -101,12 +102,7 @@ fn sentinels(primary: &Server) -> [Server; 2] {
     let sentinels =
         [(); 2].map(|()| ServerOptions::new(Program::Holdfast).sentinel(&config).start());
     for sentinel in &sentinels {
-        // A stall of the machine must not suspend failovers.
-        assert_eq!(ask(sentinel, "SENTINEL DEBUG tilt-trigger 60000"), "+OK");
-        wait_until("it knows all", || {
-            let shown = ask(sentinel, "SENTINEL MASTER db");
-            shown.contains("num-slaves 1") && shown.contains("num-other-sentinels 1")
-        });
+        wait_until_ready(&mut log_in(sentinel.port, "admin"), 1, 1);
     }
     sentinels
 }

@@ -3,12 +3,12 @@
 mod random_users;
 
 use crate::acl::{KEY_DENIED, log_in};
-use crate::support::proxy::{proxy, start_pool};
+use crate::support::proxy::{pool_config, proxy, start_pool};
 use testkit::client::Client;
 use testkit::{Program, Server, ServerOptions, ports, until, wait_for_port};
 
 /// A cluster of one node with these arguments, and an unrestricted client.
-fn cluster_node(arguments: &[&str]) -> (Server, Client) {
+pub(crate) fn cluster_node(arguments: &[&str]) -> (Server, Client) {
     let node = Server::with(&[&["--cluster-enabled", "yes"], arguments].concat());
     let mut admin = node.client();
     admin.ok("CLUSTER ADDSLOTSRANGE 0 16383");
@@ -95,13 +95,7 @@ fn a_pool_has_the_permissions_of_the_default_user() {
     let server = Server::with(&["--requirepass", "pw"]);
     let mut admin = log_in(server.port, "default");
     admin.ok("ACL SETUSER other on >pw +ping");
-    let pool = start_pool(|port| {
-        format!(
-            "pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n  redis_auth: pw\n  servers:\n   \
-             - 127.0.0.1:{}:1\n",
-            server.port
-        )
-    });
+    let pool = start_pool(|port| pool_config(port, &["redis_auth: pw"], &[server.port]));
     let mut client = pool.client();
     assert!(client.line("AUTH other pw").starts_with("-WRONGPASS"));
     assert!(client.line("GET a").starts_with("-NOAUTH"));

@@ -1,7 +1,7 @@
 //! Loading an AOF or a replication stream that another version, or another configuration, wrote.
 
 use crate::support::aof_replay::{AOF, restart, with_single_file};
-use crate::support::replication::{follow, linked, start, start_in};
+use crate::support::replication::{follow, replicate_from, start, start_in};
 use std::fs;
 use std::io::Write;
 use testkit::client::{Client, request, requests};
@@ -11,8 +11,7 @@ use testkit::{Program, Server, ServerOptions, wait_until};
 fn writes_to_a_writable_replica_survive_promotion_and_restart() {
     let primary = start(Program::Holdfast, &[]);
     let replica = start(Program::Holdfast, &[&AOF[..], &["--replica-read-only", "no"]].concat());
-    follow(&replica, primary.port);
-    linked(&replica);
+    replicate_from(&replica, primary.port);
     let (mut upstream, mut client) = (primary.client(), replica.client());
     let mut replicate = |line: &str| {
         assert_eq!(upstream.line(line), "+OK");
@@ -38,8 +37,7 @@ fn writes_to_a_writable_replica_survive_promotion_and_restart() {
 fn keys_that_expire_or_are_evicted_on_a_replica_leave_its_aof() {
     let primary = start(Program::Holdfast, &[]);
     let replica = start(Program::Holdfast, &[&AOF[..], &["--replica-read-only", "no"]].concat());
-    follow(&replica, primary.port);
-    linked(&replica);
+    replicate_from(&replica, primary.port);
     let (mut upstream, mut client) = (primary.client(), replica.client());
     assert_eq!(upstream.line("SET evicted 1"), "+OK");
     assert_eq!(upstream.line("WAITAOF 0 1 0"), "[:0 :1]");

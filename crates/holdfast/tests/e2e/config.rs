@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 use testkit::client::{requests, show};
-use testkit::{Program, Server, TestDir, holdfast, ports};
+use testkit::{Program, Server, ServerOptions, TestDir, holdfast, ports};
 
 #[test]
 fn valkey_directives_are_accepted() {
@@ -121,15 +121,8 @@ fn percentiles_follow_the_settings() {
 
 #[test]
 fn renamed_commands_work_when_blocking_or_large() {
-    let dir = TestDir::new();
-    let file = dir.path("redis.conf");
-    fs::write(&file, "rename-command SET st\nrename-command APPEND SET\n").expect("a file");
-    let name = file.to_string_lossy().into_owned();
-    let primary = Server::run(dir, move |dir, port| {
-        let mut command = Program::Holdfast.command();
-        command.arg(&name).args(["--port", &port.to_string(), "--dir"]).arg(dir.data());
-        command
-    });
+    let directives = "rename-command SET st\nrename-command APPEND SET";
+    let primary = ServerOptions::new(Program::Holdfast).config(directives).start();
     let replica = Server::with(&["--replicaof", "127.0.0.1", &primary.port.to_string()]);
     let (mut client, mut other) = (primary.client(), primary.client());
     let large = "x".repeat(2 << 20);

@@ -1,5 +1,6 @@
 //! RDB and AOF files that are corrupt or cannot be written.
 
+use crate::support::aof::{LOG, part};
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
@@ -117,8 +118,6 @@ fn a_full_disk_stops_writes_but_not_reads() {
     assert_eq!(client.line("SET a 7"), "+OK");
 }
 
-const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
-
 /// An AOF whose base file has the key `base`, and whose incremental files have these contents.
 fn log_of(increments: &[Vec<u8>]) -> TestDir {
     let server = Server::start();
@@ -134,10 +133,6 @@ fn log_of(increments: &[Vec<u8>]) -> TestDir {
     }
     fs::write(part(&dir, "manifest"), manifest).expect("a manifest");
     dir
-}
-
-fn part(dir: &TestDir, name: &str) -> std::path::PathBuf {
-    dir.file("appendonlydir").join(format!("appendonly.aof.{name}"))
 }
 
 /// The output of a server that fails to start in `dir`. It must leave all files unchanged.

@@ -1,11 +1,12 @@
 //! DEBUG, LATENCY and crash reports.
 
-use crate::support::debug::OPEN;
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use testkit::client::{items, requests, show};
 use testkit::{Program, Server, TestDir, wait_until};
 use wire::value::Value;
+
+const OPEN: [&str; 4] = ["--save", "", "--enable-debug-command", "yes"];
 
 #[test]
 fn debug_respects_enable_debug_command() {
@@ -14,7 +15,7 @@ fn debug_respects_enable_debug_command() {
                    this option in the configuration file, and then restart the server.";
     let server = Server::with(&["--requirepass", "x"]);
     assert_eq!(server.client().line("DEBUG HELP"), refused);
-    assert_eq!(server.client().line("DEBUG"), wrong_arity());
+    assert_eq!(server.client().line("DEBUG"), "-ERR wrong number of arguments for 'debug' command");
     let server = Server::with(&["--enable-debug-command", "local", "--requirepass", "x"]);
     assert_eq!(server.client().line("DEBUG HELP"), "-NOAUTH Authentication required.");
     let mut client = server.client();
@@ -27,10 +28,6 @@ fn debug_respects_enable_debug_command() {
         client.line("CONFIG SET dir /"),
         "-ERR CONFIG SET failed (possibly related to argument 'dir') - can't set protected config"
     );
-}
-
-fn wrong_arity() -> &'static str {
-    "-ERR wrong number of arguments for 'debug' command"
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! EVENTLOG GET after restarts and failovers, and the file of the event history.
 
 use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up};
-use crate::support::replication::{follow, linked};
+use crate::support::replication::{linked, replicate_from};
 use crate::support::sentinel::SentinelGroup;
 use rustix::process::{Signal, kill_process};
 use std::collections::BTreeMap;
@@ -173,14 +173,12 @@ fn an_old_primary_records_the_writes_that_it_discards() {
     for load in ["disabled", "flushdb"] {
         let mut old = Server::with(&["--appendonly", "yes", "--repl-diskless-load", load]);
         let new = Server::start();
-        follow(&new, old.port);
-        linked(&new);
+        replicate_from(&new, old.port);
         let (id, _) = replicate_write(old.port);
         assert_eq!(new.client().line("REPLICAOF NO ONE"), "+OK");
         assert_eq!(old.client().call(&["SET", "lost", &"x".repeat(1000)]), "+OK");
         let end: u128 = old.client().info("master_repl_offset").parse().expect("a number");
-        follow(&old, new.port);
-        linked(&old);
+        replicate_from(&old, new.port);
 
         assert_eq!(names(new.port), ["promoted", "demoted", "started"]);
         let promoted = wait_for(new.port, "promoted");
@@ -227,8 +225,7 @@ fn an_unusable_file_affects_nothing_but_the_history_of_the_next_process() {
     let (primary, mut replica) = (Server::start(), Server::start());
     fs::create_dir(file(&replica)).expect("a directory in its place");
     replica.restart();
-    follow(&replica, primary.port);
-    linked(&replica);
+    replicate_from(&replica, primary.port);
     assert_eq!(replica.client().line("REPLICAOF NO ONE"), "+OK");
     assert_eq!(replica.client().line("SET key 1"), "+OK");
     assert_eq!(names(replica.port), ["promoted", "demoted", "started"]);

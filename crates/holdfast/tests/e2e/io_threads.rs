@@ -1,7 +1,8 @@
 //! `io-threads`: clients see no difference, also while the number changes under load.
 
+use crate::acl_proxy::cluster_node;
 use crate::support::proxy::proxy;
-use crate::support::replication::{follow, linked};
+use crate::support::replication::{Stop, replicate_from};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread;
 use testkit::client::{Client, request, requests};
@@ -47,18 +48,15 @@ fn under_load(server: &Server, steps: usize, mut step: impl FnMut(usize)) {
             .map(|name| (name, server.client()))
             .map(|(name, client)| scope.spawn(move || exchange(client, name, rounds, is_done)))
             .collect();
-        let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            for number in 0..steps {
-                let goal = rounds.load(Relaxed) + 30;
-                wait_until("the clients make progress", || {
-                    assert!(!clients.iter().any(|client| client.is_finished()));
-                    rounds.load(Relaxed) >= goal
-                });
-                step(number);
-            }
-        }));
-        is_done.store(true, Relaxed);
-        outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        let _stop = Stop(is_done);
+        for number in 0..steps {
+            let goal = rounds.load(Relaxed) + 30;
+            wait_until("the clients make progress", || {
+                assert!(!clients.iter().any(|client| client.is_finished()));
+                rounds.load(Relaxed) >= goal
+            });
+            step(number);
+        }
     });
 }
 
@@ -80,8 +78,7 @@ fn the_number_of_threads_changes_under_load() {
 fn clients_are_spread_over_the_threads_but_replicas_are_not() {
     let (primary, replica) = (Server::with(&["--io-threads", "2"]), Server::start());
     let mut clients: Vec<Client> = (0..8).map(|_| primary.client()).collect();
-    follow(&replica, primary.port);
-    linked(&replica);
+    replicate_from(&replica, primary.port);
     assert_eq!([clients[0].line("SET k v"), clients[0].line("WAIT 1 0")], ["+OK", ":1"]);
     for (count, active, expected) in [(2, "1", 2), (4, "1", 4), (1, "0", 0)] {
         assert_eq!(clients[0].line(&format!("CONFIG SET io-threads {count}")), "+OK");
@@ -182,8 +179,7 @@ fn requests_of_a_client_that_is_not_authenticated_keep_their_limits() {
 
 #[test]
 fn the_proxy_serves_its_clients_on_threads() {
-    let node = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
-    assert_eq!(node.client().line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
+    let (node, _) = cluster_node(&["--save", ""]);
     let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", node.port), "--io-threads", "3"]);
     under_load(&proxy, 3, |_| {});
     let tasks = std::fs::read_dir(format!("/proc/{}/task", proxy.pid())).unwrap();

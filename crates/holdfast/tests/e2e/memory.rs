@@ -24,8 +24,12 @@ fn fill(client: &mut Client, keys: std::ops::Range<u32>, expiry: &str) {
     }
 }
 
-/// Writes many times the limit, and checks that the limit holds throughout.
-fn press(client: &mut Client, limit: u64, mut midway: impl FnMut()) {
+/// Sets `maxmemory`, writes many times as much, and checks that the limit holds throughout.
+fn press(client: &mut Client, mut midway: impl FnMut()) {
+    fill(client, 0..1000, "");
+    let limit = client.number("used_memory") + 8 * MIB;
+    client.line(&format!("CONFIG SET maxmemory {limit}"));
+    client.line("CONFIG SET maxmemory-policy allkeys-lru");
     let mut before = 0;
     for round in 1..=6 {
         fill(client, round * 20_000..(round + 1) * 20_000, "");
@@ -71,11 +75,8 @@ fn maxmemory_holds_under_writes_and_the_replica_matches() {
     let primary = Server::with(&["--save", "", "--repl-ping-replica-period", "1"]);
     let replica = Server::with(&["--save", ""]);
     let (mut client, mut other) = (primary.client(), replica.client());
-    fill(&mut client, 0..1000, "");
-    let limit = client.number("used_memory") + 8 * MIB;
-    client.line(&format!("CONFIG SET maxmemory {limit}"));
-    client.line("CONFIG SET maxmemory-policy allkeys-lru");
-    press(&mut client, limit, || {
+
+    press(&mut client, || {
         // The primary must take a snapshot while it evicts keys.
         other.line(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
     });
@@ -84,24 +85,15 @@ fn maxmemory_holds_under_writes_and_the_replica_matches() {
 
 #[test]
 fn maxmemory_holds_in_cluster_mode_and_the_replica_matches() {
-    let start = || {
-        let bus = ports::reserve().to_string();
-        let mode = ["--save", "", "--cluster-enabled", "yes", "--cluster-port", &bus];
-        (Server::with(&mode), bus)
-    };
-    let ((primary, bus), (replica, _)) = (start(), start());
+    let arguments = ["--save", "", "--cluster-enabled", "yes"];
+    let (primary, replica) = (Server::with(&arguments), Server::with(&arguments));
     let (mut client, mut other) = (primary.client(), replica.client());
-    assert_eq!(client.line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
-    let meet = format!("CLUSTER MEET 127.0.0.1 {} {bus}", primary.port);
-    assert_eq!(other.line(&meet), "+OK");
-    let id = client.line("CLUSTER MYID");
-    other.repeat_until(&format!("CLUSTER REPLICATE {id}"), "+OK");
+    client.ok("CLUSTER ADDSLOTSRANGE 0 16383");
+    other.ok(&format!("CLUSTER MEET 127.0.0.1 {}", primary.port));
+    other.repeat_until(&format!("CLUSTER REPLICATE {}", client.line("CLUSTER MYID")), "+OK");
     client.wait_for_text("CLUSTER INFO", "cluster_state:ok");
-    fill(&mut client, 0..1000, "");
-    let limit = client.number("used_memory") + 8 * MIB;
-    client.line(&format!("CONFIG SET maxmemory {limit}"));
-    client.line("CONFIG SET maxmemory-policy allkeys-lru");
-    press(&mut client, limit, || {});
+
+    press(&mut client, || {});
     assert_same_keys(&mut client, &mut other);
     assert!(other.line("DEL key:1").starts_with("-MOVED "), "it is a replica");
 }

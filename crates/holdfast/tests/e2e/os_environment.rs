@@ -91,12 +91,7 @@ fn requests_after_tcp_urgent_data_are_read() {
 
 #[test]
 fn the_bus_listens_on_every_bind_address() {
-    let server = Server::run(TestDir::new(), |dir, port| {
-        let mut command = Program::Holdfast.command();
-        command.args(["--port", &port.to_string(), "--cluster-enabled", "yes"]);
-        command.args(["--bind", "localhost", "127.0.0.2", "--dir"]).arg(dir.data());
-        command
-    });
+    let server = Server::with(&["--cluster-enabled", "yes", "--bind", "localhost", "127.0.0.2"]);
     assert_eq!(server.client().line("CONFIG GET bind"), "[bind localhost 127.0.0.2]");
     for host in ["127.0.0.1", "127.0.0.2"] {
         assert!(TcpStream::connect((host, server.port)).is_ok(), "{host}");

@@ -9,7 +9,8 @@ use std::path::Path;
 use std::process::Command;
 use testkit::client::Client;
 use testkit::{
-    Daemon, Program, Server, TestDir, holdfast, ports, until, wait_for_port, wait_until,
+    Daemon, Program, Server, ServerOptions, TestDir, holdfast, ports, until, wait_for_port,
+    wait_until,
 };
 
 #[test]
@@ -115,12 +116,9 @@ fn a_supervisor_is_notified_when_the_server_is_ready() {
     let path = dir.path("notify");
     let socket = UnixDatagram::bind(&path).expect("a socket");
     socket.set_read_timeout(Some(testkit::TIMEOUT)).expect("a limit");
-    let server = Server::run(TestDir::new(), |dir, port| {
-        let mut command = Program::Holdfast.command();
-        command.args(["--port", &port.to_string(), "--supervised", "systemd", "--dir"]);
-        command.arg(dir.data()).env("NOTIFY_SOCKET", &path);
-        command
-    });
+    let variable = format!("NOTIFY_SOCKET={}", path.display());
+    let options = ServerOptions::new(Program::Holdfast).wrapper(&["env", &variable]);
+    let server = options.args(&["--supervised", "systemd"]).start();
     let mut bytes = [0; 100];
     let len = testkit::retry_interrupted(|| socket.recv(&mut bytes)).expect("word from the server");
     assert_eq!(bytes[..len], *b"STATUS=Ready to accept connections\nREADY=1\n");

@@ -1,7 +1,7 @@
 //! `holdfast proxy`: one address for clients, in front of a cluster, a pool or Sentinels.
 
 use crate::support::cluster::Up;
-use crate::support::proxy::{proxy, start_pool};
+use crate::support::proxy::{pool_config, proxy, start_pool};
 use crate::support::sentinel::SentinelGroup;
 use rustix::process::{Signal, kill_process};
 use std::thread;
@@ -63,13 +63,7 @@ fn every_node_can_serve_a_proxy_port() {
 fn a_pool_is_one_server_to_its_clients() {
     let servers = [(); 3].map(|()| Server::start());
     // The server names determine the key distribution.
-    let line = |(server, name): (&Server, &str)| {
-        let port = server.port;
-        format!(
-            "   - 127.0.0.1:{port}:1 {name}
-"
-        )
-    };
+    let line = |(server, name): (&Server, _)| format!("   - 127.0.0.1:{}:1 {name}\n", server.port);
     let list: Vec<String> = servers.iter().zip(["one", "two", "three"]).map(line).collect();
     let pool = start_pool(|port| {
         format!(
@@ -133,16 +127,9 @@ fn a_sentinel_that_names_a_replica_or_a_dead_server_is_ignored() {
     }
 }
 
-/// The configuration of a pool of one server.
-fn settings_of(server: &Server, port: u16) -> String {
-    let server = server.port;
-    let listen = format!("pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n");
-    format!("{listen}  servers:\n   - 127.0.0.1:{server}:1\n")
-}
-
 /// A pool of one server.
 pub(crate) fn pool_of(server: &Server) -> Server {
-    start_pool(|port| settings_of(server, port))
+    start_pool(|port| pool_config(port, &[], &[server.port]))
 }
 
 #[test]
@@ -184,11 +171,11 @@ fn a_config_reload_disconnects_no_clients() {
     pool.process.signal(Signal::HUP);
     pool.dir.wait_for_log("Keeping the previous configuration");
     assert_eq!(client.line("GET a"), "old");
-    write(&pool, &settings_of(&old, new.port));
+    write(&pool, &pool_config(new.port, &[], &[old.port]));
     pool.process.signal(Signal::HUP);
     pool.dir.wait_for_log("failed");
     wait_for_port(pool.port);
-    write(&pool, &settings_of(&new, pool.port));
+    write(&pool, &pool_config(pool.port, &[], &[new.port]));
     pool.process.signal(Signal::HUP);
     client.repeat_until("GET a", "new");
 }

@@ -1,18 +1,15 @@
 //! The proxy with long pipelines, large values and clients that do not read.
 
+use crate::acl_proxy::cluster_node;
 use crate::proxy::pool_of;
-use std::process::Command;
+use crate::support::proxy::proxy;
 use testkit::client::{Client, request, requests};
-use testkit::{Server, TestDir, holdfast, ports, wait_until};
+use testkit::{Server, ports, wait_until};
 
 /// A node that serves all slots, and the port of its proxy.
 fn node_with_proxy(arguments: &[&str]) -> (Server, u16) {
-    let (port, bus) = (ports::reserve(), ports::reserve().to_string());
-    let text = port.to_string();
-    let own = ["--cluster-enabled", "yes", "--cluster-port", &bus, "--cluster-proxy-port", &text];
-    let node = Server::with(&[&own, arguments].concat());
-    assert_eq!(node.client().line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
-    (node, port)
+    let port = ports::reserve();
+    (cluster_node(&[&["--cluster-proxy-port", &port.to_string()], arguments].concat()).0, port)
 }
 
 #[test]
@@ -71,12 +68,7 @@ fn a_transaction_may_select_the_database_that_it_uses() {
 #[test]
 fn a_proxy_with_a_password_serves_a_cluster_without_one() {
     let (node, _) = node_with_proxy(&[]);
-    let proxy = Server::run(TestDir::new(), |_, port| {
-        let mut command = Command::new(holdfast());
-        command.args(["proxy", "--pass", "soon", "--port", &port.to_string(), "--cluster"]);
-        command.arg(format!("127.0.0.1:{}", node.port));
-        command
-    });
+    let proxy = proxy(&["--pass", "soon", "--cluster", &format!("127.0.0.1:{}", node.port)]);
     assert_eq!(proxy.client().line("SET a 1"), "+OK");
 }
 
@@ -121,6 +113,6 @@ fn buffers_of_a_proxy_port_are_bounded_and_evict_no_keys() {
 fn a_request_fails_if_no_seed_ever_replies() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let seed = silent.local_addr().expect("an address").to_string();
-    let proxy = crate::support::proxy::proxy(&["--cluster", &seed]);
+    let proxy = proxy(&["--cluster", &seed]);
     assert!(proxy.client().line("GET key").starts_with("-CLUSTERDOWN"));
 }

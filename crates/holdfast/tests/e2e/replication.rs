@@ -1,14 +1,13 @@
 //! Replication between Holdfast processes.
 
-use crate::support::replication::{count, follow, linked};
+use crate::support::replication::{count, replicate_from};
 use testkit::client::show;
 use testkit::{Server, wait_until};
 
 #[test]
 fn monitor_on_a_replica_shows_replicated_commands() {
     let (primary, replica) = (Server::with(&["--repl-diskless-sync-delay", "0"]), Server::start());
-    follow(&replica, primary.port);
-    linked(&replica);
+    replicate_from(&replica, primary.port);
     let (mut monitor, mut client) = (replica.client(), primary.client());
     assert_eq!(
         [monitor.line("MONITOR"), client.line("SELECT 3"), client.line("SET a 1")],
@@ -101,8 +100,7 @@ fn a_replica_configured_to_panic_on_errors_exits() {
     let mut client = primary.client();
     for (behavior, ends) in [("ignore", false), ("panic-on-replicas", true), ("panic", true)] {
         let mut replica = Server::with(&["--save", "", "--propagation-error-behavior", behavior]);
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
         assert_eq!(client.line("DEBUG REPLICATE ALL NOSUCH"), "+OK");
         assert_eq!(client.line("SET k 1"), "+OK");
         if ends {

@@ -1,10 +1,9 @@
 //! Replies that depend on time, on the state of a connection, or on what a script has done.
 
-use crate::support::replication::{follow, linked};
-use crate::support::replies::eval;
-use std::fs;
+use crate::support::replication::replicate_from;
+use crate::support::scripts::eval;
 use testkit::client::request;
-use testkit::{Program, Server, TestDir, wait_until};
+use testkit::{Program, Server, ServerOptions, wait_until};
 
 #[test]
 fn keys_that_a_script_reads_are_tracked() {
@@ -17,7 +16,7 @@ fn keys_that_a_script_reads_are_tracked() {
     assert_eq!(writer.line("MSET unread 1 undeclared 1"), "+OK");
     assert_eq!(reader.rest_or_reply(), ">[invalidate [undeclared]]");
     assert_eq!(
-        eval(&mut reader, "redis.call('get', 'k') redis.call('set', 'k', 1) return 2"),
+        eval(&mut reader, "redis.call('get', 'k') redis.call('set', 'k', 1) return 2", &[]),
         ":2"
     );
     assert_eq!(reader.rest_or_reply(), ">[invalidate [k]]");
@@ -29,12 +28,12 @@ fn the_least_recently_used_script_is_evicted() {
     let server = Server::start();
     let mut client = server.client();
     let names = ["return 1", "return 2"].map(|script| {
-        eval(&mut client, script);
-        eval(&mut client, &format!("return redis.sha1hex('{script}')"))
+        eval(&mut client, script, &[]);
+        eval(&mut client, &format!("return redis.sha1hex('{script}')"), &[])
     });
     for n in 3..600 {
         assert_eq!(client.call(&["EVALSHA", &names[0], "0"]), ":1");
-        assert_eq!(eval(&mut client, &format!("return {n}")), format!(":{n}"));
+        assert_eq!(eval(&mut client, &format!("return {n}"), &[]), format!(":{n}"));
     }
     assert!(client.call(&["EVALSHA", &names[1], "0"]).starts_with("-NOSCRIPT"));
 }
@@ -45,7 +44,7 @@ fn numbers_are_passed_to_commands_as_by_redis_7_2() {
     let mut client = server.client();
     for (number, text) in [("19.99", "19.99"), ("1e17", "100000000000000000"), ("-0", "0")] {
         let script = format!("redis.call('set', 'k', {number}) return redis.call('get', 'k')");
-        assert_eq!(eval(&mut client, &script), text);
+        assert_eq!(eval(&mut client, &script, &[]), text);
     }
 }
 
@@ -65,8 +64,7 @@ fn info_reports_expiry_times_and_output_buffers() {
 #[test]
 fn the_log_names_roles_and_replicas() {
     let (primary, replica) = (Server::start(), Server::start());
-    follow(&replica, primary.port);
-    linked(&replica);
+    replicate_from(&replica, primary.port);
     replica.dir.wait_for_log(":S ");
     let lost = format!("Connection with replica 127.0.0.1:{} lost.", replica.port);
     drop(replica);
@@ -76,18 +74,10 @@ fn the_log_names_roles_and_replicas() {
 #[test]
 fn an_odd_host_name_stays_text() {
     for host in ["a b", "a\nrole:forged"] {
-        let dir = TestDir::new();
-        let file = dir.path("redis.conf");
-        fs::write(&file, "save \"\"\n").expect("a file");
-        let run = |dir: &TestDir, port: u16| {
-            let mut command = Program::Holdfast.command();
-            command.arg(&file).args(["--port", &port.to_string(), "--dir"]).arg(dir.data());
-            command
-        };
-        let server = Server::run(dir, run);
+        let mut server = ServerOptions::new(Program::Holdfast).config("save \"\"").start();
         assert_eq!(server.client().call(&["REPLICAOF", host, "6379"]), "+OK");
         assert_eq!(server.client().line("CONFIG REWRITE"), "+OK");
-        let server = Server::run(server.into_dir(), run);
+        server.restart();
         let mut client = server.client();
         assert_eq!(client.line("CONFIG GET replicaof"), format!("[replicaof {host} 6379]"));
         assert!(!client.line("INFO replication").contains("\nrole:forged"));

@@ -2,7 +2,7 @@
 
 use crate::support::scripts::{cluster, eval};
 use rustix::process::Signal;
-use testkit::{Program, Server, TestDir};
+use testkit::{Program, Server};
 
 #[test]
 fn a_script_with_a_shebang_is_limited_to_one_slot() {
@@ -43,7 +43,7 @@ fn script_writes_survive_a_kill() {
 
 #[test]
 fn a_script_error_does_not_crash_the_server() {
-    let server = Server::of(Program::Holdfast, TestDir::new(), &["--save", ""]);
+    let server = Server::start();
     let mut client = server.client();
     for text in ["error({})", "return cjson.decode('x')", "return redis.call('nosuch')", "x = 1"] {
         assert!(eval(&mut client, text, &[]).starts_with("-ERR"), "{text}");

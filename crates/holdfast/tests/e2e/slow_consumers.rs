@@ -1,7 +1,7 @@
 //! A consumer that stops reading costs a bounded amount of memory, and no keys.
 
 use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up};
-use crate::support::replication::{follow, linked};
+use crate::support::replication::replicate_from;
 use rustix::process::{Signal, kill_process};
 use testkit::client::{Client, request};
 use testkit::{Server, wait_until};
@@ -46,8 +46,7 @@ fn a_replica_is_disconnected() {
         let (primary, replica) = (Server::with(&CACHE), Server::start());
         let mut client = primary.client();
         populate(&mut client);
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
         replica.process.signal(Signal::STOP);
         flood(&mut client, "SET", depth, 600);
         client.wait_for_info("connected_slaves", "0");

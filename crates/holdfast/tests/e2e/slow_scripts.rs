@@ -1,5 +1,6 @@
 //! Slow and endless scripts: the replies that other clients get, and the effects that persist.
 
+use crate::support::aof::LOG;
 use crate::support::cluster::Up;
 use crate::support::slow_scripts::{ENDLESS, begin};
 use rustix::process::Signal;
@@ -104,7 +105,6 @@ const WRITES: &str = "
 
 #[test]
 fn script_writes_during_an_aof_rewrite_are_persisted_once() {
-    const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
     let mut server = Server::with(&LOG);
     let script = request(&["EVAL", WRITES, "0"]);
     for (round, meanwhile) in [(1, false), (2, true), (3, false)] {

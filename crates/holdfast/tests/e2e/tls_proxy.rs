@@ -1,5 +1,6 @@
 //! TLS on both sides of the proxies, and the ports that a cluster reports to each kind of client.
 
+use crate::support::proxy::pool_config;
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
@@ -83,12 +84,9 @@ fn a_running_node_and_its_proxy_port_change_to_tls() {
 #[test]
 fn a_pool_uses_tls_on_both_sides_and_reloads_on_sighup() {
     let (server, dir, port) = (tls_server().start(), TestDir::new(), ports::reserve());
-    let pool = format!(
-        "pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n  servers:\n   - 127.0.0.1:{}:1\n",
-        server.port
-    );
+
     let file = dir.file("nutcracker.yml");
-    fs::write(&file, pool).expect("a file");
+    fs::write(&file, pool_config(port, &[], &[server.port])).expect("a file");
     let (cert, key) = Certificates::shared().issue(&format!("proxy-{port}"), "proxy");
     let arguments = [file.to_str().unwrap(), "--tls-cert-file", &cert, "--tls-key-file", &key];
     let mut proxy = proxy(&dir, &arguments);

@@ -7,7 +7,7 @@ use machine::Rng;
 use std::collections::BTreeSet;
 use testkit::client::{Client, assert_same_replies, items, request, show};
 use testkit::connection::Connection;
-use testkit::{Certificates, Program, Server, TestDir};
+use testkit::{Certificates, Program, Server};
 use wire::command::{self, Command, CommandId, category};
 use wire::value::Value;
 
@@ -96,7 +96,7 @@ fn replies(client: &mut Client, requests: &[Vec<String>]) -> Vec<String> {
 
 /// Generates users, and compares their descriptions and ACL DRYRUN of every shared command.
 fn compare_dry_runs(program: Program, users: u64, skipped: &[&str]) {
-    let servers = [Server::start(), Server::of(program, TestDir::new(), &["--save", ""])];
+    let servers = [Server::start(), program.start()];
     let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
     let mut commands = shared_commands(&mut theirs);
     commands.retain(|spec| !skipped.contains(&&*spec.full_name().to_string()));
@@ -165,9 +165,8 @@ fn requirements(client: &mut Client, name: &str) -> Option<(BTreeSet<String>, Ve
 
 #[test]
 fn every_command_has_the_categories_and_key_permissions_of_the_oldest_server_with_it() {
-    let start = |program| Server::of(program, TestDir::new(), &["--save", ""]);
-    let servers =
-        [Program::Holdfast, Program::Redis72, Program::Redis88, Program::Valkey].map(start);
+    let servers = [Program::Holdfast, Program::Redis72, Program::Redis88, Program::Valkey]
+        .map(Program::start);
     let [mut ours, mut peers @ ..] = servers.each_ref().map(Server::client);
     let mut differences = Vec::new();
     for spec in command::all().iter().filter(|spec| spec.implemented) {
@@ -205,7 +204,7 @@ const SESSION: &str = "ACL CAT;ACL CAT nosuch;ACL CAT a b;ACL GENPASS 0;ACL GENP
 
 #[test]
 fn replies_and_the_log_match_redis_7_2() {
-    let servers = [Server::start(), Server::of(Program::Redis72, TestDir::new(), &["--save", ""])];
+    let servers = [Server::start(), Program::Redis72.start()];
     let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
     assert_same_replies(&mut ours, &mut theirs, SESSION.split(';'));
     let log = |client: &mut Client| {
@@ -230,7 +229,7 @@ fn every_command_and_category_of_newer_servers_is_accepted_in_rules() {
     let ours = Server::start();
     let mut ours = ours.client();
     for program in [Program::Redis88, Program::Valkey] {
-        let server = Server::of(program, TestDir::new(), &["--save", ""]);
+        let server = program.start();
         for (list, prefix) in [("COMMAND LIST", "-"), ("ACL CAT", "+@")] {
             for name in server.client().line(list).trim_matches(['[', ']']).split(' ') {
                 assert_eq!(ours.line(&format!("ACL SETUSER u {prefix}{name}")), "+OK", "{name}");

@@ -2,7 +2,7 @@
 
 use crate::support::admin::{Nodes, interrupted};
 use std::fs;
-use testkit::{Program, Server, TestDir};
+use testkit::{Program, Server};
 
 #[test]
 fn slots_migrate_and_nodes_are_added_and_removed() {
@@ -134,7 +134,7 @@ fn everywhere(nodes: &Nodes) {
     assert_eq!(names.iter().filter(|name| name.ends_with(".rdb")).count(), 3, "{names:?}");
     assert!(names.contains(&String::from("nodes.json")), "{names:?}");
     // Imports one server's keys into the cluster.
-    let single = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let single = Program::Redis.start();
     single.client().line("SET alone 1");
     single.client().line("SET {foo}too 2");
     let from = format!("127.0.0.1:{}", single.port);

@@ -2,7 +2,7 @@
 
 use crate::replication::PAIRS;
 use crate::support::aof_replay::{AOF, restart, with_single_file};
-use crate::support::replication::{follow, linked, start, start_in};
+use crate::support::replication::{replicate_from, start, start_in};
 use rustix::process::Signal;
 use std::fs;
 use testkit::Program;
@@ -13,8 +13,7 @@ fn renamed_commands_reach_replicas_and_the_aof() {
     let renamed = [&AOF[..], &["--rename-command", "FLUSHDB", "wipedb"]].concat();
     for (first, second) in PAIRS {
         let (primary, replica) = (start(first, &renamed), start(second, &renamed));
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
         let mut client = primary.client();
         for line in ["SET old 1", "wipedb", "SET new 1"] {
             assert_eq!(client.line(line), "+OK");

@@ -1,7 +1,7 @@
 //! Protocol errors. Where Redis's reply is defined, Holdfast's is the same.
 
 use testkit::client::{request, requests};
-use testkit::{Program, Server, TestDir};
+use testkit::{Program, Server};
 
 /// Returns all that a server replies to these bytes, and checks that it then closes the connection.
 fn answer(server: &Server, bytes: &[u8]) -> String {
@@ -13,9 +13,7 @@ fn answer(server: &Server, bytes: &[u8]) -> String {
 }
 
 fn peers(arguments: &[&str]) -> (Server, Server) {
-    let ours = Server::with(arguments);
-    let theirs = Server::of(Program::Redis, TestDir::new(), arguments);
-    (ours, theirs)
+    (Server::with(arguments), Program::Redis.start_with(arguments))
 }
 
 /// Sends each input to both servers; neither may run anything after a framing error.

@@ -1,7 +1,7 @@
 //! `holdfast bench` against Holdfast and Redis, with redis-benchmark's tests.
 
 use crate::support::bench::good;
-use testkit::{Program, Server, TestDir};
+use testkit::Program;
 
 /// What redis-benchmark calls its tests.
 const TITLES: [&str; 20] = [
@@ -32,7 +32,7 @@ const ONCE: &str = "set get incr rpush lpop rpop sadd hset spop zadd zpopmin mse
 #[test]
 fn every_benchmark_sends_its_commands() {
     for program in [Program::Holdfast, Program::Redis] {
-        let server = Server::of(program, TestDir::new(), &["--save", ""]);
+        let server = program.start();
         let mut client = server.client();
         for arguments in [&[][..], &["-P", "16"], &["-3"], &["--threads", "2"]] {
             client.line("CONFIG RESETSTAT");

@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
 use testkit::client::{Client, request};
-use testkit::{Process, Program, Server, TestDir, holdfast, run_with_input, until};
+use testkit::{Process, Program, Server, holdfast, run_with_input, until};
 use wire::value::Value;
 
 /// Debian's program, then Holdfast's. The test runner may have set SIGINT to be ignored.
@@ -112,7 +112,7 @@ fn words(line: &str) -> Vec<&OsStr> {
 }
 
 fn with_password(program: Program) -> Server {
-    Server::of(program, TestDir::new(), &["--save", "", "--requirepass", "secret"])
+    program.start_with(&["--save", "", "--requirepass", "secret"])
 }
 
 #[test]

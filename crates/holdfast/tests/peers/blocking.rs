@@ -7,7 +7,7 @@
 use crate::support::slot_migration::Pair;
 use std::process::{Command, Stdio};
 use testkit::client::{Client, request};
-use testkit::{Program, Server, TestDir};
+use testkit::{Program, Server};
 use wire::slot::slot;
 
 /// A server, and the replies that its clients have received so far.
@@ -22,7 +22,7 @@ impl Stage {
     /// Runs a scenario against both servers, and returns Holdfast's replies.
     fn both(story: impl Fn(&mut Stage)) -> Vec<String> {
         let [ours, theirs] = [Program::Holdfast, Program::Redis].map(|program| {
-            let server = Server::of(program, TestDir::new(), &["--save", ""]);
+            let server = program.start();
             let teller = server.client();
             let mut stage = Stage { server, teller, waiting: 0, heard: Vec::new() };
             story(&mut stage);
@@ -223,7 +223,7 @@ fn pops_by_blocked_clients_are_replicated() {
     let ours = Server::start();
     let port = ours.port.to_string();
     let replica = ["--save", "", "--replicaof", "127.0.0.1", &port];
-    let replica = Server::of(Program::Redis, TestDir::new(), &replica);
+    let replica = Program::Redis.start_with(&replica);
     let mut teller = ours.client();
     teller.wait_for_info("connected_slaves", "1");
     let mut stage = Stage { server: ours, teller, waiting: 0, heard: Vec::new() };

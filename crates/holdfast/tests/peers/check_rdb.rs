@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
-use testkit::{Program, Server, TestDir, holdfast};
+use testkit::{Program, TestDir, holdfast};
 
 /// The output of Debian's program for a file, then that of Holdfast's.
 fn both(path: &Path) -> [(Option<i32>, Vec<String>); 2] {
@@ -33,7 +33,7 @@ fn alike(line: &str) -> String {
 
 /// A file with a key of every type, expiries and two databases.
 pub(super) fn saved(program: Program, types: &str) -> Vec<u8> {
-    let server = Server::of(program, TestDir::new(), &["--save", ""]);
+    let server = program.start();
     let mut client = server.client();
     let long = format!("SET long {}", "0123456789".repeat(20));
     for line in [

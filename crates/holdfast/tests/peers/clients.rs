@@ -1,7 +1,7 @@
 //! CLIENT, MONITOR, and the limits of clients.
 
 use testkit::client::{requests, show};
-use testkit::{Program, Server, TestDir};
+use testkit::{Program, Server};
 
 /// Requests that must get the same replies as from `redis-server`, each on its own connection.
 const SAME: &[&str] = &[
@@ -62,7 +62,7 @@ const SAME: &[&str] = &[
 #[test]
 fn client_subcommands_match_redis() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let theirs = Program::Redis.start();
     for line in SAME {
         let answer = |server: &Server| server.client().exchange(&requests([*line]));
         assert_eq!(answer(&ours), answer(&theirs), "{line}");
@@ -88,7 +88,7 @@ fn client_subcommands_match_redis() {
 #[test]
 fn lolwut_without_a_number_prints_only_the_version() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let theirs = Program::Redis.start();
     let answer = |server: &Server| {
         let mut client = server.client();
         let version = client.info("redis_version");
@@ -101,7 +101,7 @@ fn lolwut_without_a_number_prints_only_the_version() {
 #[test]
 fn client_reply_suppresses_replies() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let theirs = Program::Redis.start();
     let large = "x".repeat(40_000);
     for lines in [
         vec!["CLIENT REPLY OFF", "SET k 1", "NOSUCH", "GET", "CLIENT REPLY ON", "GET k"],
@@ -127,7 +127,7 @@ fn client_reply_suppresses_replies() {
 #[test]
 fn monitor_shows_executed_commands() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let theirs = Program::Redis.start();
     let lines = [
         "MULTI",
         "SET a 1",

@@ -27,7 +27,7 @@ fn servers() -> [Server; 3] {
     [(Program::Redis, "yes"), (Program::Redis, "no"), (Program::Holdfast, "yes")].map(
         |(program, diskless)| {
             let arguments = ["--repl-diskless-sync", diskless, "--repl-diskless-sync-delay", "0"];
-            Server::of(program, TestDir::new(), &arguments)
+            program.start_with(&arguments)
         },
     )
 }

@@ -1,7 +1,7 @@
 //! Lists, sets, hashes and sorted sets transferred between processes, compared by their digests.
 
 use crate::replication::PAIRS;
-use crate::support::replication::{Stop, follow, linked, start, start_in};
+use crate::support::replication::{Stop, replicate_from, start, start_in};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
@@ -109,8 +109,7 @@ fn replicas_get_collections_while_they_change() {
         thread::scope(|scope| {
             let _stop = Stop(&stop);
             scope.spawn(|| change(primary.port, &stop));
-            follow(&replica, primary.port);
-            linked(&replica);
+            replicate_from(&replica, primary.port);
         });
         let at = |server: &Server| server.client().info("master_repl_offset");
         wait_until("the replica is where its primary is", || at(&replica) == at(&primary));

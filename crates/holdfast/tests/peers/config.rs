@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 use testkit::client::{Client, items, show};
-use testkit::{Program, Server, TestDir, holdfast, ports};
+use testkit::{Program, Server, ServerOptions, TestDir, holdfast, ports};
 
 /// The directives that only Holdfast has.
 const OWN: [&str; 10] = [
@@ -28,8 +28,8 @@ fn all(server: &Server) -> BTreeMap<String, String> {
 
 #[test]
 fn names_and_defaults_are_those_of_redis() {
-    let ours = Server::of(Program::Holdfast, TestDir::new(), &[]);
-    let theirs = Server::of(Program::Redis, TestDir::new(), &[]);
+    let ours = Server::with(&[]);
+    let theirs = Program::Redis.start_with(&[]);
     let (mut ours, mut theirs) = (all(&ours), all(&theirs));
     // Given on the command line, and different for each.
     for name in ["port", "dir"] {
@@ -38,8 +38,7 @@ fn names_and_defaults_are_those_of_redis() {
     for (name, value) in &theirs {
         assert_eq!(ours.remove(name).as_ref(), Some(value), "{name}");
     }
-    let [valkey, redis] =
-        [Program::Valkey, Program::Redis88].map(|it| all(&Server::of(it, TestDir::new(), &[])));
+    let [valkey, redis] = [Program::Valkey, Program::Redis88].map(|it| all(&it.start_with(&[])));
     let is_older = |name: &str| theirs.contains_key(name) || matches!(name, "port" | "dir");
     for name in valkey.keys().filter(|name| !is_older(name)) {
         assert!(ours.contains_key(name), "{name}");
@@ -51,7 +50,7 @@ fn names_and_defaults_are_those_of_redis() {
 #[test]
 fn values_that_redis_8_added_are_read_and_shown_alike() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis88, TestDir::new(), &["--save", ""]);
+    let theirs = Program::Redis88.start();
     for (name, value) in [
         ("maxmemory-policy", "foo"),
         ("maxmemory-policy", "volatile-lrm"),
@@ -78,7 +77,7 @@ fn values_that_redis_8_added_are_read_and_shown_alike() {
 #[test]
 fn config_set_accepts_and_rejects_the_same_values_as_redis() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let theirs = Program::Redis.start();
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     for words in [
         &["maxmemory", "10x"][..],
@@ -191,17 +190,7 @@ fn misspelt_lines_are_refused_with_a_hint() {
 fn rename_command_matches_redis() {
     let text = "rename-command CONFIG \"\"\nrename-command get fetch\nrename-command DEL Get\n\
                 rename-command set \"store it\"\nrepl-diskless-sync-delay 0\n";
-    let server = |program| {
-        let dir = TestDir::new();
-        let file = dir.path("redis.conf");
-        fs::write(&file, text).expect("a file");
-        let name = file.to_string_lossy().into_owned();
-        Server::run(dir, move |dir, port| {
-            let mut command = Program::command(program);
-            command.arg(&name).args(["--port", &port.to_string(), "--dir"]).arg(dir.data());
-            command
-        })
-    };
+    let server = |program| ServerOptions::new(program).config(text).start();
     let (ours, theirs) = (server(Program::Holdfast), server(Program::Redis));
     let replica = Server::with(&["--replicaof", "127.0.0.1", &ours.port.to_string()]);
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
@@ -242,7 +231,7 @@ fn rename_command_matches_redis() {
 
 #[test]
 fn port_and_bind_can_be_changed_at_runtime() {
-    let (ours, theirs) = (Server::start(), Server::of(Program::Redis, TestDir::new(), &[]));
+    let (ours, theirs) = (Server::start(), Program::Redis.start_with(&[]));
     let holder = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let taken = holder.local_addr().expect("an address").port();
     for server in [&ours, &theirs] {

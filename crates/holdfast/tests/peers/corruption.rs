@@ -1,12 +1,12 @@
 //! An AOF that cannot be created.
 
 use std::fs;
-use testkit::{Program, Server, TestDir};
+use testkit::Program;
 
 #[test]
 fn appendonly_stays_off_if_the_aof_cannot_be_created() {
     for program in [Program::Holdfast, Program::Redis] {
-        let server = Server::of(program, TestDir::new(), &["--save", ""]);
+        let server = program.start();
         let mut client = server.client();
         let dir = server.dir.file("appendonlydir");
         fs::write(&dir, "a file").expect("it is in the way");

@@ -1,23 +1,15 @@
 //! DEBUG, compared with Redis.
 
-use crate::support::debug::OPEN;
 use testkit::client::Client;
-use testkit::{Program, Server, TestDir};
-
-fn pair() -> (Server, Server) {
-    (Server::with(&OPEN), Server::of(Program::Redis, TestDir::new(), &OPEN))
-}
+use testkit::{Program, Server};
 
 #[test]
 fn debug_replies_match_redis() {
-    let (ours, theirs) = pair();
-    let (mut ours, mut theirs) = (ours.client(), theirs.client());
-    let mut kinds = Vec::new();
-    for kind in "string integer double null array set map attrib verbatim true false bignum nosuch"
-        .split(' ')
-    {
-        kinds.push(format!("DEBUG PROTOCOL {kind}"));
-    }
+    let arguments = ["--save", "", "--enable-debug-command", "yes"];
+    let servers = [Program::Holdfast, Program::Redis].map(|it| it.start_with(&arguments));
+    let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
+    let kinds = "string integer double null array set map attrib verbatim true false bignum nosuch";
+    let kinds: Vec<_> = kinds.split(' ').map(|kind| format!("DEBUG PROTOCOL {kind}")).collect();
     for version in ["HELLO 2", "HELLO 3"] {
         ours.line(version);
         theirs.line(version);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use testkit::client::{Client, items};
-use testkit::{Program, Server, TestDir};
+use testkit::{Program, Server};
 use wire::command;
 use wire::value::Value;
 
@@ -48,10 +48,9 @@ MOVE a 1";
 
 #[test]
 fn errors_in_a_cluster_are_those_of_redis() {
-    let start =
-        |program| Server::of(program, TestDir::new(), &["--save", "", "--cluster-enabled", "yes"]);
-    let (ours, theirs) = (start(Program::Holdfast), start(Program::Redis));
-    let (mut ours, mut theirs) = (ours.client(), theirs.client());
+    let arguments = ["--save", "", "--cluster-enabled", "yes"];
+    let servers = [Program::Holdfast, Program::Redis].map(|it| it.start_with(&arguments));
+    let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
     let mut compare = |when: &str| {
         for line in WRONG.lines() {
             assert_eq!(ours.line(line), theirs.line(line), "{when}: {line}");
@@ -80,8 +79,8 @@ const EXTENDED: &str = "bgsave bitop client|kill client|list cluster|replicate c
 
 #[test]
 fn extended_commands_have_the_options_of_redis_and_valkey() {
-    let tokens = |program| {
-        let server = Server::of(program, TestDir::new(), &["--save", ""]);
+    let tokens = |program: Program| {
+        let server = program.start();
         let of = |name: &str| {
             let docs = server.client().call(&["COMMAND", "DOCS", name]).replace(['[', ']'], "");
             let words: Vec<&str> = docs.split(' ').collect();
@@ -95,7 +94,7 @@ fn extended_commands_have_the_options_of_redis_and_valkey() {
 
 #[test]
 fn arguments_of_commands_are_those_of_redis() {
-    let (ours, theirs) = (Server::start(), Server::of(Program::Redis, TestDir::new(), &[]));
+    let (ours, theirs) = (Server::start(), Program::Redis.start_with(&[]));
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     // Redis 7.2 added arguments to these commands.
     let newer = ["zrank", "zrevrank"];

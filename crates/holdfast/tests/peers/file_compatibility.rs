@@ -14,7 +14,7 @@ fn then(server: Server, program: Program, arguments: &[&str]) -> Server {
 #[test]
 fn functions_survive_rdb_files_and_full_syncs() {
     let library = "#!lua name=shop\nredis.register_function('price', function() return 7 end)";
-    let first = Server::of(Program::Redis, TestDir::new(), &["--save", "900 1"]);
+    let first = Program::Redis.start_with(&["--save", "900 1"]);
     assert_eq!(first.client().call(&["FUNCTION", "LOAD", library]), "shop");
     assert_eq!(first.client().line("SET a 1"), "+OK");
 
@@ -22,7 +22,7 @@ fn functions_survive_rdb_files_and_full_syncs() {
     let ours = then(first, Program::Holdfast, &["--save", "900 1"]);
     assert_eq!(ours.client().line("SET a 2"), "+OK");
     let port = ours.port.to_string();
-    let replica = Server::of(Program::Redis, TestDir::new(), &["--replicaof", "127.0.0.1", &port]);
+    let replica = Program::Redis.start_with(&["--replicaof", "127.0.0.1", &port]);
     wait_until("the replica has it", || replica.client().line("GET a") == "2");
     assert_eq!(replica.client().call(&["FUNCTION", "LIST"]).matches("shop").count(), 1);
     drop(replica);
@@ -34,7 +34,7 @@ fn functions_survive_rdb_files_and_full_syncs() {
     let middle = Server::with(&["--replicaof", "127.0.0.1", &port]);
     wait_until("ours has it", || middle.client().line("GET a") == "2");
     let port = middle.port.to_string();
-    let replica = Server::of(Program::Redis, TestDir::new(), &["--replicaof", "127.0.0.1", &port]);
+    let replica = Program::Redis.start_with(&["--replicaof", "127.0.0.1", &port]);
     wait_until("the replica has it", || replica.client().line("GET a") == "2");
     assert_eq!(replica.client().call(&["FUNCTION", "LIST"]).matches("shop").count(), 1);
 }
@@ -42,9 +42,9 @@ fn functions_survive_rdb_files_and_full_syncs() {
 #[test]
 fn redis_starts_on_our_nodes_conf() {
     let arguments = ["--cluster-enabled", "yes", "--save", ""];
-    let ours = Server::of(Program::Holdfast, TestDir::new(), &arguments);
+    let ours = Server::with(&arguments);
     let named = ["--cluster-announce-hostname", "b.example"];
-    let other = Server::of(Program::Holdfast, TestDir::new(), &[&arguments[..], &named].concat());
+    let other = Server::with(&[&arguments[..], &named].concat());
     let mut client = ours.client();
     client.call(&["CONFIG", "SET", "cluster-announce-human-nodename", "bücher"]);
     assert_eq!(client.line("CLUSTER ADDSLOTS 1 2 3 9"), "+OK");
@@ -77,7 +77,7 @@ fn redis_starts_with_a_config_file_rewritten_by_holdfast() {
     });
     let mut client = ours.client();
     // Every directive that Redis 7.0 has; it is built without `activedefrag`.
-    let control = Server::of(Program::Redis, TestDir::new(), &[]).client().line("CONFIG GET *");
+    let control = Program::Redis.start_with(&[]).client().line("CONFIG GET *");
     let known = |name| control.trim_matches(['[', ']']).split(' ').any(|word| word == name);
     let own = ["port", "maxmemory", "maxclients", "timeout", "cluster-port", "loglevel"];
     let all = client.line("CONFIG GET *");

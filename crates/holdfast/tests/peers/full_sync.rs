@@ -2,7 +2,7 @@
 
 use crate::replication::{PAIRS, assert_equal, under_writes};
 use crate::support::full_sync::sync;
-use crate::support::replication::{count, follow, linked, start};
+use crate::support::replication::{count, replicate_from, start};
 use std::io::Read;
 use std::process::Command;
 use testkit::{Program, Server, TestDir};
@@ -16,8 +16,7 @@ fn full_sync_works_with_every_send_and_load_mode() {
                 let replica = start(of_replica, &["--repl-diskless-load", load]);
                 assert_eq!(replica.client().line("SET own 1"), "+OK");
                 under_writes(&primary, || {
-                    follow(&replica, primary.port);
-                    linked(&replica);
+                    replicate_from(&replica, primary.port);
                 });
                 assert_equal(&replica, &primary);
                 assert_eq!(replica.client().line("GET own"), "(null)");
@@ -51,7 +50,7 @@ fn a_tool_fetches_a_file_that_redis_loads() {
 #[test]
 fn a_client_with_pending_replies_gets_no_snapshot_among_them() {
     let answers = |program: Program| {
-        let server = Server::of(program, TestDir::new(), &["--save", ""]);
+        let server = program.start();
 
         [&b"PING\r\nPSYNC ? -1\r\n"[..], b"PING\r\nSYNC\r\n", b"REPLCONF x\r\nPSYNC ? -1\r\n"]
             .map(|request| server.client().exchange(request))
@@ -65,7 +64,7 @@ fn a_client_with_pending_replies_gets_no_snapshot_among_them() {
 fn the_heartbeat_is_that_of_redis_byte_for_byte() {
     for program in [Program::Holdfast, Program::Redis] {
         let period = ["--save", "", "--repl-ping-replica-period", "1"];
-        let server = Server::of(program, TestDir::new(), &period);
+        let server = program.start_with(&period);
         let (mut reader, _) = sync(server.port);
         let mut heartbeat = [0; 14];
         reader.read_exact(&mut heartbeat).expect("a heartbeat");
@@ -76,7 +75,7 @@ fn the_heartbeat_is_that_of_redis_byte_for_byte() {
 #[test]
 fn a_sync_that_filters_out_keys_gets_none() {
     for program in [Program::Holdfast, Program::Redis] {
-        let server = Server::of(program, TestDir::new(), &["--save", ""]);
+        let server = program.start();
         let mut client = server.client();
         for n in 0..1000 {
             assert_eq!(client.line(&format!("SET key:{n} {n}")), "+OK");

@@ -1,11 +1,11 @@
 //! COMMAND, compared with Redis.
 
-use testkit::{Program, Server, TestDir};
+use testkit::{Program, Server};
 
 #[test]
 fn command_replies_match_redis() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let theirs = Program::Redis.start();
     for line in [
         "COMMAND INFO mset get rename copy nosuch",
         "COMMAND INFO object|encoding config|get config|nosuch",

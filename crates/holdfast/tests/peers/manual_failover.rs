@@ -1,15 +1,9 @@
 //! FAILOVER between Redis and Holdfast servers.
 
-use crate::replication::{assert_equal, settle, under_writes};
-use crate::support::replication::{count, follow, linked, start};
+use crate::replication::{PAIRS_AND_CONTROL, assert_equal, settle, under_writes};
+use crate::support::replication::{count, linked, replicate_from, start};
 use testkit::{Program, Relay, Server, wait_until};
 
-const PAIRS: [(Program, Program); 4] = [
-    (Program::Holdfast, Program::Redis),
-    (Program::Redis, Program::Holdfast),
-    (Program::Holdfast, Program::Holdfast),
-    (Program::Redis, Program::Redis),
-];
 const QUIET: [&str; 2] = ["--repl-ping-replica-period", "3600"];
 
 fn role(server: &Server) -> String {
@@ -22,12 +16,11 @@ fn over(server: &Server) {
 
 #[test]
 fn failover_swaps_roles_under_writes() {
-    for (of_primary, of_replica) in PAIRS {
+    for (of_primary, of_replica) in PAIRS_AND_CONTROL {
         let (primary, replica) = (start(of_primary, &QUIET), start(of_replica, &QUIET));
         let third = start(Program::Holdfast, &QUIET);
         for server in [&replica, &third] {
-            follow(server, primary.port);
-            linked(server);
+            replicate_from(server, primary.port);
         }
         under_writes(&primary, || {
             let mut client = primary.client();
@@ -38,8 +31,7 @@ fn failover_swaps_roles_under_writes() {
             assert_eq!(role(&replica), "master");
         });
         under_writes(&replica, || {
-            follow(&third, replica.port);
-            linked(&third);
+            replicate_from(&third, replica.port);
         });
         assert_equal(&primary, &replica);
         assert_equal(&third, &replica);
@@ -69,10 +61,8 @@ fn chained_replication_survives_disconnects_and_a_promotion_in_the_middle() {
         let [top, middle, leaf] = [of_top, of_middle, of_leaf].map(|of| start(of, &QUIET));
         let (upper, lower) =
             (Relay::to(top.port).expect("a relay"), Relay::to(middle.port).expect("a relay"));
-        follow(&middle, upper.port);
-        linked(&middle);
-        follow(&leaf, lower.port);
-        linked(&leaf);
+        replicate_from(&middle, upper.port);
+        replicate_from(&leaf, lower.port);
         let kinds = format!("{of_top:?} {of_middle:?} {of_leaf:?}");
         for cut in 1..3 {
             let cuts = |server: &Server| count(server, "sync_partial_ok") >= cut;
@@ -90,8 +80,7 @@ fn chained_replication_survives_disconnects_and_a_promotion_in_the_middle() {
         assert_eq!([count(&top, "sync_full"), before[0]], [1, 1], "{kinds}");
         assert_eq!(middle.client().line("REPLICAOF NO ONE"), "+OK");
         under_writes(&middle, || {
-            follow(&top, middle.port);
-            linked(&top);
+            replicate_from(&top, middle.port);
             linked(&leaf);
         });
         assert_equal(&top, &middle);
@@ -135,8 +124,7 @@ fn errors_and_states_are_those_of_redis() {
         for words in ["FAILOVER", "FAILOVER ABORT", "FAILOVER TO 127.0.0.1 REPLICA"] {
             ask(&primary, words);
         }
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
         wait_until("the replica is online", || {
             primary.client().info("slave0").contains("state=online")
         });
@@ -192,8 +180,7 @@ fn too_few_replicas_forbid_writes_as_with_redis() {
         ask("SET a 1");
         ask("CONFIG SET min-replicas-max-lag 10");
         ask("SET a 2");
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
         let mut other = primary.client();
         other.wait_for_info("min_slaves_good_slaves", "1");
         ask("SET a 3");

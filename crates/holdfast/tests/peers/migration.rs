@@ -5,7 +5,7 @@ mod data;
 use crate::shard::{add_replica, meet, node, wait_for_reply};
 use crate::support::aof::wait_for_rewrites;
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
-use crate::support::replication::{count, follow, linked, start, start_in};
+use crate::support::replication::{count, follow, linked, replicate_from, start, start_in};
 use data::{assert_same, write};
 use rustix::process::Signal;
 use std::process::Command;
@@ -41,8 +41,7 @@ fn wait_for_offset(primary: &Server, replica: &Server) {
 fn migrated_from(peer: Program, arguments: &[&str]) -> Server {
     let (theirs, ours) = (start(peer, &[]), start(Program::Holdfast, arguments));
     write(&theirs, "before");
-    follow(&ours, theirs.port);
-    linked(&ours);
+    replicate_from(&ours, theirs.port);
     write(&theirs, "after");
     wait_for_offset(&theirs, &ours);
     assert_same(&theirs, &ours);
@@ -131,8 +130,7 @@ fn replicated_data_goes_back_by_replication_files_and_payloads() {
     migrated_from(Program::Redis62, &[]);
     for peer in way_back() {
         let (ours, back) = (migrated_from(peer, &["--appendonly", "yes"]), start(peer, &[]));
-        follow(&back, ours.port);
-        linked(&back);
+        replicate_from(&back, ours.port);
         assert_same(&ours, &back);
         if peer == Program::Valkey {
             assert_eq!(ours.client().line("CONFIG SET rdb-format valkey"), "+OK");
@@ -222,8 +220,7 @@ fn migrate_uses_the_format_that_the_target_reads() {
 fn a_redis_8_replica_follows_the_whole_workload() {
     let (ours, theirs) = (start(Program::Holdfast, &[]), start(Program::Redis88, &[]));
     write(&ours, "before");
-    follow(&theirs, ours.port);
-    linked(&theirs);
+    replicate_from(&theirs, ours.port);
     write(&ours, "after");
     wait_for_offset(&ours, &theirs);
     assert_same(&ours, &theirs);

@@ -28,11 +28,9 @@ fn fields(client: &mut Client, line: &str) -> Vec<(String, String)> {
 #[test]
 fn info_has_every_field_of_redis() {
     for mode in ["no", "yes"] {
-        let start = |program| {
-            Server::of(program, TestDir::new(), &["--save", "", "--cluster-enabled", mode])
-        };
-        let (ours, theirs) = (start(Program::Holdfast), start(Program::Redis));
-        let (mut ours, mut theirs) = (ours.client(), theirs.client());
+        let arguments = ["--save", "", "--cluster-enabled", mode];
+        let servers = [Program::Holdfast, Program::Redis].map(|it| it.start_with(&arguments));
+        let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
         for line in ["INFO", "INFO everything", "INFO modules stats", "CLUSTER INFO"] {
             let shown = fields(&mut ours, line);
             let wanted = fields(&mut theirs, line);
@@ -82,7 +80,7 @@ fn monitored_fields_have_correct_values() {
     client.wait_for_info("expired_keys", "1");
     assert_ne!(client.info("expired_stale_perc"), "0.00");
     let library = "#!lua name=shop\nredis.register_function('price', function() return 7 end)";
-    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let theirs = Program::Redis.start();
     theirs.client().call(&["FUNCTION", "LOAD", library]);
     other.line(&format!("REPLICAOF 127.0.0.1 {}", theirs.port));
     other.wait_for_info("number_of_libraries", "1");

@@ -2,7 +2,7 @@
 
 use std::fs;
 use testkit::client::{Client, show};
-use testkit::{Program, Server, ServerOptions, TestDir, ports};
+use testkit::{Program, Server, ServerOptions, ports};
 
 const PEERS: [Program; 4] = [Program::Redis62, Program::Redis72, Program::Redis88, Program::Valkey];
 
@@ -98,8 +98,8 @@ fn a_default_user_that_valkey_has_restricted_stays_restricted() {
 
 #[test]
 fn overwrites_are_notified_as_by_redis() {
-    let events = |program, classes: &str| {
-        let server = Server::of(program, TestDir::new(), &["--notify-keyspace-events", classes]);
+    let events = |program: Program, classes: &str| {
+        let server = program.start_with(&["--notify-keyspace-events", classes]);
         let (mut client, mut subscriber) = (server.client(), server.client());
         subscriber.line("PSUBSCRIBE *");
         let script = "SET a 1;SET a 2;APPEND a 3;SET a 4 NX;GETSET a 5;SADD s x;SADD t x;SET t 1;\
@@ -125,7 +125,7 @@ fn overwrites_are_notified_as_by_redis() {
 fn slow_log_entries_are_shortened_as_by_redis() {
     let limits = ["--slowlog-entry-max-argc", "3", "--slowlog-entry-max-string-len", "4"];
     for program in [Program::Holdfast, Program::Redis88] {
-        let server = Server::of(program, TestDir::new(), &limits);
+        let server = program.start_with(&limits);
         let mut client = server.client();
         client.line("CONFIG SET slowlog-log-slower-than 0");
         client.line("SADD abcdef x y");

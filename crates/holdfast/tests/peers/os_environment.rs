@@ -1,20 +1,13 @@
 //! The operating system environment: open file limits, the process title and system call filters.
 
 use rustix::process::Signal;
-use std::process::Command;
 use testkit::client::Client;
-use testkit::{Program, Server, ServerOptions, TestDir, holdfast};
+use testkit::{Program, Server, ServerOptions};
 
 #[test]
 fn maxclients_is_limited_by_the_open_file_limit() {
-    let [ours, theirs] = ["\"$0\" server \"$@\"", "redis-server \"$@\""].map(|program| {
-        let script = format!("ulimit -n 200; exec {program}");
-        let server = Server::run(TestDir::new(), |dir, port| {
-            let mut command = Command::new("sh");
-            command.args(["-c", &script, holdfast(), "--port", &port.to_string(), "--save", ""]);
-            command.args(["--bind", "127.0.0.1", "--dir"]).arg(dir.data());
-            command
-        });
+    let [ours, theirs] = [Program::Holdfast, Program::Redis].map(|program| {
+        let server = ServerOptions::new(program).ulimit("-n 200").args(&["--save", ""]).start();
         let clients = server.client().line("CONFIG GET maxclients");
         let log = server.dir.log();
         let lines = log.lines().filter_map(|line| line.split_once(" # "));
@@ -28,8 +21,8 @@ fn maxclients_is_limited_by_the_open_file_limit() {
 #[test]
 fn the_first_16_kilobytes_of_a_reply_are_within_any_limit() {
     let limit = ["--save", "", "--client-output-buffer-limit", "normal 8192 0 0"];
-    let lengths = |program| {
-        let server = Server::of(program, TestDir::new(), &limit);
+    let lengths = |program: Program| {
+        let server = program.start_with(&limit);
         [12_000, 16_300, 17_000].map(|length| {
             let mut client = server.client();
             client.line(&format!("SETRANGE {length} {} x", length - 1));
@@ -45,7 +38,7 @@ fn the_first_16_kilobytes_of_a_reply_are_within_any_limit() {
 #[test]
 fn the_process_title_can_be_changed() {
     let servers = [Program::Holdfast, Program::Redis].map(|program| {
-        let server = Server::of(program, TestDir::new(), &["--save", ""]);
+        let server = program.start();
         let set = ["CONFIG", "SET", "proc-title-template"];
         let mut client = server.client();
         assert_eq!(client.call(&[&set[..], &["mine {title} {port} and more"]].concat()), "+OK");

@@ -1,5 +1,6 @@
 //! `holdfast preflight` against real Redis and Valkey servers.
 
+use crate::support::dashboard::local;
 use serde_json::{Value, json};
 use std::process::Command;
 use testkit::client::Client;
@@ -7,10 +8,6 @@ use testkit::{Program, Pty, Server, ServerOptions, TestDir, holdfast, wait_until
 
 fn start(program: Program, arguments: &[&str]) -> Server {
     ServerOptions::new(program).args(&["--save", ""]).args(arguments).start()
-}
-
-fn address(server: &Server) -> String {
-    format!("127.0.0.1:{}", server.port)
 }
 
 fn command(arguments: &[&str]) -> Command {
@@ -28,7 +25,7 @@ fn run(arguments: &[&str]) -> (i32, String) {
 /// The JSON report, which must have this verdict and the matching exit status.
 #[track_caller]
 fn report(server: &Server, options: &[&str], verdict: &str) -> Value {
-    let (status, output) = run(&[&[&address(server), "--json"], options].concat());
+    let (status, output) = run(&[&[&local(server.port), "--json"], options].concat());
     let report: Value = serde_json::from_str(&output).unwrap();
     assert_eq!(report["verdict"], verdict, "{output}");
     assert_eq!(status, i32::from(verdict != "ready"));
@@ -120,7 +117,7 @@ fn missing_commands_and_types_are_blockers() {
     client.call(&[&b"VADD"[..], b"v\n\x1b\xff", b"VALUES", b"2", b"1", b"1", b"x"]);
     let report = report(&server, &[], "blocked");
     assert_eq!(finding(&report, "blockers", "ARSET")["count"], 4);
-    assert_eq!(finding(&report, "blockers", "VADD")["nodes"], json!([address(&server)]));
+    assert_eq!(finding(&report, "blockers", "VADD")["nodes"], json!([local(server.port)]));
     let arrays = finding(&report, "blockers", "array");
     assert_eq!((&arrays["count"], arrays["examples"].as_array().unwrap().len()), (&json!(4), 3));
     let example = r#"db3 "v\n\x1b\xff""#;
@@ -128,7 +125,7 @@ fn missing_commands_and_types_are_blockers() {
     assert_eq!(finding(&report, "warnings", "HOTKEYS GET")["count"], 1);
     assert_eq!(finding(&report, "notes", "hash")["count"], 1);
 
-    let (status, text) = run(&[&address(&server)]);
+    let (status, text) = run(&[&local(server.port)]);
     assert!(text.contains(example), "{text}");
     assert!(text.lines().last().unwrap().starts_with("Not ready: 4 blockers, "), "{text}");
     assert_eq!(status, 1);
@@ -189,7 +186,7 @@ fn a_check_that_cannot_run_is_not_passed() {
     assert_eq!(incomplete(&server), ["keys TYPE", "settings CONFIG GET", "users ACL LIST"]);
     server.process.kill();
     assert_eq!(incomplete(&server), ["node INFO"]);
-    for arguments in [&[][..], &["127.0.0.1:x"], &[&address(&server), "--sample", "0"]] {
+    for arguments in [&[][..], &["127.0.0.1:x"], &[&local(server.port), "--sample", "0"]] {
         assert_eq!(run(arguments), (2, String::new()));
     }
 }
@@ -219,7 +216,7 @@ fn a_sentinel_and_a_replica_name_their_primary() {
     for (server, subject) in [(&sentinel, "Sentinel"), (&replica, "primary")] {
         let report = report(server, &[], "incomplete");
         let message = finding(&report, "not_checked", subject)["message"].as_str().unwrap();
-        assert!(message.contains(&address(&primary)), "{message}");
+        assert!(message.contains(&local(primary.port)), "{message}");
     }
 }
 
@@ -244,7 +241,7 @@ fn every_node_of_a_cluster_with_a_password_is_inspected() {
 
     let blocked = report(&nodes[0], &["-a", "secret"], "blocked");
     assert_eq!(subjects(&blocked, "blockers"), ["keys db1", "settings cluster-databases"]);
-    let (keys, other) = (finding(&blocked, "blockers", "db1"), json!([address(&nodes[1])]));
+    let (keys, other) = (finding(&blocked, "blockers", "db1"), json!([local(nodes[1].port)]));
     assert_eq!((&keys["count"], &keys["nodes"]), (&json!(2), &other));
     assert_eq!(blocked["nodes"][1]["keys_scanned"], 3);
     assert_eq!(subjects(&blocked, "notes"), ["keys hash"]);

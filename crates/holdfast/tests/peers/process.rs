@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use std::fs;
 use testkit::client::assert_same_replies;
-use testkit::{Program, Server, TestDir, wait_until};
+use testkit::{Program, Server, wait_until};
 
 #[test]
 fn shutdown_can_be_aborted_and_signals_use_their_configured_flags() {
@@ -12,7 +12,7 @@ fn shutdown_can_be_aborted_and_signals_use_their_configured_flags() {
     for key in 0..50 {
         assert_eq!(client.line(&format!("SET {key} x")), "+OK");
     }
-    let real = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let real = Program::Redis.start();
 
     let invalid = ["SHUTDOWN ABORT", "SHUTDOWN SAVE NOSAVE", "SHUTDOWN ABORT NOW", "SHUTDOWN x"];
     assert_same_replies(&mut client, &mut real.client(), invalid);
@@ -35,7 +35,7 @@ fn oom_score_adj_matches_redis() {
     let score = |server: &Server| server.proc("oom_score_adj");
     let before = fs::read_to_string("/proc/self/oom_score_adj").expect("our own score");
     let rule = ["--save", "", "--oom-score-adj", "yes", "--oom-score-adj-values", "7 200 800"];
-    let servers = [Program::Holdfast, Program::Redis].map(|p| Server::of(p, TestDir::new(), &rule));
+    let servers = [Program::Holdfast, Program::Redis].map(|p| p.start_with(&rule));
     let [ours, theirs] = &servers;
     let set = |words: &str| {
         let [ours, theirs] = [ours, theirs].map(|server| server.client().line(words));

@@ -2,8 +2,8 @@
 
 use crate::support::cluster::Up;
 use crate::support::proxy::proxy;
+use testkit::Program;
 use testkit::client::{Client, show};
-use testkit::{Program, Server, TestDir};
 
 /// Commands that must get the same replies from the proxy as from a single server. The keys are in
 /// many slots.
@@ -85,7 +85,7 @@ QUIT";
 fn a_standalone_client_can_use_the_whole_cluster() {
     let up = Up::with_node_timeout(15_000);
     let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", up.port)]);
-    let redis = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let redis = Program::Redis.start();
     let (mut ours, mut theirs) = (proxy.client(), redis.client());
     for line in LINES.lines() {
         // A reply for each channel.

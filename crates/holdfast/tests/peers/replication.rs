@@ -1,17 +1,21 @@
 //! Replication between real processes: Holdfast with Holdfast, and in both directions with Redis.
 
-use crate::support::replication::{Stop, count, follow, linked, start};
+use crate::support::replication::{Stop, count, follow, linked, replicate_from, start};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
 use testkit::client::{Client, request, show};
-use testkit::{Program, Relay, Server, TestDir, wait_until};
+use testkit::{Program, Relay, Server, wait_until};
 
 pub(crate) const PAIRS: [(Program, Program); 3] = [
     (Program::Holdfast, Program::Redis),
     (Program::Redis, Program::Holdfast),
     (Program::Holdfast, Program::Holdfast),
 ];
+
+/// The last pair is the reference for the others.
+pub(crate) const PAIRS_AND_CONTROL: [(Program, Program); 4] =
+    [PAIRS[0], PAIRS[1], PAIRS[2], (Program::Redis, Program::Redis)];
 
 /// Writes in three databases until told to stop; counts its rounds.
 fn write_on(port: u16, stop: &AtomicBool, rounds: &AtomicUsize) {
@@ -112,8 +116,7 @@ fn full_and_partial_syncs_under_writes() {
         let (primary, replica) = (start(of_primary, &[]), start(of_replica, &[]));
         let relay = Relay::to(primary.port).expect("a relay");
         under_writes(&primary, || {
-            follow(&replica, relay.port);
-            linked(&replica);
+            replicate_from(&replica, relay.port);
         });
         assert_equal(&replica, &primary);
         assert_eq!(count(&primary, "sync_full"), 1, "{of_primary:?} {of_replica:?}");
@@ -137,8 +140,7 @@ fn the_other_rdb_framing_is_read_with_the_replication_stream_after_it() {
     let writes = (0..50_000).map(|n| format!("SET k:{n} {}", "v".repeat(100)));
     primary.client().lines(&Vec::from_iter(writes));
     under_writes(&primary, || {
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
     });
     assert_equal(&replica, &primary);
     assert_eq!(count(&primary, "sync_full"), 1);
@@ -150,8 +152,7 @@ fn large_values_survive_disconnects() {
         let arguments = ["--repl-backlog-size", "64mb"];
         let (primary, replica) = (start(of_primary, &arguments), start(of_replica, &arguments));
         let relay = Relay::to(primary.port).expect("a relay");
-        follow(&replica, relay.port);
-        linked(&replica);
+        replicate_from(&replica, relay.port);
         let mut client = primary.client();
         for round in 0..10 {
             let value = format!("{round}").repeat(2 << 20);
@@ -169,8 +170,7 @@ fn large_values_survive_disconnects() {
 #[test]
 fn transactions_from_redis_are_replicated_completely() {
     let (primary, replica) = (start(Program::Redis, &[]), start(Program::Holdfast, &[]));
-    follow(&replica, primary.port);
-    linked(&replica);
+    replicate_from(&replica, primary.port);
     let mut client = primary.client();
     let padding = format!("SET p {}", "x".repeat(100_000));
     for n in 0..50 {
@@ -190,8 +190,7 @@ fn a_promoted_redis_or_holdfast_replica_accepts_a_partial_resync() {
         let second = start(Program::Holdfast, &arguments);
         under_writes(&primary, || {
             for replica in [&first, &second] {
-                follow(replica, primary.port);
-                linked(replica);
+                replicate_from(replica, primary.port);
             }
         });
         settle(&primary);
@@ -216,14 +215,12 @@ fn chained_replication_mixes_redis_and_holdfast() {
     for (of_top, of_middle) in PAIRS {
         for of_leaf in [Program::Holdfast, Program::Redis] {
             let [top, middle, leaf] = [of_top, of_middle, of_leaf].map(|of| start(of, &[]));
-            follow(&middle, top.port);
-            linked(&middle);
+            replicate_from(&middle, top.port);
             let mut client = top.client();
             assert_eq!(client.line("SELECT 2"), "+OK");
             assert_eq!(client.line("SET first 1"), "+OK");
             assert_equal(&middle, &top);
-            follow(&leaf, middle.port);
-            linked(&leaf);
+            replicate_from(&leaf, middle.port);
             // The replication stream does not repeat its SELECT.
             assert_eq!(client.line("SET second 2"), "+OK");
             assert_equal(&leaf, &top);
@@ -258,8 +255,7 @@ fn wait_counts_redis_and_holdfast_replicas() {
     let primary = start(Program::Holdfast, &[]);
     let replicas = [start(Program::Redis, &[]), start(Program::Holdfast, &[])];
     for replica in &replicas {
-        follow(replica, primary.port);
-        linked(replica);
+        replicate_from(replica, primary.port);
     }
     let mut client = primary.client();
     assert_eq!(client.line("SET a 1"), "+OK");
@@ -274,7 +270,7 @@ fn an_unavailable_address_does_not_break_replication() {
     let port = primary.port.to_string();
     for program in [Program::Holdfast, Program::Redis] {
         let source = ["--bind-source-addr", "192.0.2.1", "--replicaof", "127.0.0.1", &port];
-        let replica = Server::of(program, TestDir::new(), &source);
+        let replica = program.start_with(&source);
         linked(&replica);
     }
 }
@@ -282,7 +278,7 @@ fn an_unavailable_address_does_not_break_replication() {
 #[test]
 fn a_paused_replica_applies_nothing() {
     for theirs in [Program::Holdfast, Program::Redis] {
-        let primary = Server::of(theirs, TestDir::new(), &["--save", ""]);
+        let primary = theirs.start();
         let port = primary.port.to_string();
         let replica = Server::with(&["--replicaof", "127.0.0.1", &port]);
         let (mut writer, mut client) = (primary.client(), replica.client());
@@ -305,7 +301,7 @@ fn a_paused_replica_applies_nothing() {
 
 #[test]
 fn a_snapshot_of_more_databases_is_refused_and_nothing_lost() {
-    let primary = Server::of(Program::Redis, TestDir::new(), &["--save", "", "--databases", "100"]);
+    let primary = Program::Redis.start_with(&["--save", "", "--databases", "100"]);
     let mut writer = primary.client();
     writer.line("SELECT 50");
     writer.line("SET a 1");

@@ -1,7 +1,7 @@
 //! Replies that depend on time, on the state of a connection, or on what a script has done.
 
 use crate::support::replication::start;
-use crate::support::replies::eval;
+use crate::support::scripts::eval;
 use testkit::Program;
 use testkit::client::requests;
 
@@ -42,7 +42,7 @@ fn scripts_and_subscribers_get_the_replies_of_redis() {
     let [theirs, ours] = BOTH.map(|program| {
         let server = start(program, &[]);
         let mut client = server.client();
-        let mut replies: Vec<String> = scripts.map(|script| eval(&mut client, script)).into();
+        let mut replies: Vec<String> = scripts.map(|script| eval(&mut client, script, &[])).into();
         replies.extend(["SUBSCRIBE a", "PUBLISH b c"].map(|line| client.line(line)));
         replies
     });

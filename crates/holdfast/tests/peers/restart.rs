@@ -1,17 +1,10 @@
 //! Partial resyncs after a restart from an RDB file, with Redis or Holdfast at either end.
 
-use crate::replication::{assert_equal, settle, under_writes};
-use crate::support::replication::{count, follow, linked, start_in};
+use crate::replication::{PAIRS, PAIRS_AND_CONTROL, assert_equal, settle, under_writes};
+use crate::support::replication::{count, linked, replicate_from, start_in};
 use rustix::process::Signal;
 use testkit::{Program, Server, TestDir, wait_until};
 
-/// The last pair is the reference for the others.
-const PAIRS: [(Program, Program); 4] = [
-    (Program::Holdfast, Program::Redis),
-    (Program::Redis, Program::Holdfast),
-    (Program::Holdfast, Program::Holdfast),
-    (Program::Redis, Program::Redis),
-];
 /// The server saves at shutdown, and sends no heartbeats.
 const SAVING: [&str; 4] = ["--save", "3600 1", "--repl-ping-replica-period", "3600"];
 
@@ -27,12 +20,11 @@ fn end(server: Server) -> TestDir {
 
 #[test]
 fn a_replica_resyncs_partially_from_its_rdb() {
-    for (of_primary, of_replica) in PAIRS {
+    for (of_primary, of_replica) in PAIRS_AND_CONTROL {
         let primary = saving(of_primary, TestDir::new(), &[]);
         let replica = saving(of_replica, TestDir::new(), &[]);
         under_writes(&primary, || {
-            follow(&replica, primary.port);
-            linked(&replica);
+            replicate_from(&replica, primary.port);
         });
         let to = primary.port.to_string();
         let mut dir = end(replica);
@@ -50,11 +42,10 @@ fn a_replica_resyncs_partially_from_its_rdb() {
 
 #[test]
 fn a_cleanly_restarted_primary_accepts_a_partial_resync() {
-    for (of_primary, of_replica) in PAIRS {
+    for (of_primary, of_replica) in PAIRS_AND_CONTROL {
         let primary = saving(of_primary, TestDir::new(), &[]);
         let replica = saving(of_replica, TestDir::new(), &[]);
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
         under_writes(&primary, || {});
         settle(&primary);
         assert_equal(&replica, &primary);
@@ -64,8 +55,7 @@ fn a_cleanly_restarted_primary_accepts_a_partial_resync() {
         assert_eq!(primary.client().info("master_replid2"), old);
         assert_ne!(primary.client().info("master_replid"), old);
         under_writes(&primary, || {
-            follow(&replica, primary.port);
-            linked(&replica);
+            replicate_from(&replica, primary.port);
         });
         assert_equal(&replica, &primary);
         assert_eq!(count(&primary, "sync_full"), 0, "{of_primary:?} {of_replica:?}");
@@ -80,8 +70,7 @@ fn redis_and_holdfast_resync_partially_from_each_others_rdb() {
     {
         let primary = saving(Program::Redis, TestDir::new(), &[]);
         let replica = saving(before, TestDir::new(), &[]);
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
         under_writes(&primary, || {});
         let to = primary.port.to_string();
         let replica = saving(after, end(replica), &["--replicaof", "127.0.0.1", &to]);
@@ -93,8 +82,7 @@ fn redis_and_holdfast_resync_partially_from_each_others_rdb() {
         settle(&primary);
         assert_equal(&replica, &primary);
         let primary = saving(Program::Holdfast, end(primary), &[]);
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
         assert_equal(&replica, &primary);
         assert_eq!(count(&primary, "sync_full"), 0);
         assert_eq!(count(&primary, "sync_partial_ok"), 1);
@@ -103,19 +91,17 @@ fn redis_and_holdfast_resync_partially_from_each_others_rdb() {
 
 #[test]
 fn a_killed_primary_claims_no_offset_beyond_its_rdb() {
-    for (of_primary, of_replica) in PAIRS {
+    for (of_primary, of_replica) in PAIRS_AND_CONTROL {
         let primary = saving(of_primary, TestDir::new(), &[]);
         let replica = saving(of_replica, TestDir::new(), &[]);
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
         under_writes(&primary, || {});
         let mut client = primary.client();
         client.repeat_until("SAVE", "+OK");
         under_writes(&primary, || {});
         let (_, dir) = primary.stop(Signal::KILL);
         let primary = saving(of_primary, dir, &[]);
-        follow(&replica, primary.port);
-        linked(&replica);
+        replicate_from(&replica, primary.port);
         assert_equal(&replica, &primary);
         assert_eq!(count(&primary, "sync_full"), 1, "{of_primary:?} {of_replica:?}");
         assert_eq!(count(&primary, "sync_partial_ok"), 0);
@@ -126,10 +112,8 @@ fn a_killed_primary_claims_no_offset_beyond_its_rdb() {
 fn chain(of_ends: Program, of_middle: Program) -> [Server; 3] {
     let [top, leaf] = [0, 1].map(|_| saving(of_ends, TestDir::new(), &[]));
     let middle = saving(of_middle, TestDir::new(), &[]);
-    follow(&middle, top.port);
-    linked(&middle);
-    follow(&leaf, middle.port);
-    linked(&leaf);
+    replicate_from(&middle, top.port);
+    replicate_from(&leaf, middle.port);
     under_writes(&top, || {});
     settle(&top);
     assert_equal(&middle, &top);
@@ -139,18 +123,13 @@ fn chain(of_ends: Program, of_middle: Program) -> [Server; 3] {
 
 #[test]
 fn the_middle_of_a_replication_chain_restarts() {
-    for (of_ends, of_middle) in [
-        (Program::Holdfast, Program::Redis),
-        (Program::Redis, Program::Holdfast),
-        (Program::Holdfast, Program::Holdfast),
-    ] {
+    for (of_ends, of_middle) in PAIRS {
         let [top, middle, leaf] = chain(of_ends, of_middle);
         let to = top.port.to_string();
         let middle = saving(of_middle, end(middle), &["--replicaof", "127.0.0.1", &to]);
         under_writes(&top, || {
             linked(&middle);
-            follow(&leaf, middle.port);
-            linked(&leaf);
+            replicate_from(&leaf, middle.port);
         });
         assert_equal(&middle, &top);
         assert_equal(&leaf, &middle);
@@ -168,8 +147,7 @@ fn the_primary_of_a_replication_chain_restarts() {
         let [top, middle, leaf] = chain(of_ends, of_middle);
         let top = saving(of_ends, end(top), &[]);
         under_writes(&top, || {
-            follow(&middle, top.port);
-            linked(&middle);
+            replicate_from(&middle, top.port);
             // The replication ID has changed, which the sub-replica learns when it reconnects.
             wait_until("the leaf asks again", || count(&middle, "sync_partial_ok") == 1);
         });

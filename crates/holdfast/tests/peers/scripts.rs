@@ -2,15 +2,15 @@
 
 use crate::support::scripts::{cluster, eval};
 use std::collections::BTreeSet;
+use testkit::Program;
 use testkit::client::Client;
-use testkit::{Program, Server, TestDir};
 
 const BOTH: [Program; 2] = [Program::Redis, Program::Holdfast];
 
 #[test]
 fn an_error_of_a_command_is_counted_once() {
-    let counted = |program| {
-        let server = Server::of(program, TestDir::new(), &["--save", ""]);
+    let counted = |program: Program| {
+        let server = program.start();
         let mut client = server.client();
         let mut told = Vec::new();
         // Nothing may be written.
@@ -50,9 +50,8 @@ fn a_script_that_a_replica_rejects_is_not_queued() {
         redis.register_function('w', function() return 1 end)
         redis.register_function{
             function_name='r', callback=function() return 1 end, flags={'no-writes'}}";
-    let answered = |program| {
-        let [primary, replica] =
-            [(); 2].map(|()| Server::of(program, TestDir::new(), &["--save", ""]));
+    let answered = |program: Program| {
+        let [primary, replica] = [(); 2].map(|()| program.start());
         assert_eq!(primary.client().call(&["FUNCTION", "LOAD", LIBRARY]), "a");
         let mut client = replica.client();
         let [writes, reads] = ["#!lua\nreturn 2", "#!lua flags=no-writes\nreturn 2"];

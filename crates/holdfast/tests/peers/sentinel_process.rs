@@ -83,10 +83,10 @@ fn sentinels_and_pools_connect_when_the_first_name_server_is_silent() {
 /// A primary with a password and no `masterauth`, its replica, and a Sentinel that knows both.
 fn pair_with_sentinel(program: Program, primary_options: &[&str]) -> [Server; 3] {
     let options = ["--save", "", "--requirepass", "secret"];
-    let primary = Server::of(program, TestDir::new(), &[&options, primary_options].concat());
+    let primary = program.start_with(&[&options, primary_options].concat());
     let port = primary.port.to_string();
     let upstream = ["--masterauth", "secret", "--replicaof", "127.0.0.1", &port];
-    let replica = Server::of(program, TestDir::new(), &[&options[..], &upstream].concat());
+    let replica = program.start_with(&[&options[..], &upstream].concat());
     wait_until("it is linked", || login(&replica).info("master_link_status") == "up");
     let config = format!(
         "sentinel monitor db 127.0.0.1 {port} 1\nsentinel auth-pass db secret\n\

@@ -1,5 +1,6 @@
 //! Slot migration between Holdfast and Redis nodes, in both directions.
 
+use crate::replication::PAIRS;
 use crate::support::slot_migration::Pair;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -119,17 +120,11 @@ fn raise(ports: [u16; 2], stop: Arc<AtomicBool>, who: usize) -> JoinHandle<(u64,
     })
 }
 
-const PAIRS: [[Program; 2]; 3] = [
-    [Program::Holdfast, Program::Redis],
-    [Program::Redis, Program::Holdfast],
-    [Program::Holdfast, Program::Holdfast],
-];
-
 /// Migrates slot 5061 manually, and checks the replies to clients at every step.
 #[test]
 fn a_slot_is_migrated_manually() {
-    for programs in PAIRS {
-        let pair = Pair::start(programs);
+    for (source, target) in PAIRS {
+        let pair = Pair::start([source, target]);
         let (from, to) = (&pair.names[0], &pair.names[1]);
         let port = pair.ports[1];
         for words in ["SET bar 1", "SET x{bar} 2", "SET y{bar} 3"] {
@@ -174,8 +169,8 @@ fn a_slot_is_migrated_manually() {
 
 #[test]
 fn slots_are_resharded_under_writes() {
-    for programs in PAIRS {
-        let pair = Pair::start(programs);
+    for (source, target) in PAIRS {
+        let pair = Pair::start([source, target]);
         let stop = Arc::new(AtomicBool::new(false));
         let load: Vec<_> = (0..3).map(|who| raise(pair.ports, Arc::clone(&stop), who)).collect();
         // The lowest slots move first, so those of the counters move there and back.
@@ -192,8 +187,8 @@ fn slots_are_resharded_under_writes() {
 /// `redis-cli --cluster fix` repairs an interrupted migration.
 #[test]
 fn cluster_fix_repairs_an_open_slot() {
-    for programs in PAIRS {
-        let pair = Pair::start(programs);
+    for (source, target) in PAIRS {
+        let pair = Pair::start([source, target]);
         for words in ["SET bar 1", "SET x{bar} 2", "SET y{bar} 3"] {
             assert_eq!(pair.query(0, words), "+OK");
         }

@@ -2,12 +2,12 @@
 
 use crate::support::slow_scripts::begin;
 use rustix::process::Signal;
-use testkit::{Program, Server};
+use testkit::Program;
 
 #[test]
 fn signals_stop_a_server_in_an_endless_script() {
     for program in [Program::Holdfast, Program::Redis] {
-        let mut server = Server::of(program, Default::default(), &["--save", ""]);
+        let mut server = program.start();
         let mut client = server.client();
         begin(&server, &mut client);
         server.process.signal(Signal::TERM);

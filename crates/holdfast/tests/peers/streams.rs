@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 use testkit::client::Client;
-use testkit::{Program, Server, TestDir, wait_until};
+use testkit::{Program, Server, wait_until};
 
 const BOTH_WAYS: [[Program; 2]; 2] =
     [[Program::Holdfast, Program::Redis], [Program::Redis, Program::Holdfast]];
@@ -29,9 +29,8 @@ fn state(server: &Server) -> [String; 2] {
 #[test]
 fn streams_replicate_between_redis_and_holdfast() {
     for programs in BOTH_WAYS {
-        let start =
-            |program| Server::of(program, TestDir::new(), &["--repl-diskless-sync-delay", "0"]);
-        let [primary, replica] = programs.map(start);
+        let [primary, replica] =
+            programs.map(|it| it.start_with(&["--repl-diskless-sync-delay", "0"]));
         let mut client = primary.client();
         work(&mut client);
         replica.client().line(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
@@ -46,7 +45,7 @@ fn streams_replicate_between_redis_and_holdfast() {
 fn saved_streams_are_interchangeable_with_redis() {
     for ([writer, reader], log) in BOTH_WAYS.into_iter().flat_map(|way| [(way, "no"), (way, "yes")])
     {
-        let server = Server::of(writer, TestDir::new(), &["--appendonly", log]);
+        let server = writer.start_with(&["--appendonly", log]);
         work(&mut server.client());
         assert_eq!(server.client().line("SAVE"), "+OK");
         let before = state(&server);

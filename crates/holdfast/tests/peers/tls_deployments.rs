@@ -1,6 +1,7 @@
 //! Replication, clusters and Sentinel quorums in which Holdfast, Redis and Valkey use only TLS.
 
 use crate::support::replication::{follow, linked};
+use crate::support::sentinel::wait_until_ready;
 use testkit::{Program, Server, ServerOptions, wait_until};
 
 const PEERS: [Program; 4] = [Program::Redis, Program::Redis72, Program::Redis88, Program::Valkey];
@@ -81,12 +82,7 @@ fn a_mixed_quorum_fails_over() {
     let mut sentinels =
         programs.map(|it| options(it).sentinel(&config).start()).map(|it| (it.client(), it));
     for (client, _) in &mut sentinels {
-        // A stall of the machine must not suspend failovers.
-        assert_eq!(client.line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
-        wait_until("it knows all", || {
-            let shown = client.line("SENTINEL MASTER db");
-            shown.contains("num-slaves 1") && shown.contains("num-other-sentinels 2")
-        });
+        wait_until_ready(client, 1, 2);
     }
     primary.process.kill();
     for (client, _) in &mut sentinels {

@@ -1,6 +1,6 @@
 //! MULTI, EXEC and WATCH, compared with `redis-server` command by command.
 
-use testkit::{Program, Server, TestDir, wait_until};
+use testkit::{Program, Server, wait_until};
 
 /// Lines of `client request`, where a client is a letter, as `redis-server` answers them.
 const SAME: &[&str] = &[
@@ -90,7 +90,7 @@ fn play(server: &Server, script: &str) -> Vec<String> {
 #[test]
 fn transactions_match_redis() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
+    let theirs = Program::Redis.start();
     // The port is in an answer that is compared.
     let same = |text: &str, port: u16| text.replace(&port.to_string(), "PORT");
     for script in SAME {
@@ -115,7 +115,7 @@ const ON_COLLECTIONS: &str = "LREM l 0 no; LREM l 1 no; LREM l -1 no; LREM l 1 b
 
 #[test]
 fn watch_detects_collection_changes_as_redis_does() {
-    let servers = [Server::start(), Server::of(Program::Redis, TestDir::new(), &["--save", ""])];
+    let servers = [Server::start(), Program::Redis.start()];
     let large = "b CONFIG SET list-max-listpack-size 1; b CONFIG SET hash-max-listpack-entries 0; \
                  b CONFIG SET zset-max-listpack-entries 0";
     for form in ["b PING", large] {

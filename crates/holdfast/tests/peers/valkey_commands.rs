@@ -1,15 +1,15 @@
 //! Valkey's additions to the commands of a standalone server, compared with Valkey.
 
 use crate::shard::wait_for_reply;
-use crate::support::proxy::start_pool;
+use crate::support::proxy::{pool_config, start_pool};
 use testkit::client::{Client, items, request, show};
-use testkit::{Program, Server, TestDir, ports};
+use testkit::{Program, Server, ports};
 use wire::value::Value;
 
 /// Asserts that a session has the same transcript on Holdfast and on Valkey.
 fn compare(session: impl Fn(&Server, &mut Client) -> Vec<String>) {
     let [ours, theirs] = [Program::Holdfast, Program::Valkey].map(|program| {
-        let server = Server::of(program, TestDir::new(), &["--save", ""]);
+        let server = program.start();
         session(&server, &mut server.client())
     });
     ours.iter().zip(&theirs).for_each(|(ours, theirs)| assert_eq!(ours, theirs));
@@ -24,11 +24,7 @@ fn run(client: &mut Client, lines: &str) -> Vec<String> {
 /// A proxy for a pool of two new servers.
 fn pool() -> (Server, [Server; 2]) {
     let servers = [Server::start(), Server::start()];
-    let list = servers.each_ref().map(|server| format!("   - 127.0.0.1:{}:1\n", server.port));
-    let list = list.concat();
-    let config =
-        |port| format!("p:\n  listen: 127.0.0.1:{port}\n  redis: true\n  servers:\n{list}");
-    (start_pool(config), servers)
+    (start_pool(|port| pool_config(port, &[], &[servers[0].port, servers[1].port])), servers)
 }
 
 #[test]

@@ -1,17 +1,15 @@
 //! WAITAOF between real processes, including redis-server 7.0, which does not support it.
 
 use crate::replication::PAIRS;
-use crate::support::replication::{follow, linked, start};
+use crate::support::aof_replay::AOF;
+use crate::support::replication::{replicate_from, start};
 use testkit::Program;
-
-const LOG: [&str; 2] = ["--appendonly", "yes"];
 
 #[test]
 fn replicas_report_fsynced_offsets_compatibly_with_redis_7_0() {
     for (ours, theirs) in PAIRS {
-        let (primary, replica) = (start(ours, &LOG), start(theirs, &LOG));
-        follow(&replica, primary.port);
-        linked(&replica);
+        let (primary, replica) = (start(ours, &AOF), start(theirs, &AOF));
+        replicate_from(&replica, primary.port);
         let mut client = primary.client();
         assert_eq!(client.line("SET a 1"), "+OK");
         match (ours, theirs) {

@@ -21,3 +21,11 @@ pub(crate) fn start_pool(config: impl FnOnce(u16) -> String) -> Server {
         command
     })
 }
+
+/// The `nutcracker.yml` of one pool on a loopback port. `settings` are further lines such as
+/// `hash: murmur`.
+pub(crate) fn pool_config(port: u16, settings: &[&str], servers: &[u16]) -> String {
+    let settings: String = settings.iter().map(|line| format!("  {line}\n")).collect();
+    let servers: String = servers.iter().map(|at| format!("   - 127.0.0.1:{at}:1\n")).collect();
+    format!("pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n{settings}  servers:\n{servers}")
+}

@@ -23,6 +23,12 @@ pub(crate) fn follow(replica: &Server, port: u16) {
     assert_eq!(replica.client().line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
 }
 
+/// Sends REPLICAOF, and waits until the link is up.
+pub(crate) fn replicate_from(replica: &Server, port: u16) {
+    follow(replica, port);
+    linked(replica);
+}
+
 pub(crate) fn linked(replica: &Server) {
     replica.client().wait_for_info("master_link_status", "up");
 }

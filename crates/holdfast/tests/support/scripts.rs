@@ -1,11 +1,11 @@
 //! Fixtures for the tests in the modules named `scripts`.
 
 use testkit::client::Client;
-use testkit::{Program, Server, TestDir};
+use testkit::{Program, Server};
 
 /// A cluster of one.
 pub(crate) fn cluster(program: Program) -> (Server, Client) {
-    let server = Server::of(program, TestDir::new(), &["--cluster-enabled", "yes", "--save", ""]);
+    let server = program.start_with(&["--cluster-enabled", "yes", "--save", ""]);
     let mut client = server.client();
     assert_eq!(client.line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
     client.repeat_until("SET ready 1", "+OK");

@@ -1,5 +1,6 @@
 //! Fixtures for the tests in the modules named `sentinel`.
 
+use testkit::client::Client;
 use testkit::{Program, Server, ServerOptions, until, wait_until};
 
 /// A primary, two replicas, and three Sentinels that know each other and all of them.
@@ -23,14 +24,7 @@ impl SentinelGroup {
         );
         let sentinels = sentinels.map(|it| ServerOptions::new(it).sentinel(&text).start());
         for sentinel in &sentinels {
-            // Otherwise each would enter TILT mode for 30 seconds after the machine stalls for a
-            // few seconds.
-            assert_eq!(sentinel.client().line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
-            wait_until("all know each other", || {
-                let shown = sentinel.client().line("SENTINEL MASTER db");
-                let all = shown.contains("num-slaves 2") && shown.contains("num-other-sentinels 2");
-                all
-            });
+            wait_until_ready(&mut sentinel.client(), 2, 2);
         }
         SentinelGroup { servers, sentinels }
     }
@@ -54,6 +48,17 @@ impl SentinelGroup {
             self.primary().filter(|new| *new != old)
         })
     }
+}
+
+/// Waits until a Sentinel knows this many replicas and peer Sentinels of `db`.
+pub(crate) fn wait_until_ready(sentinel: &mut Client, replicas: u32, peers: u32) {
+    // Otherwise it would enter TILT mode for 30 seconds after the machine stalls for a few seconds.
+    sentinel.ok("SENTINEL DEBUG tilt-trigger 60000");
+    let counts = [format!("num-slaves {replicas}"), format!("num-other-sentinels {peers}")];
+    wait_until("it knows all", || {
+        let shown = sentinel.line("SENTINEL MASTER db");
+        counts.iter().all(|count| shown.contains(count))
+    });
 }
 
 /// The primary's address according to this Sentinel.
