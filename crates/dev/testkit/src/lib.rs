@@ -10,6 +10,7 @@ pub mod cores;
 mod dir;
 pub mod measured;
 pub mod npm;
+mod outcome;
 mod package_cache;
 pub mod peers;
 pub mod pip;
@@ -26,8 +27,9 @@ mod wait;
 
 pub use certificates::Certificates;
 pub use dir::TestDir;
+pub use outcome::Outcome;
 pub use process::{Daemon, Process, run_with_input};
-pub use program::{Program, holdfast, set_holdfast};
+pub use program::{Program, holdfast, holdfast_command, set_holdfast};
 pub use pty::Pty;
 pub use relay::Relay;
 pub use script::Script;

@@ -93,6 +93,13 @@ pub fn holdfast() -> &'static str {
     })
 }
 
+/// The command that runs [`holdfast`] with these arguments.
+pub fn holdfast_command(arguments: &[&str]) -> Command {
+    let mut command = Command::new(holdfast());
+    command.args(arguments);
+    command
+}
+
 /// Selects the binary under test. It must be called before [`holdfast`].
 pub fn set_holdfast(path: &Path) {
     HOLDFAST.set(absolute(path)).expect("no binary is selected yet");

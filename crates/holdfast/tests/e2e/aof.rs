@@ -4,9 +4,8 @@ use crate::support::aof::{LOG, check, part, rewrite, start, wait_for_rewrites, w
 use crate::support::replication::{count, linked};
 use rustix::process::Signal;
 use std::fs;
-use std::process::Command;
 use testkit::client::requests;
-use testkit::{Program, Server, ServerOptions, TestDir, wait_until};
+use testkit::{Outcome, Program, Server, ServerOptions, TestDir, holdfast_command, wait_until};
 
 #[test]
 fn nothing_acknowledged_is_missing_after_a_kill() {
@@ -107,12 +106,9 @@ fn a_truncated_tail_is_dropped_and_corruption_is_reported() {
     fs::write(&increment, [&whole[..], b"*3\r\n$3\r\nSET\r\n$1\r\nz"].concat())
         .expect("it is torn");
     let strict = |dir: &TestDir| {
-        let mut command = Command::new(testkit::holdfast());
-        command.args(["server", "--port", "0", "--unixsocket", "socket"]).args(LOG);
-        command.args(["--aof-load-truncated", "no"]);
-        let output = command.arg("--dir").arg(dir.data()).output().expect("it runs");
-        assert_eq!(output.status.code(), Some(1));
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+        let mut command = holdfast_command(&["server", "--port", "0", "--unixsocket", "socket"]);
+        command.args(LOG).args(["--aof-load-truncated", "no", "--dir"]).arg(dir.data());
+        Outcome::of(&mut command).assert_code(1).text()
     };
     let said = strict(&dir);
     let place = format!("offset {}", whole.len());

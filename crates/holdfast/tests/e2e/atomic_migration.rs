@@ -7,7 +7,8 @@ use std::process::Command;
 use testkit::client::{Client, items, show};
 use testkit::connection::text;
 use testkit::{
-    Process, Program, Server, ServerOptions, TestDir, holdfast, ports, until, wait_until,
+    Outcome, Process, Program, Server, ServerOptions, TestDir, holdfast, holdfast_command, ports,
+    until, wait_until,
 };
 
 /// The slot of the hash tag `{b}`, which the first of two nodes owns.
@@ -535,9 +536,8 @@ fn reshard_waits_for_the_replicas_of_a_new_node() {
     let pair = Pair::start(&[]);
     let new = node(&["--min-replicas-to-write", "1"]).start();
     let [new_address, seed] = [&new, &pair.source].map(|it| format!("127.0.0.1:{}", it.port));
-    let added =
-        Command::new(holdfast()).args(["cluster", "add-node", &new_address, &seed]).output();
-    assert!(added.unwrap().status.success());
+    Outcome::of(&mut holdfast_command(&["cluster", "add-node", &new_address, &seed]))
+        .assert_code(0);
     ok(&pair.target, "CONFIG SET min-replicas-to-write 1");
     let mut tool = reshard(&pair, "--slots 10");
     wait_until("the tool has tried more than five times", || {

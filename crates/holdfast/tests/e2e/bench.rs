@@ -49,9 +49,7 @@ fn each_output_style_has_its_format() {
 fn errors_are_reported() {
     let server = Server::with(&["--save", "", "--requirepass", "secret"]);
     let fails = |arguments: &[&str], why: &str| {
-        let output = bench(&server, arguments);
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(1), "{arguments:?}");
+        let said = bench(&server, arguments).assert_code(1).stderr;
         assert!(said.contains(why), "{arguments:?}: {said}");
     };
     fails(&["-q", "-t", "set"], "NOAUTH Authentication required.");

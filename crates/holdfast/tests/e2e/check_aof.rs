@@ -1,15 +1,17 @@
 //! Holdfast's `redis-check-aof`: its output, and its changes to the files.
 
-use crate::support::check_aof::{Files, RESTORE, commands, ours, run};
+use crate::support::check_aof::{Files, RESTORE, commands, run};
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Write};
 use std::process::Stdio;
-use testkit::{TestDir, run_with_input};
+use testkit::{TestDir, holdfast_command, run_with_input};
 
 /// On these files Redis's tool crashes, or corrupts or rejects valid data.
 #[test]
 fn files_that_redis_check_aof_mishandles_are_checked() {
-    let check = |files: &Files<'_>, args: &[&str]| run(ours(), files, args, "y\n");
+    let check = |files: &Files<'_>, args: &[&str]| {
+        run(holdfast_command(&["check-aof"]), files, args, "y\n")
+    };
     let early = commands(&["SET a b"]);
     let endless = [&early[..], b"*1\r\n$9223372036854775805\r\nabc"].concat();
     let (code, lines, _) = check(&[("a.aof", endless.clone())], &["a.aof"]);
@@ -37,7 +39,7 @@ fn an_aof_in_use_by_a_server_is_not_truncated() {
     let dir = TestDir::new();
     let path = dir.file("a.aof");
     fs::write(&path, "*1\r\n$4\r\nPI").expect("a file");
-    let mut command = ours();
+    let mut command = holdfast_command(&["check-aof"]);
     command.arg("--fix").arg(&path).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.spawn().expect("it runs");
     let (mut said, mut byte) = (Vec::new(), [0]);
@@ -68,7 +70,7 @@ fn a_truncation_deletes_the_lossless_copy_id() {
         fs::write(dir.file("appendonlydir/a.aof"), &broken).expect("a file");
         let names = ["lossless-6379.conf", "lossless-6380.conf", "witness-6379.conf"];
         names.iter().for_each(|name| fs::write(dir.file(name), STATE).expect("a file"));
-        let mut command = ours();
+        let mut command = holdfast_command(&["check-aof"]);
         command.args(args).arg("a.aof").current_dir(dir.file("appendonlydir"));
         assert_eq!(run_with_input(&mut command, answer).status.success(), is_truncated, "{args:?}");
         let expected = if is_truncated { "record 1 2\nforgotten 3\n" } else { STATE };

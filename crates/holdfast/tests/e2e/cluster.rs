@@ -4,14 +4,19 @@ use crate::support::admin::Nodes;
 use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up, metric, stop_check, wait_for_increments};
 use rustix::process::{Signal, kill_process};
 use std::fs;
-use std::process::Command;
 use testkit::client::{Client, show};
-use testkit::{Process, Program, Server, holdfast, wait_until};
+use testkit::{Outcome, Process, Program, Server, holdfast_command, wait_until};
 
 /// Starts `holdfast check` for this many seconds.
 fn check(up: &Up, seconds: &str, options: &[&str]) -> Process {
-    let mut command = Command::new(holdfast());
-    command.args(["check", "127.0.0.1", &up.port.to_string(), "--json", "--duration", seconds]);
+    let mut command = holdfast_command(&[
+        "check",
+        "127.0.0.1",
+        &up.port.to_string(),
+        "--json",
+        "--duration",
+        seconds,
+    ]);
     Process::capture(command.args(options))
 }
 
@@ -32,8 +37,19 @@ fn a_killed_primary_is_replaced_and_nothing_acknowledged_is_lost() {
 #[test]
 fn a_looping_benchmark_survives_the_loss_of_its_seed_node() {
     let up = Up::with(&["--node-timeout", "600000", "--no-restart"]);
-    let mut command = Command::new(holdfast());
-    command.args(["bench", "--cluster", "-q", "-l", "-c", "3", "-n", "60", "-t", "incr", "-p"]);
+    let mut command = holdfast_command(&[
+        "bench",
+        "--cluster",
+        "-q",
+        "-l",
+        "-c",
+        "3",
+        "-n",
+        "60",
+        "-t",
+        "incr",
+        "-p",
+    ]);
     let mut bench = Process::capture(command.arg(up.port.to_string()));
     let replica = up.replica_of(0);
     wait_for_increments(up.port, 20);
@@ -164,10 +180,8 @@ fn check_queries_other_nodes_when_one_has_left_the_cluster() {
     let up = Up::start();
     let alone = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
     let (alone, port) = (alone.port.to_string(), up.port.to_string());
-    let output = Command::new(holdfast())
-        .args(["check", "127.0.0.1", &alone, "127.0.0.1", &port, "--json", "--duration", "1"])
-        .output()
-        .expect("it runs");
+    let check = ["check", "127.0.0.1", &alone, "127.0.0.1", &port, "--json", "--duration", "1"];
+    let output = holdfast_command(&check).output().expect("it runs");
     assert!(output.status.success(), "{output:?}");
     assert!(metric(&output, "writes") > 0.0);
     assert_eq!(metric(&output, "write_errors"), 0.0);
@@ -315,11 +329,8 @@ fn a_stopped_primary_acknowledges_no_writes_when_resumed() {
 #[test]
 fn invalid_arguments_leave_nothing_behind() {
     let up = Up::start();
-    let run = |args: &[&str]| {
-        let output = Command::new(holdfast()).arg("up").args(args).output().expect("it runs");
-        assert_eq!(output.status.code(), Some(1), "{args:?}");
-        String::from_utf8_lossy(&output.stderr).into_owned()
-    };
+    let run =
+        |args: &[&str]| Outcome::of(holdfast_command(&["up"]).args(args)).assert_code(1).stderr;
     let port = up.port.to_string();
     let dir = up.dir.data();
     let dir = dir.to_str().expect("a plain path");

@@ -2,7 +2,6 @@
 //! nodes.conf.
 
 use crate::support::admin::Nodes;
-use crate::support::cluster_tool::output;
 use rustix::fs::inotify;
 use std::collections::BTreeMap;
 use std::mem::MaybeUninit;
@@ -10,7 +9,7 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::{Process, Program, Server, holdfast, wait_until};
+use testkit::{Outcome, Process, Program, Server, holdfast, holdfast_command, wait_until};
 
 /// Counts how often a node saves nodes.conf, which it replaces each time.
 struct Saves(OwnedFd);
@@ -83,11 +82,8 @@ fn the_password_can_be_given_in_several_ways() {
         let mut command = Command::new(holdfast());
         command.arg("cli").args(before.split_whitespace()).args(["--cluster", "call"]);
         command.args([&format!("127.0.0.1:{}", server.port), "ping"]);
-        // `output` takes it from the environment.
-        let mut with = Command::new("env");
-        with.args(auth.map(|auth| format!("REDISCLI_AUTH={auth}")));
-        with.arg(command.get_program()).args(command.get_args());
-        output(with, input)
+        command.env("TERM", "dumb").env_remove("REDISCLI_AUTH");
+        Outcome::with_input(command.envs(auth.map(|auth| ("REDISCLI_AUTH", auth))), input)
     };
     for (before, auth, input) in [
         ("-a pa:ss", None, ""),
@@ -97,13 +93,12 @@ fn the_password_can_be_given_in_several_ways() {
         ("", Some("pa:ss"), ""),
         ("-a pa:ss", Some("wrong"), ""),
     ] {
-        let (code, said, warned) = call(before, auth, input);
+        let Outcome { code, stdout: said, stderr: warned } = call(before, auth, input);
         assert!(code == Some(0) && said.contains(": PONG"), "{before} {auth:?}: {said} {warned}");
         let open = before.starts_with("-a") || before.starts_with("-u");
         assert_eq!(warned.contains("may not be safe"), open, "{before}: {warned}");
     }
-    let (code, said, _) = call("", None, "");
-    assert_eq!(code, Some(1));
+    let said = call("", None, "").assert_code(1).stdout;
     let why = format!("[ERR] Node 127.0.0.1:{} NOAUTH Authentication required.\n", server.port);
     assert_eq!(said, why);
 }
@@ -163,8 +158,8 @@ fn a_drained_node_redirects_its_clients_before_it_is_reset() {
     let nodes = Nodes::cluster(Program::Holdfast, 3);
     let mut client = Client::connect(nodes.port);
     assert_eq!(client.line("GET b"), "(null)");
-    let mut command = Command::new(holdfast());
-    command.args(["cluster", "del-node", "--drain", &nodes.at(1), &nodes.id(0)]);
+    let mut command =
+        holdfast_command(&["cluster", "del-node", "--drain", &nodes.at(1), &nodes.id(0)]);
     let mut tool =
         Process::spawn_logged(&mut command, &nodes.nodes[0].dir.path("tool.log")).unwrap();
     wait_until("the tool waits for the client", || {

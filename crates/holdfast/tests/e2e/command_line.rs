@@ -1,12 +1,11 @@
 //! The command line: accepted and rejected arguments, and the error messages.
 
-use crate::support::command_line::texts;
 use std::fs;
-use std::process::{Command, Output};
-use testkit::{Server, TestDir, holdfast, run_with_input};
+use std::process::Command;
+use testkit::{Outcome, Server, TestDir, holdfast, holdfast_command};
 
-fn run(arguments: &[&str]) -> Output {
-    Command::new(holdfast()).args(arguments).output().expect("the program runs")
+fn run(arguments: &[&str]) -> Outcome {
+    Outcome::of(&mut holdfast_command(arguments))
 }
 
 #[test]
@@ -19,24 +18,18 @@ fn help_and_version_are_printed() {
         (&["server", "--version"], "Redis server v=7."),
         (&["server", "--help"], "Usage: holdfast server"),
     ] {
-        let output = run(arguments);
-        assert_eq!(output.status.code(), Some(0), "{arguments:?}");
-        let (out, err) = texts(&output);
-        assert!(out.starts_with(begin), "{arguments:?} printed {out}");
-        assert_eq!(err, "");
+        let Outcome { stdout, stderr, .. } = run(arguments).assert_code(0);
+        assert!(stdout.starts_with(begin), "{arguments:?} printed {stdout}");
+        assert_eq!(stderr, "");
     }
 }
 
 #[test]
 fn an_unknown_subcommand_exits_with_status_2() {
-    let output = run(&["serve"]);
-    assert_eq!(output.status.code(), Some(2));
-    let (out, err) = texts(&output);
-    assert_eq!(out, "");
+    let Outcome { stdout, stderr: err, .. } = run(&["serve"]).assert_code(2);
+    assert_eq!(stdout, "");
     assert!(err.contains("unrecognized subcommand 'serve'") && err.contains("--help"), "{err}");
-    let output = run(&[]);
-    assert_eq!(output.status.code(), Some(2));
-    assert!(texts(&output).1.contains("Usage: holdfast <COMMAND>"));
+    assert!(run(&[]).assert_code(2).stderr.contains("Usage: holdfast <COMMAND>"));
 }
 
 #[test]
@@ -54,16 +47,12 @@ fn an_invalid_config_line_is_reported_with_its_number() {
         ("dbfilename \"x\n", 1, "dbfilename \"x", "Unbalanced quotes in configuration line"),
     ] {
         fs::write(&file, text).expect("a file");
-        let output = run(&["server", name]);
-        assert_eq!(output.status.code(), Some(1));
+        let err = run(&["server", name]).assert_code(1).stderr;
         let expected =
             format!("Reading the configuration file, at line {number}\n>>> '{line}'\n{why}");
-        let (_, err) = texts(&output);
         assert!(err.contains(&expected), "{err}");
     }
-    let output = run(&["server", "/no/such/file.conf"]);
-    assert_eq!(output.status.code(), Some(1));
-    let (_, err) = texts(&output);
+    let err = run(&["server", "/no/such/file.conf"]).assert_code(1).stderr;
     assert!(err.contains("an't open config file '/no/such/file.conf': No such file"), "{err}");
 }
 
@@ -99,9 +88,9 @@ fn a_file_is_read_with_comments_and_quotes_and_arguments_come_after_it() {
 #[test]
 fn startup_fails_if_the_port_is_in_use() {
     let server = Server::start();
-    let output = run(&["server", "--port", &server.port.to_string(), "--bind", "127.0.0.1"]);
-    assert_eq!(output.status.code(), Some(1));
-    let (out, _) = texts(&output);
+    let out = run(&["server", "--port", &server.port.to_string(), "--bind", "127.0.0.1"])
+        .assert_code(1)
+        .stdout;
     assert!(out.contains(&format!("listening socket 127.0.0.1:{}: ", server.port)), "{out}");
     assert!(out.contains(&format!("Failed listening on port {} (tcp)", server.port)), "{out}");
     assert_eq!(server.client().line("PING"), "+PONG");
@@ -112,9 +101,8 @@ fn a_server_that_cannot_listen_does_not_report_ready() {
     // One of two addresses is taken.
     let taken = std::net::TcpListener::bind("127.0.0.2:0").expect("a port");
     let port = taken.local_addr().expect("its address").port().to_string();
-    let output = run(&["server", "--port", &port, "--bind", "127.0.0.2 127.0.0.1"]);
-    assert_eq!(output.status.code(), Some(1));
-    let (out, _) = texts(&output);
+    let out =
+        run(&["server", "--port", &port, "--bind", "127.0.0.2 127.0.0.1"]).assert_code(1).stdout;
     assert!(out.contains(&format!("Failed listening on port {port} (tcp)")), "{out}");
     assert!(!out.contains("Ready"), "{out}");
 
@@ -122,9 +110,8 @@ fn a_server_that_cannot_listen_does_not_report_ready() {
     let data = dir.data();
     let dir = data.to_str().expect("a readable path");
     let server = ["server", "--port", "0", "--cluster-enabled", "yes", "--cluster-port", &port];
-    let output = run(&[&server[..], &["--bind", "127.0.0.2", "--dir", dir]].concat());
-    assert_eq!(output.status.code(), Some(1));
-    let (out, _) = texts(&output);
+    let out =
+        run(&[&server[..], &["--bind", "127.0.0.2", "--dir", dir]].concat()).assert_code(1).stdout;
     assert!(
         out.contains(&format!("Cluster bus port {port} is in use; retrying in 100 ms")),
         "{out}"
@@ -139,10 +126,10 @@ fn startup_fails_if_the_bus_port_is_out_of_range() {
     let dir = TestDir::new();
     let data = dir.data();
     let dir = data.to_str().expect("a readable path");
-    let output =
-        run(&["server", "--port", "55536", "--cluster-enabled", "yes", "--dir", dir, "--save", ""]);
-    assert_eq!(output.status.code(), Some(1));
-    let (out, _) = texts(&output);
+    let out =
+        run(&["server", "--port", "55536", "--cluster-enabled", "yes", "--dir", dir, "--save", ""])
+            .assert_code(1)
+            .stdout;
     let text = "Redis port number too high. Cluster communication port is 10,000 port numbers \
                 higher than your Redis port. Your Redis port number must be 55535 or less.";
     assert!(out.contains(text), "{out}");
@@ -150,9 +137,7 @@ fn startup_fails_if_the_bus_port_is_out_of_range() {
 
 #[test]
 fn startup_fails_if_the_directory_is_missing() {
-    let output = run(&["server", "--port", "0", "--dir", "/no/such/directory"]);
-    assert_eq!(output.status.code(), Some(1));
-    let (_, err) = texts(&output);
+    let err = run(&["server", "--port", "0", "--dir", "/no/such/directory"]).assert_code(1).stderr;
     assert!(err.contains("/no/such/directory") && err.contains("No such file"), "{err}");
 }
 
@@ -161,8 +146,9 @@ fn a_link_named_redis_server_is_a_server() {
     let dir = TestDir::new();
     let link = dir.path("redis-server");
     std::os::unix::fs::symlink(holdfast(), &link).expect("a link");
-    let output = Command::new(&link).arg("--version").output().expect("the program runs");
-    assert!(texts(&output).0.starts_with("Redis server v="));
+    assert!(
+        Outcome::of(Command::new(&link).arg("--version")).stdout.starts_with("Redis server v=")
+    );
     let server = Server::run(dir, |dir, port| {
         let mut command = Command::new(dir.path("redis-server"));
         command.args(["--port", &port.to_string(), "--save", "", "--dir"]).arg(dir.data());
@@ -178,13 +164,10 @@ fn the_cluster_tool_runs_under_the_names_used_in_tutorials() {
     for name in ["redis-trib.rb", "redis-trib", "redis-benchmark", "redis-cli"] {
         std::os::unix::fs::symlink(holdfast(), dir.path(name)).expect("a link");
     }
-    let call = |name: &str, arguments: &[&str]| {
-        let output = Command::new(dir.path(name)).args(arguments).output().expect("it runs");
-        let (out, err) = texts(&output);
-        (output.status.code(), out + &err)
+    let call = |name: &str, arguments: &[&str], code| {
+        Outcome::of(Command::new(dir.path(name)).args(arguments)).assert_code(code).text()
     };
-    let (code, said) = call("redis-trib.rb", &["reshard", "127.0.0.1:1"]);
-    assert_eq!(code, Some(1));
+    let said = call("redis-trib.rb", &["reshard", "127.0.0.1:1"], 1);
     assert_eq!(said, "Could not connect to Redis at 127.0.0.1:1: Connection refused\n");
     for (arguments, error) in [
         (&["--cluster", "rebalance"][..], "[ERR] Wrong number of arguments"),
@@ -193,16 +176,13 @@ fn the_cluster_tool_runs_under_the_names_used_in_tutorials() {
         (&["-a", "x", "--cluster", "info", "127.0.0.1", "1"], "Warning: Using a password"),
         (&["--cluster", "fix", "--cluster-bogus", "127.0.0.1:1"], "Unrecognized option or bad"),
     ] {
-        let (code, said) = call("redis-cli", arguments);
-        assert_eq!(code, Some(1), "{arguments:?}");
+        let said = call("redis-cli", arguments, 1);
         assert!(said.starts_with(error), "{arguments:?}: {said}");
     }
     let few = ["create", "--replicas", "1", "127.0.0.1:1", "127.0.0.1:2"];
-    let (code, said) = call("redis-trib", &few);
-    assert_eq!(code, Some(1));
+    let said = call("redis-trib", &few, 1);
     assert!(said.contains("at least 3 master nodes"), "{said}");
-    let (code, said) = call("redis-benchmark", &["--version"]);
-    assert_eq!(code, Some(0));
+    let said = call("redis-benchmark", &["--version"], 0);
     assert!(said.starts_with("redis-benchmark "), "{said}");
 }
 
@@ -212,20 +192,19 @@ fn the_cli_handles_binary_input_and_limits_redirections() {
     let server = Server::start();
     let port = server.port.to_string();
     for number in ["70000000000", "x"] {
-        let output = run(&["cli", "-p", &port, "-n", number, "ping"]);
-        assert_eq!(output.status.code(), Some(1), "{number}");
-        let (_, err) = texts(&output);
+        let err = run(&["cli", "-p", &port, "-n", number, "ping"]).assert_code(1).stderr;
         assert!(err.contains(&format!("'{number}' is not a valid database number")), "{err}");
     }
     for number in ["70000", "-1"] {
         let output = run(&["cli", "-p", &port, "-n", number, "ping"]);
-        assert!(texts(&output).1.contains("DB index is out of range"), "{output:?}");
+        assert!(output.stderr.contains("DB index is out of range"), "{output:?}");
     }
 
     // A line of arbitrary bytes, then another line.
     let mut command = Command::new(holdfast());
-    let output = run_with_input(command.args(["cli", "-p", &port]), b"set a \xff\xfe\nstrlen a\n");
-    assert_eq!(texts(&output).0, "OK\n2\n");
+    let output =
+        Outcome::with_input(command.args(["cli", "-p", &port]), b"set a \xff\xfe\nstrlen a\n");
+    assert_eq!(output.stdout, "OK\n2\n");
 
     // A node that always redirects to itself.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -240,9 +219,8 @@ fn the_cli_handles_binary_input_and_limits_redirections() {
             let _ = stream.write_all(format!("-MOVED 1 127.0.0.1:{liar}\r\n").as_bytes());
         }
     });
-    let output = run(&["cli", "-c", "-p", &liar.to_string(), "get", "a"]);
-    assert_eq!(output.status.code(), Some(1));
-    assert!(texts(&output).1.contains("redirected more than 16 times"), "{output:?}");
+    let output = run(&["cli", "-c", "-p", &liar.to_string(), "get", "a"]).assert_code(1);
+    assert!(output.stderr.contains("redirected more than 16 times"), "{output:?}");
     // Once at first, and once more after each redirection.
     let asked = asked.load(std::sync::atomic::Ordering::SeqCst);
     assert!((17..=18).contains(&asked), "asked {asked} times");

@@ -3,7 +3,9 @@
 use std::fs;
 use std::process::Command;
 use testkit::client::{requests, show};
-use testkit::{Program, Server, ServerOptions, TestDir, holdfast, ports};
+use testkit::{
+    Outcome, Program, Server, ServerOptions, TestDir, holdfast, holdfast_command, ports,
+};
 
 #[test]
 fn valkey_directives_are_accepted() {
@@ -20,8 +22,7 @@ fn valkey_directives_are_accepted() {
         let (name, _) = line.split_once(' ').expect("two words");
         assert_eq!(client.line(&format!("CONFIG GET {name}")), format!("[{line}]"));
     }
-    let output = Command::new(holdfast()).args(["server", "--rdma-port", "1"]).output();
-    let said = String::from_utf8_lossy(&output.expect("it runs").stderr).into_owned();
+    let said = Outcome::of(&mut holdfast_command(&["server", "--rdma-port", "1"])).stderr;
     assert!(said.contains("RDMA is not implemented"), "{said}");
 }
 
@@ -36,14 +37,10 @@ fn a_config_error_names_the_directive_and_the_fix() {
         (&["--bind", "192.0.2.1"], &["192.0.2.1:", "'bind' names an address this host does not"]),
         (&["--sentinel"], &["Sentinel needs config file on disk"]),
     ] {
-        let dir = TestDir::new();
-        let mut command = Command::new(holdfast());
-        let port = ports::reserve().to_string();
-        command.current_dir(dir.data()).arg("server").args(arguments).args(["--port", &port]);
-        let output = command.output().expect("it runs");
-        assert_eq!(output.status.code(), Some(1), "{arguments:?}");
-        let said = [output.stdout, output.stderr].concat();
-        let said = String::from_utf8_lossy(&said);
+        let (dir, port) = (TestDir::new(), ports::reserve().to_string());
+        let mut command = holdfast_command(&["server"]);
+        command.current_dir(dir.data()).args(arguments).args(["--port", &port]);
+        let said = Outcome::of(&mut command).assert_code(1).text();
         assert!(what.iter().all(|what| said.contains(what)), "{arguments:?}: {said}");
     }
 }

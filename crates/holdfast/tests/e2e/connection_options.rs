@@ -1,9 +1,9 @@
 //! Every tool takes the same connection options, and REDISCLI_AUTH.
 
 use crate::support::cluster::Up;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use testkit::client::Client;
-use testkit::{Process, TestDir, holdfast, ports};
+use testkit::{Outcome, Process, TestDir, holdfast, ports};
 
 const PASSWORD: &str = "s3:cr@t";
 const URI: &str = "redis://default:s3%3Acr%40t@127.0.0.1:PORT";
@@ -40,10 +40,6 @@ fn command(
     command
 }
 
-fn printed(output: &Output) -> String {
-    String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
-}
-
 #[test]
 fn every_tool_authenticates_to_a_cluster_in_every_way() {
     let options = ["--node-timeout", "15000", "--requirepass", PASSWORD];
@@ -51,8 +47,8 @@ fn every_tool_authenticates_to_a_cluster_in_every_way() {
     let at = (&TestDir::new(), up.port);
     for way in WAYS {
         for tool in TOOLS {
-            let output = command(tool, way, at).output().expect("it runs");
-            assert!(output.status.success(), "{tool:?} {way:?}: {}", printed(&output));
+            let output = Outcome::of(&mut command(tool, way, at));
+            assert!(output.code == Some(0), "{tool:?} {way:?}: {}", output.text());
         }
         let port = ports::reserve();
         let arguments = format!("--cluster 127.0.0.1:PORT --port {port}");
@@ -65,9 +61,9 @@ fn every_tool_authenticates_to_a_cluster_in_every_way() {
     }
     for tool in &TOOLS {
         for (options, code) in [(&[][..], "NOAUTH"), (&["-a", "wrong"], "WRONGPASS")] {
-            let output = command(*tool, (options, None, ""), at).output().expect("it runs");
-            let text = printed(&output);
-            assert!(!output.status.success() && text.contains(code), "{tool:?}: {text}");
+            let output = Outcome::of(&mut command(*tool, (options, None, ""), at));
+            let text = output.text();
+            assert!(output.code != Some(0) && text.contains(code), "{tool:?}: {text}");
         }
     }
 }
@@ -80,7 +76,7 @@ fn local_does_not_clean_up_while_servers_reject_its_password() {
         std::fs::write(dir.file("config.sh"), text).expect("a file");
     };
     let local = |subcommand, options| {
-        command(("local", subcommand), (options, None, ""), (&dir, port)).output().expect("it runs")
+        Outcome::of(&mut command(("local", subcommand), (options, None, ""), (&dir, port)))
     };
     configure("");
     let started = local("start", &["-a", "secret"]);
@@ -88,12 +84,12 @@ fn local_does_not_clean_up_while_servers_reject_its_password() {
     let cleaned = local("clean", &[]);
     let kept = dir.file_names();
     let stopped = local("stop", &["-a", "secret"]);
-    assert!(started.status.success(), "{}", printed(&started));
+    started.assert_code(0);
     for output in &refused {
-        assert!(!output.status.success() && printed(output).contains("WRONGPASS"), "{output:?}");
-        assert!(!printed(output).contains("Starting"), "{output:?}");
+        assert!(output.code != Some(0) && output.text().contains("WRONGPASS"), "{output:?}");
+        assert!(!output.text().contains("Starting"), "{output:?}");
     }
-    assert!(printed(&cleaned).contains("still run"), "{}", printed(&cleaned));
+    assert!(cleaned.text().contains("still run"), "{}", cleaned.text());
     assert!(kept.contains(&format!("nodes-{port}.conf")), "{kept:?}");
-    assert!(stopped.status.success() && local("clean", &[]).status.success());
+    assert!(stopped.code == Some(0) && local("clean", &[]).code == Some(0));
 }

@@ -6,7 +6,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
 use testkit::client::requests;
 use testkit::{
-    Program, Server, ServerOptions, TestDir, holdfast, ports, run_with_input, wait_until,
+    Program, Server, ServerOptions, TestDir, holdfast, holdfast_command, ports, run_with_input,
+    wait_until,
 };
 
 const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots, but it's currently \
@@ -29,13 +30,7 @@ fn saved() -> TestDir {
 /// Starts a server with a corrupt file: it must report that, exit, and leave the file unchanged.
 fn assert_refused(dir: &TestDir, bytes: &[u8], what: &str) {
     fs::write(dir.file("dump.rdb"), bytes).expect("a file");
-    let before = dir.log().len();
-    let mut command = Program::Holdfast.command();
-    command.args(["--port", &ports::reserve().to_string(), "--dir"]).arg(dir.data());
-    let mut process = dir.spawn(command);
-    let status = process.wait();
-    let printed = dir.log()[before..].to_owned();
-    assert_eq!(status.code(), Some(1), "{what}:\n{printed}");
+    let printed = refusal(dir, &[]);
     assert!(printed.contains("Fatal error loading the DB from 'dump.rdb': "), "{what}:\n{printed}");
     assert!(printed.contains("Nothing was changed."), "{what}:\n{printed}");
     assert_eq!(fs::read(dir.file("dump.rdb")).expect("a file"), bytes, "{what}");
@@ -145,11 +140,8 @@ fn refusal(dir: &TestDir, arguments: &[&str]) -> String {
         files
     };
     let (before, printed) = (files(), dir.log().len());
-    let mut command = Program::Holdfast.command();
-    command
-        .args(["--port", &ports::reserve().to_string(), "--dir"])
-        .arg(dir.data())
-        .args(arguments);
+    let mut command = holdfast_command(&["server", "--port", &ports::reserve().to_string()]);
+    command.arg("--dir").arg(dir.data()).args(arguments);
     assert_eq!(dir.spawn(command).wait().code(), Some(1));
     assert_eq!(files(), before);
     dir.log()[printed..].to_owned()

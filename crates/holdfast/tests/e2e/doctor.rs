@@ -6,8 +6,9 @@ use crate::support::dashboard::{column, doctor, local, node};
 use anyhow::ensure;
 use rustix::process::Signal;
 use serde_json::json;
-use std::process::Command;
-use testkit::{Program, Relay, Server, ServerOptions, TIMEOUT, holdfast, ports, retry};
+use testkit::{
+    Outcome, Program, Relay, Server, ServerOptions, TIMEOUT, holdfast_command, ports, retry,
+};
 
 #[test]
 fn a_crash_is_explained_after_the_primary_has_returned() {
@@ -56,8 +57,7 @@ fn an_open_slot_and_missing_replicas_fail_the_check() {
     let nodes = Nodes::cluster(Program::Holdfast, 3);
     assert_eq!(nodes.query(1, &format!("CLUSTER SETSLOT 7 IMPORTING {}", nodes.id(0))), "+OK");
     assert_eq!(nodes.query(2, "CONFIG SET cluster-node-timeout 9000"), "+OK");
-    let output = Command::new(holdfast()).args(["doctor", &nodes.at(0)]).output().unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
+    let text = Outcome::of(&mut holdfast_command(&["doctor", &nodes.at(0)])).assert_code(1).stdout;
     for expected in [
         format!("critical  Primary {} has no replica.", nodes.at(2)),
         String::from("warning   Slots are open for migration: 7."),
@@ -69,7 +69,6 @@ fn an_open_slot_and_missing_replicas_fail_the_check() {
     ] {
         assert!(text.contains(&expected), "{expected}\n{text}");
     }
-    assert_eq!(output.status.code(), Some(1));
 }
 
 #[test]
@@ -101,11 +100,9 @@ fn a_node_that_cannot_be_read_is_an_error_with_a_next_step() {
         [(server.port, "Give its password"), (closed, "refused"), (proxy, "is a proxy")]
     {
         for tool in ["doctor", "dashboard"] {
-            let mut command = Command::new(holdfast());
-            let output = command.args([tool, &local(port)]).env_remove("REDISCLI_AUTH").output();
-            let output = output.unwrap();
-            assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{output:?}");
-            assert_eq!(output.status.code(), Some(1));
+            let mut command = holdfast_command(&[tool, &local(port)]);
+            let error = Outcome::of(command.env_remove("REDISCLI_AUTH")).assert_code(1).stderr;
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

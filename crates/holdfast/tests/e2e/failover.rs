@@ -3,7 +3,7 @@
 use crate::support::cluster::Up;
 use crate::support::failover::{benchmark, total};
 use rustix::process::{Signal, kill_process};
-use testkit::{Process, holdfast};
+use testkit::{Outcome, Process, holdfast};
 
 #[test]
 fn holdfast_bench_survives_a_failover() {
@@ -16,9 +16,7 @@ fn holdfast_bench_survives_a_failover() {
     // Each of the three threads has 1000 requests, so all have connected by then.
     up.wait("load", |up| total(up) > 2000);
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
-    let output = load.output();
-    assert!(output.status.success(), "{output:?}");
-    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    let printed = Outcome::from(load.output()).assert_code(0).stdout;
     assert!(printed.contains("\"requests\":3000,"), "{printed}");
     assert!(!printed.contains("\"repeated\":0,"), "nothing was killed: {printed}");
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::process::Command;
-use testkit::{Process, TestDir, holdfast, tree};
+use testkit::{Outcome, Process, TestDir, holdfast_command, tree};
 
 #[test]
 fn the_virtual_ip_needs_a_current_majority() {
@@ -20,19 +20,15 @@ fn install_creates_the_links_and_files() {
     let prefix = dir.path("prefix");
     // Twice: it also works over an earlier installation, and keeps edited files.
     for _ in 0..2 {
-        let output = Command::new(holdfast()).args(["install", "--prefix"]).arg(&prefix).output();
-        assert!(output.expect("it runs").status.success());
+        Outcome::of(holdfast_command(&["install", "--prefix"]).arg(&prefix)).assert_code(0);
         fs::write(prefix.join("share/sentinel.conf"), "# mine\n").expect("a file");
     }
     assert_eq!(fs::read(prefix.join("share/sentinel.conf")).expect("a file"), b"# mine\n");
     let call = |name: &str, argument: &str| {
-        let output = Command::new(prefix.join("bin").join(name)).arg(argument).output();
-        let output = output.expect("it runs");
-        let text = [output.stdout, output.stderr].concat();
-        (output.status.code(), String::from_utf8_lossy(&text).into_owned())
+        let outcome = Outcome::of(Command::new(prefix.join("bin").join(name)).arg(argument));
+        (outcome.code, outcome.text())
     };
-    let (code, said) = call("redis-server", "--version");
-    assert!(code == Some(0) && said.starts_with("Redis server v=7.2"), "{said}");
+
     for name in ["redis-cli", "redis-benchmark", "redis-check-aof", "redis-check-rdb"] {
         let (code, said) = call(name, "--version");
         assert_eq!(code, Some(0), "{said}");
@@ -48,12 +44,15 @@ fn install_creates_the_links_and_files() {
         said.starts_with("[offset 0] Checking RDB file server\nserver: No such file"),
         "{said}"
     );
-    let (code, said) = call("create-cluster", "--help");
-    assert!(code == Some(0) && said.starts_with("Usage: create-cluster [start|create"), "{said}");
-    let (code, said) = call("redis-sentinel", "--version");
-    assert!(code == Some(0) && said.starts_with("Redis server v=7.2"), "{said}");
-    let (code, said) = call("nutcracker", "--version");
-    assert!(code == Some(0) && said.starts_with("This is nutcracker-0.5"), "{said}");
+    for (name, argument, start) in [
+        ("redis-server", "--version", "Redis server v=7.2"),
+        ("redis-sentinel", "--version", "Redis server v=7.2"),
+        ("create-cluster", "--help", "Usage: create-cluster [start|create"),
+        ("nutcracker", "--version", "This is nutcracker-0.5"),
+    ] {
+        let (code, said) = call(name, argument);
+        assert!(code == Some(0) && said.starts_with(start), "{said}");
+    }
     let vip = Command::new(prefix.join("share/holdfast-vip")).output().expect("it runs");
     assert_eq!(vip.status.code(), Some(2));
     assert!(vip.stderr.starts_with(b"holdfast-vip: usage: holdfast-vip check"));

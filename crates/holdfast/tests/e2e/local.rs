@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 use testkit::client::Client;
-use testkit::{holdfast, ports, wait_until};
+use testkit::{Outcome, holdfast, ports, wait_until};
 
 /// The servers of a directory, which stop when the test ends.
 struct Directory {
@@ -27,9 +27,8 @@ impl Directory {
     fn run(&self, line: &str) -> (i32, String) {
         let mut command = Command::new(holdfast());
         command.args(line.split(' ')).current_dir(self.dir.path()).stdin(Stdio::null());
-        let output = command.output().expect("it runs");
-        let text = [output.stdout, output.stderr].concat();
-        (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&text).into_owned())
+        let outcome = Outcome::of(&mut command);
+        (outcome.code.unwrap_or(-1), outcome.text())
     }
 
     fn good(&self, line: &str) -> String {
@@ -133,10 +132,8 @@ fn example_and_others(dir: &Directory) {
     let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
     assert_eq!(lines.next().and_then(Result::ok).as_deref(), Some("11"));
     drop(lines);
-    assert_eq!(child.wait().expect("it ends").code(), Some(141));
-    let mut errors = String::new();
-    child.stderr.take().expect("a pipe").read_to_string(&mut errors).expect("text");
-    assert_eq!(errors, "");
+    let outcome = Outcome::from(child.wait_with_output().expect("it ends"));
+    assert_eq!(outcome.assert_code(141).stderr, "");
 
     let (code, said) = dir.run("check 127.0.0.1 1");
     assert!(code == 1 && said.contains("cannot read the slot map"), "{said}");

@@ -2,9 +2,10 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::Command;
 use testkit::client::{Client, requests};
-use testkit::{Program, Server, ServerOptions, ports, until, wait_until};
+use testkit::{
+    Outcome, Program, Server, ServerOptions, holdfast_command, ports, until, wait_until,
+};
 
 const MIB: u64 = 1 << 20;
 
@@ -297,10 +298,8 @@ fn oversized_text_files_are_refused_without_being_read() {
     let port = ports::reserve();
     let cluster = format!("server --port {port} --cluster-enabled yes --cluster-config-file");
     for line in ["server", "server --port 0 --unixsocket socket --aclfile", &cluster, "proxy"] {
-        let mut command = Command::new(testkit::holdfast());
-        let output = command.args(line.split(' ')).arg(&acl).current_dir(server.dir.path(""));
-        let output = output.output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let mut command = holdfast_command(&Vec::from_iter(line.split(' ')));
+        let text = Outcome::of(command.arg(&acl).current_dir(server.dir.path(""))).text();
         assert!(text.contains("the file is larger than 256 MiB"), "{line}: {text:.500}");
     }
 }

@@ -9,7 +9,8 @@ use std::fs;
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use testkit::{
-    Daemon, Program, Server, ServerOptions, TIMEOUT, TestDir, holdfast, ports, retry, until,
+    Daemon, Outcome, Process, Program, Server, ServerOptions, TIMEOUT, TestDir, holdfast, ports,
+    retry, until,
 };
 
 /// Waits until `/metrics` has these lines.
@@ -110,9 +111,7 @@ fn a_port_in_use_is_a_startup_error() {
         let mut command = Command::new(holdfast());
         command.current_dir(dir.data()).args(arguments.replace("PORT", &own).split(' '));
         command.args(["--bind", "127.0.0.1", "--port", &own, "--metrics-port", &port.to_string()]);
-        let output = testkit::Process::capture(&mut command).output();
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(1), "{text}");
+        let text = Outcome::from(Process::capture(&mut command).output()).assert_code(1).text();
         assert!(
             text.contains(&format!("Failed listening on port {port} (metrics-port)")),
             "{text}"

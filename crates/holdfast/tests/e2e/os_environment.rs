@@ -5,7 +5,7 @@ use rustix::net::{SendFlags, send};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::net::TcpStream;
-use testkit::{Program, Server, TestDir, ports, until, wait_until};
+use testkit::{Outcome, Program, Server, TestDir, ports, until, wait_until};
 
 #[test]
 fn a_closed_terminal_does_not_stop_a_server() {
@@ -42,9 +42,7 @@ fn a_unix_socket_is_replaced_only_if_stale() {
     let mut command = Program::Holdfast.command();
     let port = ports::reserve().to_string();
     command.args(["--save", "", "--bind", "127.0.0.1", "--port", &port, "--unixsocket", name]);
-    let output = command.output().expect("it runs");
-    assert_eq!(output.status.code(), Some(1));
-    let said = String::from_utf8_lossy(&output.stdout);
+    let said = Outcome::of(&mut command).assert_code(1).stdout;
     assert!(
         said.contains("another server is listening there: choose another 'unixsocket'"),
         "{said}"

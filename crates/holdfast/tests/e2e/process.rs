@@ -9,8 +9,8 @@ use std::path::Path;
 use std::process::Command;
 use testkit::client::Client;
 use testkit::{
-    Daemon, Program, Server, ServerOptions, TestDir, holdfast, ports, until, wait_for_port,
-    wait_until,
+    Daemon, Outcome, Program, Server, ServerOptions, TestDir, holdfast, holdfast_command, ports,
+    until, wait_for_port, wait_until,
 };
 
 #[test]
@@ -31,8 +31,7 @@ fn a_server_daemonizes_and_cleans_up() {
     let file = dir.path("redis.conf");
     fs::write(&file, text).expect("a file");
     for by_signal in [false, true] {
-        let output = Command::new(&program).arg(&file).output().expect("it runs");
-        assert_eq!(output.status.code(), Some(0), "{output:?}");
+        Outcome::of(Command::new(&program).arg(&file)).assert_code(0);
         let pid: i32 = until("the pid is written", || {
             fs::read_to_string(&pid_file).ok()?.strip_suffix('\n')?.parse().ok()
         });
@@ -64,11 +63,8 @@ fn a_second_server_on_the_same_data_is_refused() {
     let pid = first.process.id();
     let dir = first.dir.data();
     let second = |more: &[&str]| {
-        let mut command = Command::new(holdfast());
-        command.args(["server", "--port", "0", "--dir"]).arg(&dir).args(more);
-        let output = command.output().expect("it runs");
-        assert_eq!(output.status.code(), Some(1));
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+        let mut command = holdfast_command(&["server", "--port", "0", "--dir"]);
+        Outcome::of(command.arg(&dir).args(more)).assert_code(1).text()
     };
     let said = second(&[]);
     let holder = format!("Another server (pid {pid}) keeps its data in {}", dir.display());

@@ -4,7 +4,9 @@ use rustix::process::{Pid, Signal};
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use testkit::{Daemon, Server, TestDir, holdfast, ports, until, wait_until};
+use testkit::{
+    Daemon, Outcome, Server, TestDir, holdfast, holdfast_command, ports, until, wait_until,
+};
 
 const PASSED_OVER: &str = "Pool \"cache\" is for memcached, and not served";
 
@@ -25,12 +27,6 @@ fn nutcracker(dir: &TestDir, port: u16) -> Command {
     command
 }
 
-/// The exit status of a command, and its standard error.
-fn ended(command: &mut Command) -> (Option<i32>, String) {
-    let output = command.output().expect("it starts");
-    (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
-}
-
 fn logged(dir: &TestDir, text: &str) {
     until(text, || fs::read_to_string(dir.path("log")).ok().filter(|log| log.contains(text)));
 }
@@ -48,13 +44,14 @@ fn pools_for_memcached_are_named_whenever_the_file_is_read() {
     assert_ne!(before, 0);
     proxy.process.signal(Signal::HUP);
     wait_until("it is said again", || said(&proxy) > before);
-    let (status, said) = ended(nutcracker(&TestDir::new(), ports::reserve()).arg("-t"));
-    assert!(status == Some(0) && said.contains(PASSED_OVER), "{said}");
+    let Outcome { code, stderr: said, .. } =
+        Outcome::of(nutcracker(&TestDir::new(), ports::reserve()).arg("-t"));
+    assert!(code == Some(0) && said.contains(PASSED_OVER), "{said}");
 }
 
 #[test]
 fn a_port_option_with_a_config_file_is_rejected() {
-    let (_, said) = ended(Command::new(holdfast()).args(["proxy", "pools.yml", "--port", "1"]));
+    let said = Outcome::of(&mut holdfast_command(&["proxy", "pools.yml", "--port", "1"])).stderr;
     assert!(said.contains("cannot be used with"), "{said}");
 }
 
@@ -82,17 +79,17 @@ fn the_pid_file_is_that_of_the_proxy_that_serves() {
     let dir = TestDir::new();
     let port = until("a port is free", || {
         let port = ports::reserve();
-        let (status, said) = ended(nutcracker(&dir, port).arg("-d"));
-        assert!(status == Some(0) || said.contains("in use"), "{said}");
-        (status == Some(0)).then_some(port)
+        let Outcome { code, stderr: said, .. } = Outcome::of(nutcracker(&dir, port).arg("-d"));
+        assert!(code == Some(0) || said.contains("in use"), "{said}");
+        (code == Some(0)).then_some(port)
     });
     let read = || fs::read_to_string(dir.path("pid")).ok()?.trim().parse::<i32>().ok();
     let pid = read().expect("a pid file as soon as the command has ended");
     let daemon = Daemon(Pid::from_raw(pid).expect("a process"), Signal::TERM);
     let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).expect("it runs");
     assert!(line.starts_with("sbin/nutcracker\0-c\0"), "{line:?}");
-    let (status, said) = ended(nutcracker(&dir, port).arg("-d"));
-    assert!(status == Some(1) && said.contains("in use"), "{said}");
+    let Outcome { code, stderr: said, .. } = Outcome::of(nutcracker(&dir, port).arg("-d"));
+    assert!(code == Some(1) && said.contains("in use"), "{said}");
     assert_eq!(read(), Some(pid));
     drop(daemon);
     wait_until("the pid file is removed", || read().is_none());

@@ -1,18 +1,17 @@
 //! Holdfast's `redis-cli`: reconnects, the interactive prompt, output errors and backups.
 
+use crate::support::cluster::cli;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Command, Stdio};
 use std::{fs, thread};
-use testkit::{Pty, Server, TestDir, holdfast, until, wait_until};
+use testkit::{Outcome, Pty, Server, TestDir, holdfast, holdfast_command, until, wait_until};
 
 /// Holdfast's CLI, pointed at `server`.
 fn ours(server: &Server) -> Command {
-    let mut command = Command::new(holdfast());
-    command.args(["cli", "-h", "127.0.0.1", "-p", &server.port.to_string()]);
-    command
+    holdfast_command(&["cli", "-h", "127.0.0.1", "-p", &server.port.to_string()])
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -23,9 +22,8 @@ fn text(bytes: &[u8]) -> String {
 fn only_the_selected_database_is_modified() {
     let server = Server::start();
     assert_eq!(server.client().line("SET a 1"), "+OK");
-    let output = ours(&server).args(["-n", "99", "flushdb"]).output().expect("it runs");
-    assert!(!output.status.success());
-    assert!(text(&output.stderr).contains("database 99 could not be selected"));
+    let Outcome { code, stderr, .. } = Outcome::of(ours(&server).args(["-n", "99", "flushdb"]));
+    assert!(code != Some(0) && stderr.contains("database 99 could not be selected"), "{stderr}");
     assert_eq!(server.client().line("GET a"), "1");
 }
 
@@ -34,20 +32,13 @@ fn a_reconnect_restores_the_connection_state() {
     let server = Server::start();
     let lines = "config set requirepass pw\nauth default pw\nselect 5\nset a 5\nhello 3\n\
                  client kill type normal skipme no\nget a\nget a\nhgetall none\n";
-    let mut child = ours(&server)
-        .arg("--no-raw")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("it runs");
-    child.stdin.take().expect("a pipe").write_all(lines.as_bytes()).expect("it reads");
-    let output = child.wait_with_output().expect("it ends");
+    let Outcome { stdout: printed, stderr: said, .. } =
+        Outcome::with_input(ours(&server).arg("--no-raw"), lines);
     // One command is lost with the connection; the next has the same user, database and protocol.
-    let printed = text(&output.stdout);
+
     assert!(printed.ends_with("\n\"5\"\n(empty hash)\n"), "{printed}");
     // The result depends on whether the next command was sent before the disconnect was noticed.
-    let said = text(&output.stderr);
+
     let ends = ["Server closed the connection", "Connection reset by peer"];
     assert!(ends.iter().any(|end| said == format!("Error: {end}\n")), "{said}");
 }
@@ -93,8 +84,7 @@ fn commands_continue_when_stdout_is_closed() {
     let server = Server::start();
     let port = server.port;
     let script = format!("seq 1 5000 | sed 's/.*/set key:& 1/' | \"$0\" cli -p {port} | head -1");
-    let output = Command::new("bash").args(["-c", &script, holdfast()]).output().expect("a shell");
-    assert_eq!(text(&output.stdout), "OK\n");
+    assert_eq!(Outcome::of(Command::new("bash").args(["-c", &script, holdfast()])).stdout, "OK\n");
     wait_until("all have run", || server.client().integer("DBSIZE") == 5000);
 }
 
@@ -104,14 +94,11 @@ fn an_output_error_is_reported_and_stops_no_command() {
     let port = server.port;
     let run = |line: &str| {
         let line = line.replace("redis-cli", &format!("{} cli -p {port}", holdfast()));
-        Command::new("bash").args(["-c", &line]).output().expect("a shell")
+        Outcome::of(Command::new("bash").args(["-c", &line]))
     };
-    let output = run("redis-cli -a needless set a 1 2>/dev/full");
-    assert_eq!((text(&output.stdout).as_str(), output.status.code()), ("OK\n", Some(0)));
+    assert_eq!(run("redis-cli -a needless set a 1 2>/dev/full").assert_code(0).stdout, "OK\n");
     for line in ["redis-cli get a >/dev/full", "redis-cli --bigkeys >/dev/full"] {
-        let output = run(line);
-        assert_eq!(output.status.code(), Some(1), "{line}");
-        assert!(text(&output.stderr).contains("No space left on device"), "{line}");
+        assert!(run(line).assert_code(1).stderr.contains("No space left on device"), "{line}");
     }
 }
 
@@ -150,11 +137,7 @@ fn a_backup_replaces_the_previous_one_atomically() {
 #[test]
 fn a_backup_of_functions_has_no_keys() {
     let server = Server::start();
-    let (dir, port) = (TestDir::new(), server.port.to_string());
-    let run = |args: &[&str]| {
-        let output = Command::new(holdfast()).args(["cli", "-p", &port]).args(args).output();
-        text(&output.expect("it runs").stdout)
-    };
+    let (dir, run) = (TestDir::new(), |words: &[&str]| cli(server.port, words));
     let library = "#!lua name=shop\nredis.register_function('sell', function() return 5 end)";
     assert_eq!(run(&["function", "load", library]), "shop\n");
     run(&["set", "pen", "in stock"]);

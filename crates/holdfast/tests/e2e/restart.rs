@@ -2,7 +2,7 @@
 
 use std::fs;
 use testkit::client::Client;
-use testkit::{Program, Server, ServerOptions, TestDir, wait_until};
+use testkit::{Program, Server, ServerOptions, TestDir, holdfast_command, wait_until};
 
 /// A server with a password and otherwise default settings, which keeps its port over restarts.
 struct Installed(Server);
@@ -84,7 +84,7 @@ fn an_aof_truncated_to_a_timestamp_after_a_crash_is_restored_once() {
     replica.wait_for_keys("[]");
     primary.0.process.kill();
     let file = primary.0.dir.file("appendonlydir/appendonly.aof.1.incr.aof");
-    let mut tool = crate::support::check_aof::ours();
+    let mut tool = holdfast_command(&["check-aof"]);
     tool.args(["--truncate-to-timestamp", &time]);
     let manifest = primary.0.dir.file("appendonlydir/appendonly.aof.manifest");
     assert!(tool.arg(manifest).output().expect("it runs").status.success());

@@ -1,7 +1,6 @@
 //! The CLI over a Unix socket.
 
-use std::process::Command;
-use testkit::{Program, Server, TestDir, holdfast, wait_until};
+use testkit::{Outcome, Program, Server, TestDir, holdfast_command, wait_until};
 
 #[test]
 fn the_cli_connects_over_a_unix_socket() {
@@ -9,10 +8,7 @@ fn the_cli_connects_over_a_unix_socket() {
     let path = dir.path("server.sock").to_string_lossy().into_owned();
     let server = Server::of(Program::Holdfast, dir, &["--unixsocket", &path]);
     wait_until("the socket stands", || std::path::Path::new(&path).exists());
-    let cli = |arguments: &[&str]| {
-        let output = Command::new(holdfast()).arg("cli").args(arguments).output().expect("it runs");
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
-    };
+    let cli = |words: &[&str]| Outcome::of(holdfast_command(&["cli"]).args(words)).text();
     assert_eq!(cli(&["-s", &path, "set", "a", "b"]), "OK\n");
     assert_eq!(server.client().line("GET a"), "b");
     assert!(cli(&["-s", "/nonexistent", "ping"]).starts_with("Could not connect to Redis at /non"));

@@ -4,16 +4,11 @@ use crate::support::cluster::Up;
 use rustix::process::{Pid, Signal, kill_process};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::Command;
-use testkit::{Server, TestDir, holdfast, ports, wait_until};
+use testkit::{Outcome, Server, TestDir, holdfast, holdfast_command, ports, wait_until};
 
 /// Runs `up`, expects it to fail, and returns its message.
 fn refused(dir: &Path, args: &[&str]) -> String {
-    let mut command = Command::new(holdfast());
-    command.args(["up", "--dir"]).arg(dir).args(args);
-    let output = command.output().expect("it runs");
-    assert_eq!(output.status.code(), Some(1), "{args:?}");
-    String::from_utf8_lossy(&output.stderr).into_owned()
+    Outcome::of(holdfast_command(&["up", "--dir"]).arg(dir).args(args)).assert_code(1).stderr
 }
 
 /// Orphaned nodes, which are stopped when the test ends.

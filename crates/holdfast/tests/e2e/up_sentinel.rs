@@ -8,9 +8,9 @@ use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 use testkit::client::Client;
-use testkit::{Process, holdfast, ports, until, wait_until};
+use testkit::{Outcome, Process, holdfast, holdfast_command, ports, until, wait_until};
 
 /// Servers, and as many Sentinels.
 const COUNT: u16 = 3;
@@ -111,8 +111,7 @@ fn a_group_with_a_password_fails_over_and_restarts_only_with_it() {
         })
     });
     wait_until("the old primary replicates", || query(old, &["ROLE"]).contains("connected"));
-    let mut proxy = Command::new(holdfast());
-    proxy.args(["proxy", "--master", "mymaster", "-a", "wrong", "--port"]);
+    let mut proxy = holdfast_command(&["proxy", "--master", "mymaster", "-a", "wrong", "--port"]);
     // A server stands in for a Sentinel that has a password.
     proxy.args([&ports::reserve().to_string(), "--sentinel", &format!("127.0.0.1:{new}")]);
     let logs = testkit::TestDir::new();
@@ -156,9 +155,7 @@ fn bad_input_is_explained(group: &Up, sentinel: &str) {
     let server = format!("127.0.0.1:{}", group.port);
     let (_held, nobody) = deaf_address();
     let refused = |addresses: &str, options: &[&str], parts: &[&str]| {
-        let Output { status, stderr, .. } = check(addresses, options).output().expect("it runs");
-        let said = String::from_utf8_lossy(&stderr);
-        assert_eq!(status.code(), Some(1), "{said}");
+        let said = Outcome::of(&mut check(addresses, options)).assert_code(1).stderr;
         parts.iter().for_each(|part| assert!(said.contains(part), "no '{part}' in: {said}"));
     };
     refused(&nobody, &[], &["cannot query any Sentinel", &nobody, "up --sentinel"]);
@@ -177,17 +174,13 @@ fn bad_input_is_explained(group: &Up, sentinel: &str) {
     refused(sentinel, &[&mine[..], &["--pass", "x"]].concat(), &["WRONGPASS", "--pass"]);
     let right = [&mine[..], &["--pass", "secret", "--duration", "1"]].concat();
     let several = format!("{nobody},{sentinel}");
-    let output = check(&several, &right).output().expect("it runs");
-    assert!(output.status.success(), "{output:?}");
+    Outcome::of(&mut check(&several, &right)).assert_code(0);
 }
 
 /// Runs `up`, expects it to fail, and returns its message.
 fn refused(dir: &Path, port: u16, more: &[&str]) -> String {
-    let mut command = Command::new(holdfast());
-    command.args(["up", "--sentinel", "--port", &port.to_string(), "--dir"]).arg(dir).args(more);
-    let output = command.output().expect("it runs");
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
-    String::from_utf8_lossy(&output.stderr).into_owned()
+    let mut command = holdfast_command(&["up", "--sentinel", "--port", &port.to_string(), "--dir"]);
+    Outcome::of(command.arg(dir).args(more)).assert_code(1).stderr
 }
 
 #[test]

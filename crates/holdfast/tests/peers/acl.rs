@@ -7,7 +7,7 @@ use machine::Rng;
 use std::collections::BTreeSet;
 use testkit::client::{Client, assert_same_replies, items, request, show};
 use testkit::connection::Connection;
-use testkit::{Certificates, Program, Server};
+use testkit::{Certificates, Outcome, Program, Server};
 use wire::command::{self, Command, CommandId, category};
 use wire::value::Value;
 
@@ -269,8 +269,7 @@ fn run_libraries(up: &Up, connect: impl Fn(u16) -> Result<Connection>, tls_files
         }
     }
     for mut program in [python("restricted_user"), node(&modules(IOREDIS), "restricted_user")] {
-        let output = program.arg(up.port.to_string()).args(tls_files).output().expect("it runs");
-        let printed = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(printed, "20 keys, denied\n", "{}", String::from_utf8_lossy(&output.stderr));
+        let outcome = Outcome::of(program.arg(up.port.to_string()).args(tls_files));
+        assert_eq!(outcome.stdout, "20 keys, denied\n", "{}", outcome.stderr);
     }
 }

@@ -2,15 +2,15 @@
 //! resulting files.
 
 use crate::check_rdb::saved;
-use crate::support::check_aof::{Ended, Files, RESTORE, commands, ours, run};
+use crate::support::check_aof::{Ended, Files, RESTORE, commands, run};
 use std::process::Command;
-use testkit::Program;
+use testkit::{Program, holdfast_command};
 
 /// Runs both programs, which must agree, and returns Holdfast's result. Only Holdfast's marks a
 /// file that it has truncated to a timestamp.
 fn both(files: &Files<'_>, args: &[&str], answer: &str) -> Ended {
     let mut theirs = run(Command::new("redis-check-aof"), files, args, answer);
-    let ours = run(ours(), files, args, answer);
+    let ours = run(holdfast_command(&["check-aof"]), files, args, answer);
     let before: Vec<_> = files.iter().map(|(_, file)| file.escape_ascii().to_string()).collect();
     for (after, before) in theirs.2.iter_mut().zip(&before) {
         if after != before && args[0] == "--truncate-to-timestamp" {

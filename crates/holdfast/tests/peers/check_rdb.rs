@@ -3,18 +3,15 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
-use testkit::{Program, TestDir, holdfast};
+use std::process::Command;
+use testkit::{Outcome, Program, TestDir, holdfast_command};
 
 /// The output of Debian's program for a file, then that of Holdfast's.
 fn both(path: &Path) -> [(Option<i32>, Vec<String>); 2] {
-    let mut ours = Command::new(holdfast());
-    ours.arg("check-rdb");
-    [Command::new("redis-check-rdb"), ours].map(|mut command| {
-        let Output { status, stdout, .. } = command.arg(path).output().expect("it runs");
-        let text = String::from_utf8_lossy(&stdout).into_owned();
-        let lines = text.lines().filter(|line| !line.contains("# Terminating server"));
-        (status.code(), lines.map(alike).collect())
+    [Command::new("redis-check-rdb"), holdfast_command(&["check-rdb"])].map(|mut command| {
+        let Outcome { code, stdout, .. } = Outcome::of(command.arg(path));
+        let lines = stdout.lines().filter(|line| !line.contains("# Terminating server"));
+        (code, lines.map(alike).collect())
     })
 }
 
@@ -146,7 +143,6 @@ fn a_path_that_is_not_a_file_is_reported() {
     let [theirs, ours] = both(&dir.file("nothing"));
     assert_eq!(ours, theirs);
     assert_eq!(ours.0, Some(1));
-    let output = Command::new(holdfast()).arg("check-rdb").output().expect("it runs");
-    assert_eq!(output.status.code(), Some(1));
-    assert_eq!(output.stderr, b"Usage: redis-check-rdb <rdb-file-name>\n");
+    let usage = Outcome::of(&mut holdfast_command(&["check-rdb"])).assert_code(1).stderr;
+    assert_eq!(usage, "Usage: redis-check-rdb <rdb-file-name>\n");
 }

@@ -1,13 +1,14 @@
 //! `holdfast cluster import --proxy`: servers behind a proxy move into a cluster under load.
 
 use crate::support::cluster::Up;
+use crate::support::dashboard::local;
 use crate::support::proxy::start_pool;
 use rustix::process::Signal;
 use std::process::Command;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use testkit::client::Client;
-use testkit::{Program, Server, TestDir, holdfast, wait_until};
+use testkit::{Outcome, Program, Server, TestDir, holdfast, holdfast_command, wait_until};
 
 /// A proxy for a pool of the servers at these ports, with more lines for its file.
 fn pool(servers: &[u16], lines: &str) -> Server {
@@ -48,14 +49,10 @@ fn import_with(
     proxies: &[&Server],
     options: &[&str],
 ) -> Result<String, String> {
-    let output = Command::new(holdfast())
-        .args(["cluster", "import", &format!("127.0.0.1:{}", up.port), "--from", from])
-        .args(["--proxy", &addresses(proxies.iter().copied())])
-        .args(options)
-        .output()
-        .expect("it runs");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    if output.status.success() { Ok(said) } else { Err(said) }
+    let mut command = holdfast_command(&["cluster", "import", &local(up.port), "--from", from]);
+    command.args(["--proxy", &addresses(proxies.iter().copied())]).args(options);
+    let outcome = Outcome::of(&mut command);
+    if outcome.code == Some(0) { Ok(outcome.text()) } else { Err(outcome.text()) }
 }
 
 /// Sends writes of several kinds, each depending on all earlier ones; returns the number of rounds.

@@ -1,9 +1,8 @@
 //! Holdfast's `redis-cli --cluster` compared with Debian's.
 
 use crate::support::admin::Nodes;
-use crate::support::cluster_tool::output;
 use std::process::Command;
-use testkit::{Program, holdfast};
+use testkit::{Outcome, Program, holdfast_command};
 
 #[test]
 fn output_matches_redis_cli() {
@@ -45,11 +44,11 @@ fn output_matches_redis_cli() {
         format!("--user x --pass y --cluster info {seed}"),
         format!("--no-auth-warning -u redis://x:y@h --cluster info {seed}"),
     ] {
-        let words: Vec<&str> = line.split(' ').collect();
-        let mut theirs = Command::new("redis-cli");
-        theirs.args(&words);
-        let mut ours = Command::new(holdfast());
-        ours.arg("cli").args(&words);
-        assert_eq!(output(ours, "no\n"), output(theirs, "no\n"), "ours and Redis's, {line}");
+        let [ours, theirs] =
+            [holdfast_command(&["cli"]), Command::new("redis-cli")].map(|mut it| {
+                it.args(line.split(' ')).env("TERM", "dumb").env_remove("REDISCLI_AUTH");
+                Outcome::with_input(&mut it, "no\n")
+            });
+        assert_eq!(ours, theirs, "ours and Redis's, {line}");
     }
 }

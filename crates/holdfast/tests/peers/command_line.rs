@@ -1,8 +1,6 @@
 //! Command-line errors, compared with Redis.
 
-use crate::support::command_line::texts;
-use std::process::Command;
-use testkit::holdfast;
+use testkit::{Outcome, Program};
 
 #[test]
 fn an_invalid_directive_gets_the_error_of_redis() {
@@ -18,18 +16,12 @@ fn an_invalid_directive_gets_the_error_of_redis() {
             "argument must be 'yes' or 'no'",
         ),
     ] {
-        for program in ["redis-server", holdfast()] {
-            let mut command = Command::new(program);
-            if program == holdfast() {
-                command.arg("server");
-            }
-            let output = command.args(arguments).output().expect("the program runs");
-            assert_eq!(output.status.code(), Some(1), "{program} {arguments:?}");
-            let (_, err) = texts(&output);
+        for program in [Program::Redis, Program::Holdfast] {
+            let err = Outcome::of(program.command().args(arguments)).assert_code(1).stderr;
             let lines: Vec<&str> = err.trim().lines().collect();
             assert!(lines[0].starts_with("*** FATAL CONFIG FILE ERROR (Redis 7."), "{err}");
             assert!(lines[1].starts_with("Reading the configuration file, at line "), "{err}");
-            assert_eq!(lines[2..], [&format!(">>> '{line}'"), why], "{program} {arguments:?}");
+            assert_eq!(lines[2..], [&format!(">>> '{line}'"), why], "{program:?}  {arguments:?}");
         }
     }
 }

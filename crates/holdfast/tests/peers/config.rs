@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::process::Command;
 use testkit::client::{Client, items, show};
-use testkit::{Program, Server, ServerOptions, TestDir, holdfast, ports};
+use testkit::{Outcome, Program, Server, ServerOptions, TestDir, ports};
 
 /// The directives that only Holdfast has.
 const OWN: [&str; 10] = [
@@ -172,15 +171,10 @@ fn misspelt_lines_are_refused_with_a_hint() {
         ("replica-migration-barrier 1", "cluster-migration-barrier"),
     ] {
         fs::write(&file, format!("{line}\n")).expect("a file");
-        let said = |program: &str, arguments: &[&str]| {
-            let mut command = Command::new(program);
-            let output = command.args(arguments).arg(&file).output().expect("it runs");
-            assert_eq!(output.status.code(), Some(1), "{line}");
-            String::from_utf8_lossy(&output.stderr).trim().to_string()
-        };
-        let (ours, theirs) = (said(holdfast(), &["server"]), said("redis-server", &[]));
-        let block = |text: &str| text.lines().skip(1).map(String::from).collect::<Vec<_>>();
-        let (mut ours, theirs) = (block(&ours), block(&theirs));
+        let [mut ours, theirs] = [Program::Holdfast, Program::Redis].map(|program| {
+            let error = Outcome::of(program.command().arg(&file)).assert_code(1).stderr;
+            error.trim().lines().skip(1).map(String::from).collect::<Vec<_>>()
+        });
         assert_eq!(ours.pop(), Some(format!("did you mean '{meant}'?")));
         assert_eq!(ours, theirs);
     }
@@ -220,9 +214,7 @@ fn rename_command_matches_redis() {
             let dir = TestDir::new();
             let file = dir.path("redis.conf");
             fs::write(&file, format!("{line}\n")).expect("a file");
-            let output = program.command().arg(&file).output().expect("it runs");
-            assert_eq!(output.status.code(), Some(1), "{line}");
-            let text = String::from_utf8_lossy(&output.stderr).into_owned();
+            let text = Outcome::of(program.command().arg(&file)).assert_code(1).stderr;
             text.lines().last().unwrap_or_default().to_string()
         };
         assert_eq!(said(Program::Holdfast), said(Program::Redis), "{line}");

@@ -7,7 +7,7 @@ use crate::support::failover::{benchmark, total};
 use rustix::process::{Signal, kill_process};
 use std::process::Command;
 use std::time::Duration;
-use testkit::{Process, Script, TIMEOUT, until};
+use testkit::{Outcome, Process, Script, TIMEOUT, until};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/peers/redis_py.py");
 
@@ -63,15 +63,12 @@ fn redis_benchmark_exits_and_works_after_the_failover() {
     up.wait("load", |up| total(up) > 100);
     let replica = up.replica_of(0);
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
-    let output = load.output();
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
-    let error = String::from_utf8_lossy(&output.stderr).into_owned();
+    let error = Outcome::from(load.output()).assert_code(1).stderr;
     assert!(error.contains("Server closed the connection") || error.contains("reset"), "{error}");
     up.wait("a new primary", |up| up.query(replica, &["role"]).starts_with("master"));
     up.wait_for_text(5, &["cluster", "info"], "cluster_state:ok");
     up.wait("the old primary", |up| up.query(0, &["role"]).starts_with("slave"));
-    let output = benchmark("redis-benchmark", &up).args(["5000", "-q"]).output().expect("it runs");
-    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{output:?}");
+    let mut command = benchmark("redis-benchmark", &up);
+    let printed = Outcome::of(command.args(["5000", "-q"])).assert_code(0).stdout;
     assert!(printed.contains("SET: ") && printed.contains("requests per second"), "{printed}");
 }

@@ -5,7 +5,7 @@ use crate::support::full_sync::sync;
 use crate::support::replication::{count, replicate_from, start};
 use std::io::Read;
 use std::process::Command;
-use testkit::{Program, Server, TestDir};
+use testkit::{Outcome, Program, Server, TestDir};
 
 #[test]
 fn full_sync_works_with_every_send_and_load_mode() {
@@ -38,9 +38,7 @@ fn a_tool_fetches_a_file_that_redis_loads() {
     let dir = TestDir::new();
     let port = server.port.to_string();
     let file = dir.file("dump.rdb");
-    let output = Command::new("redis-cli").args(["-p", &port, "--rdb"]).arg(&file).output();
-    let output = output.expect("redis-cli");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Outcome::of(Command::new("redis-cli").args(["-p", &port, "--rdb"]).arg(&file)).assert_code(0);
     client.wait_for_info("connected_slaves", "0");
     let redis = Server::of(Program::Redis, dir, &["--save", ""]);
     assert_eq!(redis.client().line("DBSIZE"), ":1000");
@@ -83,10 +81,8 @@ fn a_sync_that_filters_out_keys_gets_none() {
         let dir = TestDir::new();
         let port = server.port.to_string();
         let file = dir.file("dump.rdb");
-        let output =
-            Command::new("redis-cli").args(["-p", &port, "--functions-rdb"]).arg(&file).output();
-        let output = output.expect("redis-cli");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Outcome::of(Command::new("redis-cli").args(["-p", &port, "--functions-rdb"]).arg(&file))
+            .assert_code(0);
         let snapshot = std::fs::read(file).expect("a file");
         assert!(snapshot.starts_with(b"REDIS0010"));
         assert!(!snapshot.windows(4).any(|window| window == b"key:"), "{program:?}");

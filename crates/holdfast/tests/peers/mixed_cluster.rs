@@ -5,7 +5,9 @@ use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, metric, stop_check, wait_for
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
-use testkit::{Process, Program, Server, ServerOptions, holdfast, until, wait_until};
+use testkit::{
+    Outcome, Process, Program, Server, ServerOptions, holdfast_command, until, wait_until,
+};
 
 /// The `cluster-node-timeout` of tests in which a Redis replica must detect a failure.
 const NODE_TIMEOUT_MS: u32 = 3000;
@@ -80,8 +82,7 @@ impl Mixed {
 
     /// `holdfast check`, once it has written to all primaries and its writes reach the replicas.
     fn load(&self, clients: u32) -> Process {
-        let mut command = Command::new(holdfast());
-        command.args(["check", "--json", "--clients", &clients.to_string()]);
+        let mut command = holdfast_command(&["check", "--json", "--clients", &clients.to_string()]);
         for node in &self.nodes {
             command.args(["127.0.0.1", &node.port.to_string()]);
         }
@@ -139,10 +140,7 @@ impl Mixed {
         let at = format!("127.0.0.1:{}", self.nodes[index].port);
         let mut command = Command::new("redis-cli");
         command.args(["--cluster", verb, &at]).args(words).stdin(Stdio::null());
-        let output = command.output().expect("redis-cli runs");
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(output.status.success(), "{text}");
-        text
+        Outcome::of(&mut command).assert_code(0).stdout
     }
 
     fn reshard(&self, from: usize, to: usize) {

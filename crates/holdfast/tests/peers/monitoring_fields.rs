@@ -7,7 +7,7 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::process::Command;
 use testkit::client::{Client, request, show};
-use testkit::{Program, Server, ServerOptions, TestDir, holdfast, until, wait_until};
+use testkit::{Outcome, Program, Server, ServerOptions, TestDir, holdfast, until, wait_until};
 use wire::value::Value;
 
 /// Section and name of every field.
@@ -139,8 +139,7 @@ fn an_old_redis_py_parses_every_status_reply() {
     let replica = add_replica(&primary, Program::Holdfast, &zone);
     wait_for_reply(&primary, "DEL a", ":0");
     let ports = [&primary, &replica].map(|server| server.port.to_string());
-    let output = python("status_replies").args(ports).output().expect("it runs");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Outcome::of(python("status_replies").args(ports)).assert_code(0);
 }
 
 #[test]

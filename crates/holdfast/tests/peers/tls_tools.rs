@@ -3,8 +3,10 @@
 use std::process::Command;
 use std::sync::Arc;
 use testkit::client::request;
-use testkit::{Certificates, Process, Program, Server, ServerOptions, TestDir, wait_until};
-use testkit::{holdfast, run_with_input};
+use testkit::holdfast;
+use testkit::{
+    Certificates, Outcome, Process, Program, Server, ServerOptions, TestDir, wait_until,
+};
 
 fn start(program: Program, arguments: &[&str]) -> Server {
     ServerOptions::new(program).tls().no_sync_delay().args(arguments).start()
@@ -18,9 +20,8 @@ fn tool(name: &str, tls: &[String], line: &str) -> Command {
 
 /// Both outputs, as an error if the tool fails.
 fn run(mut command: Command, input: &[u8]) -> Result<String, String> {
-    let output = run_with_input(&mut command, input);
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    if output.status.success() { Ok(text) } else { Err(text) }
+    let outcome = Outcome::with_input(&mut command, input);
+    if outcome.code == Some(0) { Ok(outcome.text()) } else { Err(outcome.text()) }
 }
 
 /// Runs a tool with the shared certificates, and returns its output.

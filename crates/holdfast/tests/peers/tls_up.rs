@@ -2,11 +2,10 @@
 
 use crate::support::cluster::Up;
 use std::process::Command;
-use testkit::{holdfast, run_with_input};
+use testkit::{Outcome, holdfast};
 
 fn shell(line: &str) -> String {
-    let output = run_with_input(Command::new("sh").args(["-c", line]), "");
-    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    Outcome::with_input(Command::new("sh").args(["-c", line]), "").text()
 }
 
 #[test]

@@ -1,8 +1,7 @@
 //! Fixtures for the tests in the modules named `admin`.
 
-use std::process::Command;
 use testkit::client::Client;
-use testkit::{Program, Server, ServerOptions, holdfast, ports, run_with_input};
+use testkit::{Outcome, Program, Server, ServerOptions, holdfast_command, ports};
 
 /// Nodes from which a test creates a cluster.
 pub(crate) struct Nodes {
@@ -45,10 +44,9 @@ impl Nodes {
 
     /// The same, with answers to its prompts.
     pub(crate) fn answered(&self, line: &str, answers: &str) -> (i32, String) {
-        let mut command = Command::new(holdfast());
-        let output = run_with_input(command.arg("cluster").args(line.split_whitespace()), answers);
-        let text = [output.stdout, output.stderr].concat();
-        (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&text).into_owned())
+        let mut command = holdfast_command(&["cluster"]);
+        let outcome = Outcome::with_input(command.args(line.split_whitespace()), answers);
+        (outcome.code.unwrap_or(-1), outcome.text())
     }
 
     /// Asserts the exit status, and that the output contains the given text.
@@ -61,10 +59,9 @@ impl Nodes {
 
     /// Writes keys to the cluster, each to the node that owns it.
     pub(crate) fn fill(&self, keys: u32) {
-        let port = self.port.to_string();
-        let mut command = Command::new(holdfast());
+        let mut command = holdfast_command(&["cli", "-c", "-p", &self.port.to_string()]);
         let lines: String = (0..keys).map(|n| format!("set key:{n} {n}\n")).collect();
-        assert!(run_with_input(command.args(["cli", "-c", "-p", &port]), lines).status.success());
+        Outcome::with_input(&mut command, lines).assert_code(0);
     }
 
     /// How many keys all of these nodes have.

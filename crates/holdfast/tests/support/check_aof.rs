@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::process::Command;
-use testkit::{TestDir, holdfast, run_with_input};
+use testkit::{TestDir, run_with_input};
 use wire::request::encode;
 
 /// Files by their names.
@@ -12,12 +12,6 @@ pub(crate) type Ended = (Option<i32>, Vec<String>, Vec<String>);
 
 /// The annotation after a truncation to a timestamp, as [`run`] returns it.
 pub(crate) const RESTORE: &str = "#RESTORE:N";
-
-pub(crate) fn ours() -> Command {
-    let mut command = Command::new(holdfast());
-    command.arg("check-aof");
-    command
-}
 
 pub(crate) fn run(mut command: Command, files: &Files<'_>, args: &[&str], answer: &str) -> Ended {
     let dir = TestDir::new();

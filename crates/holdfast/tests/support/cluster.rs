@@ -4,7 +4,7 @@ use anyhow::Context;
 use rustix::process::{Pid, Signal};
 use std::fs;
 use std::process::{Command, Output};
-use testkit::{Process, TIMEOUT, TestDir, holdfast, ports, retry};
+use testkit::{Outcome, Process, TIMEOUT, TestDir, holdfast, holdfast_command, ports, retry};
 
 pub(crate) const NODES: u16 = 6;
 
@@ -91,9 +91,7 @@ impl Up {
 
 /// What `holdfast cli` prints for a command; nothing if the server is down.
 pub(crate) fn cli(port: u16, words: &[&str]) -> String {
-    let mut command = Command::new(holdfast());
-    let output = command.args(["cli", "-p", &port.to_string()]).args(words).output();
-    String::from_utf8_lossy(&output.expect("it runs").stdout).into_owned()
+    Outcome::of(holdfast_command(&["cli", "-p", &port.to_string()]).args(words)).stdout
 }
 
 /// Stops a `holdfast check` with a signal. It must succeed and report no lost write.

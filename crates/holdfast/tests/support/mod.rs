@@ -6,8 +6,6 @@ pub(crate) mod aof_replay;
 pub(crate) mod bench;
 pub(crate) mod check_aof;
 pub(crate) mod cluster;
-pub(crate) mod cluster_tool;
-pub(crate) mod command_line;
 pub(crate) mod dashboard;
 pub(crate) mod failover;
 pub(crate) mod full_sync;
