@@ -1,10 +1,11 @@
 //! Loading an AOF or a replication stream that another version, or another configuration, wrote.
 
+use crate::mock;
 use crate::support::aof_replay::{AOF, restart, with_single_file};
 use crate::support::replication::{follow, replicate_from, start, start_in};
 use std::fs;
 use std::io::Write;
-use testkit::client::{Client, request, requests};
+use testkit::client::{request, requests};
 use testkit::{Program, Server, ServerOptions, wait_until};
 
 #[test]
@@ -85,19 +86,8 @@ fn scripts_in_the_stream_of_an_old_primary_are_run() {
     let empty = Server::start();
     assert_eq!(empty.client().line("SAVE"), "+OK");
     let dump = fs::read(empty.dir.file("dump.rdb")).expect("a dump");
-    let primary = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let replica = start(Program::Holdfast, &AOF);
-    follow(&replica, primary.local_addr().expect("an address").port());
-    let mut link = Client::from_stream(primary.accept().expect("the replica").0);
-    loop {
-        match link.rest_or_reply() {
-            asked if asked.starts_with("[PSYNC") => break,
-            asked if asked == "[PING]" => link.send(b"+PONG\r\n"),
-            _ => link.send(b"+OK\r\n"),
-        }
-    }
-    link.send(format!("+FULLRESYNC {} 0\r\n${}\r\n", "7".repeat(40), dump.len()).as_bytes());
-    link.send(&[dump, verbatim_scripts()].concat());
+    follow(&replica, mock::primary(&dump, &verbatim_scripts()));
     let is_applied = |server: &Server| server.client().line("LRANGE list 0 -1") == "[a b c]";
     wait_until("the scripts have run", || is_applied(&replica));
     assert_eq!(replica.client().line("GET n"), "7");

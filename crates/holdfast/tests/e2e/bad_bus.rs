@@ -2,6 +2,7 @@
 //! closed. The log gives the reason, and the cluster keeps serving.
 
 use crate::support::cluster::Up;
+use machine::Rng;
 use std::fs;
 use testkit::client::Client;
 
@@ -25,14 +26,8 @@ fn packet(length: u32, version: u16, kind: u16, count: u16, bytes: usize) -> Vec
 }
 
 fn noise(seed: u64, len: usize) -> Vec<u8> {
-    let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
-    let mut next = || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        (state >> 33) as u8
-    };
-    (0..len).map(|_| next()).collect()
+    let mut rng = Rng::new(seed);
+    (0..len).map(|_| rng.next_u64() as u8).collect()
 }
 
 /// The log of the first node, starting at offset `from`.

@@ -1,5 +1,6 @@
 //! Protocol errors and random bytes from clients.
 
+use machine::Rng;
 use testkit::Server;
 use testkit::client::{Client, requests, show};
 
@@ -52,13 +53,8 @@ fn garbage(seed: u64) -> Vec<u8> {
         b"$0\r\n\r\n",
         b"99999999",
     ];
-    let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
-    let mut next = move || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state >> 33
-    };
+    let mut rng = Rng::new(seed);
+    let mut next = || rng.next_u64();
     let pieces = 20 + next() as usize % 2000;
     if seed.is_multiple_of(2) {
         return (0..pieces).map(|_| next() as u8).collect();

@@ -1,5 +1,6 @@
 //! The command line: accepted and rejected arguments, and the error messages.
 
+use crate::mock;
 use std::fs;
 use std::process::Command;
 use testkit::{Outcome, Server, TestDir, holdfast, holdfast_command};
@@ -207,17 +208,12 @@ fn the_cli_handles_binary_input_and_limits_redirections() {
     assert_eq!(output.stdout, "OK\n2\n");
 
     // A node that always redirects to itself.
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let liar = listener.local_addr().expect("its address").port();
     let asked = std::sync::Arc::new(std::sync::atomic::AtomicUsize::new(0));
     let count = std::sync::Arc::clone(&asked);
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            count.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
-            let mut line = String::new();
-            let _ = BufReader::new(stream.try_clone().expect("a socket")).read_line(&mut line);
-            let _ = stream.write_all(format!("-MOVED 1 127.0.0.1:{liar}\r\n").as_bytes());
-        }
+    let liar = mock::serve(move |mut stream| {
+        count.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
+        BufReader::new(&stream).read_line(&mut String::new())?;
+        stream.write_all(format!("-MOVED 1 {}\r\n", stream.local_addr()?).as_bytes())
     });
     let output = run(&["cli", "-c", "-p", &liar.to_string(), "get", "a"]).assert_code(1);
     assert!(output.stderr.contains("redirected more than 16 times"), "{output:?}");

@@ -1,15 +1,14 @@
 //! A primary that violates the protocol: the replica reconnects and keeps its data.
 
+use crate::mock::{self, ID};
 use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use testkit::client::request;
 use testkit::{Server, TIMEOUT, wait_until};
-
-const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 
 /// What the mock primary sends after PSYNC, or instead of all replies.
 struct Manner {
@@ -28,12 +27,7 @@ fn snapshot() -> Vec<u8> {
 }
 
 /// An empty snapshot whose replication stream is in a database that does not exist.
-fn elsewhere() -> Vec<u8> {
-    let mut rdb = b"REDIS0010\xfa\x0erepl-stream-db\x0599999".to_vec();
-    rdb.push(0xff);
-    rdb.extend_from_slice(&[0; 8]);
-    rdb
-}
+const ELSEWHERE: &[u8] = b"REDIS0010\xfa\x0erepl-stream-db\x0599999\xff\0\0\0\0\0\0\0\0";
 
 fn manners(rdb: &[u8]) -> Vec<Manner> {
     let rdb = rdb.to_vec();
@@ -46,7 +40,7 @@ fn manners(rdb: &[u8]) -> Vec<Manner> {
     let mark = [&full[..], b"$EOF:", &[b'm'; 40], b"\r\n", &rdb[..], &[b'n'; 40]].concat();
     let stream = [counted(rdb.len(), &rdb), b"*1\r\n$x\r\n".to_vec()].concat();
     let write = request(&["SET", "out", "of bounds"]);
-    let elsewhere = [counted(elsewhere().len(), &elsewhere()), write].concat();
+    let elsewhere = [mock::full_resync(ELSEWHERE), write].concat();
     let ours = format!("+FULLRESYNC {ID} 18446744073709551615 holdfast\r\n").into_bytes();
     let instead =
         |name, bytes: &[u8]| Manner { name, instead: Some(bytes.to_vec()), answer: vec![] };
@@ -84,38 +78,13 @@ fn manners(rdb: &[u8]) -> Vec<Manner> {
 /// Serves and counts connections one at a time, each until the replica disconnects or everything in
 /// `manner` is sent.
 fn serve(manner: Manner, served: Arc<AtomicUsize>) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let port = listener.local_addr().expect("its address").port();
-    thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            served.fetch_add(1, Relaxed);
-            // The replica may disconnect at any time.
-            let _ = speak(&stream, &manner);
+    mock::serve(move |mut stream| {
+        served.fetch_add(1, Relaxed);
+        match &manner.instead {
+            Some(bytes) => stream.write_all(bytes),
+            None => mock::handshake(&stream, &manner.answer),
         }
-    });
-    port
-}
-
-fn speak(mut stream: &TcpStream, manner: &Manner) -> std::io::Result<()> {
-    if let Some(bytes) = &manner.instead {
-        return stream.write_all(bytes);
-    }
-    let mut reader = BufReader::new(stream);
-    let mut line = String::new();
-    while reader.read_line(&mut line)? > 0 {
-        let word = line.trim_end().to_ascii_lowercase();
-        match word.as_str() {
-            "ping" => stream.write_all(b"+PONG\r\n")?,
-            "replconf" => stream.write_all(b"+OK\r\n")?,
-            "psync" => {
-                stream.write_all(&manner.answer)?;
-                return Ok(());
-            }
-            _ => {}
-        }
-        line.clear();
-    }
-    Ok(())
+    })
 }
 
 #[test]
@@ -175,9 +144,8 @@ fn count_acks(stream: &[u8]) -> usize {
     assert_eq!(replica.client().line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
     let (link, _) = listener.accept().expect("the replica connects");
     link.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
-    let full = format!("+FULLRESYNC {ID} 0\r\n${}\r\n", rdb.len());
-    let answer = [full.as_bytes(), &rdb, stream].concat();
-    speak(&link, &Manner { name: "", instead: None, answer }).expect("the replica sends PSYNC");
+    let answer = [&mock::full_resync(&rdb), stream].concat();
+    mock::handshake(&link, &answer).expect("the replica sends PSYNC");
     BufReader::new(link).lines().map_while(Result::ok).filter(|line| line == "ACK").count()
 }
 

@@ -1,5 +1,6 @@
 //! Values of many sizes, and clients that are slow to send or to read.
 
+use machine::Rng;
 use std::io::{ErrorKind, Read, Write};
 use testkit::Server;
 use testkit::client::{Client, request, requests, show};
@@ -7,16 +8,8 @@ use wire::value::Value;
 
 /// Bytes without a repeating pattern, so that a wrong offset is detected.
 fn value(len: usize, seed: u64) -> Vec<u8> {
-    let mut state = seed | 1;
-    let mut bytes = Vec::with_capacity(len + 8);
-    while bytes.len() < len {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        bytes.extend_from_slice(&state.to_le_bytes());
-    }
-    bytes.truncate(len);
-    bytes
+    let mut rng = Rng::new(seed);
+    std::iter::repeat_with(|| rng.next_u64().to_le_bytes()).flatten().take(len).collect()
 }
 
 fn assert_holds(client: &mut Client, key: &str, expected: &[u8]) {

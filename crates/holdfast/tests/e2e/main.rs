@@ -39,6 +39,7 @@ mod manual;
 mod many_clients;
 mod memory;
 mod metrics;
+mod mock;
 mod newer_primary;
 mod os_environment;
 mod process;

@@ -1,35 +1,11 @@
 //! The replication stream of a primary newer than Redis 7.0, sent by a mock primary.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
-use std::thread;
+use crate::mock;
 use testkit::Server;
 use testkit::client::{request, requests, show};
 
-const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 /// An empty snapshot in Valkey 9's version.
 const SNAPSHOT: &[u8] = b"VALKEY080\xff\0\0\0\0\0\0\0\0";
-
-/// Completes the handshake with one replica, then sends the replication stream.
-fn speak(mut stream: &TcpStream, said: &[u8]) -> std::io::Result<()> {
-    let mut reader = BufReader::new(stream);
-    let mut line = String::new();
-    while reader.read_line(&mut line)? > 0 {
-        match line.trim_end().to_ascii_lowercase().as_str() {
-            "ping" => stream.write_all(b"+PONG\r\n")?,
-            "replconf" => stream.write_all(b"+OK\r\n")?,
-            "psync" => {
-                let header = format!("+FULLRESYNC {ID} 0\r\n${}\r\n", SNAPSHOT.len());
-                stream.write_all(&[header.as_bytes(), SNAPSHOT, said].concat())?;
-                // The replica sends its offset, which gets no reply.
-                std::io::copy(&mut reader, &mut std::io::sink())?;
-            }
-            _ => {}
-        }
-        line.clear();
-    }
-    Ok(())
-}
 
 #[test]
 fn the_replication_stream_of_a_newer_primary_is_applied() {
@@ -58,14 +34,7 @@ fn the_replication_stream_of_a_newer_primary_is_applied() {
     said.extend(request(&restore));
     said.extend(request(&["SET", "last", "1"]));
     let end = said.len().to_string();
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let port = listener.local_addr().expect("its address").port();
-    thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            // The replica may disconnect at any time.
-            let _ = speak(&stream, &said);
-        }
-    });
+    let port = mock::primary(SNAPSHOT, &said);
     let replica = Server::start();
     let mut client = replica.client();
     assert_eq!(client.line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");

@@ -1,14 +1,14 @@
 //! A replica that fails to apply part of the replication stream. A mock primary records what the
 //! replica sends.
 
+use crate::mock;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use testkit::client::requests;
 use testkit::{Server, TIMEOUT, wait_until};
 
-const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 /// A snapshot with one key, and without a checksum.
 const SNAPSHOT: &[u8] = b"REDIS0010\0\x01s\x01v\xff\0\0\0\0\0\0\0\0";
 
@@ -29,8 +29,7 @@ fn listen(stream: TcpStream, heard: &Sender<String>) -> std::io::Result<()> {
             [_, "psync", id] if id.len() == 40 || id == "?" => {}
             ["psync", id, position] => {
                 let _ = heard.send(format!("psync {id} {position}"));
-                let header = format!("+FULLRESYNC {ID} 0\r\n${}\r\n", SNAPSHOT.len());
-                (&stream).write_all(&[header.as_bytes(), SNAPSHOT].concat())?;
+                (&stream).write_all(&mock::full_resync(SNAPSHOT))?;
             }
             ["replconf", "ack", position] => {
                 let _ = heard.send(format!("ack {position}"));
@@ -60,16 +59,13 @@ fn await_line(heard: &Receiver<String>, wanted: &str) -> Vec<String> {
 
 #[test]
 fn a_replica_never_acks_an_offset_that_it_failed_to_apply() {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let port = listener.local_addr().expect("its address").port();
     let (streams, incoming) = channel();
     let (heard, hears) = channel();
-    thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            let (other, heard) = (stream.try_clone().expect("the same socket"), heard.clone());
-            let _ = streams.send(stream);
-            thread::spawn(move || listen(other, &heard));
-        }
+    let port = mock::serve(move |stream| {
+        let (other, heard) = (stream.try_clone()?, heard.clone());
+        let _ = streams.send(stream);
+        thread::spawn(move || listen(other, &heard));
+        Ok(())
     });
     let replica = Server::start();
     let mut client = replica.client();

@@ -3,6 +3,7 @@
 //! nutcracker forwards requests to mock servers that reply with their own address, and each reply
 //! is compared with Holdfast's ring for the same configuration file.
 
+use machine::Rng;
 use proxy::pools::{Distribution, NutcrackerConfig, Pool, PoolAddress, Ring};
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -94,16 +95,12 @@ fn nutcracker(dir: TestDir, file: &str) -> (Server, NutcrackerConfig) {
 
 /// Typical keys, and some of arbitrary bytes.
 fn keys() -> Vec<Vec<u8>> {
-    let mut state = 1u32;
-    let mut draw = move || {
-        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-        state >> 16
-    };
+    let mut rng = Rng::new(1);
     let key = |n: u32| match n % 4 {
         0 => format!("user:{n}").into_bytes(),
         1 => format!("a{{{}}}b{{c}}$x$", n % 1000).into_bytes(),
         2 => format!("größe$${n}$").into_bytes(),
-        _ => (0..1 + draw() % 40).map(|_| draw() as u8).collect(),
+        _ => (0..=rng.below(40)).map(|_| rng.next_u64() as u8).collect(),
     };
     (0..KEYS).map(key).collect()
 }
