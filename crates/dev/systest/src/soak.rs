@@ -27,7 +27,7 @@ pub(crate) mod upgrade;
 mod writer;
 
 use crate::options::Options;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -91,6 +91,22 @@ fn longest_pause(time: Duration) -> Duration {
         Ok(longest)
     })
     .unwrap_or_default()
+}
+
+/// Polls every 20 ms, which adds little load to a measured server. Fails with `error` after
+/// [`TIMEOUT`].
+fn poll(error: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
+    let began = Instant::now();
+    while !is_done()? {
+        ensure!(began.elapsed() <= TIMEOUT, "{error}");
+        thread::sleep(Duration::from_millis(20));
+    }
+    Ok(())
+}
+
+/// Whether the `persistence` section of INFO shows that a save or a rewrite is not running.
+fn is_idle(client: &mut Connection, field: &str) -> Result<bool> {
+    Ok(client.info_in("persistence", field)?.as_deref() == Some("0"))
 }
 
 fn longest(client: &mut Connection) -> Result<u64> {

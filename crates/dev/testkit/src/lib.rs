@@ -3,6 +3,7 @@
 //! [`ServerOptions`] starts a [`Server`]: a [`Process`] with a port and a [`TestDir`]. Every wait
 //! has a timeout. Functions that panic are for `#[test]`s; their `try_` variants return errors.
 
+mod background;
 mod certificates;
 pub mod client;
 pub mod connection;
@@ -25,6 +26,7 @@ mod server_options;
 pub mod tree;
 mod wait;
 
+pub use background::with_load;
 pub use certificates::Certificates;
 pub use dir::TestDir;
 pub use outcome::Outcome;

@@ -3,7 +3,7 @@
 use crate::client::Client;
 use crate::connection::{Address, Connection};
 use crate::server_options::CONFIG_FILE;
-use crate::wait::or_panic;
+use crate::wait::{or_panic, try_wait_until};
 use crate::{Process, Program, ServerOptions, TestDir, ports};
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
@@ -124,6 +124,12 @@ impl Server {
     /// A new connection that returns errors.
     pub fn connect(&self) -> Result<Connection> {
         Connection::open(self.address())
+    }
+
+    /// Waits until a field of INFO has this value. Each attempt has its own connection.
+    pub fn try_wait_for_info(&self, field: &str, value: &str) -> Result<()> {
+        let what = format!("port {} has {field}:{value}", self.port);
+        try_wait_until(&what, || Ok(self.connect()?.info(field)? == value))
     }
 
     /// The file of [`ServerOptions::config`].

@@ -1,22 +1,21 @@
 //! Measures the time to load an AOF with `--keys` mixed keys, from commands and from a rewritten
 //! base file. Compares with Valkey if it is built.
 
-use super::{Options, TIMEOUT, ours};
-use anyhow::{Result, bail, ensure};
+use super::{Options, TIMEOUT, is_idle, ours, poll};
+use anyhow::{Result, ensure};
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::measured::CommandLine;
 use testkit::peers::cached_valkey;
-use testkit::{Program, Server};
+use testkit::{Program, Server, TestDir};
 
 /// Each of them loads the same files, in turn.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let dir = std::env::temp_dir().join(format!("holdfast-loads-{}", std::process::id()));
-    let log = Directory(dir);
+    let log = Directory(TestDir::new());
     log.write(options.keys)?;
     let ours = ours(options)?;
     let valkey = cached_valkey(false)?.map(|path| CommandLine::server(Program::Valkey, path));
@@ -46,11 +45,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// Where the file is; removed in the end.
-struct Directory(PathBuf);
+struct Directory(TestDir);
 
 impl Directory {
     fn write(&self, keys: u64) -> Result<()> {
-        let parts = self.0.join("appendonlydir");
+        let parts = self.0.file("appendonlydir");
         fs::create_dir_all(&parts)?;
         let manifest = "file appendonly.aof.1.incr.aof seq 1 type i\n";
         fs::write(parts.join("appendonly.aof.manifest"), manifest)?;
@@ -66,7 +65,7 @@ impl Directory {
     /// Starts a server on it, and waits until it serves.
     fn load(&self, program: &CommandLine, keys: u64) -> Result<(Server, f64)> {
         let began = Instant::now();
-        let server = start(program, &self.0)?;
+        let server = start(program, &self.0.data())?;
         let mut client = Connection::open(server.port)?;
         while client.query("PING").is_err() {
             ensure!(began.elapsed() < TIMEOUT, "timed out loading the AOF");
@@ -82,20 +81,7 @@ impl Directory {
         let (server, _) = self.load(program, keys)?;
         let mut client = Connection::open(server.port)?;
         client.query("BGREWRITEAOF")?;
-        let began = Instant::now();
-        while client.info_in("persistence", "aof_rewrite_in_progress")?.as_deref() != Some("0") {
-            if began.elapsed() > TIMEOUT {
-                bail!("the rewrite does not end");
-            }
-            thread::sleep(Duration::from_millis(20));
-        }
-        Ok(())
-    }
-}
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
+        poll("the rewrite does not end", || is_idle(&mut client, "aof_rewrite_in_progress"))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Measures client latency and memory overhead during an AOF rewrite. Compares with Valkey if it is
 //! built.
 
-use super::{Options, TIMEOUT, longest_pause, ours};
+use super::{Options, TIMEOUT, is_idle, longest_pause, ours, poll};
 use anyhow::{Context, Result, bail};
 use std::fs;
 use std::io::{Read, Write};
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::measured::CommandLine;
 use testkit::peers::cached_valkey;
-use testkit::{Program, Server};
+use testkit::{Program, Server, with_load};
 
 /// The maximum client latency, in microseconds.
 const LONGEST: u128 = 5000;
@@ -81,13 +81,13 @@ fn measure(mut program: CommandLine, options: &Options) -> Result<Cost> {
     let (rewriting, most) = under_writes(&mut stream, options, || {
         let mut most = before;
         asking.query("BGREWRITEAOF")?;
-        while asking.info_in("persistence", "aof_rewrite_in_progress")?.as_deref() != Some("0") {
-            if began.elapsed() > TIMEOUT {
-                bail!("the rewrite does not end");
+        poll("the rewrite does not end", || {
+            if is_idle(&mut asking, "aof_rewrite_in_progress")? {
+                return Ok(true);
             }
             most = most.max(resident(&server)?);
-            thread::sleep(Duration::from_millis(20));
-        }
+            Ok(false)
+        })?;
         Ok(most)
     })?;
     let growth = (most - before) * 100 / before;
@@ -100,25 +100,19 @@ fn under_writes<T>(
     options: &Options,
     work: impl FnOnce() -> Result<T>,
 ) -> Result<(Duration, T)> {
-    let stop = AtomicBool::new(false);
-    thread::scope(|scope| {
-        let writer = scope.spawn(|| -> Result<Duration> {
-            let (began, mut written, mut longest) = (Instant::now(), 0, Duration::ZERO);
-            while !stop.load(Relaxed) {
-                let sent = Instant::now();
-                write(stream, written..written + TOGETHER, options.keys)?;
-                longest = longest.max(sent.elapsed());
-                written += TOGETHER;
-                let due = began + Duration::from_nanos(written * 1_000_000_000 / options.rate);
-                thread::sleep(due.saturating_duration_since(Instant::now()));
-            }
-            Ok(longest)
-        });
-        let done = work();
-        stop.store(true, Relaxed);
-        let longest = writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))??;
-        Ok((longest, done?))
-    })
+    let writer = |stop: &AtomicBool| {
+        let (began, mut written, mut longest) = (Instant::now(), 0, Duration::ZERO);
+        while !stop.load(Relaxed) {
+            let sent = Instant::now();
+            write(stream, written..written + TOGETHER, options.keys)?;
+            longest = longest.max(sent.elapsed());
+            written += TOGETHER;
+            let due = began + Duration::from_nanos(written * 1_000_000_000 / options.rate);
+            thread::sleep(due.saturating_duration_since(Instant::now()));
+        }
+        Ok(longest)
+    };
+    with_load(writer, work)
 }
 
 fn write(stream: &mut TcpStream, numbers: std::ops::Range<u64>, all: u64) -> Result<()> {

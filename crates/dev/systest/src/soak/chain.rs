@@ -229,10 +229,7 @@ impl Chain {
 
     fn join(&mut self) -> Result<()> {
         follow(&self.middle, self.upper.port)?;
-        try_wait_until("the middle is linked", || {
-            let state = self.middle.connect()?.info("master_link_status")?;
-            Ok(state == "up")
-        })?;
+        self.middle.try_wait_for_info("master_link_status", "up")?;
         follow(&self.leaf, self.lower.port)
     }
 
@@ -250,10 +247,7 @@ impl Chain {
         let cut: Vec<_> = ends.iter().filter(|(place, ..)| places.contains(place)).collect();
         cut.iter().for_each(|(_, relay, _)| relay.cut());
         for (_, _, replica) in &cut {
-            try_wait_until("the link is down", || {
-                let state = replica.connect()?.info("master_link_status")?;
-                Ok(state == "down")
-            })?;
+            replica.try_wait_for_info("master_link_status", "down")?;
         }
         // Much more than the smallest backlog holds.
         (0..5).try_for_each(|_| self.writer.go_on())?;
@@ -293,10 +287,7 @@ impl Chain {
     fn hand_over(&mut self) -> Result<()> {
         let words = format!("FAILOVER TO 127.0.0.1 {} TIMEOUT 20000", self.top.port);
         expect(&self.middle, &words, "OK")?;
-        try_wait_until("the role is handed over", || {
-            let over = self.middle.connect()?.info("master_failover_state")? == "no-failover";
-            Ok(over)
-        })?;
+        self.middle.try_wait_for_info("master_failover_state", "no-failover")?;
         self.aim(&self.top);
         let mut connection: Connection = self.top.connect()?;
         let written = connection.ask("SET waited 1")?;

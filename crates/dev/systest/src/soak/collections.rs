@@ -1,6 +1,6 @@
 //! Measures the effect of saving very large collections on clients that modify them.
 
-use super::{LONGEST, Options, TIMEOUT, longest, longest_pause, ours};
+use super::{LONGEST, Options, TIMEOUT, is_idle, longest, longest_pause, ours, poll};
 use anyhow::{Result, bail};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -9,6 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
+use testkit::with_load;
 
 /// Process statistics are updated ten times a second.
 const REPORTED: Duration = Duration::from_millis(250);
@@ -23,15 +24,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let server = on_server_core(|| ours(options)?.start())?;
     let mut load = Load::new(server.port, options)?;
     load.fill()?;
-    let (stop, mut asking) = (AtomicBool::new(false), Connection::open(server.port)?);
-    let metrics = thread::scope(|scope| {
-        let writer = scope.spawn(|| load.change(&stop));
-        let metrics: Result<Vec<_>> = (0..options.rounds).map(|_| round(&mut asking)).collect();
-        stop.store(true, Relaxed);
-        let changes = writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))??;
-        metrics.map(|metrics| (metrics, changes))
-    });
-    let (metrics, changes) = metrics?;
+    let mut asking = Connection::open(server.port)?;
+    let rounds = || (0..options.rounds).map(|_| round(&mut asking)).collect();
+    let (changes, metrics): (_, Vec<_>) = with_load(|stop| load.change(stop), rounds)?;
     println!("{} members each, {changes:.0} changes a second,", options.keys);
     println!("longest event-loop iteration in microseconds (target: {LONGEST}):");
     println!("{:>10} {:>10} {:>10}", "at rest", "saving", "seconds");
@@ -60,12 +55,7 @@ fn round(asking: &mut Connection) -> Result<Round> {
     asking.query("CONFIG RESETSTAT")?;
     let began = Instant::now();
     asking.query("BGSAVE")?;
-    while asking.info_in("persistence", "rdb_bgsave_in_progress")?.as_deref() != Some("0") {
-        if began.elapsed() > TIMEOUT {
-            bail!("the save does not end");
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
+    poll("the save does not end", || is_idle(asking, "rdb_bgsave_in_progress"))?;
     let took = began.elapsed();
     thread::sleep(REPORTED);
     Ok(Round { at_rest, saving: longest(asking)?, took })

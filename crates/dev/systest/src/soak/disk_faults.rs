@@ -68,13 +68,6 @@ impl Fixture {
         self.server.connect()?.ask(line)
     }
 
-    /// Waits until a field of INFO is as said.
-    fn wait(&self, field: &str, value: &str) -> Result<()> {
-        try_wait_until(&format!("{field} is {value}"), || {
-            Ok(self.server.connect()?.info(field)? == value)
-        })
-    }
-
     /// Waits until writes are taken, or until they are refused in such words.
     fn wait_for(&self, replies: &[&str]) -> Result<()> {
         let mut said = String::new();
@@ -118,7 +111,7 @@ fn fill_up_with(fsync: &'static str, rng: &mut Rng) -> Result<()> {
     // Writes until every client is rejected or disconnected.
     write_all(&mut ledgers, at, || Ok(()))?;
     fixture.wait_for(&[FULL])?;
-    fixture.wait("aof_last_write_status", "err")?;
+    fixture.server.try_wait_for_info("aof_last_write_status", "err")?;
     let size = fixture.ask("DBSIZE")?;
     // What was written last may not be shown.
     let reads = size.parse::<u64>().is_ok() || fsync == "always" && size == FULL;
@@ -143,7 +136,7 @@ fn turn_read_only(rng: &mut Rng) -> Result<()> {
         Ok(())
     })?;
     // Waits for pending fsyncs: Linux would report success for data that this fault discards.
-    fixture.wait("aof_pending_bio_fsync", "0")?;
+    fixture.server.try_wait_for_info("aof_pending_bio_fsync", "0")?;
     fixture.disk.remount("abort")?;
     let said = fixture.ask("SET probe 1");
     ensure!(said.is_err(), "expected a disconnect, but got: {said:?}");
@@ -204,7 +197,7 @@ fn save_on_a_full_disk(_: &mut Rng) -> Result<()> {
             let said = fixture.ask(line)?;
             ensure!(!said.starts_with('-'), "{line}: {said}");
         }
-        fixture.wait(failed, "err").with_context(|| format!("{begin:?}"))?;
+        fixture.server.try_wait_for_info(failed, "err").with_context(|| format!("{begin:?}"))?;
         try_wait_until("nothing half-written is left", || {
             let names = fixture.disk.names()?;
             let left = |name: &String| name.starts_with("temp-") || name.ends_with(".tmp");
@@ -212,8 +205,8 @@ fn save_on_a_full_disk(_: &mut Rng) -> Result<()> {
         })?;
         fixture.disk.empty()?;
     }
-    fixture.wait("aof_rewrite_scheduled", "0")?;
-    fixture.wait("aof_rewrite_in_progress", "0")?;
+    fixture.server.try_wait_for_info("aof_rewrite_scheduled", "0")?;
+    fixture.server.try_wait_for_info("aof_rewrite_in_progress", "0")?;
     fixture.server.try_restart()?;
     let size = fixture.ask("DBSIZE")?;
     ensure!(size == "10", "{size} keys of 10 are there");
@@ -237,15 +230,15 @@ fn refusals(program: Program) -> Result<[String; 4]> {
     write(&mut fixture.server.connect()?, 10)?;
     fixture.disk.fill()?;
     fixture.ask("BGSAVE")?;
-    fixture.wait("rdb_last_bgsave_status", "err")?;
+    fixture.server.try_wait_for_info("rdb_last_bgsave_status", "err")?;
     let unsaved = fixture.ask(PROBE)?;
     fixture.disk.empty()?;
     fixture.ask("BGSAVE")?;
-    fixture.wait("rdb_last_bgsave_status", "ok")?;
+    fixture.server.try_wait_for_info("rdb_last_bgsave_status", "ok")?;
     let saved = fixture.ask(PROBE)?;
     fixture.ask("CONFIG SET appendonly yes")?;
-    fixture.wait("aof_rewrite_scheduled", "0")?;
-    fixture.wait("aof_rewrite_in_progress", "0")?;
+    fixture.server.try_wait_for_info("aof_rewrite_scheduled", "0")?;
+    fixture.server.try_wait_for_info("aof_rewrite_in_progress", "0")?;
     fixture.disk.fill()?;
     let unwritten = try_until("a write is refused", || {
         let said = fixture.server.connect().and_then(|mut connection| write(&mut connection, 1));

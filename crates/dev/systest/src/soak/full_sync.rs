@@ -1,17 +1,16 @@
 //! A replica is attached to a million keys under paced writes. The longest event-loop iteration of
 //! the measured end must stay under two milliseconds, and both must be equal in the end.
 
-use super::{LONGEST, TIMEOUT, longest, longest_pause, ours, pace, write};
+use super::{LONGEST, TIMEOUT, longest, longest_pause, ours, pace, poll, write};
 use crate::options::{Measured, Options};
 use anyhow::{Result, bail};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
-use testkit::Server;
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
+use testkit::{Server, with_load};
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     (0..options.rounds).try_for_each(|_| full_sync(options))
@@ -32,15 +31,8 @@ fn full_sync(options: &Options) -> Result<()> {
     for from in (0..options.keys).step_by(10_000) {
         write(&mut stream, from..options.keys.min(from + 10_000), options.keys)?;
     }
-    let stop = AtomicBool::new(false);
-    let metrics = thread::scope(|scope| {
-        let writer = scope.spawn(|| pace(&mut stream, options, &stop));
-        let metrics = attach(&primary, &replica);
-        stop.store(true, Relaxed);
-        let writes = writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))??;
-        metrics.map(|metrics| (metrics, writes))
-    });
-    let ((took, of_primary, of_replica), writes) = metrics?;
+    let (writes, (took, of_primary, of_replica)) =
+        with_load(|stop| pace(&mut stream, options, stop), || attach(&primary, &replica))?;
     compare(&primary, &replica, options.keys)?;
     let seconds = took.as_secs_f64();
     println!("synced in {seconds:.1} s under {writes} writes, longest iteration in microseconds:");
@@ -67,12 +59,9 @@ fn attach(primary: &Server, replica: &Server) -> Result<(Duration, u64, u64)> {
     b.query("CONFIG RESETSTAT")?;
     let began = Instant::now();
     b.query(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
-    while b.info_in("replication", "master_link_status")?.as_deref() != Some("up") {
-        if began.elapsed() > TIMEOUT {
-            bail!("the replica does not come up");
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
+    poll("the replica does not come up", || {
+        Ok(b.info_in("replication", "master_link_status")?.as_deref() == Some("up"))
+    })?;
     let took = began.elapsed();
     // Process statistics are updated ten times a second.
     thread::sleep(Duration::from_secs(1));
@@ -82,14 +71,8 @@ fn attach(primary: &Server, replica: &Server) -> Result<(Duration, u64, u64)> {
 /// Waits until the replica is where the primary is, and compares all values.
 fn compare(primary: &Server, replica: &Server, keys: u64) -> Result<()> {
     let (mut a, mut b) = (Connection::open(primary.port)?, Connection::open(replica.port)?);
-    let began = Instant::now();
-    let field = "master_repl_offset";
-    while a.info_in("replication", field)? != b.info_in("replication", field)? {
-        if began.elapsed() > TIMEOUT {
-            bail!("the replica does not catch up");
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
+    let offset = |server: &mut Connection| server.info_in("replication", "master_repl_offset");
+    poll("the replica does not catch up", || Ok(offset(&mut a)? == offset(&mut b)?))?;
     if a.query("DBSIZE")? != b.query("DBSIZE")? {
         bail!("the replica has another number of keys");
     }

@@ -6,10 +6,10 @@ use super::Options;
 use super::servers::server;
 use anyhow::{Context, Result, ensure};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::thread::{self, sleep};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
-use testkit::{Program, Server, try_until, try_wait_until};
+use testkit::{Program, Server, try_until, with_load};
 
 /// A round kills within this time, in milliseconds.
 const LIFE: u64 = 900;
@@ -81,10 +81,7 @@ fn follow_back(primary: &Server, replica: &Server) -> Result<()> {
 
 fn follow(replica: &Server, primary: &Server) -> Result<()> {
     replica.connect()?.ask(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
-    try_wait_until(
-        "the link is up",
-        || Ok(replica.connect()?.info("master_link_status")? == "up"),
-    )?;
+    replica.try_wait_for_info("master_link_status", "up")?;
     // A moment later the primary has noted that it has a replica.
     let id = primary.connect()?.info("master_replid")?;
     let mark = format!("replicas-{}.conf", primary.port);
@@ -100,25 +97,25 @@ fn count(server: &Server) -> Option<u64> {
 
 /// Counts up until the server is killed; the last answer.
 fn count_for(primary: &mut Server, life: Duration, saves: bool) -> Result<u64> {
-    let (at, stop) = (primary.address(), AtomicBool::new(false));
-    thread::scope(|scope| {
-        let writer = scope.spawn(|| {
-            let mut last = 0;
-            while !stop.load(Relaxed) {
-                let Ok(mut connection) = Connection::open(at) else { continue };
-                while let Ok(reply) = connection.ask("INCR count") {
-                    last = reply.parse().unwrap_or(last);
-                }
+    let at = primary.address();
+    let writer = |stop: &AtomicBool| {
+        let mut last = 0;
+        while !stop.load(Relaxed) {
+            let Ok(mut connection) = Connection::open(at) else { continue };
+            while let Ok(reply) = connection.ask("INCR count") {
+                last = reply.parse().unwrap_or(last);
             }
-            last
-        });
+        }
+        Ok(last)
+    };
+    let (last, ()) = with_load(writer, || {
         sleep(life / 2);
         if saves {
             primary.connect()?.ask("BGSAVE")?;
         }
         sleep(life / 2);
         primary.process.kill();
-        stop.store(true, Relaxed);
-        writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))
-    })
+        Ok(())
+    })?;
+    Ok(last)
 }

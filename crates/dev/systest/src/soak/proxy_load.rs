@@ -6,11 +6,9 @@ use super::many_clients::raise_open_files;
 use anyhow::{Context, Result, bail, ensure};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
-use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::client::requests;
-use testkit::{Server, TIMEOUT, TestDir};
+use testkit::{Program, Server, TIMEOUT, TestDir, holdfast_command};
 
 const SERVERS: usize = 2;
 /// To all servers together.
@@ -25,10 +23,10 @@ const MOST_SLOWING: f64 = 1.5;
 const FLOOD: usize = 64 << 20;
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let ours = options.ours.canonicalize().with_context(|| options.ours.display().to_string())?;
     raise_open_files(options.clients as u64 + 100)?;
-    let servers = [(); SERVERS].map(|()| server(&ours));
-    let proxy = proxy(&ours, &servers, options.clients + 10);
+    let servers = [(); SERVERS]
+        .map(|()| Server::listening(Program::Holdfast, TestDir::new(), &["--save", ""]));
+    let proxy = proxy(&servers, options.clients + 10);
     let clients = (0..options.clients).map(|_| connect(&proxy)).collect::<Result<_>>()?;
     let mut crowd = Clients { clients, rounds: 0 };
     let alone = crowd.quickest(options.rounds)?;
@@ -122,16 +120,7 @@ fn connect(proxy: &Server) -> Result<TcpStream> {
     Ok(client)
 }
 
-fn server(ours: &Path) -> Server {
-    Server::run(TestDir::new(), |home, port| {
-        let mut command = Command::new(ours);
-        command.args(["server", "--save", "", "--bind", "127.0.0.1", "--port", &port.to_string()]);
-        command.current_dir(home.data());
-        command
-    })
-}
-
-fn proxy(ours: &Path, servers: &[Server], clients: usize) -> Server {
+fn proxy(servers: &[Server], clients: usize) -> Server {
     Server::run(TestDir::new(), |home, port| {
         let mut text = format!(
             "pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n  backlog: 4096\n  \
@@ -141,8 +130,8 @@ fn proxy(ours: &Path, servers: &[Server], clients: usize) -> Server {
         text.extend(servers.iter().map(|server| format!("   - 127.0.0.1:{}:1\n", server.port)));
         let file = home.path("nutcracker.yml");
         std::fs::write(&file, text).expect("a file in a directory of our own");
-        let mut command = Command::new(ours);
-        command.arg("proxy").arg(file).args(["--clients", &clients.to_string()]);
+        let mut command = holdfast_command(&["proxy"]);
+        command.arg(file).args(["--clients", &clients.to_string()]);
         command
     })
 }

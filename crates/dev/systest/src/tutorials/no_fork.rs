@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
-use testkit::Program;
 use testkit::connection::Connection;
+use testkit::{Program, with_load};
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "save-without-fork",
@@ -95,25 +95,19 @@ fn rewritten(sandbox: &Sandbox) -> Result<()> {
 
 /// The longest wait of a client that writes all the while.
 fn under_writes(work: impl FnOnce() -> Result<()>) -> Result<Duration> {
-    let stop = AtomicBool::new(false);
-    thread::scope(|scope| {
-        let writer = scope.spawn(|| -> Result<Duration> {
-            let (mut client, mut longest) = (Connection::open(PORT)?, Duration::ZERO);
-            let mut written = 0u64;
-            while !stop.load(Relaxed) {
-                let sent = Instant::now();
-                client.query(&format!("SET key:{} {written:0300}", written * 7919 % 1_000_000))?;
-                longest = longest.max(sent.elapsed());
-                written += 1;
-                thread::sleep(Duration::from_micros(200));
-            }
-            Ok(longest)
-        });
-        let done = work();
-        stop.store(true, Relaxed);
-        let longest = writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))?;
-        done.and(longest)
-    })
+    let writer = |stop: &AtomicBool| {
+        let (mut client, mut longest) = (Connection::open(PORT)?, Duration::ZERO);
+        let mut written = 0u64;
+        while !stop.load(Relaxed) {
+            let sent = Instant::now();
+            client.query(&format!("SET key:{} {written:0300}", written * 7919 % 1_000_000))?;
+            longest = longest.max(sent.elapsed());
+            written += 1;
+            thread::sleep(Duration::from_micros(200));
+        }
+        Ok(longest)
+    };
+    Ok(with_load(writer, work)?.0)
 }
 
 /// A cgroup with a memory limit.

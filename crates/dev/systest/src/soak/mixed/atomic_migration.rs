@@ -194,8 +194,7 @@ impl Run<'_> {
 
     /// Waits until the clients have had time to increment every counter, and checks for losses.
     fn await_writes(&self) -> Result<()> {
-        let goal = self.counts.writes.load(Relaxed) + (usize::from(SLOTS) * KEYS * 4) as u64;
-        try_wait_until("clients write", || Ok(self.counts.writes.load(Relaxed) >= goal))?;
+        self.counts.wait_for_writes(usize::from(SLOTS) * KEYS * 4)?;
         let lost = self.counts.lost.load(Relaxed);
         ensure!(lost == 0, "{lost} acknowledged writes are lost");
         Ok(())

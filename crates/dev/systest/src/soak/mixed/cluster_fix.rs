@@ -60,10 +60,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let (fault, slowest) = (format!("{fault:?}"), slowest.as_secs_f64());
         println!("{fault:<9}  {rounds:>6}  {open:>9}  {lost:>4}  {slowest:>9.1} s");
     }
-    let (writes, lost) = (counts.writes.load(Relaxed), counts.lost.load(Relaxed));
-    println!("{writes} acknowledged writes, {lost} of them lost");
-    ensure!(lost == 0, "acknowledged writes are lost");
-    Ok(())
+    counts.report()
 }
 
 fn rounds(
@@ -80,15 +77,12 @@ fn rounds(
     for round in 1..=options.rounds {
         let fault = faults[rng.below(faults.len())];
         let after = Duration::from_millis(rng.below(MOVE as usize) as u64);
-        let before = counts.writes.load(Relaxed);
-        try_wait_until("clients write", || Ok(counts.writes.load(Relaxed) > before + 2000))?;
+        counts.wait_for_writes(2000)?;
         let lost = counts.lost.load(Relaxed);
         let (open, took) = play(cluster, rng, fault, after)
             .with_context(|| format!("round {round}: {fault:?} after {after:?}"))?;
         // Every counter is looked at before the next round.
-        let before = counts.writes.load(Relaxed);
-        let all = (usize::from(SLOTS) * KEYS * 2) as u64;
-        try_wait_until("clients write", || Ok(counts.writes.load(Relaxed) > before + all))?;
+        counts.wait_for_writes(usize::from(SLOTS) * KEYS * 2)?;
         let lost = counts.lost.load(Relaxed) - lost;
         if lost > 0 {
             println!("round {round}: {fault:?} after {after:?}: {lost} lost");

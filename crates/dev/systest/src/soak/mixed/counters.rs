@@ -1,11 +1,13 @@
 //! Clients that increment counters in migrating slots, and detect lost increments.
 
+use anyhow::{Result, ensure};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread::{self, sleep};
 use std::time::Duration;
 use testkit::connection::{Address, Connection, text};
+use testkit::try_wait_until;
 use wire::slot::slot;
 
 /// The slots that are moved are the first ones, since these are taken first.
@@ -24,6 +26,20 @@ pub(super) struct Counts {
 }
 
 impl Counts {
+    /// Waits until the clients have made more than this many further writes.
+    pub(super) fn wait_for_writes(&self, count: usize) -> Result<()> {
+        let goal = self.writes.load(Relaxed) + count as u64;
+        try_wait_until("clients write", || Ok(self.writes.load(Relaxed) > goal))
+    }
+
+    /// Prints the totals, and fails if a write was lost.
+    pub(super) fn report(&self) -> Result<()> {
+        let (writes, lost) = (self.writes.load(Relaxed), self.lost.load(Relaxed));
+        println!("{writes} acknowledged writes, {lost} of them lost");
+        ensure!(lost == 0, "acknowledged writes are lost");
+        Ok(())
+    }
+
     /// Has the clients write to a cluster while something is done to it.
     pub(super) fn meanwhile<T>(&self, nodes: &[Address], act: impl FnOnce() -> T) -> T {
         thread::scope(|scope| {

@@ -12,7 +12,7 @@ use super::counters::{Counts, KEYS, SLOTS};
 use anyhow::{Context, Result, bail, ensure};
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{scope, sleep};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use testkit::try_until;
 
 /// `cluster-node-timeout`, in milliseconds.
@@ -50,10 +50,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
         anyhow::Ok(())
     })?;
-    let (writes, lost) = (counts.writes.load(Relaxed), counts.lost.load(Relaxed));
-    println!("{writes} acknowledged writes, {lost} of them lost");
-    ensure!(lost == 0, "acknowledged writes are lost");
-    Ok(())
+    counts.report()
 }
 
 fn play(
@@ -100,12 +97,7 @@ fn play(
     .with_context(|| format!("{last}; {}", views(cluster)))?;
     cluster.settle().with_context(|| views(cluster))?;
     // Every counter is looked at before the next round.
-    let all = counts.writes.load(Relaxed) + (usize::from(SLOTS) * KEYS * 2) as u64;
-    let end = Instant::now() + Duration::from_secs(60);
-    while counts.writes.load(Relaxed) < all {
-        ensure!(Instant::now() < end, "clients do not write");
-        sleep(Duration::from_millis(5));
-    }
+    counts.wait_for_writes(usize::from(SLOTS) * KEYS * 2)?;
     totals.lost += counts.lost.load(Relaxed) - before;
     Ok(())
 }
