@@ -113,9 +113,7 @@ impl Keys {
     /// The last eight digits of the next key, in two halves.
     fn draw(&mut self) -> ([u8; 4], [u8; 4]) {
         let key = match &mut self.order {
-            Order::Random { state } => {
-                ((u128::from(next(state)) * u128::from(self.count)) >> 64) as u64
-            }
+            Order::Random { state } => below(state, self.count),
             Order::Each { position } => {
                 // A prime above every count: the multiples of it, modulo the count, are all keys.
                 let key = *position % self.count * 2_654_435_761 % self.count;
@@ -125,6 +123,11 @@ impl Keys {
         };
         (self.quads[(key / 10_000) as usize], self.quads[(key % 10_000) as usize])
     }
+}
+
+/// A random number below `end`.
+pub(crate) fn below(state: &mut u64, end: u64) -> u64 {
+    ((u128::from(next(state)) * u128::from(end)) >> 64) as u64
 }
 
 /// SplitMix64: it takes about a nanosecond per number, and accepts any seed.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-use super::measure::{self, Metrics};
+use super::measure::{self};
 use super::options::{Case, Options};
 use super::peers;
 use super::report;
@@ -26,11 +26,8 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let mut servers = measured::start_all(&[alone, clustered])?;
     own_all_slots(servers[1].port)?;
     let metrics = measure::rounds(&options.shape, cases, &mut servers)?;
-    let missed = print(cases, &metrics);
-    if options.gate && missed > 0 {
-        bail!("{missed} of {} targets missed", cases.len());
-    }
-    Ok(())
+    let names = ["CPU µs alone", "in a cluster"];
+    report::compare_cpu(options, cases, &metrics, names, |[alone, node]| node / alone, |_| TARGET)
 }
 
 /// The cluster bus port of a node that knows no other.
@@ -51,23 +48,4 @@ pub(crate) fn own_all_slots(port: u16) -> Result<()> {
         sleep(Duration::from_millis(10));
     }
     Ok(())
-}
-
-/// Prints a line per case, and returns the number of missed targets.
-fn print(cases: &[Case], metrics: &[Metrics]) -> usize {
-    let head = ["case", "CPU µs alone", "in a cluster", "ratio", "target"];
-    let mut rows = vec![head.map(str::to_string).to_vec()];
-    let mut missed = 0;
-    for (index, case) in cases.iter().enumerate() {
-        let [alone, clustered] = [0, 1].map(|n: usize| metrics[n].median(index).cpu);
-        let ratio = clustered / alone;
-        missed += usize::from(ratio > TARGET);
-        let numbers = [alone, clustered].map(|cpu| format!("{cpu:.3}"));
-        let mut row = vec![case.name()];
-        row.extend(numbers);
-        row.extend([format!("{ratio:.2}"), format!("{TARGET:.2}")]);
-        rows.push(row);
-    }
-    report::table(&rows);
-    missed
 }

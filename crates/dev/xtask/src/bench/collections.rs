@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use super::options::Options;
-use super::{cpu, report};
+use super::{batch, cpu, measure, report};
 use testkit::connection::Connection;
 use testkit::measured::CommandLine;
 use testkit::{Server, measured};
@@ -30,19 +30,6 @@ const VECTOR_TARGET: f64 = 1.0;
 const MEMORY_TARGET: f64 = 0.95;
 /// A collection of many elements.
 const MILLION: u64 = 1_000_000;
-
-/// Random numbers, from a seed.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((u128::from(z ^ (z >> 31)) * u128::from(end)) >> 64) as u64
-    }
-}
 
 /// A command to measure. In its arguments, `#` is a random twelve-digit number below `draw`, and
 /// `@` is a counter. `%` is a random number without leading zeros. Commands separated by `;`
@@ -185,7 +172,8 @@ const LOADED: [(&str, u64); 3] = [
 /// Connections with equal pipelines.
 struct Links {
     links: Vec<Link>,
-    random: Random,
+    /// The state of the random numbers.
+    random: u64,
     count: u64,
     bytes: Vec<u8>,
 }
@@ -193,7 +181,7 @@ struct Links {
 impl Links {
     fn connect(port: u16, connections: usize) -> Result<Self> {
         let links = (0..connections).map(|_| Link::connect(port)).collect::<Result<_>>()?;
-        Ok(Links { links, random: Random(1), count: 0, bytes: Vec::new() })
+        Ok(Links { links, random: 1, count: 0, bytes: Vec::new() })
     }
 
     fn put(&mut self, words: &str, draw: u64) {
@@ -202,9 +190,9 @@ impl Links {
         let _ = write!(self.bytes, "*{}\r\n", words.len());
         for word in words {
             let word = if word.contains('#') {
-                word.replace('#', &format!("{:012}", self.random.below(draw)))
+                word.replace('#', &format!("{:012}", batch::below(&mut self.random, draw)))
             } else if word.contains('%') {
-                word.replace('%', &self.random.below(draw).to_string())
+                word.replace('%', &batch::below(&mut self.random, draw).to_string())
             } else if word.contains('@') {
                 self.count += 1;
                 word.replace('@', &format!("{:012}", self.count - 1))
@@ -391,8 +379,8 @@ pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
             if samples[at][index].is_empty() {
                 continue;
             }
-            let median = median(&samples[at][index]);
-            let ratio = peer.map(|peer| median / self::median(&samples[peer][index]));
+            let median = measure::median(samples[at][index].clone());
+            let ratio = peer.map(|peer| median / measure::median(samples[peer][index].clone()));
             if server.name == "holdfast" && ratio.is_some_and(|ratio| ratio > case.target) {
                 missed.push(case.name);
             }
@@ -418,12 +406,6 @@ fn verdict(options: &Options, missed: &[&str]) -> Result<()> {
             Ok(())
         }
     }
-}
-
-fn median(values: &[f64]) -> f64 {
-    let mut values = values.to_vec();
-    values.sort_by(f64::total_cmp);
-    (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2.0
 }
 
 fn sample(case: &Case, server: &Server, links: &mut Links) -> Result<f64> {
@@ -488,7 +470,7 @@ pub(crate) fn memory(options: &Options, programs: &[CommandLine]) -> Result<()> 
 
 /// Resident bytes, and `used_memory`.
 fn used(server: &Server) -> Result<[i64; 2]> {
-    let resident = cpu::resident_bytes(server.pid())? as i64;
+    let resident = server.resident() as i64;
     // Holdfast reports the memory of its other threads with a short delay.
     std::thread::sleep(Duration::from_millis(300));
     let used = Connection::open(server.port)?.info_in("memory", "used_memory")?;

@@ -29,14 +29,6 @@ pub(crate) fn stolen() -> Result<Duration> {
     Ok(Duration::from_millis(10 * ticks.context("/proc/stat has no steal time")?))
 }
 
-/// The resident set of this process, in bytes.
-pub(crate) fn resident_bytes(pid: u32) -> Result<u64> {
-    let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
-    let kilobytes: u64 = line.trim().trim_end_matches(" kB").parse()?;
-    Ok(kilobytes * 1024)
-}
-
 /// The one-minute load average.
 pub(crate) fn machine_load() -> Result<f64> {
     let text = fs::read_to_string("/proc/loadavg")?;

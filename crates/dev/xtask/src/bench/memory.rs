@@ -8,7 +8,7 @@ use super::batch;
 use super::load::Load;
 use super::measure::preload;
 use super::options::Options;
-use super::{cpu, report};
+use super::report;
 use testkit::connection::Connection;
 use testkit::measured::CommandLine;
 use testkit::{Server, measured};
@@ -41,7 +41,7 @@ pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
 
 /// Resident bytes, and `used_memory` if the server has an INFO.
 fn usage(server: &Server) -> Result<(u64, Option<u64>)> {
-    let resident = cpu::resident_bytes(server.pid())?;
+    let resident = server.resident();
     let field = Connection::open(server.port)?.info_in("memory", "used_memory").ok().flatten();
     Ok((resident, field.and_then(|text| text.parse().ok())))
 }

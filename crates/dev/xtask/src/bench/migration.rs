@@ -3,15 +3,14 @@
 use super::measure::median;
 use super::options::Options;
 use super::redirected_writer::RedirectedWriter;
-use super::{batch, peers, report};
-use anyhow::{Context, Result, anyhow, ensure};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use super::{batch, cluster, peers, report};
+use anyhow::{Result, ensure};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::client::request;
 use testkit::connection::{Connection, text};
 use testkit::measured::CommandLine;
-use testkit::{Server, cores, try_until};
+use testkit::{Server, cores, try_wait_until, with_load};
 use wire::slot::slot;
 use wire::value::Value;
 
@@ -90,20 +89,17 @@ fn sample(
     }
     extra.map(|add| add(&mut connection, &format!("{{{}}}large", keys[0]))).transpose()?;
     let writer = RedirectedWriter::connect([source.port, target.port], keys, value)?;
-    let is_done = AtomicBool::new(false);
-    let (migrated, wait) = thread::scope(|scope| {
-        let writer = scope.spawn(|| writer.run(rate, &is_done));
+    let work = || {
         thread::sleep(MARGIN);
         let migrated = migrate(&mut connection, &target);
         thread::sleep(MARGIN);
-        is_done.store(true, Relaxed);
-        (migrated, writer.join().map_err(|_| anyhow!("the load generator panicked")))
-    });
-    let (is_complete, took) = migrated?;
+        migrated
+    };
+    let (wait, (is_complete, took)) = with_load(|is_done| writer.run(rate, is_done), work)?;
     let owner = if is_complete { &target } else { &source };
     let count = KEYS + usize::from(extra.is_some());
     ensure!(owner.connect()?.query("DBSIZE")? == count.to_string(), "keys are missing");
-    let longest_wait_ms = wait??.as_secs_f64() * 1e3;
+    let longest_wait_ms = wait.as_secs_f64() * 1e3;
     Ok(Sample { is_complete, seconds: took.as_secs_f64(), longest_wait_ms })
 }
 
@@ -114,12 +110,11 @@ fn start_cluster(program: &CommandLine) -> Result<[Server; 2]> {
     let (mut first, mut second) = (servers[0].connect()?, servers[1].connect()?);
     first.query("CLUSTER ADDSLOTSRANGE 0 8191")?;
     second.query("CLUSTER ADDSLOTSRANGE 8192 16383")?;
-    let nodes = second.query("CLUSTER NODES")?;
-    let bus = nodes.split(['@', ',', ' ']).nth(2).context("CLUSTER NODES has no bus port")?;
+    let bus = cluster::bus_port(&mut second)?;
     first.query(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", servers[1].port))?;
     for mut connection in [first, second] {
-        let mut is_ok = || Ok(connection.query("CLUSTER INFO")?.contains("cluster_state:ok"));
-        try_until("the cluster is formed", || is_ok().map(|is_ok: bool| is_ok.then_some(())))?;
+        let is_ok = || Ok(connection.query("CLUSTER INFO")?.contains("cluster_state:ok"));
+        try_wait_until("the cluster is formed", is_ok)?;
     }
     Ok(servers)
 }

@@ -1,9 +1,9 @@
 //! `--proxies`: the CPU time of Holdfast's proxy and of nutcracker, in front of the same two
 //! servers.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 
-use super::measure::{self, Metrics};
+use super::measure::{self};
 use super::options::{Case, Options};
 use super::peers::ours;
 use super::report;
@@ -27,11 +27,9 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let mut proxies = measured::start_all(&programs)?;
     let cases: Vec<Case> = cases.iter().copied().filter(|case| case.depth <= 16).collect();
     let metrics = measure::rounds(&options.shape, &cases, &mut proxies)?;
-    let missed = print(&cases, &metrics);
-    if options.gate && missed > 0 {
-        bail!("{missed} of {} targets missed", cases.len());
-    }
-    Ok(())
+    let names = ["CPU µs holdfast", "nutcracker"];
+    let target = |case: &Case| TARGETS[usize::from(case.depth > 1)];
+    report::compare_cpu(options, &cases, &metrics, names, |[ours, theirs]| ours / theirs, target)
 }
 
 /// The command line of a proxy that reads a `nutcracker.yml` in its own directory.
@@ -45,22 +43,4 @@ fn proxy(name: &str, command: &str, servers: [u16; 2]) -> CommandLine {
     );
     let command = ["sh", "-c", &script].map(String::from).to_vec();
     CommandLine { name: name.into(), command }
-}
-
-/// Prints a line per case, and returns the number of missed targets.
-fn print(cases: &[Case], metrics: &[Metrics]) -> usize {
-    let head = ["case", "CPU µs holdfast", "nutcracker", "ratio", "target"];
-    let mut rows = vec![head.map(str::to_string).to_vec()];
-    let mut missed = 0;
-    for (index, case) in cases.iter().enumerate() {
-        let [ours, theirs] = [0, 1].map(|n: usize| metrics[n].median(index).cpu);
-        let (ratio, target) = (ours / theirs, TARGETS[usize::from(case.depth > 1)]);
-        missed += usize::from(ratio > target);
-        let mut row = vec![case.name()];
-        row.extend([ours, theirs].map(|cpu| format!("{cpu:.3}")));
-        row.extend([format!("{ratio:.2}"), format!("{target:.2}")]);
-        rows.push(row);
-    }
-    report::table(&rows);
-    missed
 }

@@ -32,6 +32,34 @@ fn ratio(all: &[Metrics], metric: &Metrics, peer: &str, case: usize) -> Option<f
     Some(metric.median(case).cpu / peer.median(case).cpu)
 }
 
+/// Prints the CPU time of two servers in each case, their `ratio` and its `target`.
+/// With `--gate`, a missed target is an error.
+pub(crate) fn compare_cpu(
+    options: &Options,
+    cases: &[Case],
+    metrics: &[Metrics],
+    [first, second]: [&str; 2],
+    ratio: fn([f64; 2]) -> f64,
+    target: fn(&Case) -> f64,
+) -> Result<()> {
+    let mut rows = vec![["case", first, second, "ratio", "target"].map(str::to_string).to_vec()];
+    let mut missed = 0;
+    for (index, case) in cases.iter().enumerate() {
+        let times = [0, 1].map(|n: usize| metrics[n].median(index).cpu);
+        let (ratio, target) = (ratio(times), target(case));
+        missed += usize::from(ratio > target);
+        let mut row = vec![case.name()];
+        row.extend(times.map(|cpu| format!("{cpu:.3}")));
+        row.extend([format!("{ratio:.2}"), format!("{target:.2}")]);
+        rows.push(row);
+    }
+    table(&rows);
+    if options.gate && missed > 0 {
+        bail!("{missed} of {} targets missed", cases.len());
+    }
+    Ok(())
+}
+
 /// Prints rows in aligned columns: words to the left, numbers to the right.
 pub(crate) fn table(rows: &[Vec<String>]) {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);

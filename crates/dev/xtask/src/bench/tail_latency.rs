@@ -9,7 +9,7 @@ use super::load::Load;
 use super::measure::{median, preload};
 use super::options::{Operation, Shape};
 use super::{cpu, replicas};
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, ensure};
 use hdrhistogram::Histogram;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::setpriority_process;
@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::measured::CommandLine;
-use testkit::{Server, cores, try_wait_until};
+use testkit::{Server, cores, try_wait_until, with_load};
 
 const KEYS: u64 = 3_000_000;
 /// Five SETs every 250 µs are 20,000 per second.
@@ -141,14 +141,7 @@ fn under_load<T>(
     let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
     stream.set_nodelay(true)?;
     stream.set_nonblocking(true)?;
-    let is_done = AtomicBool::new(false);
-    thread::scope(|scope| {
-        let writer = scope.spawn(|| write_on_schedule(stream, value, &is_done));
-        let result = work();
-        is_done.store(true, Relaxed);
-        let latencies = writer.join().map_err(|_| anyhow!("the load generator panicked"))?;
-        result.and(latencies)
-    })
+    Ok(with_load(|is_done| write_on_schedule(stream, value, is_done), work)?.0)
 }
 
 fn write_on_schedule(

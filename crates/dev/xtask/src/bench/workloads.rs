@@ -77,7 +77,7 @@ fn defragmented(program: &CommandLine) -> Result<Vec<f64>> {
     load(&mut client, 0..200_000, |n| format!("SET key:{n} {value}"))?;
     load(&mut client, (0..200_000).filter(|n| n % 10 != 0), |n| format!("DEL key:{n}"))?;
     sleep(Duration::from_secs(30));
-    Ok(vec![cpu::resident_bytes(server.pid())? as f64 / 1e6])
+    Ok(vec![server.resident() as f64 / 1e6])
 }
 
 /// 50,000 similar jobs with `list-compress-depth 1`.
