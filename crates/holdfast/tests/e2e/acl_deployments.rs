@@ -116,7 +116,7 @@ fn sentinels_fail_over_a_killed_primary() {
     for sentinel in &sentinels {
         let address = format!("[127.0.0.1 {}]", replica.port);
         let is_known = || ask(sentinel, "SENTINEL GET-MASTER-ADDR-BY-NAME db") == address;
-        wait_until("the new primary is known", || is_known());
+        wait_until("the new primary is known", is_known);
     }
     assert_nothing_denied(&[&replica, &sentinels[0], &sentinels[1]]);
 }
@@ -179,7 +179,7 @@ fn a_cluster_fails_over_manually_and_after_a_kill() {
     }
     let id = ask(&nodes[0], "CLUSTER MYID");
     let replicates = || ask(&nodes[3], &format!("CLUSTER REPLICATE {id}")) == "+OK";
-    wait_until("it knows its primary", || replicates());
+    wait_until("it knows its primary", replicates);
     let wait_until_all_know_a_replica_of = |nodes: &[Server], primary: usize| {
         let line = format!("slave {}", ask(&nodes[primary], "CLUSTER MYID"));
         for node in nodes {

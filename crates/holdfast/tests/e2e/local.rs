@@ -1,7 +1,7 @@
 //! `holdfast local`: a background cluster in a directory, and the tools that connect to it.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use testkit::client::requests;
-use testkit::{Server, TIMEOUT, wait_until};
+use testkit::{Server, TIMEOUT};
 
 /// A snapshot with one key, and without a checksum.
 const SNAPSHOT: &[u8] = b"REDIS0010\0\x01s\x01v\xff\0\0\0\0\0\0\0\0";
@@ -97,6 +97,5 @@ fn a_replica_never_acks_an_offset_that_it_failed_to_apply() {
     let again = await_line(&hears, "ack 0");
     assert!(again.len() <= 2, "{again:?}");
     assert_eq!([client.line("KEYS *"), client.info("master_link_status")], ["[s]", "up"]);
-    let logged = || replica.dir.log().contains("cannot apply the command 'NOSUCH'");
-    wait_until("it is logged", || logged());
+    replica.dir.wait_for_log("cannot apply the command 'NOSUCH'");
 }

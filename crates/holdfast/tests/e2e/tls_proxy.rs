@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
 use testkit::connection::Connection;
-use testkit::{Certificates, Process, Program, Server, ServerOptions, TestDir, wait_until};
+use testkit::{Certificates, Process, Program, Server, ServerOptions, TestDir};
 use testkit::{holdfast, ports, until};
 
 fn tls_server() -> ServerOptions {
@@ -117,8 +117,7 @@ fn sentinel_proxies_pass_tls_through_and_follow_a_failover() {
     assert_eq!(client.line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
     let address = format!("127.0.0.1:{}", sentinel.port);
     let _proxy = proxy(&dir, &["--sentinel", &address, "--port", &other.to_string()]);
-    let is_linked = |text: String| text.contains("master-link-status ok");
-    wait_until("it knows the replica", || is_linked(client.line("SENTINEL REPLICAS mymaster")));
+    client.wait_for_text("SENTINEL REPLICAS mymaster", "master-link-status ok");
     let wait_for = |server: &Server| {
         let is_it = |info: &String| info.contains(&format!("tcp_port:{}\r", server.port));
         for port in [own, other] {

@@ -17,7 +17,11 @@ fn peers(arguments: &[&str]) -> (Server, Server) {
 }
 
 /// Sends each input to both servers; neither may run anything after a framing error.
-fn assert_same(ours: &Server, theirs: &Server, inputs: &[Vec<u8>]) {
+fn assert_same(inputs: &[Vec<u8>]) {
+    let (ours, theirs) = &peers(&["--save", ""]);
+    for server in [ours, theirs] {
+        server.client().ok("SET unharmed yes");
+    }
     for input in inputs {
         let shown = input[..input.len().min(100)].escape_ascii().to_string();
         assert_eq!(answer(ours, input), answer(theirs, input), "after {shown}");
@@ -72,10 +76,6 @@ const RAW: &[&str] = &[
 
 #[test]
 fn broken_framing_is_answered_as_redis_answers_it() {
-    let (ours, theirs) = peers(&["--save", ""]);
-    for server in [&ours, &theirs] {
-        assert_eq!(server.client().line("SET unharmed yes"), "+OK");
-    }
     let mut inputs: Vec<Vec<u8>> = RAW.iter().map(|text| text.as_bytes().to_vec()).collect();
     inputs.push("x".repeat(70 << 10).into_bytes());
     inputs.push(format!("*{}", "1".repeat(70 << 10)).into_bytes());
@@ -84,7 +84,7 @@ fn broken_framing_is_answered_as_redis_answers_it() {
     for text in RAW.iter().take(20) {
         inputs.push([requests(["ECHO first"]), text.as_bytes().to_vec()].concat());
     }
-    assert_same(&ours, &theirs, &inputs);
+    assert_same(&inputs);
 }
 
 #[test]
@@ -116,10 +116,6 @@ fn unauthenticated_clients_get_the_replies_of_redis() {
 
 #[test]
 fn invalid_requests_get_the_replies_of_redis() {
-    let (ours, theirs) = peers(&["--save", ""]);
-    for server in [&ours, &theirs] {
-        assert_eq!(server.client().line("SET unharmed yes"), "+OK");
-    }
     let mut inputs: Vec<Vec<u8>> = include_str!("wrong_requests.txt")
         .lines()
         .map(|line| requests([line, "ECHO next"]))
@@ -141,5 +137,5 @@ fn invalid_requests_get_the_replies_of_redis() {
         inputs.push([request(&args), requests(["ECHO next"])].concat());
     }
     inputs.push(request(&["NOSUCH"; 60]));
-    assert_same(&ours, &theirs, &inputs);
+    assert_same(&inputs);
 }

@@ -30,7 +30,7 @@ fn follows_one_port(sentinels: &[Server; 3]) {
     assert_eq!(plain.line("INCR passed-on"), ":1");
     // The last one may not be over.
     let fail_over = || sentinels[2].client().line("SENTINEL FAILOVER db") == "+OK";
-    wait_until("another begins", || fail_over());
+    wait_until("another begins", fail_over);
     // The client is disconnected when the primary changes.
     assert_eq!(plain.rest(), "");
     wait_until("writes go on", || {

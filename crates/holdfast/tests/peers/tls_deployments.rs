@@ -87,8 +87,7 @@ fn a_mixed_quorum_fails_over() {
     primary.process.kill();
     for (client, _) in &mut sentinels {
         let address = format!("[127.0.0.1 {}]", replica.port);
-        let line = "SENTINEL GET-MASTER-ADDR-BY-NAME db";
-        wait_until("it has failed over", || client.line(line) == address);
+        client.repeat_until("SENTINEL GET-MASTER-ADDR-BY-NAME db", &address);
     }
     assert_eq!(replica.client().line("INCR a"), ":2");
 }

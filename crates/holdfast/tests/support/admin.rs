@@ -66,10 +66,10 @@ impl Nodes {
 
     /// How many keys all of these nodes have.
     pub(crate) fn keys(&self, indexes: &[u16]) -> u32 {
-        let count = |index: &u16| -> u32 {
-            self.query(*index, "DBSIZE").trim_start_matches(':').parse().expect("a number")
-        };
-        indexes.iter().map(count).sum()
+        indexes
+            .iter()
+            .map(|index| Client::connect(self.port + index).integer("DBSIZE") as u32)
+            .sum()
     }
 }
 
