@@ -113,7 +113,7 @@ fn simulations() -> Result<([Step; 16], PathBuf)> {
     };
     let steps = [
         seeds("simulation", &["--seed", "1", "--count", "500"])?,
-        seeds("subscribers", &["--listeners", "--seed", "1", "--count", "100"])?,
+        seeds("subscribers", &["--pubsub", "--seed", "1", "--count", "100"])?,
         seeds("proxies", &["--proxies", "--seed", "1", "--count", "100"])?,
         seeds("streams", &["--streams", "--seed", "1", "--count", "20"])?,
         seeds("outages", &["--outages", "--seed", "1", "--count", "60"])?,

@@ -22,7 +22,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         ("--migrations", 0.05),
         ("--lossless --migrations", 0.05),
         ("--proxies", 0.1),
-        ("--listeners", 0.1),
+        ("--pubsub", 0.1),
         ("--streams", 0.1),
         ("--outages", 0.1),
         ("--sentinels", 0.05),

@@ -93,10 +93,10 @@ impl Invariants {
         record: &mut PubSubRecord,
     ) -> Outcome<()> {
         self.shards.update_owners(time, servers);
-        for sound in std::mem::take(&mut record.pushes) {
-            self.order.on_push(&sound, record)?;
-            self.channels.on_push(&sound, record)?;
-            self.shards.on_push(&sound, record)?;
+        for push in std::mem::take(&mut record.pushes) {
+            self.order.on_push(&push, record)?;
+            self.channels.on_push(&push, record)?;
+            self.shards.on_push(&push, record)?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --seed N         the first seed; without --for or --count, the only one
   --seed-from HEX  derive the first seed from this number, such as a commit hash
   --outages        power failures, crashes and disk faults on servers with an AOF
-  --listeners      clusters with subscribers, publishers and client-side caching
+  --pubsub         clusters with subscribers, publishers and client-side caching
   --proxies        clusters with clients behind proxies
   --streams        clusters with stream producers and blocking readers
   --migrations     clusters whose slots are migrated atomically all the time
@@ -37,7 +37,7 @@ pub(crate) enum Mode {
     /// Clusters under faults.
     Usual,
     /// Clusters under faults, with pub/sub and caching clients.
-    Listeners,
+    PubSub,
     /// Clusters under faults, with atomic slot migration.
     Migrations,
     Outages,
@@ -56,7 +56,7 @@ impl Mode {
     pub(crate) fn argument(self) -> &'static str {
         match self {
             Mode::Usual => "",
-            Mode::Listeners => " --listeners",
+            Mode::PubSub => " --pubsub",
             Mode::Migrations => " --migrations",
             Mode::Outages => " --outages",
             Mode::Proxies => " --proxies",
@@ -117,7 +117,7 @@ impl Options {
                 "-h" | "--help" => return Ok(None),
                 "--migrations" => options.variant.mode = Mode::Migrations,
                 "--outages" => options.variant.mode = Mode::Outages,
-                "--listeners" => options.variant.mode = Mode::Listeners,
+                "--pubsub" => options.variant.mode = Mode::PubSub,
                 "--proxies" => options.variant.mode = Mode::Proxies,
                 "--replication" => options.variant.mode = Mode::Replication,
                 "--lossless" => options.variant.lossless = true,

@@ -104,13 +104,13 @@ impl Plan {
         let faults = (0..count).map(|_| fault(&mut rng, &shape, single)).collect();
         // A separate RNG, so that existing seeds keep their faults.
         let moves = SimRng::new(seed ^ 0x736c_6f74).one_in(3);
-        let (audience, proxies, streams) = (false, false, false);
+        let (pubsub, proxies, streams) = (false, false, false);
         let mut plan = Plan {
             seed,
             shape,
             single,
             resharding: moves.then_some(Method::KeyByKey),
-            pubsub: audience,
+            pubsub,
             proxies,
             streams,
             faults,

@@ -1,4 +1,4 @@
-//! The pub/sub and client-side caching workload (`--listeners`).
+//! The pub/sub and client-side caching workload (`--pubsub`).
 //!
 //! These clients have their own RNGs, but their traffic still shifts the timing of everything else,
 //! so they run only on request.

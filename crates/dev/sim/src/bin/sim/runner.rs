@@ -149,9 +149,8 @@ fn run_seed(
         let outcome = story.execute(&plan);
         return (plan.to_string(), story.into_world(), outcome);
     }
-    let (audience, proxies) = (mode == Mode::Listeners, mode == Mode::Proxies);
-    let plan =
-        Plan { pubsub: audience, proxies, streams: mode == Mode::Streams, ..Plan::new(seed) };
+    let (pubsub, proxies) = (mode == Mode::PubSub, mode == Mode::Proxies);
+    let plan = Plan { pubsub, proxies, streams: mode == Mode::Streams, ..Plan::new(seed) };
     let plan = if mode == Mode::Migrations { Plan::of_migrations(seed) } else { plan };
     let plan = if mixed { plan.with_mixed_settings() } else { plan };
     let plan = if lossless { plan.with_lossless() } else { plan };
@@ -299,7 +298,7 @@ mod tests {
     #[test]
     fn seeds_with_subscribers_that_once_failed_pass() {
         let mut all = PubSubStats::default();
-        replay(Mode::Listeners, false).iter().for_each(|metrics| all.add(&metrics.tally));
+        replay(Mode::PubSub, false).iter().for_each(|metrics| all.add(&metrics.tally));
         let PubSubStats { heard, redirected, invalidated } = all;
         assert!(heard > 1000 && redirected > 5 && invalidated > 100, "little happened: {all}");
     }

@@ -7,27 +7,31 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Each subscriber's confirmed subscriptions.
 #[derive(Default)]
 pub(crate) struct Channels {
-    /// By listener: its connection, and the channels.
+    /// By subscriber: its connection, and the channels.
     held: BTreeMap<usize, (u64, BTreeSet<Channel>)>,
 }
 
 impl Channels {
     /// Checks one push message.
-    pub(crate) fn on_push(&mut self, sound: &ReceivedPush, record: &PubSubRecord) -> Outcome<()> {
-        let (ear, channel) = (sound.ear, sound.channel);
-        let (connection, held) = self.held.entry(ear.listener).or_default();
-        if std::mem::replace(connection, ear.connection) != ear.connection {
+    pub(crate) fn on_push(&mut self, push: &ReceivedPush, record: &PubSubRecord) -> Outcome<()> {
+        let (conn, channel) = (push.conn, push.channel);
+        let (connection, held) = self.held.entry(conn.subscriber).or_default();
+        if std::mem::replace(connection, conn.connection) != conn.connection {
             held.clear();
         }
-        match &sound.what {
+        match &push.what {
             PushKind::Subscribed => _ = held.insert(channel),
             PushKind::Unsubscribed => _ = held.remove(&channel),
             PushKind::Message(text) if !held.contains(&channel) => {
-                return Err(format!("{ear:?} heard {text} on {channel:?} without listening"));
+                return Err(format!(
+                    "{conn:?} received {text} on {channel:?} without a subscription"
+                ));
             }
             PushKind::Message(text) => {
                 if record.find(text).is_none_or(|(_, _, said)| said.channel != channel) {
-                    return Err(format!("{ear:?} heard '{text}', never said on {channel:?}"));
+                    return Err(format!(
+                        "{conn:?} received '{text}', never published on {channel:?}"
+                    ));
                 }
             }
         }
@@ -46,9 +50,9 @@ mod tests {
         let (mut record, mut channels) = (PubSubRecord::default(), Channels::default());
         let voice = record.add_publisher();
         let text = record.record_publish(voice, plain, 0);
-        let ear = SubscriberConn { listener: 0, connection: 1, server: 0 };
+        let conn = SubscriberConn { subscriber: 0, connection: 1, server: 0 };
         let mut hear =
-            |channel, what| channels.on_push(&ReceivedPush { ear, at: 0, channel, what }, &record);
+            |channel, what| channels.on_push(&ReceivedPush { conn, at: 0, channel, what }, &record);
         let message = PushKind::Message(text);
         assert!(hear(plain, message.clone()).is_err(), "before");
         assert_eq!(

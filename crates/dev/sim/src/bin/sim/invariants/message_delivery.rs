@@ -21,7 +21,7 @@ pub(crate) fn check_message_delivery(deployment: &mut Deployment) -> Outcome<()>
     let settled = |_: &Deployment| record.borrow().unsettled.is_empty();
     if !deployment.until(SETTLED, settled)? {
         let unsettled = &record.borrow().unsettled;
-        return Err(format!("listeners {unsettled:?} do not come to listen"));
+        return Err(format!("subscribers {unsettled:?} have not subscribed"));
     }
     for server in 0..deployment.servers.len() {
         let voice = record.borrow_mut().add_publisher();
@@ -29,21 +29,21 @@ pub(crate) fn check_message_delivery(deployment: &mut Deployment) -> Outcome<()>
             let mut record = record.borrow_mut();
             let text = record.record_publish(voice, channel, deployment.world.time());
             let held = record.subscriptions.iter().filter(|(_, held)| held.contains(&channel));
-            let ears: Vec<_> = held.map(|(listener, _)| (*listener, text.clone())).collect();
-            record.awaited.extend(ears);
+            let awaited: Vec<_> = held.map(|(subscriber, _)| (*subscriber, text.clone())).collect();
+            record.awaited.extend(awaited);
             drop(record);
             deployment.send(server, &format!("{} {text}", channel.command("PUBLISH")));
         }
     }
-    let (ears, record) = (Rc::clone(&record), record);
-    if !deployment.until(BOUND, |_| ears.borrow().awaited.is_empty())? {
+    let (awaited, record) = (Rc::clone(&record), record);
+    if !deployment.until(BOUND, |_| awaited.borrow().awaited.is_empty())? {
         let awaited = &record.borrow().awaited;
         let some: Vec<_> = awaited
             .iter()
             .take(5)
-            .map(|(listener, text)| {
+            .map(|(subscriber, text)| {
                 let said = record.borrow().find(text).map(|(_, _, said)| said);
-                format!("listener {listener} misses {text} ({said:?})")
+                format!("subscriber {subscriber} misses {text} ({said:?})")
             })
             .collect();
         return Err(format!("{} messages have not come: {}", awaited.len(), some.join(", ")));

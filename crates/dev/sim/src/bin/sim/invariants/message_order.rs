@@ -13,16 +13,16 @@ pub(crate) struct MessageOrder {
 
 impl MessageOrder {
     /// Checks one push message.
-    pub(crate) fn on_push(&mut self, sound: &ReceivedPush, record: &PubSubRecord) -> Outcome<()> {
-        let PushKind::Message(text) = &sound.what else { return Ok(()) };
+    pub(crate) fn on_push(&mut self, push: &ReceivedPush, record: &PubSubRecord) -> Outcome<()> {
+        let PushKind::Message(text) = &push.what else { return Ok(()) };
         let Some((voice, number, _)) = record.find(text) else { return Ok(()) };
-        let (connection, latest) = self.latest.entry(sound.ear.listener).or_default();
-        if std::mem::replace(connection, sound.ear.connection) != sound.ear.connection {
+        let (connection, latest) = self.latest.entry(push.conn.subscriber).or_default();
+        if std::mem::replace(connection, push.conn.connection) != push.conn.connection {
             latest.clear();
         }
         match latest.insert(voice, number) {
             Some(before) if before >= number => {
-                Err(format!("{:?} heard message {text} after {voice}.{before}", sound.ear))
+                Err(format!("{:?} received message {text} after {voice}.{before}", push.conn))
             }
             _ => Ok(()),
         }
@@ -41,9 +41,9 @@ mod tests {
         let voices = [record.add_publisher(), record.add_publisher()];
         let texts = [0, 0, 1].map(|n| record.record_publish(voices[n], channel, 0));
         let mut hear = |connection, text: usize| {
-            let ear = SubscriberConn { listener: 0, connection, server: 0 };
+            let conn = SubscriberConn { subscriber: 0, connection, server: 0 };
             let what = PushKind::Message(texts[text].clone());
-            order.on_push(&ReceivedPush { ear, at: 0, channel, what }, &record)
+            order.on_push(&ReceivedPush { conn, at: 0, channel, what }, &record)
         };
         assert_eq!([hear(1, 1), hear(1, 2), hear(2, 0)], [Ok(()), Ok(()), Ok(())]);
         assert!(hear(2, 0).is_err(), "twice");

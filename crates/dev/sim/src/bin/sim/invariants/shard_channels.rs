@@ -33,24 +33,24 @@ impl ShardChannels {
     }
 
     /// Checks one push message.
-    pub(crate) fn on_push(&mut self, sound: &ReceivedPush, record: &PubSubRecord) -> Outcome<()> {
-        let (ear, channel) = (sound.ear, sound.channel);
+    pub(crate) fn on_push(&mut self, push: &ReceivedPush, record: &PubSubRecord) -> Outcome<()> {
+        let (conn, channel) = (push.conn, push.channel);
         if !channel.sharded {
             return Ok(());
         }
-        match &sound.what {
+        match &push.what {
             PushKind::Subscribed => {
-                self.begun.insert((ear.listener, channel), (ear.connection, sound.at));
+                self.begun.insert((conn.subscriber, channel), (conn.connection, push.at));
             }
-            PushKind::Unsubscribed => _ = self.begun.remove(&(ear.listener, channel)),
+            PushKind::Unsubscribed => _ = self.begun.remove(&(conn.subscriber, channel)),
             PushKind::Message(text) => {
-                let since = self.owners.get(&(ear.server, channel.tag)).map_or(0, |known| known.1);
-                let begun = self.begun.get(&(ear.listener, channel));
-                let before = begun.is_some_and(|begun| *begun < (ear.connection, since));
+                let since = self.owners.get(&(conn.server, channel.tag)).map_or(0, |known| known.1);
+                let begun = self.begun.get(&(conn.subscriber, channel));
+                let before = begun.is_some_and(|begun| *begun < (conn.connection, since));
                 let said = record.find(text).map_or(0, |(_, _, said)| said.at);
                 if before && said > since {
                     return Err(format!(
-                        "{ear:?} still heard {text} on {channel:?}, whose slot has had another \
+                        "{conn:?} still received {text} on {channel:?}, whose slot has had another \
                          owner since {since} ns"
                     ));
                 }

@@ -30,7 +30,7 @@ impl Channel {
 /// Identifies a subscriber's connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct SubscriberConn {
-    pub(crate) listener: usize,
+    pub(crate) subscriber: usize,
     pub(crate) connection: u64,
     pub(crate) server: usize,
 }
@@ -38,7 +38,7 @@ pub(crate) struct SubscriberConn {
 /// A push message that a subscriber received.
 #[derive(Clone, Debug)]
 pub(crate) struct ReceivedPush {
-    pub(crate) ear: SubscriberConn,
+    pub(crate) conn: SubscriberConn,
     pub(crate) at: u64,
     pub(crate) channel: Channel,
     pub(crate) what: PushKind,
@@ -93,7 +93,7 @@ impl fmt::Display for PubSubStats {
         let PubSubStats { heard, redirected, invalidated } = self;
         write!(
             f,
-            "{heard} messages heard, {redirected} listeners sent to other owners, {invalidated} \
+            "{heard} messages heard, {redirected} subscribers sent to other owners, {invalidated} \
              cached values invalidated"
         )
     }

@@ -152,9 +152,9 @@ impl Subscriber {
             true => record.unsettled.remove(&self.number),
             false => record.unsettled.insert(self.number),
         };
-        let (listener, connection) = (self.number, self.connection.connection());
-        let ear = SubscriberConn { listener, connection, server: self.connection.server() };
-        record.pushes.push(ReceivedPush { ear, at: now.mono.0, channel, what });
+        let (subscriber, connection) = (self.number, self.connection.connection());
+        let conn = SubscriberConn { subscriber, connection, server: self.connection.server() };
+        record.pushes.push(ReceivedPush { conn, at: now.mono.0, channel, what });
     }
 
     /// Follows a redirect, or tries another server.
