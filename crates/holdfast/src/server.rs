@@ -3,6 +3,7 @@
 mod acl_file;
 mod cluster_bus;
 mod data_files;
+mod lease_keeper;
 mod sentinel;
 mod settings;
 mod supervisor;
@@ -244,7 +245,8 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let proxy = proxy_files.map(|files| embedded::start(&config, files, shared, proxy_log));
     let proxy = proxy.transpose().inspect_err(warn)?;
     let node = Node::new(Setup { config, secret, run_id, control: cluster_bus::CONTROL, proxy })
-        .with_certificates(certificates);
+        .with_certificates(certificates)
+        .with_lease_keeper(lease_keeper::prepare(&post, tls.clone(), log()?));
     let options = Options {
         keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),
         // The node filters by level itself, because `loglevel` can change at run time.

@@ -8,6 +8,7 @@ use crate::process::{Incoming, Process};
 use crate::rng::SimRng;
 use crate::transcript::Entry;
 use machine::{Address, FileOp, Machine, NetError, Signal, Span};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// Names a host of a world.
@@ -25,13 +26,20 @@ pub struct World {
     processes: Vec<Process>,
     /// Those that lose power together: see [`World::crash_after_files`].
     doomed: Vec<HostId>,
+    /// See [`World::start_companion`].
+    companions: BTreeMap<Address, Address>,
 }
 
 /// Setup and inspection.
 impl World {
     /// An empty world.
     pub fn new(seed: u64) -> Self {
-        World { core: Core::new(seed), processes: Vec::new(), doomed: Vec::new() }
+        World {
+            core: Core::new(seed),
+            processes: Vec::new(),
+            doomed: Vec::new(),
+            companions: BTreeMap::new(),
+        }
     }
 
     /// Adds a host.
@@ -62,6 +70,24 @@ impl World {
         self.processes.push(process);
         self.core.record(Some(host), format!("machine {id} starts"));
         Address(id)
+    }
+
+    /// Starts a machine that ends, restarts, pauses and resumes together with `main`.
+    pub fn start_companion(
+        &mut self,
+        main: Address,
+        make: impl FnMut(u64) -> Box<dyn Machine> + 'static,
+    ) {
+        let companion = self.start(self.processes[main.0 as usize].host, make);
+        self.companions.insert(main, companion);
+        match self.core.process_groups.iter_mut().find(|group| group.contains(&main.0)) {
+            Some(group) => group.push(companion.0),
+            None => self.group_as_process(&[main, companion]),
+        }
+    }
+
+    fn with_companion(&mut self, main: Address, act: fn(&mut World, Address)) {
+        self.companions.get(&main).copied().into_iter().for_each(|it| act(self, it));
     }
 
     /// The address that the next machine will get.
@@ -179,6 +205,7 @@ impl World {
         let process = &mut self.processes[machine.0 as usize];
         self.core.record(Some(process.host), format!("machine {} is killed", machine.0));
         process.die(&mut self.core);
+        self.with_companion(machine, World::kill);
     }
 
     /// Kills a process within an event-loop iteration, after `writes` more socket writes. The rest
@@ -194,6 +221,7 @@ impl World {
         assert!(self.core.hosts[process.host.0].up, "its host is down");
         self.core.record(Some(process.host), format!("machine {} restarts", machine.0));
         process.start(&mut self.core);
+        self.with_companion(machine, World::restart);
     }
 
     /// Stops a process where it is, as by SIGSTOP. What comes for it queues up.
@@ -201,6 +229,7 @@ impl World {
         let process = &mut self.processes[machine.0 as usize];
         self.core.record(Some(process.host), format!("machine {} is paused", machine.0));
         process.paused = true;
+        self.with_companion(machine, World::pause);
     }
 
     /// Resumes a paused process.
@@ -208,6 +237,7 @@ impl World {
         let process = &mut self.processes[machine.0 as usize];
         self.core.record(Some(process.host), format!("machine {} goes on", machine.0));
         process.resume(&mut self.core);
+        self.with_companion(machine, World::resume);
     }
 
     /// Sends a signal.

@@ -127,11 +127,13 @@ fn usual_names<'a>(args: &[&'a [u8]], login: ServerContext<'_>) -> Vec<&'a [u8]>
     args[..2].iter().copied().chain(args[2..].iter().map(usual)).collect()
 }
 
-fn ping(args: &[&[u8]], session: &Session, reply: &mut Reply<'_>) {
+fn ping(args: &[&[u8]], session: &mut Session, reply: &mut Reply<'_>) {
     // A RESP2 subscriber expects every reply in the form of a message.
     let listens = session.closed_gates & crate::gate::UNSUBSCRIBED != 0;
     match args {
         [_] | [_, _] if listens => {
+            let note = wire::sentinel::FOLLOWS_WITNESSES.as_bytes();
+            session.modes.follows_witnesses |= args.get(1) == Some(&note);
             reply.array(2);
             reply.bulk(b"pong");
             reply.bulk(args.get(1).copied().unwrap_or_default());

@@ -418,6 +418,12 @@ impl Subscriptions {
         self.topics[topic as usize].get(name).map_or(0, Subscribers::len)
     }
 
+    /// Returns the client IDs of a channel's subscribers.
+    pub fn subscribers(&self, channel: &[u8]) -> impl Iterator<Item = u64> {
+        let subscribers = self.topics[Topic::Channel as usize].get(channel);
+        subscribers.into_iter().flat_map(|it| it.0.iter().flatten().copied())
+    }
+
     /// Returns the names that have subscribers, optionally filtered by a glob pattern.
     pub fn names<'a>(
         &'a self,

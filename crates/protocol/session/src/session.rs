@@ -321,6 +321,8 @@ pub struct Modes {
     pub import_source: bool,
     /// Redirects and the topology name TLS ports, as for a client that is connected with TLS.
     pub tls: bool,
+    /// It is a Sentinel that has sent [`FOLLOWS_WITNESSES`](wire::sentinel::FOLLOWS_WITNESSES).
+    pub follows_witnesses: bool,
 }
 
 /// Which replies a session wants.

@@ -81,36 +81,40 @@ pub mod gossip_flag {
 /// Flags in Holdfast's header fields.
 pub mod own_flag {
     /// This vote request is based on evidence that the primary's process has exited.
-    pub const GONE: u16 = 1;
+    pub const GONE: u32 = 1;
     /// The sender started as a primary whose data may be behind its replicas'.
-    pub const RECOVERING: u16 = 2;
+    pub const RECOVERING: u32 = 2;
     /// The sender's data plane is in a long event-loop iteration.
-    pub const BUSY: u16 = 4;
+    pub const BUSY: u32 = 4;
     /// The sender's shard is in lossless mode: its witnesses, not votes, decide a failover.
-    pub const LOSSLESS: u16 = 8;
+    pub const LOSSLESS: u32 = 8;
     /// This PONG does not renew a lease: the sender has voted for, or knows of, a newer claim.
-    pub const WITHHELD: u16 = 16;
+    pub const WITHHELD: u32 = 16;
     /// The sender of this PONG holds a lease from a majority of the voters.
-    pub const LEASED: u16 = 32;
+    pub const LEASED: u32 = 32;
     /// The sender is loading, or is a replica that waits for its first snapshot.
-    pub const LOADING: u16 = 64;
+    pub const LOADING: u32 = 64;
     /// The sender understands [`Body::Handoff`](super::Body::Handoff).
-    pub const HANDOFF: u16 = 256;
+    pub const HANDOFF: u32 = 256;
     /// The sender was a primary with an acknowledged claim, and has saved that it is now a replica
     /// of its successor.
-    pub const CONCEDED: u16 = 512;
+    pub const CONCEDED: u32 = 512;
     /// The receiver of this PONG took its slots directly from a primary that has conceded to it.
-    pub const INHERITED: u16 = 1024;
+    pub const INHERITED: u32 = 1024;
     /// The sender is a replica that counts no votes from its current epoch or an earlier one.
-    pub const WITHDRAWN: u16 = 2048;
+    pub const WITHDRAWN: u32 = 2048;
     /// The sender of this PONG is about to exit. It gives no further vote or lease.
-    pub const LEAVING: u16 = 4096;
+    pub const LEAVING: u32 = 4096;
     /// The sender supports atomic slot migration.
-    pub const ATOMIC_MIGRATION: u16 = 8192;
+    pub const ATOMIC_MIGRATION: u32 = 8192;
     /// The sender is a primary with slots that it has given away, and does not claim.
-    pub const GIVING: u16 = 16384;
+    pub const GIVING: u32 = 16384;
     /// The sender is a replica that lacks writes, and waits for its primary to restart.
-    pub const AWAITS_RESTART: u16 = 32768;
+    pub const AWAITS_RESTART: u32 = 32768;
+    /// The sender replaces a lossless primary when its lease lapses, and accepts such a successor.
+    pub const WITNESS_FAILOVER: u32 = 1 << 16;
+    /// The sender was elected by witnesses, so its predecessor can no longer serve.
+    pub const FENCED: u32 = 1 << 17;
 }
 
 /// Holdfast's fields in the reserved bytes of the header.
@@ -118,8 +122,8 @@ pub mod own_flag {
 pub struct HoldfastFields {
     /// Random ID generated at each process start; never zero.
     pub boot_id: u64,
-    /// See [`own_flag`].
-    pub flags: u16,
+    /// See [`own_flag`]. The upper half is stored apart, and older versions send zero there.
+    pub flags: u32,
     /// How often this process has changed the role or the claim that it announces. It orders the
     /// packets of the two links to a peer. Older versions send zero.
     pub announcement: u64,
@@ -163,7 +167,7 @@ pub struct Header {
 
 impl Header {
     /// Whether the sender is a Holdfast node that has set this [flag](own_flag).
-    pub fn has_own_flag(&self, flag: u16) -> bool {
+    pub fn has_own_flag(&self, flag: u32) -> bool {
         self.holdfast.is_some_and(|own| own.flags & flag != 0)
     }
 }

@@ -6,3 +6,10 @@ pub const HELLO_CHANNEL: &str = "__sentinel__:hello";
 /// A Holdfast server publishes this there, to its own subscribers only, before it exits on request.
 /// Redis Sentinels ignore it, as it is no hello message.
 pub const SHUTDOWN_NOTICE: &str = "shutdown";
+
+/// Published in the same way by a server that the witnesses have just elected.
+pub const ELECTION_NOTICE: &str = "elected";
+
+/// The argument of a PING on the connection that is subscribed to [`HELLO_CHANNEL`]: this Sentinel
+/// adopts a primary that the witnesses have elected. Every Sentinel's ACL user may send PING.
+pub const FOLLOWS_WITNESSES: &str = "follows-witnesses";

@@ -44,7 +44,10 @@ pub(crate) struct Files {
 
 impl Files {
     /// Starts the thread; paths are relative to `dir`.
-    pub(crate) fn new(dir: PathBuf, notifier: Notifier) -> io::Result<Self> {
+    pub(crate) fn new(dir: Option<PathBuf>, notifier: Notifier) -> io::Result<Self> {
+        let Some(dir) = dir else {
+            return Ok(Files { senders: None, logs: BTreeSet::new(), done: channel().1 });
+        };
         let (sender, receiver) = channel::<(Ticket, FileOp)>();
         let (for_logs, of_logs) = channel::<(Ticket, FileOp)>();
         let (working, done) = channel();
@@ -97,7 +100,7 @@ impl Files {
             }
             _ => false,
         };
-        let senders = self.senders.as_ref().expect("nothing is asked for after the end");
+        let senders = self.senders.as_ref().expect("the file thread is running");
         let sent = senders[usize::from(of_log)].send((ticket, op));
         sent.expect("the thread lives as long as this end");
     }

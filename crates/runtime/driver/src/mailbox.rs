@@ -11,6 +11,8 @@ pub(crate) type StatusCallback = Box<dyn FnOnce(&Status, &ProcessMetrics) + Send
 enum Mailbox {
     /// The driver has not started yet, so messages are queued.
     Waiting(Vec<Notification>),
+    /// The same, and the first message starts the driver.
+    Lazy(Box<dyn FnOnce() + Send>),
     Open(Notifier),
 }
 
@@ -22,6 +24,13 @@ impl Mailboxes {
     /// An empty registry.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Calls `start` at the first message to `address`, for a machine that few processes need. It
+    /// must create the driver on another thread.
+    pub fn start_on_demand(&self, address: Address, start: impl FnOnce() + Send + 'static) {
+        let mut boxes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        boxes.insert(address, Mailbox::Lazy(Box::new(start)));
     }
 
     /// Opens a mailbox and delivers the queued messages.
@@ -52,6 +61,13 @@ impl Mailboxes {
         let mut boxes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match boxes.entry(to).or_insert_with(|| Mailbox::Waiting(Vec::new())) {
             Mailbox::Waiting(messages) => messages.push(notification),
+            lazy @ Mailbox::Lazy(_) => {
+                if let Mailbox::Lazy(start) =
+                    std::mem::replace(lazy, Mailbox::Waiting(vec![notification]))
+                {
+                    start();
+                }
+            }
             Mailbox::Open(notifier) if wakes => notifier.send(notification),
             Mailbox::Open(notifier) => notifier.send_lazily(notification),
         }

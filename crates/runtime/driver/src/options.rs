@@ -44,8 +44,10 @@ pub struct Options {
     pub mailboxes: Mailboxes,
     /// This driver's own address in it.
     pub address: Address,
-    /// Base directory of relative paths; empty for the working directory.
-    pub dir: PathBuf,
+    /// Base directory of relative paths; empty for the working directory. With `None` there are no
+    /// file operations. A driver that starts late needs that, because its file thread would keep
+    /// open whatever the process has open by then.
+    pub dir: Option<PathBuf>,
     /// Whether SIGINT and SIGTERM become events of this machine.
     pub signals: bool,
     /// TCP keepalive time; `None` disables it. The state machine may change it.
@@ -73,7 +75,7 @@ impl Default for Options {
             measures_process: true,
             mailboxes: Mailboxes::default(),
             address: Address(0),
-            dir: PathBuf::new(),
+            dir: Some(PathBuf::new()),
             signals: false,
             keepalive: Some(Duration::from_secs(300)),
             extra_bind: Vec::new(),

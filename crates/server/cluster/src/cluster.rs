@@ -232,10 +232,17 @@ impl Cluster {
                 self.data.record_report(now, offset, data_age_ms);
                 self.with_election(now, out, |election, cx| election.on_frozen(epoch, cx));
             }
-            ToCluster::State { offset, data_age_ms, linked, loading, lossless } => {
+            ToCluster::State {
+                offset,
+                data_age_ms,
+                linked,
+                loading,
+                lossless,
+                witnessed_until,
+            } => {
                 self.data.record_report(now, offset, data_age_ms);
                 self.data.record_link(now, linked);
-                self.data.lossless = lossless;
+                (self.data.lossless, self.data.witnessed_until) = (lossless, witnessed_until);
                 self.members.me_mut().status.is_lossless = lossless != Lossless::Off;
                 self.set_loading(now, loading, out);
                 self.members.me_mut().data.offset = offset;

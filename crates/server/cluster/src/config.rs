@@ -136,7 +136,7 @@ impl Config {
     }
 
     /// How long the data plane may stall.
-    pub(crate) fn busy_timeout(&self) -> Span {
+    pub fn busy_timeout(&self) -> Span {
         match self.busy_timeout {
             0 => Span::millis(self.node_timeout * 4),
             limit => Span::millis(limit),

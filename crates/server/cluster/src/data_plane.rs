@@ -23,6 +23,8 @@ pub(crate) struct ReplicationState {
     /// Whether this replica is still loading and cannot serve.
     pub(crate) loading: bool,
     pub(crate) lossless: Lossless,
+    /// When a lossless primary's lease from the witnesses ends.
+    pub(crate) witnessed_until: Instant,
 }
 
 impl ReplicationState {

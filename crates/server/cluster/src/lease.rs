@@ -18,6 +18,10 @@
 //!    saw the slots pass directly from a primary whose claim was acknowledged and which has saved
 //!    its concession: then there is no rival. nodes.conf records an acknowledged claim.
 //!
+//! In a lossless shard the witnesses keep the two owners apart, so a successor that they have
+//! elected waits for neither 1 nor 4. It still needs a majority's grants, which show that its slots
+//! have not moved to another shard.
+//!
 //! A primary's own grant obeys the voter's rules too: it is the only grant if no other node has
 //! slots. A primary without slots is not a voter. It gets its lease from the voters alone, and
 //! needs it to import its first slot.
@@ -40,8 +44,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use machine::{ConnId, Instant, Level, Out, Span};
 
-/// A lease counts as just renewed for this long.
-const FRESH_LEASE: Span = Span::millis(1500);
 /// Subtracted from the lease to allow for clock drift and event-loop latency.
 const MARGIN: Span = Span::millis(10);
 /// The granularity of a sole primary's lease, so that it does not change in every iteration.
@@ -191,7 +193,8 @@ impl LeaseHolder {
         let is_voter = |key: &&MemberKey| members.get(**key).is_some_and(Member::is_voter);
         let voters = |keys: &BTreeSet<MemberKey>| keys.iter().filter(is_voter).count();
         let (size, quorum) = (members.voters(), members.quorum());
-        if voters(&self.acknowledged) >= (size - quorum + 1).min(size - 1) {
+        let is_acknowledged = voters(&self.acknowledged) >= (size - quorum + 1).min(size - 1);
+        if is_acknowledged || members.me().status.has_fenced {
             return true;
         }
         let is_inherited = voters(&self.inherited) >= quorum - 1;
@@ -237,18 +240,18 @@ impl LeaseHolder {
             false => timeout,
         };
         let expiry = |grant: Grant| grant.sent + Span(duration(grant).0.saturating_sub(MARGIN.0));
-        let until = self.majority_time(&self.standing, now, rules, expiry);
+        let until = self.majority_time(now, rules, expiry);
         Lease(until.filter(|until| is_primary && !is_recovering && now < *until))
     }
 
     /// The latest `time` that the grants of a majority of the voters reach.
     fn majority_time(
         &self,
-        standing: &Standing,
         now: Instant,
         rules: &Rules,
         time: impl Fn(Grant) -> Instant,
     ) -> Option<Instant> {
+        let standing = &self.standing;
         let (size, quorum) = (self.voters.len(), self.quorum(rules));
         let granted = self.granted.iter().filter(|(key, _)| self.voters.binary_search(key).is_ok());
         let mut times: Vec<Instant> = granted.map(|(_, grant)| time(*grant)).collect();
@@ -358,21 +361,6 @@ impl LeaseHolder {
     ) -> bool {
         let in_touch = |it: &Member| it.conn().is_some() && it.was_heard_within(timeout, now);
         !self.is_held(now) && !members.my_replicas().all(in_touch)
-    }
-
-    /// Whether witnesses may have replaced this primary. They do not wait for its lease or for the
-    /// node timeout, so only a lease that has just been renewed rules that out.
-    pub(crate) fn may_be_deposed(
-        &self,
-        standing: &Standing,
-        members: &Members,
-        now: Instant,
-        rules: &Rules,
-    ) -> bool {
-        let renewed = || self.majority_time(standing, now, rules, |grant| grant.sent);
-        members.me().status.is_lossless
-            && members.my_replicas().next().is_some()
-            && !(self.is_held(now) && renewed().is_some_and(|at| now.since(at) < FRESH_LEASE))
     }
 
     /// Whether a PING over this connection has no answer yet.

@@ -154,6 +154,8 @@ pub enum ToCluster {
         loading: bool,
         /// The node's standing in lossless mode.
         lossless: Lossless,
+        /// When its lease from the witnesses ends or has ended.
+        witnessed_until: Instant,
     },
     /// The witnesses have made this replica its shard's primary, whether or not the control plane
     /// has asked. It claims the slots without votes.

@@ -83,6 +83,8 @@ listed! {
         Outbid,
         /// A primary that may have been replaced takes no new epoch.
         NoEpochWhenReplaced,
+        /// Nor does a lossless primary without the witnesses' lease, whatever its write lease.
+        WitnessLease,
         /// A change is announced only once the data plane has applied it.
         AppliedFirst,
         /// A claim is announced only once it is saved.

@@ -184,6 +184,9 @@ pub struct Topology {
     pub recovering: bool,
     /// Some primary with slots runs Redis or Valkey, and votes without regard to lossless mode.
     pub has_foreign_voters: bool,
+    /// No node is known to be a Redis, Valkey or older Holdfast node, so a lossless shard may fail
+    /// over when its lease lapses.
+    pub has_witness_failover: bool,
     /// The nodes that have been heard from, and do not support atomic slot migration.
     pub key_by_key_nodes: Vec<NodeId>,
     /// The last save of nodes.conf has failed, so this node can neither vote nor be elected.
@@ -208,6 +211,7 @@ impl Topology {
             ok: false,
             recovering: false,
             has_foreign_voters: false,
+            has_witness_failover: false,
             key_by_key_nodes: Vec::new(),
             is_unsaved: false,
             size: 0,

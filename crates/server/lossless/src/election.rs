@@ -30,6 +30,8 @@ const REPEAT: Span = Span::millis(100);
 pub enum Motive {
     /// The shard has no primary, or the server has no shard.
     Vacancy,
+    /// The lease of this replica's primary has lapsed.
+    Lapse,
     /// The cluster considers this replica's primary as failed.
     PrimaryFailed,
     /// A Sentinel or a manual failover has asked for it.
@@ -113,6 +115,8 @@ pub(crate) struct Election {
     known_terms: Option<Vec<Term>>,
     /// The term in which this process was last the primary with its present copy.
     pub(crate) led: Option<Term>,
+    /// `lossless-lease`.
+    pub(crate) lease: Span,
 }
 
 #[derive(Clone, Debug)]
@@ -163,6 +167,7 @@ impl Election {
             predecessor,
             known_terms,
             led: None,
+            lease: LEASE,
         }
     }
 
@@ -205,7 +210,7 @@ impl Election {
                 // A witness that has rejected the record will not accept it later.
                 let is_final = view.position() >= Some(record.position())
                     || view.answer.as_ref().is_some_and(|it| it.reply.promised > record.term);
-                (!is_final).then(|| Request::Store(record.clone()))
+                (!is_final).then(|| Request::Store(record.clone(), self.lease))
             }
         }
     }
@@ -324,6 +329,7 @@ impl Election {
         }
         let primary = record.primary();
         let may_depose = primary.copy == facts.copy
+            || !Rule::Lapse.applies()
             || match (self.motive, facts.role) {
                 (Motive::PrimaryFailed, Role::Replica { primary: failed, .. }) => {
                     primary.identity.name() == failed
@@ -336,10 +342,11 @@ impl Election {
             return Ok(Some(Stage::Promise(record.shard, next_term(views, rng))));
         }
         // Any lease from before the command has ended by then.
-        let is_late = |answer: &Answer| answer.asked > self.began + LEASE + REPEAT;
+        let is_late = |answer: &Answer| answer.asked > self.began + self.lease.max(LEASE) + REPEAT;
         match self.motive {
             Motive::Operator if views.has_quorum(record, is_late) => Err(Failure::PrimaryServing),
             Motive::Operator => Ok(None),
+            Motive::Lapse => Err(Failure::PrimaryServing),
             _ => Err(Failure::Superseded),
         }
     }
@@ -408,7 +415,10 @@ impl Election {
         let is_expected = [self.predecessor, Some(facts.copy)].contains(&Some(old.primary().copy))
             || self.known_terms.as_ref().is_some_and(|terms| terms.contains(&old.term));
         if !is_expected
-            && matches!(self.motive, Motive::PrimaryFailed | Motive::Vacancy | Motive::Empty)
+            && matches!(
+                self.motive,
+                Motive::PrimaryFailed | Motive::Lapse | Motive::Vacancy | Motive::Empty
+            )
         {
             return Err(Failure::Superseded);
         }

@@ -50,6 +50,8 @@ pub enum Role<'f> {
         is_linked: bool,
         /// The primary has lost its copy, and the configuration lets this replica replace it.
         is_invited: bool,
+        /// It replaces its primary when the lease lapses, without waiting for a cluster or Sentinels.
+        watches_lease: bool,
     },
 }
 
@@ -88,4 +90,6 @@ pub struct ReplicaProgress {
     pub acknowledged: Option<u64>,
     /// It has asked for a full resync.
     pub needs_snapshot: bool,
+    /// `replica-priority`: the lowest is preferred, and 0 never takes over.
+    pub priority: u32,
 }

@@ -11,7 +11,8 @@
 //! | [`Witness`] | promises, records and leases of any number of shards | [`WitnessService`] |
 //!
 //! The types in the first column are pure state machines. Those in the last one request
-//! connections and file operations through [`machine::Out`].
+//! connections and file operations through [`machine::Out`]. [`LeaseKeeper`] runs on a thread of
+//! its own.
 #![forbid(unsafe_code)]
 
 mod address;
@@ -21,6 +22,7 @@ mod facts;
 #[cfg(test)]
 mod fixtures;
 mod id;
+mod keeper;
 mod links;
 mod local_copy;
 mod message;
@@ -42,9 +44,10 @@ pub use data_term::DataTerm;
 pub use election::{Failure, Motive};
 pub use facts::{Facts, Identity, ReplicaProgress, Role};
 pub use id::{CopyId, ShardId, Term, WitnessId};
-pub use links::{LinkOptions, Links};
+pub use keeper::{Instruction, LeaseKeeper, Renewal};
+pub use links::{LinkOptions, Links, Requester};
 pub use local_copy::{DataOffsets, LoadedData, LocalCopy, StoredCopy};
-pub use message::{Reply, Request};
+pub use message::{LEASE, LEASE_RANGE_MS, Reply, Request};
 pub use origin::{Origin, Service};
 pub use protocol::{Event, Protocol, WitnessState};
 pub use record::{Member, Record, WitnessRef};

@@ -1,11 +1,10 @@
 //! A server's connections to its witnesses.
 
 use crate::address::Address;
-use crate::message::Reply;
-use crate::protocol::Protocol;
+use crate::message::{Reply, Request};
 use crate::record::MAX_LEN;
 use connector::{ConnectAttempt, Credentials};
-use machine::{CloseReason, ConnId, Instant, Level, NetError, Out, Peer, Span, Token};
+use machine::{CloseReason, ConnId, Event, Instant, Level, Out, Peer, Span, Token};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use wire::request::encode;
@@ -17,6 +16,21 @@ const TIMEOUT: Span = Span::secs(3);
 /// The first and the longest delay before reconnecting.
 const FIRST_RETRY: Span = Span::millis(20);
 const MAX_RETRY: Span = Span::millis(500);
+
+/// Something that sends requests to witnesses, one at a time to each.
+pub trait Requester {
+    /// The witnesses to be connected to.
+    fn contacts(&self) -> impl Iterator<Item = &Address>;
+
+    /// The request to send to a connected witness now, if any.
+    fn next_request(&mut self, address: &Address, now: Instant) -> Option<Request>;
+
+    /// Takes a witness's reply to its pending request.
+    fn on_reply(&mut self, address: &Address, reply: Reply, now: Instant);
+
+    /// The connection to a witness has ended, or is about to be closed. That ends its lease.
+    fn on_disconnect(&mut self, address: &Address);
+}
 
 /// How to connect to witnesses.
 #[derive(Clone, Debug, Default)]
@@ -48,6 +62,9 @@ struct Link {
     credentials: usize,
     /// Why the last attempt failed, until the witness answers again.
     error: Option<String>,
+    /// False once the witness has rejected a request as release 0.2 rejects a lease's duration. It
+    /// then grants the default one, which covers all that a primary relies on.
+    takes_duration: bool,
 }
 
 #[derive(Debug)]
@@ -59,6 +76,11 @@ enum State {
 }
 
 impl Link {
+    fn new(now: Instant) -> Self {
+        let (state, deadline, retry) = (State::Closed, Some(now), FIRST_RETRY);
+        Link { state, deadline, retry, credentials: 0, error: None, takes_duration: true }
+    }
+
     fn conn(&self) -> Option<ConnId> {
         match self.state {
             State::Authenticating(conn) | State::Open(conn) => Some(conn),
@@ -99,16 +121,14 @@ impl Links {
     }
 
     /// Opens and closes connections as the protocol needs them, and sends its requests.
-    pub fn advance(&mut self, protocol: &mut Protocol, now: Instant, out: &mut Out) {
+    pub fn advance(&mut self, protocol: &mut impl Requester, now: Instant, out: &mut Out) {
         self.links.retain(|address, link| {
             let is_needed = protocol.contacts().any(|contact| contact == address);
             link.conn().filter(|_| !is_needed).into_iter().for_each(|conn| out.close(conn));
             is_needed
         });
         for address in protocol.contacts().cloned().collect::<Vec<_>>() {
-            let (deadline, retry) = (Some(now), FIRST_RETRY);
-            let new = Link { state: State::Closed, deadline, retry, credentials: 0, error: None };
-            let link = self.links.entry(address.clone()).or_insert(new);
+            let link = self.links.entry(address.clone()).or_insert_with(|| Link::new(now));
             let is_due = link.deadline.is_some_and(|deadline| deadline <= now);
             match link.state {
                 State::Closed if is_due => {
@@ -123,7 +143,8 @@ impl Links {
                 State::Open(conn) if link.deadline.is_none() => {
                     if let Some(request) = protocol.next_request(&address, now) {
                         let mut bytes = Vec::new();
-                        encode(&request.words().iter().collect::<Vec<_>>(), &mut bytes);
+                        let words = request.words(link.takes_duration);
+                        encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
                         out.queue(conn, &bytes);
                         link.deadline = Some(now + TIMEOUT);
                     }
@@ -137,7 +158,7 @@ impl Links {
     fn fail(
         &mut self,
         address: &Address,
-        protocol: &mut Protocol,
+        protocol: &mut impl Requester,
         why: &str,
         now: Instant,
         out: &mut Out,
@@ -172,38 +193,37 @@ impl Links {
 
 /// Events of the driver.
 impl Links {
-    /// Handles the result of resolving a witness's host name.
-    pub fn resolved(
+    /// Handles an event of a witness connection.
+    pub fn handle(
         &mut self,
-        token: Token,
-        addresses: &[IpAddr],
-        protocol: &mut Protocol,
+        event: Event<'_>,
+        protocol: &mut impl Requester,
         now: Instant,
         out: &mut Out,
     ) {
-        if let Some((_, attempt)) = self.attempt(token)
-            && let Err(why) = attempt.resolved(addresses, out)
-        {
-            self.connect_failed(token, why, protocol, now, out);
-        }
-    }
-
-    /// Handles a failed connection attempt.
-    pub fn connect_failed(
-        &mut self,
-        token: Token,
-        why: NetError,
-        protocol: &mut Protocol,
-        now: Instant,
-        out: &mut Out,
-    ) {
+        let (token, why) = match event {
+            Event::Received { conn, bytes } => {
+                return self.received(conn, bytes, protocol, now, out);
+            }
+            Event::Closed { conn, why } => return self.closed(conn, why, protocol, now, out),
+            Event::Connected { conn, token, peer } => {
+                return self.connected(token, conn, peer, out);
+            }
+            Event::ConnectFailed { token, why } => (token, why),
+            Event::Resolved { token, addresses } => {
+                match self.attempt(token).map(|(_, attempt)| attempt.resolved(addresses, out)) {
+                    Some(Err(why)) => (token, why),
+                    _ => return,
+                }
+            }
+            _ => return,
+        };
         if let Some((address, _)) = self.attempt(token) {
             self.fail(&address, protocol, &why.to_string(), now, out);
         }
     }
 
-    /// Handles a new connection.
-    pub fn connected(&mut self, token: Token, conn: ConnId, peer: &Peer, out: &mut Out) {
+    fn connected(&mut self, token: Token, conn: ConnId, peer: &Peer, out: &mut Out) {
         let Some((address, _)) = self.attempt(token) else { return out.close(conn) };
         if let Peer::Tcp { local, .. } = peer
             && self.local_ip.is_none_or(|known| known.is_loopback())
@@ -226,17 +246,18 @@ impl Links {
         link.state = State::Authenticating(conn);
     }
 
-    /// Handles the end of a connection.
-    pub fn closed(
+    fn closed(
         &mut self,
         conn: ConnId,
         why: CloseReason,
-        protocol: &mut Protocol,
+        protocol: &mut impl Requester,
         now: Instant,
         out: &mut Out,
     ) {
         let Some(address) = self.address_of(conn) else { return };
-        self.links.entry(address.clone()).and_modify(|link| link.state = State::Closed);
+        // The next process may be of a later release.
+        let reset = |link: &mut Link| (link.state, link.takes_duration) = (State::Closed, true);
+        self.links.entry(address.clone()).and_modify(reset);
         let why = match why {
             CloseReason::Error(error) => error.to_string(),
             CloseReason::Local | CloseReason::Remote => "the connection was closed".into(),
@@ -244,12 +265,11 @@ impl Links {
         self.fail(&address, protocol, &why, now, out);
     }
 
-    /// Handles input from a witness.
-    pub fn received(
+    fn received(
         &mut self,
         conn: ConnId,
         bytes: &[u8],
-        protocol: &mut Protocol,
+        protocol: &mut impl Requester,
         now: Instant,
         out: &mut Out,
     ) {
@@ -274,13 +294,14 @@ impl Links {
             if line.starts_with("-NOAUTH") || line.starts_with("-NOPERM") {
                 link.credentials = (link.credentials + 1) % (self.options.credentials.len() + 1);
             }
+            link.takes_duration &= line != "-ERR syntax error";
             return self.fail(&address, protocol, &describe(&line), now, out);
         };
         if link.error.take().is_some() {
             out.log(Level::Notice, format_args!("Lossless witness {address} is available again"));
         }
         (link.deadline, link.retry) = (None, FIRST_RETRY);
-        protocol.on_reply(&address, reply);
+        protocol.on_reply(&address, reply, now);
     }
 }
 

@@ -4,9 +4,12 @@ use crate::id::{ShardId, Term, WitnessId};
 use crate::record::{Record, list};
 use machine::Span;
 use std::fmt;
+use std::ops::RangeInclusive;
 
-/// How long a witness honours a lease that it has granted.
-pub(crate) const LEASE: Span = Span::secs(1);
+/// The duration of a lease whose request states none, and the longest that a primary relies on.
+pub const LEASE: Span = Span::secs(1);
+/// The durations that a request may state, in milliseconds. An election must outlast a lease.
+pub const LEASE_RANGE_MS: RangeInclusive<u64> = 100..=3000;
 /// In a FIND request, matches every shard outside a cluster that does not have the other name.
 pub(crate) const ANY_NAME: &str = "*";
 
@@ -24,10 +27,10 @@ pub enum Request {
     Get(ShardId),
     /// Asks the witness to reject lower terms from now on.
     Promise(ShardId, Term),
-    /// Stores a record, and asks for a lease.
-    Store(Record),
-    /// Asks for a lease.
-    Lease(ShardId, Term),
+    /// Stores a record, and asks for a lease of this duration.
+    Store(Record, Span),
+    /// Asks for a lease of this duration.
+    Lease(ShardId, Term, Span),
     /// Ends the leases that were granted over this connection.
     Release(ShardId),
 }
@@ -52,27 +55,38 @@ impl Request {
     pub fn shard(&self) -> Option<ShardId> {
         match self {
             Request::Find { .. } => None,
-            Request::Store(record) => Some(record.shard),
+            Request::Store(record, _) => Some(record.shard),
             Request::Get(shard)
             | Request::Promise(shard, _)
-            | Request::Lease(shard, _)
+            | Request::Lease(shard, ..)
             | Request::Release(shard) => Some(*shard),
         }
     }
 
-    /// The whole command.
-    pub fn words(&self) -> Vec<String> {
+    /// The term and the duration of the lease that it asks for.
+    pub(crate) fn lease(&self) -> Option<(Term, Span)> {
+        match self {
+            Request::Store(record, duration) => Some((record.term, *duration)),
+            Request::Lease(_, term, duration) => Some((*term, *duration)),
+            _ => None,
+        }
+    }
+
+    /// The whole command. Release 0.2 rejects a duration, so the default one is left out.
+    pub fn words(&self, states_duration: bool) -> Vec<String> {
         let (name, arguments) = match self {
             Request::Find { names, except } => ("FIND", vec![list(names), list(except)]),
             Request::Get(_) => ("GET", vec![]),
             Request::Promise(_, term) => ("PROMISE", vec![term.to_string()]),
-            Request::Store(record) => ("STORE", vec![record.to_string()]),
-            Request::Lease(_, term) => ("LEASE", vec![term.to_string()]),
+            Request::Store(record, _) => ("STORE", vec![record.to_string()]),
+            Request::Lease(_, term, _) => ("LEASE", vec![term.to_string()]),
             Request::Release(_) => ("RELEASE", vec![]),
         };
         let shard = list(self.shard().as_slice());
         let head = ["REPLCONF", "WITNESS", &shard, name].map(String::from);
-        head.into_iter().chain(arguments).collect()
+        let duration = self.lease().filter(|(_, it)| states_duration && *it != LEASE);
+        let duration = duration.map(|(_, it)| it.as_millis().to_string());
+        head.into_iter().chain(arguments).chain(duration).collect()
     }
 
     /// Parses the arguments after `REPLCONF WITNESS`.
@@ -88,12 +102,24 @@ impl Request {
             },
             ("GET", []) => Request::Get(shard?),
             ("PROMISE", [term]) => Request::Promise(shard?, Term::parse(term)?),
-            ("STORE", [record]) => Request::Store(Record::parse(record)?),
-            ("LEASE", [term]) => Request::Lease(shard?, Term::parse(term)?),
+            ("STORE", [record, rest @ ..]) => {
+                Request::Store(Record::parse(record)?, parse_duration(rest)?)
+            }
+            ("LEASE", [term, rest @ ..]) => {
+                Request::Lease(shard?, Term::parse(term)?, parse_duration(rest)?)
+            }
             ("RELEASE", []) => Request::Release(shard?),
             _ => return None,
         };
         (request.shard() == shard).then_some(request)
+    }
+}
+
+fn parse_duration(words: &[&str]) -> Option<Span> {
+    match words {
+        [] => Some(LEASE),
+        [millis] => millis.parse().ok().filter(|it| LEASE_RANGE_MS.contains(it)).map(Span::millis),
+        _ => None,
     }
 }
 
@@ -137,11 +163,13 @@ mod tests {
             Request::Find { names: vec!["h:1".into()], except: vec![] },
             Request::Get(shard),
             Request::Promise(shard, term),
-            Request::Store(record.clone()),
-            Request::Lease(shard, term),
+            Request::Store(record.clone(), LEASE),
+            Request::Store(record.clone(), Span::millis(300)),
+            Request::Lease(shard, term, LEASE),
+            Request::Lease(shard, term, Span::secs(3)),
             Request::Release(shard),
         ] {
-            let words = request.words();
+            let words = request.words(true);
             let words: Vec<&[u8]> = words[2..].iter().map(String::as_bytes).collect();
             assert_eq!(Request::parse(&words), Some(request));
         }
@@ -149,6 +177,21 @@ mod tests {
             let (witness, lease_left) = (WitnessId(5), Span::millis(7));
             let reply = Reply { witness, is_accepted, promised: term, lease_left, record };
             assert_eq!(Reply::parse(&reply.to_string()), Some(reply));
+        }
+    }
+
+    #[test]
+    fn a_duration_is_stated_only_if_it_is_unusual_and_accepted_only_within_its_range() {
+        let (shard, term) = (ShardId(0xa), Term::parse("1.2").unwrap());
+        let count =
+            |millis, states| Request::Lease(shard, term, Span::millis(millis)).words(states);
+        assert_eq!(
+            [count(1000, true), count(300, false), count(300, true)].map(|it| it.len()),
+            [5, 5, 6]
+        );
+        for duration in ["99", "3001", "-1", "1s", "300 300"] {
+            let words = ["a", "LEASE", "1.2"].into_iter().chain(duration.split(' '));
+            assert_eq!(Request::parse(&words.map(str::as_bytes).collect::<Vec<_>>()), None);
         }
     }
 }

@@ -1,14 +1,16 @@
 //! A server's side of lossless mode: when it stands for election, leads, or follows another copy.
 //!
 //! The caller passes [`Facts`] to [`Protocol::advance`] and acts on the [`Event`]s. It then sends
-//! each witness the request that [`Protocol::next_request`] returns. Requests are derived from the
+//! each witness the request that [`Requester::next_request`] returns. Requests are derived from the
 //! state, so none has to be repeated by the caller when a connection is lost.
 
 use crate::address::Address;
 use crate::election::{Election, Failure, Motive, Progress};
 use crate::facts::{Facts, Role};
 use crate::id::{CopyId, ShardId, Term};
-use crate::message::{Reply, Request};
+use crate::keeper::Renewal;
+use crate::links::Requester;
+use crate::message::{LEASE, Reply, Request};
 use crate::record::{Member, Record, WitnessRef};
 use crate::rule::Rule;
 use crate::tenure::Tenure;
@@ -23,8 +25,10 @@ const FAST_POLL: Span = Span::millis(50);
 const MAX_AGE: Span = Span::secs(2);
 /// The time that another copy gets to complete its election, which may wait for a lease.
 const ELECTION_TIME: Span = Span::millis(1500);
-/// The delay between invited replicas, in the order of the record.
+/// The delay between the replicas that stand by themselves, in the order of the record.
 const RANK_DELAY: Span = Span::millis(200);
+/// The time that a cluster or Sentinels get to replace a primary whose process has exited.
+const HEAD_START: Span = Span::millis(400);
 /// How many forgotten shards are remembered.
 const MAX_FORGOTTEN: usize = 8;
 
@@ -63,6 +67,8 @@ pub struct Protocol {
     rng: Rng,
     /// `lossless-witnesses`, for a server that knows no shard.
     configured: Vec<Address>,
+    /// `lossless-lease`.
+    lease: Span,
     /// The newest record of the server's shard.
     record: Option<Record>,
     forgotten: Vec<ShardId>,
@@ -70,6 +76,8 @@ pub struct Protocol {
     activity: Activity,
     /// Since when no copy has held a lease.
     vacant_since: Option<Instant>,
+    /// Since when that cannot be blamed on the witnesses.
+    lapsed_since: Option<Instant>,
     /// Since when this replica's primary has invited it to take over.
     invited_since: Option<Instant>,
     /// Since when a primary has had a reason for a new election.
@@ -77,6 +85,8 @@ pub struct Protocol {
     /// No automatic election starts before this time.
     quiet_until: Instant,
     poll: Span,
+    /// This replica reads the record whenever a lease that it has seen is due to end.
+    watches_lease: bool,
     /// The last election failed with [`Failure::OtherShard`].
     has_met_other_shard: bool,
     /// The copy and term with which this process was last the primary. Unlike a restarted process,
@@ -98,15 +108,18 @@ impl Protocol {
         Protocol {
             rng: Rng::new(seed),
             configured: Vec::new(),
+            lease: LEASE,
             record,
             forgotten,
             views: Views::default(),
             activity: Activity::Watching,
             vacant_since: None,
+            lapsed_since: None,
             invited_since: None,
             contested_since: None,
             quiet_until: Instant(0),
             poll: FAST_POLL,
+            watches_lease: false,
             has_met_other_shard: false,
             led: None,
         }
@@ -115,6 +128,11 @@ impl Protocol {
     /// Sets `lossless-witnesses`.
     pub fn configure(&mut self, witnesses: Vec<Address>) {
         self.configured = witnesses;
+    }
+
+    /// Sets `lossless-lease`.
+    pub fn set_lease(&mut self, duration: Span) {
+        self.lease = duration;
     }
 
     /// The newest record of the server's shard, if it is in one.
@@ -162,7 +180,21 @@ impl Protocol {
 
     /// Until when no other copy can be serving. Replies may be sent only before then.
     pub fn lease_until(&self) -> Option<Instant> {
-        self.views.lease_until(self.tenure()?.record())
+        self.views.granted(self.tenure()?.record(), |grant| grant.until)
+    }
+
+    /// The last renewal of the lease, for the [`LeaseKeeper`](crate::LeaseKeeper).
+    pub fn renewal(&self) -> Option<Renewal> {
+        let record = self.tenure()?.record();
+        let at = self.views.granted(record, |grant| grant.asked)?;
+        let witnesses = record.all_witnesses().map(|it| it.address.clone()).collect();
+        Some(Renewal {
+            shard: record.shard,
+            term: record.term,
+            witnesses,
+            duration: self.lease,
+            at,
+        })
     }
 
     /// Whether a replica may acknowledge its primary.
@@ -261,7 +293,8 @@ impl Protocol {
         {
             self.remember_forgotten(first.shard);
         }
-        (self.activity, self.vacant_since, self.contested_since) = (Activity::Watching, None, None);
+        (self.activity, self.contested_since) = (Activity::Watching, None);
+        (self.vacant_since, self.lapsed_since) = (None, None);
         self.views.0.values_mut().for_each(View::give_up_grant);
     }
 
@@ -301,7 +334,7 @@ impl Protocol {
 
     fn forget_answers(&mut self) {
         for view in self.views.0.values_mut() {
-            *view = View { pending: view.pending.take(), ..View::default() };
+            view.pending = std::mem::take(view).pending;
         }
     }
 
@@ -326,7 +359,7 @@ impl Protocol {
     pub fn advance(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
         self.commit(facts, now);
         let is_linked = matches!(facts.role, Role::Replica { is_linked: true, .. });
-        self.poll = if is_linked { SLOW_POLL } else { FAST_POLL };
+        self.watches_lease = matches!(facts.role, Role::Replica { watches_lease: true, .. });
         let is_invited = matches!(facts.role, Role::Replica { is_invited: true, .. });
         self.invited_since = is_invited.then(|| self.invited_since.unwrap_or(now));
         let event = match self.activity {
@@ -335,6 +368,8 @@ impl Protocol {
             Activity::Electing(_) => None,
         };
         let event = event.or_else(|| self.elect(facts, now));
+        let is_quiet = is_linked && !(self.watches_lease && self.is_vacant());
+        self.poll = if is_quiet { SLOW_POLL } else { FAST_POLL };
         self.update_contacts();
         event
     }
@@ -345,17 +380,26 @@ impl Protocol {
             Activity::Electing(election) => election.poll_period(now),
             Activity::Leading(tenure) => {
                 let period = Span::millis(if has_held_replies { 10 } else { 100 });
-                period.min(tenure.renewal_period(now))
+                period.min(tenure.renewal_period(self.lease, now))
             }
-            Activity::Watching => self.poll.min(Span::millis(100)),
+            Activity::Watching => {
+                let ends = self.views.0.values().filter_map(|view| self.watched_end(view));
+                let waits = ends.filter(|end| *end > now).map(|end| end.since(now));
+                waits.fold(self.poll.min(Span::millis(100)), Span::min)
+            }
         }
+    }
+
+    /// When to ask a witness whether the lease that it has reported has been renewed.
+    fn watched_end(&self, view: &View) -> Option<Instant> {
+        view.lease_end().filter(|_| self.watches_lease)
     }
 
     fn elect(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
         let led = self.led_with(facts.copy);
         let Activity::Electing(election) = &mut self.activity else { return None };
         let motive = election.motive;
-        election.led = led;
+        (election.led, election.lease) = (led, self.lease);
         match election.advance(&self.views, facts, &mut self.rng, now) {
             Progress::Waiting => None,
             Progress::Found(record) => {
@@ -429,7 +473,7 @@ impl Protocol {
         }
         let is_fresh = |answer: &Answer| now.since(answer.asked) <= MAX_AGE;
         let Some(record) = self.views.newest(facts.copy, is_fresh).cloned() else {
-            self.vacant_since = None;
+            (self.vacant_since, self.lapsed_since) = (None, None);
             let is_void = self.views.records().next().is_none();
             if is_void && self.record.as_ref().is_some_and(|own| self.was_never_founded(own)) {
                 self.forget();
@@ -448,6 +492,10 @@ impl Protocol {
         let has_no_lease = |answer: &Answer| is_fresh(answer) && answer.reply.lease_left == Span(0);
         let is_vacant = self.views.has_quorum(&record, has_no_lease);
         self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or(now));
+        let has_lapsed = self.views.has_quorum(&record, |it| is_fresh(it) && it.has_lapsed)
+            || !Rule::Lapse.applies()
+                && matches!(facts.role, Role::Replica { is_linked: false, .. });
+        self.lapsed_since = has_lapsed.then(|| self.lapsed_since.unwrap_or(now));
         if record.is_enabled {
             self.adopt(&record);
         }
@@ -455,8 +503,13 @@ impl Protocol {
         if is_primary && !is_vacant && is_own == Some(false) && primary.copy != facts.copy {
             return Some(Event::Replaced(primary.clone()));
         }
-        if now >= self.quiet_until && self.should_stand(&record, facts, now) {
+        if now < self.quiet_until {
+            return None;
+        }
+        if self.should_stand(&record, facts, now) {
             self.stand(Motive::Vacancy, now);
+        } else if self.takeover_time(&record, facts).is_some_and(|at| at <= now) {
+            self.stand(Motive::Lapse, now);
         }
         None
     }
@@ -487,20 +540,38 @@ impl Protocol {
             (Some(rank), Role::Replica { .. }) => {
                 // A cluster's own failover ranks the replicas differently, and goes first.
                 let is_clustered = facts.identity.is_some_and(|me| me.node_id.is_some());
-                let delay = Span(RANK_DELAY.0 * (rank as u64 - 1 + 2 * u64::from(is_clustered)));
+                let delay = rank_delay(rank, if is_clustered { HEAD_START } else { Span(0) });
                 is_vacant_for(delay) && self.invited_since.is_some_and(|it| now.since(it) >= delay)
             }
         }
     }
+
+    /// When this replica replaces a primary whose lease has lapsed.
+    fn takeover_time(&self, record: &Record, facts: &Facts<'_>) -> Option<Instant> {
+        let Role::Replica { watches_lease: true, is_linked, is_invited: false, .. } = facts.role
+        else {
+            return None;
+        };
+        let is_ready =
+            |rank: &usize| *rank > 0 && record.is_enabled && facts.acknowledged.is_some();
+        let rank = record.members.iter().position(|it| it.copy == facts.copy).filter(is_ready)?;
+        // A promise ends the lease too, and another candidate is then about to be elected.
+        let head_start = match self.views.answers().any(|it| it.reply.promised > record.term) {
+            true => ELECTION_TIME,
+            false if is_linked => Span(0),
+            false => HEAD_START,
+        };
+        Some(self.lapsed_since? + rank_delay(rank, head_start))
+    }
+}
+
+/// The delay of the replica at this position in the record.
+fn rank_delay(rank: usize, head_start: Span) -> Span {
+    Span(head_start.0 + RANK_DELAY.0 * (rank as u64 - 1))
 }
 
 /// Communication with the witnesses.
 impl Protocol {
-    /// The witnesses to be connected to.
-    pub fn contacts(&self) -> impl Iterator<Item = &Address> {
-        self.views.0.keys()
-    }
-
     fn update_contacts(&mut self) {
         let mut needed: Vec<&Address> = match &self.activity {
             Activity::Leading(tenure) => tenure.witnesses().collect(),
@@ -513,28 +584,8 @@ impl Protocol {
         needed.sort_unstable();
         needed.dedup();
         if !needed.iter().copied().eq(self.contacts()) {
-            let needed: Vec<Address> = needed.into_iter().cloned().collect();
-            self.views.0.retain(|address, _| needed.contains(address));
-            for address in needed {
-                self.views.0.entry(address).or_default();
-            }
+            self.views.set_contacts(needed.into_iter().cloned().collect());
         }
-    }
-
-    /// The request to send to a connected witness now, if any.
-    pub fn next_request(&mut self, address: &Address, now: Instant) -> Option<Request> {
-        let view = self.views.0.get(address).filter(|view| view.pending.is_none())?;
-        let request = match (&self.activity, self.shard()) {
-            (_, Some(shard)) if view.needs_release => Request::Release(shard),
-            (Activity::Electing(election), _) => election.request(view, now)?,
-            (Activity::Leading(tenure), _) => tenure.request(address, view, now)?,
-            (Activity::Watching, shard) => {
-                Request::Get(shard.filter(|_| view.is_due(self.poll, now))?)
-            }
-        };
-        let view = self.views.0.get_mut(address)?;
-        (view.pending, view.asked) = (Some(request.clone()), Some(now));
-        Some(request)
     }
 
     /// The shard that requests are about.
@@ -542,27 +593,43 @@ impl Protocol {
         let founding = self.election().and_then(Election::storing);
         self.record.as_ref().or(founding).map(|record| record.shard)
     }
+}
 
-    /// Takes a witness's reply to its pending request.
-    pub fn on_reply(&mut self, address: &Address, reply: Reply) {
+impl Requester for Protocol {
+    fn contacts(&self) -> impl Iterator<Item = &Address> {
+        self.views.0.keys()
+    }
+
+    fn next_request(&mut self, address: &Address, now: Instant) -> Option<Request> {
+        let view = self.views.0.get(address).filter(|view| view.pending.is_none())?;
+        let request = match (&self.activity, self.shard()) {
+            (_, Some(shard)) if view.needs_release => Request::Release(shard),
+            (Activity::Electing(election), _) => election.request(view, now)?,
+            (Activity::Leading(tenure), _) => tenure.request(address, view, self.lease, now)?,
+            (Activity::Watching, shard) => {
+                let has_ended = self.watched_end(view).is_some_and(|end| end <= now);
+                Request::Get(shard.filter(|_| has_ended || view.is_due(self.poll, now))?)
+            }
+        };
+        Some(self.views.0.get_mut(address)?.send(request, now))
+    }
+
+    fn on_reply(&mut self, address: &Address, reply: Reply, now: Instant) {
         let shard = self.shard();
         let term =
             self.tenure().map(Tenure::record).or(self.election().and_then(Election::storing));
         let term = term.map(|record| record.term);
         let Some(view) = self.views.0.get_mut(address) else { return };
         if let Some(request) = view.pending.take().filter(|request| request.shard() == shard) {
-            view.record_reply(&request, reply);
-            if view.grant.is_some_and(|(granted, _)| Some(granted) != term) {
+            view.record_reply(&request, reply, now);
+            if view.grant.is_some_and(|grant| Some(grant.term) != term) {
                 view.give_up_grant();
             }
         }
     }
 
-    /// The connection to a witness has ended, or is about to be closed. That ends its lease.
-    pub fn on_disconnect(&mut self, address: &Address) {
-        if let Some(view) = self.views.0.get_mut(address) {
-            *view = View::default();
-        }
+    fn on_disconnect(&mut self, address: &Address) {
+        self.views.0.get_mut(address).into_iter().for_each(|view| *view = View::default());
     }
 }
 
@@ -586,7 +653,12 @@ mod tests {
             copy: CopyId(2),
             final_term: None,
             data_term: None,
-            role: Role::Replica { primary: "h:1", is_linked: false, is_invited: false },
+            role: Role::Replica {
+                primary: "h:1",
+                is_linked: false,
+                is_invited: false,
+                watches_lease: false,
+            },
             acknowledged: Some(0),
             end: 0,
             replicas: &[],
@@ -610,7 +682,7 @@ mod tests {
             lease_left: Span::secs(1),
             record: Some(record),
         };
-        protocol.on_reply(&address, reply);
+        protocol.on_reply(&address, reply, Instant(1));
     }
 
     #[test]

@@ -31,6 +31,15 @@ pub enum Rule {
     Lease,
     /// It acknowledges no write while the old one can be elected again.
     Reserve,
+    /// A primary relies on a grant for no longer than it has asked for, nor than a restarted
+    /// witness allows for.
+    Duration,
+    /// A witness never shortens a grant.
+    Extend,
+    /// A replica stands by itself only when a majority reports no lease.
+    Lapse,
+    /// It does not count a witness that has just been unavailable, perhaps to the primary too.
+    Grace,
 }
 
 #[cfg(test)]

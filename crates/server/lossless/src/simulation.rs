@@ -55,6 +55,7 @@ impl World {
             trace: is_traced.then(Vec::new),
             net,
         };
+        world.net.is_unreliable &= !world.schedule.is_harmless;
         let share = [0, 0, 1, 2][world.net.pick(4)];
         for server in 0..world.servers.len() {
             world.servers[server].fsyncs_always = world.net.pick(2) < share;
@@ -65,6 +66,9 @@ impl World {
         world.run_until(Instant(0) + FAULT_TIME, |world| world.checker.is_disabled);
         world.stop_faults();
         world.run_until(world.net.now + RECOVERY_TIME, |world| world.checker.has_recovered);
+        if world.schedule.is_harmless && world.checker.failovers > 0 {
+            world.checker.report(Violation::FalseFailover);
+        }
         if !world.checker.has_recovered {
             world.checker.report(Violation::NoRecovery);
         }
@@ -139,6 +143,17 @@ fn elections_recover_from_repeated_interruptions() {
     }
 }
 
+#[test]
+fn harmless_faults_cause_no_failover() {
+    for seed in 0..setting("LOSSLESS_FAILOVERS", 1000) / 10 {
+        assert_eq!(
+            World::run(seed, &Fault::HARMLESS, false).checker.violation,
+            None,
+            "seed {seed}"
+        );
+    }
+}
+
 /// Removes a rule, and returns the first seed in which these faults then cause the violation.
 fn seed_without(rule: Rule, faults: &[Fault], expected: Violation) -> Option<u64> {
     REMOVED.set(Some(rule));
@@ -153,7 +168,7 @@ fn every_rule_is_needed() {
     use Fault::*;
     use Violation::*;
     // Selecting the faults only shortens the search.
-    let cases: [(Rule, &[Fault], Violation); 14] = [
+    let cases: [(Rule, &[Fault], Violation); 18] = [
         (Rule::Reply, &[Kill, Partition, CutLink], LostWrite),
         (Rule::Join, &[Kill, Partition, CutLink, Promote], LostWrite),
         (Rule::Strike, &[Partition], LostWrite),
@@ -168,6 +183,10 @@ fn every_rule_is_needed() {
         (Rule::Fsync, &[Kill, TotalPowerLoss], LostWrite),
         (Rule::Lease, &[Partition, Promote], StaleRead),
         (Rule::Reserve, &[Kill, Partition, Promote], LostWrite),
+        (Rule::Duration, &[ChangeLease, Partition, Promote], StaleRead),
+        (Rule::Extend, &[ChangeLease, Partition, Promote], StaleRead),
+        (Rule::Lapse, &[CutReplica], FalseFailover),
+        (Rule::Grace, &[WitnessOutage], FalseFailover),
     ];
     for (rule, faults, expected) in cases {
         let seed = seed_without(rule, faults, expected);

@@ -7,7 +7,7 @@ use crate::id::CopyId;
 use crate::message::Request;
 use crate::record::{MAX_MEMBERS, Member, Record, WitnessRef};
 use crate::rule::Rule;
-use crate::views::{View, Views, backoff, duplicate};
+use crate::views::{View, Views, backoff, duplicate, renewal_period};
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
 
@@ -19,9 +19,7 @@ const CAUGHT_UP: Span = Span::millis(250);
 const FAILOVER_GRACE: Span = Span::millis(100);
 /// A longer gap between two calls is a stall of the primary, for which no replica is late.
 const STALL: Span = Span::millis(500);
-/// The interval between lease requests.
-const RENEWAL: Span = Span::millis(200);
-/// Its maximum while a successor may be waiting for the end of the lease.
+/// The longest interval between lease requests while a successor may be waiting for the lease.
 const FAST_RENEWAL: Span = Span::millis(10);
 /// How long new witnesses have to answer.
 const CHANGE_TIMEOUT: Span = Span::secs(4);
@@ -276,6 +274,11 @@ impl Tenure {
         {
             members.remove(index + 1);
         }
+        // Replicas stand in this order when the lease lapses.
+        let priority = |member: &Member| find(facts, member.copy).map(|it| it.priority);
+        if members[1..].iter().all(|member| priority(member).is_some()) {
+            members[1..].sort_by_key(|member| (priority(member) == Some(0), priority(member)));
+        }
     }
 
     /// Whether a member is late or disconnected. While no reply waits, it has time to reconnect.
@@ -347,14 +350,20 @@ impl Tenure {
     }
 
     /// The interval between lease requests. A rejected one makes the primary give up its lease.
-    pub(crate) fn renewal_period(&self, now: Instant) -> Span {
-        self.paused_since.map_or(RENEWAL, |since| backoff(since, FAST_RENEWAL, now))
+    pub(crate) fn renewal_period(&self, lease: Span, now: Instant) -> Span {
+        self.paused_since.map_or(renewal_period(lease), |since| backoff(since, FAST_RENEWAL, now))
     }
 
     /// The request that is due for an idle witness.
-    pub(crate) fn request(&self, address: &Address, view: &View, now: Instant) -> Option<Request> {
+    pub(crate) fn request(
+        &self,
+        address: &Address,
+        view: &View,
+        lease: Span,
+        now: Instant,
+    ) -> Option<Request> {
         let latest = self.proposed.as_ref().unwrap_or(&self.agreed);
-        let is_due = view.is_due(self.renewal_period(now), now);
+        let is_due = view.is_due(self.renewal_period(lease, now), now);
         let reply = view.answer.as_ref().map(|answer| &answer.reply);
         let is_named = |witness: &WitnessRef| {
             witness.address == *address && reply.is_none_or(|reply| reply.witness == witness.id)
@@ -363,9 +372,9 @@ impl Tenure {
         if is_outbid || !self.records().flat_map(Record::all_witnesses).any(is_named) {
             is_due.then_some(Request::Get(latest.shard))
         } else if reply.is_some() && view.position() < Some(latest.position()) {
-            Some(Request::Store(latest.clone()))
+            Some(Request::Store(latest.clone(), lease))
         } else {
-            (is_due || reply.is_none()).then_some(Request::Lease(latest.shard, latest.term))
+            (is_due || reply.is_none()).then_some(Request::Lease(latest.shard, latest.term, lease))
         }
     }
 }

@@ -8,8 +8,12 @@ use crate::rule::Rule;
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
 
-/// Subtracted from a lease to allow for clocks that run at different rates.
-const LEASE_MARGIN: Span = Span::millis(50);
+/// A lease is shortened by this fraction, to allow for clocks that run at different rates.
+const MARGIN_DIVISOR: u64 = 20;
+/// A witness that takes longer than this to reply has been unavailable.
+const SLOW_REPLY: Span = Span::millis(500);
+/// How long a primary may need to renew its lease at a witness that is available again.
+const GRACE: Span = Span::secs(1);
 
 /// The witnesses that the server is in contact with.
 #[derive(Clone, Debug, Default)]
@@ -24,10 +28,21 @@ pub(crate) struct View {
     pub(crate) asked: Option<Instant>,
     /// The last reply on the current connection.
     pub(crate) answer: Option<Answer>,
-    /// The term of the lease that it has granted, and when that was requested.
-    pub(crate) grant: Option<(Term, Instant)>,
+    pub(crate) grant: Option<Grant>,
     /// It may still honour a lease that this server no longer uses.
     pub(crate) needs_release: bool,
+    /// Until then it may have no lease merely because it has been unavailable.
+    grace_until: Instant,
+}
+
+/// A lease that a witness has granted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Grant {
+    pub(crate) term: Term,
+    /// When it was requested.
+    pub(crate) asked: Instant,
+    /// Until when the primary may rely on it.
+    pub(crate) until: Instant,
 }
 
 /// A reply and what it answers.
@@ -39,18 +54,20 @@ pub(crate) struct Answer {
     pub(crate) promise: Option<Term>,
     /// The primary has announced a newer record since.
     pub(crate) is_outdated: bool,
+    /// When the lease that it reports ends at the latest.
+    pub(crate) lease_end: Instant,
+    /// It reports no lease, although the primary has had time to renew that.
+    pub(crate) has_lapsed: bool,
 }
 
 impl View {
-    pub(crate) fn record_reply(&mut self, request: &Request, reply: Reply) {
+    pub(crate) fn record_reply(&mut self, request: &Request, reply: Reply, now: Instant) {
         let Some(asked) = self.asked else { return };
-        let lease = match request {
-            Request::Lease(_, term) => Some(*term),
-            Request::Store(record) => Some(record.term),
-            _ => None,
-        };
-        match (lease, reply.is_accepted) {
-            (Some(term), true) => (self.grant, self.needs_release) = (Some((term, asked)), false),
+        match (request.lease(), reply.is_accepted) {
+            (Some((term, duration)), true) => {
+                let grant = Grant { term, asked, until: asked + usable(duration) };
+                (self.grant, self.needs_release) = (Some(grant), false);
+            }
             (Some(_), false) => self.give_up_grant(),
             (None, _) => self.needs_release &= !matches!(request, Request::Release(_)),
         }
@@ -58,7 +75,12 @@ impl View {
             Request::Promise(_, term) if reply.is_accepted => Some(*term),
             _ => None,
         };
-        self.answer = Some(Answer { reply, asked, promise, is_outdated: false });
+        if self.answer.is_none() || now.since(asked) > SLOW_REPLY {
+            self.grace_until = now + GRACE;
+        }
+        let has_lapsed = reply.lease_left == Span(0) && (asked >= self.grace_until || !Rule::Grace.applies());
+        let (lease_end, is_outdated) = (now + reply.lease_left, false);
+        self.answer = Some(Answer { reply, asked, promise, is_outdated, lease_end, has_lapsed });
     }
 
     pub(crate) fn give_up_grant(&mut self) {
@@ -68,6 +90,17 @@ impl View {
     /// Whether at least `period` has passed since the last request.
     pub(crate) fn is_due(&self, period: Span, now: Instant) -> bool {
         self.asked.is_none_or(|asked| now.since(asked) >= period)
+    }
+
+    /// When the lease in its last reply ends, if there is one.
+    pub(crate) fn lease_end(&self) -> Option<Instant> {
+        self.answer.as_ref().filter(|it| it.reply.lease_left > Span(0)).map(|it| it.lease_end)
+    }
+
+    /// Records that a request is being sent.
+    pub(crate) fn send(&mut self, request: Request, now: Instant) -> Request {
+        (self.pending, self.asked) = (Some(request.clone()), Some(now));
+        request
     }
 
     /// The position of the record in its last reply.
@@ -128,15 +161,22 @@ impl Views {
         record.version == 0 && record.all_witnesses().any(lacks_it)
     }
 
-    /// Until when the record's primary holds a lease from a majority of each witness set.
-    pub(crate) fn lease_until(&self, record: &Record) -> Option<Instant> {
+    /// The latest `time` that the grants of a majority of each witness set reach.
+    pub(crate) fn granted(&self, record: &Record, time: fn(Grant) -> Instant) -> Option<Instant> {
         let granted = |witness: &WitnessRef| {
-            let (term, asked) = self.0.get(&witness.address)?.grant?;
-            (term == record.term && self.of(witness).is_some()).then_some(asked)
+            let grant = self.0.get(&witness.address)?.grant?;
+            (grant.term == record.term && self.of(witness).is_some()).then(|| time(grant))
         };
         let is_majority = |at: &Instant| record.has_quorum(|it| granted(it) >= Some(*at));
-        let since = record.all_witnesses().filter_map(granted).filter(is_majority).max()?;
-        Some(since + LEASE - LEASE_MARGIN)
+        record.all_witnesses().filter_map(granted).filter(is_majority).max()
+    }
+
+    /// Makes these addresses the contacts.
+    pub(crate) fn set_contacts(&mut self, needed: Vec<Address>) {
+        self.0.retain(|address, _| needed.contains(address));
+        for address in needed {
+            self.0.entry(address).or_default();
+        }
     }
 
     /// The witnesses at these addresses, if all have answered since `since`.
@@ -151,6 +191,18 @@ impl Views {
         };
         addresses.iter().map(identify).collect()
     }
+}
+
+/// For how long a primary relies on a lease of this duration. A witness does not save durations:
+/// after a restart it allows for [`LEASE`].
+fn usable(duration: Span) -> Span {
+    let duration = if Rule::Duration.applies() { duration.min(LEASE) } else { LEASE };
+    Span(duration.0 - duration.0 / MARGIN_DIVISOR)
+}
+
+/// The interval at which a lease of this duration is renewed.
+pub(crate) fn renewal_period(duration: Span) -> Span {
+    Span(duration.min(LEASE).0 / 5)
 }
 
 /// A polling interval that grows from 1 ms to `max`, for a wait that began at `since`. Clients wait

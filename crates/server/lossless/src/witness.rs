@@ -88,7 +88,7 @@ impl Witness {
             Request::Find { names, except } => self.find(names, except),
             _ => request.shard(),
         };
-        if let (Request::Promise(..) | Request::Store(_), Some(id)) = (request, id) {
+        if let (Request::Promise(..) | Request::Store(..), Some(id)) = (request, id) {
             self.make_room(id)?;
         }
         let mut unknown = Shard::default();
@@ -172,22 +172,27 @@ impl Shard {
         match request {
             Request::Find { .. } | Request::Get(_) => {}
             Request::Promise(_, term) if *term >= promised => self.promised = *term,
-            Request::Store(record)
+            Request::Store(record, duration)
                 if record.term >= promised && Some(record.position()) >= held =>
             {
                 (self.promised, self.record) = (record.term, Some(record.clone()));
-                self.grant(conn, now);
+                self.grant(conn, now + *duration);
             }
-            Request::Lease(_, term) if *term >= promised && held.is_some() => self.grant(conn, now),
+            Request::Lease(_, term, duration) if *term >= promised && held.is_some() => {
+                self.grant(conn, now + *duration)
+            }
             Request::Release(_) => self.grants.retain(|grant| grant.conn != Some(conn)),
-            Request::Promise(..) | Request::Store(_) | Request::Lease(..) => return false,
+            Request::Promise(..) | Request::Store(..) | Request::Lease(..) => return false,
         }
         true
     }
 
-    fn grant(&mut self, conn: ConnId, now: Instant) {
-        self.grants.retain(|grant| grant.conn != Some(conn));
-        self.grants.push(Grant { conn: Some(conn), until: now + LEASE });
+    fn grant(&mut self, conn: ConnId, until: Instant) {
+        // Until the reply arrives, the primary relies on the earlier grant.
+        let earlier = self.grants.extract_if(.., |grant| grant.conn == Some(conn));
+        let earlier = earlier.filter(|_| Rule::Extend.applies()).map(|grant| grant.until);
+        let until = earlier.fold(until, Instant::max);
+        self.grants.push(Grant { conn: Some(conn), until });
     }
 }
 
@@ -220,7 +225,7 @@ mod tests {
             let (reply, _) = witness.handle(ConnId(1), &request, Instant(0)).unwrap();
             reply.record.map(|record| record.shard.0)
         };
-        let store = |text| Request::Store(Record::parse(text).unwrap());
+        let store = |text| Request::Store(Record::parse(text).unwrap(), LEASE);
         let find =
             |except: &[ShardId]| Request::Find { names: vec!["h:1".into()], except: except.into() };
         found(store("a 1.1 0 on 1@h:1 5@w:1 -"));

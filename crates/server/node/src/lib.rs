@@ -40,6 +40,7 @@ mod slot_jobs;
 mod snapshot;
 mod statistics;
 
+pub use lossless::LeaseKeeper;
 pub use node::{Node, Setup};
 pub use recovery::restart_record_name;
 

@@ -4,6 +4,7 @@ mod copy;
 mod held_replies;
 mod info;
 mod inviters;
+mod keeper_link;
 mod replicas;
 mod requests;
 mod roll_call;
@@ -21,6 +22,7 @@ use crate::file_owner::FileOwner;
 use authority::access::WitnessLease;
 use cluster::message::Lossless;
 use copy::Provenance;
+use keeper_link::KeeperLink;
 use lossless::{
     Address, CopyId, DataOffsets, DataTerm, Event, Facts, Identity, Links, LoadedData, LocalCopy,
     Member, Motive, Origin, Protocol, Record, Role, State, StateFile, Tenure,
@@ -49,6 +51,13 @@ pub(crate) struct LosslessMode {
     followers: Followers,
     requests: Requests,
     lease: Lease,
+    keeper: KeeperLink,
+    /// [`Config::takeover_priority`].
+    priority: u32,
+    /// This replica replaces its primary when the lease lapses.
+    watches_lease: bool,
+    /// No shard is founded before this time.
+    founding_barred_until: Instant,
     /// The offset that the copy acknowledges.
     acknowledged: Option<u64>,
     provenance: Provenance,
@@ -115,6 +124,10 @@ impl LosslessMode {
             followers: Followers::default(),
             requests: Requests::default(),
             lease: Lease::default(),
+            keeper: KeeperLink::default(),
+            priority: 0,
+            watches_lease: false,
+            founding_barred_until: Instant(0),
             acknowledged: None,
             provenance: Provenance::default(),
             due: None,
@@ -198,7 +211,9 @@ impl LosslessMode {
     /// Applies the configuration.
     pub(crate) fn configure(&mut self, config: &Config) {
         self.protocol.configure(config.lossless.addresses());
+        self.protocol.set_lease(Span::millis(config.lossless.lease));
         self.links.configure(config.witness_link_options());
+        self.priority = config.takeover_priority();
         if config.lossless.on
             && let Some(record) = self.upstream.take_declined()
         {
@@ -346,6 +361,7 @@ impl LosslessMode {
             id: self.copy.id().0,
             offset: self.acknowledged.filter(|_| self.protocol.may_acknowledge()),
             node_id: node_id.and_then(|id| id.as_bytes().try_into().ok()),
+            priority: self.priority,
         }
     }
 
@@ -381,6 +397,20 @@ impl LosslessMode {
     /// Sets how the other members know this node.
     pub(crate) fn set_identity(&mut self, identity: Option<Identity>) {
         self.identity = identity;
+    }
+
+    /// Sets whether the cluster or the Sentinels accept a successor that has stood by itself.
+    pub(crate) fn allow_takeover(&mut self, is_allowed: bool) {
+        self.watches_lease = is_allowed && self.priority != 0;
+    }
+
+    /// Keeps this node from founding a shard for a while.
+    pub(crate) fn bar_founding(&mut self, until: Instant) {
+        self.founding_barred_until = until;
+    }
+
+    pub(crate) fn is_founding_barred(&self, now: Instant) -> bool {
+        now < self.founding_barred_until
     }
 
     /// Ends this node's tenure or election.
@@ -464,12 +494,8 @@ impl LosslessMode {
 /// Driving the protocol.
 impl LosslessMode {
     /// Passes an event of a witness connection to its handler.
-    pub(crate) fn with_links(
-        &mut self,
-        handle: impl FnOnce(&mut Links, &mut Protocol),
-        now: Instant,
-    ) {
-        handle(&mut self.links, &mut self.protocol);
+    pub(crate) fn on_link_event(&mut self, event: machine::Event<'_>, now: Instant, out: &mut Out) {
+        self.links.handle(event, &mut self.protocol, now, out);
         self.check_lease(now);
         self.wake();
     }
@@ -523,7 +549,12 @@ impl LosslessMode {
             final_term: self.provenance.origin.final_term(),
             data_term: situation.data_term,
             role: match situation.link {
-                Some((is_linked, is_invited)) => Role::Replica { primary, is_linked, is_invited },
+                Some((is_linked, is_invited)) => Role::Replica {
+                    primary,
+                    is_linked,
+                    is_invited,
+                    watches_lease: self.watches_lease,
+                },
                 None => Role::Primary,
             },
             acknowledged: self.acknowledged,

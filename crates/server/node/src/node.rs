@@ -229,6 +229,13 @@ impl Node {
         self
     }
 
+    /// Sets the address of the process's [`LeaseKeeper`](lossless::LeaseKeeper).
+    #[must_use]
+    pub fn with_lease_keeper(mut self, address: Address) -> Self {
+        self.lossless.set_keeper(address);
+        self
+    }
+
     fn start(&mut self, now: Now, out: &mut Out) {
         self.started = now.mono;
         self.set_log_level(out);

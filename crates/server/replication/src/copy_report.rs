@@ -1,4 +1,4 @@
-//! What a replica tells its primary in lossless mode: `ID:OFFSET[:NODE-ID]`.
+//! What a replica tells its primary in lossless mode: `ID:OFFSET[:NODE-ID[:PRIORITY]]`.
 //!
 //! It follows `REPLCONF COPY` in the handshake, and `COPY` at the end of each `REPLCONF ACK`.
 
@@ -13,7 +13,11 @@ pub struct CopyReport {
     pub offset: Option<u64>,
     /// The cluster node ID. It is left out once the primary has it in its record.
     pub node_id: Option<[u8; 40]>,
+    /// `replica-priority`, or 0 if the replica must not take over. The default is left out.
+    pub priority: u32,
 }
+
+const DEFAULT_PRIORITY: u32 = 100;
 
 impl CopyReport {
     pub(crate) fn parse(word: &[u8]) -> Option<Self> {
@@ -22,6 +26,7 @@ impl CopyReport {
             id: u64::from_str_radix(parts.next()?, 16).ok()?,
             offset: parts.next()?.parse().ok(),
             node_id: parts.next().and_then(|id| id.as_bytes().try_into().ok()),
+            priority: parts.next().and_then(|it| it.parse().ok()).unwrap_or(DEFAULT_PRIORITY),
         })
     }
 }
@@ -33,7 +38,10 @@ impl fmt::Display for CopyReport {
             None => write!(f, "{:x}:-", self.id)?,
         }
         let node_id = self.node_id.as_ref().and_then(|id| core::str::from_utf8(id).ok());
-        node_id.into_iter().try_for_each(|id| write!(f, ":{id}"))
+        match self.priority {
+            DEFAULT_PRIORITY => node_id.into_iter().try_for_each(|id| write!(f, ":{id}")),
+            priority => write!(f, ":{}:{priority}", node_id.unwrap_or_default()),
+        }
     }
 }
 

@@ -23,6 +23,10 @@ impl Sentinel {
         }
         self.send_peer_hellos(group, now, out);
         if self.timer.is_tilted() {
+            if group.failover.as_ref().is_some_and(|failover| failover.is_adopted) {
+                self.advance_failover(group, now, out);
+                self.switch_if_finished(group, now, out);
+            }
             return;
         }
         self.check_peer_sdown(group, now, out);

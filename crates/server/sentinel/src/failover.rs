@@ -60,6 +60,8 @@ pub(crate) struct Failover {
     pub(crate) forced: bool,
     /// COORDINATED: it needs votes, and a primary that is up must take part.
     pub(crate) coordinated: bool,
+    /// The witnesses have elected the replica without this Sentinel.
+    pub(crate) is_adopted: bool,
     pub(crate) manual: ManualFailover,
     pub(crate) pause: Pause,
     /// The primary was unreachable when the replica was told to take over, so it may come back.
@@ -70,6 +72,23 @@ pub(crate) struct Failover {
 }
 
 impl Failover {
+    pub(crate) fn new(epoch: u64, circumstances: Circumstances, now: Instant) -> Self {
+        Failover {
+            epoch,
+            stage: FailoverStage::WaitStart,
+            began: now,
+            since: now,
+            forced: false,
+            coordinated: false,
+            is_adopted: false,
+            manual: ManualFailover::No,
+            pause: Pause::No,
+            primary_unreachable: false,
+            promoted: None,
+            circumstances,
+        }
+    }
+
     /// Whether the chosen replica has become the primary.
     pub(crate) fn is_decided(&self) -> bool {
         matches!(self.stage, FailoverStage::Reconfigure | FailoverStage::Over)
@@ -178,19 +197,8 @@ impl Sentinel {
         self.report(Level::Warning, "+new-epoch", group, &epoch.to_string(), out);
         self.event(Level::Warning, "+try-failover", group, PRIMARY, "", out);
         group.attempt = Some(Attempt::new(group, now, self.soon(now)));
-        group.failover = Some(Failover {
-            epoch,
-            stage: FailoverStage::WaitStart,
-            began: now,
-            since: now,
-            forced,
-            coordinated: false,
-            manual: ManualFailover::No,
-            pause: Pause::No,
-            primary_unreachable: false,
-            promoted: None,
-            circumstances: Circumstances::of(group, forced),
-        });
+        let failover = Failover::new(epoch, Circumstances::of(group, forced), now);
+        group.failover = Some(Failover { forced, ..failover });
     }
 
     /// Starts a failover if the primary is objectively down and the backoff has ended. Returns
@@ -418,7 +426,9 @@ impl Sentinel {
             // Until its run ID is known, it may be the new primary under another address.
             let is_ready = !server.link.is_down() && server.is_identified();
             let waits = server.reconf == Reconf::No && is_ready;
-            if waits && (free > 0 || late) && send_replicaof(settings, server, target, out) {
+            // The in-sync replicas have not waited either, and the others may never answer.
+            let is_due = free > 0 || late || failover.is_adopted;
+            if waits && is_due && send_replicaof(settings, server, target, out) {
                 server.reconf = Reconf::Sent(now);
                 free = free.saturating_sub(1);
                 let event = if late { "+slave-reconf-sent-be" } else { "+slave-reconf-sent" };
@@ -432,7 +442,11 @@ impl Sentinel {
     fn end_failover(&mut self, group: &mut Group, late: bool, now: Instant, out: &mut Out) {
         let Some(promoted) = group.promoted() else { return };
         // Ending the failover closes all links, with the commands that are queued on them.
-        let is_busy = group.is_releasing_old_primary() || promoted.link.awaits(&Request::Rewrite);
+        let is_adopted = group.failover.as_ref().is_some_and(|failover| failover.is_adopted);
+        let is_unanswered = |server: &Server| is_adopted && server.link.awaits(&Request::ReplicaOf);
+        let is_busy = group.is_releasing_old_primary()
+            || promoted.link.awaits(&Request::Rewrite)
+            || group.replicas.values().any(is_unanswered);
         let since = group.failover.as_ref().map_or(now, |failover| failover.since);
         if is_busy && now.since(since) < Span::millis(100) {
             return;
@@ -443,7 +457,7 @@ impl Sentinel {
         let is_left = |(word, server): (&String, &Server)| {
             Some(word) != chosen && server.reconf != Reconf::Done && server.sdown.now.is_none()
         };
-        if !late && group.replicas.iter().any(is_left) {
+        if !late && !is_adopted && group.replicas.iter().any(is_left) {
             return;
         }
         if late {

@@ -5,7 +5,7 @@ use crate::backoff::Attempt;
 use crate::failover::{Failover, FailoverStage};
 use crate::old_primary::Replaced;
 use crate::server::{Role, Server, Since};
-use crate::server_info::ServerInfo;
+use crate::server_info::{LosslessInfo, ServerInfo};
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
 use wire::request::encode;
@@ -132,6 +132,8 @@ pub(crate) struct Group {
     pub(crate) failover: Option<Failover>,
     pub(crate) attempt: Option<Attempt>,
     pub(crate) replaced: Option<Replaced>,
+    /// In lossless mode, the shard and the last term in which the primary was seen to serve.
+    pub(crate) shard: Option<LosslessInfo>,
 }
 
 impl Group {
@@ -149,6 +151,7 @@ impl Group {
             failover: None,
             attempt: None,
             replaced: None,
+            shard: None,
         }
     }
 

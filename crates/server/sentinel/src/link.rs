@@ -332,6 +332,15 @@ impl Link {
         true
     }
 
+    /// Sends a command on the Pub/Sub connection, where its reply is ignored.
+    pub(crate) fn send_on_channel(&mut self, words: &[&str], out: &mut Out) {
+        if let Some(Connection { state: State::Up(conn), .. }) = self.channel {
+            let mut bytes = Vec::new();
+            encode(words, &mut bytes);
+            out.queue(conn, &bytes);
+        }
+    }
+
     /// Sends a PING.
     pub(crate) fn ping(&mut self, name: &str, now: Instant, out: &mut Out) {
         if self.send(&[name], Request::Ping, out) {

@@ -52,10 +52,10 @@ impl Group {
         self.failover.as_ref().is_some_and(is_manual) && self.primary.sdown.now.is_none()
     }
 
-    /// Has a replica that FAILOVER promoted save its role. It would otherwise restart as a replica
+    /// Has a replica that FAILOVER or the witnesses promoted save its role. It would otherwise restart as a replica
     /// of the old primary, which is its own replica by then.
     pub(crate) fn persist_promotion(&mut self, out: &mut Out) {
-        let Some(failover) = self.failover.as_ref().filter(|failover| failover.forced) else {
+        let Some(failover) = self.failover.as_ref().filter(|it| it.forced || it.is_adopted) else {
             return;
         };
         if let Some(server) = failover.promoted.as_ref().and_then(|key| self.replicas.get_mut(key))

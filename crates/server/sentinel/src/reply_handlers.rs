@@ -9,6 +9,7 @@ use crate::sentinel::Sentinel;
 use crate::server::{Busy, Role};
 use crate::server_info;
 use machine::{Instant, Level, Out, Span};
+use wire::sentinel::FOLLOWS_WITNESSES;
 use wire::value::Value;
 
 /// Whether a PING reply counts as healthy.
@@ -108,7 +109,7 @@ impl Sentinel {
             report.link_down = Span(u64::MAX);
         }
         let minds_reboot = group.settings.reboot_down_after > Span(0) && *member == Member::Primary;
-        let Some((_, server)) = group.settings_and_server(member) else { return };
+        let Some((settings, server)) = group.settings_and_server(member) else { return };
         let known = server.info.run_id.is_some() && report.run_id.is_some();
         let rebooted = known && server.info.run_id != report.run_id;
         if rebooted && minds_reboot {
@@ -124,6 +125,9 @@ impl Sentinel {
             |info: &server_info::ServerInfo| info.primary.as_ref().map(|at| at.host_port(true));
         if role == Role::Replica && (changed || upstream(&report) != upstream(&server.info)) {
             server.follows_since = now;
+        }
+        if report.lossless.is_some() {
+            server.link.send_on_channel(&[settings.name("PING"), FOLLOWS_WITNESSES], out);
         }
         (server.info, server.text, server.refreshed) = (report, text, Some(now));
         self.look_up_reported(server, now, out);
@@ -145,7 +149,11 @@ impl Sentinel {
             let more = format!(" new reported role is {}", role.word());
             self.event(Level::Verbose, event, group, about, &more, out);
         }
-        if self.timer.is_tilted() {
+        group.note_shard(member);
+        // TILT mode doubts this Sentinel's timeouts, on which the witnesses do not depend.
+        if matches!(member, Member::Replica(key) if self.adopt_elected(group, key, now, out))
+            || self.timer.is_tilted()
+        {
             return;
         }
         self.continue_demotion(group, member, now, out);

@@ -6,7 +6,7 @@ use crate::checks::Checks;
 use crate::config_rewrite::StateFile;
 use crate::group::{Group, Member};
 use crate::info_command::Stats;
-use crate::link::{Connections, Link, Owner};
+use crate::link::{Connections, Link, MAX_PENDING, Owner, Request};
 use crate::periods::Periods;
 use crate::proxy_routes::Routes;
 use crate::scripts::Scripts;
@@ -22,7 +22,7 @@ use session::acl::AclState;
 use session::{Sessions, Subscriptions};
 use std::collections::BTreeMap;
 use wire::request::encode;
-use wire::sentinel::HELLO_CHANNEL;
+use wire::sentinel::{ELECTION_NOTICE, HELLO_CHANNEL, SHUTDOWN_NOTICE};
 use wire::value::{self, Value};
 
 /// The settings that a Sentinel shares with a server: listeners, admission and identity.
@@ -347,9 +347,7 @@ impl Sentinel {
                     && let [Value::Bulk(kind), _, Value::Bulk(text)] = &parts[..]
                     && kind == b"message"
                 {
-                    if text == wire::sentinel::SHUTDOWN_NOTICE.as_bytes() {
-                        self.link(owner, |link, _| link.shuts_down = true);
-                    }
+                    self.handle_notice(owner, text, out);
                     self.handle_hello(text, now, out);
                 }
             }
@@ -360,6 +358,24 @@ impl Sentinel {
                 });
             }
             Owner::Peer(id) => self.handle_peer_reply(id, reply, now, out),
+        }
+    }
+
+    /// Handles what a Holdfast server publishes on its own hello channel.
+    fn handle_notice(&mut self, owner: &Owner, text: &[u8], out: &mut Out) {
+        let Owner::Server(name, member) = owner else { return };
+        let group = self.groups.get_mut(name);
+        let Some((settings, server)) = group.and_then(|it| it.settings_and_server(member)) else {
+            return;
+        };
+        match str::from_utf8(text) {
+            Ok(SHUTDOWN_NOTICE) => server.link.shuts_down = true,
+            // Any client can publish a notice, so only INFO counts.
+            Ok(ELECTION_NOTICE) if server.link.pending() < MAX_PENDING => {
+                server.has_announced_election = true;
+                server.link.send(&[settings.name("INFO")], Request::Info, out);
+            }
+            _ => {}
         }
     }
 

@@ -79,6 +79,8 @@ pub(crate) struct Server {
     pub(crate) rebooted: Option<Instant>,
     /// When it was last sent REPLICAOF to correct its configuration.
     pub(crate) corrected: Option<Instant>,
+    /// It has published that the witnesses have elected it.
+    pub(crate) has_announced_election: bool,
     pub(crate) busy: Busy,
     pub(crate) reconf: Reconf,
 }
@@ -99,6 +101,7 @@ impl Server {
             follows_since: now,
             rebooted: None,
             corrected: None,
+            has_announced_election: false,
             busy: Busy::No,
             reconf: Reconf::No,
         }

@@ -35,8 +35,10 @@ pub(crate) struct ServerInfo {
 /// A server's standing in lossless mode, in which the witnesses decide who may be promoted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct LosslessInfo {
-    /// It knows its shard, which a primary does not until it has found or founded one.
-    pub(crate) has_shard: bool,
+    /// Its shard, which a primary does not know until it has found or founded one.
+    pub(crate) shard: Option<u64>,
+    /// The term of the newest record that it knows.
+    pub(crate) term: u64,
     /// It has every acknowledged write.
     pub(crate) is_in_sync: bool,
     /// The witnesses confirm it as the primary.
@@ -112,7 +114,12 @@ pub(crate) fn read(text: &str) -> ServerInfo {
                 let began = uptime.is_some_and(|up| report.link_down.0 + Span::secs(1).0 >= up.0);
                 report.never_synced = value.starts_with('-') || began;
             }
-            "lossless_shard" => report.lossless.get_or_insert_default().has_shard = true,
+            "lossless_shard" => {
+                report.lossless.get_or_insert_default().shard = u64::from_str_radix(value, 16).ok()
+            }
+            "lossless_term" => {
+                report.lossless.get_or_insert_default().term = value.parse().unwrap_or(0)
+            }
             "lossless_in_sync" => report.lossless.get_or_insert_default().is_in_sync = value == "1",
             "lossless_serving" => report.lossless.get_or_insert_default().is_serving = value == "1",
             "master_refused" => report.refuses = true,

@@ -105,7 +105,8 @@ fn header(bytes: &[u8]) -> Result<Header, BusError> {
         ip: text(&bytes[at::IP..at::IP + IP_LEN])?,
         holdfast: is_holdfast.then(|| HoldfastFields {
             boot_id: u64_at(bytes, at::OWN + 4),
-            flags: u16_at(bytes, at::OWN + 12),
+            flags: u32::from(u16_at(bytes, at::OWN + 26)) << 16
+                | u32::from(u16_at(bytes, at::OWN + 12)),
             announcement: u64_at(bytes, at::OWN + 14),
             lease_ms: u32::from_be_bytes(array(bytes, at::OWN + 22)),
         }),

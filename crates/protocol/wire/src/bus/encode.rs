@@ -49,9 +49,11 @@ fn put_header(header: &Header, into: &mut [u8]) {
     if let Some(own) = &header.holdfast {
         put(into, at::OWN, MAGIC);
         put(into, at::OWN + 4, &own.boot_id.to_be_bytes());
-        put(into, at::OWN + 12, &own.flags.to_be_bytes());
+        let flags = own.flags.to_be_bytes();
+        put(into, at::OWN + 12, &flags[2..]);
         put(into, at::OWN + 14, &own.announcement.to_be_bytes());
         put(into, at::OWN + 22, &own.lease_ms.to_be_bytes());
+        put(into, at::OWN + 26, &flags[..2]);
     }
     put(into, at::PLAIN_PORT, &header.plain_port.to_be_bytes());
     put(into, at::BUS_PORT, &header.bus_port.to_be_bytes());

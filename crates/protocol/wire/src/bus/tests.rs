@@ -10,7 +10,7 @@ fn name(digit: u8) -> Name {
 }
 
 fn own(sender: u8) -> Option<HoldfastFields> {
-    let own = HoldfastFields { boot_id: 9, flags: 3, announcement: 4, lease_ms: 15_000 };
+    let own = HoldfastFields { boot_id: 9, flags: 0x2_0003, announcement: 4, lease_ms: 15_000 };
     sender.is_multiple_of(3).then_some(own)
 }
 

@@ -45,7 +45,7 @@ fn run_one(
         address,
         tls,
         io_threads,
-        dir: directory.0.clone(),
+        dir: Some(directory.0.clone()),
         ..Options::default()
     };
     let status = Driver::new(machine, options).and_then(|mut driver| driver.run());

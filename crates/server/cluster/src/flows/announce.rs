@@ -129,7 +129,7 @@ impl Cluster {
     }
 
     /// Builds a packet header from the announced state.
-    pub(crate) fn header(&self, own_flags: u16) -> Header {
+    pub(crate) fn header(&self, own_flags: u32) -> Header {
         let me = self.members.me();
         let announcement = &self.announcer.announced;
         let primary = announcement.replica_of.and_then(|id| self.members.key(id));
@@ -167,12 +167,13 @@ impl Cluster {
     }
 
     /// Holdfast's own flags that every packet has.
-    fn status_flags(&self) -> u16 {
+    fn status_flags(&self) -> u32 {
         let (me, announced) = (self.members.me(), &self.announcer.announced);
         let conceded_to = self.announcer.conceded_to;
         let may_win = !me.is_replica() || announced.primary || self.election.counts_votes();
         let flags = [
-            (own_flag::HANDOFF | own_flag::ATOMIC_MIGRATION, true),
+            (own_flag::HANDOFF | own_flag::ATOMIC_MIGRATION | own_flag::WITNESS_FAILOVER, true),
+            (own_flag::FENCED, announced.primary && me.status.has_fenced),
             (own_flag::RECOVERING, self.is_recovering()),
             (own_flag::BUSY, self.health.busy() != Busy::No),
             (own_flag::LOADING, self.data.loading),

@@ -42,7 +42,7 @@ impl Cluster {
     ) {
         let may_claim = self.members.me().is_primary()
             && self.takeover.is_none()
-            && self.lease.is_held(now.mono)
+            && self.is_leased(now)
             && self.data.lossless != Lossless::OutOfSync
             && !self.storage.failing;
         let free = self.slots.free_imports(job, is_offered, &self.members);

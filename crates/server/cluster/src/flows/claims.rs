@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::detection;
 use crate::members::MemberKey;
 use crate::ownership::Claim;
-use crate::rule::Mark;
+use crate::rule::{Mark, Rule};
 use core::cmp::Ordering;
 use machine::{Level, Now, Out};
 use wire::bus::{Body, Handoff, Header, SlotSet, own_flag};
@@ -54,7 +54,7 @@ impl Cluster {
     /// Applies a primary's claim. If it takes the last slot of this shard, this node becomes its
     /// replica. Returns whether the sender gained any slot.
     fn apply_claim(&mut self, now: Now, claim: Claim<'_>, out: &mut Out) -> bool {
-        let (sender, has_lease) = (claim.sender, self.lease.is_held(now.mono));
+        let (sender, has_lease) = (claim.sender, self.is_leased(now));
         let outcome = self.slots.apply_claim(claim, has_lease, &mut self.members, &self.rules);
         let mut is_failover = false;
         for owner in outcome.losers() {
@@ -75,6 +75,7 @@ impl Cluster {
             }
         }
         if outcome.needs_epoch {
+            self.rules.assert(Rule::WitnessLease, || !self.may_be_deposed(now));
             self.rules.mark(Mark::Outbid);
             self.epochs.bump(&mut self.members, out);
         }

@@ -68,9 +68,18 @@ impl Cluster {
             && self.rules.applies(Rule::NoEpochWhenReplaced)
     }
 
-    /// The same for the witnesses of a lossless shard.
+    /// The same for the witnesses of a lossless shard, who wait for neither the write lease nor the
+    /// node timeout.
     pub(crate) fn may_be_deposed(&self, now: Now) -> bool {
-        self.lease.may_be_deposed(&self.standing(now), &self.members, now.mono, &self.rules)
+        self.data.lossless != Lossless::Off
+            && self.members.my_replicas().next().is_some()
+            && self.data.witnessed_until <= now.mono
+            && self.rules.applies(Rule::WitnessLease)
+    }
+
+    /// Whether this primary's leases show that it has no successor.
+    pub(crate) fn is_leased(&self, now: Now) -> bool {
+        self.lease.is_held(now.mono) && !self.may_be_deposed(now)
     }
 
     /// Handles a PONG on an outbound link.
@@ -99,7 +108,7 @@ impl Cluster {
         now: Now,
         sender: Option<MemberKey>,
         header: &Header,
-    ) -> u16 {
+    ) -> u32 {
         if self.is_leaving {
             return own_flag::LEAVING | own_flag::WITHHELD;
         }

@@ -389,7 +389,7 @@ impl Cluster {
         now: Now,
         conn: ConnId,
         touch: HeartbeatKind,
-        own_flags: u16,
+        own_flags: u32,
         out: &mut Out,
     ) {
         if self.health.busy() == Busy::Stuck {

@@ -185,6 +185,7 @@ impl Cluster {
         member.boot = header.holdfast.map(|own| own.boot_id);
         member.status.supports_handoff = header.has_own_flag(own_flag::HANDOFF);
         member.status.lacks_atomic_migration = !header.has_own_flag(own_flag::ATOMIC_MIGRATION);
+        member.status.lacks_witness_failover = !header.has_own_flag(own_flag::WITNESS_FAILOVER);
         member.status.is_lossless = header.has_own_flag(own_flag::LOSSLESS);
         member.status.awaits_restart = header.has_own_flag(own_flag::AWAITS_RESTART);
         let is_ahead = header.has_own_flag(own_flag::LOADING) || header.offset > self.data.offset;
@@ -243,6 +244,9 @@ impl Cluster {
             if self.members.get(key).is_some_and(|member| self.is_current(member, header)) {
                 self.process_role(now, key, header, out);
                 self.process_claims(now, key, header, out);
+                if header.has_own_flag(own_flag::FENCED) {
+                    self.grantor.on_fenced(key);
+                }
                 self.finish_stepdowns(now);
                 self.follow_new_primary(now, Some(key).filter(|_| !is_recovering(header)), out);
             }

@@ -55,6 +55,8 @@ impl Cluster {
         if self.members.my_primary().is_some_and(|(_, own)| own.id() == primary) {
             let usual = || failover_cause(&self.manual, &self.exits, &self.members);
             self.take_over_without_votes(now, cause.unwrap_or_else(usual));
+            self.members.me_mut().status.has_fenced = true;
+            self.grantor.on_fenced(self.members.my_key());
         }
     }
 

@@ -86,6 +86,7 @@ impl Cluster {
                 .members
                 .iter()
                 .any(|(_, it)| it.is_voter() && it.boot.is_none()),
+            has_witness_failover: !self.members.iter().any(|it| it.1.status.lacks_witness_failover),
             is_unsaved: self.storage.failing,
             size: self.health.size(),
             last_vote_epoch: self.epochs.last_vote,

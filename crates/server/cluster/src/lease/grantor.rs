@@ -31,7 +31,7 @@ impl LeaseReply {
     }
 
     /// The flags of a PONG with this answer.
-    pub(crate) fn flags(self) -> u16 {
+    pub(crate) fn flags(self) -> u32 {
         match self {
             LeaseReply::Withheld => own_flag::WITHHELD,
             LeaseReply::Granted => 0,
@@ -213,6 +213,12 @@ impl Grantor {
         if wait.until > earlier.max(Some(now)) {
             self.waits.insert(new, wait);
         }
+    }
+
+    /// Witnesses have elected `new`. Its predecessor needs their lease to serve, which has ended, so
+    /// this node's grants to it no longer matter.
+    pub(crate) fn on_fenced(&mut self, new: MemberKey) {
+        self.waits.entry(new).and_modify(|wait| wait.until = None);
     }
 
     /// A primary without slots has taken its first ones, most of them from `source`.

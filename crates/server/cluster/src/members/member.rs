@@ -87,6 +87,9 @@ pub(crate) struct Status {
     pub(crate) has_conceded: bool,
     pub(crate) supports_handoff: bool,
     pub(crate) lacks_atomic_migration: bool,
+    pub(crate) lacks_witness_failover: bool,
+    /// It is this node, and witnesses have elected it.
+    pub(crate) has_fenced: bool,
     /// Its shard is in lossless mode, so no replica gets a vote to replace it.
     pub(crate) is_lossless: bool,
 }

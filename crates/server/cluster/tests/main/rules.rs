@@ -65,6 +65,9 @@ fn case(rule: Rule) -> (fn(), &'static str) {
         Rule::NoEpochWhenReplaced => {
             (migration_end::a_replaced_primary_gains_no_epoch_by_setslot, "it has a new epoch")
         }
+        Rule::WitnessLease => {
+            (a_deposed_target_sees_a_later_epoch_of_its_source, "it has a new epoch")
+        }
         Rule::SavedFirst => (
             migration::a_slot_stays_with_a_target_whose_disk_was_full,
             "announced before it was saved",
@@ -279,8 +282,12 @@ fn a_takeover_has_missed_a_migration() {
     assert_migrated(&mut rig);
 }
 
-/// The target acts alone, because the source is marked as failed.
 fn a_source_has_missed_the_end_of_a_migration() {
+    assert_migrated(&mut with_outdated_source());
+}
+
+/// The target acts alone, because the source is marked as failed.
+fn with_outdated_source() -> Rig {
     let mut rig = migration::opened(1);
     rig.cut(&[0, 3]);
     rig.run(BOUND);
@@ -290,5 +297,17 @@ fn a_source_has_missed_the_end_of_a_migration() {
         rig.run(SECOND);
     }
     assert!(rig.epoch(0) > rig.epoch(1));
-    assert_migrated(&mut rig);
+    rig
+}
+
+/// The target still has its write lease, but a new epoch would outbid the replica that the witnesses
+/// may have elected.
+fn a_deposed_target_sees_a_later_epoch_of_its_source() {
+    let mut rig = with_outdated_source();
+    rig.servers[1].seen.borrow_mut().lossless = Lossless::InSync;
+    rig.run(SECOND);
+    let epoch = rig.epoch(1);
+    rig.world.heal_all();
+    rig.run(BOUND);
+    assert_eq!(rig.epoch(1), epoch, "it has a new epoch");
 }

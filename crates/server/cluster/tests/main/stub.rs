@@ -38,6 +38,7 @@ pub(crate) struct Seen {
     /// milliseconds ago.
     pub(crate) endless: Option<u64>,
     pub(crate) link: Link,
+    /// It never has a lease from the witnesses.
     pub(crate) lossless: Lossless,
     pub(crate) following: Option<String>,
     pub(crate) offset: u64,
@@ -112,8 +113,14 @@ impl Stub {
         }
         let age = seen.endless.unwrap_or(now.mono.since(self.linked_at).as_millis());
         let (linked, loading, data_age_ms) = (seen.link == Link::Up, false, Some(age));
-        let state =
-            ToCluster::State { offset, linked, data_age_ms, loading, lossless: seen.lossless };
+        let state = ToCluster::State {
+            offset,
+            linked,
+            data_age_ms,
+            loading,
+            lossless: seen.lossless,
+            witnessed_until: Instant(0),
+        };
         out.send_message(self.cluster, Box::new(state));
         // It waits for no replication handshake unless its link is down, and copies nothing.
         out.send_message(

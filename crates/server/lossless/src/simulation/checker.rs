@@ -20,6 +20,8 @@ pub(super) enum Violation {
     SecondShard,
     /// The witnesses enabled a shard again, or a server left one that they had not disabled.
     DisagreementOnMode,
+    /// A primary was replaced although it could renew its lease whenever the witnesses ran.
+    FalseFailover,
     /// The shard did not become complete after the last fault.
     NoRecovery,
 }

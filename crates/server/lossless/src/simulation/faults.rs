@@ -5,7 +5,7 @@ use super::network::{Call, HOSTS, MAX_SERVERS, Message, Network, WITNESSES};
 use super::server::{Disk, Server};
 use super::witnesses::WitnessHost;
 use crate::Motive;
-use machine::Instant;
+use machine::{Instant, Span};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Fault {
@@ -39,10 +39,16 @@ pub(super) enum Fault {
     ToggleFsync,
     Takeover,
     Disable,
+    /// A server gets another `lossless-lease`. The replies to its next renewals may be lost.
+    ChangeLease,
+    /// A replica cannot reach its primary.
+    CutReplica,
+    /// All witnesses restart.
+    WitnessOutage,
 }
 
 impl Fault {
-    pub(super) const ALL: [Fault; 18] = [
+    pub(super) const ALL: [Fault; 21] = [
         Fault::Kill,
         Fault::PowerLoss,
         Fault::TotalPowerLoss,
@@ -61,7 +67,12 @@ impl Fault {
         Fault::ToggleFsync,
         Fault::Takeover,
         Fault::Disable,
+        Fault::ChangeLease,
+        Fault::CutReplica,
+        Fault::WitnessOutage,
     ];
+    /// Those that are no reason for a failover.
+    pub(super) const HARMLESS: [Fault; 2] = [Fault::CutReplica, Fault::WitnessOutage];
 
     /// How often it is injected, compared with the others. Those that discard writes or end the
     /// shard are rare.
@@ -84,6 +95,11 @@ pub(super) struct Schedule {
     duration_ms: u64,
     /// Replicas stand for election without an invitation.
     pub(super) has_detector: bool,
+    /// They also stand when the lease lapses.
+    pub(super) watches_lease: bool,
+    /// The run has only [harmless](Fault::HARMLESS) faults.
+    pub(super) is_harmless: bool,
+    pub(super) loses_grants_until: Instant,
     /// After how many more stored records a change is interrupted.
     interrupt_after: Option<usize>,
 }
@@ -98,11 +114,15 @@ impl Schedule {
             _ => net.one_in(if faults.len() > odds { odds } else { 2 }),
         };
         let chosen = faults.iter().filter(is_chosen);
+        let is_harmless = faults.iter().all(|fault| Fault::HARMLESS.contains(fault));
         Schedule {
             faults: chosen.flat_map(|fault| vec![*fault; fault.weight()]).collect(),
             interval_ms: [300, 600, 2000][net.pick(3)],
             duration_ms: [200, 1000, 4000][net.pick(3)],
-            has_detector: !net.one_in(5),
+            has_detector: !net.one_in(5) && !is_harmless,
+            watches_lease: net.one_in(2) || is_harmless,
+            is_harmless,
+            loses_grants_until: Instant(0),
             interrupt_after: None,
         }
     }
@@ -149,6 +169,21 @@ impl World {
             Fault::CutLink => {
                 let other = (server + 1 + self.net.pick(HOSTS - 1)) % HOSTS;
                 self.net.cut([server, other], until);
+            }
+            Fault::CutReplica => {
+                if let Some(primary) = self.servers[server].primary {
+                    self.net.cut([server, primary], until);
+                    let now = self.net.now;
+                    self.with_process(server, |_, process| process.upstream.close(now));
+                }
+            }
+            Fault::WitnessOutage => self.witnesses.iter_mut().for_each(|it| it.crash(until)),
+            Fault::ChangeLease => {
+                let lease = Span::millis([100, 300, 1000, 3000][self.net.pick(4)]);
+                self.with_process(server, |_, process| process.protocol.set_lease(lease));
+                if self.net.one_in(2) {
+                    self.schedule.loses_grants_until = self.net.now + Span::millis(300);
+                }
             }
             Fault::Reset => {
                 let process = self.servers[server].process.as_ref();
@@ -271,7 +306,11 @@ impl World {
     pub(super) fn stop_faults(&mut self) {
         self.log(format_args!("the faults stop"));
         self.schedule.faults.clear();
-        (self.schedule.has_detector, self.schedule.interrupt_after) = (true, None);
+        self.schedule.has_detector = !self.schedule.is_harmless;
+        self.schedule.interrupt_after = None;
+        // The model's servers are too slow for the shortest lease.
+        let processes = self.servers.iter_mut().filter_map(|it| it.process.as_mut());
+        processes.for_each(|process| process.protocol.set_lease(crate::LEASE));
         self.net.heal();
     }
 }

@@ -33,7 +33,7 @@ impl Upstream {
         self.link.is_some() && !self.needs_snapshot
     }
 
-    fn close(&mut self, now: Instant) {
+    pub(super) fn close(&mut self, now: Instant) {
         if self.is_streaming() {
             self.down_since = now;
         }
@@ -156,6 +156,7 @@ impl World {
             identity,
             acknowledged: None,
             needs_snapshot,
+            priority: 100,
         });
         process.upstream.link = Some((primary, conn));
         process.upstream.needs_snapshot = needs_snapshot;

@@ -236,6 +236,7 @@ impl World {
             primary: &self.servers[primary].name,
             is_linked: process.upstream.is_streaming(),
             is_invited: process.upstream.is_invited,
+            watches_lease: self.schedule.watches_lease,
         });
         let is_founder = own.primary.is_none() && !self.checker.is_disabled;
         let facts = Facts {

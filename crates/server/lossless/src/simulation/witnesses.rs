@@ -3,7 +3,7 @@
 use super::World;
 use super::network::{Call, Message};
 use super::server::Process;
-use crate::{Address, Motive, Record, Reply, Request, ShardId, Witness, WitnessId};
+use crate::{Address, Motive, Record, Reply, Request, Requester, ShardId, Witness, WitnessId};
 use machine::{ConnId, Instant, Span};
 use std::collections::BTreeSet;
 
@@ -106,9 +106,12 @@ impl World {
         let (reply, generation) = state.handle(call.conn, request, now).unwrap();
         let has_changed = state.generation() != before;
         host.unsent.push((call, reply, generation));
-        if let (Request::Store(record), true) = (request, has_changed) {
+        if let (Request::Store(record, _), true) = (request, has_changed) {
             self.log(format_args!("witness {} stores {record}", call.witness));
             self.interrupt_change(call);
+        }
+        if matches!(request, Request::Lease(..)) && now < self.schedule.loses_grants_until {
+            self.net.cut(call.hosts(), now + Span::secs(1));
         }
         self.save_and_reply(call.witness);
     }
@@ -159,7 +162,7 @@ impl World {
                 && let address = &self.witnesses[witness].address
                 && let Some(request) = process.protocol.next_request(address, now)
             {
-                if let (Request::Store(record), Some(Motive::Takeover { .. })) =
+                if let (Request::Store(record, _), Some(Motive::Takeover { .. })) =
                     (&request, process.protocol.electing())
                 {
                     self.checker.on_takeover(record.term);
@@ -182,7 +185,7 @@ impl World {
             }
             *link = reply.is_some().then_some(Link { call, deadline: None });
             match reply {
-                Some(reply) => process.protocol.on_reply(&host.address, *reply),
+                Some(reply) => process.protocol.on_reply(&host.address, *reply, world.net.now),
                 None => process.protocol.on_disconnect(&host.address),
             }
             world.advance(call.server, process);

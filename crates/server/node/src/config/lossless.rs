@@ -1,11 +1,11 @@
 //! The settings of lossless mode.
 
 use super::{Config, ConfigError, PrimaryLogin};
-use ::lossless::{Address, LinkOptions, parse_witnesses};
+use ::lossless::{Address, LEASE, LinkOptions, parse_witnesses};
 use connector::Credentials;
 
 /// `lossless` and its related directives. The first two follow the shard's record.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Lossless {
     /// `lossless`.
     pub on: bool,
@@ -13,6 +13,15 @@ pub struct Lossless {
     pub witnesses: String,
     /// `lossless-witness-user` and `lossless-witness-password`.
     pub login: PrimaryLogin,
+    /// `lossless-lease`, in milliseconds.
+    pub lease: u64,
+}
+
+impl Default for Lossless {
+    fn default() -> Self {
+        let (login, lease) = (PrimaryLogin::default(), LEASE.as_millis());
+        Lossless { on: false, witnesses: String::new(), login, lease }
+    }
 }
 
 impl Lossless {
@@ -48,6 +57,15 @@ impl Config {
     /// A cluster node would have no slots.
     pub(crate) fn is_asynchronous_primary(&self) -> bool {
         !self.lossless.on && self.replicaof.is_empty() && !self.cluster.enabled
+    }
+
+    /// This replica's place among those that replace a lossless primary; 0 if it must not.
+    pub(crate) fn takeover_priority(&self) -> u32 {
+        match self.cluster.enabled {
+            true if self.cluster.replica_no_failover => 0,
+            true => 100,
+            false => self.repl.priority as u32,
+        }
     }
 
     /// How to connect to witnesses.

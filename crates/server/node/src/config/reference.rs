@@ -6,11 +6,12 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 10] = [
+const HOLDFAST_ONLY: [&str; 11] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
     "lossless",
+    "lossless-lease",
     "lossless-witness-password",
     "lossless-witness-user",
     "lossless-witnesses",

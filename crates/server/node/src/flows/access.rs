@@ -43,6 +43,12 @@ impl Node {
         }
     }
 
+    /// When the lease from the witnesses ends, if this node needs one. For the simulator.
+    pub fn witness_lease_end(&self) -> Option<machine::Instant> {
+        let end = || self.lossless.protocol().lease_until().unwrap_or_default();
+        self.needs_witness_lease().then(end)
+    }
+
     /// Precomputes the verdict for data commands: pauses them if they have to wait, and returns
     /// the admission checks that reject them.
     pub(crate) fn update_access_gates(&mut self) -> u32 {

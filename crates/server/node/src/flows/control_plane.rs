@@ -290,6 +290,7 @@ impl Node {
             data_age_ms,
             loading: replica && (!self.stream.can_partial_resync() || aside),
             lossless,
+            witnessed_until: self.lossless.protocol().lease_until().unwrap_or_default(),
         };
         clustering.send_state(state, out);
         let mut report = self.recovery.report(self.config.is_persistent());

@@ -98,6 +98,7 @@ impl Node {
     #[cold]
     fn run_protocol(&mut self, now: Now, out: &mut Out) {
         self.lossless.set_identity(self.identity());
+        self.lossless.allow_takeover(self.has_witness_failover() && !self.is_exiting());
         self.lossless.list_replicas(&self.replica_links, &self.sessions);
         // A yielded script must end under the role with which it began.
         if self.scripting.paused().is_some() && self.lossless.tenure().is_none() {
@@ -132,7 +133,7 @@ impl Node {
         let problem = is_failing.then(|| self.lossless.state(&self.lossless_context(now.mono)).1);
         self.lossless.log_changes(problem.flatten(), out);
         self.lossless.flush(self.aof_ids(), self.config.lossless.on, now.mono, out);
-        if self.lossless.take_standing_change() {
+        if self.lossless.instruct_keeper(&self.config, out) | self.lossless.take_standing_change() {
             self.clustering.iter_mut().for_each(ClusterState::request_report);
         }
         self.update_gates();
@@ -268,6 +269,7 @@ impl Node {
             needs_shard: self.needs_shard(),
             may_found: !self.recovery.is_undecided()
                 && !self.recovery.expects_replicas(now.mono)
+                && !self.lossless.is_founding_barred(now.mono)
                 && self.clustering.as_ref().is_none_or(has_current_slots),
             is_paused: self.pause.stops_stream(),
         }
@@ -291,6 +293,22 @@ impl Node {
 
     pub(crate) fn is_monitored_by_sentinels(&self) -> bool {
         self.subscriptions.subscriber_count(Topic::Channel, HELLO_CHANNEL.as_bytes()) > 0
+    }
+
+    /// Whether all cluster nodes, or all Sentinels, accept a primary that has stood by itself.
+    /// Without either, clients have a fixed address for the primary.
+    pub(crate) fn has_witness_failover(&self) -> bool {
+        if let Some(clustering) = &self.clustering {
+            return clustering.topology().is_some_and(|it| it.has_witness_failover);
+        }
+        let subscribers = self.subscriptions.subscribers(HELLO_CHANNEL.as_bytes());
+        let sessions = subscribers.filter_map(|id| self.sessions.by_id(id));
+        let mut sentinels = sessions.filter(|it| it.label.name.starts_with("sentinel-")).peekable();
+        sentinels.peek().is_some() && sentinels.all(|it| it.modes.follows_witnesses)
+    }
+
+    fn is_exiting(&self) -> bool {
+        self.shutdown.is_in_progress() || self.recovery.is_closing()
     }
 
     /// How the other members of the shard know this node.
@@ -338,6 +356,7 @@ impl Node {
             needs_lease: self.needs_witness_lease(),
             is_configured: self.config.lossless.on,
             is_saved: !self.rewriting.starts_asynchronous_primary(),
+            has_witness_failover: self.has_witness_failover(),
             has_foreign_replica: has_voters
                 && self.replica_links.replicas().iter().any(|(_, it)| is_foreign(it)),
             min_replicas: self.min_replicas(),

@@ -290,9 +290,14 @@ impl Node {
         if let Some(clustering) = &self.clustering {
             return clustering.send_to_control_plane(ToCluster::Leaving, out);
         }
-        let (channel, notice) = (HELLO_CHANNEL.as_bytes(), SHUTDOWN_NOTICE.as_bytes());
-        self.subscriptions.publish(Topic::Channel, channel, notice, false);
+        self.notify_sentinels(SHUTDOWN_NOTICE);
         self.send_push_messages(out);
+    }
+
+    /// Publishes a notice on the hello channel of this server only.
+    pub(crate) fn notify_sentinels(&mut self, notice: &str) {
+        let channel = HELLO_CHANNEL.as_bytes();
+        self.subscriptions.publish(Topic::Channel, channel, notice.as_bytes(), false);
     }
 
     /// Handles a failed save, which cancels a shutdown that waits for it unless FORCE was given.

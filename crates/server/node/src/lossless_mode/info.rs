@@ -18,6 +18,8 @@ pub(crate) struct InfoContext<'n> {
     pub(crate) is_saved: bool,
     /// A replica that knows nothing of lossless mode could be promoted automatically.
     pub(crate) has_foreign_replica: bool,
+    /// The shard fails over when the lease lapses.
+    pub(crate) has_witness_failover: bool,
     pub(crate) min_replicas: usize,
     pub(crate) end: u64,
     pub(crate) data_term: Option<DataTerm>,
@@ -61,6 +63,7 @@ impl LosslessMode {
         line("lossless_serving", &u8::from(cx.is_primary && self.is_serving()));
         line("lossless_durable", &u8::from(self.copy.is_durable()));
         line("lossless_saved", &u8::from(cx.is_saved));
+        line("lossless_witness_failover", &u8::from(cx.has_witness_failover));
         let members = record.map_or(&[][..], |record| &record.members);
         line("lossless_copies", &members.len());
         for (index, Member { copy, identity }) in members.iter().enumerate() {

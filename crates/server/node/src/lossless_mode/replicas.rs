@@ -65,6 +65,7 @@ impl LosslessMode {
                     identity,
                     acknowledged: report.offset,
                     needs_snapshot,
+                    priority: report.priority,
                 });
                 conns.push(conn);
             }

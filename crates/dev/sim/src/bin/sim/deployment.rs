@@ -10,6 +10,7 @@ use crate::server::{NodeView, PORT, Settings, ip, new_ip};
 use crate::streams::StreamRecord;
 use cluster::topology::Topology;
 use machine::{Address, Instant, Signal, Span};
+use node::LeaseKeeper;
 use sim::local_client::{ClientQueue, LocalClient, encode, request, show};
 use sim::{HostId, World};
 use std::cell::{Cell, RefCell};
@@ -296,17 +297,24 @@ impl Server {
         let host = world.host(&format!("s{number}"), ip(number));
         let share = shape.settings.standalone.then_some((number, shape.primaries));
         let view = Rc::new(RefCell::new(NodeView::new(share)));
-        let first = 4 * number as u32;
-        let (node, bus) = (Address(first), Address(first + 1));
+        let node = world.next_address();
+        let bus = Address(node.0 + 1);
+        let keeper = (shape.lossless.is_some() || shape.settings.is_lossless())
+            .then_some(Address(node.0 + 2));
         let (settings, eye, told) =
             (shape.settings.of_server(number), Rc::clone(&view), Rc::clone(told));
         let directives = shape.lossless.as_ref().map(|spec| spec.directives(number));
         let directives = Rc::new(RefCell::new(directives.unwrap_or_default()));
         let saved = Rc::clone(&directives);
-        world.start(host, move |seed| settings.node((seed, &saved.borrow()), bus, &eye, &told));
+        world.start(host, move |seed| {
+            settings.node((seed, &saved.borrow()), bus, keeper, &eye, &told)
+        });
         let (settings, saved) = (shape.settings.of_server(number), Rc::clone(&directives));
         world.start(host, move |seed| settings.bus((seed, &saved.borrow()), node));
         world.group_as_process(&[node, bus]);
+        if keeper.is_some() {
+            world.start_companion(bus, |_| Box::new(LeaseKeeper::default()));
+        }
         let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
         let desks: [Rc<RefCell<ClientQueue>>; 2] = [Rc::default(), Rc::default()];
         let clerks = desks.clone().map(|desk| {

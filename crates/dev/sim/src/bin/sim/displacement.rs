@@ -32,7 +32,7 @@ impl Deployment {
         let (bus, directives) = (Address(node.0 + 1), Directives::default);
         let [first, second] = [(); 2].map(|()| self.shape.settings.of_server(number));
         world.start(host, move |seed| {
-            first.node((seed, &directives()), bus, &Rc::default(), &Rc::default())
+            first.node((seed, &directives()), bus, None, &Rc::default(), &Rc::default())
         });
         world.start(host, move |seed| second.bus((seed, &directives()), node));
         world.group_as_process(&[node, bus]);

@@ -14,7 +14,7 @@
 mod transcript;
 
 use crate::deployment::{Deployment, DeploymentSpec, Health, Outcome};
-use crate::server::{Settings, Tuning};
+use crate::server::{PORT, Settings, Tuning, ip};
 use machine::Span;
 use node::config::Aof;
 use sim::InboundPolicy;
@@ -46,7 +46,7 @@ struct Scenario {
 /// `deployment name=value ...`
 pub(crate) fn deployment(line: &str) -> Outcome<(u64, DeploymentSpec)> {
     let words = line.strip_prefix("deployment").ok_or("the first line must be a deployment")?;
-    let mut seed = 1;
+    let (mut seed, mut common) = (1, Vec::new());
     let mut shape = DeploymentSpec {
         primaries: 3,
         replicas: 1,
@@ -85,9 +85,19 @@ pub(crate) fn deployment(line: &str) -> Outcome<(u64, DeploymentSpec)> {
                 shape.settings.aof = Aof { on: true, fsync: value.into(), ..Aof::default() };
             }
             "full-coverage" => shape.settings.full_coverage = value == "yes",
+            "witnesses" => {
+                let address = |word| Ok(format!("{}:{PORT}", ip(self::number(word, 100)?)));
+                let addresses = value.split(',').map(address).collect::<Outcome<Vec<_>>>()?;
+                common.extend([
+                    ("lossless-witnesses", addresses.join(" ")),
+                    ("lossless", "yes".into()),
+                ]);
+            }
+            "lease" => common.push(("lossless-lease", value.into())),
             _ => return Err(format!("what is '{name}'?")),
         }
     }
+    shape.settings.overrides = vec![common; shape.primaries * (1 + shape.replicas) + shape.spare];
     Ok((seed, shape))
 }
 

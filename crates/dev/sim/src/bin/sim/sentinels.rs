@@ -5,6 +5,8 @@ mod counter_client;
 mod deployment;
 mod faults;
 mod invariants;
+#[cfg(test)]
+mod lapse_tests;
 mod lossless;
 mod operations;
 mod partitions;

@@ -24,6 +24,8 @@ pub(crate) const PORT: u16 = 7000;
 pub(crate) struct NodeView {
     pub(crate) topology: Option<Arc<Topology>>,
     pub(crate) lease: Lease,
+    /// The end of its lease from the witnesses, if it needs one.
+    witnessed_until: Option<Instant>,
     /// The epoch of its claim when it last had one, in this life or an earlier one.
     epoch: u64,
     /// For a standalone server: its index and the number of servers that clients shard over.
@@ -47,7 +49,8 @@ impl NodeView {
     /// Whether a write to `slot` would run at this time.
     pub(crate) fn writes(&self, slot: u16, at: u64) -> bool {
         let allowed = self.topology.as_ref().is_some_and(|topology| topology.ok)
-            && self.lease.allows(Instant(at));
+            && self.lease.allows(Instant(at))
+            && self.witnessed_until.is_none_or(|until| Instant(at) < until);
         self.owns(slot) && !self.closed.contains(&slot) && (allowed || self.share.is_some())
     }
 
@@ -155,6 +158,11 @@ impl Settings {
         Settings { overrides, ..self.clone() }
     }
 
+    /// Whether a scenario has given the servers the lossless directives.
+    pub(crate) fn is_lossless(&self) -> bool {
+        self.overrides.iter().flatten().any(|(name, _)| *name == "lossless")
+    }
+
     fn config(&self, lossless: &Directives) -> Config {
         let mut config = self.plain_config();
         for (name, value) in self.overrides.iter().flatten().cloned().chain(lossless.lines()) {
@@ -196,6 +204,7 @@ impl Settings {
         &self,
         (seed, lossless): (u64, &Directives),
         control: Address,
+        keeper: Option<Address>,
         view: &Rc<RefCell<NodeView>>,
         told: &Rc<Cell<u64>>,
     ) -> Box<dyn Machine> {
@@ -206,6 +215,7 @@ impl Settings {
             run_id: format!("{seed:040x}"),
             control,
         });
+        let node = keeper.into_iter().fold(node, Node::with_lease_keeper);
         let (epoch, share) = (view.borrow().epoch, view.borrow().share);
         let starts = view.borrow().starts + 1;
         *view.borrow_mut() = NodeView { epoch, share, starts, ..NodeView::default() };
@@ -261,8 +271,12 @@ struct ObservedNode {
 }
 
 impl ObservedNode {
-    fn observe_slot_jobs(&self) {
+    fn observe(&self, now: Now) {
         let mut view = self.view.borrow_mut();
+        let until = self.node.witness_lease_end();
+        let was_lapsed = view.witnessed_until.is_some_and(|it| it <= now.mono);
+        let is_back = std::mem::replace(&mut view.witnessed_until, until) != until && was_lapsed;
+        self.told.set(self.told.get() + u64::from(is_back));
         if view.has_slot_jobs || self.node.has_slot_jobs() {
             let closed = (0..TAGS).map(slot_of).filter(|slot| self.node.is_slot_closed(*slot));
             let closed: Vec<u16> = closed.collect();
@@ -299,7 +313,7 @@ impl Machine for ObservedNode {
             self.told.set(self.told.get() + u64::from(news));
         }
         self.node.handle(now, event, out);
-        self.observe_slot_jobs();
+        self.observe(now);
     }
 
     fn parser(&self) -> Option<Box<dyn Parser>> {
@@ -308,7 +322,7 @@ impl Machine for ObservedNode {
 
     fn receive_parsed(&mut self, now: Now, input: (ConnId, &[u8]), it: Parsed<'_>, out: &mut Out) {
         self.node.receive_parsed(now, input, it, out);
-        self.observe_slot_jobs();
+        self.observe(now);
     }
 
     fn deadline(&self) -> Option<Instant> {

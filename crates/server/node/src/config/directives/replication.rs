@@ -3,10 +3,18 @@
 use super::super::directive::{Access, Directive, INT, MEMORY, not_applicable, supported};
 use super::super::kind::Kind;
 use super::super::{lossless, validators};
+use ::lossless::LEASE_RANGE_MS;
 
 /// Replication.
 pub(super) const ROWS: &[Directive] = &[
     supported("lossless", Kind::Bool, "no", Access::Mutable, slot!(lossless.on)),
+    supported(
+        "lossless-lease",
+        Kind::Int(*LEASE_RANGE_MS.start() as i64, *LEASE_RANGE_MS.end() as i64),
+        "1000",
+        Access::Mutable,
+        slot!(lossless.lease),
+    ),
     supported(
         "lossless-witness-password",
         Kind::Bytes,

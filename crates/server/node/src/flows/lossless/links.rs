@@ -24,20 +24,7 @@ impl Node {
     /// Handles such an event, or input from a witness.
     #[cold]
     pub(crate) fn on_witness_event(&mut self, event: Event<'_>, now: Now, out: &mut Out) {
-        let mono = now.mono;
-        let handle = |links: &mut Links, protocol: &mut _| match event {
-            Event::Received { conn, bytes } => links.received(conn, bytes, protocol, mono, out),
-            Event::Closed { conn, why } => links.closed(conn, why, protocol, mono, out),
-            Event::Connected { conn, token, peer } => links.connected(token, conn, peer, out),
-            Event::ConnectFailed { token, why } => {
-                links.connect_failed(token, why, protocol, mono, out)
-            }
-            Event::Resolved { token, addresses } => {
-                links.resolved(token, addresses, protocol, mono, out)
-            }
-            _ => {}
-        };
-        self.lossless.with_links(handle, mono);
+        self.lossless.on_link_event(event, now.mono, out);
         self.update_gates();
     }
 

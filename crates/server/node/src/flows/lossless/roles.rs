@@ -5,9 +5,10 @@ use crate::node::Node;
 use authority::access::Operation;
 use cluster::message::{FailoverCause, ToCluster};
 use lossless::{Address, Event, Failure, Member, Motive, Record, Tenure};
-use machine::{Level, Now, Out};
+use machine::{Level, Now, Out, Span};
 use replication::{Link, Target};
 use session::Awaited;
+use wire::sentinel::ELECTION_NOTICE;
 
 /// How long the FAILOVER that returns the role to a restarted primary may pause writes.
 const RETURN_TIMEOUT_MS: &[u8] = b"2000";
@@ -34,6 +35,11 @@ impl Node {
                 // slot, which must not turn the mode off for this node.
                 let is_replaced =
                     self.clustering.is_some() && !self.role.is_replica() && !was_in_sync;
+                if is_replaced {
+                    // Its write lease may be from before the failover, and prove nothing.
+                    let timeout = Span::millis(self.config.cluster.node_timeout);
+                    self.lossless.bar_founding(now.mono + timeout);
+                }
                 self.config.lossless.on &=
                     is_replaced || self.lossless.upstream().departure().has_begun;
                 self.end_lossless(now, out);
@@ -58,8 +64,13 @@ impl Node {
             let is_invited = link.shard().is_copy_lost && motive == Motive::Vacancy;
             let inviters = self.lossless.upstream().inviters().clone();
             self.cancel_failover("this node was elected again", out);
-            self.record_requested_promotion(cause.unwrap_or(FailoverCause::Replicaof), now);
+            let has_lapsed = motive == Motive::Lapse;
+            let usual = if has_lapsed { FailoverCause::Timeout } else { FailoverCause::Replicaof };
+            self.record_requested_promotion(cause.unwrap_or(usual), now);
             self.promote("elected by the witnesses", now, out);
+            if requested.is_none() {
+                self.notify_sentinels(ELECTION_NOTICE);
+            }
             if is_invited {
                 self.lossless.upstream_mut().owe_role(inviters);
             }
@@ -97,7 +108,9 @@ impl Node {
         let is_requested = !requests.is_empty();
         self.fail_requests(requests, &failure.to_string(), out);
         match &self.clustering {
-            _ if matches!(motive, Motive::Vacancy | Motive::Empty) && !is_requested => {
+            _ if matches!(motive, Motive::Vacancy | Motive::Lapse | Motive::Empty)
+                && !is_requested =>
+            {
                 out.log(Level::Verbose, format_args!("Not elected by the witnesses: {reason}"));
             }
             Some(clustering) if !is_requested => {
@@ -155,8 +168,8 @@ impl Node {
         self.report_replication_state(now, out);
     }
 
-    /// Moves a direct replica to the shard's new primary, if no cluster or Sentinel does that. It
-    /// would otherwise be chained or disconnected, and could not be in sync.
+    /// Moves a direct replica to the shard's new primary, unless a cluster does that or the
+    /// Sentinels may not know of it. It would otherwise be chained or disconnected, and could not be in sync.
     pub(super) fn follow_elected_primary(&mut self, now: Now, out: &mut Out) {
         let is_idle = self.lossless.protocol().electing().is_none() && !self.failover.is_on();
         if self.clustering.is_some() || !self.role.is_replica() || !is_idle {
@@ -174,7 +187,7 @@ impl Node {
         let is_direct = if is_target {
             true
         } else if is_replaced {
-            if is_own || self.is_monitored_by_sentinels() {
+            if is_own || self.is_monitored_by_sentinels() && !self.has_witness_failover() {
                 return;
             }
             self.on_replaced(&primary, now, out);

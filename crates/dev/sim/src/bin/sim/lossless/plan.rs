@@ -42,6 +42,8 @@ pub(crate) struct Spec {
     pub(crate) is_plain: bool,
     /// For each fault, the change that precedes it and by how long.
     pub(crate) changes: Vec<Option<(Change, Span)>>,
+    /// The `lossless-lease` of each server; 0 for the default.
+    pub(crate) leases_ms: Vec<u64>,
 }
 
 /// An operation or fault that only lossless runs have.
@@ -97,6 +99,7 @@ impl Spec {
             manual_failover_only: false,
             is_plain: false,
             changes: changes(rng, layout, sets[0].clone()),
+            leases_ms: leases_ms(rng, layout.shards.len()),
         }
     }
 
@@ -104,7 +107,12 @@ impl Spec {
     pub(crate) fn directives(&self, server: usize) -> Directives {
         let on = self.from_start && !self.is_control;
         let witnesses = if on { self.witnesses[server].clone() } else { String::new() };
-        Directives { on, witnesses, min_replicas: self.min_replicas }
+        Directives {
+            on,
+            witnesses,
+            min_replicas: self.min_replicas,
+            lease_ms: self.leases_ms[server],
+        }
     }
 }
 
@@ -117,6 +125,12 @@ impl Layout {
 
 fn witness_count(rng: &mut SimRng, layout: &Layout) -> usize {
     if rng.one_in(3) && layout.addresses.len() >= 5 { 5 } else { 3 }
+}
+
+/// In half of the seeds, the servers differ.
+fn leases_ms(rng: &mut SimRng, servers: usize) -> Vec<u64> {
+    let choices: &[u64] = if rng.one_in(2) { &[0] } else { &[0, 300, 300, 2000] };
+    (0..servers).map(|_| choices[rng.between(0, choices.len() as u64) as usize]).collect()
 }
 
 fn shuffled(rng: &mut SimRng, count: usize) -> Vec<usize> {

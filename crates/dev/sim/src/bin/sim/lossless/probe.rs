@@ -18,6 +18,8 @@ pub(crate) struct Directives {
     pub(crate) on: bool,
     pub(crate) witnesses: String,
     pub(crate) min_replicas: usize,
+    /// `lossless-lease`; 0 for the default.
+    pub(crate) lease_ms: u64,
 }
 
 impl Directives {
@@ -26,6 +28,7 @@ impl Directives {
         let lines = [
             ("lossless-witnesses", self.witnesses.clone(), !self.witnesses.is_empty()),
             ("lossless", String::from("yes"), self.on),
+            ("lossless-lease", self.lease_ms.to_string(), self.lease_ms > 0),
             ("min-replicas-to-write", self.min_replicas.to_string(), self.min_replicas > 0),
         ];
         lines.into_iter().filter_map(|(name, value, is_set)| is_set.then_some((name, value)))

@@ -8,6 +8,7 @@ use crate::deployment::{Health, Outcome};
 use crate::lossless::{Directives, Lossless};
 use crate::server::{PORT, ip};
 use machine::{Address, Machine, Span};
+use node::LeaseKeeper;
 use sim::local_client::{ClientQueue, LocalClient, request, show};
 use sim::{HostId, World};
 use std::cell::RefCell;
@@ -131,16 +132,22 @@ impl Deployment {
         let directives = self.shape.lossless.as_ref().map(|spec| spec.directives(number));
         let directives = Rc::new(RefCell::new(directives.unwrap_or_default()));
         let saved = Rc::clone(&directives);
+        // It starts after the server and its local client.
+        let keeper = self.shape.lossless.as_ref().map(|_| Address(self.world.next_address().0 + 2));
         let make = move |text: &[u8], seed| {
-            programs::server(&programs::with_directives(text, &saved.borrow()), keeps, seed)
+            programs::server(&programs::with_directives(text, &saved.borrow()), keeps, keeper, seed)
         };
         self.add(host, PORT, (SERVER_FILE, text), make);
+        if keeper.is_some() {
+            let server = self.programs[number].process;
+            self.world.start_companion(server, |_| Box::new(LeaseKeeper::default()));
+        }
         self.programs[number].directives = directives;
     }
 
     fn add_sentinel(&mut self, host: HostId) {
         if self.shape.is_plain() {
-            let make = |text: &[u8], seed| programs::server(text, false, seed);
+            let make = |text: &[u8], seed| programs::server(text, false, None, seed);
             return self.add(host, SENTINEL_PORT, (SENTINEL_FILE, programs::witness_text()), make);
         }
         let text = programs::sentinel_text(&self.shape);

@@ -73,19 +73,25 @@ pub(super) fn sentinel_text(shape: &DeploymentSpec) -> String {
 }
 
 /// Builds a server from a configuration. With `file`, CONFIG REWRITE can update it.
-pub(super) fn server(text: &[u8], file: bool, seed: u64) -> Box<dyn Machine> {
+pub(super) fn server(
+    text: &[u8],
+    file: bool,
+    keeper: Option<Address>,
+    seed: u64,
+) -> Box<dyn Machine> {
     let mut config = config::read(text, &mut nothing_included).expect("settings that hold");
     if file {
         config.process.source.path = SERVER_FILE.into();
     }
-    Box::new(Node::new(node::Setup {
+    let node = Node::new(node::Setup {
         config,
         secret: u128::from(seed).to_le_bytes(),
         run_id: format!("{seed:040x}"),
         // Outside a cluster it writes to nobody.
         control: Address(u32::MAX),
         proxy: None,
-    }))
+    });
+    Box::new(keeper.into_iter().fold(node, Node::with_lease_keeper))
 }
 
 /// A Sentinel with these settings.

@@ -1,0 +1,102 @@
+//! Under Sentinels with default timeouts, a lossless primary is replaced when its lease lapses.
+
+use super::deployment::Deployment;
+use super::plan::{DeploymentSpec, Plan};
+use super::programs;
+use crate::deployment::Health;
+use crate::server::{PORT, ip};
+use machine::Span;
+
+/// The lease, and the time to elect and announce a successor.
+const BOUND: Span = Span::millis(1100);
+/// Enough to discover each other, or to rejoin the in-sync set.
+const SETTLING: Span = Span::secs(15);
+
+/// Three hosts, each with a server and a witness, which is a Sentinel unless `is_plain`.
+fn three_hosts(seed: u64, is_plain: bool) -> Deployment {
+    let mut shape = DeploymentSpec {
+        servers: 3,
+        sentinels: 3,
+        quorum: 2,
+        colocated: true,
+        files: true,
+        down_after: Span::secs(30),
+        failover_timeout: Span::secs(180),
+        latency: Span::micros(500),
+        ..Plan::new(seed).with_lossless(is_plain).shape
+    };
+    let witnesses = [3, 4, 5].map(|it| programs::address(&shape, it).to_string()).join(" ");
+    let spec = shape.lossless.as_mut().unwrap();
+    (spec.witnesses, spec.leases_ms) = (vec![witnesses; 3], vec![0; 3]);
+    (spec.from_start, spec.min_replicas) = (true, 0);
+    let mut site = Deployment::new(seed, &shape);
+    site.run(Span(SETTLING.0 + seed * 17_000_000)).unwrap();
+    site
+}
+
+/// Applies a fault to the primary. Returns the successor that the other hosts' Sentinels announce.
+fn fail(site: &mut Deployment, primary: usize, fault: fn(&mut Deployment, usize)) -> usize {
+    let from = site.world.transcript().len();
+    fault(site, primary);
+    site.run(BOUND).unwrap();
+    let others = || (0..3).filter(|host| *host != primary);
+    let is_announced = |successor: &usize| {
+        let event = format!("+switch-master g {} {PORT} {} {PORT}", ip(primary), ip(*successor));
+        let lines = &site.world.transcript()[from..];
+        others()
+            .all(|it| lines.iter().any(|l| l.host == format!("s{it}") && l.text.contains(&event)))
+    };
+    others().find(is_announced).expect("both Sentinels announce a successor in time")
+}
+
+fn lose_power(site: &mut Deployment, server: usize) {
+    site.crash(site.programs[server].host);
+}
+
+fn partition(site: &mut Deployment, server: usize) {
+    let host = site.programs[server].host;
+    site.hosts().into_iter().filter(|it| *it != host).for_each(|it| site.world.cut(host, it));
+}
+
+fn repair(site: &mut Deployment, server: usize) {
+    match site.programs[server].health {
+        Health::Dead => site.power_on(site.programs[server].host),
+        Health::Paused => site.resume(server),
+        Health::Running => site.world.heal_all(),
+    }
+    site.run(SETTLING).unwrap();
+}
+
+#[test]
+fn each_kind_of_silence_costs_one_lease() {
+    for seed in 0..4 {
+        let (mut site, mut primary) = (three_hosts(seed, false), 0);
+        for fault in [lose_power, Deployment::pause, partition] {
+            let successor = fail(&mut site, primary, fault);
+            repair(&mut site, primary);
+            assert_eq!(site.programs[successor].field("lossless_copies"), Some("3"), "seed {seed}");
+            for sentinel in site.sentinels() {
+                assert_eq!(site.programs[sentinel].reported_primary(), Some(successor));
+            }
+            primary = successor;
+        }
+    }
+}
+
+#[test]
+fn the_replica_with_the_best_priority_takes_over() {
+    for (server, priority, expected) in [(1, 10, 1), (2, 10, 2), (1, 0, 2), (2, 0, 1)] {
+        let mut site = three_hosts(1, false);
+        site.request(server, &format!("CONFIG SET replica-priority {priority}")).unwrap();
+        site.run(Span::secs(2)).unwrap();
+        assert_eq!(fail(&mut site, 0, lose_power), expected);
+    }
+}
+
+#[test]
+fn without_sentinels_no_replica_takes_over() {
+    let mut site = three_hosts(1, true);
+    lose_power(&mut site, 0);
+    site.run(SETTLING).unwrap();
+    assert_eq!([1, 2].map(|it| site.programs[it].field("role")), [Some("slave"); 2]);
+}
