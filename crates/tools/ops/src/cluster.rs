@@ -19,6 +19,7 @@ mod members;
 mod nodes;
 mod numbers;
 mod operation;
+mod primaries;
 mod rebalance;
 mod reshard;
 mod roles;
@@ -79,6 +80,7 @@ Cluster Manager Commands:
                  --cluster-threshold <arg>
                  --cluster-replace
                  --cluster-by <slots|memory|load> - what to even out
+                 --cluster-primaries - spread the primaries over zones and hosts; moves no slot
                  --cluster-key-by-key
   add-node       new_host:new_port existing_host:existing_port
                  --cluster-slave
@@ -159,6 +161,7 @@ fn run(order: &CommandLine, console: Console) -> Result<bool> {
         "info" => inspect::info(&mut cx, &order.node()?),
         "fix" => fix::run(&mut cx, &order.node()?),
         "reshard" => reshard::run(&mut cx, &order.node()?),
+        "rebalance" if options.balance.primaries => primaries::run(&mut cx, &order.node()?),
         "rebalance" => rebalance::run(&mut cx, &order.node()?),
         "add-node" => members::add(&mut cx, order.words()?),
         "del-node" | "del_node" => members::remove(&mut cx, order.words()?),

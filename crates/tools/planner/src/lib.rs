@@ -16,6 +16,7 @@ pub mod fix;
 pub mod json;
 pub mod members;
 mod node;
+pub mod primaries;
 pub mod rebalance;
 pub mod rebalance_by_cost;
 pub mod reshard;

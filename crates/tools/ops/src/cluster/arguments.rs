@@ -99,6 +99,8 @@ pub(super) struct Balance {
     pub(super) simulate: bool,
     /// What is evened out, if not the number of slots.
     pub(super) by: Option<Measure>,
+    /// Primaries are moved instead of slots.
+    pub(super) primaries: bool,
 }
 
 /// A cost of slots.
@@ -119,7 +121,14 @@ fn measure(option: &str, value: &str) -> Result<Option<Measure>, String> {
 
 impl Default for Balance {
     fn default() -> Self {
-        Balance { weights: Vec::new(), threshold: 2.0, use_empty: false, simulate: false, by: None }
+        Balance {
+            weights: Vec::new(),
+            threshold: 2.0,
+            use_empty: false,
+            simulate: false,
+            by: None,
+            primaries: false,
+        }
     }
 }
 
@@ -313,6 +322,7 @@ fn option(
         "by" => balance.by = measure(word, &value()?)?,
         "key-by-key" => transfer.key_by_key = true,
         "drain" => options.drain = true,
+        "primaries" => balance.primaries = true,
         "simulate" => balance.simulate = true,
         // redis-trib.rb accepted and ignored it.
         "auto-weights" => {}
