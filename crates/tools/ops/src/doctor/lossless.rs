@@ -46,6 +46,8 @@ pub struct Status {
     pub is_serving: bool,
     /// Whether it would restart as an asynchronous primary if it lost its directory.
     pub is_unsaved: bool,
+    /// Whether its cluster or Sentinels let a replica take over when the lease lapses.
+    pub has_witness_failover: bool,
     /// The in-sync set, with the primary first.
     pub copies: Vec<Address>,
     /// The processes that store the in-sync set.
@@ -103,6 +105,7 @@ impl Status {
             term: info.number("lossless_term"),
             is_in_sync: flag("lossless_in_sync"),
             is_serving: flag("lossless_serving"),
+            has_witness_failover: flag("lossless_witness_failover"),
             is_unsaved: info.field("lossless_saved") == Some("0"),
             copies: addresses(info, "lossless_copy").map(|(address, _)| address).collect(),
             witnesses: addresses(info, "lossless_witness").map(witness).collect(),

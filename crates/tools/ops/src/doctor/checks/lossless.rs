@@ -1,7 +1,7 @@
 //! Whether the shards in lossless mode serve, keep their guarantee, and survive the loss of a host.
 
 use super::{Report, Severity, outage};
-use crate::doctor::deployment::Shard;
+use crate::doctor::deployment::{Kind, Shard};
 use crate::doctor::lossless::{State, Status};
 use crate::doctor::units::name;
 use client::Address;
@@ -31,6 +31,7 @@ pub(super) fn check(report: &mut Report<'_>) {
         unsaved_directives(report, shard);
     }
     modes(report);
+    slow_failover(report, &shards);
     failed_witnesses(report, &shards);
     let sets: BTreeSet<_> = shards.iter().map(|(_, status)| status.witness_addresses()).collect();
     sets.iter().for_each(|witnesses| witness_hosts(report, witnesses));
@@ -123,7 +124,7 @@ fn unsaved_directives(report: &mut Report<'_>, shard: &Shard) {
 /// Keys that move to an asynchronous shard lose the guarantee, so one without slots counts too.
 fn modes(report: &mut Report<'_>) {
     let deployment = report.deployment;
-    if deployment.kind != crate::doctor::Kind::Cluster {
+    if deployment.kind != Kind::Cluster {
         return;
     }
     let is_off = |shard: &&Shard| {
@@ -140,6 +141,20 @@ fn modes(report: &mut Report<'_>) {
             format!("Lossless mode is off on {}, but on in other shards.", report.names(&off));
         let remedy = "Run holdfast lossless enable, or disable.";
         report.add("lossless-mode", Severity::Warning, message, remedy);
+    }
+}
+
+fn slow_failover(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
+    let (timeout, processes) = match report.deployment.kind {
+        Kind::Cluster => ("cluster-node-timeout", "node"),
+        Kind::Sentinel => ("down-after-milliseconds", "server and Sentinel"),
+        Kind::Replication => return,
+    };
+    if shards.iter().any(|(_, status)| status.is_serving && !status.has_witness_failover) {
+        let message =
+            format!("A silent primary is replaced only after {timeout}, not after lossless-lease.");
+        let remedy = format!("Run this version of Holdfast on every {processes}.");
+        report.add("lossless-failover", Severity::Warning, message, &remedy);
     }
 }
 

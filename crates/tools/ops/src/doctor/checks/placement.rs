@@ -28,10 +28,13 @@ pub(super) fn check(report: &mut Report<'_>) {
                 needed: voters.len() / 2 + 1,
                 voters: &voters,
                 noun: String::from("primaries"),
-                remedy: "Each host must have fewer than half of the primaries. Move one with \
-                         CLUSTER FAILOVER, or add a host.",
+                remedy: "Each host must have fewer than half of the primaries. Run holdfast \
+                         cluster rebalance --primaries, or add a host.",
             };
-            electorate.check(report, is_one_host);
+            // Witnesses replace any number of primaries, and have their own check.
+            let is_witnessed =
+                |it| deployment.lossless(it).is_some_and(|it| it.has_witness_failover);
+            electorate.check(report, is_one_host || deployment.serving().all(is_witnessed));
         }
         Kind::Sentinel => {
             for shard in &deployment.shards {
@@ -118,7 +121,7 @@ struct Electorate<'e> {
 }
 
 impl Electorate<'_> {
-    fn check(&self, report: &mut Report<'_>, is_one_host: bool) {
+    fn check(&self, report: &mut Report<'_>, ignores_hosts: bool) {
         let (nodes, total) = (&report.deployment.nodes, self.voters.len());
         let Electorate { needed, noun, remedy, .. } = self;
         let reachable = self.voters.iter().filter(|it| !nodes[**it].is_down()).count();
@@ -133,7 +136,7 @@ impl Electorate<'_> {
         for voter in self.voters.iter().map(|it| &nodes[*it]).filter(|it| !it.is_down()) {
             *by_host.entry(&voter.host).or_default() += 1;
         }
-        let worst = by_host.into_iter().max_by_key(|(_, count)| *count).filter(|_| !is_one_host);
+        let worst = by_host.into_iter().max_by_key(|(_, count)| *count).filter(|_| !ignores_hosts);
         if let Some((host, count)) = worst.filter(|(_, count)| reachable - count < *needed) {
             let message = format!(
                 "The loss of {host} would leave {} of the {total} {noun}, and a failover needs \

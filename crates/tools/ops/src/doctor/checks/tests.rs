@@ -235,6 +235,18 @@ fn the_state_and_the_witnesses_of_a_lossless_shard_are_checked() {
 }
 
 #[test]
+fn a_failover_that_waits_for_the_timeout_is_reported() {
+    let all = ["a:9", "b:9", "c:9"];
+    let serving = || lossless(group(&all, 2), "ok", "b:1", all).info("a:1", "lossless_serving:1");
+    expect(
+        &serving(),
+        "a:9",
+        &["warning lossless-failover: A silent primary is replaced only after down-after"],
+    );
+    expect(&serving().info("a:1", "lossless_witness_failover:1"), "a:9", &[]);
+}
+
+#[test]
 fn servers_without_lossless_mode_void_the_guarantee() {
     let witnesses = ["a:1", "b:1", "c:1"];
     let expected = ["warning lossless-mode: Lossless mode is off on b:1, c:1,"];
