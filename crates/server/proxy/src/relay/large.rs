@@ -82,7 +82,7 @@ impl Relay {
     #[cold]
     pub(super) fn large_reply(&mut self, id: LinkId, body: Arc<[u8]>, now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
-        link.last_received = now.mono;
+        link.on_received(now.mono, out);
         let len = body.len() - 2;
         let header = format!("${len}\r\n").into_bytes();
         let request_id = match link.pending.front() {

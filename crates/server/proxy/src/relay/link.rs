@@ -172,6 +172,8 @@ pub(crate) struct Link {
     pub(crate) unsent: usize,
     /// When data was last received.
     pub(crate) last_received: Instant,
+    /// A reply is overdue. Later requests are held, so that they can be retried if the server is lost.
+    pub(crate) is_stalled: bool,
     /// It has delivered a reply, so later replies may take the fast path.
     pub(crate) proven: bool,
     /// Its handshake is a PING, for which any reply is accepted.
@@ -217,7 +219,8 @@ impl Link {
 
     /// Sends the queued requests.
     pub(crate) fn send(&mut self, out: &mut Out) {
-        if let LinkState::Ready(conn) = self.stage {
+        if let (LinkState::Ready(conn), false) = (&self.stage, self.is_stalled) {
+            let conn = *conn;
             let kept = self.resend_buffer.all();
             let held_back = self.held_back();
             out.queue(conn, &kept[kept.len() - self.unsent..kept.len() - held_back]);
@@ -226,6 +229,21 @@ impl Link {
                 send_words(conn, &words, out);
             }
         }
+    }
+
+    /// Records that data has arrived, and sends the requests that were held.
+    #[inline]
+    pub(crate) fn on_received(&mut self, now: Instant, out: &mut Out) {
+        self.last_received = now;
+        if std::mem::take(&mut self.is_stalled) {
+            self.send(out);
+        }
+    }
+
+    /// Holds later requests if this is a shared connection that awaits a reply.
+    pub(crate) fn stall(&mut self) {
+        let is_ready = matches!(self.stage, LinkState::Ready(_)) && self.owner.is_none();
+        self.is_stalled = is_ready && self.unsent < self.resend_buffer.len();
     }
 
     /// The bytes that wait for the reply to MULTI. Such a request has the connection to itself.

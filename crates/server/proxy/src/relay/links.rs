@@ -118,6 +118,7 @@ impl Links {
             resend_buffer: super::resend_buffer::ResendBuffer::default(),
             unsent: 0,
             last_received: Instant(0),
+            is_stalled: false,
             proven: false,
             is_probing: false,
             skipped: Skipped::default(),

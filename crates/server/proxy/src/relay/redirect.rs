@@ -384,7 +384,7 @@ impl Relay {
         }
     }
 
-    /// Sends CLUSTER SLOTS to the next node in rotation.
+    /// Sends CLUSTER SLOTS to the next node in rotation, preferably one that is answering.
     pub(super) fn refresh_slots(&mut self, front: u16, now: Instant, out: &mut Out) {
         let Backend::Cluster(cluster) = &mut self.backends[usize::from(front)] else { return };
         if let Some((map, node)) = cluster.own_map.clone().zip(cluster.seeds.nodes.first().cloned())
@@ -393,7 +393,12 @@ impl Relay {
             return self.slots_received(node, &map, now, out);
         }
         let known = cluster.servers.iter().map(|server| &self.servers[*server as usize].0);
-        let nodes: Vec<&Target> = known.chain(&cluster.seeds.nodes).collect();
+        let mut nodes: Vec<&Target> = known.chain(&cluster.seeds.nodes).collect();
+        let stalled = self.links.iter().filter(|link| link.is_stalled);
+        let stalled: Vec<&Target> = stalled.map(|it| &self.servers[it.server as usize].0).collect();
+        if nodes.iter().any(|node| !stalled.contains(node)) {
+            nodes.retain(|node| !stalled.contains(node));
+        }
         let Some(target) = nodes.get(cluster.refresh.count % nodes.len().max(1)) else { return };
         let target = (*target).clone();
         let login = cluster.login(&mut self.logins);

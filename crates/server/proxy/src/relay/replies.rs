@@ -38,7 +38,7 @@ impl Relay {
                 at = bytes.len();
                 break;
             };
-            link.last_received = now.mono;
+            link.on_received(now.mono, out);
             match link.extent.find(&bytes[at..]) {
                 Ok(None) => {
                     at += self.want_large_reply(id, &bytes[at..], out);

@@ -2,12 +2,16 @@
 
 use super::Relay;
 use super::backend::Backend;
+use super::link::Link;
 use machine::{Instant, NetError, Now, Out, Span};
 
 /// Maximum interval between checks.
 const CHECK_INTERVAL: Span = Span::millis(100);
-/// After this long without a reply, the cluster's slot map is refreshed.
-const REFRESH_AFTER: Span = Span::millis(500);
+/// After this long without a reply, a cluster node gets no further requests, and the slot map is
+/// refreshed.
+const STALLED_AFTER: Span = Span::millis(100);
+/// After this long, the checks that wait for it are sent to another node.
+const REPEAT_AFTER: Span = Span::millis(500);
 /// How long a node that no longer owns slots has to answer with a redirect.
 const GRACE: Span = Span::secs(1);
 
@@ -34,7 +38,10 @@ impl Relay {
                     if let Backend::Cluster(cluster) = &mut self.backends[usize::from(front)] {
                         cluster.refresh_soon(now.mono);
                         let shards = cluster.shards.len();
-                        self.repeat_checks(id, shards, now, out);
+                        self.links.get_mut(id).into_iter().for_each(Link::stall);
+                        if now.mono.since(since) > REPEAT_AFTER {
+                            self.repeat_checks(id, shards, now, out);
+                        }
                     }
                 }
                 Verdict::Over => self.lost(id, Some(NetError::TimedOut), now, out),
@@ -51,7 +58,7 @@ impl Relay {
             Backend::Pool(members) if members.pool.timeout.is_some_and(|most| silent > most) => {
                 Verdict::Over
             }
-            Backend::Cluster(_) if silent > REFRESH_AFTER => Verdict::Doubtful,
+            Backend::Cluster(_) if silent > STALLED_AFTER => Verdict::Doubtful,
             _ => Verdict::Fine,
         }
     }

@@ -1,6 +1,6 @@
 //! Requests that a node rejects or redirects, and errors that only look like that.
 
-use crate::rig::Rig;
+use crate::rig::{Client, Rig};
 
 const LOADING: &str = "-LOADING Redis is loading the dataset in memory";
 
@@ -94,4 +94,31 @@ fn clients_beyond_the_file_descriptors_are_refused_and_others_are_served() {
     let replies: Vec<_> = clients.iter().map(|it| rig.ask(it, "GET a; BLPOP a 0")).collect();
     assert_eq!(replies[0], "1");
     assert_eq!(replies[11], "1; -ERR max number of clients reached");
+}
+
+/// Server 1 leaves one write unanswered, and another client then sends a second one.
+fn with_silent_node() -> (Rig, [Client; 2]) {
+    let mut rig = Rig::cluster();
+    let clients = [rig.client(), rig.client()];
+    rig.answers(1, "SET a", "");
+    assert_eq!(rig.ask(&clients[0], "SET a 1"), "");
+    assert_eq!(rig.ask(&clients[1], "SET b 1"), "");
+    assert_eq!(rig.log(1, &["SET"]), ["SET a 1"]);
+    (rig, clients)
+}
+
+#[test]
+fn a_write_is_held_while_its_node_is_silent_and_goes_to_the_successor() {
+    let (mut rig, [first, second]) = with_silent_node();
+    rig.owner(2);
+    assert_eq!(rig.after(600, &second), "2");
+    assert!(rig.after(0, &first).contains("may have been executed"));
+    assert_eq!(rig.log(2, &["SET"]), ["SET b 1"]);
+}
+
+#[test]
+fn a_held_write_is_sent_when_its_node_answers_again() {
+    let (mut rig, [first, second]) = with_silent_node();
+    rig.answers_late(1, "+OK");
+    assert_eq!((rig.after(20, &first), rig.after(0, &second)), ("OK".into(), "1".into()));
 }
