@@ -243,10 +243,7 @@ impl Cluster {
                 self.data.record_report(now, offset, data_age_ms);
                 self.data.record_link(now, linked);
                 (self.data.lossless, self.data.witnessed_until) = (lossless, witnessed_until);
-                self.members.me_mut().status.is_lossless = lossless != Lossless::Off;
-                self.set_loading(now, loading, out);
-                self.members.me_mut().data.offset = offset;
-                self.advance_manual(now, out);
+                self.state_reported(now, loading, out);
             }
             ToCluster::Elected { primary, cause } => self.elected_by_witnesses(now, primary, cause),
             ToCluster::NotElected { reason } => {
@@ -269,7 +266,7 @@ impl Cluster {
             }
             ToCluster::Note { text } => self.slots.apply_note(&text, &self.members),
             ToCluster::Migration { number, report } => {
-                self.migration_reported(now, number, *report, out);
+                self.migration_reported(now, number, *report, out)
             }
             ToCluster::Ownership { passed_on, taken } => {
                 self.slots.follow_stream(&passed_on, &taken, &self.members)
@@ -288,6 +285,13 @@ impl Cluster {
                 self.transaction(now, number, &commands, out);
             }
         }
+    }
+
+    fn state_reported(&mut self, now: Now, loading: bool, out: &mut Out) {
+        self.members.me_mut().status.is_lossless = self.data.lossless != Lossless::Off;
+        self.set_loading(now, loading, out);
+        self.members.me_mut().data.offset = self.data.offset;
+        self.advance_manual(now, out);
     }
 
     /// Records whether this replica is loading. A change is broadcast at once, because peers send

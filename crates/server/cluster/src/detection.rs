@@ -119,6 +119,16 @@ fn is_awaited(primary: &Member, members: &Members) -> bool {
     replicas.peek().is_some() && replicas.all(|it| it.status.awaits_restart)
 }
 
+/// Whether a primary has only just been flagged as FAIL, and a replica is about to replace it. The
+/// other shards keep serving meanwhile.
+pub(crate) fn is_being_replaced(primary: &Member, members: &Members, now: Instant) -> bool {
+    let may_stand = |it: &Member| !it.is(flag::PFAIL | flag::FAIL | flag::NO_FAILOVER);
+    now.since(primary.times.failed) < GRACE
+        && !primary.has_exited()
+        && members.replicas_of(primary.id()).any(may_stand)
+        && members.are_all_holdfast()
+}
+
 /// Flags a member as FAIL.
 pub(crate) fn mark_failed(member: &mut Member, now: Instant) {
     member.set(flag::PFAIL, false);

@@ -24,12 +24,14 @@ use machine::{ConnId, Instant, Level, Span};
 use ranking::{RANDOM_DELAY, RANK_DELAY, RETRY};
 use wire::bus::{Header, flag};
 
-/// Milliseconds for the FAIL message to propagate.
+/// Milliseconds for the FAIL message to reach Redis and Valkey nodes, and for their offsets.
 const DELAY: u64 = 500;
 /// [`RANK_DELAY`] in a fast failover in lossless mode, where every candidate has all acknowledged
 /// writes.
 const LOSSLESS_RANK_DELAY: u64 = 100;
-/// Added for each earlier shard whose primary has also exited.
+/// Added for each sibling with the same offset and a lower node ID, in place of a random delay.
+const TIE_DELAY: u64 = 100;
+/// Added for each earlier shard whose primary has failed too.
 const SHARD_DELAY: u64 = 150;
 /// Time for the siblings' replication offsets to arrive.
 const EXCHANGE: u64 = 30;
@@ -86,6 +88,8 @@ enum Trigger {
     /// The primary is marked as failed.
     #[default]
     Fail,
+    /// The same among Holdfast nodes, which need no time to learn of that.
+    KnownFail,
     /// Its process has exited, which allows a fast failover.
     Exit,
     /// The same in lossless mode.
@@ -99,7 +103,7 @@ impl Trigger {
         match self {
             Trigger::Operator => 0,
             Trigger::LosslessExit => LOSSLESS_RANK_DELAY,
-            Trigger::Exit | Trigger::Fail => RANK_DELAY,
+            Trigger::Exit | Trigger::Fail | Trigger::KnownFail => RANK_DELAY,
         }
     }
 }
@@ -221,6 +225,10 @@ impl Election {
             cx.steps.push(Step::Ping(links));
             self.stage = Stage::Draining;
             self.ask_freeze(true, cx);
+        } else if cx.members.are_all_holdfast() {
+            self.shard_rank = cx.shard_rank(Trigger::KnownFail);
+            let delay = EXCHANGE + self.shard_rank * SHARD_DELAY + cx.tied_siblings() * TIE_DELAY;
+            self.delay(delay, Trigger::KnownFail, cx);
         } else {
             self.delay(DELAY + cx.rng.below(RANDOM_DELAY), Trigger::Fail, cx);
         }
@@ -257,8 +265,8 @@ impl Election {
 
     /// Extends the delay by what has become known since it was chosen, or starts the election.
     fn await_turn(&mut self, mut at: Instant, cx: &mut Candidacy<'_>) {
-        let (shard_rank, rank) = (cx.shard_rank(), cx.rank());
-        let is_fast = matches!(self.trigger, Trigger::Exit | Trigger::LosslessExit);
+        let (shard_rank, rank) = (cx.shard_rank(self.trigger), cx.rank());
+        let is_fast = !matches!(self.trigger, Trigger::Fail | Trigger::Operator);
         if is_fast && shard_rank > self.shard_rank {
             at = at + Span::millis((shard_rank - self.shard_rank) * SHARD_DELAY);
             self.shard_rank = shard_rank;
@@ -333,7 +341,7 @@ impl Election {
         let is_lossless = cx.data.lossless != Lossless::Off;
         match self.stage {
             Stage::Draining if self.epoch == epoch => {
-                self.shard_rank = cx.shard_rank();
+                self.shard_rank = cx.shard_rank(Trigger::Exit);
                 let trigger = if is_lossless { Trigger::LosslessExit } else { Trigger::Exit };
                 self.delay(EXCHANGE + self.shard_rank * SHARD_DELAY, trigger, cx);
             }

@@ -235,6 +235,11 @@ impl Members {
         self.voters() / 2 + 1
     }
 
+    /// Whether every member is known to be a Holdfast node.
+    pub(crate) fn are_all_holdfast(&self) -> bool {
+        self.iter().all(|(_, member)| member.boot.is_some())
+    }
+
     /// The highest config epoch of any member.
     pub(crate) fn max_epoch(&self) -> u64 {
         self.iter().map(|(_, member)| member.config_epoch()).max().unwrap_or(0)

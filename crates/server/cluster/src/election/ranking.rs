@@ -1,7 +1,7 @@
 //! Which replica of a failed primary goes first: the one with the most data.
 
-use super::Candidacy;
 use super::voter::VOTE_EXCLUSION;
+use super::{Candidacy, Trigger};
 use crate::members::Member;
 use crate::message::Lossless;
 use crate::rule::Rule;
@@ -53,11 +53,21 @@ impl Candidacy<'_> {
         self.better_siblings().count() as u64
     }
 
-    /// How many exited primaries have a smaller ID than this node's. Their shards elect one after
+    /// How many siblings have the same offset and a lower node ID, and do not count in the rank.
+    pub(super) fn tied_siblings(&self) -> u64 {
+        let (offset, own) = (self.data.offset, self.members.me().id());
+        let tied = self.siblings().filter(|it| it.data.offset == offset && it.id() < own);
+        if self.data.lossless == Lossless::InSync { 0 } else { tied.count() as u64 }
+    }
+
+    /// How many failed primaries have a smaller ID than this node's. Their shards elect one after
     /// another, because a voter has one vote per epoch.
-    pub(super) fn shard_rank(&self) -> u64 {
+    pub(super) fn shard_rank(&self, trigger: Trigger) -> u64 {
         let own = self.members.my_primary().map(|(_, primary)| primary.id());
-        let is_earlier = |it: &Member| it.is_voter() && it.has_exited() && Some(it.id()) < own;
+        let has_failed = |it: &Member| {
+            it.has_exited() || trigger == Trigger::KnownFail && it.is(flag::PFAIL | flag::FAIL)
+        };
+        let is_earlier = |it: &Member| it.is_voter() && has_failed(it) && Some(it.id()) < own;
         self.members.iter().filter(|(_, member)| is_earlier(member)).count() as u64
     }
 

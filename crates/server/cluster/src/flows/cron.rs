@@ -51,7 +51,9 @@ impl Cluster {
             self.send_replication_target(out);
         }
         self.election.wake();
-        let is_away = |member: &Member| member.status.is_leaving && member.is_voter();
+        let is_away = |member: &Member| {
+            (member.status.is_leaving || member.is(flag::FAIL)) && member.is_voter()
+        };
         if !self.health.is_ok() || self.members.iter().any(|(_, it)| is_away(it)) {
             self.health.invalidate();
         }

@@ -183,7 +183,10 @@ impl Cluster {
     pub(crate) fn update_health(&mut self, now: Now, out: &mut Out) {
         let version = self.version();
         if self.health.is_stale(version) {
-            let works = |key| self.members.get(key).is_some_and(|it: &Member| !it.is(flag::FAIL));
+            let is_up = |it: &Member| {
+                !it.is(flag::FAIL) || detection::is_being_replaced(it, &self.members, now.mono)
+            };
+            let works = |key| self.members.get(key).is_some_and(is_up);
             let inputs = HealthInputs {
                 version,
                 is_covered: !self.config.require_full_coverage || self.slots.all_owned_by(works),

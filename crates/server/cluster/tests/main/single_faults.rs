@@ -120,6 +120,23 @@ fn a_paused_primary_comes_back_as_a_replica() {
 }
 
 #[test]
+fn a_silent_primary_is_replaced_right_after_fail_and_the_other_shards_keep_serving() {
+    for seed in 0..8 {
+        let mut rig = Rig::formed(seed).with_two_replicas();
+        rig.run(Span::secs(1));
+        rig.cut(&[0]);
+        rig.wait("FAIL", BOUND, |rig| {
+            rig.logged(1, "as failing") + rig.logged(1, "FAIL message") > 0
+        });
+        let is_replaced = |rig: &Rig| !rig.is_replica(3) || !rig.is_replica(4);
+        rig.wait("an election", Span::millis(100), is_replaced);
+        rig.run(BOUND);
+        assert!(rig.is_replica(3) || rig.is_replica(4), "seed {seed}");
+        assert!((1..6).all(|it| rig.logged(it, "Cluster state changed: fail") == 0), "seed {seed}");
+    }
+}
+
+#[test]
 fn a_partitioned_primary_is_replaced_and_becomes_a_replica() {
     for seed in 0..4 {
         let mut rig = Rig::formed(seed);
