@@ -10,6 +10,13 @@ pub const SHUTDOWN_NOTICE: &str = "shutdown";
 /// Published in the same way by a server that the witnesses have just elected.
 pub const ELECTION_NOTICE: &str = "elected";
 
+/// Published in the same way by a server that has joined or left a lossless shard or its in-sync set.
+pub const STANDING_NOTICE: &str = "lossless";
+
 /// The argument of a PING on the connection that is subscribed to [`HELLO_CHANNEL`]: this Sentinel
 /// adopts a primary that the witnesses have elected. Every Sentinel's ACL user may send PING.
 pub const FOLLOWS_WITNESSES: &str = "follows-witnesses";
+
+/// Published in the same way by a primary that shuts down with FAILOVER, followed by the start of
+/// the ID of the Sentinel that is to replace it.
+pub const FAILOVER_NOTICE: &str = "failover ";

@@ -78,7 +78,8 @@ impl View {
         if self.answer.is_none() || now.since(asked) > SLOW_REPLY {
             self.grace_until = now + GRACE;
         }
-        let has_lapsed = reply.lease_left == Span(0) && (asked >= self.grace_until || !Rule::Grace.applies());
+        let has_lapsed =
+            reply.lease_left == Span(0) && (asked >= self.grace_until || !Rule::Grace.applies());
         let (lease_end, is_outdated) = (now + reply.lease_left, false);
         self.answer = Some(Answer { reply, asked, promise, is_outdated, lease_end, has_lapsed });
     }

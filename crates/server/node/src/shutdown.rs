@@ -6,7 +6,6 @@
 //!    └──────────────────┴─ SHUTDOWN ABORT, a failed save ──────────┘
 //! ```
 
-use cluster::NodeId;
 use machine::{ConnId, Instant, Out, Signal};
 use session::{Awaited, Sessions};
 
@@ -24,7 +23,7 @@ pub(crate) struct ShutdownOptions {
     pub(crate) now: bool,
     /// Do not exit while this node serves slots.
     pub(crate) safe: bool,
-    /// First have a replica take over this node's slots.
+    /// First have a replica take over.
     pub(crate) failover: bool,
 }
 
@@ -61,8 +60,10 @@ pub(crate) struct Shutdown {
     /// A signal received while cron was suspended.
     signal: Option<Signal>,
     waiting: Vec<ConnId>,
-    /// The replicas that have been asked to take over.
-    asked: Vec<NodeId>,
+    /// The cluster replicas or the Sentinels that have been asked for a failover, by ID.
+    asked: Vec<String>,
+    /// When a replica had taken over.
+    replaced_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -119,14 +120,19 @@ impl Shutdown {
     }
 
     /// Waits for a replica to take over.
-    pub(crate) fn await_takeover(&mut self, exit: ShutdownOptions, id: NodeId, until: Instant) {
+    pub(crate) fn await_takeover(&mut self, exit: ShutdownOptions, id: String, until: Instant) {
         self.asked.push(id);
         self.await_replicas(exit, until);
     }
 
-    /// The replicas that have been asked to take over.
-    pub(crate) fn asked(&self) -> &[NodeId] {
-        &self.asked
+    /// Whether this cluster replica or Sentinel has been asked for a failover.
+    pub(crate) fn has_asked(&self, id: &str) -> bool {
+        self.asked.iter().any(|asked| asked == id)
+    }
+
+    /// Records that a replica has taken over. Returns when that was first recorded.
+    pub(crate) fn on_replaced(&mut self, now: Instant) -> Instant {
+        *self.replaced_at.get_or_insert(now)
     }
 
     /// The options of a shutdown that waits for a replica to take over.
@@ -166,7 +172,7 @@ impl Shutdown {
 
     /// Cancels the shutdown. Returns whether one was pending.
     pub(crate) fn abort(&mut self) -> bool {
-        self.asked.clear();
+        (self.asked, self.replaced_at) = (Vec::new(), None);
         let signalled = self.signal.take().is_some();
         !matches!(std::mem::take(&mut self.stage), Stage::Running) || signalled
     }

@@ -6,11 +6,11 @@
 //!
 //! | Topic | Modules |
 //! |---|---|
-//! | sentinel.conf | `settings` (parsing), `file` (rewriting) |
-//! | Monitored state | `group`, `server`, `identity`, `names` (DNS) |
-//! | Monitoring | `link`, `watch` (SDOWN, ODOWN), `learn` (replies), `hello` |
-//! | Failover | `vote`, `failover`, `handover`, `pause`, `old_primary`, `backoff` |
-//! | Clients | `serve`, `commands`, `acl`, `routes` (proxy ports) |
+//! | sentinel.conf | `settings` (parsing), `config_rewrite` |
+//! | Monitored state | `group`, `server`, `identity`, `dns` |
+//! | Monitoring | `link`, `down_detection`, `reply_handlers`, `hello`, `notices` |
+//! | Failover | `vote`, `failover`, `manual_failover`, `pause`, `old_primary`, `backoff` |
+//! | Clients | `clients`, `commands`, `acl`, `proxy_routes` |
 //! | Lossless mode | `witness`, `lossless_failover` |
 //!
 //! The crate does no I/O and reads no clock: see `machine`.
@@ -37,6 +37,7 @@ mod link;
 mod lossless_failover;
 mod manual_failover;
 mod monitor;
+mod notices;
 mod old_primary;
 mod pause;
 mod periods;

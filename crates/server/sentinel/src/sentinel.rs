@@ -6,7 +6,7 @@ use crate::checks::Checks;
 use crate::config_rewrite::StateFile;
 use crate::group::{Group, Member};
 use crate::info_command::Stats;
-use crate::link::{Connections, Link, MAX_PENDING, Owner, Request};
+use crate::link::{Connections, Link, Owner};
 use crate::periods::Periods;
 use crate::proxy_routes::Routes;
 use crate::scripts::Scripts;
@@ -16,13 +16,13 @@ use crate::witness::new_witness;
 use core::net::IpAddr;
 use machine::{
     Action, CloseReason, ConnId, Detail, Event, Instant, Level, ListenOn, Machine, NetError, Now,
-    Out, Peer as Ends, Signal, Status, Token,
+    Out, Peer as Ends, Signal, Span, Status, Token,
 };
 use session::acl::AclState;
 use session::{Sessions, Subscriptions};
 use std::collections::BTreeMap;
 use wire::request::encode;
-use wire::sentinel::{ELECTION_NOTICE, HELLO_CHANNEL, SHUTDOWN_NOTICE};
+use wire::sentinel::HELLO_CHANNEL;
 use wire::value::{self, Value};
 
 /// The settings that a Sentinel shares with a server: listeners, admission and identity.
@@ -88,7 +88,12 @@ pub struct Sentinel {
     pub(crate) timer: Timer,
     pub(crate) stats: Stats,
     pub(crate) routes: Routes,
+    /// Set by SIGTERM and SIGINT.
+    pub(crate) exit_by: Option<Instant>,
 }
+
+/// How long a manual failover may delay the exit.
+const EXIT_DELAY: Span = Span::secs(1);
 
 /// Tokens of listeners are at least this.
 const LISTENERS: u64 = 1 << 60;
@@ -115,6 +120,7 @@ impl Sentinel {
             timer: Timer::new(setup.seed),
             stats: Stats::default(),
             routes: Routes::default(),
+            exit_by: None,
         }
     }
 
@@ -175,6 +181,15 @@ impl Sentinel {
             let text = format_args!("Failed listening on port {port} (tcp): {why}, aborting.");
             out.log(Level::Warning, text);
             out.act(Action::Exit { status: 1 });
+        }
+    }
+
+    /// Exits after a signal. A manual failover is completed first: no peer would take it over.
+    fn exit_if_due(&mut self, now: Instant, out: &mut Out) {
+        let Some(deadline) = self.exit_by else { return };
+        let mut failovers = self.groups.values().filter_map(|group| group.failover.as_ref());
+        if deadline <= now || !failovers.any(|failover| failover.forced) {
+            out.act(Action::Exit { status: 0 });
         }
     }
 
@@ -347,7 +362,7 @@ impl Sentinel {
                     && let [Value::Bulk(kind), _, Value::Bulk(text)] = &parts[..]
                     && kind == b"message"
                 {
-                    self.handle_notice(owner, text, out);
+                    self.handle_notice(owner, text, now, out);
                     self.handle_hello(text, now, out);
                 }
             }
@@ -358,24 +373,6 @@ impl Sentinel {
                 });
             }
             Owner::Peer(id) => self.handle_peer_reply(id, reply, now, out),
-        }
-    }
-
-    /// Handles what a Holdfast server publishes on its own hello channel.
-    fn handle_notice(&mut self, owner: &Owner, text: &[u8], out: &mut Out) {
-        let Owner::Server(name, member) = owner else { return };
-        let group = self.groups.get_mut(name);
-        let Some((settings, server)) = group.and_then(|it| it.settings_and_server(member)) else {
-            return;
-        };
-        match str::from_utf8(text) {
-            Ok(SHUTDOWN_NOTICE) => server.link.shuts_down = true,
-            // Any client can publish a notice, so only INFO counts.
-            Ok(ELECTION_NOTICE) if server.link.pending() < MAX_PENDING => {
-                server.has_announced_election = true;
-                server.link.send(&[settings.name("INFO")], Request::Info, out);
-            }
-            _ => {}
         }
     }
 
@@ -450,7 +447,8 @@ impl Machine for Sentinel {
             Event::Signal(signal) => {
                 let name = if signal == Signal::Interrupt { "SIGINT" } else { "SIGTERM" };
                 out.log(Level::Warning, format_args!("Received {name}, exiting..."));
-                out.act(Action::Exit { status: 0 });
+                // A second signal does not wait.
+                self.exit_by = Some(self.exit_by.map_or(mono + EXIT_DELAY, |_| mono));
             }
             _ => {}
         }
@@ -462,6 +460,7 @@ impl Machine for Sentinel {
         self.state.begin(mono, out);
         self.state.history.log.save(mono, out);
         self.send_messages(out);
+        self.exit_if_due(mono, out);
     }
 
     fn status(&mut self, now: Now, detail: Detail, _: &mut Out) -> Status {

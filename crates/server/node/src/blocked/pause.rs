@@ -107,7 +107,7 @@ impl Pause {
 
     /// Whether a failover may redirect clients before the pause ends.
     fn may_cover_failover(&self) -> bool {
-        self.until.is_some() || self.held & hold::FAILOVER != 0
+        self.until.is_some() || self.held & (hold::FAILOVER | hold::SHUTDOWN) != 0
     }
 
     /// Records that this node has become a replica.

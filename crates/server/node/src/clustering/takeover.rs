@@ -21,13 +21,18 @@ pub(crate) fn takeover_request(id: NodeId) -> Vec<u8> {
 
 impl ClusterState {
     /// The Holdfast replica that is best placed to take over, other than those already `asked`.
-    pub(crate) fn successor(&self, links: &ReplicaLinks, asked: &[NodeId]) -> Option<NodeId> {
+    pub(crate) fn successor(
+        &self,
+        links: &ReplicaLinks,
+        is_asked: impl Fn(&str) -> bool,
+    ) -> Option<NodeId> {
         let online = || {
             let replicas = links.replicas().iter().map(|(_, replica)| replica);
             replicas.filter(|replica| replica.stage == ReplicaState::Online && replica.holdfast)
         };
         let topology = self.topology.as_ref().filter(|_| online().next().is_some())?;
-        let replicas = topology.replicas(topology.me().id).filter(|node| !asked.contains(&node.id));
+        let replicas =
+            topology.replicas(topology.me().id).filter(|node| !is_asked(node.id.as_str()));
         let healthy = replicas.filter(|node| !node.fail && !node.pfail && node.linked);
         // A link does not have the node ID, and its port differs from an announced one.
         let best = healthy.max_by_key(|node| {

@@ -16,7 +16,7 @@ use session::{Session, Topic};
 use std::net::IpAddr;
 use wire::command::Command;
 use wire::reply::Reply;
-use wire::sentinel::HELLO_CHANNEL;
+use wire::sentinel::{HELLO_CHANNEL, STANDING_NOTICE};
 
 /// A Holdfast replica that reports no copy for this long does not support lossless mode.
 const COPY_TIMEOUT: Span = Span::secs(5);
@@ -133,7 +133,11 @@ impl Node {
         let problem = is_failing.then(|| self.lossless.state(&self.lossless_context(now.mono)).1);
         self.lossless.log_changes(problem.flatten(), out);
         self.lossless.flush(self.aof_ids(), self.config.lossless.on, now.mono, out);
-        if self.lossless.instruct_keeper(&self.config, out) | self.lossless.take_standing_change() {
+        let has_new_standing = self.lossless.take_standing_change();
+        if has_new_standing {
+            self.notify_sentinels(STANDING_NOTICE);
+        }
+        if self.lossless.instruct_keeper(&self.config, out) || has_new_standing {
             self.clustering.iter_mut().for_each(ClusterState::request_report);
         }
         self.update_gates();
@@ -301,10 +305,15 @@ impl Node {
         if let Some(clustering) = &self.clustering {
             return clustering.topology().is_some_and(|it| it.has_witness_failover);
         }
+        let mut sentinels = self.sentinels().peekable();
+        sentinels.peek().is_some() && sentinels.all(|it| it.modes.follows_witnesses)
+    }
+
+    /// The Sentinels' connections to the hello channel.
+    pub(super) fn sentinels(&self) -> impl Iterator<Item = &Session> {
         let subscribers = self.subscriptions.subscribers(HELLO_CHANNEL.as_bytes());
         let sessions = subscribers.filter_map(|id| self.sessions.by_id(id));
-        let mut sentinels = sessions.filter(|it| it.label.name.starts_with("sentinel-")).peekable();
-        sentinels.peek().is_some() && sentinels.all(|it| it.modes.follows_witnesses)
+        sessions.filter(|session| session.label.name.starts_with("sentinel-"))
     }
 
     fn is_exiting(&self) -> bool {

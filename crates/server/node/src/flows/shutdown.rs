@@ -1,19 +1,16 @@
 //! Graceful shutdown on SHUTDOWN or a signal: waits for replicas, saves and exits.
 
+mod failover;
+
 use crate::blocked::hold;
-use crate::clustering::{ClusterState, takeover_request};
+use crate::clustering::ClusterState;
 use crate::node::Node;
 use crate::recovery::DataFile;
 use crate::shutdown::ShutdownOptions;
 use cluster::message::ToCluster;
-use machine::{Action, Instant, Level, Now, Out, Signal, Span};
+use machine::{Action, Level, Now, Out, Signal, Span};
 use session::Topic;
 use wire::sentinel::{HELLO_CHANNEL, SHUTDOWN_NOTICE};
-
-/// How long SHUTDOWN FAILOVER waits. A replica gives up on a manual failover after five seconds.
-const FAILOVER_TIMEOUT: Span = Span::secs(6);
-/// How long a replica has to start that failover before the next one is asked.
-const RESPONSE_TIMEOUT: Span = Span::secs(1);
 
 /// When the process exits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,7 +75,7 @@ impl Node {
         let timeout = Span::secs(self.config.process.shutdown_timeout);
         let again = self.shutdown.is_in_progress();
         self.shutdown.abort();
-        if exit.failover && !again && self.clustering.as_ref().is_some_and(|it| it.owns_slots()) {
+        if exit.failover && !again && self.may_be_replaced() {
             if self.request_takeover(exit, now, out) {
                 return ExitTiming::Later;
             }
@@ -131,42 +128,6 @@ impl Node {
     /// Whether the next start would find an outdated AOF or none. A replica would resync.
     fn writes_initial_aof(&self) -> bool {
         self.files.aof().lacks_base() && self.role.is_primary() && !self.files.is_loading()
-    }
-
-    /// Asks another replica to start a manual failover. Returns whether there was one to ask.
-    fn request_takeover(&mut self, exit: ShutdownOptions, now: Now, out: &mut Out) -> bool {
-        // A script's transaction is open in the replication stream.
-        let is_idle = self.scripting.paused().is_none() && self.role.is_primary();
-        let successor =
-            |it: &ClusterState| it.successor(&self.replica_links, self.shutdown.asked());
-        let Some(id) = self.clustering.as_ref().filter(|_| is_idle).and_then(successor) else {
-            return false;
-        };
-        out.log(Level::Notice, format_args!("Perform auto failover to replica {id} on shutdown."));
-        self.stream.append_raw(&takeover_request(id));
-        self.shutdown.await_takeover(exit, id, now.mono + FAILOVER_TIMEOUT);
-        true
-    }
-
-    /// Continues a shutdown once this node replicates from its successor, or after the timeout.
-    fn check_takeover(&mut self, until: Instant, now: Now, out: &mut Out) {
-        let replaced = self.role.is_replicating();
-        let is_ignored =
-            !self.pause.is_failover() && now.mono + FAILOVER_TIMEOUT >= until + RESPONSE_TIMEOUT;
-        if let Some(exit) = self.shutdown.failing_over().filter(|_| is_ignored)
-            && self.request_takeover(exit, now, out)
-        {
-            return;
-        }
-        if !(replaced && self.primary_link.is_up()) && now.mono < until {
-            return;
-        }
-        if !replaced {
-            out.log(Level::Warning, format_args!("No replica took over before the shutdown."));
-        }
-        if let Some(exit) = self.shutdown.take_waiting() {
-            self.shut_down(ShutdownOptions { failover: false, ..exit }, now, out);
-        }
     }
 
     /// The check of SHUTDOWN SAFE, which FORCE turns into a warning.

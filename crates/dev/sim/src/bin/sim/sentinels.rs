@@ -3,10 +3,10 @@
 mod bounds;
 mod counter_client;
 mod deployment;
+#[cfg(test)]
+mod failover_tests;
 mod faults;
 mod invariants;
-#[cfg(test)]
-mod lapse_tests;
 mod lossless;
 mod operations;
 mod partitions;

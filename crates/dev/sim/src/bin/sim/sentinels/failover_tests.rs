@@ -1,11 +1,11 @@
-//! Under Sentinels with default timeouts, a lossless primary is replaced when its lease lapses.
+//! Failovers under Sentinels that do not wait for the default `down-after-milliseconds`.
 
 use super::deployment::Deployment;
 use super::plan::{DeploymentSpec, Plan};
 use super::programs;
 use crate::deployment::Health;
 use crate::server::{PORT, ip};
-use machine::Span;
+use machine::{Signal, Span};
 
 /// The lease, and the time to elect and announce a successor.
 const BOUND: Span = Span::millis(1100);
@@ -99,4 +99,47 @@ fn without_sentinels_no_replica_takes_over() {
     lose_power(&mut site, 0);
     site.run(SETTLING).unwrap();
     assert_eq!([1, 2].map(|it| site.programs[it].field("role")), [Some("slave"); 2]);
+}
+
+/// Sends SIGTERM to these programs, with `shutdown-on-sigterm failover`. Returns the time until all
+/// have exited.
+fn terminate(site: &mut Deployment, programs: &[usize]) -> Span {
+    (0..3).for_each(|it| _ = site.request(it, "CONFIG SET shutdown-on-sigterm failover").unwrap());
+    let (since, processes) =
+        (site.world.time(), programs.iter().map(|it| site.programs[*it].process));
+    let processes: Vec<_> = processes.collect();
+    programs.iter().for_each(|it| site.programs[*it].health = Health::Dead);
+    processes.iter().for_each(|it| site.world.signal(*it, Signal::Terminate));
+    assert!(
+        site.world.run_until(SETTLING, |world| !processes.iter().any(|it| world.is_alive(*it)))
+    );
+    Span(site.world.time() - since)
+}
+
+fn in_both_modes(test: fn(Deployment)) {
+    for (seed, mode) in [(0, "yes"), (1, "no"), (2, "yes"), (3, "no")] {
+        let mut site = three_hosts(seed, false);
+        site.request(0, &format!("CONFIG SET lossless {mode}")).unwrap();
+        site.run(Span::secs(2)).unwrap();
+        test(site);
+    }
+}
+
+#[test]
+fn a_primary_that_stops_with_its_sentinel_is_replaced_first() {
+    in_both_modes(|mut site| {
+        assert!(terminate(&mut site, &[0, 3]) < Span::millis(500));
+        site.run(Span::secs(1)).unwrap();
+        let successor = site.programs[4].reported_primary().filter(|it| *it != 0).unwrap();
+        assert_eq!(site.programs[5].reported_primary(), Some(successor));
+        let saved = site.world.file(site.programs[0].host, programs::SERVER_FILE).unwrap();
+        assert!(String::from_utf8_lossy(saved).contains(&format!("replicaof {}", ip(successor))));
+    });
+}
+
+#[test]
+fn stopping_everything_at_once_takes_about_a_second() {
+    in_both_modes(|mut site| {
+        assert!(terminate(&mut site, &[0, 1, 2, 3, 4, 5]) < Span::millis(1500))
+    });
 }
