@@ -66,7 +66,7 @@ const SAME: &[&str] = &[
     "a WATCH k; b SET k 1; a MULTI; a EXEC x; a MULTI; a EXEC",
     "a WATCH; a UNWATCH x; a WATCH k; a MULTI; a UNWATCH; b SET k 2; a EXEC",
     // It expires between WATCH and EXEC.
-    "a SET e 1 PX 30; a WATCH e; b AWAIT e; a MULTI; a EXEC; a WATCH e; b EXISTS e; a MULTI; \
+    "a SET e 1 PX 1500; a WATCH e; b AWAIT e; a MULTI; a EXEC; a WATCH e; b EXISTS e; a MULTI; \
      a EXEC",
 ];
 

@@ -87,7 +87,7 @@ impl Run<'_> {
         // The first migration is not disturbed, and shows how long a job takes.
         let (source, target) = self.ends()?;
         let mut tool = self.reshard(source, target)?;
-        let started = self.await_job(source, &tool)?;
+        let started = self.await_job(source, &mut tool)?;
         try_wait_until("the job ends", || Ok(!self.has_job(source)?))?;
         let duration = started.elapsed();
         ensure!(tool.try_wait()?.success(), "reshard has failed: {}", tool.log());
@@ -104,7 +104,7 @@ impl Run<'_> {
     fn round(&mut self, fault: Fault, delay: Duration, totals: &mut Totals) -> Result<()> {
         let (source, target) = self.ends()?;
         let mut tool = self.reshard(source, target)?;
-        sleep(delay.saturating_sub(self.await_job(source, &tool)?.elapsed()));
+        sleep(delay.saturating_sub(self.await_job(source, &mut tool)?.elapsed()));
         totals.rounds += 1;
         totals.during_job += u32::from(self.has_job(source)?);
         match fault {
@@ -165,8 +165,8 @@ impl Run<'_> {
     }
 
     /// Returns the time at which the job was first seen, or the tool ended.
-    fn await_job(&self, source: usize, tool: &Process) -> Result<Instant> {
-        while tool.is_running() && !self.has_job(source)? {
+    fn await_job(&self, source: usize, tool: &mut Process) -> Result<Instant> {
+        while tool.exit_status().is_none() && !self.has_job(source)? {
             sleep(Duration::from_micros(200));
         }
         Ok(Instant::now())
