@@ -9,6 +9,7 @@
 
 mod clients;
 mod deployment;
+pub(crate) mod downtime;
 mod faults;
 pub(super) mod mode;
 
@@ -17,7 +18,7 @@ use super::rng::Rng;
 use crate::lan::Lan;
 use anyhow::{Context, Result, anyhow, ensure};
 use clients::Outcome;
-use deployment::{Deployment, HOSTS, Layout, TEST_HOST, Topology};
+use deployment::{Deployment, HOSTS, Layout, TEST_HOST, Timing, Topology};
 use faults::Fault;
 use std::thread;
 use std::time::Duration;
@@ -57,7 +58,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 fn plan(options: &Options, lossless: bool, rng: &mut Rng) -> Vec<Series> {
     let mut all = Vec::new();
     for topology in Topology::ALL {
-        let layout = Layout { topology, lossless, tls: options.tls };
+        let layout = Layout { topology, timing: Timing::Short, lossless, tls: options.tls };
         let row = |fault: Fault| {
             let name = format!("{}: {}", layout.name(), fault.name());
             Row { name, fault, outcomes: Vec::new() }

@@ -55,8 +55,7 @@ impl Fault {
     fn target(self, lossless: bool) -> (f64, Option<usize>) {
         match self {
             Fault::Kill if lossless => (0.3, Some(0)),
-            // The successor also waits for the read lease to expire.
-            Fault::Stop if lossless => (4.6, Some(0)),
+            Fault::Stop if lossless => (1.6, Some(0)),
             Fault::Kill => (1.0, None),
             Fault::Stop => (3.6, None),
             Fault::HandOver => (0.3, Some(0)),

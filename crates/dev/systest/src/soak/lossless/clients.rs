@@ -150,7 +150,7 @@ impl Clients {
     }
 
     fn run(&self, job: Job, server: usize, address: Address) {
-        let mut link = Link { address, timeout: job.timeout(), connection: None };
+        let mut link = Link::new(address, job.timeout());
         for count in (0_u64..).take_while(|_| !self.has_ended.load(Relaxed)) {
             let served = match job {
                 Job::Write => self.write(&mut link, server, count),
@@ -201,16 +201,20 @@ fn is_primary(role: &Value) -> bool {
 }
 
 /// A connection that is reopened after a failure.
-struct Link {
+pub(super) struct Link {
     address: Address,
     timeout: Duration,
     connection: Option<Connection>,
 }
 
 impl Link {
+    pub(super) fn new(address: Address, timeout: Duration) -> Self {
+        Link { address, timeout, connection: None }
+    }
+
     /// Returns the replies, unless the connection fails. AUTH is part of the first pipeline, so
     /// that a paused server has the requests when it resumes.
-    fn pipeline<const N: usize>(&mut self, lines: [&str; N]) -> Option<[Value; N]> {
+    pub(super) fn pipeline<const N: usize>(&mut self, lines: [&str; N]) -> Option<[Value; N]> {
         let auth = format!("AUTH {PASSWORD}");
         let mut lines = lines.to_vec();
         let mut connection = match self.connection.take() {

@@ -19,10 +19,12 @@ pub(super) const TEST_HOST: Host = Host::D;
 pub(super) const PASSWORD: &str = "secret";
 /// The prefix of all keys. It hashes to slot 3300, which the tested shard of a cluster owns.
 pub(super) const HASH_TAG: &str = "{b}";
-/// `cluster-node-timeout` and `down-after-milliseconds`.
+/// `cluster-node-timeout` and `down-after-milliseconds`, for [`Timing::Short`].
 const TIMEOUT_MS: u32 = 1000;
-/// Longer than CONFIG SET waits for the witnesses.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
+/// On every Sentinel and cluster node. It is below the ports that are reserved for them.
+const PROXY_PORT: u16 = 1000;
+/// Longer than CONFIG SET waits for the witnesses, and than any command of the tests takes.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a shard is deployed.
@@ -60,10 +62,20 @@ impl Topology {
     }
 }
 
+/// How soon a silent primary is replaced.
+#[derive(Clone, Copy)]
+pub(super) enum Timing {
+    /// The cluster or the Sentinels time out at about the same time as the lease.
+    Short,
+    /// They have their default timeouts, so only the lease matters.
+    Default { lease_ms: u32 },
+}
+
 /// A topology and its settings.
 #[derive(Clone, Copy)]
 pub(super) struct Layout {
     pub(super) topology: Topology,
+    pub(super) timing: Timing,
     pub(super) lossless: bool,
     pub(super) tls: bool,
 }
@@ -111,8 +123,13 @@ impl<'a> Deployment<'a> {
         let mut config = format!(
             "requirepass {PASSWORD}\nmasterauth {PASSWORD}\nsave \"\"\nrepl-diskless-sync-delay 0\n"
         );
+        config += "shutdown-on-sigterm failover\nenable-debug-command yes\n";
+        config += &match self.layout.timing {
+            Timing::Short => format!("cluster-node-timeout {TIMEOUT_MS}\n"),
+            Timing::Default { lease_ms } => format!("lossless-lease {lease_ms}\n"),
+        };
         if self.layout.topology == Topology::Cluster {
-            config += &format!("cluster-enabled yes\ncluster-node-timeout {TIMEOUT_MS}\n");
+            config += &format!("cluster-enabled yes\ncluster-proxy-port {PROXY_PORT}\n");
         }
         ServerOptions::new(Program::Holdfast).config(&config)
     }
@@ -166,13 +183,16 @@ impl<'a> Deployment<'a> {
     fn start_sentinels(&mut self) -> Result<()> {
         let Address(primary) = self.servers[0].address();
         let (ip, port) = (primary.ip(), primary.port());
-        let config = format!(
+        let mut config = format!(
             "requirepass {PASSWORD}\n\
              sentinel monitor {NAME} {ip} {port} 2\n\
              sentinel auth-pass {NAME} {PASSWORD}\n\
-             sentinel down-after-milliseconds {NAME} {TIMEOUT_MS}\n\
-             sentinel failover-timeout {NAME} 3000"
+             sentinel proxy-port {NAME} {PROXY_PORT}\n"
         );
+        if matches!(self.layout.timing, Timing::Short) {
+            config += &format!("sentinel down-after-milliseconds {NAME} {TIMEOUT_MS}\n");
+            config += &format!("sentinel failover-timeout {NAME} 3000");
+        }
         for (host, port) in HOSTS.into_iter().zip(self.spare_ports.clone()) {
             let options = ServerOptions::new(Program::Holdfast).sentinel(&config);
             let sentinel = self.spawn(host, port, options)?;
@@ -191,6 +211,20 @@ impl<'a> Deployment<'a> {
             mode::enable(&mut connect(primary)?, &witnesses)?;
         }
         Ok(())
+    }
+
+    /// A proxy port that is not on the host of this server.
+    pub(super) fn proxy_port(&self, avoided: usize) -> Address {
+        let Address(at) = self.others[(avoided + 1) % self.others.len()].address();
+        Address((at.ip(), PROXY_PORT).into())
+    }
+
+    /// The primary of a cluster's last shard.
+    pub(super) fn other_shard(&self) -> Option<Address> {
+        self.others
+            .last()
+            .filter(|_| self.layout.topology == Topology::Cluster)
+            .map(Server::address)
     }
 
     fn processes(&self) -> impl Iterator<Item = &Server> {
@@ -292,6 +326,23 @@ impl<'a> Deployment<'a> {
         self.lan.inside(HOSTS[index], || server.try_restart())
     }
 
+    /// Cuts the power of a server's host, runs `meanwhile`, and starts the host's processes again.
+    pub(super) fn power_cycle(
+        &mut self,
+        index: usize,
+        meanwhile: impl FnOnce(&Self) -> Result<()>,
+    ) -> Result<()> {
+        let (lan, host) = (self.lan, HOSTS[index]);
+        let is_on_host = |it: &&mut Server| it.address().0.ip().to_string() == lan.address(host);
+        lan.unplug(host)?;
+        let all = self.servers.iter_mut().chain(&mut self.others);
+        all.filter(is_on_host).for_each(|it| it.process.kill());
+        let result = meanwhile(self);
+        lan.plug(host).and(result)?;
+        let all = self.servers.iter_mut().chain(&mut self.others);
+        all.filter(is_on_host).try_for_each(|it| lan.inside(host, || it.try_restart()))
+    }
+
     /// The replication state and the end of the log of every process.
     pub(super) fn diagnostics(&self) -> String {
         let describe = |server: &Server| {
@@ -304,7 +355,7 @@ impl<'a> Deployment<'a> {
 }
 
 /// Opens an authenticated connection.
-fn connect(server: &Server) -> Result<Connection> {
+pub(super) fn connect(server: &Server) -> Result<Connection> {
     let mut connection = Connection::with_timeout(REPLY_TIMEOUT, server.address())?;
     connection.query(&format!("AUTH {PASSWORD}"))?;
     Ok(connection)

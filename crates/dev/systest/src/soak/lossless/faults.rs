@@ -11,7 +11,7 @@ use std::time::Duration;
 use testkit::Server;
 
 /// Enough acknowledged writes to show that a primary is serving.
-const WRITES: usize = 50;
+pub(super) const WRITES: usize = 50;
 /// Longer than a primary waits for a silent replica before it tries to remove it.
 const CUT: Duration = Duration::from_millis(1500);
 /// Long enough for the cluster or the Sentinels to attempt a failover.
@@ -22,6 +22,10 @@ const FAILOVER_ATTEMPT: Duration = Duration::from_secs(3);
 pub(super) enum Fault {
     /// It is killed, and restarted after the failover.
     Kill,
+    /// It gets SIGTERM, and is restarted after its exit.
+    Terminate,
+    /// Its host loses power until the failover.
+    HostLoss,
     /// It is paused until the failover.
     Stop,
     /// Its host is isolated until the failover.
@@ -46,8 +50,10 @@ enum Persistence {
 }
 
 impl Fault {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::Kill,
+        Self::Terminate,
+        Self::HostLoss,
         Self::Stop,
         Self::Partition,
         Self::CutWithMinReplicas,
@@ -60,6 +66,8 @@ impl Fault {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Kill => "kill -9",
+            Self::Terminate => "SIGTERM",
+            Self::HostLoss => "host loss",
             Self::Stop => "SIGSTOP",
             Self::Partition => "host partition",
             Self::CutWithMinReplicas => "link cut and kill, min-replicas-to-write 1",
@@ -74,7 +82,9 @@ impl Fault {
     pub(super) fn applies_to(self, layout: Layout) -> bool {
         let Layout { topology, lossless, .. } = layout;
         match self {
-            Self::Kill | Self::Stop => lossless && topology.has_failover(),
+            Self::Kill | Self::Terminate | Self::HostLoss | Self::Stop => {
+                lossless && topology.has_failover()
+            }
             Self::Partition => topology.has_failover(),
             Self::CutWithMinReplicas | Self::CutWithFsync => lossless || topology.copies() == 2,
             Self::Restart | Self::RestartEmpty => lossless,
@@ -91,7 +101,7 @@ impl Fault {
     }
 }
 
-/// Injects and repairs a fault while the clients run, and checks their history on the primary.
+/// Runs a round with random persistence.
 pub(super) fn run_round(
     deployment: &mut Deployment<'_>,
     fault: Fault,
@@ -99,6 +109,17 @@ pub(super) fn run_round(
     rng: &mut Rng,
 ) -> Result<Outcome> {
     let primary = configure(deployment, fault, fault.persistence(rng))?;
+    observe(deployment, fault, primary, round, rng)
+}
+
+/// Injects and repairs a fault while the clients run, and checks their history on the primary.
+pub(super) fn observe(
+    deployment: &mut Deployment<'_>,
+    fault: Fault,
+    primary: usize,
+    round: u32,
+    rng: &mut Rng,
+) -> Result<Outcome> {
     let addresses: Vec<_> = deployment.servers.iter().map(Server::address).collect();
     let lan = deployment.lan;
     let history = clients::during(lan, &addresses, round, |clients| {
@@ -169,6 +190,13 @@ fn inject(
             wait_for_failover(deployment)?;
             deployment.restart(primary)
         }
+        Fault::Terminate => {
+            deployment.servers[primary].process.signal(Signal::TERM);
+            deployment.servers[primary].process.try_wait()?;
+            wait_for_failover(deployment)?;
+            deployment.restart(primary)
+        }
+        Fault::HostLoss => deployment.power_cycle(primary, wait_for_failover),
         Fault::Stop => {
             deployment.servers[primary].process.signal(Signal::STOP);
             let result = wait_for_failover(deployment);

@@ -1,0 +1,253 @@
+//! `cargo systest failover/lossless`: how long a lossless shard stops writing, with default timeouts.
+//!
+//! Each fault is measured by clients on the servers' hosts, by one behind a proxy port and, in a
+//! cluster, by one of another shard. Disturbances that must not cause a failover are tried too.
+
+use super::clients::{self, Clients, Link};
+use super::deployment::{
+    Deployment, HASH_TAG, HOSTS, Layout, TEST_HOST, Timing, Topology, connect, eventually, query,
+};
+use super::faults::{self, Fault, WRITES};
+use crate::lan::Lan;
+use crate::options::Options;
+use crate::soak::rng::Rng;
+use anyhow::{Context, Result, ensure};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use testkit::connection::Address;
+use testkit::{Server, with_load};
+use wire::value::Value;
+
+const DEFAULT_LEASE_MS: u32 = 1000;
+const SHORT_LEASE_MS: u32 = 300;
+/// A key of the last shard of a cluster.
+const OTHER_KEY: &str = "a";
+/// The longest wait in another shard that can be due to scheduling alone, in seconds.
+const UNAFFECTED: f64 = 0.15;
+
+/// Runs the rows that match `--only`, and prints them.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let mut rng = Rng::new(options.seed);
+    let mut misses = Vec::new();
+    println!("{:<42}  rounds  median   worst  proxy: median   worst  errors  other shard", "fault");
+    for lease_ms in [DEFAULT_LEASE_MS, SHORT_LEASE_MS] {
+        for topology in [Topology::Cluster, Topology::Sentinel] {
+            let timing = Timing::Default { lease_ms };
+            let layout = Layout { topology, timing, lossless: true, tls: options.tls };
+            let lan = Lan::of(&HOSTS).context("creating network namespaces")?;
+            let mut deployment = Deployment::start(&lan, layout)?;
+            misses.extend(lan.inside(TEST_HOST, || {
+                let rows = |it: &mut _| run_rows(it, lease_ms, options, &mut rng);
+                let result = deployment.form().map(|()| &mut deployment).and_then(rows);
+                result.inspect_err(|_| println!("{}", deployment.diagnostics()))
+            })?);
+        }
+    }
+    ensure!(misses.is_empty(), "over the target: {}", misses.join("; "));
+    Ok(())
+}
+
+/// Returns the rows that have missed their target.
+fn run_rows(
+    deployment: &mut Deployment<'_>,
+    lease_ms: u32,
+    options: &Options,
+    rng: &mut Rng,
+) -> Result<Vec<String>> {
+    let prefix = format!("{}, {lease_ms} ms", deployment.layout.name());
+    let name =
+        |event: &str| Some(format!("{prefix}: {event}")).filter(|it| it.contains(&options.only));
+    let (mut misses, mut number) = (Vec::new(), 0);
+    for (fault, median, worst) in targets(lease_ms) {
+        let Some(name) = name(fault.name()) else { continue };
+        let mut row = Row::default();
+        for _ in 0..options.rounds {
+            number += 1;
+            row.measure(deployment, fault, number, rng).with_context(|| name.clone())?;
+        }
+        println!("{name:<42}  {}", row.cells());
+        if !row.meets(fault, median, worst) {
+            misses.push(name);
+        }
+    }
+    for disturbance in Disturbance::ALL {
+        let Some(name) = name(disturbance.name()) else { continue };
+        number += 1;
+        let failovers = disturbance.count_failovers(deployment, number);
+        let failovers = failovers.with_context(|| name.clone())?;
+        println!("{name:<42}  failovers: {failovers}");
+        if failovers > u64::from(disturbance == Disturbance::FlappingLink) {
+            misses.push(name);
+        }
+    }
+    Ok(misses)
+}
+
+/// The faults, with the limits of the median and the worst downtime in seconds.
+fn targets(lease_ms: u32) -> Vec<(Fault, f64, f64)> {
+    let silent = [Fault::HostLoss, Fault::Stop, Fault::Partition];
+    if lease_ms == SHORT_LEASE_MS {
+        return silent.map(|fault| (fault, 0.5, 0.9)).into();
+    }
+    let announced = [(Fault::Kill, 0.3, 0.6), (Fault::Terminate, 0.05, 0.3)];
+    announced.into_iter().chain(silent.map(|fault| (fault, 1.3, 1.6))).collect()
+}
+
+/// The rounds of one fault. Times are the longest wait of each round, in seconds.
+#[derive(Default)]
+struct Row {
+    direct: Vec<f64>,
+    proxied: Vec<f64>,
+    proxy_errors: usize,
+    other_shard: Option<Probe>,
+}
+
+impl Row {
+    fn measure(
+        &mut self,
+        deployment: &mut Deployment<'_>,
+        fault: Fault,
+        number: u32,
+        rng: &mut Rng,
+    ) -> Result<()> {
+        let primary = settle(deployment)?;
+        let (proxy, other) = (deployment.proxy_port(primary), deployment.other_shard());
+        let key = format!("{HASH_TAG}proxied");
+        let round = || faults::observe(deployment, fault, primary, number, rng);
+        let round = || with_load(|stop| Ok(Probe::run(proxy, &key, stop)), round);
+        let (other, (proxied, outcome)) =
+            with_load(|stop| Ok(other.map(|it| Probe::run(it, OTHER_KEY, stop))), round)?;
+        ensure!(outcome.is_clean(), "{outcome:?}");
+        self.direct.push(outcome.outage.as_secs_f64());
+        self.proxied.push(proxied.wait);
+        self.proxy_errors += proxied.errors;
+        if let Some(other) = other {
+            let all = self.other_shard.get_or_insert_default();
+            *all = Probe { wait: all.wait.max(other.wait), errors: all.errors + other.errors };
+        }
+        Ok(())
+    }
+
+    fn meets(&self, fault: Fault, median: f64, worst: f64) -> bool {
+        let is_quick =
+            |times: &[f64]| quantile(times, 0.5) <= median && quantile(times, 1.0) <= worst;
+        let is_planned = fault == Fault::Terminate;
+        // A proxy waits for a write that it has sent, so a short lease does not help it.
+        is_quick(if is_planned { &self.proxied } else { &self.direct })
+            && (!is_planned || self.proxy_errors == 0)
+            && self.other_shard.as_ref().is_none_or(|it| it.errors == 0 && it.wait <= UNAFFECTED)
+    }
+
+    fn cells(&self) -> String {
+        let times = |of: &[f64]| format!("{:>6.3}  {:>6.3}", quantile(of, 0.5), quantile(of, 1.0));
+        let (direct, proxied) = (times(&self.direct), times(&self.proxied));
+        let other =
+            self.other_shard.as_ref().map(|it| format!("{:.3}, {} errors", it.wait, it.errors));
+        let (rounds, errors, other) =
+            (self.direct.len(), self.proxy_errors, other.unwrap_or_default());
+        format!("{rounds:>6}  {direct}         {proxied}  {errors:>6}  {other}")
+    }
+}
+
+fn quantile(times: &[f64], share: f64) -> f64 {
+    let mut times = times.to_vec();
+    times.sort_by(f64::total_cmp);
+    times[((times.len() - 1) as f64 * share).round() as usize]
+}
+
+/// Waits until the next failure is a single one, and returns the primary's index.
+fn settle(deployment: &Deployment<'_>) -> Result<usize> {
+    let primary = deployment.settle()?;
+    for server in &deployment.servers {
+        eventually("the witnesses can replace the primary", || {
+            super::mode::expect(
+                &query(server, "INFO replication")?,
+                "lossless_witness_failover",
+                "1",
+            )
+        })?;
+    }
+    // A witness that has just returned does not count for a second.
+    sleep(Duration::from_millis(1200));
+    Ok(primary)
+}
+
+/// What a client has met that writes to one address.
+#[derive(Default)]
+struct Probe {
+    wait: f64,
+    errors: usize,
+}
+
+impl Probe {
+    fn run(address: Address, key: &str, stop: &AtomicBool) -> Self {
+        let (mut link, mut probe) = (Link::new(address, Duration::from_secs(10)), Probe::default());
+        let (command, mut served) = (format!("INCR {key}"), Instant::now());
+        while !stop.load(Relaxed) {
+            let reply = link.pipeline([&command]);
+            probe.wait = probe.wait.max(served.elapsed().as_secs_f64());
+            match reply {
+                Some([Value::Integer(_)]) => served = Instant::now(),
+                reply => probe.errors += usize::from(reply.is_some()),
+            }
+            sleep(Duration::from_millis(2));
+        }
+        probe
+    }
+}
+
+/// Something that a primary must outlast.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Disturbance {
+    LongCommand,
+    PartitionedReplica,
+    /// The primary's host is unplugged again and again, which may cause one failover.
+    FlappingLink,
+}
+
+impl Disturbance {
+    const ALL: [Self; 3] = [Self::LongCommand, Self::PartitionedReplica, Self::FlappingLink];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::LongCommand => "10 s command",
+            Self::PartitionedReplica => "partitioned replica",
+            Self::FlappingLink => "flapping link",
+        }
+    }
+
+    fn count_failovers(self, deployment: &Deployment<'_>, number: u32) -> Result<u64> {
+        let term = |index: usize| -> Result<u64> {
+            Ok(connect(&deployment.servers[index])?.info("lossless_term")?.parse()?)
+        };
+        let primary = settle(deployment)?;
+        let before = term(primary)?;
+        let addresses: Vec<_> = deployment.servers.iter().map(Server::address).collect();
+        let history = clients::during(deployment.lan, &addresses, number, |clients: &Clients| {
+            clients.wait_for_writes(WRITES)?;
+            self.inject(deployment, primary)?;
+            clients.wait_for_writes(WRITES)
+        })?;
+        let primary = deployment.settle()?;
+        let outcome = history.check(&deployment.servers[primary])?;
+        ensure!(outcome.is_clean(), "{outcome:?}");
+        Ok(term(primary)? - before)
+    }
+
+    fn inject(self, deployment: &Deployment<'_>, primary: usize) -> Result<()> {
+        let unplug = |index: usize, ms: u64| {
+            deployment.lan.unplug(HOSTS[index])?;
+            sleep(Duration::from_millis(ms));
+            deployment.lan.plug(HOSTS[index])
+        };
+        match self {
+            Self::LongCommand => query(&deployment.servers[primary], "DEBUG SLEEP 10").map(drop),
+            Self::PartitionedReplica => unplug((primary + 1) % deployment.servers.len(), 5000),
+            Self::FlappingLink => [300, 700, 1500].repeat(4).into_iter().try_for_each(|ms| {
+                sleep(Duration::from_millis(500));
+                unplug(primary, ms)
+            }),
+        }
+    }
+}
