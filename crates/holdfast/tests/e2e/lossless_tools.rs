@@ -10,7 +10,7 @@ use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 use std::fs;
 use testkit::client::{Client, show};
-use testkit::{Program, Server, ServerOptions, TestDir, ports, until};
+use testkit::{Program, Server, ServerOptions, TestDir, ports, until, wait_until};
 
 const ON: (i32, &str) = (0, "Lossless mode is on.");
 
@@ -210,6 +210,38 @@ fn a_cluster_stays_lossless_while_nodes_come_and_go() {
     assert_eq!(found, [(); 4].map(|()| first.clone()));
     assert_eq!(Client::connect(nodes.port + 4).info("lossless"), "off");
     assert_eq!(nodes.keys(&[0, 1, 2, 3]), 200);
+}
+
+#[test]
+fn a_busy_primary_is_kept_and_a_suspended_one_is_replaced_until_a_rebalance() {
+    let nodes = Nodes::cluster(Program::Holdfast, 4);
+    for (node, zone) in (0..).zip(["a", "b", "c", "b"]) {
+        let line = format!("CONFIG SET cluster-node-timeout 3600000 availability-zone {zone}");
+        assert_eq!(nodes.query(node, &line), "+OK");
+    }
+    lossless("enable", nodes.port, ON);
+    assert_eq!(nodes.query(0, "CONFIG SET lossless-lease 3000"), "+OK");
+    let add = format!("add-node {} {} --master-id {}", nodes.at(3), nodes.at(0), nodes.id(0));
+    nodes.expect(0, &add, "New node added correctly");
+    assert!(nodes.query(3, "CONFIG GET lossless-lease").contains("3000"));
+    let info = |node: usize, name| nodes.nodes[node].client().info(name);
+    wait_until("the replica is in sync", || info(0, "lossless_copies") == "2");
+    wait_until("the replica watches the lease", || info(3, "lossless_witness_failover") == "1");
+
+    let term = info(0, "lossless_term");
+    assert_eq!(["DEBUG SLEEP 5", "SET b 1"].map(|line| nodes.query(0, line)), ["+OK", "+OK"]);
+    assert_eq!(info(3, "lossless_term"), term);
+
+    nodes.nodes[0].process.signal(Signal::STOP);
+    wait_until("the replica writes", || nodes.query(3, "APPEND b 2") == ":2");
+    nodes.nodes[0].process.signal(Signal::CONT);
+    wait_until("the old primary is in sync", || info(3, "lossless_copies") == "2");
+    wait_until("it knows that", || info(0, "lossless_in_sync") == "1");
+
+    let rebalance = format!("rebalance --primaries {}", nodes.at(1));
+    nodes.expect(0, &rebalance, &format!("Failing over from {} to {}", nodes.at(3), nodes.at(0)));
+    assert_eq!(nodes.query(0, "GET b"), "12");
+    nodes.expect(0, &rebalance, "No failover needed");
 }
 
 #[test]

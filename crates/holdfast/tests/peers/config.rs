@@ -6,11 +6,12 @@ use testkit::client::{Client, items, show};
 use testkit::{Outcome, Program, Server, ServerOptions, TestDir, ports};
 
 /// The directives that only Holdfast has.
-const OWN: [&str; 10] = [
+const OWN: [&str; 11] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
     "lossless",
+    "lossless-lease",
     "lossless-witness-password",
     "lossless-witness-user",
     "lossless-witnesses",

@@ -240,14 +240,19 @@ fn no_replica_migrates_away_from_a_dead_primary() {
 #[test]
 pub(crate) fn a_candidate_applies_the_writes_received_during_its_election() {
     const PONG: u16 = 1;
+    const AUTH_REQUEST: u16 = 5;
     let mut rig = Rig::formed(15);
     let id = rig.id(0);
+    let drop_on = |rig: &mut Rig, servers: &[usize], packet_type| {
+        let filter = PacketFilter { packet_type, ..PacketFilter::default() };
+        servers.iter().for_each(|server| rig.send(*server, ToCluster::Filter(filter)));
+    };
     rig.run(Span::secs(3));
+    drop_on(&mut rig, &[1, 2], Some(AUTH_REQUEST));
     rig.cut(&[0]);
     rig.wait("a candidate", Span::secs(5), |rig| rig.logged(3, "Start of election") > 0);
     // The replica must not learn that its primary has a lease.
-    let filter = PacketFilter { packet_type: Some(PONG), ..PacketFilter::default() };
-    rig.send(3, ToCluster::Filter(filter));
+    drop_on(&mut rig, &[3], Some(PONG));
     rig.run(Span::millis(300));
     rig.world.heal_all();
     let end = |rig: &Rig| rig.streams.borrow()[&id].end;
@@ -256,6 +261,7 @@ pub(crate) fn a_candidate_applies_the_writes_received_during_its_election() {
         seen.frozen && end(rig) > seen.offset + 50
     };
     rig.wait("writes that it does not apply", Span::secs(2), behind);
+    drop_on(&mut rig, &[1, 2], None);
     rig.kill(0);
     rig.wait("takeover", Span::secs(1), |rig| rig.servers[3].seen.borrow().promotions > 0);
     assert!(rig.servers[3].seen.borrow().offset >= end(&rig), "writes are lost");

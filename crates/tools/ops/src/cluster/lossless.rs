@@ -16,6 +16,9 @@ use planner::{Address, Node, Topology, text};
 const DIRECTIVES: [&str; 4] =
     ["lossless-witness-user", "lossless-witness-password", "lossless-witnesses", "lossless"];
 
+/// The directive that is copied only if it has another value, as older nodes lack it.
+const DEFAULT_LEASE: (&str, &str) = ("lossless-lease", "1000");
+
 /// Directives and their values.
 pub(super) type Directives = Vec<(&'static str, String)>;
 
@@ -60,6 +63,7 @@ pub(super) fn directives_for(
     let directives: Option<Directives> = DIRECTIVES.into_iter().map(pair).collect();
     let mut directives = directives.ok_or_else(|| super::session::refused(&model, &reply))?;
     directives.retain(|(_, value)| !value.is_empty());
+    directives.extend(pair(DEFAULT_LEASE.0).filter(|(_, value)| value != DEFAULT_LEASE.1));
     Ok(directives)
 }
 

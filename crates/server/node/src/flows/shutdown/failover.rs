@@ -112,6 +112,9 @@ impl Node {
     /// futile, as when the whole deployment is stopping.
     fn has_no_successor(&mut self, until: Instant, now: Now, out: &mut Out) -> bool {
         let is_clustered = self.clustering.is_some();
+        if !is_clustered && !self.has_online_replica() {
+            return true;
+        }
         let has_begun = if is_clustered { self.pause.is_failover() } else { self.pause.is_on() };
         let is_ignored = !has_begun && now.mono + FAILOVER_TIMEOUT >= until + RESPONSE_TIMEOUT;
         let Some(exit) = self.shutdown.failing_over().filter(|_| is_ignored) else { return false };

@@ -14,6 +14,10 @@ const SETTLING: Span = Span::secs(15);
 
 /// Three hosts, each with a server and a witness, which is a Sentinel unless `is_plain`.
 fn three_hosts(seed: u64, is_plain: bool) -> Deployment {
+    start(seed, &lossless_shape(seed, is_plain))
+}
+
+fn lossless_shape(seed: u64, is_plain: bool) -> DeploymentSpec {
     let mut shape = DeploymentSpec {
         servers: 3,
         sentinels: 3,
@@ -29,7 +33,11 @@ fn three_hosts(seed: u64, is_plain: bool) -> Deployment {
     let spec = shape.lossless.as_mut().unwrap();
     (spec.witnesses, spec.leases_ms) = (vec![witnesses; 3], vec![0; 3]);
     (spec.from_start, spec.min_replicas) = (true, 0);
-    let mut site = Deployment::new(seed, &shape);
+    shape
+}
+
+fn start(seed: u64, shape: &DeploymentSpec) -> Deployment {
+    let mut site = Deployment::new(seed, shape);
     site.run(Span(SETTLING.0 + seed * 17_000_000)).unwrap();
     site
 }
@@ -117,11 +125,10 @@ fn terminate(site: &mut Deployment, programs: &[usize]) -> Span {
 }
 
 fn in_both_modes(test: fn(Deployment)) {
-    for (seed, mode) in [(0, "yes"), (1, "no"), (2, "yes"), (3, "no")] {
-        let mut site = three_hosts(seed, false);
-        site.request(0, &format!("CONFIG SET lossless {mode}")).unwrap();
-        site.run(Span::secs(2)).unwrap();
-        test(site);
+    for seed in 0..4 {
+        let mut shape = lossless_shape(seed, false);
+        shape.lossless.take_if(|_| seed % 2 == 1);
+        test(start(seed, &shape));
     }
 }
 
@@ -138,8 +145,9 @@ fn a_primary_that_stops_with_its_sentinel_is_replaced_first() {
 }
 
 #[test]
-fn stopping_everything_at_once_takes_about_a_second() {
+fn stopping_everything_at_once_causes_no_wait() {
     in_both_modes(|mut site| {
-        assert!(terminate(&mut site, &[0, 1, 2, 3, 4, 5]) < Span::millis(1500))
+        let time = terminate(&mut site, &[0, 1, 2, 3, 4, 5]);
+        assert!(time < Span::millis(500), "{time:?}");
     });
 }
