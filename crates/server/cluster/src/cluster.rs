@@ -241,9 +241,8 @@ impl Cluster {
                 witnessed_until,
             } => {
                 self.data.record_report(now, offset, data_age_ms);
-                self.data.record_link(now, linked);
                 (self.data.lossless, self.data.witnessed_until) = (lossless, witnessed_until);
-                self.state_reported(now, loading, out);
+                self.state_reported(now, linked, loading, out);
             }
             ToCluster::Elected { primary, cause } => self.elected_by_witnesses(now, primary, cause),
             ToCluster::NotElected { reason } => {
@@ -287,7 +286,8 @@ impl Cluster {
         }
     }
 
-    fn state_reported(&mut self, now: Now, loading: bool, out: &mut Out) {
+    fn state_reported(&mut self, now: Now, linked: bool, loading: bool, out: &mut Out) {
+        self.data.record_link(now, linked);
         self.members.me_mut().status.is_lossless = self.data.lossless != Lossless::Off;
         self.set_loading(now, loading, out);
         self.members.me_mut().data.offset = self.data.offset;

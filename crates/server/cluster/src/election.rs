@@ -434,6 +434,14 @@ impl Election {
         was_counting
     }
 
+    /// Another replica has won this epoch. A manual failover, during which clients wait, continues
+    /// with the next one at once.
+    pub(crate) fn on_winner(&mut self, epoch: u64, now: Instant) {
+        if self.trigger == Trigger::Operator && self.epoch == epoch {
+            self.restart(now);
+        }
+    }
+
     /// Abandons this attempt. The next one uses a new epoch.
     fn abandon_attempt(&mut self, cx: &mut Candidacy<'_>) {
         self.thaw(cx);

@@ -74,6 +74,9 @@ impl Cluster {
                 false => self.slot_moved(now),
             }
         }
+        if is_failover {
+            self.election.on_winner(claim.epoch, now.mono);
+        }
         if outcome.needs_epoch {
             self.rules.assert(Rule::WitnessLease, || !self.may_be_deposed(now));
             self.rules.mark(Mark::Outbid);

@@ -215,8 +215,8 @@ impl Grantor {
         }
     }
 
-    /// Witnesses have elected `new`. Its predecessor needs their lease to serve, which has ended, so
-    /// this node's grants to it no longer matter.
+    /// Witnesses have elected `new`. Its predecessor needs their lease to serve, which has ended,
+    /// so this node's grants to it no longer matter.
     pub(crate) fn on_fenced(&mut self, new: MemberKey) {
         self.waits.entry(new).and_modify(|wait| wait.until = None);
     }

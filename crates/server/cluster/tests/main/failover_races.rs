@@ -278,6 +278,19 @@ fn a_replication_link_that_never_closes_is_waited_for_only_once() {
     rig.wait("takeover", Span::millis(2 * TIMEOUT + 1000), |rig| rig.writer(0) == Some(3));
 }
 
+/// Both replicas choose the same epoch, as when a host with two primaries shuts down.
+#[test]
+fn concurrent_manual_failovers_do_not_wait_for_a_timeout() {
+    for seed in 0..20 {
+        let mut rig = Rig::formed(seed);
+        rig.run(Span::secs(1));
+        [3, 4].into_iter().for_each(|replica| rig.command(replica, &["FAILOVER"]));
+        rig.wait("two failovers", Span::millis(300), |rig| {
+            !rig.is_replica(3) && !rig.is_replica(4)
+        });
+    }
+}
+
 /// The old primary's packet may arrive before the new primary's. No slot may be uncovered in
 /// between.
 #[test]

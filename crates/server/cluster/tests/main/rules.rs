@@ -300,8 +300,8 @@ fn with_outdated_source() -> Rig {
     rig
 }
 
-/// The target still has its write lease, but a new epoch would outbid the replica that the witnesses
-/// may have elected.
+/// The target still has its write lease, but a new epoch would outbid the replica that the
+/// witnesses may have elected.
 fn a_deposed_target_sees_a_later_epoch_of_its_source() {
     let mut rig = with_outdated_source();
     rig.servers[1].seen.borrow_mut().lossless = Lossless::InSync;
