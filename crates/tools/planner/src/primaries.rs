@@ -1,8 +1,8 @@
 //! `rebalance --primaries`: the manual failovers that spread the primaries over zones and hosts.
 //!
-//! A chain of failovers, each of which moves a primary to the host that the next one relieves, takes
-//! one primary from its first host to its last. The plan applies such chains while one improves the
-//! spread, which ends at an optimum because the costs are convex.
+//! A chain of failovers, each of which moves a primary to the host that the next one relieves,
+//! takes one primary from its first host to its last. The plan applies such chains while one
+//! improves the spread, which ends at an optimum because the costs are convex.
 
 use crate::{Node, Topology};
 use std::collections::{BTreeMap, VecDeque};

@@ -35,7 +35,8 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
         }
     }
     let one = |it: &Failover<'_>| json!({ "from": it.from.id, "to": it.to.id });
-    cx.result(|| json!({ "simulated": simulated, "failovers": failovers.iter().map(one).collect::<Value>() }));
+    let failovers: Value = failovers.iter().map(one).collect();
+    cx.result(|| json!({ "simulated": simulated, "failovers": failovers }));
     Ok(true)
 }
 

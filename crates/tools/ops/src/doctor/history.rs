@@ -62,9 +62,12 @@ pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
         found
     };
     let mut promotions = newest("promoted");
-    let mut failovers = Vec::new();
-    for (_, led) in newest("failover") {
+    let mut failovers: Vec<Failover> = Vec::new();
+    for (_, led) in newest("failover").into_iter().rev() {
         let mut failover = read(deployment, led);
+        if failovers.iter().any(|earlier| failover.repeats(earlier)) {
+            continue;
+        }
         if let Some(promotion) = take_promotion(deployment, &mut promotions, &failover) {
             // The Sentinels have only followed the operator's decision.
             if let cause @ Some("lossless-takeover") = promotion.1.text("cause") {
@@ -150,6 +153,15 @@ fn take_promotion<'d>(
 }
 
 impl Failover {
+    /// Every Sentinel that adopts the witnesses' choice records the same failover.
+    fn repeats(&self, earlier: &Failover) -> bool {
+        self.epoch == earlier.epoch
+            && self.shard == earlier.shard
+            && (&self.old_primary, &self.new_primary)
+                == (&earlier.old_primary, &earlier.new_primary)
+            && self.votes.is_none()
+    }
+
     fn set_loss(&mut self, deployment: &Deployment, (node, promotion): Event<'_>) {
         self.is_lossless = promotion.text("in-sync") == Some("yes");
         self.discarded = loss::of(deployment, node, promotion).filter(|_| !self.is_lossless);
@@ -254,6 +266,18 @@ mod tests {
             .event("s:1", led);
         let failover = failovers(&fixture.assemble("s:1")).remove(0);
         assert!(failover.explanation().contains("LOSSLESS TAKEOVER") && failover.votes.is_none());
+    }
+
+    #[test]
+    fn a_failover_that_two_sentinels_have_adopted_is_listed_once() {
+        let adopted = |time| format!("event=failover time={time} new-primary=b:1 epoch=1");
+        let fixture = pair()
+            .sentinel("s:1", "b:1", &["a:1", "c:1"], &[], 1)
+            .event("b:1", &format!("{PROMOTED} in-sync=yes"))
+            .event("s:1", &adopted(9100))
+            .event("s:1", &adopted(9102));
+        let [only] = &failovers(&fixture.assemble("s:1"))[..] else { panic!() };
+        assert!(only.is_lossless && only.time == 9100);
     }
 
     #[test]
