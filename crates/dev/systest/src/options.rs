@@ -32,7 +32,7 @@ pub(crate) struct Options {
     /// latency/full-sync: the server that has a core to itself, and must meet the target
     #[arg(long, value_enum, default_value = "primary")]
     pub(crate) measured: Measured,
-    /// durability/lossless, failover/lossless: use TLS on every link; failover/cluster: also ACL users
+    /// */lossless: use TLS on every link; failover/cluster: also ACL users
     #[arg(long)]
     pub(crate) tls: bool,
     /// failover/cluster, failover/sentinel: run Holdfast in lossless mode

@@ -214,11 +214,14 @@ fn a_cluster_stays_lossless_while_nodes_come_and_go() {
 
 #[test]
 fn a_busy_primary_is_kept_and_a_suspended_one_is_replaced_until_a_rebalance() {
-    let nodes = Nodes::cluster(Program::Holdfast, 4);
-    for (node, zone) in (0..).zip(["a", "b", "c", "b"]) {
-        let line = format!("CONFIG SET cluster-node-timeout 3600000 availability-zone {zone}");
-        assert_eq!(nodes.query(node, &line), "+OK");
-    }
+    let port = ports::reserve_range(4);
+    let start = |(port, zone)| {
+        let options = ServerOptions::new(Program::Holdfast).port(port).cluster_node(3_600_000);
+        options.args(&["--enable-debug-command", "yes", "--availability-zone", zone]).start()
+    };
+    let nodes = Nodes { port, nodes: (port..).zip(["a", "b", "c", "b"]).map(start).collect() };
+    let primaries = [0, 1, 2].map(|it| nodes.at(it)).join(" ");
+    nodes.expect(0, &format!("create --yes {primaries}"), "All 16384 slots covered");
     lossless("enable", nodes.port, ON);
     assert_eq!(nodes.query(0, "CONFIG SET lossless-lease 3000"), "+OK");
     let add = format!("add-node {} {} --master-id {}", nodes.at(3), nodes.at(0), nodes.id(0));

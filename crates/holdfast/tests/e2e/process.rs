@@ -133,6 +133,20 @@ fn the_log_respects_loglevel() {
 }
 
 #[test]
+fn a_replica_that_is_shutting_down_refuses_a_failover() {
+    let (primary, replica) = (Server::with(&["--enable-debug-command", "yes"]), Server::start());
+    assert_eq!(primary.client().line("DEBUG POPULATE 1000"), "+OK");
+    crate::support::replication::replicate_from(&replica, primary.port);
+    let mut client = replica.client();
+    client.ok("CONFIG SET rdb-key-save-delay 100000 shutdown-on-sigterm save");
+    replica.process.signal(Signal::TERM);
+    replica.dir.wait_for_log("Saving the final RDB snapshot");
+    let reply =
+        client.line(&format!("PSYNC {} 1 FAILOVER", primary.client().info("master_replid")));
+    assert_eq!(reply, "-ERR PSYNC FAILOVER refused: this node is shutting down.");
+}
+
+#[test]
 fn a_forced_exit_does_not_wait_for_the_save() {
     let mut server = Server::with(&["--enable-debug-command", "yes"]);
     let mut client = server.client();

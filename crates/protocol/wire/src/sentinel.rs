@@ -10,7 +10,7 @@ pub const SHUTDOWN_NOTICE: &str = "shutdown";
 /// Published in the same way by a server that the witnesses have just elected.
 pub const ELECTION_NOTICE: &str = "elected";
 
-/// Published in the same way by a server that has joined or left a lossless shard or its in-sync set.
+/// Published in the same way when a server joins or leaves a lossless shard or its in-sync set.
 pub const STANDING_NOTICE: &str = "lossless";
 
 /// The argument of a PING on the connection that is subscribed to [`HELLO_CHANNEL`]: this Sentinel

@@ -50,7 +50,7 @@ pub enum Role<'f> {
         is_linked: bool,
         /// The primary has lost its copy, and the configuration lets this replica replace it.
         is_invited: bool,
-        /// It replaces its primary when the lease lapses, without waiting for a cluster or Sentinels.
+        /// It replaces its primary when the lease lapses, ahead of a cluster or Sentinels.
         watches_lease: bool,
     },
 }

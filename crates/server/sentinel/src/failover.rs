@@ -169,7 +169,10 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
         let info = &server.info;
         // A replica that reports the primary role may have diverged from the others.
         let strayed = server.role == Role::Primary;
-        let last_resort = (info.diverged, strayed);
+        // A running primary's FAILOVER needs a replica of its own that responds.
+        let is_silent = group.failover.as_ref().is_some_and(|it| server.refreshed < Some(it.began));
+        let is_detached = is_silent || !server.replicates_from(&group.primary.address);
+        let last_resort = (down.is_none() && is_detached, info.diverged, strayed);
         (
             // One that the witnesses have already elected, or at least one that they can elect.
             Reverse(info.lossless.map(|it| it.is_serving)),

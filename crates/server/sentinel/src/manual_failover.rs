@@ -52,8 +52,8 @@ impl Group {
         self.failover.as_ref().is_some_and(is_manual) && self.primary.sdown.now.is_none()
     }
 
-    /// Has a replica that FAILOVER or the witnesses promoted save its role. It would otherwise restart as a replica
-    /// of the old primary, which is its own replica by then.
+    /// Has a replica that FAILOVER or the witnesses promoted save its role. It would otherwise
+    /// restart as a replica of the old primary, which is its own replica by then.
     pub(crate) fn persist_promotion(&mut self, out: &mut Out) {
         let Some(failover) = self.failover.as_ref().filter(|it| it.forced || it.is_adopted) else {
             return;

@@ -107,6 +107,10 @@ impl Node {
         if !self.stream.is_synced() || !id.eq_ignore_ascii_case(own_id.as_str()) {
             return Err("ERR PSYNC FAILOVER replid must match my replid.");
         }
+        // It would exit before its new role is saved, and both servers would restart as replicas.
+        if self.shutdown.is_in_progress() {
+            return Err("ERR PSYNC FAILOVER refused: this node is shutting down.");
+        }
         if self.needs_election() {
             // A primary returns its role by itself, and must keep it if this node could not serve.
             if self.lossless.cannot_save() || self.files.aof().write_error().is_some() {

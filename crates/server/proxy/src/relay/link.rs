@@ -172,7 +172,7 @@ pub(crate) struct Link {
     pub(crate) unsent: usize,
     /// When data was last received.
     pub(crate) last_received: Instant,
-    /// A reply is overdue. Later requests are held, so that they can be retried if the server is lost.
+    /// A reply is overdue. Later requests are held, so that another server can get them.
     pub(crate) is_stalled: bool,
     /// It has delivered a reply, so later replies may take the fast path.
     pub(crate) proven: bool,

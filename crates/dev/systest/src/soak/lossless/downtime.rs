@@ -1,4 +1,4 @@
-//! `cargo systest failover/lossless`: how long a lossless shard stops writing, with default timeouts.
+//! `cargo systest failover/lossless`: a lossless shard's downtime, with default timeouts.
 //!
 //! Each fault is measured by clients on the servers' hosts, by one behind a proxy port and, in a
 //! cluster, by one of another shard. Disturbances that must not cause a failover are tried too.

@@ -169,7 +169,8 @@ impl Node {
     }
 
     /// Moves a direct replica to the shard's new primary, unless a cluster does that or the
-    /// Sentinels may not know of it. It would otherwise be chained or disconnected, and could not be in sync.
+    /// Sentinels may not know of it. It would otherwise be chained or disconnected, and could
+    /// not be in sync.
     pub(super) fn follow_elected_primary(&mut self, now: Now, out: &mut Out) {
         let is_idle = self.lossless.protocol().electing().is_none() && !self.failover.is_on();
         if self.clustering.is_some() || !self.role.is_replica() || !is_idle {

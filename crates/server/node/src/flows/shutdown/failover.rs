@@ -26,7 +26,7 @@ impl Node {
         }
     }
 
-    /// Asks another replica or Sentinel for a manual failover. Returns whether there was one to ask.
+    /// Asks another replica or Sentinel for a manual failover. Returns whether there was one.
     pub(super) fn request_takeover(
         &mut self,
         exit: ShutdownOptions,
@@ -62,7 +62,7 @@ impl Node {
         true
     }
 
-    /// The start of a Sentinel's ID. One on this host is asked last, because it may be stopping too.
+    /// The start of a Sentinel's ID. One on this host is asked last, as it may be stopping too.
     fn next_sentinel(&self) -> Option<String> {
         let is_on_this_host = |it: &&Session| match it.peer {
             Peer::Tcp { remote, local } => remote.ip() == local.ip(),
@@ -112,14 +112,15 @@ impl Node {
     /// futile, as when the whole deployment is stopping.
     fn has_no_successor(&mut self, until: Instant, now: Now, out: &mut Out) -> bool {
         let is_clustered = self.clustering.is_some();
-        if !is_clustered && !self.has_online_replica() {
+        let is_overdue = now.mono + FAILOVER_TIMEOUT >= until + RESPONSE_TIMEOUT;
+        // A cluster replica disconnects before it announces its promotion.
+        if !self.has_online_replica() && (is_overdue || !is_clustered) {
             return true;
         }
         let has_begun = if is_clustered { self.pause.is_failover() } else { self.pause.is_on() };
-        let is_ignored = !has_begun && now.mono + FAILOVER_TIMEOUT >= until + RESPONSE_TIMEOUT;
+        let is_ignored = is_overdue && !has_begun;
         let Some(exit) = self.shutdown.failing_over().filter(|_| is_ignored) else { return false };
         // A cluster replica waits for its disk before it begins.
-        let may_be_late = is_clustered && self.has_online_replica();
-        !self.request_takeover(exit, now, out) && !may_be_late
+        !self.request_takeover(exit, now, out) && !is_clustered
     }
 }

@@ -109,10 +109,10 @@ fn without_sentinels_no_replica_takes_over() {
     assert_eq!([1, 2].map(|it| site.programs[it].field("role")), [Some("slave"); 2]);
 }
 
-/// Sends SIGTERM to these programs, with `shutdown-on-sigterm failover`. Returns the time until all
-/// have exited.
+/// Sends SIGTERM to these programs, the primary with `shutdown-on-sigterm failover`. Returns the
+/// time until all have exited.
 fn terminate(site: &mut Deployment, programs: &[usize]) -> Span {
-    (0..3).for_each(|it| _ = site.request(it, "CONFIG SET shutdown-on-sigterm failover").unwrap());
+    site.request(0, "CONFIG SET shutdown-on-sigterm failover").unwrap();
     let (since, processes) =
         (site.world.time(), programs.iter().map(|it| site.programs[*it].process));
     let processes: Vec<_> = processes.collect();
@@ -141,6 +141,31 @@ fn a_primary_that_stops_with_its_sentinel_is_replaced_first() {
         assert_eq!(site.programs[5].reported_primary(), Some(successor));
         let saved = site.world.file(site.programs[0].host, programs::SERVER_FILE).unwrap();
         assert!(String::from_utf8_lossy(saved).contains(&format!("replicaof {}", ip(successor))));
+    });
+}
+
+#[test]
+fn a_stopping_primary_is_not_given_a_chained_replica() {
+    in_both_modes(|mut site| {
+        site.request(1, "CONFIG SET replica-priority 10").unwrap();
+        site.request(1, &format!("REPLICAOF {} {PORT}", ip(2))).unwrap();
+        site.run(Span::secs(2)).unwrap();
+        assert!(terminate(&mut site, &[0]) < Span::secs(1));
+        site.run(Span::secs(1)).unwrap();
+        assert_eq!(site.programs[3].reported_primary(), Some(2));
+    });
+}
+
+#[test]
+fn a_stopping_primary_is_not_given_a_silent_replica() {
+    in_both_modes(|mut site| {
+        site.request(1, "CONFIG SET replica-priority 10").unwrap();
+        site.run(SETTLING).unwrap();
+        site.pause(1);
+        site.run(Span::secs(2)).unwrap();
+        assert!(terminate(&mut site, &[0]) < Span::secs(1));
+        site.run(Span::secs(1)).unwrap();
+        assert_eq!(site.programs[3].reported_primary(), Some(2));
     });
 }
 
