@@ -145,7 +145,7 @@ fn join(redis: &Redis, ours: u16, transport: Transport, expected: impl Fn(&Topol
             log: Box::new(log),
             mailboxes: post,
             address: SELF,
-            dir: place,
+            dir: Some(place),
             ..Options::default()
         };
         load_certificates(&options.tls);
