@@ -53,7 +53,7 @@ const LONG_RUNS: &[Row] = &[
     ("failover/cluster", 3, mixed::failovers,
         "downtime when a cluster loses primaries or a host"),
     ("failover/lossless", 50, lossless::downtime::run,
-        "downtime of lossless shards with default timeouts (needs root, 1 h)"),
+        "downtime of lossless shards with default timeouts (needs root, 45 min)"),
     ("failover/sentinel", 20, sentinels::run,
         "downtime and lost writes under Sentinels, compared with Redis (17 min)"),
     ("failover/sentinel-layouts", 3, layouts::run,

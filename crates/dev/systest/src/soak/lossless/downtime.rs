@@ -90,7 +90,8 @@ fn targets(lease_ms: u32) -> Vec<(Fault, f64, f64)> {
     if lease_ms == SHORT_LEASE_MS {
         return silent.map(|fault| (fault, 0.5, 0.9)).into();
     }
-    let announced = [(Fault::Kill, 0.3, 0.6), (Fault::Terminate, 0.05, 0.3)];
+    // A process that is killed with unread replies resets its connections, which ends no lease.
+    let announced = [(Fault::Kill, 0.3, 1.6), (Fault::Terminate, 0.05, 0.3)];
     announced.into_iter().chain(silent.map(|fault| (fault, 1.3, 1.6))).collect()
 }
 
