@@ -38,14 +38,15 @@ impl Deployment {
         let mut rng = SimRng::new(seed ^ 0x6c69_7374_656e);
         let (servers, raisers) = (self.servers.len(), self.clients.len());
         for home in 0..servers {
-            let wish = (0..PLAIN_CHANNELS).map(|tag| Channel { sharded: false, tag }).collect();
-            let subscriber = Subscriber::new(home, Some(home), wish, servers, &mut rng, &record);
+            let channels = (0..PLAIN_CHANNELS).map(|tag| Channel { sharded: false, tag }).collect();
+            let subscriber =
+                Subscriber::new(home, Some(home), channels, servers, &mut rng, &record);
             self.start_client(home, subscriber);
         }
         for number in servers..servers + SHARD_SUBSCRIBERS {
             let tag = rng.between(0, TAGS as u64) as usize;
-            let wish = vec![Channel { sharded: true, tag }];
-            let subscriber = Subscriber::new(number, None, wish, servers, &mut rng, &record);
+            let channels = vec![Channel { sharded: true, tag }];
+            let subscriber = Subscriber::new(number, None, channels, servers, &mut rng, &record);
             self.start_client(number, subscriber);
         }
         for number in 0..PUBLISHERS {

@@ -137,7 +137,7 @@ fn play(
     }
     let began = Instant::now();
     let (mut said, mut back) = (String::new(), false);
-    let mended = try_wait_until("fix mends it", || {
+    let repaired = try_wait_until("fix has repaired it", || {
         // `fix` refuses to start while an unreachable primary may still be failed over.
         let output = self::tool(cluster, survivor, &["fix", "--yes"])?.wait_with_output()?;
         said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -149,7 +149,7 @@ fn play(
         }
         Ok(output.status.success() && (back || killed.is_none()))
     });
-    mended.with_context(|| said)?;
+    repaired.with_context(|| said)?;
     let took = began.elapsed();
     cluster.settle()?;
     Ok((open, took))

@@ -69,9 +69,9 @@ impl Node {
             Peer::Unix { .. } => true,
         };
         let id = |it: &Session| it.label.name.split('-').nth(1).map(String::from);
-        let unasked =
+        let remaining =
             self.sentinels().filter(|it| id(it).is_some_and(|it| !self.shutdown.has_asked(&it)));
-        unasked.min_by_key(is_on_this_host).and_then(id).filter(|_| self.has_online_replica())
+        remaining.min_by_key(is_on_this_host).and_then(id).filter(|_| self.has_online_replica())
     }
 
     fn has_online_replica(&self) -> bool {

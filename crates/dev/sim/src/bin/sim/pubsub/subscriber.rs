@@ -36,7 +36,7 @@ impl Subscriber {
     pub(super) fn new(
         number: usize,
         home: Option<usize>,
-        wish: Vec<Channel>,
+        channels: Vec<Channel>,
         servers: usize,
         random: &mut SimRng,
         record: &Rc<RefCell<PubSubRecord>>,
@@ -46,7 +46,7 @@ impl Subscriber {
             number,
             home,
             redirect: None,
-            channels: wish,
+            channels,
             servers,
             resp3: random.one_in(2),
             unsubscribing: false,
