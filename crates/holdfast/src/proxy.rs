@@ -215,6 +215,7 @@ pub(crate) fn at_signal(
 fn run_sentinel_proxy(options: &Options, tls: ProxyTls, post: Mailboxes) -> Result<i32, String> {
     let bind = options.bind.iter().map(|address| bound(address)).collect::<Result<_, _>>()?;
     let setup = proxy::Setup {
+        moves_clients: false,
         bind,
         backlog: 511,
         source: None,

@@ -48,6 +48,7 @@ pub(crate) fn run(
         metrics_port::start(Program::Server, address, (post.clone(), forwarding::SENTINEL));
     let _metrics = metrics.inspect_err(|why| log(Level::Warning, why))?;
     let forwarder = proxy::Setup {
+        moves_clients: true,
         bind,
         backlog: server_config.backlog,
         source: server_config.source,

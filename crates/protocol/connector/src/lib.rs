@@ -14,4 +14,4 @@ mod route;
 
 pub use connect::{ConnectAttempt, Target};
 pub use protocol::{Credentials, LineTooLong, line};
-pub use route::{ProxyTransport, Route, SlotMap};
+pub use route::{HoldRoute, ProxyTransport, Route, SlotMap};

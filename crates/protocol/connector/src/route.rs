@@ -15,6 +15,10 @@ pub struct Route {
     pub target: Target,
 }
 
+/// Tells the proxy that the server of the named route is about to be replaced, without any loss.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HoldRoute(pub String);
+
 /// How a node's own proxy uses TLS: a message to the proxy in the same process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProxyTransport {

@@ -1,6 +1,7 @@
 //! Finds reply boundaries without decoding, for code that only forwards replies.
 
 use crate::{ProtocolError, number};
+use alloc::vec::Vec;
 
 /// Maximum line length. It is large because errors and scripts' status replies are single lines.
 const LINE_MAX: usize = 64 << 20;
@@ -49,6 +50,51 @@ impl ReplyScanner {
     }
 }
 
+/// Finds the ends of requests or replies in a stream whose earlier bytes are gone.
+#[derive(Clone, Debug, Default)]
+pub struct StreamScanner {
+    /// How many elements are still to begin.
+    left: u64,
+    /// How many bytes of the last element are still to come.
+    body: usize,
+    /// The start of an incomplete line.
+    line: Vec<u8>,
+}
+
+impl StreamScanner {
+    /// Whether the next byte begins a value.
+    pub fn is_idle(&self) -> bool {
+        self.left == 0 && self.body == 0
+    }
+
+    /// Returns how many of the next `bytes` complete a value, or `None` if that needs more.
+    pub fn advance(&mut self, bytes: &[u8]) -> Result<Option<usize>, ProtocolError> {
+        // Only the lines with a number matter, and none of them is longer.
+        const KEPT: usize = 32;
+        self.left += u64::from(self.is_idle());
+        let mut at = 0;
+        loop {
+            let skipped = self.body.min(bytes.len() - at);
+            (at, self.body) = (at + skipped, self.body - skipped);
+            if self.body > 0 || self.left == 0 {
+                return Ok(self.is_idle().then_some(at));
+            }
+            let end = memchr::memchr(b'\n', &bytes[at..]);
+            let mut line = &bytes[at..end.map_or(bytes.len(), |end| at + end)];
+            if end.is_none() || !self.line.is_empty() {
+                self.line.extend(line.iter().take(KEPT - self.line.len()));
+                line = &self.line;
+            }
+            let Some(end) = end else { return Ok(None) };
+            let (kind, text) = line.split_first().ok_or(ProtocolError::InvalidReply)?;
+            let (elements, body) = following(*kind, text.strip_suffix(b"\r").unwrap_or(text))?;
+            self.left = (self.left - 1).checked_add(elements).ok_or(ProtocolError::InvalidReply)?;
+            (at, self.body) = (at + end + 1, body);
+            self.line.clear();
+        }
+    }
+}
+
 /// How many elements, and how many bytes, follow the first line of an element.
 #[inline]
 fn following(kind: u8, line: &[u8]) -> Result<(u64, usize), ProtocolError> {
@@ -69,7 +115,6 @@ fn following(kind: u8, line: &[u8]) -> Result<(u64, usize), ProtocolError> {
 mod tests {
     use super::*;
     use crate::value;
-    use alloc::vec::Vec;
     use proptest::prelude::*;
 
     const REPLIES: [&[u8]; 12] = [
@@ -104,6 +149,15 @@ mod tests {
                     start += len;
                 }
             }
+            let (mut stream, mut at, mut lengths) = (StreamScanner::default(), 0, alloc::vec![0]);
+            while at < bytes.len() {
+                let piece = &bytes[at..(at + step).min(bytes.len())];
+                let end = stream.advance(piece).expect("replies");
+                at += end.unwrap_or(piece.len());
+                lengths.extend(end.map(|_| at));
+            }
+            let lengths = lengths.windows(2).map(|ends| ends[1] - ends[0]);
+            prop_assert!(lengths.eq(which.iter().map(|i| REPLIES[*i].len())));
         }
     }
 

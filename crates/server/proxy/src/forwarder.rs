@@ -1,8 +1,12 @@
 //! The TCP forwarder: connects each client to the current primary and copies bytes both ways.
+//!
+//! When the primary changes, its clients are disconnected. If the change was announced, their
+//! requests wait instead, and those that [can be moved](ClientState) continue on the new primary.
 
-use crate::pairs::Pairs;
+use crate::client_state::{ClientState, Disconnect};
+use crate::pairs::{Client, Pairs};
 use crate::ports::Ports;
-use connector::{ConnectAttempt, Route, Target};
+use connector::{ConnectAttempt, HoldRoute, Route, Target};
 use core::net::IpAddr;
 use machine::{
     Action, ConnId, Detail, Event, Instant, Level, Machine, Now, Out, Peer, Span, Status, Token,
@@ -20,16 +24,16 @@ pub struct Setup {
     pub source: Option<IpAddr>,
     /// Maximum number of concurrent clients.
     pub clients: usize,
+    /// It may be sent [`HoldRoute`], and so has to follow the state of its clients.
+    pub moves_clients: bool,
 }
 
 /// A client whose server has not been reached yet.
 struct WaitingClient {
-    route: String,
+    client: Box<Client>,
     since: Instant,
     next: Instant,
     reach: Option<ConnectAttempt>,
-    /// For a remote client: the address of this host that it connected to.
-    entry: Option<IpAddr>,
     /// The server's name has turned out to be a loopback address.
     over_loopback: bool,
 }
@@ -39,6 +43,9 @@ pub struct Forwarder {
     ports: Ports,
     source: Option<IpAddr>,
     max_clients: usize,
+    moves_clients: bool,
+    /// The routes whose requests wait for a new target, and until when.
+    holds: BTreeMap<String, Instant>,
     waiting: BTreeMap<ConnId, WaitingClient>,
     /// The waiting clients, ordered by their next retry or timeout.
     due: BTreeSet<(Instant, ConnId)>,
@@ -50,6 +57,8 @@ pub struct Forwarder {
 
 /// How long a client waits for a server; long enough for a failover.
 const CONNECT_TIMEOUT: Span = Span::secs(5);
+/// How long requests wait for an announced failover.
+const HOLD_TIME: Span = Span::secs(1);
 /// Delay between connection attempts.
 const RETRY_DELAY: Span = Span::millis(50);
 /// Reading from one end pauses while more than this many bytes are queued for the other.
@@ -70,7 +79,7 @@ impl WaitingClient {
     /// the source address, so a remote client must not reach it from a loopback address.
     fn source(&self, target: &Target, configured: Option<IpAddr>) -> Option<IpAddr> {
         let over_loopback = self.over_loopback || target.host.parse().is_ok_and(is_loopback);
-        self.entry.filter(|_| over_loopback).or(configured)
+        self.client.entry.filter(|_| over_loopback).or(configured)
     }
 }
 
@@ -81,6 +90,8 @@ impl Forwarder {
             ports: Ports::new(setup.bind, setup.backlog),
             source: setup.source,
             max_clients: setup.clients,
+            moves_clients: setup.moves_clients,
+            holds: BTreeMap::new(),
             waiting: BTreeMap::new(),
             due: BTreeSet::new(),
             pairs: Pairs::default(),
@@ -89,21 +100,37 @@ impl Forwarder {
         }
     }
 
-    /// Applies a route. If its target changed, disconnects the clients of the old target.
+    /// Applies a route. If its target changed, moves or disconnects the clients of the old target.
     fn change(&mut self, route: Route, now: Instant, out: &mut Out) {
         let name = route.name.clone();
         if !self.ports.change(route, out) {
             return;
         }
-        for (client, server) in self.pairs.of(&name) {
-            self.pairs.remove(client);
-            out.close(server);
-            out.close_after_flush(client);
+        for conn in self.pairs.of(&name) {
+            self.pairs.other(conn).into_iter().for_each(|server| out.close(server));
+            self.detach(conn, now, out);
         }
-        let waiting = self.waiting.iter().filter(|(_, waiting)| waiting.route == name);
+        self.holds.remove(&name);
+        let waiting = self.waiting.iter().filter(|(_, waiting)| waiting.client.route == name);
         for conn in waiting.map(|(conn, _)| *conn).collect::<Vec<ConnId>>() {
             self.connect(conn, now, out);
         }
+    }
+
+    /// Takes a client from its server. It waits for the next one if it can be moved there.
+    fn detach(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
+        let client = self.pairs.remove(conn).filter(|end| !end.finished).and_then(|end| end.client);
+        match client.filter(|it| self.holds.contains_key(&it.route) && it.state.can_move()) {
+            Some(client) => self.wait(conn, client, now, out),
+            None => out.close_after_flush(conn),
+        }
+    }
+
+    fn wait(&mut self, conn: ConnId, client: Box<Client>, now: Instant, out: &mut Out) {
+        let waiting =
+            WaitingClient { client, since: now, next: now, reach: None, over_loopback: false };
+        self.waiting.insert(conn, waiting);
+        self.connect(conn, now, out);
     }
 
     fn accepted(
@@ -125,11 +152,8 @@ impl Forwarder {
             Peer::Tcp { local, .. } if !session::is_local(peer) => Some(local.ip().to_canonical()),
             _ => None,
         };
-        let (since, next) = (now, now);
-        let waiting =
-            WaitingClient { route, since, next, reach: None, entry, over_loopback: false };
-        self.waiting.insert(conn, waiting);
-        self.connect(conn, now, out);
+        let state = ClientState::new(!self.moves_clients);
+        self.wait(conn, Box::new(Client { route, entry, state }), now, out);
     }
 
     /// Reschedules a waiting client.
@@ -155,13 +179,17 @@ impl Forwarder {
             self.attempts.remove(&old.token());
         }
         let late = waiting.since + CONNECT_TIMEOUT;
-        let route = self.ports.route(&waiting.route).filter(|_| now < late);
+        let route = self.ports.route(&waiting.client.route).filter(|_| now < late);
         let Some(Route { target, .. }) = route else {
-            let text = format!("-MASTERDOWN The primary of '{}' is not there\r\n", waiting.route);
+            let text =
+                format!("-MASTERDOWN The primary of '{}' is not there\r\n", waiting.client.route);
             self.forget(conn);
             out.queue(conn, text.as_bytes());
             return out.close_after_flush(conn);
         };
+        if let Some(until) = self.holds.get(&waiting.client.route).filter(|until| now < **until) {
+            return self.reschedule(conn, *until);
+        }
         self.count += 1;
         let token = Token(self.count);
         self.attempts.insert(token, conn);
@@ -181,8 +209,8 @@ impl Forwarder {
     fn connected(&mut self, server: ConnId, peer: &Peer, token: Token, out: &mut Out) {
         let client = self.attempts.remove(&token);
         let waiting = client.and_then(|client| Some((client, self.forget(client)?)));
-        let Some((client, waiting)) = waiting else { return out.close(server) };
-        if waiting.entry.is_some()
+        let Some((client, mut waiting)) = waiting else { return out.close(server) };
+        if waiting.client.entry.is_some()
             && matches!(peer, Peer::Tcp { local, .. } if is_loopback(local.ip()))
         {
             out.close(server);
@@ -195,7 +223,7 @@ impl Forwarder {
                 .insert(client, WaitingClient { over_loopback: true, reach: None, ..waiting });
             return self.reschedule(client, since);
         }
-        let port = self.ports.route(&waiting.route).map(|route| route.port);
+        let port = self.ports.route(&waiting.client.route).map(|route| route.port);
         if let Peer::Tcp { local, remote } = peer
             && local.ip() == remote.ip()
             && Some(remote.port()) == port
@@ -203,14 +231,15 @@ impl Forwarder {
             // The forwarder has connected to its own port instead of a server.
             let text = format_args!(
                 "'sentinel proxy-port {}' is the port of the server itself: set another one",
-                waiting.route
+                waiting.client.route
             );
             out.log(Level::Warning, text);
             out.close(server);
-            self.ports.drop_listeners(&waiting.route, out);
+            self.ports.drop_listeners(&waiting.client.route, out);
             return out.close(client);
         }
-        self.pairs.insert(client, server, &waiting.route);
+        waiting.client.state.on_connected().for_each(|request| out.queue(server, request));
+        self.pairs.insert(client, server, waiting.client);
         // Input that arrived while connecting is still buffered.
         out.act(Action::ResumeReads { conn: client });
     }
@@ -229,18 +258,49 @@ impl Forwarder {
             // The server is not connected yet.
             return out.act(Action::PauseReads { conn });
         };
-        out.queue(other, bytes);
+        let forwarded = match self.pairs.client_mut(conn) {
+            Some(Client { route, state, .. }) => {
+                if state.is_repeating() || self.holds.contains_key(route) && state.can_wait() {
+                    return out.act(Action::PauseReads { conn });
+                }
+                state.on_requests(bytes).map(|()| bytes)
+            }
+            None => self.replies_for(other, bytes, out),
+        };
         out.consumed(bytes.len());
+        let Ok(bytes) = forwarded else {
+            self.pairs.remove(conn);
+            return [conn, other].into_iter().for_each(|end| out.close_after_flush(end));
+        };
+        out.queue(other, bytes);
         if out.queued(other) > MAX_QUEUED {
             out.act(Action::PauseReads { conn });
             out.notify_when_drained(other);
         }
     }
 
+    /// The part of a server's output that is for its client.
+    fn replies_for<'a>(
+        &mut self,
+        conn: ConnId,
+        bytes: &'a [u8],
+        out: &mut Out,
+    ) -> Result<&'a [u8], Disconnect> {
+        let state = &mut self.pairs.client_mut(conn).ok_or(Disconnect)?.state;
+        let (was_repeating, could_wait) = (state.is_repeating(), state.can_wait());
+        let bytes = state.on_replies(bytes)?;
+        // A transaction that has turned out to be open may still end before the failover.
+        let is_released = could_wait && !state.can_wait() && !self.holds.is_empty();
+        if was_repeating && !state.is_repeating() || is_released {
+            out.act(Action::ResumeReads { conn });
+        }
+        Ok(bytes)
+    }
+
     /// A client that half-closes still gets its replies: the half-close is forwarded after its
     /// requests, and the server closes the connection when it has replied.
     fn finished(&mut self, conn: ConnId, out: &mut Out) {
-        let Some(client) = self.pairs.end_mut(conn).filter(|end| !end.is_server) else {
+        let Some(client) = self.pairs.end_mut(conn).filter(|end| end.client.is_some()) else {
             return out.close(conn);
         };
         client.finished = true;
@@ -256,9 +316,9 @@ impl Forwarder {
         }
     }
 
-    fn closed(&mut self, conn: ConnId, out: &mut Out) {
-        if let Some(other) = self.pairs.remove(conn) {
-            return out.close_after_flush(other);
+    fn closed(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
+        if let Some(other) = self.pairs.other(conn) {
+            return self.detach(other, now, out);
         }
         if let Some(reach) = self.forget(conn).and_then(|waiting| waiting.reach) {
             self.attempts.remove(&reach.token());
@@ -266,6 +326,12 @@ impl Forwarder {
     }
 
     fn wake(&mut self, now: Instant, out: &mut Out) {
+        for (route, _) in self.holds.extract_if(.., |_, until| *until <= now) {
+            self.pairs
+                .of(&route)
+                .into_iter()
+                .for_each(|conn| out.act(Action::ResumeReads { conn }));
+        }
         while let Some((next, conn)) = self.due.first().copied()
             && next <= now
         {
@@ -290,9 +356,11 @@ impl Machine for Forwarder {
             Event::Connected { conn, token, peer } => self.connected(conn, peer, token, out),
             Event::ConnectFailed { token, .. } => self.failed(token, mono),
             Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
-            Event::Closed { conn, .. } => self.closed(conn, out),
+            Event::Closed { conn, .. } => self.closed(conn, mono, out),
             Event::Message { message, .. } => {
-                if let Ok(route) = message.downcast::<Route>() {
+                if let Some(HoldRoute(name)) = message.downcast_ref() {
+                    self.holds.insert(name.clone(), mono + HOLD_TIME);
+                } else if let Ok(route) = message.downcast::<Route>() {
                     self.change(*route, mono, out);
                 }
             }
@@ -321,6 +389,6 @@ impl Machine for Forwarder {
 
     fn deadline(&self) -> Option<Instant> {
         let next = self.due.first().map(|(next, _)| *next);
-        next.into_iter().chain(self.ports.again()).min()
+        next.into_iter().chain(self.ports.again()).chain(self.holds.values().copied()).min()
     }
 }

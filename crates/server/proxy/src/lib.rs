@@ -8,6 +8,7 @@
 //! a twemproxy pool, over connections that clients share. Replies keep the order of the requests.
 #![forbid(unsafe_code)]
 
+mod client_state;
 mod discovery;
 mod forwarder;
 mod migration_markers;

@@ -1,15 +1,26 @@
 //! Pairs of client and server connections that the forwarder copies between.
 
+use crate::client_state::ClientState;
+use core::net::IpAddr;
 use machine::ConnId;
+
+/// A client of a port.
+#[derive(Clone, Debug)]
+pub(crate) struct Client {
+    /// The name of the port's route.
+    pub(crate) route: String,
+    /// For a remote client: the address of this host that it connected to.
+    pub(crate) entry: Option<IpAddr>,
+    pub(crate) state: ClientState,
+}
 
 /// One end of a pair.
 #[derive(Clone, Debug)]
 pub(crate) struct End {
     /// The opposite end.
     pub(crate) other: ConnId,
-    pub(crate) is_server: bool,
-    /// Name of the route that created the pair.
-    pub(crate) route: String,
+    /// `None` at the server's end.
+    pub(crate) client: Option<Box<Client>>,
     /// This end has half-closed.
     pub(crate) finished: bool,
 }
@@ -35,31 +46,34 @@ impl Pairs {
         self.ends.get_mut(conn.0 as usize)?.as_mut()
     }
 
-    pub(crate) fn insert(&mut self, client: ConnId, server: ConnId, route: &str) {
-        for (conn, other) in [(client, server), (server, client)] {
+    /// The client at this end, unless that is a server's.
+    pub(crate) fn client_mut(&mut self, conn: ConnId) -> Option<&mut Client> {
+        self.end_mut(conn)?.client.as_deref_mut()
+    }
+
+    pub(crate) fn insert(&mut self, conn: ConnId, server: ConnId, client: Box<Client>) {
+        for (conn, other, client) in [(conn, server, Some(client)), (server, conn, None)] {
             let at = conn.0 as usize;
             if self.ends.len() <= at {
                 self.ends.resize_with(at + 1, || None);
             }
-            let end =
-                End { other, is_server: conn == server, route: route.into(), finished: false };
-            self.ends[at] = Some(end);
+            self.ends[at] = Some(End { other, client, finished: false });
         }
         self.count += 1;
     }
 
-    /// Removes the pair that contains `conn`, and returns the opposite end.
-    pub(crate) fn remove(&mut self, conn: ConnId) -> Option<ConnId> {
-        let other = self.ends.get_mut(conn.0 as usize)?.take()?.other;
-        self.ends[other.0 as usize] = None;
+    /// Removes the pair that contains `conn`, and returns that end.
+    pub(crate) fn remove(&mut self, conn: ConnId) -> Option<End> {
+        let end = self.ends.get_mut(conn.0 as usize)?.take()?;
+        self.ends[end.other.0 as usize] = None;
         self.count -= 1;
-        Some(other)
+        Some(end)
     }
 
-    /// Returns the (client, server) pairs of a route.
-    pub(crate) fn of(&self, route: &str) -> Vec<(ConnId, ConnId)> {
-        let clients = self.ends.iter().flatten().filter(|end| end.is_server && end.route == route);
-        let pair = |end: &End| Some((end.other, self.other(end.other)?));
-        clients.filter_map(pair).collect()
+    /// Returns the clients of a route.
+    pub(crate) fn of(&self, route: &str) -> Vec<ConnId> {
+        let is_client = |end: &&End| end.client.as_ref().is_some_and(|it| it.route == route);
+        let clients = self.ends.iter().flatten().filter(is_client);
+        clients.filter_map(|end| self.other(end.other)).collect()
     }
 }

@@ -1,6 +1,6 @@
 //! The forwarder, which connects clients of a port to the current primary, on virtual time.
 
-use connector::{Route, Target};
+use connector::{HoldRoute, Route, Target};
 use machine::{
     Action, Address, CloseReason, ConnId, Event, Machine, NetError, Now, Out, Peer, Span,
     Stopwatch, Token,
@@ -22,7 +22,13 @@ impl Bench {
     /// A forwarder from port 6380 to a server at port 1.
     fn new() -> Self {
         let here = IpAddr::V4(Ipv4Addr::LOCALHOST);
-        let setup = Setup { bind: vec![(here, true)], backlog: 5, source: None, clients: 2 };
+        let setup = Setup {
+            bind: vec![(here, true)],
+            backlog: 5,
+            source: None,
+            clients: 2,
+            moves_clients: true,
+        };
         let mut bench = Bench {
             forwarder: Forwarder::new(setup),
             now: Now::default(),
@@ -246,4 +252,76 @@ fn a_half_close_is_forwarded_after_the_requests_and_replies_still_arrive() {
     bench.call(Event::HalfClosed { conn: SERVER });
     bench.call(Event::Closed { conn: SERVER, why: CloseReason::Local });
     assert!(bench.closes(CLIENT) && bench.closes(SERVER));
+}
+
+const SELECT: &str = "*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n";
+const INCR: &str = "*2\r\n$4\r\nINCR\r\n$1\r\nk\r\n";
+
+impl Bench {
+    /// A client has selected a database, and a failover has been announced.
+    fn holding(unanswered: &str) -> Self {
+        let mut bench = Bench::new();
+        bench.accept(CLIENT);
+        bench.connect(SERVER);
+        assert_eq!(bench.pass_on(CLIENT, SERVER, SELECT), SELECT);
+        assert_eq!(bench.pass_on(SERVER, CLIENT, "+OK\r\n"), "+OK\r\n");
+        assert_eq!(bench.pass_on(CLIENT, SERVER, unanswered), unanswered);
+        bench.call(Event::Message { from: Address(0), message: Box::new(HoldRoute("db".into())) });
+        bench
+    }
+
+    /// What reaches `to` when `from` sends this.
+    fn pass_on(&mut self, from: ConnId, to: ConnId, text: &str) -> String {
+        self.call(Event::Received { conn: from, bytes: text.as_bytes() });
+        self.out.take_consumed();
+        self.sent_to(to)
+    }
+
+    fn has_resumed(&self) -> bool {
+        matches!(self.actions.last(), Some(Action::ResumeReads { conn: CLIENT }))
+    }
+}
+
+#[test]
+fn a_client_continues_on_the_new_primary_after_an_announced_failover() {
+    for is_killed_first in [false, true] {
+        let (mut bench, new) = (Bench::holding(INCR), ConnId(3));
+        assert_eq!(bench.pass_on(CLIENT, SERVER, INCR), "");
+        assert_eq!(bench.pass_on(SERVER, CLIENT, ":1\r\n"), ":1\r\n");
+        if is_killed_first {
+            bench.call(Event::Closed { conn: SERVER, why: CloseReason::Remote });
+        }
+        bench.route(6380, 2);
+        assert_eq!(bench.attempt().1, 2);
+        bench.connect(new);
+        assert_eq!(bench.pass_on(CLIENT, new, INCR), SELECT);
+        assert_eq!(bench.pass_on(new, CLIENT, "+OK\r\n"), "");
+        assert!(bench.has_resumed() && !bench.closes(CLIENT));
+        assert_eq!(bench.pass_on(CLIENT, new, INCR), INCR);
+    }
+}
+
+#[test]
+fn a_client_is_disconnected_if_its_request_or_its_state_is_in_doubt() {
+    let mut bench = Bench::holding(INCR);
+    bench.route(6380, 2);
+    assert!(bench.closes(CLIENT));
+
+    let mut bench = Bench::holding("");
+    bench.route(6380, 2);
+    bench.connect(ConnId(3));
+    assert_eq!(bench.pass_on(ConnId(3), CLIENT, "-ERR DB index is out of range\r\n"), "");
+    assert!(bench.closes(CLIENT));
+}
+
+#[test]
+fn requests_wait_only_for_a_second_and_a_later_failover_moves_no_client() {
+    let mut bench = Bench::holding("");
+    assert_eq!(bench.pass_on(CLIENT, SERVER, INCR), "");
+    bench.pass(1000);
+    assert!(bench.has_resumed());
+    assert_eq!(bench.pass_on(CLIENT, SERVER, INCR), INCR);
+    bench.pass_on(SERVER, CLIENT, ":1\r\n");
+    bench.route(6380, 2);
+    assert!(bench.closes(CLIENT));
 }

@@ -63,6 +63,8 @@ pub(crate) struct Failover {
     /// The witnesses have elected the replica without this Sentinel.
     pub(crate) is_adopted: bool,
     pub(crate) manual: ManualFailover,
+    /// FAILOVER is repeated until the replica is connected, without further events.
+    pub(crate) is_repeating: bool,
     pub(crate) pause: Pause,
     /// The primary was unreachable when the replica was told to take over, so it may come back.
     pub(crate) primary_unreachable: bool,
@@ -82,6 +84,7 @@ impl Failover {
             coordinated: false,
             is_adopted: false,
             manual: ManualFailover::No,
+            is_repeating: false,
             pause: Pause::No,
             primary_unreachable: false,
             promoted: None,
@@ -331,6 +334,9 @@ impl Sentinel {
             failover.primary_unreachable =
                 link.has_exited() || link.silence(now) > group.settings.down_after;
             failover.enter(FailoverStage::WaitPromotion, now);
+            if std::mem::take(&mut failover.is_repeating) {
+                return;
+            }
         }
         self.event(
             Level::Notice,

@@ -110,7 +110,7 @@ impl Sentinel {
         let (name, primary) = (&group.name, group.primary.address.host_port(true));
         let is_early = EARLY.iter().any(|early| text.starts_with(early));
         if is_early && now.since(failover.began) < ATTACHING {
-            failover.manual = ManualFailover::No;
+            (failover.manual, failover.is_repeating) = (ManualFailover::No, true);
             return failover.enter(FailoverStage::Promote, now);
         }
         if !failover.coordinated && UNABLE.iter().any(|unable| text.starts_with(unable)) {

@@ -18,6 +18,9 @@ impl Sentinel {
     ) {
         let (Owner::Server(name, member), Ok(text)) = (owner, str::from_utf8(text)) else { return };
         if let Some(id) = text.strip_prefix(FAILOVER_NOTICE) {
+            if *member == Member::Primary {
+                self.hold_route(name, out);
+            }
             if *member == Member::Primary && self.settings.id.get(..8) == Some(id) {
                 self.with_group(name, |sentinel, group| sentinel.replace_stopping(group, now, out));
             }

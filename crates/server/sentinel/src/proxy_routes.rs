@@ -2,7 +2,7 @@
 
 use crate::group::Group;
 use crate::sentinel::Sentinel;
-use connector::{Route, Target};
+use connector::{HoldRoute, Route, Target};
 use machine::Out;
 use std::collections::BTreeMap;
 
@@ -21,6 +21,17 @@ fn route(group: &Group) -> Route {
 }
 
 impl Sentinel {
+    /// Has the forwarder hold the requests for a primary that is about to be replaced, so that none
+    /// is unanswered when that pauses its clients.
+    pub(crate) fn hold_route(&self, name: &str, out: &mut Out) {
+        let is_pending = |group: &Group| group.address().is_same(&group.primary.address);
+        if let Some(to) = self.server_config.forwarder
+            && self.groups.get(name).is_some_and(is_pending)
+        {
+            out.send_message(to, Box::new(HoldRoute(name.into())));
+        }
+    }
+
     /// Sends the changed routes to the forwarder.
     pub(crate) fn send_routes(&mut self, out: &mut Out) {
         let Some(to) = self.server_config.forwarder else { return };

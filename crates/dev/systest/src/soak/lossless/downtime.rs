@@ -178,6 +178,7 @@ fn settle(deployment: &Deployment<'_>) -> Result<usize> {
 #[derive(Default)]
 struct Probe {
     wait: f64,
+    /// Error replies and lost connections.
     errors: usize,
 }
 
@@ -190,7 +191,7 @@ impl Probe {
             probe.wait = probe.wait.max(served.elapsed().as_secs_f64());
             match reply {
                 Some([Value::Integer(_)]) => served = Instant::now(),
-                reply => probe.errors += usize::from(reply.is_some()),
+                _ => probe.errors += 1,
             }
             sleep(Duration::from_millis(2));
         }
