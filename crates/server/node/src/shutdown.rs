@@ -70,7 +70,7 @@ pub(crate) struct Shutdown {
 enum Stage {
     #[default]
     Running,
-    /// The shutdown goes on once the first base of the AOF is complete.
+    /// The shutdown goes on once the first base of the AOF and the configuration file are complete.
     Rewriting(ShutdownOptions),
     /// Waiting until the deadline for a replica to take over, if the options ask for that, or else
     /// for the replicas to catch up.
@@ -95,12 +95,12 @@ impl Shutdown {
         self.signal.take()
     }
 
-    /// Waits for the initial AOF.
+    /// Waits for the initial AOF, or for CONFIG REWRITE.
     pub(crate) fn await_rewrite(&mut self, exit: ShutdownOptions) {
         self.stage = Stage::Rewriting(exit);
     }
 
-    /// The options of a shutdown that waits for the initial AOF.
+    /// The options of a shutdown that waits for one of them.
     pub(crate) fn rewriting(&self) -> Option<ShutdownOptions> {
         let Stage::Rewriting(exit) = self.stage else { return None };
         Some(exit)

@@ -3,14 +3,20 @@
 use super::{Config, Extent, rewrite};
 use crate::file_owner::FileOwner;
 use machine::{
-    ConnId, FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket,
+    ConnId, FileError, FileErrorKind, FileId, FileOp, FileOutput, Instant, Level, OpenMode, Out,
+    Span, Ticket,
 };
+
+/// How long a Sentinel may take to notice a promotion that it has not requested directly.
+const SENTINEL_DELAY: Span = Span::millis(500);
 
 /// The rewrite in progress, and the one that is queued after it.
 #[derive(Default)]
 pub(crate) struct ConfigRewriter {
     step: Option<Step>,
     next: Option<RewriteRequest>,
+    /// Until when a Sentinel is expected to request one.
+    expected_until: Instant,
     /// [`Config::is_asynchronous_primary`], of the configuration that the next process reads.
     starts_asynchronous_primary: bool,
 }
@@ -42,7 +48,17 @@ impl ConfigRewriter {
     /// `config`: what the process has started with.
     pub(crate) fn new(config: &Config) -> Self {
         let starts_asynchronous_primary = config.is_asynchronous_primary();
-        ConfigRewriter { step: None, next: None, starts_asynchronous_primary }
+        ConfigRewriter { starts_asynchronous_primary, ..ConfigRewriter::default() }
+    }
+
+    /// This server has been promoted, and a Sentinel is about to have it save that.
+    pub(crate) fn expect_request(&mut self, now: Instant) {
+        self.expected_until = now + SENTINEL_DELAY;
+    }
+
+    /// Whether an exit now would leave an outdated file.
+    pub(crate) fn is_pending(&self, now: Instant) -> bool {
+        self.step.is_some() || now < self.expected_until
     }
 
     /// Whether a restart in an empty directory would give a primary outside lossless mode.
@@ -60,6 +76,7 @@ impl ConfigRewriter {
         extent: Extent,
         out: &mut Out,
     ) {
+        self.expected_until = Instant(0);
         let mut request =
             self.next.take().unwrap_or(RewriteRequest { conns: Vec::new(), path, extent });
         request.conns.extend(conn);

@@ -128,6 +128,9 @@ impl Node {
         self.stream.branch(id);
         self.data.effects.record(self.stream.has_backlog());
         self.begin_holding(out);
+        if self.sentinels().next().is_some() && !self.config.process.source.path.is_empty() {
+            self.rewriting.expect_request(now.mono);
+        }
         out.log(
             Level::Notice,
             format_args!("MASTER MODE enabled ({reason}). New replication ID is {id}"),

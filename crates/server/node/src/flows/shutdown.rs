@@ -89,6 +89,11 @@ impl Node {
         if let Some(timing) = self.await_initial_aof(exit, out) {
             return timing;
         }
+        // With its old `replicaof`, a promoted server would restart as its own replica's replica.
+        if self.rewriting.is_pending(now.mono) && !is_urgent {
+            self.shutdown.await_rewrite(exit);
+            return ExitTiming::Later;
+        }
         if again || exit.now || timeout.0 == 0 || self.lagging_replicas().0 == 0 {
             return self.save_and_exit(exit, now, out);
         }
@@ -149,11 +154,12 @@ impl Node {
         self.replica_links.lagging(self.stream.end())
     }
 
-    /// Continues the shutdown once the initial AOF is written, the replicas have caught up or the
-    /// timeout has expired.
+    /// Continues the shutdown once its files are written, the replicas have caught up or the timeout
+    /// has expired.
     pub(crate) fn check_shutdown(&mut self, now: Now, out: &mut Out) {
         if let Some(exit) = self.shutdown.rewriting()
             && (!self.writes_initial_aof() || self.files.aof().has_failed_rewrite())
+            && !self.rewriting.is_pending(now.mono)
             && self.scripting.paused().is_none()
         {
             self.shutdown.abort();

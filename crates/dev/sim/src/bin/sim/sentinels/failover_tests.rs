@@ -176,3 +176,21 @@ fn stopping_everything_at_once_causes_no_wait() {
         assert!(time < Span::millis(500), "{time:?}");
     });
 }
+
+#[test]
+fn a_successor_that_stops_at_once_has_saved_its_role() {
+    in_both_modes(|mut site| {
+        site.request(1, "CONFIG SET replica-priority 10").unwrap();
+        site.request(0, "CONFIG SET shutdown-on-sigterm failover").unwrap();
+        site.run(SETTLING).unwrap();
+        let (from, [old, new]) =
+            (site.world.transcript().len(), [0, 1].map(|it| site.programs[it].process));
+        site.world.signal(old, Signal::Terminate);
+        let is_promotion = |line: &sim::Entry| line.text.contains("MASTER MODE enabled");
+        assert!(site.world.run_until(BOUND, |it| it.transcript()[from..].iter().any(is_promotion)));
+        site.world.signal(new, Signal::Terminate);
+        assert!(site.world.run_until(SETTLING, |world| !world.is_alive(new)));
+        let saved = site.world.file(site.programs[1].host, programs::SERVER_FILE).unwrap();
+        assert!(!String::from_utf8_lossy(saved).contains("replicaof"));
+    });
+}
