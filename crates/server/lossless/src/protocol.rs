@@ -133,6 +133,7 @@ impl Protocol {
     /// Sets `lossless-lease`.
     pub fn set_lease(&mut self, duration: Span) {
         self.lease = duration;
+        self.tenure_mut().into_iter().for_each(|tenure| tenure.lease = duration);
     }
 
     /// The newest record of the server's shard, if it is in one.
@@ -380,7 +381,7 @@ impl Protocol {
             Activity::Electing(election) => election.poll_period(now),
             Activity::Leading(tenure) => {
                 let period = Span::millis(if has_held_replies { 10 } else { 100 });
-                period.min(tenure.renewal_period(self.lease, now))
+                period.min(tenure.renewal_period(now))
             }
             Activity::Watching => {
                 let ends = self.views.0.values().filter_map(|view| self.watched_end(view));
@@ -414,7 +415,8 @@ impl Protocol {
             Progress::Won { record, resumed } => {
                 self.led = Some((facts.copy, record.term));
                 self.record = Some(record.clone());
-                self.activity = Activity::Leading(Box::new(Tenure::new(record, resumed, now)));
+                self.activity =
+                    Activity::Leading(Box::new(Tenure::new(record, resumed, self.lease, now)));
                 Some(Event::Elected(motive))
             }
             Progress::Failed(failure) => {
@@ -605,7 +607,7 @@ impl Requester for Protocol {
         let request = match (&self.activity, self.shard()) {
             (_, Some(shard)) if view.needs_release => Request::Release(shard),
             (Activity::Electing(election), _) => election.request(view, now)?,
-            (Activity::Leading(tenure), _) => tenure.request(address, view, self.lease, now)?,
+            (Activity::Leading(tenure), _) => tenure.request(address, view, now)?,
             (Activity::Watching, shard) => {
                 let has_ended = self.watched_end(view).is_some_and(|end| end <= now);
                 Request::Get(shard.filter(|_| has_ended || view.is_due(self.poll, now))?)

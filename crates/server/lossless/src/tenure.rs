@@ -11,14 +11,14 @@ use crate::views::{View, Views, backoff, duplicate, renewal_period};
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
 
-/// A replica that takes longer than this to acknowledge an offset is removed.
+/// A replica that takes longer than the lease to acknowledge an offset is removed, but it has at
+/// least and at most this long.
+const MIN_LATE: Span = Span::millis(300);
 const LATE: Span = Span::secs(1);
 /// A replica that acknowledges within this time may join.
 const CAUGHT_UP: Span = Span::millis(250);
 /// How long replies wait for the other members to connect after a failover.
 const FAILOVER_GRACE: Span = Span::millis(100);
-/// A longer gap between two calls is a stall of the primary, for which no replica is late.
-const STALL: Span = Span::millis(500);
 /// The longest interval between lease requests while a successor may be waiting for the lease.
 const FAST_RENEWAL: Span = Span::millis(10);
 /// How long new witnesses have to answer.
@@ -27,6 +27,8 @@ const CHANGE_TIMEOUT: Span = Span::secs(4);
 /// The state of the shard's primary.
 #[derive(Clone, Debug)]
 pub struct Tenure {
+    /// `lossless-lease`.
+    pub(crate) lease: Span,
     agreed: Record,
     proposed: Option<Record>,
     /// The offset at the promotion, once the server is a primary.
@@ -60,15 +62,20 @@ struct Follower {
 }
 
 impl Follower {
-    fn is_late(&self, now: Instant) -> bool {
-        self.acknowledged < Some(self.goal.0) && now.since(self.goal.1) > LATE
+    fn is_late(&self, lease: Span, now: Instant) -> bool {
+        self.acknowledged < Some(self.goal.0) && now.since(self.goal.1) > time_to_acknowledge(lease)
     }
+}
+
+fn time_to_acknowledge(lease: Span) -> Span {
+    lease.clamp(MIN_LATE, LATE)
 }
 
 impl Tenure {
     /// `resumed`: the copy was the primary before, and its replicas are about to reconnect.
-    pub(crate) fn new(record: Record, resumed: bool, now: Instant) -> Self {
+    pub(crate) fn new(record: Record, resumed: bool, lease: Span, now: Instant) -> Self {
         Tenure {
+            lease,
             agreed: record,
             proposed: None,
             base: None,
@@ -122,7 +129,7 @@ impl Tenure {
 
     /// The replicas in the set that are connected and not late.
     pub fn responsive_replicas(&self, now: Instant) -> usize {
-        let is_responsive = |it: &Follower| it.lost.is_none() && !it.is_late(now);
+        let is_responsive = |it: &Follower| it.lost.is_none() && !it.is_late(self.lease, now);
         let replicas = self.agreed.members[1..].iter().filter_map(|it| self.replicas.get(&it.copy));
         replicas.filter(|replica| is_responsive(replica)).count()
     }
@@ -180,7 +187,9 @@ impl Tenure {
     }
 
     fn track_replicas(&mut self, facts: &Facts<'_>, now: Instant) {
-        let has_stalled = now.since(std::mem::replace(&mut self.checked, now)) > STALL;
+        // No replica is late because of a stall of the primary.
+        let gap = now.since(std::mem::replace(&mut self.checked, now));
+        let has_stalled = gap.0 > time_to_acknowledge(self.lease).0 / 2;
         for replica in facts.replicas {
             let goal = (facts.end, now);
             let new = Follower { acknowledged: None, goal, is_caught_up: false, lost: None };
@@ -206,7 +215,8 @@ impl Tenure {
                 || proposed.iter().any(|it| it.lists(*copy))
         });
         // The witnesses do not know a joining replica, so it can be dropped without them.
-        self.joining.take_if(|copy| self.replicas.get(copy).is_none_or(|it| it.is_late(now)));
+        self.joining
+            .take_if(|copy| self.replicas.get(copy).is_none_or(|it| it.is_late(self.lease, now)));
     }
 }
 
@@ -286,7 +296,7 @@ impl Tenure {
         let is_over = |since: Instant| now >= since && facts.has_held_replies || now > since + LATE;
         match self.replicas.get(&member.copy) {
             None => is_over(self.grace_until),
-            Some(follower) => follower.lost.map_or(follower.is_late(now), is_over),
+            Some(follower) => follower.lost.map_or(follower.is_late(self.lease, now), is_over),
         }
     }
 
@@ -350,20 +360,15 @@ impl Tenure {
     }
 
     /// The interval between lease requests. A rejected one makes the primary give up its lease.
-    pub(crate) fn renewal_period(&self, lease: Span, now: Instant) -> Span {
-        self.paused_since.map_or(renewal_period(lease), |since| backoff(since, FAST_RENEWAL, now))
+    pub(crate) fn renewal_period(&self, now: Instant) -> Span {
+        self.paused_since
+            .map_or(renewal_period(self.lease), |since| backoff(since, FAST_RENEWAL, now))
     }
 
     /// The request that is due for an idle witness.
-    pub(crate) fn request(
-        &self,
-        address: &Address,
-        view: &View,
-        lease: Span,
-        now: Instant,
-    ) -> Option<Request> {
-        let latest = self.proposed.as_ref().unwrap_or(&self.agreed);
-        let is_due = view.is_due(self.renewal_period(lease, now), now);
+    pub(crate) fn request(&self, address: &Address, view: &View, now: Instant) -> Option<Request> {
+        let (latest, lease) = (self.proposed.as_ref().unwrap_or(&self.agreed), self.lease);
+        let is_due = view.is_due(self.renewal_period(now), now);
         let reply = view.answer.as_ref().map(|answer| &answer.reply);
         let is_named = |witness: &WitnessRef| {
             witness.address == *address && reply.is_none_or(|reply| reply.witness == witness.id)
