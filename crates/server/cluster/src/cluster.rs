@@ -18,6 +18,7 @@ use crate::ownership::{Handoffs, Slots};
 use crate::recovery::Recovery;
 use crate::rule::{Mark, Rule, Rules};
 use crate::storage::Storage;
+use crate::throttle::Throttles;
 use crate::version::Version;
 use alloc::boxed::Box;
 use machine::{Address, Event, Instant, Machine, Now, Out, Rng};
@@ -31,6 +32,7 @@ pub struct Cluster {
     pub(crate) rng: Rng,
     pub(crate) rules: Rules,
     pub(crate) timers: Timers,
+    pub(crate) throttles: Throttles,
     /// The process is about to exit.
     pub(crate) is_leaving: bool,
 
@@ -104,6 +106,7 @@ impl Cluster {
             rng,
             rules: Rules::default(),
             timers: Timers::default(),
+            throttles: Throttles::default(),
             is_leaving: false,
             members: Members::new(me),
             forgotten: Forgotten::default(),
@@ -210,17 +213,29 @@ impl Cluster {
             (&mut self.epochs.acknowledged, self.announcer.is_primary());
         self.lease.confirm_claim(acknowledged, &self.members, is_announced, now.mono, &self.rules);
         self.update_health(now, out);
+        self.queue_announcement();
+        self.publish_and_save(now, out);
+        self.run_pending(now, out);
+        self.announce_released(now, out);
+        self.renew_lease(now, out);
+        self.report_forwarded(now.mono, out);
+    }
+
+    /// Sends a changed topology to the data plane, and saves it. Every change of this node's own
+    /// role or slots has a deferred action, and so is never postponed.
+    fn publish_and_save(&mut self, now: Now, out: &mut Out) {
+        let has_changed = self.view_is_stale() || self.can_save();
+        let updates = &mut self.throttles.updates;
+        let is_routine = has_changed && self.announcer.pending.is_empty();
+        if is_routine && !updates.request(self.members.len(), now.mono) {
+            return self.timers.arm(updates.next());
+        }
         if self.view_is_stale() {
             self.publish_topology(out);
         } else if self.view.is_refresh_due {
             self.refresh_topology(out);
         }
-        self.queue_announcement();
         self.save(out);
-        self.run_pending(now, out);
-        self.announce_released(now, out);
-        self.renew_lease(now, out);
-        self.report_forwarded(now.mono, out);
     }
 
     fn handle_message(&mut self, now: Now, message: ToCluster, out: &mut Out) {

@@ -12,6 +12,7 @@ pub(crate) use health::{Busy, Health, HealthInputs};
 
 use crate::members::{LinkState, Member, MemberKey, Members};
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::flag;
 
@@ -26,7 +27,7 @@ const GRACE: Span = Span::millis(1000);
 #[derive(Debug, Default)]
 pub(crate) struct FailureReports {
     /// When each report arrived, by its subject and its reporter.
-    received: BTreeMap<(MemberKey, MemberKey), Instant>,
+    received: BTreeMap<MemberKey, BTreeMap<MemberKey, Instant>>,
 }
 
 impl FailureReports {
@@ -39,20 +40,20 @@ impl FailureReports {
         now: Instant,
     ) -> bool {
         match is_failing {
-            true => self.received.insert((about, from), now).is_none(),
-            false => self.received.remove(&(about, from)).is_some(),
+            true => self.received.entry(about).or_default().insert(from, now).is_none(),
+            false => self.received.get_mut(&about).is_some_and(|it| it.remove(&from).is_some()),
         }
     }
 
     /// Drops the expired reports about a member and counts the rest.
     pub(crate) fn count(&mut self, about: MemberKey, timeout: Span, now: Instant) -> usize {
-        let is_expired = |at: Instant| now.since(at).0 > timeout.0 * REPORT_VALIDITY_FACTOR;
-        self.received.extract_if(Self::range(about), |_, at| is_expired(*at)).for_each(drop);
-        self.received.range(Self::range(about)).count()
+        let Some(reports) = self.received.get_mut(&about) else { return 0 };
+        reports.retain(|_, at| now.since(*at).0 <= timeout.0 * REPORT_VALIDITY_FACTOR);
+        reports.len()
     }
 
     pub(crate) fn is_reported(&self, about: MemberKey) -> bool {
-        self.received.range(Self::range(about)).next().is_some()
+        self.received.get(&about).is_some_and(|reports| !reports.is_empty())
     }
 
     /// Whether a suspected member has to be marked as failed now.
@@ -63,7 +64,9 @@ impl FailureReports {
         timeout: Span,
         now: Instant,
     ) -> bool {
-        let reports = self.count(key, timeout, now) + usize::from(members.me().is_primary());
+        let own = usize::from(members.me().is_primary());
+        // This runs for every suspect in every packet, so the scans come last.
+        let at_most = self.received.get(&key).map_or(0, BTreeMap::len) + own;
         let is_due = |member: &Member| {
             // FAIL waits for a fast failover or a restart.
             member.exited_at.is_none_or(|since| now.since(since) >= GRACE)
@@ -71,15 +74,22 @@ impl FailureReports {
                 && !is_awaited(member, members)
         };
         let suspect = members.get(key).filter(|it| it.is(flag::PFAIL) && !it.is(flag::FAIL));
-        suspect.is_some_and(|member| reports >= members.quorum() && is_due(member))
+        suspect.is_some_and(|member| at_most >= members.quorum() && is_due(member))
+            && self.count(key, timeout, now) + own >= members.quorum()
     }
 
     pub(crate) fn forget(&mut self, key: MemberKey) {
-        self.received.retain(|(about, from), _| *about != key && *from != key);
+        self.received.remove(&key);
+        self.received.values_mut().for_each(|reports| _ = reports.remove(&key));
     }
 
-    fn range(about: MemberKey) -> core::ops::RangeInclusive<(MemberKey, MemberKey)> {
-        (about, MemberKey(0))..=(about, MemberKey(u32::MAX))
+    /// Drops the expired reports.
+    pub(crate) fn expire(&mut self, timeout: Span, now: Instant) {
+        for about in self.received.keys().copied().collect::<Vec<_>>() {
+            if self.count(about, timeout, now) == 0 {
+                self.received.remove(&about);
+            }
+        }
     }
 }
 

@@ -219,7 +219,12 @@ impl LeaseHolder {
         if standing.version != self.standing.version {
             self.voters = members.iter().filter(|(_, it)| it.is_voter()).map(|it| it.0).collect();
         }
-        debug_assert_eq!(self.voters.len(), members.voters(), "an unrecorded change");
+        let voters = || members.iter().filter(|(_, it)| it.is_voter()).count();
+        debug_assert_eq!(
+            [self.voters.len(), members.voters()],
+            [voters(); 2],
+            "an unrecorded change"
+        );
         self.changed |= core::mem::replace(&mut self.standing, standing) != standing;
         // A sole primary's lease grows with time.
         if !core::mem::take(&mut self.changed) && self.quorum(rules) > 1 && self.is_held(now) {

@@ -39,6 +39,7 @@ mod ownership;
 mod recovery;
 mod rule;
 mod storage;
+mod throttle;
 pub mod topology;
 mod version;
 

@@ -11,6 +11,7 @@ use crate::NodeId;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::cell::Cell;
 use machine::ConnId;
 use succession::Successions;
 use wire::bus::flag;
@@ -36,6 +37,8 @@ pub(crate) struct Members {
     /// finding them needs no scan.
     last_borrowed: usize,
     successions: Successions,
+    /// The number of voters, and the [version](Members::version) that had it.
+    voters: Cell<(usize, u64)>,
 }
 
 impl Members {
@@ -49,6 +52,7 @@ impl Members {
             changes: 0,
             last_borrowed: 0,
             successions: Successions::default(),
+            voters: Cell::default(),
         };
         members.me = members.add(me);
         members
@@ -227,7 +231,10 @@ impl Members {
 
     /// The number of voters: primaries with slots.
     pub(crate) fn voters(&self) -> usize {
-        self.iter().filter(|(_, member)| member.is_voter()).count()
+        if self.voters.get().1 != self.version() {
+            self.voters.set((self.iter().filter(|it| it.1.is_voter()).count(), self.version()));
+        }
+        self.voters.get().0
     }
 
     /// How many voters make a majority.

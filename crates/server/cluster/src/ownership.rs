@@ -235,11 +235,6 @@ impl Slots {
     pub(crate) fn claimant(&self, slot: u16) -> Option<MemberKey> {
         if self.unclaimed.contains(slot) { None } else { self.owner(slot) }
     }
-
-    pub(crate) fn all_owned_by(&self, mut fits: impl FnMut(MemberKey) -> bool) -> bool {
-        let sizes = self.sets.iter().map(|(owner, set)| (*owner, set.len()));
-        sizes.filter(|(owner, _)| fits(*owner)).map(|(_, size)| size).sum::<usize>() == SLOTS
-    }
 }
 
 #[cfg(test)]

@@ -126,6 +126,10 @@ impl Cluster {
         let is_safe =
             || !self.is_recovering() && !self.may_have_successor(now) && !self.may_be_deposed(now);
         if !yields && (id > mine.id() || is_successor) && (is_safe() || is_disputed()) {
+            // The next packet with that epoch brings it up again.
+            if !is_disputed() && !self.throttles.collisions.request(self.members.len(), now.mono) {
+                return;
+            }
             let epoch = self.epochs.next();
             self.members.me_mut().set_config_epoch(epoch);
             let text = "WARNING: configEpoch collision with node";

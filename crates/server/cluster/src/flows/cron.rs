@@ -29,6 +29,7 @@ impl Cluster {
             self.close_unidentified_links(now, out);
             self.replace_outdated_links(now, out);
             self.ping_at_random(now, out);
+            self.reports.expire(self.config.timeout(), now.mono);
             self.storage.retry_delayed = false;
         }
         // A fiftieth of a timeout more or less does not matter.
@@ -39,6 +40,7 @@ impl Cluster {
                 self.check_member(now, key, out);
             }
         }
+        self.send_throttled(now, out);
         self.end_outlived_successions();
         self.ask_to_concede(now, out);
         let all = self.timers.iteration.is_multiple_of(self.round());

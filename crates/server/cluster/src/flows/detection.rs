@@ -6,8 +6,11 @@ use crate::cluster::Cluster;
 use crate::detection::{self, HealthInputs, ProbeStep};
 use crate::members::{Member, MemberKey};
 use crate::rule::Mark;
+use crate::throttle::Throttle;
+use alloc::vec::Vec;
 use machine::{CloseReason, Level, NetError, Now, Out};
-use wire::bus::{Body, flag};
+use wire::bus::{Body, HeartbeatKind, flag};
+use wire::slot::SLOTS;
 
 /// Exits.
 impl Cluster {
@@ -67,7 +70,9 @@ impl Cluster {
         match step {
             Some(ProbeStep::Begin) => {
                 self.timers.arm(now.mono);
-                self.ping_voters(now, out);
+                if self.throttles.voter_checks.request(self.members.len(), now.mono) {
+                    self.ping_voters(now, out);
+                }
             }
             Some(ProbeStep::Connect(Probe::Bus))
                 if self.members.known(key).conn().is_some() || self.links.is_probed(key) => {}
@@ -107,7 +112,7 @@ impl Cluster {
         self.conceded(key);
         self.election.wake();
         if is_suspected {
-            self.broadcast_pong(now, out);
+            self.announce_suspicion(now, key, out);
         } else {
             self.suspect(now, key, out);
         }
@@ -133,8 +138,31 @@ impl Cluster {
         self.health.invalidate();
         self.view.dirty = true;
         self.mark_if_majority(now, key, out);
-        // Broadcast PFAIL now instead of with the next scheduled PING.
-        self.broadcast_pong(now, out);
+        self.announce_suspicion(now, key, out);
+    }
+
+    /// Sends PFAIL and exit evidence now instead of with the next scheduled PING. A large cluster
+    /// does so only as far as a failover depends on it.
+    fn announce_suspicion(&mut self, now: Now, key: MemberKey, out: &mut Out) {
+        let (size, suspect) = (self.members.len(), self.members.known(key));
+        let counts = suspect.is_voter() && self.members.me().is_primary();
+        if (counts || !Throttle::applies(size)) && self.throttles.alarms.request(size, now.mono) {
+            return self.broadcast_pong(now, out);
+        }
+        let replicas = self.members.replicas_of(suspect.id()).filter(|_| suspect.has_exited());
+        for conn in replicas.filter_map(Member::conn).collect::<Vec<_>>() {
+            self.send_heartbeat(now, conn, HeartbeatKind::Pong, 0, out);
+        }
+    }
+
+    /// Sends the rounds that have been postponed.
+    pub(crate) fn send_throttled(&mut self, now: Now, out: &mut Out) {
+        if self.throttles.voter_checks.take_postponed(self.members.len(), now.mono) {
+            self.ping_voters(now, out);
+        }
+        if self.throttles.alarms.take_postponed(self.members.len(), now.mono) {
+            self.broadcast_pong(now, out);
+        }
     }
 
     /// Adds or removes the failure report of primary `from` about a member.
@@ -186,10 +214,11 @@ impl Cluster {
             let is_up = |it: &Member| {
                 !it.is(flag::FAIL) || detection::is_being_replaced(it, &self.members, now.mono)
             };
-            let works = |key| self.members.get(key).is_some_and(is_up);
+            let owners = self.members.iter().map(|(_, it)| it).filter(|it| it.slots() > 0);
+            let served: usize = owners.filter(|it| is_up(it)).map(Member::slots).sum();
             let inputs = HealthInputs {
                 version,
-                is_covered: !self.config.require_full_coverage || self.slots.all_owned_by(works),
+                is_covered: !self.config.require_full_coverage || served == SLOTS,
                 is_recovering: self.is_recovering(),
                 has_lease: self.lease.is_held(now.mono),
             };

@@ -10,9 +10,13 @@ use wire::bus::{Gossip, flag, gossip_flag};
 /// How far a gossiped PONG time may lie in the future (rounding, clock skew), in microseconds.
 const TOLERANCE: u64 = 500_000;
 
+/// The fewest random members in a gossip section.
+const MIN_RANDOM: usize = 3;
+
 impl Cluster {
-    /// Builds a gossip section: a few random members, and all that are PFAIL or have exited.
-    pub(crate) fn gossip(&mut self, to: Option<MemberKey>) -> Vec<Gossip> {
+    /// Builds a gossip section: random members, and all that are PFAIL or have exited. As in Redis,
+    /// a tenth of the members are chosen, unless the section `is_brief`.
+    pub(crate) fn gossip(&mut self, to: Option<MemberKey>, is_brief: bool) -> Vec<Gossip> {
         let fit = |member: &Member| {
             !member.is(flag::HANDSHAKE | flag::NO_ADDRESS | flag::PFAIL)
                 && (member.conn().is_some() || member.slots() > 0)
@@ -34,7 +38,8 @@ impl Cluster {
                 suspects.push(key);
             }
         }
-        let wanted = (self.members.len() / 10).max(3).min(keys.len());
+        let wanted = if is_brief { 0 } else { self.members.len() / 10 };
+        let wanted = wanted.max(MIN_RANDOM).min(keys.len());
         for at in 0..wanted {
             let other = at + self.rng.below((keys.len() - at) as u64) as usize;
             keys.swap(at, other);
@@ -76,7 +81,9 @@ impl Cluster {
         if self.members.get(sender).is_some_and(Member::is_primary) {
             self.update_failure_report(now, sender, key, ill, out);
         }
-        if self.members.get(sender).is_some_and(|sender| sender.boot.is_some()) {
+        if self.members.me().primary() == Some(NodeId(about.name))
+            && self.members.get(sender).is_some_and(|it| it.boot.is_some())
+        {
             let has_exited = about.holdfast_flags & gossip_flag::GONE != 0;
             self.exits.on_report(key, sender, has_exited, now.mono);
             if has_exited && self.members.known(key).has_exited() {

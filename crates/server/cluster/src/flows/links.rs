@@ -403,9 +403,15 @@ impl Cluster {
             member.times.ping_wall = now.wall;
             self.lease.on_ping(conn, now.mono);
         }
-        let gossip = self.gossip(to);
         let caller = self.links.get(conn).and_then(|link| link.from);
         let known = to.or(caller.and_then(|id| self.members.key(id)));
+        // Voters ping each other for their leases, and a PONG on an outbound link is an announcement.
+        // With full gossip, their traffic would grow with the square of the cluster's size.
+        let peer = known.and_then(|key| self.members.get(key)).filter(|it| it.boot.is_some());
+        let is_announcement = to.is_some() && touch == HeartbeatKind::Pong;
+        let is_brief =
+            peer.is_some_and(|it| is_announcement || it.is_voter() && self.members.me().is_voter());
+        let gossip = self.gossip(to, is_brief);
         let extensions = self.extensions(now, known);
         let body = Body::Touch { touch, gossip, extensions };
         let mut header = self.header(own_flags);

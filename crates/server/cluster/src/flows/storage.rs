@@ -157,12 +157,15 @@ impl Cluster {
         }
     }
 
-    /// Begins a save if one is wanted and none is under way.
+    /// Whether a save is wanted and none is under way.
+    pub(crate) fn can_save(&self) -> bool {
+        self.file_is_stale()
+            && !self.storage.retry_delayed
+            && matches!(self.storage.step, Step::Idle)
+    }
+
     pub(crate) fn save(&mut self, out: &mut Out) {
-        if !self.file_is_stale()
-            || self.storage.retry_delayed
-            || !matches!(self.storage.step, Step::Idle)
-        {
+        if !self.can_save() {
             return;
         }
         self.storage.dirty = false;

@@ -119,8 +119,10 @@ impl Members {
 
     /// The stepdowns whose slots have been claimed or whose wait is over, each with its successor.
     pub(crate) fn finished_stepdowns(&self, now: Instant) -> Vec<(MemberKey, NodeId)> {
-        let finished = self.successions.leaving.keys().filter_map(|old| {
-            let (successor, since) = self.stepdown(*old)?;
+        let finished = self.successions.leaving.iter().filter_map(|(old, succession)| {
+            let Succession::SteppingDown { successor, since, .. } = *succession else {
+                return None;
+            };
             let is_over = self.get(*old)?.slots() == 0 || now.since(since) >= CLAIM_TIMEOUT;
             is_over.then_some((*old, successor))
         });
