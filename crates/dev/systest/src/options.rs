@@ -44,7 +44,7 @@ pub(crate) struct Options {
     /// interop/applications: the server to run them on: holdfast, redis or valkey
     #[arg(long, value_parser = program, default_value = "holdfast")]
     pub(crate) server: Program,
-    /// upgrade/rolling: a built `holdfast` of the last release, instead of building it from Git
+    /// upgrade/rolling: a built `holdfast` of a release, instead of building the releases from Git
     #[arg(long, value_name = "PATH")]
     pub(crate) release: Option<PathBuf>,
     /// simulation/new-seeds: the duration of the run

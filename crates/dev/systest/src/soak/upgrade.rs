@@ -1,7 +1,8 @@
-//! The rolling upgrade and rollback of docs/operate/upgrade.md, from the last release to this tree.
+//! The rolling upgrade and rollback of docs/operate/upgrade.md, from each release to this tree.
 //!
 //! `holdfast check` writes throughout. No acknowledged write may be lost, and afterwards every
-//! server must have the data that the release had.
+//! server must have the data that the release had. In lossless mode, a primary is also suspended
+//! after every step.
 
 mod dataset;
 mod deployment;
@@ -13,25 +14,41 @@ use dataset::Content;
 use deployment::{Deployment, Kind};
 use rustix::process::Signal;
 use std::path::Path;
+use std::process::Command;
 use testkit::Process;
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let old = match &options.release {
-        Some(path) => path.canonicalize().with_context(|| path.display().to_string())?,
-        None => release::build()?,
-    };
-    println!("deployment  direction    keys    writes  lost  errors  full resyncs  longest outage");
-    for kind in [Kind::Cluster, Kind::Sentinel] {
-        if !kind.name().contains(&options.only) {
+    if let Some(path) = &options.release {
+        return run_from(
+            &path.canonicalize().with_context(|| path.display().to_string())?,
+            options,
+        );
+    }
+    release::COMMITS.into_iter().try_for_each(|it| run_from(&release::build(it)?, options))
+}
+
+fn run_from(old: &Path, options: &Options) -> Result<()> {
+    println!("From {}", old.display());
+    println!(
+        "deployment          direction    keys    writes  lost  errors  full resyncs  longest outage"
+    );
+    let has_lossless = Command::new(old).args(["lossless", "--help"]).output()?.status.success();
+    let modes = [false, true].into_iter().filter(|lossless| has_lossless || !lossless);
+    for (lossless, kind) in modes.flat_map(|it| [(it, Kind::Cluster), (it, Kind::Sentinel)]) {
+        let name = format!("{}{}", kind.name(), if lossless { ", lossless" } else { "" });
+        if !name.contains(&options.only) {
             continue;
         }
-        let mut deployment = Deployment::start(kind, &old)?;
+        let mut deployment = Deployment::start(kind, old)?;
         dataset::populate(&deployment)?;
+        if lossless {
+            deployment.enable_lossless(old)?;
+        }
         let before = dataset::read(&deployment)?;
-        for (direction, executable) in [("upgrade", &options.ours), ("rollback", &old)] {
+        for (direction, executable) in [("upgrade", &*options.ours), ("rollback", old)] {
             let row = roll(&mut deployment, executable, &before);
-            let row = row.with_context(|| format!("{} {direction}", kind.name()))?;
-            println!("{:<10}  {direction:<9}  {row}", kind.name());
+            let row = row.with_context(|| format!("{name} {direction}"))?;
+            println!("{name:<18}  {direction:<9}  {row}");
         }
     }
     Ok(())
@@ -43,15 +60,15 @@ fn roll(deployment: &mut Deployment, executable: &Path, before: &Content) -> Res
     deployment.wait_for_writes()?;
     for sentinel in 0..deployment.sentinels.len() {
         deployment.replace_sentinel(sentinel, executable)?;
+        deployment.suspend_primary_of(0)?;
     }
     let shards = deployment.wait_until_healthy()?;
     let mut full_resyncs = 0;
-    for replica in shards.iter().flat_map(|shard| &shard.replicas) {
-        full_resyncs += deployment.replace_server(*replica, executable)?;
-    }
-    for shard in &shards {
-        deployment.fail_over(shard)?;
-        full_resyncs += deployment.replace_server(shard.primary, executable)?;
+    let replicas = shards.iter().flat_map(|shard| shard.replicas.iter().copied());
+    for server in replicas.chain(shards.iter().map(|shard| shard.primary)) {
+        deployment.fail_over(server)?;
+        full_resyncs += deployment.replace_server(server, executable)?;
+        deployment.suspend_primary_of(server)?;
     }
     deployment.check_executables(executable)?;
 

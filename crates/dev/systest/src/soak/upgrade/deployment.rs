@@ -1,5 +1,6 @@
 //! A cluster or a Sentinel group with a password and an AOF, and the steps of a rolling restart.
 
+use crate::soak::lossless::mode::check_complete;
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use std::fs;
@@ -34,6 +35,7 @@ pub(super) struct Deployment {
     pub(super) kind: Kind,
     pub(super) servers: Vec<Server>,
     pub(super) sentinels: Vec<Server>,
+    is_lossless: bool,
 }
 
 impl Deployment {
@@ -48,7 +50,8 @@ impl Deployment {
             let text = format!("requirepass {PASSWORD}\nmasterauth {PASSWORD}\nappendonly yes");
             options().config(&format!("{text}\n{more}")).try_start()
         };
-        let mut deployment = Deployment { kind, servers: Vec::new(), sentinels: Vec::new() };
+        let mut deployment =
+            Deployment { kind, servers: Vec::new(), sentinels: Vec::new(), is_lossless: false };
         if kind == Kind::Cluster {
             let nodes = (0..6).map(|_| server("cluster-enabled yes"));
             deployment.servers = nodes.collect::<Result<_>>()?;
@@ -68,6 +71,40 @@ impl Deployment {
             deployment.sentinels = sentinels.collect::<Result<_>>()?;
         }
         Ok(deployment)
+    }
+
+    /// Enables lossless mode with this executable's tool, and shortens the timeouts.
+    pub(super) fn enable_lossless(&mut self, executable: &Path) -> Result<()> {
+        for server in &self.servers {
+            connect(server)?.query("CONFIG SET cluster-node-timeout 2000")?;
+        }
+        for sentinel in &self.sentinels {
+            connect(sentinel)?
+                .query("SENTINEL SET db down-after-milliseconds 2000 failover-timeout 5000")?;
+        }
+        self.wait_until_healthy()?;
+        self.is_lossless = true;
+        let seed = address(self.sentinels.first().unwrap_or(&self.servers[0]));
+        succeed(
+            Command::new(executable)
+                .args(["lossless", "enable", &seed])
+                .env("REDISCLI_AUTH", PASSWORD),
+        )
+    }
+
+    /// In lossless mode, suspends the primary of a server's shard until it has been replaced.
+    pub(super) fn suspend_primary_of(&self, server: usize) -> Result<()> {
+        let is_member = |it: &Shard| it.primary == server || it.replicas.contains(&server);
+        let shard = self.wait_until_healthy()?.into_iter().find(is_member);
+        let Some(Shard { primary, replicas }) = shard.filter(|_| self.is_lossless) else {
+            return Ok(());
+        };
+        self.servers[primary].process.signal(Signal::STOP);
+        try_wait_until("a replica is promoted", || {
+            Ok(replicas.iter().any(|replica| self.has_role(*replica, "master")))
+        })?;
+        self.servers[primary].process.signal(Signal::CONT);
+        self.wait_for_writes()
     }
 
     /// The command line of `holdfast check`.
@@ -94,20 +131,23 @@ impl Deployment {
         Ok(self.servers[server].process.log().contains("Full resync").into())
     }
 
-    /// Moves the primary role to a replica.
-    pub(super) fn fail_over(&self, shard: &Shard) -> Result<()> {
+    /// Moves the primary role to a replica, if this server has it.
+    pub(super) fn fail_over(&self, server: usize) -> Result<()> {
+        let shard = self.wait_until_healthy()?.into_iter().find(|it| it.primary == server);
+        let Some(shard) = shard else { return Ok(()) };
         match self.kind {
             Kind::Cluster => {
                 connect(&self.servers[shard.replicas[0]])?.query("CLUSTER FAILOVER")?
             }
             Kind::Sentinel => connect(&self.sentinels[0])?.query("SENTINEL FAILOVER db")?,
         };
-        try_wait_until("the former primary is a replica", || {
-            // A Sentinel disconnects the clients of a server whose role changes.
-            let role = connect(&self.servers[shard.primary]).and_then(|mut it| it.info("role"));
-            Ok(role.is_ok_and(|role| role == "slave"))
-        })?;
+        try_wait_until("the former primary is a replica", || Ok(self.has_role(server, "slave")))?;
         self.wait_for_writes()
+    }
+
+    fn has_role(&self, server: usize, role: &str) -> bool {
+        // A Sentinel disconnects the clients of a server whose role changes.
+        connect(&self.servers[server]).and_then(|mut it| it.info("role")).is_ok_and(|it| it == role)
     }
 
     /// Fails unless every process runs this executable.
@@ -181,6 +221,7 @@ impl Deployment {
     fn shards(&self) -> Result<Vec<Shard>> {
         let info = |server| connect(server)?.query("INFO replication");
         let infos: Vec<String> = self.servers.iter().map(info).collect::<Result<_>>()?;
+        infos.iter().filter(|_| self.is_lossless).try_for_each(|info| check_complete(info))?;
         let has = |server: &usize, name, value: &str| field(&infos[*server], name) == Some(value);
         let all = 0..infos.len();
         let shard = |primary: usize| {

@@ -1,4 +1,4 @@
-//! Builds the last release from the Git history.
+//! Builds a release from the Git history.
 
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use std::process::Command;
 use testkit::tree;
 
-/// The commit of version 0.1.0.
-const COMMIT: &str = "7ca026d4";
+/// The commits of versions 0.1.0 and 0.2.0.
+pub(super) const COMMITS: [&str; 2] = ["7ca026d4", "7703b4fe"];
 
 /// Returns the release's executable, which is built once and kept in the target directory.
-pub(super) fn build() -> Result<PathBuf> {
-    let executable = tree::target_dir().join(format!("holdfast-{COMMIT}"));
+pub(super) fn build(commit: &str) -> Result<PathBuf> {
+    let executable = tree::target_dir().join(format!("holdfast-{commit}"));
     if executable.exists() {
         return Ok(executable);
     }
@@ -19,7 +19,7 @@ pub(super) fn build() -> Result<PathBuf> {
     let scratch = testkit::TestDir::new();
     let (archive, source) = (scratch.path("source.tar"), scratch.data());
     let mut git = Command::new("git");
-    git.args(["archive", COMMIT, "--output"]).arg(&archive).current_dir(tree::root());
+    git.args(["archive", commit, "--output"]).arg(&archive).current_dir(tree::root());
     run(&mut git).context("this needs the full Git history; otherwise use --release PATH")?;
     run(Command::new("tar").arg("-xf").arg(&archive).current_dir(&source))?;
     let mut cargo = Command::new(tree::cargo());
