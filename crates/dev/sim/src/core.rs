@@ -11,6 +11,7 @@ use crate::world::HostId;
 use machine::{Address, AnyMessage, FileOp, Instant, Now, Ticket, UnixMicros};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 /// The wall clock when a world begins: 2026-01-01.
 const EPOCH: u64 = 1_767_225_600_000_000;
@@ -39,6 +40,8 @@ pub(crate) struct Host {
     pub(crate) wall_offset: i64,
     /// Bytes it has sent to other hosts.
     pub(crate) sent: u64,
+    /// The real time that its processes have run, once that is measured.
+    pub(crate) cpu: Option<Duration>,
 }
 
 /// A scheduled simulator event.

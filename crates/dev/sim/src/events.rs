@@ -4,6 +4,7 @@ use crate::core::{Core, InboundPolicy, SimEvent};
 use crate::network::{Holder, InFlight, Packet, StreamId};
 use crate::process::{Incoming, Process};
 use machine::{NetError, Peer};
+use std::time::Instant;
 
 /// Executes one event.
 pub(crate) fn dispatch(what: SimEvent, core: &mut Core, processes: &mut [Process]) {
@@ -12,7 +13,9 @@ pub(crate) fn dispatch(what: SimEvent, core: &mut Core, processes: &mut [Process
             let id = process;
             let process = &mut processes[id as usize];
             if process.incarnation == life {
+                let begun = core.hosts[process.host.0].cpu.map(|cpu| (cpu, Instant::now()));
                 process.turn(core);
+                core.hosts[process.host.0].cpu = begun.map(|(cpu, at)| cpu + at.elapsed());
                 if process.machine.is_none() {
                     end_process_group(id, core, processes);
                 }

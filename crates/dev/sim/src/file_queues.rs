@@ -132,8 +132,11 @@ impl Process {
 
     /// Applies part of the log append that was in progress when the process died.
     pub(crate) fn interrupt_log(&mut self, core: &mut Core) {
+        if self.file_queues.open.is_empty() {
+            return;
+        }
         let ours = |process: u32, life: u32| (process, life) == (self.id, self.incarnation);
-        let under_way = core.queue.iter().find_map(|what| match what {
+        let under_way = core.queue.find_map(|what| match what {
             SimEvent::File { process, life, op: FileOp::Append { file, data, range }, .. }
                 if ours(*process, *life) && self.file_queues.open.contains(file) =>
             {

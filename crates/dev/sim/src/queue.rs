@@ -41,26 +41,23 @@ impl<T> Queue<T> {
         Some((time, self.events[index].take()?))
     }
 
-    /// All events, in order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
-        let entries = self.heap.clone().into_sorted_vec().into_iter().rev();
-        entries.filter_map(|Reverse((.., index))| self.events[index].as_ref())
+    /// The result for the first event that has one.
+    pub(crate) fn find_map<'a, R>(&'a self, map: impl Fn(&'a T) -> Option<R>) -> Option<R> {
+        let found = |Reverse(entry): &Entry| Some((*entry, map(self.events[entry.2].as_ref()?)?));
+        self.heap.iter().filter_map(found).min_by_key(|(entry, _)| *entry).map(|(_, result)| result)
     }
 
     /// Removes the events that match, and returns them in order.
     pub(crate) fn extract(&mut self, matches: impl Fn(&T) -> bool) -> Vec<T> {
-        let mut extracted = Vec::new();
-        for entry in std::mem::take(&mut self.heap).into_sorted_vec().into_iter().rev() {
-            let Reverse((.., index)) = entry;
-            match self.events[index].take_if(|event| matches(event)) {
-                Some(event) => {
-                    extracted.push(event);
-                    self.free.push(index);
-                }
-                None => self.heap.push(entry),
-            }
-        }
-        extracted
+        let mut entries = Vec::new();
+        self.heap.retain(|&Reverse(entry)| {
+            let is_match = self.events[entry.2].as_ref().is_some_and(&matches);
+            entries.extend(is_match.then_some(entry));
+            !is_match
+        });
+        entries.sort_unstable();
+        self.free.extend(entries.iter().map(|entry| entry.2));
+        entries.into_iter().filter_map(|(.., index)| self.events[index].take()).collect()
     }
 }
 
@@ -74,7 +71,7 @@ mod tests {
         for (time, event) in [(5, 'a'), (3, 'b'), (5, 'c'), (3, 'D'), (1, 'E')] {
             queue.push(time, event);
         }
-        assert_eq!(queue.iter().collect::<String>(), "EbDac");
+        assert_eq!(queue.find_map(|it| it.is_lowercase().then_some(*it)), Some('b'));
         assert_eq!(queue.extract(char::is_ascii_uppercase), ['E', 'D']);
         queue.push(3, 'f');
         assert_eq!(queue.next_time(), Some(3));

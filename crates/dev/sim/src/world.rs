@@ -7,9 +7,10 @@ use crate::network::{Holder, InFlight, Link, Packet};
 use crate::process::{Incoming, Process};
 use crate::rng::SimRng;
 use crate::transcript::Entry;
-use machine::{Address, FileOp, Machine, NetError, Signal, Span};
+use machine::{Address, FileOp, Level, Machine, NetError, Signal, Span};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 /// Names a host of a world.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -53,6 +54,7 @@ impl World {
             disk,
             wall_offset: 0,
             sent: 0,
+            cpu: None,
         });
         HostId(self.core.hosts.len() - 1)
     }
@@ -138,6 +140,17 @@ impl World {
     /// How many bytes a host has sent to others.
     pub fn sent(&self, host: HostId) -> u64 {
         self.core.hosts[host.0].sent
+    }
+
+    /// Starts to measure [`World::cpu`], with the log level of production.
+    pub fn measure_cpu(&mut self) {
+        self.processes.iter_mut().for_each(|it| it.out.set_log_level(Some(Level::Notice)));
+        self.core.hosts.iter_mut().for_each(|host| host.cpu = Some(Duration::ZERO));
+    }
+
+    /// The real time that the event-loop iterations on a host have taken.
+    pub fn cpu(&self, host: HostId) -> Duration {
+        self.core.hosts[host.0].cpu.unwrap_or_default()
     }
 
     /// How many files a machine has open.

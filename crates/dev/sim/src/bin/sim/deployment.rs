@@ -263,6 +263,11 @@ impl Deployment {
         self.world.wake(self.servers[server].client_machines[0]);
     }
 
+    /// The oldest reply to [`Deployment::send`] that has not been taken.
+    pub(crate) fn take_reply(&mut self, server: usize) -> Option<Value> {
+        self.servers[server].client.borrow_mut().replies.pop_front()
+    }
+
     /// Sends a command over loopback. Returns `None` if no reply arrives within five seconds.
     pub(crate) fn request(&mut self, server: usize, words: &str) -> Option<Value> {
         let desk = Rc::clone(&self.servers[server].client);

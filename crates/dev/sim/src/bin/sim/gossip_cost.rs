@@ -28,8 +28,8 @@ struct GossipStats {
     back: Span,
 }
 
-/// Runs `nodes / 2` primaries, each with a replica, idle for `seconds` of virtual time.
-pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
+/// A cluster with default timeouts and without clients, in which each primary has a replica.
+pub(crate) fn shape(primaries: usize) -> DeploymentSpec {
     let settings = Settings {
         node_timeout: TIMEOUT,
         save: String::new(),
@@ -41,8 +41,8 @@ pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
         standalone: false,
         overrides: Vec::new(),
     };
-    let shape = DeploymentSpec {
-        primaries: nodes.div_ceil(2).max(1),
+    DeploymentSpec {
+        primaries,
         replicas: 1,
         spare: 0,
         joiners: 0,
@@ -53,8 +53,12 @@ pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
         reads: false,
         lossless: None,
         settings,
-    };
-    let mut deployment = Deployment::new(1, shape);
+    }
+}
+
+/// Runs so many nodes, idle for `seconds` of virtual time.
+pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
+    let mut deployment = Deployment::new(1, shape(nodes.div_ceil(2).max(1)));
     match measure(&mut deployment, seconds) {
         Ok(metrics) => {
             metrics.print();

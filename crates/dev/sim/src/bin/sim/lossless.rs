@@ -7,6 +7,7 @@
 mod client;
 mod cluster;
 mod guarantee;
+mod liveness;
 mod operator;
 mod plan;
 mod probe;
@@ -15,6 +16,7 @@ mod servers;
 mod tests;
 
 pub(crate) use guarantee::{Persistence, witness_file};
+pub(crate) use liveness::{CALM, LIMIT as FAILOVER_LIMIT};
 pub(crate) use plan::{Change, Layout, Spec};
 pub(crate) use probe::Directives;
 pub(crate) use servers::Process;
@@ -24,6 +26,7 @@ use crate::deployment::Outcome;
 use crate::invariants::{History, Tags};
 use crate::run::RunStats;
 use client::{Client, Kind};
+use liveness::Liveness;
 use machine::{Address, Span};
 use operator::Operator;
 use servers::Servers;
@@ -40,6 +43,7 @@ pub(crate) struct Lossless {
     spec: Spec,
     servers: Servers,
     operator: Operator,
+    liveness: Liveness,
     history: Rc<RefCell<History>>,
     /// The clients and probes, which have to be restarted after a power failure.
     machines: Vec<(HostId, Address)>,
@@ -58,6 +62,9 @@ pub(crate) struct LosslessStats {
     pub(crate) operations: u64,
     pub(crate) checked: u64,
     pub(crate) failovers: u64,
+    /// The failovers that had a time limit, and the most that one took after the lease.
+    pub(crate) timed: u64,
+    pub(crate) longest: Span,
     /// Runs that were outside the guarantee.
     pub(crate) needed_operator: u64,
 }
@@ -92,6 +99,7 @@ impl Lossless {
         Lossless {
             spec: spec.clone(),
             operator: Operator::new(spec),
+            liveness: Liveness::default(),
             servers,
             history,
             machines,
@@ -105,6 +113,7 @@ impl Lossless {
     pub(crate) fn poll(&mut self, world: &mut World) -> Outcome<()> {
         let now = world.time();
         self.servers.observe(now);
+        self.liveness.check(&self.servers, now)?;
         let discarded = self.operator.act(world, &self.servers)?;
         self.history.borrow_mut().suspend(discarded, now);
         self.unsteady = self.operator.check_steady(&self.servers, self.disturbed_at).err();
@@ -129,7 +138,26 @@ impl Lossless {
     /// Something has happened that the last reports cannot show.
     pub(crate) fn disturb(&mut self, now: u64) {
         self.disturbed_at = self.disturbed_at.max(now);
+        self.liveness.disturb(now);
         self.unsteady = Some(String::from("the servers have not reported since the last fault"));
+    }
+
+    /// A fault begins or ends. `silenced`: the only active fault has silenced this process.
+    pub(crate) fn on_fault(&mut self, silenced: Option<usize>, now: u64) {
+        match silenced.filter(|_| self.unsteady.is_none() && !self.is_replacing_data) {
+            Some(process) => self.liveness.on_silence(&self.spec, &self.servers, process, now),
+            None => self.liveness.disturb(now),
+        }
+    }
+
+    /// Whether a fault that began now would be a single one.
+    pub(crate) fn is_calm(&self, now: u64) -> bool {
+        self.liveness.is_calm(now)
+    }
+
+    /// Whether a silent primary has yet to be replaced.
+    pub(crate) fn awaits_failover(&self) -> bool {
+        self.liveness.is_waiting()
     }
 
     /// Starts a change of the mode or the witnesses. The operator repeats it until it succeeds.
@@ -197,6 +225,8 @@ impl Lossless {
             checked: history.check()?,
             operations: history.answered(),
             failovers: self.servers.failovers,
+            timed: self.liveness.timed,
+            longest: self.liveness.longest,
             needed_operator: u64::from(self.operator.was_needed),
         };
         match (outcome, &self.unsteady) {
@@ -211,17 +241,22 @@ impl LosslessStats {
         self.operations += other.operations;
         self.checked += other.checked;
         self.failovers += other.failovers;
+        self.timed += other.timed;
+        self.longest = self.longest.max(other.longest);
         self.needed_operator += other.needed_operator;
     }
 }
 
 impl fmt::Display for LosslessStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let LosslessStats { operations, checked, failovers, needed_operator } = self;
+        let LosslessStats { operations, checked, failovers, timed, longest, needed_operator } =
+            self;
+        let longest = longest.as_millis();
         write!(
             f,
             "{checked} of {operations} operations checked for linearizability, {failovers} \
-             failovers, {needed_operator} seeds outside the guarantee needed the operator"
+             failovers ({timed} timed: at most {longest} ms after the lease), {needed_operator} \
+             seeds outside the guarantee needed the operator"
         )
     }
 }

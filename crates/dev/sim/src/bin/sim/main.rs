@@ -28,6 +28,7 @@ mod sentinels;
 mod server;
 mod slot_jobs;
 mod streams;
+mod zone_loss;
 
 use options::Options;
 use std::process::ExitCode;
@@ -38,6 +39,11 @@ fn main() -> ExitCode {
         Ok(Some(options)) => match &options.scenario {
             Some(file) => play(file, &options),
             None if options.crowd > 0 => gossip_cost::run(options.crowd, options.virtual_secs),
+            None if options.zones > 0 => {
+                let report = zone_loss::run(options.zones);
+                let report = report.inspect_err(|why| println!("FAILED: {why}"));
+                report.inspect(|it| print!("{it}")).map_or(ExitCode::FAILURE, |_| ExitCode::SUCCESS)
+            }
             None => runner::run(&options),
         },
         Ok(None) => {

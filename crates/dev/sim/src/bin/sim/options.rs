@@ -29,6 +29,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --scenario FILE  run a scenario (crates/dev/sim/scenarios) and print its transcript
   --crowd N        measure the gossip of an idle cluster of N nodes (2 to 250)
   --virtual SECS   virtual duration of --crowd (default 3600)
+  --zones N        measure a lossless cluster of N nodes (6 to 1000) that loses one of three zones
 ";
 
 /// The kind of simulation that each seed generates.
@@ -89,6 +90,7 @@ pub(crate) struct Options {
     pub(crate) threads: u64,
     pub(crate) scenario: Option<String>,
     pub(crate) crowd: usize,
+    pub(crate) zones: usize,
     pub(crate) virtual_secs: u64,
 }
 
@@ -107,6 +109,7 @@ impl Options {
             threads: 2,
             scenario: None,
             crowd: 0,
+            zones: 0,
             virtual_secs: 3600,
         };
         let mut alone = false;
@@ -134,6 +137,7 @@ impl Options {
                 "--scenario" => options.scenario = Some(value()?.clone()),
                 "--threads" => options.threads = number(value()?)?.clamp(1, 2),
                 "--crowd" => options.crowd = number(value()?)?.clamp(2, 250) as usize,
+                "--zones" => options.zones = number(value()?)?.clamp(6, 1000) as usize,
                 "--virtual" => options.virtual_secs = number(value()?)?,
                 "--for" => options.time = Some(duration(value()?)?),
                 _ => return Err(format!("what is '{name}'?")),

@@ -5,9 +5,9 @@ use crate::invariants::{
     check_caches, check_message_delivery, every_slot_is_served, promotions_are_recorded,
     readers_are_served, replicas_are_equal, streams_are_equal,
 };
-use crate::lossless::{Change, Lossless, LosslessStats};
+use crate::lossless::{CALM, Change, FAILOVER_LIMIT, Lossless, LosslessStats};
 use crate::operator::Operator;
-use crate::plan::{Fault, FaultKind, Plan};
+use crate::plan::{Fault, FaultKind, Plan, Target};
 use crate::pubsub::PubSubStats;
 use crate::slot_jobs::Method;
 use machine::Span;
@@ -143,7 +143,23 @@ impl Run {
         self.deployment.world.note("all faults end");
         self.end_all();
         self.deployment.change_lossless(&Change::Enable)?;
-        self.check_result(plan)
+        let stats = self.check_result(plan)?;
+        self.check_failover_time(plan.seed).map(|()| stats)
+    }
+
+    /// Silences a lossless primary, whose failover no earlier fault may delay.
+    fn check_failover_time(&mut self, seed: u64) -> Outcome<()> {
+        if self.deployment.lossless.is_none() {
+            return Ok(());
+        }
+        let partition = FaultKind::Partition { shard: false, client: false };
+        let kind = [FaultKind::Crash, FaultKind::Pause, partition][seed as usize % 3];
+        let target = Target { shard: 0, replica: None };
+        let is_calm = |d: &Deployment| d.lossless.iter().all(|it| it.is_calm(d.world.time()));
+        self.deployment.until(CALM, is_calm)?;
+        self.begin(&Fault { pause: Span(0), kind, target, lasts: FAILOVER_LIMIT })?;
+        let is_over = |d: &Deployment| !d.lossless.iter().any(Lossless::awaits_failover);
+        self.deployment.until(FAILOVER_LIMIT, is_over).map(drop)
     }
 
     /// Waits for the cluster to recover, and makes the final checks.
@@ -211,6 +227,12 @@ impl Run {
         let d = &mut self.deployment;
         d.world.note(&format!("server {server}: {fault}"));
         let (host, node) = (d.servers[server].host, d.servers[server].node);
+        let is_silent = matches!(
+            fault.kind,
+            FaultKind::Pause | FaultKind::Crash | FaultKind::Partition { shard: false, .. }
+        );
+        let silenced = (is_silent && self.active_faults.is_empty()).then_some(server);
+        d.if_lossless(|lossless, now| lossless.on_fault(silenced, now));
         let mut cuts = Vec::new();
         let mut slowed = Vec::new();
         match fault.kind {
@@ -278,6 +300,7 @@ impl Run {
 
     fn end(&mut self, trouble: &ActiveFault) {
         let (d, server) = (&mut self.deployment, trouble.server);
+        d.if_lossless(|lossless, now| lossless.on_fault(None, now));
         match trouble.kind {
             FaultKind::Kill { .. } | FaultKind::Restart | FaultKind::Displace => d.restart(server),
             FaultKind::Pause => d.resume(server),

@@ -314,7 +314,7 @@ mod tests {
         let modes = [Mode::Usual, Mode::Outages, Mode::Sentinels, Mode::Replication];
         let mut all = LosslessStats::default();
         modes.into_iter().flat_map(|mode| replay(mode, true)).for_each(|it| all.add(&it.lossless));
-        assert!(all.checked > 1000 && all.failovers > 0, "little happened: {all}");
+        assert!(all.checked > 1000 && all.timed > 0, "little happened: {all}");
     }
 
     #[test]

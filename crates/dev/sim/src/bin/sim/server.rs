@@ -236,9 +236,9 @@ impl Settings {
     }
 }
 
-/// A server's address.
+/// A server's address. Only `--zones` has more than 250.
 pub(crate) fn ip(number: usize) -> IpAddr {
-    Ipv4Addr::new(10, 0, 0, number as u8 + 1).into()
+    Ipv4Addr::new(10, (number / 250) as u8, 0, (number % 250) as u8 + 1).into()
 }
 
 /// The address of a server that has moved.

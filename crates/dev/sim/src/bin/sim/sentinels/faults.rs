@@ -78,6 +78,8 @@ impl Faults {
         // Nobody may have noticed a cut yet.
         let is_whole = self.is_idle() && all_agree(site).is_ok();
         self.record_overlap(fault.kind, host, is_whole, site);
+        let silenced = (fault.kind.is_silence() && self.is_idle()).then_some(program);
+        site.if_lossless(|lossless, now| lossless.on_fault(silenced, now));
         let hosts = site.hosts();
         let mut cuts = Vec::new();
         match fault.kind {
@@ -172,6 +174,7 @@ impl Faults {
     }
 
     fn end(&self, trouble: &ActiveFault, site: &mut Deployment) {
+        site.if_lossless(|lossless, now| lossless.on_fault(None, now));
         match trouble.kind {
             FaultKind::Kill { .. } | FaultKind::Restart => site.restart(trouble.program),
             FaultKind::RestartOnFullDisk => site.world.fill_disk(trouble.host, false),

@@ -101,6 +101,13 @@ pub(super) enum FaultKind {
     Restore,
 }
 
+impl FaultKind {
+    /// Whether its target stops responding to all others.
+    pub(super) fn is_silence(self) -> bool {
+        matches!(self, FaultKind::Pause | FaultKind::Power | FaultKind::Partition { with: 0 })
+    }
+}
+
 impl Plan {
     /// Generates the plan for a seed.
     pub(crate) fn new(seed: u64) -> Self {

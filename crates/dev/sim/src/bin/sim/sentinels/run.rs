@@ -7,12 +7,12 @@ use super::invariants::{
     Availability, all_agree, check_data_survives, check_one_leader_per_epoch, write_marker,
 };
 use super::operations;
-use super::plan::{CLIENTS, DeploymentSpec, Fault, FaultKind, Plan};
+use super::plan::{CLIENTS, DeploymentSpec, Fault, FaultKind, Plan, Target};
 use super::wait_client::{Violation, WaitClient};
 use crate::counter_client::key;
 use crate::deployment::Outcome;
 use crate::invariants::{Acknowledged, check_history};
-use crate::lossless::{Change, Lossless};
+use crate::lossless::{CALM, Change, FAILOVER_LIMIT, Lossless};
 use crate::run::RunStats;
 use machine::Span;
 use sim::World;
@@ -117,6 +117,7 @@ impl Run {
             let process = self.site.programs[program].process;
             check_history(self.site.world.transcript(), process, &history)?;
         }
+        self.check_failover_time(plan.seed)?;
         Ok(RunStats {
             acknowledged: self.site.journal.borrow().acks.len() as u64,
             lost: self.acknowledged.lost,
@@ -124,6 +125,21 @@ impl Run {
             lasted: Span(self.site.world.time()),
             ..RunStats::default()
         })
+    }
+
+    /// Silences a lossless primary, whose failover no earlier fault may delay.
+    fn check_failover_time(&mut self, seed: u64) -> Outcome<()> {
+        if self.site.lossless.is_none() || self.site.shape.is_plain() {
+            return Ok(());
+        }
+        let kinds = [FaultKind::Power, FaultKind::Pause, FaultKind::Partition { with: 0 }];
+        let (kind, target) = (kinds[seed as usize % 3], Target::Primary);
+        let is_calm = |it: &Deployment| it.lossless.iter().all(|l| l.is_calm(it.world.time()));
+        self.site.until(CALM, is_calm)?;
+        let fault = Fault { pause: Span(0), kind, target, lasts: FAILOVER_LIMIT };
+        self.faults.begin(&fault, &mut self.site);
+        let is_over = |it: &Deployment| !it.lossless.iter().any(Lossless::awaits_failover);
+        self.site.until(FAILOVER_LIMIT, is_over).map(drop)
     }
 
     /// Makes the change of lossless mode that the plan has before this fault, if any.
