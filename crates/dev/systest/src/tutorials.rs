@@ -36,6 +36,7 @@ mod two_hosts;
 mod view;
 
 use crate::options::Options;
+use crate::soak::layouts;
 use anyhow::{Context, Result, bail};
 use sandbox::Sandbox;
 use testkit::{Program, tree};
@@ -46,62 +47,129 @@ pub(crate) struct Tutorial {
     pub(crate) what: &'static str,
     /// Facts that may differ from Redis's: ours are better on purpose.
     better: &'static [&'static str],
-    /// It starts Redis's server by itself and compares.
-    compares: bool,
-    run: fn(&mut Sandbox) -> Result<()>,
+    /// Whether `--compare` repeats it on Redis. Some tutorials compare by themselves.
+    repeats_on_redis: bool,
+    run: Run,
+}
+
+type Run = fn(&mut Sandbox) -> Result<()>;
+
+const fn tutorial(name: &'static str, run: Run, what: &'static str) -> Tutorial {
+    Tutorial { name, what, better: &[], repeats_on_redis: true, run }
+}
+
+impl Tutorial {
+    const fn better(self, better: &'static [&'static str]) -> Self {
+        Tutorial { better, ..self }
+    }
+
+    const fn not_on_redis(self) -> Self {
+        Tutorial { repeats_on_redis: false, ..self }
+    }
 }
 
 pub(crate) const ALL: &[Tutorial] = &[
-    standalone::INSTALL,
-    standalone::DAEMON,
-    standalone::WRONG,
-    no_fork::TUTORIAL,
-    throughput::TUTORIAL,
-    standalone::FILES,
-    standalone::REACH,
-    hosts::CREATE,
-    hosts::FAILS,
-    hosts::AGAIN,
-    hosts::DEMO,
-    host_failures::TUTORIAL,
-    directories::CREATE_CLUSTER,
-    directories::CLUSTER_TEST,
-    create::TUTORIAL,
-    first_session::TUTORIAL,
-    example::TUTORIAL,
-    consistency::TUTORIAL,
-    segfault::TUTORIAL,
-    fields::TUTORIAL,
-    manual_failover::TUTORIAL,
-    resharding::TUTORIAL,
-    interrupted_migration::TUTORIAL,
-    ask::TUTORIAL,
-    membership::ADD,
-    membership::REPLICA,
-    membership::REMOVE,
-    replica_migration::TUTORIAL,
-    replication::WAYS,
-    replication::INFO,
-    link_failures::CUTS,
-    link_failures::GATES,
-    replication::TREE,
-    link_failures::BEATS,
-    replication::BY_HAND,
-    sentinels::THREE,
-    sentinels::LAYOUTS,
-    sentinels::ISOLATED,
-    sentinels::ADDRESS,
-    clients::TUTORIAL,
-    supervised::TUTORIAL,
-    nutcracker::TUTORIAL,
-    pools::TUTORIAL,
-    one_address::TUTORIAL,
+    tutorial("install", standalone::install, "install"),
+    tutorial("daemonize", standalone::daemon, "in the background"),
+    tutorial("startup-errors", standalone::wrong, "startup errors").better(&["hints"]),
+    tutorial(
+        "save-without-fork",
+        no_fork::run,
+        "BGSAVE, BGREWRITEAOF and a replica without a fork",
+    ),
+    tutorial("benchmark", throughput::run, "redis-benchmark -c 50 -n 100000 -d 256").not_on_redis(),
+    tutorial("copied-config-files", standalone::files, "six from copies of one file")
+        .better(&["data of their own"]),
+    tutorial("remote-client", standalone::reach, "from another host"),
+    tutorial("create-on-two-hosts", hosts::create, "create on two hosts")
+        .better(&["no", "warning"]),
+    tutorial("create-errors", hosts::fails, "errors of cluster creation").better(&["bus", "input"]),
+    tutorial("recreate-cluster", hosts::again, "reset and recreate a cluster"),
+    tutorial("keys-on-two-hosts", hosts::demo, "keys on two hosts"),
+    tutorial("host-failures", host_failures::run, "availability when hosts and nodes fail")
+        .better(&["written after the last save"]),
+    // Redis's is a script of its source, which Debian does not install.
+    tutorial(
+        "create-cluster-script",
+        directories::create_cluster,
+        "create-cluster start, create, stop, clean",
+    )
+    .not_on_redis(),
+    tutorial(
+        "directory-per-node",
+        directories::cluster_test,
+        "cluster-test, a directory for each server",
+    ),
+    tutorial("redis-trib-create", create::run, "redis-trib.rb create on one host")
+        .better(&["hint"]),
+    tutorial("cli-redirections", first_session::run, "redis-cli -c -p 7000, set and get"),
+    // Redis's is a program in Ruby that is not installed.
+    tutorial("example-through-crash", example::run, "the example program, through a crash")
+        .not_on_redis(),
+    tutorial(
+        "check-detects-changes",
+        consistency::run,
+        "holdfast check detects a modified counter",
+    ),
+    tutorial("crash-under-check", segfault::run, "debug segfault under check").better(&["away"]),
+    tutorial("cluster-nodes-fields", fields::run, "the fields of cluster nodes"),
+    // Redis reverts or aborts a manual failover that follows another so soon.
+    tutorial("cluster-manual-failover", manual_failover::run, "manual failover, upgrade")
+        .not_on_redis(),
+    tutorial("reshard-under-load", resharding::reshard, "reshard under load").better(&["answers"]),
+    tutorial("interrupted-migration", interrupted_migration::run, "an interrupted slot migration")
+        .better(&["the source is killed", "the target is killed"]),
+    tutorial("manual-migration", ask::run, "ASK by hand"),
+    tutorial("add-primary", membership::add, "add-node"),
+    tutorial("add-replica", membership::replica, "add-node --slave"),
+    tutorial("remove-node", membership::remove, "del-node"),
+    tutorial("replica-migration", replica_migration::run, "replicas migrate"),
+    tutorial("replicaof", replication::ways, "three ways to configure a replica"),
+    tutorial("replication-info", replication::info, "the replication fields of INFO"),
+    tutorial("partial-resync", link_failures::cuts, "resync after short and long partitions")
+        .better(&["size", "empty"]),
+    tutorial(
+        "min-replicas",
+        link_failures::gates,
+        "commands rejected because of the replication state",
+    ),
+    tutorial("chained-replicas", replication::tree, "a tree of replicas"),
+    tutorial(
+        "replication-heartbeats",
+        link_failures::beats,
+        "a busy primary or replica keeps the link",
+    )
+    .better(&["links lost", "warning"]),
+    tutorial("replica-promotion", replication::by_hand, "failover by hand"),
+    tutorial("three-sentinels", sentinels::three, "three Sentinels").better(&["copied"]),
+    tutorial("sentinel-layouts", |_| layouts::survive(""), "four layouts under every fault")
+        .not_on_redis(),
+    tutorial(
+        "partitioned-primary",
+        |_| layouts::isolated::run(),
+        "a primary partitioned with its client",
+    )
+    .not_on_redis(),
+    tutorial("virtual-ip", |_| layouts::address::run(), "a virtual IP that moves with the primary")
+        .not_on_redis(),
+    tutorial("client-libraries", clients::run, "clients by name")
+        .better(&["by Sentinels", "in a cluster"]),
+    tutorial("supervised-restarts", supervised::run, "a supervisor, and every process killed")
+        .better(&["kept"]),
+    tutorial("nutcracker-scripts", nutcracker::run, "nutcracker -t, -d, its stats, init scripts"),
+    tutorial(
+        "twemproxy-pool",
+        pools::run,
+        "key distribution and server ejection, compared with nutcracker",
+    )
+    .not_on_redis(),
+    tutorial("proxy-during-reshard", one_address::run, "a plain redis-cli while slots move"),
 ];
 
 /// Runs a tutorial on Holdfast and, with `--compare`, on Redis.
 pub(crate) fn run(tutorial: &Tutorial, options: &Options) -> Result<()> {
     let ours = facts(tutorial, Program::Holdfast, options)?;
-    if !options.compare || tutorial.compares {
+    if !options.compare || !tutorial.repeats_on_redis {
         return Ok(());
     }
     compare(tutorial, &ours, &facts(tutorial, Program::Redis, options)?)
@@ -155,7 +223,7 @@ mod tests {
     #[test]
     fn only_deliberate_differences_are_accepted() {
         let facts = |hint: &str, slots: &str| vec![("hint", hint.into()), ("slots", slots.into())];
-        let tutorial = Tutorial { better: &["hint"], ..create::TUTORIAL };
+        let tutorial = tutorial("create", create::run, "").better(&["hint"]);
         assert!(compare(&tutorial, &facts("a", "1"), &facts("b", "1")).is_ok());
         assert!(compare(&tutorial, &facts("a", "1"), &facts("a", "2")).is_err());
     }

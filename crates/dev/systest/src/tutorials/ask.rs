@@ -1,12 +1,8 @@
 //! A manual slot migration, and the redirections that clients receive at each step.
 
-use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, until};
 use anyhow::{Context, Result, ensure};
 use testkit::{Program, Pty};
-
-pub(crate) const TUTORIAL: Tutorial =
-    Tutorial { name: "manual-migration", what: "ASK by hand", better: &[], compares: false, run };
 
 /// The owner of slot 866, and who gets it.
 const FROM: u16 = 7000;
@@ -15,7 +11,7 @@ const ASK: &str = "ASK 866 127.0.0.1:7001";
 const STAYS: &str = "MOVED 866 127.0.0.1:7000";
 const AGAIN: &str = "TRYAGAIN Multiple keys request during rehashing of slot";
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     for key in ["hello", "{hello}2", "{hello}3"] {
         says(sandbox, FROM, &format!("set {key} world"), "OK")?;

@@ -10,7 +10,6 @@
 mod libraries;
 mod runner;
 
-use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, covered, until};
 use super::sentinels;
 use super::view::{linked, nodes, only_replica};
@@ -21,18 +20,10 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use testkit::Program;
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "client-libraries",
-    what: "clients by name",
-    better: &["by Sentinels", "in a cluster"],
-    compares: false,
-    run,
-};
-
 /// For libraries that wait long before they connect again.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     let modules = libraries::modules();
     let mut installed = Vec::new();
     for library in &LIBRARIES {

@@ -1,17 +1,8 @@
 //! The consistency check must report when another client modifies its counters.
 
-use super::Tutorial;
 use super::checker::Check;
 use super::sandbox::Sandbox;
 use anyhow::{Result, ensure};
-
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "check-detects-changes",
-    what: "holdfast check detects a modified counter",
-    better: &[],
-    compares: false,
-    run,
-};
 
 /// Runs a command from the tutorial's second terminal.
 fn other_tab(sandbox: &Sandbox, line: &str) -> Result<String> {
@@ -21,7 +12,7 @@ fn other_tab(sandbox: &Sandbox, line: &str) -> Result<String> {
     Ok(value.unwrap_or_default().trim().to_string())
 }
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     let mut check = Check::patient(sandbox)?;
     // Like `set key_217 0`, but returns the value that is lost.

@@ -1,20 +1,11 @@
 //! Creates a cluster on one host with redis-trib.rb, using a continued command line.
 
-use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, covered};
 use super::view::{Node, nodes};
 use anyhow::{Result, ensure};
 use testkit::Program;
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "redis-trib-create",
-    what: "redis-trib.rb create on one host",
-    better: &["hint"],
-    compares: false,
-    run,
-};
-
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.six()?;
     let mut shell = sandbox.shell()?;
     // Debian's redis-trib.rb only says what to type instead.

@@ -1,26 +1,9 @@
 //! Creates clusters with create-cluster, and manually from a five-line configuration file.
 
-use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, until};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use testkit::Program;
-
-pub(crate) const CREATE_CLUSTER: Tutorial = Tutorial {
-    name: "create-cluster-script",
-    what: "create-cluster start, create, stop, clean",
-    better: &[],
-    // Redis's is a script of its source, which Debian does not install.
-    compares: true,
-    run: create_cluster,
-};
-pub(crate) const CLUSTER_TEST: Tutorial = Tutorial {
-    name: "directory-per-node",
-    what: "cluster-test, a directory for each server",
-    better: &[],
-    compares: false,
-    run: cluster_test,
-};
 
 fn good(sandbox: &Sandbox, line: &str) -> Result<String> {
     let (code, said) = sandbox.sh(&format!("cd here && {line}"))?;
@@ -43,7 +26,7 @@ fn owners(text: &str) -> Vec<String> {
 
 /// Runs create-cluster on ports whose bus ports are outside the ephemeral range. On the default
 /// ports, 30001 to 30006, it must start or report the port conflict.
-fn create_cluster(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn create_cluster(sandbox: &mut Sandbox) -> Result<()> {
     fs::create_dir(sandbox.path("here"))?;
     fs::write(sandbox.path("here/config.sh"), "PORT=21000\n")?;
     let played = play(sandbox, 21_001);
@@ -116,7 +99,7 @@ fn play(sandbox: &mut Sandbox, first: u16) -> Result<()> {
     Ok(())
 }
 
-fn cluster_test(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn cluster_test(sandbox: &mut Sandbox) -> Result<()> {
     for port in PORTS {
         fs::create_dir(sandbox.path(&port.to_string()))?;
         // The tutorial's fifth line turns the append-only file on, which is another tutorial's.

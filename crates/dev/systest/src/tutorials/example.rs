@@ -1,19 +1,9 @@
 //! The tutorial's example program, which writes consecutive numbers in an endless loop.
 
-use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, covered, until};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 use testkit::Pty;
-
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "example-through-crash",
-    what: "the example program, through a crash",
-    better: &[],
-    // Redis's is a program in Ruby that is not installed.
-    compares: true,
-    run,
-};
 
 fn example(sandbox: &Sandbox, nodes: &[&str]) -> Result<Pty> {
     let mut command = Command::new(&sandbox.ours);
@@ -21,7 +11,7 @@ fn example(sandbox: &Sandbox, nodes: &[&str]) -> Result<Pty> {
     Pty::spawn(command)
 }
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     let both = ["127.0.0.1:7000", "127.0.0.1:7001"];
     let mut program = example(sandbox, &both)?;

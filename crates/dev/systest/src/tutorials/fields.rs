@@ -1,25 +1,16 @@
 //! The fields of CLUSTER NODES in a healthy cluster, during a slot migration and while nodes hang.
 //! redis-py must be able to parse them.
 
-use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, until};
 use super::view::{self, Node, nodes};
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "cluster-nodes-fields",
-    what: "the fields of cluster nodes",
-    better: &[],
-    compares: false,
-    run,
-};
-
 const PARSER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/tutorials/fields.py");
 const FLAGS: [&str; 9] =
     ["myself", "master", "slave", "fail?", "fail", "handshake", "noaddr", "nofailover", "noflags"];
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     healthy(sandbox)?;
     let all: Vec<u16> = PORTS.collect();

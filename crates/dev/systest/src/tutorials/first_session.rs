@@ -1,17 +1,8 @@
 //! The cluster tutorial's first redis-cli session, with Redis's client and with Holdfast's.
 
-use super::Tutorial;
 use super::sandbox::Sandbox;
 use anyhow::{Context, Result, ensure};
 use testkit::{Program, Pty};
-
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "cli-redirections",
-    what: "redis-cli -c -p 7000, set and get",
-    better: &[],
-    compares: false,
-    run,
-};
 
 /// What is typed, and what must be shown.
 const LINES: &[(&str, &str, &str, &str)] = &[
@@ -21,7 +12,7 @@ const LINES: &[(&str, &str, &str, &str)] = &[
     ("get hello", "[866] located at 127.0.0.1:7000", "\"world\"", "127.0.0.1:7000> "),
 ];
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     let clients = match sandbox.side {
         Program::Holdfast => &[Program::Redis, Program::Holdfast][..],

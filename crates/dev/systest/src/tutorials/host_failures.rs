@@ -1,6 +1,5 @@
 //! The availability of a two-host cluster while hosts and nodes fail and return.
 
-use super::Tutorial;
 use super::sandbox::{Sandbox, until};
 use super::two_hosts::{EACH, NODE_TIMEOUT, PORTS, TwoHosts, at};
 use crate::lan::Host;
@@ -8,21 +7,13 @@ use anyhow::{Context, Result, ensure};
 use std::time::Instant;
 use testkit::Program;
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "host-failures",
-    what: "availability when hosts and nodes fail",
-    better: &["written after the last save"],
-    compares: false,
-    run,
-};
-
 /// Keys that are there from the beginning.
 const KEYS: usize = 300;
 /// Keys that are written after everybody saved.
 const LATE: usize = 100;
 const DOWN: &str = "CLUSTERDOWN The cluster is down";
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     let mut hosts = TwoHosts::new(sandbox)?;
     fill(&hosts, "key", KEYS)?;
     lose_b(&mut hosts).context("host B is lost")?;

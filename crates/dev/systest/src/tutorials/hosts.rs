@@ -1,7 +1,6 @@
 //! Creates a six-node cluster on two hosts, and tests creation errors, resetting and the tutorial's
 //! demo. The second host is another local address.
 
-use super::Tutorial;
 use super::sandbox::{Sandbox, until};
 use super::two_hosts::{PORTS, host};
 use super::view::nodes;
@@ -9,35 +8,6 @@ use crate::lan::Host;
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 use testkit::{Program, Pty};
-
-pub(crate) const CREATE: Tutorial = Tutorial {
-    name: "create-on-two-hosts",
-    what: "create on two hosts",
-    better: &["no", "warning"],
-    compares: false,
-    run: create,
-};
-pub(crate) const FAILS: Tutorial = Tutorial {
-    name: "create-errors",
-    what: "errors of cluster creation",
-    better: &["bus", "input"],
-    compares: false,
-    run: fails,
-};
-pub(crate) const AGAIN: Tutorial = Tutorial {
-    name: "recreate-cluster",
-    what: "reset and recreate a cluster",
-    better: &[],
-    compares: false,
-    run: again,
-};
-pub(crate) const DEMO: Tutorial = Tutorial {
-    name: "keys-on-two-hosts",
-    what: "keys on two hosts",
-    better: &[],
-    compares: false,
-    run: demo,
-};
 
 const A: &str = "127.0.0.1";
 const B: &str = "127.0.0.2";
@@ -96,7 +66,7 @@ fn views(sandbox: &Sandbox) -> Result<Vec<String>> {
     PORTS.map(view).collect()
 }
 
-fn create(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn create(sandbox: &mut Sandbox) -> Result<()> {
     six(sandbox)?;
     let before = views(sandbox)?;
     let mut shell = sandbox.shell()?;
@@ -138,7 +108,7 @@ fn create(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-fn fails(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn fails(sandbox: &mut Sandbox) -> Result<()> {
     six(sandbox)?;
     let four = "create --replicas 1 127.0.0.1:6379 127.0.0.1:6380 127.0.0.1:6381 127.0.0.2:6382";
     let said = sandbox.trib_fails(four, "at least 3 master nodes")?;
@@ -187,7 +157,7 @@ fn fails(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-fn again(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn again(sandbox: &mut Sandbox) -> Result<()> {
     six(sandbox)?;
     make(sandbox)?;
     sandbox.sh("redis-cli -c set key 1")?;
@@ -215,7 +185,7 @@ fn again(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-fn demo(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn demo(sandbox: &mut Sandbox) -> Result<()> {
     six(sandbox)?;
     make(sandbox)?;
     let mut command = sandbox.program(sandbox.side, "redis-cli");

@@ -1,7 +1,6 @@
 //! Interrupts a slot migration by killing the tool, the source or the target, or by partitioning
 //! the hosts. Every key must exist exactly once afterwards.
 
-use super::Tutorial;
 use super::sandbox::{Sandbox, until};
 use super::two_hosts::{NODE_TIMEOUT, TwoHosts, host};
 use anyhow::{Context, Result, bail, ensure};
@@ -10,18 +9,10 @@ use std::time::Duration;
 use testkit::{Process, Program};
 use wire::slot::slot;
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "interrupted-migration",
-    what: "an interrupted slot migration",
-    better: &["the source is killed", "the target is killed"],
-    compares: false,
-    run,
-};
-
 /// Keys in the slot that is moved: moving them all one by one takes seconds.
 const KEYS: usize = 20_000;
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     let mut play = Scenario::new(TwoHosts::new(sandbox)?)?;
     play.tool_killed().context("the tool is killed")?;
     play.cut_short().context("the hosts are cut off for a moment")?;

@@ -1,34 +1,11 @@
 //! Replication with a broken link, the min-replicas limits, and a busy primary or replica.
 
-use super::Tutorial;
 use super::replication::level;
 use super::sandbox::{Sandbox, until};
 use super::view::linked;
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
 use testkit::{Program, Relay};
-
-pub(crate) const CUTS: Tutorial = Tutorial {
-    name: "partial-resync",
-    what: "resync after short and long partitions",
-    better: &["size", "empty"],
-    compares: false,
-    run: cuts,
-};
-pub(crate) const GATES: Tutorial = Tutorial {
-    name: "min-replicas",
-    what: "commands rejected because of the replication state",
-    better: &[],
-    compares: false,
-    run: gates,
-};
-pub(crate) const BEATS: Tutorial = Tutorial {
-    name: "replication-heartbeats",
-    what: "a busy primary or replica keeps the link",
-    better: &["links lost", "warning"],
-    compares: false,
-    run: beats,
-};
 
 const PRIMARY: u16 = 6379;
 const REPLICA: u16 = 6380;
@@ -38,7 +15,7 @@ fn syncs(sandbox: &Sandbox) -> Result<[String; 2]> {
     Ok([sandbox.field(PRIMARY, "sync_full")?, sandbox.field(PRIMARY, "sync_partial_ok")?])
 }
 
-fn cuts(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn cuts(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve(sandbox.side, PRIMARY, &["--repl-backlog-size", "1mb"])?;
     let wire = Relay::to(PRIMARY)?;
     sandbox.serve(sandbox.side, REPLICA, &["--slaveof", "127.0.0.1", &wire.port.to_string()])?;
@@ -94,7 +71,7 @@ fn cuts(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-fn gates(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn gates(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve(
         sandbox.side,
         PRIMARY,
@@ -140,7 +117,7 @@ fn gates(sandbox: &mut Sandbox) -> Result<()> {
 /// Keys that KEYS has to go over: seconds of work for a server that does it in one go.
 const KEYS: u32 = 5_000_000;
 
-fn beats(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn beats(sandbox: &mut Sandbox) -> Result<()> {
     let both = "--repl-timeout 5 --repl-ping-slave-period 1 --enable-debug-command yes";
     let both: Vec<&str> = both.split(' ').chain(["--save", ""]).collect();
     sandbox.serve(sandbox.side, PRIMARY, &both)?;

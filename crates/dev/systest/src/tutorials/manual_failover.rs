@@ -1,20 +1,10 @@
 //! Manual failovers, in both directions and for a rolling upgrade, while the consistency check
 //! runs.
 
-use super::Tutorial;
 use super::checker::Check;
 use super::sandbox::{PORTS, Sandbox, covered, until};
 use super::view::{linked, nodes, only_replica};
 use anyhow::{Context, Result, ensure};
-
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "cluster-manual-failover",
-    what: "manual failover, upgrade",
-    better: &[],
-    // Redis reverts or aborts a manual failover that follows another so soon.
-    compares: true,
-    run,
-};
 
 /// What the log of the replica says, in this order; the first number behind `#` is an offset.
 const STORY: [&str; 6] = [
@@ -26,7 +16,7 @@ const STORY: [&str; 6] = [
     "Failover election won: I'm the new master.",
 ];
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     let check = Check::patient(sandbox)?;
     let said = sandbox.query(7000, "cluster failover")?;

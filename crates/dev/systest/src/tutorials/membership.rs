@@ -1,22 +1,9 @@
 //! Nodes join a cluster and leave it.
 
-use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, until};
 use super::view::{nodes, replicas};
 use anyhow::{Result, ensure};
 use testkit::Program;
-
-pub(crate) const ADD: Tutorial =
-    Tutorial { name: "add-primary", what: "add-node", better: &[], compares: false, run: add };
-pub(crate) const REPLICA: Tutorial = Tutorial {
-    name: "add-replica",
-    what: "add-node --slave",
-    better: &[],
-    compares: false,
-    run: replica,
-};
-pub(crate) const REMOVE: Tutorial =
-    Tutorial { name: "remove-node", what: "del-node", better: &[], compares: false, run: remove };
 
 fn new(sandbox: &mut Sandbox, port: u16) -> Result<String> {
     sandbox.serve_node(port, &[])?;
@@ -29,7 +16,7 @@ fn line(sandbox: &Sandbox, at: u16, id: &str) -> Result<String> {
     Ok(nodes.lines().find(|line| line.starts_with(id)).unwrap_or_default().to_string())
 }
 
-fn add(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn add(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     let id = new(sandbox, 7006)?;
     sandbox.trib_succeeds(
@@ -67,7 +54,7 @@ fn add(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-fn replica(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn replica(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     for port in PORTS {
         until("all know all", || {
@@ -126,7 +113,7 @@ fn by_hand(sandbox: &mut Sandbox, chosen: &str) -> Result<()> {
     Ok(())
 }
 
-fn remove(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn remove(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     for port in PORTS {
         until("all know all", || Ok(sandbox.query(port, "cluster nodes")?.lines().count() == 6))?;

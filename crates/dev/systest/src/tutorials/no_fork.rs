@@ -1,7 +1,6 @@
 //! Saving where a fork would not fit: a machine that does not overcommit memory, and a server
 //! that may have 1.3 times what its data takes.
 
-use super::Tutorial;
 use super::sandbox::{Sandbox, until};
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -12,14 +11,6 @@ use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::{Program, with_load};
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "save-without-fork",
-    what: "BGSAVE, BGREWRITEAOF and a replica without a fork",
-    better: &[],
-    compares: false,
-    run,
-};
-
 const PORT: u16 = 6379;
 const REPLICA: u16 = 6380;
 /// About 400 MB.
@@ -27,7 +18,7 @@ const FILL: &str = "debug populate 1000000 key 300";
 /// The maximum client latency, which at least one round must meet.
 const LONGEST: Duration = Duration::from_millis(5);
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     let debug = ["--enable-debug-command", "yes", "--save", "", "--repl-diskless-sync-delay", "0"];
     sandbox.serve(Program::Holdfast, PORT, &debug)?;
     let group = Group::new(sandbox.pid(PORT)?)?;

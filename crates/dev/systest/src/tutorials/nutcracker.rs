@@ -1,6 +1,5 @@
 //! nutcracker as an operator runs it. The init scripts need root.
 
-use super::Tutorial;
 use super::sandbox::{Sandbox, free, until};
 use crate::twemproxy;
 use anyhow::{Context, Result, ensure};
@@ -10,21 +9,13 @@ use std::io::Read;
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::PathBuf;
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "nutcracker-scripts",
-    what: "nutcracker -t, -d, its stats, init scripts",
-    better: &[],
-    compares: false,
-    run,
-};
-
 const INIT: &str = include_str!("nutcracker/init.sh");
 /// The ports of the installed file: of its pool and of that one's server.
 const POOL: u16 = 22121;
 const SERVER: u16 = 6379;
 pub(super) const STATS: u16 = 22222;
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.settings()?;
     let good = fs::read_to_string(sandbox.path("prefix/share/nutcracker.yml"))?;
     fs::write(sandbox.path("bad.yml"), good.replace("6379:1", "6379"))?;

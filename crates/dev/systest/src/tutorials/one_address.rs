@@ -1,7 +1,6 @@
 //! As with Codis, a client that uses a single address is unaffected by slot migration. Both runs
 //! use Holdfast's proxy and Redis's client.
 
-use super::Tutorial;
 use super::sandbox::{Sandbox, free, until};
 use super::view::node;
 use anyhow::{Result, anyhow, ensure};
@@ -9,18 +8,10 @@ use std::fs::{self, File};
 use std::thread;
 use testkit::Program;
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "proxy-during-reshard",
-    what: "a plain redis-cli while slots move",
-    better: &[],
-    compares: false,
-    run,
-};
-
 const PROXY: u16 = 6379;
 const COUNTERS: usize = 1000;
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     free(PROXY)?;
     let mut proxy = sandbox.program(Program::Holdfast, "holdfast");

@@ -1,7 +1,6 @@
 //! twemproxy's sample configuration, served by nutcracker and by Holdfast in front of the same
 //! servers.
 
-use super::Tutorial;
 use super::nutcracker::{STATS, stats_with};
 use super::sandbox::{Sandbox, free, until};
 use crate::twemproxy;
@@ -12,14 +11,6 @@ use std::time::{Duration, Instant};
 use testkit::Program;
 use testkit::client::{Client, requests};
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "twemproxy-pool",
-    what: "key distribution and server ejection, compared with nutcracker",
-    better: &[],
-    compares: true,
-    run,
-};
-
 /// The sample's pool `beta`, and its servers.
 const BETA: u16 = 22122;
 const SERVERS: Range<u16> = 6380..6384;
@@ -28,7 +19,7 @@ const KEYS: usize = 10_000;
 const FAILURES: usize = 3;
 const RETRY: Duration = Duration::from_secs(2);
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     let sample = fs::read_to_string(twemproxy::obtain()?.join("conf/nutcracker.yml"))?;
     let sample = sample.replace("/tmp/gamma", &sandbox.path("gamma").to_string_lossy());
     let eject = format!(

@@ -1,23 +1,14 @@
 //! A replica moves to a primary that has lost its last one.
 
-use super::Tutorial;
 use super::sandbox::{Sandbox, until};
 use super::view::{linked, nodes, only_replica, replicas};
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "replica-migration",
-    what: "replicas migrate",
-    better: &[],
-    compares: false,
-    run,
-};
-
 /// Longer than an orphan waits, which is five seconds.
 const LONG: Duration = Duration::from_secs(9);
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     let mut alive: Vec<u16> = (7000..7006).collect();
     add(sandbox, &mut alive, 7006, 7000)?;

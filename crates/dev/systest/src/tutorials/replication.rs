@@ -1,6 +1,5 @@
 //! Manual setup and failover of a primary and its replicas.
 
-use super::Tutorial;
 use super::sandbox::{Sandbox, until};
 use super::view::linked;
 use anyhow::{Result, ensure};
@@ -8,39 +7,10 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-pub(crate) const WAYS: Tutorial = Tutorial {
-    name: "replicaof",
-    what: "three ways to configure a replica",
-    better: &[],
-    compares: false,
-    run: ways,
-};
-pub(crate) const INFO: Tutorial = Tutorial {
-    name: "replication-info",
-    what: "the replication fields of INFO",
-    better: &[],
-    compares: false,
-    run: info,
-};
-pub(crate) const TREE: Tutorial = Tutorial {
-    name: "chained-replicas",
-    what: "a tree of replicas",
-    better: &[],
-    compares: false,
-    run: tree,
-};
-pub(crate) const BY_HAND: Tutorial = Tutorial {
-    name: "replica-promotion",
-    what: "failover by hand",
-    better: &[],
-    compares: false,
-    run: by_hand,
-};
-
 /// The primary's port, and the first of its replicas'.
 const PRIMARY: u16 = 6379;
 
-fn ways(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn ways(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve(sandbox.side, PRIMARY, &[])?;
     sandbox.query(PRIMARY, "set key one")?;
     sandbox.serve(sandbox.side, 6380, &[])?;
@@ -88,7 +58,7 @@ fn ways(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-fn info(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn info(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve(sandbox.side, PRIMARY, &[])?;
     sandbox.serve(sandbox.side, 6380, &["--slaveof", "127.0.0.1", "6379"])?;
     linked(sandbox, 6380)?;
@@ -157,7 +127,7 @@ fn heartbeats() -> Result<f64> {
     }
 }
 
-fn tree(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn tree(sandbox: &mut Sandbox) -> Result<()> {
     let (middle, leaf) = (6380, 6381);
     sandbox.serve(sandbox.side, PRIMARY, &[])?;
     sandbox.serve(sandbox.side, middle, &["--slaveof", "127.0.0.1", "6379"])?;
@@ -181,7 +151,7 @@ fn tree(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-fn by_hand(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn by_hand(sandbox: &mut Sandbox) -> Result<()> {
     let (first, second) = (6380, 6381);
     sandbox.serve(sandbox.side, PRIMARY, &[])?;
     for port in [first, second] {

@@ -1,20 +1,11 @@
 //! Slots move under load.
 
-use super::Tutorial;
 use super::checker::Check;
 use super::sandbox::{Sandbox, until};
 use super::view::node;
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 use testkit::{Program, Pty};
-
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "reshard-under-load",
-    what: "reshard under load",
-    better: &["answers"],
-    compares: false,
-    run: reshard,
-};
 
 /// How many slots each of the first three has.
 fn sizes(sandbox: &Sandbox) -> Result<Vec<usize>> {
@@ -41,7 +32,7 @@ fn line_with<'t>(text: &'t str, word: &str) -> &'t str {
     text.lines().find(|line| line.contains(word)).unwrap_or_default()
 }
 
-fn reshard(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn reshard(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     let check = Check::patient(sandbox)?;
     let mut program = example(sandbox)?;

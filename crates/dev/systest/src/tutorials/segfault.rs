@@ -1,6 +1,5 @@
 //! A primary is made to crash while the consistency check runs.
 
-use super::Tutorial;
 use super::checker::Check;
 use super::sandbox::{Sandbox, covered, until};
 use super::view::{linked, node, only_replica, replicas};
@@ -8,19 +7,11 @@ use anyhow::{Context, Result, ensure};
 use std::process::Command;
 use testkit::{Program, Pty};
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "crash-under-check",
-    what: "debug segfault under check",
-    better: &["away"],
-    compares: false,
-    run,
-};
-
 const CRASH: u16 = 7002;
 /// A cluster of ours at other ports than the tutorials': those are asked for often.
 const ELSEWHERE: u16 = 21_001;
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     refused(sandbox)?;
     if sandbox.side == Program::Holdfast {
         clusters_of_ours(sandbox)?;

@@ -1,39 +1,8 @@
-//! The Sentinel tutorial with three Sentinels, and the faults that other layouts survive.
+//! The Sentinel tutorial with three Sentinels.
 
-use super::Tutorial;
 use super::sandbox::{Sandbox, until};
-use crate::soak::layouts;
 use anyhow::{Result, ensure};
 use std::fs;
-
-pub(crate) const THREE: Tutorial = Tutorial {
-    name: "three-sentinels",
-    what: "three Sentinels",
-    better: &["copied"],
-    compares: false,
-    run: three,
-};
-pub(crate) const LAYOUTS: Tutorial = Tutorial {
-    name: "sentinel-layouts",
-    what: "four layouts under every fault",
-    better: &[],
-    compares: true,
-    run: |_| layouts::survive(""),
-};
-pub(crate) const ISOLATED: Tutorial = Tutorial {
-    name: "partitioned-primary",
-    what: "a primary partitioned with its client",
-    better: &[],
-    compares: true,
-    run: |_| layouts::isolated::run(),
-};
-pub(crate) const ADDRESS: Tutorial = Tutorial {
-    name: "virtual-ip",
-    what: "a virtual IP that moves with the primary",
-    better: &[],
-    compares: true,
-    run: |_| layouts::address::run(),
-};
 
 const PRIMARY: u16 = 6379;
 /// The primary and its replicas.
@@ -51,7 +20,7 @@ const EVENTS: [&str; 8] = [
     "+switch-master mymaster 127.0.0.1 6379 127.0.0.1 63",
 ];
 
-fn three(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn three(sandbox: &mut Sandbox) -> Result<()> {
     group(sandbox)?;
     sandbox.fact("quorum", sandbox.query(26379, "sentinel ckquorum mymaster")?);
     sandbox.fact("get", sandbox.query(26379, "get a")?);

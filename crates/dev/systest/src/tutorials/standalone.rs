@@ -1,7 +1,6 @@
 //! The standalone tutorials: installing, daemonizing, startup errors, six servers from copies of
 //! one configuration file, and remote access.
 
-use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, until};
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -9,38 +8,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use testkit::Program;
 
-pub(crate) const INSTALL: Tutorial =
-    Tutorial { name: "install", what: "install", better: &[], compares: false, run: install };
-pub(crate) const DAEMON: Tutorial = Tutorial {
-    name: "daemonize",
-    what: "in the background",
-    better: &[],
-    compares: false,
-    run: daemon,
-};
-pub(crate) const WRONG: Tutorial = Tutorial {
-    name: "startup-errors",
-    what: "startup errors",
-    better: &["hints"],
-    compares: false,
-    run: wrong,
-};
-pub(crate) const FILES: Tutorial = Tutorial {
-    name: "copied-config-files",
-    what: "six from copies of one file",
-    better: &["data of their own"],
-    compares: false,
-    run: files,
-};
-pub(crate) const REACH: Tutorial = Tutorial {
-    name: "remote-client",
-    what: "from another host",
-    better: &[],
-    compares: false,
-    run: reach,
-};
-
-fn install(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn install(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.settings()?;
     let (code, version) = sandbox.sh("redis-server --version")?;
     ensure!(code == 0, "{version}");
@@ -62,7 +30,7 @@ fn install(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-fn daemon(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn daemon(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.settings()?;
     let (_, changed) = sandbox.sh(
         "sed -i 's#daemonize no#daemonize yes#g' redis.conf; grep -c '^daemonize yes' redis.conf",
@@ -99,7 +67,7 @@ const WRONG_LINES: &[(&str, &str)] = &[
     ("replica-migration-barrier 1", "cluster-migration-barrier"),
 ];
 
-fn wrong(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn wrong(sandbox: &mut Sandbox) -> Result<()> {
     let mut blocks = String::new();
     let mut hints = 0;
     for (line, meant) in WRONG_LINES {
@@ -131,7 +99,7 @@ fn wrong(sandbox: &mut Sandbox) -> Result<()> {
 /// What the tutorials have their readers write, for the first server.
 const SETTINGS: &str = "port 7000\nbind 127.0.0.1\ndaemonize yes\nappendonly yes\n";
 
-fn files(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn files(sandbox: &mut Sandbox) -> Result<()> {
     fs::write(sandbox.path("7000.conf"), SETTINGS)?;
     for port in PORTS {
         if port > PORTS.start {
@@ -169,7 +137,7 @@ fn stop(sandbox: &Sandbox) -> Result<()> {
     Ok(())
 }
 
-fn reach(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn reach(sandbox: &mut Sandbox) -> Result<()> {
     let (_, own) = sandbox.sh("hostname -I")?;
     let own = own.split_whitespace().next().context("this host has no address but its own")?;
     let port = 6383;

@@ -1,6 +1,5 @@
 //! A supervisor restarts every killed process, including a primary without persistence.
 
-use super::Tutorial;
 use super::sandbox::{Sandbox, until};
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
@@ -8,20 +7,12 @@ use std::fs;
 use std::process::Command;
 use testkit::{Program, tree};
 
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "supervised-restarts",
-    what: "a supervisor, and every process killed",
-    better: &["kept"],
-    compares: false,
-    run,
-};
-
 /// Servers and their Sentinels.
 const PORTS: [(u16, u16); 3] = [(6379, 26379), (6380, 26380), (6381, 26381)];
 /// Where the supervisor's own log is.
 const SUPERVISOR: u16 = 1;
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     prepare(sandbox)?;
     let mut command = Command::new("/usr/bin/python3");
     command.args(["-m", "supervisor.supervisord", "-n", "-c"]);

@@ -7,19 +7,10 @@
 //! it talks to, the results differ by chance. So with it ours must be as fast up to that, and the
 //! results of the tutorial must be reached with one of the generators.
 
-use super::Tutorial;
 use super::sandbox::Sandbox;
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 use testkit::Program;
-
-pub(crate) const TUTORIAL: Tutorial = Tutorial {
-    name: "benchmark",
-    what: "redis-benchmark -c 50 -n 100000 -d 256",
-    better: &[],
-    compares: true,
-    run,
-};
 
 const LINE: &[&str] = &["-c", "50", "-n", "100000", "-d", "256", "-t", "set,get", "-q"];
 /// The port that a line without one means.
@@ -33,7 +24,7 @@ const CHANCE: f64 = 0.9;
 /// Results by generator, server and test.
 type Metrics = BTreeMap<(&'static str, &'static str, &'static str), Vec<f64>>;
 
-fn run(sandbox: &mut Sandbox) -> Result<()> {
+pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     let mut metrics = Metrics::new();
     for round in 0..sandbox.rounds.max(1) {
         // Alternates the order, so that neither server always runs on a warmer machine.
