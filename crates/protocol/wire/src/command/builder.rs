@@ -31,7 +31,8 @@ pub(super) const fn command(
         tips: &[],
         subcommands: &[],
         system: false,
-        implemented: false,
+        // Sentinel answers these by itself: a server does not know them.
+        implemented: flags & flag::ONLY_SENTINEL == 0,
     }
 }
 
@@ -79,9 +80,9 @@ impl Command {
         self
     }
 
-    /// Marks the command as implemented.
-    pub(super) const fn implemented(mut self) -> Self {
-        self.implemented = true;
+    /// Marks a command that has no handler.
+    pub(super) const fn unimplemented(mut self) -> Self {
+        self.implemented = false;
         self
     }
 

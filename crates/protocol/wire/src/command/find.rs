@@ -48,7 +48,7 @@ static SLOTS: [u16; SIZE] = {
     slots
 };
 
-/// Looks up a command case-insensitively. The caller must check `built`.
+/// Looks up a command case-insensitively. The caller must check `implemented`.
 #[inline]
 pub fn lookup(name: &[u8]) -> Option<&'static Command> {
     let Some(key) = fold(name) else { return lookup_long(name) };
@@ -63,7 +63,7 @@ pub fn lookup(name: &[u8]) -> Option<&'static Command> {
     }
 }
 
-/// Looks up a subcommand case-insensitively. The caller must check `built`.
+/// Looks up a subcommand case-insensitively. The caller must check `implemented`.
 pub fn lookup_sub(parent: &Command, name: &[u8]) -> Option<&'static Command> {
     let mut rows = parent.subcommands.iter().map(|&id| get(id));
     rows.find(|row| row.name.as_bytes().eq_ignore_ascii_case(name))

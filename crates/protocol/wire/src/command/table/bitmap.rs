@@ -11,11 +11,9 @@ use crate::command::keys::{Begin, Find, KeySpec};
 pub(super) const ROWS: [Command; 7] = [
     command(Id::Bitcount, "bitcount", -2, READONLY, IN_BITMAP)
         .about("2.6.0", "O(N)", "Counts the bits that are set.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Bitfield, "bitfield", -2, WRITE | DENYOOM, IN_BITMAP)
         .about("3.2.0", "O(1)", "Reads and changes integers of any width inside a string.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -23,26 +21,21 @@ pub(super) const ROWS: [Command; 7] = [
         }]),
     command(Id::BitfieldRo, "bitfield_ro", -2, READONLY | FAST, IN_BITMAP)
         .about("6.0.0", "O(1)", "Reads integers of any width inside a string.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Bitop, "bitop", -4, WRITE | DENYOOM, IN_BITMAP)
         .about("2.6.0", "O(N)", "Combines strings bit by bit into another.")
-        .implemented()
         .keys(&[
             KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: OW | UPDATE },
             KeySpec { begin: Begin::Index(3), find: Find::Range(-1, 1, 0), uses: RO | ACCESS },
         ]),
     command(Id::Bitpos, "bitpos", -3, READONLY, IN_BITMAP)
         .about("2.8.7", "O(N)", "Finds the first set or clear bit.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Getbit, "getbit", 3, READONLY | FAST, IN_BITMAP)
         .about("2.2.0", "O(1)", "Reads a bit.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Setbit, "setbit", 4, WRITE | DENYOOM, IN_BITMAP)
         .about("2.2.0", "O(1)", "Sets or clears a bit.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),

@@ -16,11 +16,9 @@ pub(super) const ROWS: [Command; 28] = [
         NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | SENTINEL | ALLOW_BUSY,
         IN_CONNECTION,
     )
-    .about("1.0.0", "O(N)", "Authenticates the client.")
-    .implemented(),
+    .about("1.0.0", "O(N)", "Authenticates the client."),
     command(Id::Client, "client", -2, SENTINEL, NONE)
         .about("2.4.0", "", "Commands about connections.")
-        .implemented()
         .subcommands(&[
             Id::ClientCaching,
             Id::ClientCapa,
@@ -45,15 +43,12 @@ pub(super) const ROWS: [Command; 28] = [
         ]),
     command(Id::ClientCaching, "caching", 3, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("6.0.0", "O(1)", "Sets whether the next command's keys are tracked.")
-        .implemented()
         .within(Id::Client),
     command(Id::ClientCapa, "capa", -3, NOSCRIPT | LOADING | STALE | ALLOW_BUSY, IN_CONNECTION)
         .about("8.0.0", "O(1)", "Declares what the client can handle.")
-        .implemented()
         .within(Id::Client),
     command(Id::ClientGetname, "getname", 2, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("2.6.9", "O(1)", "Returns the connection's name.")
-        .implemented()
         .within(Id::Client),
     command(
         Id::ClientGetredir,
@@ -63,23 +58,18 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("6.0.0", "O(1)", "Reports where invalidations are sent.")
-    .implemented()
     .within(Id::Client),
     command(Id::ClientHelp, "help", 2, LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("5.0.0", "O(1)", "Describes the subcommands.")
-        .implemented()
         .within(Id::Client),
     command(Id::ClientId, "id", 2, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("5.0.0", "O(1)", "Returns the connection's ID.")
-        .implemented()
         .within(Id::Client),
     command(Id::ClientImportSource, "import-source", 3, NOSCRIPT | LOADING | STALE, IN_CONNECTION)
         .about("8.1.0", "O(1)", "Lets the connection access expired keys in import mode.")
-        .implemented()
         .within(Id::Client),
     command(Id::ClientInfo, "info", 2, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("6.2.0", "O(1)", "Describes this connection.")
-        .implemented()
         .within(Id::Client)
         .tips(&["nondeterministic_output"]),
     command(
@@ -90,7 +80,6 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("2.4.0", "O(N)", "Closes connections.")
-    .implemented()
     .within(Id::Client),
     command(
         Id::ClientList,
@@ -100,7 +89,6 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("2.4.0", "O(N)", "Describes all connections.")
-    .implemented()
     .within(Id::Client)
     .tips(&["nondeterministic_output"]),
     command(
@@ -111,11 +99,9 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("7.0.0", "O(1)", "Spares this connection when clients take too much memory.")
-    .implemented()
     .within(Id::Client),
     command(Id::ClientNoTouch, "no-touch", 3, NOSCRIPT | LOADING | STALE, IN_CONNECTION)
         .about("7.2.0", "O(1)", "Keeps this connection's reads from renewing keys.")
-        .implemented()
         .within(Id::Client),
     command(
         Id::ClientPause,
@@ -125,20 +111,16 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("3.0.0", "O(1)", "Holds commands back for a time.")
-    .implemented()
     .within(Id::Client),
     command(Id::ClientReply, "reply", 3, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("3.2.0", "O(1)", "Turns replies on and off.")
-        .implemented()
         .within(Id::Client),
     command(Id::ClientSetinfo, "setinfo", 4, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("7.2.0", "O(1)", "Names the client library and its version.")
-        .implemented()
         .within(Id::Client)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(Id::ClientSetname, "setname", 3, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("2.6.9", "O(1)", "Names the connection.")
-        .implemented()
         .within(Id::Client)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(
@@ -149,7 +131,6 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("6.0.0", "O(1)", "Turns tracking for client-side caches on or off.")
-    .implemented()
     .within(Id::Client),
     command(
         Id::ClientTrackinginfo,
@@ -159,7 +140,6 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("6.2.0", "O(1)", "Shows how this connection tracks keys.")
-    .implemented()
     .within(Id::Client),
     command(
         Id::ClientUnblock,
@@ -169,7 +149,6 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("5.0.0", "O(log N)", "Wakes a blocked client.")
-    .implemented()
     .within(Id::Client),
     command(
         Id::ClientUnpause,
@@ -179,11 +158,12 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("6.2.0", "O(N)", "Resumes paused clients.")
-    .implemented()
     .within(Id::Client),
-    command(Id::Echo, "echo", 2, LOADING | STALE | FAST, IN_CONNECTION)
-        .about("1.0.0", "O(1)", "Replies with its argument.")
-        .implemented(),
+    command(Id::Echo, "echo", 2, LOADING | STALE | FAST, IN_CONNECTION).about(
+        "1.0.0",
+        "O(1)",
+        "Replies with its argument.",
+    ),
     command(
         Id::Hello,
         "hello",
@@ -191,11 +171,9 @@ pub(super) const ROWS: [Command; 28] = [
         NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | SENTINEL | ALLOW_BUSY,
         IN_CONNECTION,
     )
-    .about("6.0.0", "O(1)", "Agrees on the protocol's version, and authenticates.")
-    .implemented(),
+    .about("6.0.0", "O(1)", "Agrees on the protocol's version, and authenticates."),
     command(Id::Ping, "ping", -1, FAST | SENTINEL, IN_CONNECTION)
         .about("1.0.0", "O(1)", "Shows that the server is alive.")
-        .implemented()
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"]),
     command(
         Id::Quit,
@@ -205,7 +183,6 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("1.0.0", "O(1)", "Closes the connection.")
-    .implemented()
     .deprecated("7.2.0"),
     command(
         Id::Reset,
@@ -214,9 +191,10 @@ pub(super) const ROWS: [Command; 28] = [
         NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | ALLOW_BUSY,
         IN_CONNECTION,
     )
-    .about("6.2.0", "O(1)", "Puts the connection back to its beginning.")
-    .implemented(),
-    command(Id::Select, "select", 2, LOADING | STALE | FAST, IN_CONNECTION)
-        .about("1.0.0", "O(1)", "Chooses a database.")
-        .implemented(),
+    .about("6.2.0", "O(1)", "Puts the connection back to its beginning."),
+    command(Id::Select, "select", 2, LOADING | STALE | FAST, IN_CONNECTION).about(
+        "1.0.0",
+        "O(1)",
+        "Chooses a database.",
+    ),
 ];

@@ -28,72 +28,61 @@ pub(super) const ROWS: [Command; 88] = [
             Id::AclSetuser,
             Id::AclUsers,
             Id::AclWhoami,
-        ])
-        .implemented(),
+        ]),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
-        .within(Id::Acl)
-        .implemented(),
+        .within(Id::Acl),
     command(Id::AclDeluser, "deluser", -3, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Removes users and closes their connections.")
         .within(Id::Acl)
-        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
-        .implemented(),
+        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(Id::AclDryrun, "dryrun", -4, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("7.0.0", "O(1)", "Reports whether a user could run a command, without running it.")
-        .within(Id::Acl)
-        .implemented(),
+        .within(Id::Acl),
     command(Id::AclGenpass, "genpass", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Makes a random password.")
-        .within(Id::Acl)
-        .implemented(),
+        .within(Id::Acl),
     command(Id::AclGetuser, "getuser", 3, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Shows the rules of one user.")
-        .within(Id::Acl)
-        .implemented(),
+        .within(Id::Acl),
     command(Id::AclHelp, "help", 2, LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Describes the subcommands.")
-        .within(Id::Acl)
-        .implemented(),
+        .within(Id::Acl),
     command(Id::AclList, "list", 2, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Lists all users as rules that recreate them.")
-        .within(Id::Acl)
-        .implemented(),
+        .within(Id::Acl),
     command(Id::AclLoad, "load", 2, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Reads the users again from the ACL file.")
-        .within(Id::Acl)
-        .implemented(),
+        .within(Id::Acl),
     command(Id::AclLog, "log", -2, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Shows recent refusals, or forgets them.")
-        .within(Id::Acl)
-        .implemented(),
+        .within(Id::Acl),
     command(Id::AclSave, "save", 2, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Writes the users to the ACL file.")
         .within(Id::Acl)
-        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
-        .implemented(),
+        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(Id::AclSetuser, "setuser", -3, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Creates a user or changes its rules.")
         .within(Id::Acl)
-        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
-        .implemented(),
+        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(Id::AclUsers, "users", 2, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(N)", "Lists the names of all users.")
-        .within(Id::Acl)
-        .implemented(),
+        .within(Id::Acl),
     command(Id::AclWhoami, "whoami", 2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Reports which user this connection acts as.")
-        .within(Id::Acl)
-        .implemented(),
-    command(Id::Bgrewriteaof, "bgrewriteaof", 1, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE)
-        .about("1.0.0", "O(1)", "Rewrites the append-only file in the background.")
-        .implemented(),
-    command(Id::Bgsave, "bgsave", -1, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE)
-        .about("1.0.0", "O(1)", "Saves a snapshot in the background.")
-        .implemented(),
+        .within(Id::Acl),
+    command(Id::Bgrewriteaof, "bgrewriteaof", 1, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE).about(
+        "1.0.0",
+        "O(1)",
+        "Rewrites the append-only file in the background.",
+    ),
+    command(Id::Bgsave, "bgsave", -1, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE).about(
+        "1.0.0",
+        "O(1)",
+        "Saves a snapshot in the background.",
+    ),
     command(Id::Command, "command", -1, LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("2.8.13", "O(N)", "Describes all commands.")
-        .implemented()
         .subcommands(&[
             Id::CommandCount,
             Id::CommandDocs,
@@ -106,16 +95,13 @@ pub(super) const ROWS: [Command; 88] = [
         .tips(&["nondeterministic_output_order"]),
     command(Id::CommandCount, "count", 2, LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("2.8.13", "O(1)", "Counts the commands.")
-        .implemented()
         .within(Id::Command),
     command(Id::CommandDocs, "docs", -2, LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("7.0.0", "O(N)", "Documents commands for people.")
-        .implemented()
         .within(Id::Command)
         .tips(&["nondeterministic_output_order"]),
     command(Id::CommandGetkeys, "getkeys", -3, LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("2.8.13", "O(N)", "Finds the keys in a command line.")
-        .implemented()
         .within(Id::Command),
     command(
         Id::CommandGetkeysandflags,
@@ -125,25 +111,20 @@ pub(super) const ROWS: [Command; 88] = [
         IN_CONNECTION,
     )
     .about("7.0.0", "O(N)", "Finds the keys in a command line and how each is used.")
-    .implemented()
     .within(Id::Command),
     command(Id::CommandHelp, "help", 2, LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("5.0.0", "O(1)", "Describes the subcommands.")
-        .implemented()
         .within(Id::Command),
     command(Id::CommandInfo, "info", -2, LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("2.8.13", "O(N)", "Describes the given commands.")
-        .implemented()
         .within(Id::Command)
         .tips(&["nondeterministic_output_order"]),
     command(Id::CommandList, "list", -2, LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("7.0.0", "O(N)", "Lists the names of commands.")
-        .implemented()
         .within(Id::Command)
         .tips(&["nondeterministic_output_order"]),
     command(Id::Commandlog, "commandlog", -2, NONE, NONE)
         .about("8.1.0", "", "Commands about slow commands and large requests and replies.")
-        .implemented()
         .subcommands(&[
             Id::CommandlogGet,
             Id::CommandlogHelp,
@@ -152,26 +133,21 @@ pub(super) const ROWS: [Command; 88] = [
         ]),
     command(Id::CommandlogGet, "get", 4, ADMIN | LOADING | STALE, NONE)
         .about("8.1.0", "O(N)", "Shows the newest entries of a command log.")
-        .implemented()
         .within(Id::Commandlog)
         .tips(&["request_policy:all_nodes", "nondeterministic_output"]),
     command(Id::CommandlogHelp, "help", 2, LOADING | STALE, NONE)
         .about("8.1.0", "O(1)", "Describes the subcommands.")
-        .implemented()
         .within(Id::Commandlog),
     command(Id::CommandlogLen, "len", 3, ADMIN | LOADING | STALE, NONE)
         .about("8.1.0", "O(1)", "Counts the entries of a command log.")
-        .implemented()
         .within(Id::Commandlog)
         .tips(&["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"]),
     command(Id::CommandlogReset, "reset", 3, ADMIN | LOADING | STALE, NONE)
         .about("8.1.0", "O(N)", "Empties a command log.")
-        .implemented()
         .within(Id::Commandlog)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(Id::Config, "config", -2, NONE, NONE)
         .about("2.0.0", "", "Commands about configuration.")
-        .implemented()
         .subcommands(&[
             Id::ConfigGet,
             Id::ConfigHelp,
@@ -181,70 +157,57 @@ pub(super) const ROWS: [Command; 88] = [
         ]),
     command(Id::ConfigGet, "get", -3, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.0.0", "O(N)", "Shows parameters whose names match.")
-        .implemented()
         .within(Id::Config),
     command(Id::ConfigHelp, "help", 2, LOADING | STALE, NONE)
         .about("5.0.0", "O(1)", "Describes the subcommands.")
-        .implemented()
         .within(Id::Config),
     command(Id::ConfigResetstat, "resetstat", 2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.0.0", "O(1)", "Sets the statistics back to zero.")
-        .implemented()
         .within(Id::Config)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(Id::ConfigRewrite, "rewrite", 2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.8.0", "O(1)", "Writes the parameters in force to the configuration file.")
-        .implemented()
         .within(Id::Config)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(Id::ConfigSet, "set", -4, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.0.0", "O(N)", "Changes parameters of the running server.")
-        .implemented()
         .within(Id::Config)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(Id::Dbsize, "dbsize", 1, READONLY | FAST, IN_KEYSPACE)
         .about("1.0.0", "O(1)", "Counts the keys of the selected database.")
-        .implemented()
         .tips(&["request_policy:all_shards", "response_policy:agg_sum"]),
     command(Id::Debug, "debug", -2, ADMIN | NOSCRIPT | LOADING | STALE | PROTECTED, NONE)
         .about("1.0.0", "", "Commands for testing the server itself.")
-        .implemented()
         .system(),
     command(Id::Eventlog, "eventlog", -2, SENTINEL, NONE)
         .about("7.2.4", "", "Commands about the history of starts and failovers.")
-        .implemented()
         .subcommands(&[Id::EventlogGet, Id::EventlogHelp]),
     command(Id::EventlogGet, "get", -2, ADMIN | LOADING | STALE | SENTINEL, NONE)
         .about("7.2.4", "O(N)", "Shows the newest starts, role changes and failovers.")
-        .implemented()
         .within(Id::Eventlog)
         .tips(&["nondeterministic_output"]),
     command(Id::EventlogHelp, "help", 2, LOADING | STALE | SENTINEL, NONE)
         .about("7.2.4", "O(1)", "Describes the subcommands.")
-        .implemented()
         .within(Id::Eventlog),
-    command(Id::Failover, "failover", -1, ADMIN | NOSCRIPT | STALE, NONE)
-        .about("6.2.0", "O(1)", "Hands the primary role over to a replica in an orderly way.")
-        .implemented(),
+    command(Id::Failover, "failover", -1, ADMIN | NOSCRIPT | STALE, NONE).about(
+        "6.2.0",
+        "O(1)",
+        "Hands the primary role over to a replica in an orderly way.",
+    ),
     command(Id::Flushall, "flushall", -1, WRITE, IN_KEYSPACE | IN_DANGEROUS)
         .about("1.0.0", "O(N)", "Removes all keys of all databases.")
-        .implemented()
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"]),
     command(Id::Flushdb, "flushdb", -1, WRITE, IN_KEYSPACE | IN_DANGEROUS)
         .about("1.0.0", "O(N)", "Removes all keys of the selected database.")
-        .implemented()
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"]),
     command(Id::Info, "info", -1, LOADING | STALE | SENTINEL, IN_DANGEROUS)
         .about("1.0.0", "O(1)", "Reports figures about the server.")
-        .implemented()
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     command(Id::Lastsave, "lastsave", 1, LOADING | STALE | FAST, IN_ADMIN | IN_DANGEROUS)
         .about("1.0.0", "O(1)", "Reports when the last snapshot was saved.")
-        .implemented()
         .tips(&["nondeterministic_output"]),
     command(Id::Latency, "latency", -2, NONE, NONE)
         .about("2.8.13", "", "Commands about latency.")
-        .implemented()
         .subcommands(&[
             Id::LatencyDoctor,
             Id::LatencyGraph,
@@ -256,60 +219,50 @@ pub(super) const ROWS: [Command; 88] = [
         ]),
     command(Id::LatencyDoctor, "doctor", 2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.8.13", "O(1)", "Explains observed latency in words.")
-        .implemented()
         .within(Id::Latency)
         .tips(&["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
     command(Id::LatencyGraph, "graph", 3, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.8.13", "O(1)", "Draws the latency of an event.")
-        .implemented()
         .within(Id::Latency)
         .tips(&["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
     command(Id::LatencyHelp, "help", 2, LOADING | STALE, NONE)
         .about("2.8.13", "O(1)", "Describes the subcommands.")
-        .implemented()
         .within(Id::Latency),
     command(Id::LatencyHistogram, "histogram", -2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("7.0.0", "O(N)", "Shows how long commands took, as histograms.")
-        .implemented()
         .within(Id::Latency)
         .tips(&["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
     command(Id::LatencyHistory, "history", 3, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.8.13", "O(1)", "Shows the recorded spikes of an event.")
-        .implemented()
         .within(Id::Latency)
         .tips(&["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
     command(Id::LatencyLatest, "latest", 2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.8.13", "O(1)", "Shows the latest spike of every event.")
-        .implemented()
         .within(Id::Latency)
         .tips(&["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
     command(Id::LatencyReset, "reset", -2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.8.13", "O(1)", "Forgets recorded spikes.")
-        .implemented()
         .within(Id::Latency)
         .tips(&["request_policy:all_nodes", "response_policy:agg_sum"]),
-    command(Id::Lolwut, "lolwut", -1, READONLY | FAST, NONE)
-        .about("5.0.0", "", "Displays art and the version.")
-        .implemented(),
+    command(Id::Lolwut, "lolwut", -1, READONLY | FAST, NONE).about(
+        "5.0.0",
+        "",
+        "Displays art and the version.",
+    ),
     command(Id::Lossless, "lossless", -2, NONE, NONE)
         .about("7.2.4", "", "Commands that repair a shard in lossless mode.")
-        .implemented()
         .subcommands(&[Id::LosslessForget, Id::LosslessHelp, Id::LosslessTakeover]),
     command(Id::LosslessForget, "forget", 2, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
         .about("7.2.4", "O(1)", "Leaves lossless mode without asking the witnesses.")
-        .implemented()
         .within(Id::Lossless),
     command(Id::LosslessHelp, "help", 2, LOADING | STALE, NONE)
         .about("7.2.4", "O(1)", "Describes the subcommands.")
-        .implemented()
         .within(Id::Lossless),
     command(Id::LosslessTakeover, "takeover", -2, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
         .about("7.2.4", "O(1)", "Becomes the primary, discarding what other copies have.")
-        .implemented()
         .within(Id::Lossless),
     command(Id::Memory, "memory", -2, NONE, NONE)
         .about("4.0.0", "", "Commands about memory.")
-        .implemented()
         .subcommands(&[
             Id::MemoryDoctor,
             Id::MemoryHelp,
@@ -320,36 +273,29 @@ pub(super) const ROWS: [Command; 88] = [
         ]),
     command(Id::MemoryDoctor, "doctor", 2, NONE, NONE)
         .about("4.0.0", "O(1)", "Explains memory problems in words.")
-        .implemented()
         .within(Id::Memory)
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     command(Id::MemoryHelp, "help", 2, LOADING | STALE, NONE)
         .about("4.0.0", "O(1)", "Describes the subcommands.")
-        .implemented()
         .within(Id::Memory),
     command(Id::MemoryMallocStats, "malloc-stats", 2, NONE, NONE)
         .about("4.0.0", "", "Reports the allocator's own figures.")
-        .implemented()
         .within(Id::Memory)
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     command(Id::MemoryPurge, "purge", 2, NONE, NONE)
         .about("4.0.0", "", "Asks the allocator to give memory back.")
-        .implemented()
         .within(Id::Memory)
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"]),
     command(Id::MemoryStats, "stats", 2, NONE, NONE)
         .about("4.0.0", "O(1)", "Reports where the memory goes.")
-        .implemented()
         .within(Id::Memory)
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     command(Id::MemoryUsage, "usage", -3, READONLY, NONE)
         .about("4.0.0", "O(N)", "Estimates the memory one key takes.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RO }])
         .within(Id::Memory),
     command(Id::Module, "module", -2, NONE, NONE)
         .about("4.0.0", "", "Commands about modules.")
-        .implemented()
         .subcommands(&[
             Id::ModuleHelp,
             Id::ModuleList,
@@ -359,38 +305,35 @@ pub(super) const ROWS: [Command; 88] = [
         ]),
     command(Id::ModuleHelp, "help", 2, LOADING | STALE, NONE)
         .about("5.0.0", "O(1)", "Describes the subcommands.")
-        .implemented()
         .within(Id::Module),
     command(Id::ModuleList, "list", 2, ADMIN | NOSCRIPT, NONE)
         .about("4.0.0", "O(N)", "Lists the loaded modules.")
-        .implemented()
         .within(Id::Module)
         .tips(&["nondeterministic_output_order"]),
     command(Id::ModuleLoad, "load", -3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE)
         .about("4.0.0", "O(1)", "Loads a module.")
-        .implemented()
         .within(Id::Module),
     command(Id::ModuleLoadex, "loadex", -3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE)
         .about("7.0.0", "O(1)", "Loads a module with configuration.")
-        .implemented()
         .within(Id::Module),
     command(Id::ModuleUnload, "unload", 3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE)
         .about("4.0.0", "O(1)", "Unloads a module.")
-        .implemented()
         .within(Id::Module),
-    command(Id::Monitor, "monitor", 1, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
-        .about("1.0.0", "", "Streams every command the server runs.")
-        .implemented(),
-    command(Id::Psync, "psync", -3, NO_ASYNC_LOADING | ADMIN | NO_MULTI | NOSCRIPT, NONE)
-        .about("2.8.0", "", "Asks a primary for its stream, from an offset on.")
-        .implemented(),
+    command(Id::Monitor, "monitor", 1, ADMIN | NOSCRIPT | LOADING | STALE, NONE).about(
+        "1.0.0",
+        "",
+        "Streams every command the server runs.",
+    ),
+    command(Id::Psync, "psync", -3, NO_ASYNC_LOADING | ADMIN | NO_MULTI | NOSCRIPT, NONE).about(
+        "2.8.0",
+        "",
+        "Asks a primary for its stream, from an offset on.",
+    ),
     command(Id::Replconf, "replconf", -1, ADMIN | NOSCRIPT | LOADING | STALE | ALLOW_BUSY, NONE)
         .about("3.0.0", "O(1)", "Negotiates and reports between replica and primary.")
-        .implemented()
         .system(),
     command(Id::Replicaof, "replicaof", 3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT | STALE, NONE)
-        .about("5.0.0", "O(1)", "Makes the server a replica of another, or a primary.")
-        .implemented(),
+        .about("5.0.0", "O(1)", "Makes the server a replica of another, or a primary."),
     command(
         Id::RestoreAsking,
         "restore-asking",
@@ -399,7 +342,6 @@ pub(super) const ROWS: [Command; 88] = [
         IN_KEYSPACE | IN_DANGEROUS,
     )
     .about("3.0.0", "O(1)", "Restores a key that is on its way between cluster nodes.")
-    .implemented()
     .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: OW | UPDATE }])
     .system(),
     command(
@@ -409,11 +351,12 @@ pub(super) const ROWS: [Command; 88] = [
         NOSCRIPT | LOADING | STALE | FAST | SENTINEL,
         IN_ADMIN | IN_DANGEROUS,
     )
-    .about("2.8.12", "O(1)", "Returns the server's replication role.")
-    .implemented(),
-    command(Id::Save, "save", 1, NO_ASYNC_LOADING | ADMIN | NOSCRIPT | NO_MULTI, NONE)
-        .about("1.0.0", "O(N)", "Saves a snapshot and waits for it.")
-        .implemented(),
+    .about("2.8.12", "O(1)", "Returns the server's replication role."),
+    command(Id::Save, "save", 1, NO_ASYNC_LOADING | ADMIN | NOSCRIPT | NO_MULTI, NONE).about(
+        "1.0.0",
+        "O(N)",
+        "Saves a snapshot and waits for it.",
+    ),
     command(
         Id::Shutdown,
         "shutdown",
@@ -421,43 +364,39 @@ pub(super) const ROWS: [Command; 88] = [
         ADMIN | NOSCRIPT | LOADING | STALE | NO_MULTI | SENTINEL | ALLOW_BUSY,
         NONE,
     )
-    .about("1.0.0", "O(N)", "Ends the server, saving first if so configured.")
-    .implemented(),
+    .about("1.0.0", "O(N)", "Ends the server, saving first if so configured."),
     command(Id::Slaveof, "slaveof", 3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT | STALE, NONE)
         .about("1.0.0", "O(1)", "Makes the server a replica of another, or a primary.")
-        .implemented()
         .deprecated("5.0.0"),
     command(Id::Slowlog, "slowlog", -2, NONE, NONE)
         .about("2.2.12", "", "Commands about slow commands.")
-        .implemented()
         .subcommands(&[Id::SlowlogGet, Id::SlowlogHelp, Id::SlowlogLen, Id::SlowlogReset]),
     command(Id::SlowlogGet, "get", -2, ADMIN | LOADING | STALE, NONE)
         .about("2.2.12", "O(N)", "Shows the slowest recent commands.")
-        .implemented()
         .within(Id::Slowlog)
         .tips(&["request_policy:all_nodes", "nondeterministic_output"]),
     command(Id::SlowlogHelp, "help", 2, LOADING | STALE, NONE)
         .about("6.2.0", "O(1)", "Describes the subcommands.")
-        .implemented()
         .within(Id::Slowlog),
     command(Id::SlowlogLen, "len", 2, ADMIN | LOADING | STALE, NONE)
         .about("2.2.12", "O(1)", "Counts the entries of the slow log.")
-        .implemented()
         .within(Id::Slowlog)
         .tips(&["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"]),
     command(Id::SlowlogReset, "reset", 2, ADMIN | LOADING | STALE, NONE)
         .about("2.2.12", "O(N)", "Forgets the entries of the slow log.")
-        .implemented()
         .within(Id::Slowlog)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
-    command(Id::Swapdb, "swapdb", 3, WRITE | FAST, IN_KEYSPACE | IN_DANGEROUS)
-        .about("4.0.0", "O(N)", "Exchanges two databases.")
-        .implemented(),
-    command(Id::Sync, "sync", 1, NO_ASYNC_LOADING | ADMIN | NO_MULTI | NOSCRIPT, NONE)
-        .about("1.0.0", "", "Asks a primary for a whole copy and its stream.")
-        .implemented(),
+    command(Id::Swapdb, "swapdb", 3, WRITE | FAST, IN_KEYSPACE | IN_DANGEROUS).about(
+        "4.0.0",
+        "O(N)",
+        "Exchanges two databases.",
+    ),
+    command(Id::Sync, "sync", 1, NO_ASYNC_LOADING | ADMIN | NO_MULTI | NOSCRIPT, NONE).about(
+        "1.0.0",
+        "",
+        "Asks a primary for a whole copy and its stream.",
+    ),
     command(Id::Time, "time", 1, LOADING | STALE | FAST, NONE)
         .about("2.6.0", "O(1)", "Returns the server's clock.")
-        .implemented()
         .tips(&["nondeterministic_output"]),
 ];

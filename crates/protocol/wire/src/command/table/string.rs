@@ -11,11 +11,9 @@ use crate::command::keys::{Begin, Find, KeySpec};
 pub(super) const ROWS: [Command; 27] = [
     command(Id::Append, "append", 3, WRITE | DENYOOM | FAST, IN_STRING)
         .about("2.0.0", "O(1)", "Adds to the end of a string.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | INSERT }]),
     command(Id::Decr, "decr", 2, WRITE | DENYOOM | FAST, IN_STRING)
         .about("1.0.0", "O(1)", "Takes one from an integer.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -23,7 +21,6 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Decrby, "decrby", 3, WRITE | DENYOOM | FAST, IN_STRING)
         .about("1.0.0", "O(1)", "Takes an amount from an integer.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -31,7 +28,6 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Delex, "delex", -2, WRITE | FAST, IN_STRING)
         .about("8.4.0", "O(1)", "Removes a key if its value or digest meets a condition.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -39,19 +35,15 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Delifeq, "delifeq", 3, WRITE | FAST, IN_STRING)
         .about("9.0.0", "O(1)", "Removes a string if it has a given value.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RM | DELETE }]),
     command(Id::Digest, "digest", 2, READONLY | FAST, IN_STRING)
         .about("8.4.0", "O(N)", "Computes the XXH3 digest of a string.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Get, "get", 2, READONLY | FAST, IN_STRING)
         .about("1.0.0", "O(1)", "Reads a string.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Getdel, "getdel", 2, WRITE | FAST, IN_STRING)
         .about("6.2.0", "O(1)", "Reads a string and removes it.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -59,7 +51,6 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Getex, "getex", -2, WRITE | FAST, IN_STRING)
         .about("6.2.0", "O(1)", "Reads a string and changes its expiry.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -67,11 +58,9 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Getrange, "getrange", 4, READONLY, IN_STRING)
         .about("2.4.0", "O(N)", "Reads a part of a string.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Getset, "getset", 3, WRITE | DENYOOM | FAST, IN_STRING)
         .about("1.0.0", "O(1)", "Reads a string and replaces it.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -80,7 +69,6 @@ pub(super) const ROWS: [Command; 27] = [
         .deprecated("6.2.0"),
     command(Id::Incr, "incr", 2, WRITE | DENYOOM | FAST, IN_STRING)
         .about("1.0.0", "O(1)", "Adds one to an integer.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -88,7 +76,6 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Incrby, "incrby", 3, WRITE | DENYOOM | FAST, IN_STRING)
         .about("1.0.0", "O(1)", "Adds an amount to an integer.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -96,7 +83,6 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Incrbyfloat, "incrbyfloat", 3, WRITE | DENYOOM | FAST, IN_STRING)
         .about("2.6.0", "O(1)", "Adds an amount to a floating-point number.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -104,7 +90,6 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Increx, "increx", -2, WRITE | DENYOOM | FAST, IN_STRING)
         .about("8.8.0", "O(1)", "Adds to a number within bounds and sets its expiry.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -112,26 +97,21 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Lcs, "lcs", -3, READONLY, IN_STRING)
         .about("7.0.0", "O(N*M)", "Finds the longest common subsequence of two strings.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(1, 1, 0), uses: RO | ACCESS }]),
     command(Id::Mget, "mget", -2, READONLY | FAST, IN_STRING)
         .about("1.0.0", "O(N)", "Reads several strings.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(-1, 1, 0), uses: RO | ACCESS }])
         .tips(&["request_policy:multi_shard"]),
     command(Id::Mset, "mset", -3, WRITE | DENYOOM, IN_STRING)
         .about("1.0.1", "O(N)", "Writes several strings.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(-1, 2, 0), uses: OW | UPDATE }])
         .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"]),
     command(Id::Msetex, "msetex", -4, WRITE | DENYOOM, IN_STRING)
         .about("9.1.0", "O(N)", "Writes several strings with a common expiry.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Count(0, 1, 2), uses: OW | UPDATE }])
         .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"]),
     command(Id::Msetnx, "msetnx", -3, WRITE | DENYOOM, IN_STRING)
         .about("1.0.1", "O(N)", "Writes several strings if none of the keys exists.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(-1, 2, 0),
@@ -139,12 +119,10 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Psetex, "psetex", 4, WRITE | DENYOOM, IN_STRING)
         .about("2.6.0", "O(1)", "Writes a string that expires after milliseconds.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: OW | UPDATE }])
         .deprecated("2.6.12"),
     command(Id::Set, "set", -3, WRITE | DENYOOM, IN_STRING)
         .about("1.0.0", "O(1)", "Writes a string, whatever the key held before.")
-        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -152,25 +130,20 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Setex, "setex", 4, WRITE | DENYOOM, IN_STRING)
         .about("2.0.0", "O(1)", "Writes a string that expires after seconds.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: OW | UPDATE }])
         .deprecated("2.6.12"),
     command(Id::Setnx, "setnx", 3, WRITE | DENYOOM | FAST, IN_STRING)
         .about("1.0.0", "O(1)", "Writes a string if the key does not exist.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: OW | INSERT }])
         .deprecated("2.6.12"),
     command(Id::Setrange, "setrange", 4, WRITE | DENYOOM, IN_STRING)
         .about("2.2.0", "O(1)", "Overwrites a part of a string.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
     command(Id::Strlen, "strlen", 2, READONLY | FAST, IN_STRING)
         .about("2.2.0", "O(1)", "Measures a string.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO }]),
     command(Id::Substr, "substr", 4, READONLY, IN_STRING)
         .about("1.0.0", "O(N)", "Reads a part of a string.")
-        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
         .deprecated("2.0.0"),
 ];

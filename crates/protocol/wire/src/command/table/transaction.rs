@@ -16,14 +16,14 @@ pub(super) const ROWS: [Command; 5] = [
         NOSCRIPT | LOADING | STALE | FAST | ALLOW_BUSY,
         IN_TRANSACTION,
     )
-    .about("2.0.0", "O(N)", "Drops the queued commands of a transaction.")
-    .implemented(),
-    command(Id::Exec, "exec", 1, NOSCRIPT | LOADING | STALE | SKIP_SLOWLOG, IN_TRANSACTION)
-        .about("1.2.0", "", "Runs the queued commands of a transaction.")
-        .implemented(),
+    .about("2.0.0", "O(N)", "Drops the queued commands of a transaction."),
+    command(Id::Exec, "exec", 1, NOSCRIPT | LOADING | STALE | SKIP_SLOWLOG, IN_TRANSACTION).about(
+        "1.2.0",
+        "",
+        "Runs the queued commands of a transaction.",
+    ),
     command(Id::Multi, "multi", 1, NOSCRIPT | LOADING | STALE | FAST | ALLOW_BUSY, IN_TRANSACTION)
-        .about("1.2.0", "O(1)", "Begins a transaction.")
-        .implemented(),
+        .about("1.2.0", "O(1)", "Begins a transaction."),
     command(
         Id::Unwatch,
         "unwatch",
@@ -31,10 +31,8 @@ pub(super) const ROWS: [Command; 5] = [
         NOSCRIPT | LOADING | STALE | FAST | ALLOW_BUSY,
         IN_TRANSACTION,
     )
-    .about("2.2.0", "O(1)", "Forgets all watched keys.")
-    .implemented(),
+    .about("2.2.0", "O(1)", "Forgets all watched keys."),
     command(Id::Watch, "watch", -2, NOSCRIPT | LOADING | STALE | FAST | ALLOW_BUSY, IN_TRANSACTION)
         .about("2.2.0", "O(1)", "Makes the next transaction depend on keys staying as they are.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(-1, 1, 0), uses: RO }])
-        .implemented(),
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(-1, 1, 0), uses: RO }]),
 ];
