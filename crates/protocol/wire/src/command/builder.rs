@@ -55,13 +55,9 @@ impl Command {
         self
     }
 
+    /// Makes it a subcommand. Its row must follow that of the container, or of a sibling.
     pub(super) const fn within(mut self, parent: CommandId) -> Self {
         self.parent = Some(parent);
-        self
-    }
-
-    pub(super) const fn subcommands(mut self, subcommands: &'static [CommandId]) -> Self {
-        self.subcommands = subcommands;
         self
     }
 

@@ -18,7 +18,7 @@ mod stream;
 mod string;
 mod transaction;
 
-use super::{Command, Group};
+use super::{Command, CommandId, Group};
 
 /// How many commands and subcommands there are.
 pub(super) const COUNT: usize = {
@@ -53,6 +53,30 @@ const GROUPS: [(Group, &[Command]); 17] = [
 
 /// All commands, indexed by ID.
 pub(super) static TABLE: [Command; COUNT] = {
+    let mut table = ROWS;
+    let mut at = 0;
+    while at < COUNT {
+        if let Some(parent) = table[at].parent {
+            let parent = parent as usize;
+            table[parent].subcommands = IDS.split_at(at + 1).0.split_at(parent + 1).1;
+        }
+        at += 1;
+    }
+    table
+};
+
+/// Every ID in order. The subcommands of a container are a slice of it.
+static IDS: [CommandId; COUNT] = {
+    let (mut ids, mut at) = ([ROWS[0].id; COUNT], 0);
+    while at < COUNT {
+        ids[at] = ROWS[at].id;
+        at += 1;
+    }
+    ids
+};
+
+/// The rows of all groups.
+static ROWS: [Command; COUNT] = {
     let mut table = [GROUPS[0].1[0]; COUNT];
     let (mut at, mut group) = (0, 0);
     while group < GROUPS.len() {

@@ -17,30 +17,11 @@ pub(super) const ROWS: [Command; 28] = [
         IN_CONNECTION,
     )
     .about("1.0.0", "O(N)", "Authenticates the client."),
-    command(Id::Client, "client", -2, SENTINEL, NONE)
-        .about("2.4.0", "", "Commands about connections.")
-        .subcommands(&[
-            Id::ClientCaching,
-            Id::ClientCapa,
-            Id::ClientGetname,
-            Id::ClientGetredir,
-            Id::ClientHelp,
-            Id::ClientId,
-            Id::ClientImportSource,
-            Id::ClientInfo,
-            Id::ClientKill,
-            Id::ClientList,
-            Id::ClientNoEvict,
-            Id::ClientNoTouch,
-            Id::ClientPause,
-            Id::ClientReply,
-            Id::ClientSetinfo,
-            Id::ClientSetname,
-            Id::ClientTracking,
-            Id::ClientTrackinginfo,
-            Id::ClientUnblock,
-            Id::ClientUnpause,
-        ]),
+    command(Id::Client, "client", -2, SENTINEL, NONE).about(
+        "2.4.0",
+        "",
+        "Commands about connections.",
+    ),
     command(Id::ClientCaching, "caching", 3, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("6.0.0", "O(1)", "Sets whether the next command's keys are tracked.")
         .within(Id::Client),

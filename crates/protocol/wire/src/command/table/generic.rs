@@ -65,15 +65,11 @@ pub(super) const ROWS: [Command; 34] = [
             find: Find::Range(0, 1, 0),
             uses: RW | ACCESS | UPDATE,
         }]),
-    command(Id::Object, "object", -2, NONE, NONE)
-        .about("2.2.3", "", "Commands about the representation of values.")
-        .subcommands(&[
-            Id::ObjectEncoding,
-            Id::ObjectFreq,
-            Id::ObjectHelp,
-            Id::ObjectIdletime,
-            Id::ObjectRefcount,
-        ]),
+    command(Id::Object, "object", -2, NONE, NONE).about(
+        "2.2.3",
+        "",
+        "Commands about the representation of values.",
+    ),
     command(Id::ObjectEncoding, "encoding", 3, READONLY, IN_KEYSPACE)
         .about("2.2.3", "O(1)", "Reports how a value is represented.")
         .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RO }])

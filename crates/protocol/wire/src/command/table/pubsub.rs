@@ -18,16 +18,11 @@ pub(super) const ROWS: [Command; 15] = [
         NONE,
     )
     .about("2.0.0", "O(N+M)", "Sends a message to a channel."),
-    command(Id::Pubsub, "pubsub", -2, NONE, NONE)
-        .about("2.8.0", "", "Commands about channels and their listeners.")
-        .subcommands(&[
-            Id::PubsubChannels,
-            Id::PubsubHelp,
-            Id::PubsubNumpat,
-            Id::PubsubNumsub,
-            Id::PubsubShardchannels,
-            Id::PubsubShardnumsub,
-        ]),
+    command(Id::Pubsub, "pubsub", -2, NONE, NONE).about(
+        "2.8.0",
+        "",
+        "Commands about channels and their listeners.",
+    ),
     command(Id::PubsubChannels, "channels", -2, PUBSUB | LOADING | STALE, NONE)
         .about("2.8.0", "O(N)", "Lists the channels with listeners.")
         .within(Id::Pubsub),

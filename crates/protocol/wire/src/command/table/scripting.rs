@@ -78,19 +78,11 @@ pub(super) const ROWS: [Command; 24] = [
     )
     .about("7.0.0", "", "Calls a function that only reads.")
     .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Count(0, 1, 1), uses: RO | ACCESS }]),
-    command(Id::Function, "function", -2, NONE, NONE)
-        .about("7.0.0", "", "Commands about libraries of functions.")
-        .subcommands(&[
-            Id::FunctionDelete,
-            Id::FunctionDump,
-            Id::FunctionFlush,
-            Id::FunctionHelp,
-            Id::FunctionKill,
-            Id::FunctionList,
-            Id::FunctionLoad,
-            Id::FunctionRestore,
-            Id::FunctionStats,
-        ]),
+    command(Id::Function, "function", -2, NONE, NONE).about(
+        "7.0.0",
+        "",
+        "Commands about libraries of functions.",
+    ),
     command(Id::FunctionDelete, "delete", 3, NOSCRIPT | WRITE, IN_SCRIPTING)
         .about("7.0.0", "O(1)", "Removes a library.")
         .within(Id::Function)
@@ -125,17 +117,7 @@ pub(super) const ROWS: [Command; 24] = [
         .about("7.0.0", "O(1)", "Reports about the running function and the engines.")
         .within(Id::Function)
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
-    command(Id::Script, "script", -2, NONE, NONE)
-        .about("2.6.0", "", "Commands about scripts.")
-        .subcommands(&[
-            Id::ScriptDebug,
-            Id::ScriptExists,
-            Id::ScriptFlush,
-            Id::ScriptHelp,
-            Id::ScriptKill,
-            Id::ScriptLoad,
-            Id::ScriptShow,
-        ]),
+    command(Id::Script, "script", -2, NONE, NONE).about("2.6.0", "", "Commands about scripts."),
     command(Id::ScriptDebug, "debug", 3, NOSCRIPT, IN_SCRIPTING)
         .about("3.2.0", "O(1)", "Sets how scripts of this connection are debugged.")
         .within(Id::Script),

@@ -6,35 +6,11 @@ use crate::command::builder::command;
 use crate::command::flag::{ADMIN, LOADING, NONE, ONLY_SENTINEL, SENTINEL, STALE};
 
 pub(super) const ROWS: [Command; 26] = [
-    command(Id::Sentinel, "sentinel", -2, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
-        .about("2.8.4", "", "Commands about the watched deployments.")
-        .subcommands(&[
-            Id::SentinelCkquorum,
-            Id::SentinelConfig,
-            Id::SentinelDebug,
-            Id::SentinelFailover,
-            Id::SentinelFlushconfig,
-            Id::SentinelGetMasterAddrByName,
-            Id::SentinelGetPrimaryAddrByName,
-            Id::SentinelHelp,
-            Id::SentinelInfoCache,
-            Id::SentinelIsMasterDownByAddr,
-            Id::SentinelIsPrimaryDownByAddr,
-            Id::SentinelMaster,
-            Id::SentinelMasters,
-            Id::SentinelMonitor,
-            Id::SentinelMyid,
-            Id::SentinelPendingScripts,
-            Id::SentinelPrimaries,
-            Id::SentinelPrimary,
-            Id::SentinelRemove,
-            Id::SentinelReplicas,
-            Id::SentinelReset,
-            Id::SentinelSentinels,
-            Id::SentinelSet,
-            Id::SentinelSimulateFailure,
-            Id::SentinelSlaves,
-        ]),
+    command(Id::Sentinel, "sentinel", -2, ADMIN | SENTINEL | ONLY_SENTINEL, NONE).about(
+        "2.8.4",
+        "",
+        "Commands about the watched deployments.",
+    ),
     command(Id::SentinelCkquorum, "ckquorum", 3, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
         .about("2.8.4", "", "Reports whether enough sentinels are reachable for a failover.")
         .within(Id::Sentinel),

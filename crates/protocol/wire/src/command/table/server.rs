@@ -12,23 +12,7 @@ use crate::command::keys::uses::{OW, RO, UPDATE};
 use crate::command::keys::{Begin, Find, KeySpec};
 
 pub(super) const ROWS: [Command; 88] = [
-    command(Id::Acl, "acl", -2, SENTINEL, NONE)
-        .about("6.0.0", "", "Commands about access rules.")
-        .subcommands(&[
-            Id::AclCat,
-            Id::AclDeluser,
-            Id::AclDryrun,
-            Id::AclGenpass,
-            Id::AclGetuser,
-            Id::AclHelp,
-            Id::AclList,
-            Id::AclLoad,
-            Id::AclLog,
-            Id::AclSave,
-            Id::AclSetuser,
-            Id::AclUsers,
-            Id::AclWhoami,
-        ]),
+    command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
         .within(Id::Acl),
@@ -83,15 +67,6 @@ pub(super) const ROWS: [Command; 88] = [
     ),
     command(Id::Command, "command", -1, LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("2.8.13", "O(N)", "Describes all commands.")
-        .subcommands(&[
-            Id::CommandCount,
-            Id::CommandDocs,
-            Id::CommandGetkeys,
-            Id::CommandGetkeysandflags,
-            Id::CommandHelp,
-            Id::CommandInfo,
-            Id::CommandList,
-        ])
         .tips(&["nondeterministic_output_order"]),
     command(Id::CommandCount, "count", 2, LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("2.8.13", "O(1)", "Counts the commands.")
@@ -123,14 +98,11 @@ pub(super) const ROWS: [Command; 88] = [
         .about("7.0.0", "O(N)", "Lists the names of commands.")
         .within(Id::Command)
         .tips(&["nondeterministic_output_order"]),
-    command(Id::Commandlog, "commandlog", -2, NONE, NONE)
-        .about("8.1.0", "", "Commands about slow commands and large requests and replies.")
-        .subcommands(&[
-            Id::CommandlogGet,
-            Id::CommandlogHelp,
-            Id::CommandlogLen,
-            Id::CommandlogReset,
-        ]),
+    command(Id::Commandlog, "commandlog", -2, NONE, NONE).about(
+        "8.1.0",
+        "",
+        "Commands about slow commands and large requests and replies.",
+    ),
     command(Id::CommandlogGet, "get", 4, ADMIN | LOADING | STALE, NONE)
         .about("8.1.0", "O(N)", "Shows the newest entries of a command log.")
         .within(Id::Commandlog)
@@ -146,15 +118,11 @@ pub(super) const ROWS: [Command; 88] = [
         .about("8.1.0", "O(N)", "Empties a command log.")
         .within(Id::Commandlog)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
-    command(Id::Config, "config", -2, NONE, NONE)
-        .about("2.0.0", "", "Commands about configuration.")
-        .subcommands(&[
-            Id::ConfigGet,
-            Id::ConfigHelp,
-            Id::ConfigResetstat,
-            Id::ConfigRewrite,
-            Id::ConfigSet,
-        ]),
+    command(Id::Config, "config", -2, NONE, NONE).about(
+        "2.0.0",
+        "",
+        "Commands about configuration.",
+    ),
     command(Id::ConfigGet, "get", -3, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.0.0", "O(N)", "Shows parameters whose names match.")
         .within(Id::Config),
@@ -179,9 +147,11 @@ pub(super) const ROWS: [Command; 88] = [
     command(Id::Debug, "debug", -2, ADMIN | NOSCRIPT | LOADING | STALE | PROTECTED, NONE)
         .about("1.0.0", "", "Commands for testing the server itself.")
         .system(),
-    command(Id::Eventlog, "eventlog", -2, SENTINEL, NONE)
-        .about("7.2.4", "", "Commands about the history of starts and failovers.")
-        .subcommands(&[Id::EventlogGet, Id::EventlogHelp]),
+    command(Id::Eventlog, "eventlog", -2, SENTINEL, NONE).about(
+        "7.2.4",
+        "",
+        "Commands about the history of starts and failovers.",
+    ),
     command(Id::EventlogGet, "get", -2, ADMIN | LOADING | STALE | SENTINEL, NONE)
         .about("7.2.4", "O(N)", "Shows the newest starts, role changes and failovers.")
         .within(Id::Eventlog)
@@ -206,17 +176,7 @@ pub(super) const ROWS: [Command; 88] = [
     command(Id::Lastsave, "lastsave", 1, LOADING | STALE | FAST, IN_ADMIN | IN_DANGEROUS)
         .about("1.0.0", "O(1)", "Reports when the last snapshot was saved.")
         .tips(&["nondeterministic_output"]),
-    command(Id::Latency, "latency", -2, NONE, NONE)
-        .about("2.8.13", "", "Commands about latency.")
-        .subcommands(&[
-            Id::LatencyDoctor,
-            Id::LatencyGraph,
-            Id::LatencyHelp,
-            Id::LatencyHistogram,
-            Id::LatencyHistory,
-            Id::LatencyLatest,
-            Id::LatencyReset,
-        ]),
+    command(Id::Latency, "latency", -2, NONE, NONE).about("2.8.13", "", "Commands about latency."),
     command(Id::LatencyDoctor, "doctor", 2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("2.8.13", "O(1)", "Explains observed latency in words.")
         .within(Id::Latency)
@@ -249,9 +209,11 @@ pub(super) const ROWS: [Command; 88] = [
         "",
         "Displays art and the version.",
     ),
-    command(Id::Lossless, "lossless", -2, NONE, NONE)
-        .about("7.2.4", "", "Commands that repair a shard in lossless mode.")
-        .subcommands(&[Id::LosslessForget, Id::LosslessHelp, Id::LosslessTakeover]),
+    command(Id::Lossless, "lossless", -2, NONE, NONE).about(
+        "7.2.4",
+        "",
+        "Commands that repair a shard in lossless mode.",
+    ),
     command(Id::LosslessForget, "forget", 2, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
         .about("7.2.4", "O(1)", "Leaves lossless mode without asking the witnesses.")
         .within(Id::Lossless),
@@ -261,16 +223,7 @@ pub(super) const ROWS: [Command; 88] = [
     command(Id::LosslessTakeover, "takeover", -2, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
         .about("7.2.4", "O(1)", "Becomes the primary, discarding what other copies have.")
         .within(Id::Lossless),
-    command(Id::Memory, "memory", -2, NONE, NONE)
-        .about("4.0.0", "", "Commands about memory.")
-        .subcommands(&[
-            Id::MemoryDoctor,
-            Id::MemoryHelp,
-            Id::MemoryMallocStats,
-            Id::MemoryPurge,
-            Id::MemoryStats,
-            Id::MemoryUsage,
-        ]),
+    command(Id::Memory, "memory", -2, NONE, NONE).about("4.0.0", "", "Commands about memory."),
     command(Id::MemoryDoctor, "doctor", 2, NONE, NONE)
         .about("4.0.0", "O(1)", "Explains memory problems in words.")
         .within(Id::Memory)
@@ -294,15 +247,7 @@ pub(super) const ROWS: [Command; 88] = [
         .about("4.0.0", "O(N)", "Estimates the memory one key takes.")
         .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RO }])
         .within(Id::Memory),
-    command(Id::Module, "module", -2, NONE, NONE)
-        .about("4.0.0", "", "Commands about modules.")
-        .subcommands(&[
-            Id::ModuleHelp,
-            Id::ModuleList,
-            Id::ModuleLoad,
-            Id::ModuleLoadex,
-            Id::ModuleUnload,
-        ]),
+    command(Id::Module, "module", -2, NONE, NONE).about("4.0.0", "", "Commands about modules."),
     command(Id::ModuleHelp, "help", 2, LOADING | STALE, NONE)
         .about("5.0.0", "O(1)", "Describes the subcommands.")
         .within(Id::Module),
@@ -368,9 +313,11 @@ pub(super) const ROWS: [Command; 88] = [
     command(Id::Slaveof, "slaveof", 3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT | STALE, NONE)
         .about("1.0.0", "O(1)", "Makes the server a replica of another, or a primary.")
         .deprecated("5.0.0"),
-    command(Id::Slowlog, "slowlog", -2, NONE, NONE)
-        .about("2.2.12", "", "Commands about slow commands.")
-        .subcommands(&[Id::SlowlogGet, Id::SlowlogHelp, Id::SlowlogLen, Id::SlowlogReset]),
+    command(Id::Slowlog, "slowlog", -2, NONE, NONE).about(
+        "2.2.12",
+        "",
+        "Commands about slow commands.",
+    ),
     command(Id::SlowlogGet, "get", -2, ADMIN | LOADING | STALE, NONE)
         .about("2.2.12", "O(N)", "Shows the slowest recent commands.")
         .within(Id::Slowlog)

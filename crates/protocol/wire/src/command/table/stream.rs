@@ -40,16 +40,11 @@ pub(super) const ROWS: [Command; 30] = [
     command(Id::Xdelex, "xdelex", -5, WRITE | FAST, IN_STREAM)
         .about("8.2.0", "O(N)", "Removes entries, with control over group references.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | DELETE }]),
-    command(Id::Xgroup, "xgroup", -2, NONE, NONE)
-        .about("5.0.0", "", "Commands about consumer groups.")
-        .subcommands(&[
-            Id::XgroupCreate,
-            Id::XgroupCreateconsumer,
-            Id::XgroupDelconsumer,
-            Id::XgroupDestroy,
-            Id::XgroupHelp,
-            Id::XgroupSetid,
-        ]),
+    command(Id::Xgroup, "xgroup", -2, NONE, NONE).about(
+        "5.0.0",
+        "",
+        "Commands about consumer groups.",
+    ),
     command(Id::XgroupCreate, "create", -5, WRITE | DENYOOM, IN_STREAM)
         .about("5.0.0", "O(1)", "Creates a consumer group.")
         .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RW | INSERT }])
@@ -76,9 +71,11 @@ pub(super) const ROWS: [Command; 30] = [
     command(Id::Xidmprecord, "xidmprecord", 5, WRITE | DENYOOM | FAST, IN_STREAM)
         .about("8.6.2", "O(1)", "Records an idempotent ID of an existing entry.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
-    command(Id::Xinfo, "xinfo", -2, NONE, NONE)
-        .about("5.0.0", "", "Commands about streams and their groups.")
-        .subcommands(&[Id::XinfoConsumers, Id::XinfoGroups, Id::XinfoHelp, Id::XinfoStream]),
+    command(Id::Xinfo, "xinfo", -2, NONE, NONE).about(
+        "5.0.0",
+        "",
+        "Commands about streams and their groups.",
+    ),
     command(Id::XinfoConsumers, "consumers", 4, READONLY, IN_STREAM)
         .about("5.0.0", "O(1)", "Describes the consumers of a group.")
         .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
