@@ -36,6 +36,26 @@ pub(super) const fn command(
     }
 }
 
+/// One key, at this index.
+pub(super) const fn key(index: i16, uses: u16) -> KeySpec {
+    KeySpec { begin: Begin::Index(index), find: Find::Range(0, 1, 0), uses }
+}
+
+/// One key, after a keyword that is searched for from this index.
+pub(super) const fn key_after(keyword: &'static str, from: i16, uses: u16) -> KeySpec {
+    KeySpec { begin: Begin::Keyword(keyword, from), find: Find::Range(0, 1, 0), uses }
+}
+
+/// Every `step`th argument from `first` to `last`, which is negative and counts from the end.
+pub(super) const fn key_range(first: i16, last: i16, step: i16, uses: u16) -> KeySpec {
+    KeySpec { begin: Begin::Index(first), find: Find::Range(last, step, 0), uses }
+}
+
+/// The number of keys at this index, followed by the keys.
+pub(super) const fn counted_keys(index: i16, uses: u16) -> KeySpec {
+    KeySpec { begin: Begin::Index(index), find: Find::Count(0, 1, 1), uses }
+}
+
 impl Command {
     /// Sets the documentation fields.
     pub(super) const fn about(

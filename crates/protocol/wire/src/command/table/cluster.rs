@@ -2,14 +2,13 @@
 
 use crate::command::Command;
 use crate::command::CommandId as Id;
-use crate::command::builder::command;
+use crate::command::builder::{command, key};
 use crate::command::category::{IN_CONNECTION, IN_DANGEROUS, IN_KEYSPACE};
 use crate::command::flag::{
     ADMIN, FAST, LOADING, NO_ASYNC_LOADING, NONE, NOSCRIPT, READONLY, STALE,
     TOUCHES_ARBITRARY_KEYS, WRITE,
 };
 use crate::command::keys::uses::NOT_KEY;
-use crate::command::keys::{Begin, Find, KeySpec};
 
 pub(super) const ROWS: [Command; 40] = [
     command(Id::Asking, "asking", 1, FAST, IN_CONNECTION).about(
@@ -158,7 +157,7 @@ pub(super) const ROWS: [Command; 40] = [
         .within(Id::Cluster),
     command(Id::Clusterscan, "clusterscan", -2, READONLY | TOUCHES_ARBITRARY_KEYS, IN_KEYSPACE)
         .about("9.1.0", "O(N)", "Iterates over the keys of the whole cluster.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: NOT_KEY }])
+        .keys(&[key(1, NOT_KEY)])
         .tips(&["nondeterministic_output", "request_policy:special", "response_policy:special"]),
     command(Id::Readonly, "readonly", 1, FAST | LOADING | STALE, IN_CONNECTION).about(
         "3.0.0",

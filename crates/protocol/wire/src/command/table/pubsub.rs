@@ -2,10 +2,9 @@
 
 use crate::command::Command;
 use crate::command::CommandId as Id;
-use crate::command::builder::command;
+use crate::command::builder::{command, key, key_range};
 use crate::command::flag::{FAST, LOADING, MAY_REPLICATE, NONE, NOSCRIPT, PUBSUB, SENTINEL, STALE};
 use crate::command::keys::uses::NOT_KEY;
-use crate::command::keys::{Begin, Find, KeySpec};
 
 pub(super) const ROWS: [Command; 15] = [
     command(Id::Psubscribe, "psubscribe", -2, PUBSUB | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
@@ -51,15 +50,15 @@ pub(super) const ROWS: [Command; 15] = [
     .about("2.0.0", "O(N)", "Stops listening to patterns."),
     command(Id::Spublish, "spublish", 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, NONE)
         .about("7.0.0", "O(N)", "Sends a message to a shard channel.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: NOT_KEY }]),
+        .keys(&[key(1, NOT_KEY)]),
     command(Id::Ssubscribe, "ssubscribe", -2, PUBSUB | NOSCRIPT | LOADING | STALE, NONE)
         .about("7.0.0", "O(N)", "Listens to shard channels.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(-1, 1, 0), uses: NOT_KEY }]),
+        .keys(&[key_range(1, -1, 1, NOT_KEY)]),
     command(Id::Subscribe, "subscribe", -2, PUBSUB | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("2.0.0", "O(N)", "Listens to channels."),
     command(Id::Sunsubscribe, "sunsubscribe", -1, PUBSUB | NOSCRIPT | LOADING | STALE, NONE)
         .about("7.0.0", "O(N)", "Stops listening to shard channels.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(-1, 1, 0), uses: NOT_KEY }]),
+        .keys(&[key_range(1, -1, 1, NOT_KEY)]),
     command(
         Id::Unsubscribe,
         "unsubscribe",

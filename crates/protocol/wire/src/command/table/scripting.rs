@@ -2,14 +2,13 @@
 
 use crate::command::Command;
 use crate::command::CommandId as Id;
-use crate::command::builder::command;
+use crate::command::builder::{command, counted_keys};
 use crate::command::category::IN_SCRIPTING;
 use crate::command::flag::{
     ALLOW_BUSY, DENYOOM, LOADING, MAY_REPLICATE, NO_MANDATORY_KEYS, NONE, NOSCRIPT, READONLY,
     SKIP_MONITOR, STALE, WRITE,
 };
 use crate::command::keys::uses::{ACCESS, RO, RW, UPDATE};
-use crate::command::keys::{Begin, Find, KeySpec};
 
 pub(super) const ROWS: [Command; 24] = [
     command(
@@ -20,11 +19,7 @@ pub(super) const ROWS: [Command; 24] = [
         IN_SCRIPTING,
     )
     .about("2.6.0", "", "Runs a script.")
-    .keys(&[KeySpec {
-        begin: Begin::Index(2),
-        find: Find::Count(0, 1, 1),
-        uses: RW | ACCESS | UPDATE,
-    }]),
+    .keys(&[counted_keys(2, RW | ACCESS | UPDATE)]),
     command(
         Id::EvalRo,
         "eval_ro",
@@ -33,7 +28,7 @@ pub(super) const ROWS: [Command; 24] = [
         IN_SCRIPTING,
     )
     .about("7.0.0", "", "Runs a script that only reads.")
-    .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Count(0, 1, 1), uses: RO | ACCESS }]),
+    .keys(&[counted_keys(2, RO | ACCESS)]),
     command(
         Id::Evalsha,
         "evalsha",
@@ -42,11 +37,7 @@ pub(super) const ROWS: [Command; 24] = [
         IN_SCRIPTING,
     )
     .about("2.6.0", "", "Runs a known script by its digest.")
-    .keys(&[KeySpec {
-        begin: Begin::Index(2),
-        find: Find::Count(0, 1, 1),
-        uses: RW | ACCESS | UPDATE,
-    }]),
+    .keys(&[counted_keys(2, RW | ACCESS | UPDATE)]),
     command(
         Id::EvalshaRo,
         "evalsha_ro",
@@ -55,7 +46,7 @@ pub(super) const ROWS: [Command; 24] = [
         IN_SCRIPTING,
     )
     .about("7.0.0", "", "Runs a known script that only reads, by its digest.")
-    .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Count(0, 1, 1), uses: RO | ACCESS }]),
+    .keys(&[counted_keys(2, RO | ACCESS)]),
     command(
         Id::Fcall,
         "fcall",
@@ -64,11 +55,7 @@ pub(super) const ROWS: [Command; 24] = [
         IN_SCRIPTING,
     )
     .about("7.0.0", "", "Calls a function.")
-    .keys(&[KeySpec {
-        begin: Begin::Index(2),
-        find: Find::Count(0, 1, 1),
-        uses: RW | ACCESS | UPDATE,
-    }]),
+    .keys(&[counted_keys(2, RW | ACCESS | UPDATE)]),
     command(
         Id::FcallRo,
         "fcall_ro",
@@ -77,7 +64,7 @@ pub(super) const ROWS: [Command; 24] = [
         IN_SCRIPTING,
     )
     .about("7.0.0", "", "Calls a function that only reads.")
-    .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Count(0, 1, 1), uses: RO | ACCESS }]),
+    .keys(&[counted_keys(2, RO | ACCESS)]),
     command(Id::Function, "function", -2, NONE, NONE).about(
         "7.0.0",
         "",

@@ -2,14 +2,13 @@
 
 use crate::command::Command;
 use crate::command::CommandId as Id;
-use crate::command::builder::command;
+use crate::command::builder::{command, key};
 use crate::command::category::{IN_ADMIN, IN_CONNECTION, IN_DANGEROUS, IN_KEYSPACE};
 use crate::command::flag::{
     ADMIN, ALLOW_BUSY, ASKING, DENYOOM, FAST, LOADING, NO_ASYNC_LOADING, NO_MULTI, NONE, NOSCRIPT,
     PROTECTED, READONLY, SENTINEL, STALE, WRITE,
 };
 use crate::command::keys::uses::{OW, RO, UPDATE};
-use crate::command::keys::{Begin, Find, KeySpec};
 
 pub(super) const ROWS: [Command; 88] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
@@ -245,7 +244,7 @@ pub(super) const ROWS: [Command; 88] = [
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     command(Id::MemoryUsage, "usage", -3, READONLY, NONE)
         .about("4.0.0", "O(N)", "Estimates the memory one key takes.")
-        .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RO }])
+        .keys(&[key(2, RO)])
         .within(Id::Memory),
     command(Id::Module, "module", -2, NONE, NONE).about("4.0.0", "", "Commands about modules."),
     command(Id::ModuleHelp, "help", 2, LOADING | STALE, NONE)
@@ -287,7 +286,7 @@ pub(super) const ROWS: [Command; 88] = [
         IN_KEYSPACE | IN_DANGEROUS,
     )
     .about("3.0.0", "O(1)", "Restores a key that is on its way between cluster nodes.")
-    .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: OW | UPDATE }])
+    .keys(&[key(1, OW | UPDATE)])
     .system(),
     command(
         Id::Role,

@@ -2,11 +2,10 @@
 
 use crate::command::Command;
 use crate::command::CommandId as Id;
-use crate::command::builder::command;
+use crate::command::builder::{command, key_range};
 use crate::command::category::IN_TRANSACTION;
 use crate::command::flag::{ALLOW_BUSY, FAST, LOADING, NOSCRIPT, SKIP_SLOWLOG, STALE};
 use crate::command::keys::uses::RO;
-use crate::command::keys::{Begin, Find, KeySpec};
 
 pub(super) const ROWS: [Command; 5] = [
     command(
@@ -34,5 +33,5 @@ pub(super) const ROWS: [Command; 5] = [
     .about("2.2.0", "O(1)", "Forgets all watched keys."),
     command(Id::Watch, "watch", -2, NOSCRIPT | LOADING | STALE | FAST | ALLOW_BUSY, IN_TRANSACTION)
         .about("2.2.0", "O(1)", "Makes the next transaction depend on keys staying as they are.")
-        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(-1, 1, 0), uses: RO }]),
+        .keys(&[key_range(1, -1, 1, RO)]),
 ];
