@@ -74,6 +74,16 @@ impl Directive {
         Directive { alias: Some(alias), ..self }
     }
 
+    /// Makes it [`Access::Fixed`].
+    pub(super) const fn fixed(self) -> Self {
+        Directive { access: Access::Fixed, ..self }
+    }
+
+    /// Makes it [`Access::Protected`].
+    pub(super) const fn protected(self) -> Self {
+        Directive { access: Access::Protected, ..self }
+    }
+
     /// Shown only by its full name.
     pub(super) const fn hidden(self) -> Self {
         Directive { hidden: true, ..self }
@@ -86,51 +96,25 @@ pub(super) const fn supported(
     name: Name,
     kind: Kind,
     default: Name,
-    access: Access,
     slot: FieldAccess,
 ) -> Directive {
-    let state = Support::Supported(slot);
-    Directive { name, alias: None, kind, default, access, support: state, hidden: false }
+    row(name, kind, default, Support::Supported(slot))
 }
 
-pub(super) const fn ignored(name: Name, kind: Kind, default: Name, access: Access) -> Directive {
-    Directive { name, alias: None, kind, default, access, support: Support::Ignored, hidden: false }
+pub(super) const fn ignored(name: Name, kind: Kind, default: Name) -> Directive {
+    row(name, kind, default, Support::Ignored)
 }
 
-pub(super) const fn not_applicable(
-    name: Name,
-    kind: Kind,
-    default: Name,
-    access: Access,
-    why: Name,
-) -> Directive {
-    Directive {
-        name,
-        alias: None,
-        kind,
-        default,
-        access,
-        support: Support::NotApplicable(why),
-        hidden: false,
-    }
+pub(super) const fn not_applicable(name: Name, kind: Kind, default: Name, why: Name) -> Directive {
+    row(name, kind, default, Support::NotApplicable(why))
 }
 
-pub(super) const fn rejected(
-    name: Name,
-    kind: Kind,
-    default: Name,
-    access: Access,
-    why: Name,
-) -> Directive {
-    Directive {
-        name,
-        alias: None,
-        kind,
-        default,
-        access,
-        support: Support::Rejected(why),
-        hidden: false,
-    }
+pub(super) const fn rejected(name: Name, kind: Kind, default: Name, why: Name) -> Directive {
+    row(name, kind, default, Support::Rejected(why))
+}
+
+const fn row(name: Name, kind: Kind, default: Name, support: Support) -> Directive {
+    Directive { name, alias: None, kind, default, access: Access::Mutable, support, hidden: false }
 }
 
 /// The accessors of a field of [`Config`]. A second field receives a copy of the value.

@@ -1,7 +1,7 @@
 //! Cluster mode.
 
 use super::super::cluster::{announced_ip, hostname, human_name};
-use super::super::directive::{Access, Directive, INT, supported};
+use super::super::directive::{Directive, INT, supported};
 use super::super::kind::Kind;
 
 /// Cluster mode.
@@ -10,136 +10,72 @@ pub(super) const ROWS: &[Directive] = &[
         "cluster-allow-pubsubshard-when-down",
         Kind::Bool,
         "yes",
-        Access::Mutable,
         slot!(cluster.allow_shards_when_down),
     ),
     supported(
         "cluster-allow-reads-when-down",
         Kind::Bool,
         "no",
-        Access::Mutable,
         slot!(cluster.allow_reads_when_down),
     ),
     supported(
         "cluster-allow-replica-migration",
         Kind::Bool,
         "yes",
-        Access::Mutable,
         slot!(cluster.allow_replica_migration),
     ),
     supported(
         "cluster-announce-bus-port",
         Kind::Int(0, 65535),
         "0",
-        Access::Mutable,
         slot!(cluster.announce.bus_port),
     ),
     supported(
         "cluster-announce-hostname",
         Kind::Special(hostname),
         "",
-        Access::Mutable,
         slot!(cluster.announce.hostname),
     ),
     supported(
         "cluster-announce-human-nodename",
         Kind::Special(human_name),
         "",
-        Access::Mutable,
         slot!(cluster.announce.human_name),
     ),
-    supported(
-        "cluster-announce-ip",
-        Kind::Special(announced_ip),
-        "",
-        Access::Mutable,
-        slot!(cluster.announce.ip),
-    ),
-    supported(
-        "cluster-announce-port",
-        Kind::Int(0, 65535),
-        "0",
-        Access::Mutable,
-        slot!(cluster.announce.port),
-    ),
-    supported(
-        "cluster-announce-tls-port",
-        Kind::Int(0, 65535),
-        "0",
-        Access::Mutable,
-        slot!(tls.announce_port),
-    ),
-    supported(
-        "cluster-busy-timeout",
-        Kind::Int(0, INT),
-        "0",
-        Access::Mutable,
-        slot!(cluster.busy_timeout),
-    ),
-    supported(
-        "cluster-config-file",
-        Kind::Text,
-        "nodes.conf",
-        Access::Fixed,
-        slot!(cluster.config_file),
-    ),
-    supported("cluster-enabled", Kind::Bool, "no", Access::Fixed, slot!(cluster.enabled)),
-    supported(
-        "cluster-fast-failover",
-        Kind::Bool,
-        "yes",
-        Access::Mutable,
-        slot!(cluster.fast_failover),
-    ),
+    supported("cluster-announce-ip", Kind::Special(announced_ip), "", slot!(cluster.announce.ip)),
+    supported("cluster-announce-port", Kind::Int(0, 65535), "0", slot!(cluster.announce.port)),
+    supported("cluster-announce-tls-port", Kind::Int(0, 65535), "0", slot!(tls.announce_port)),
+    supported("cluster-busy-timeout", Kind::Int(0, INT), "0", slot!(cluster.busy_timeout)),
+    supported("cluster-config-file", Kind::Text, "nodes.conf", slot!(cluster.config_file)).fixed(),
+    supported("cluster-enabled", Kind::Bool, "no", slot!(cluster.enabled)).fixed(),
+    supported("cluster-fast-failover", Kind::Bool, "yes", slot!(cluster.fast_failover)),
     supported(
         "cluster-link-sendbuf-limit",
         Kind::Memory(0, u64::MAX),
         "0",
-        Access::Mutable,
         slot!(cluster.limits.link),
     ),
     supported(
         "cluster-migration-barrier",
         Kind::Int(0, INT),
         "1",
-        Access::Mutable,
         slot!(cluster.migration_barrier),
     ),
-    supported(
-        "cluster-node-timeout",
-        Kind::Int(0, i64::MAX),
-        "15000",
-        Access::Mutable,
-        slot!(cluster.node_timeout),
-    ),
-    supported("cluster-port", Kind::Int(0, 65535), "0", Access::Fixed, slot!(cluster.ports.bus)),
+    supported("cluster-node-timeout", Kind::Int(0, i64::MAX), "15000", slot!(cluster.node_timeout)),
+    supported("cluster-port", Kind::Int(0, 65535), "0", slot!(cluster.ports.bus)).fixed(),
     supported(
         "cluster-preferred-endpoint-type",
         Kind::Enum(&["ip", "hostname", "unknown-endpoint"]),
         "ip",
-        Access::Mutable,
         slot!(cluster.announce.endpoint),
     ),
-    supported(
-        "cluster-proxy-port",
-        Kind::Int(0, 65535),
-        "0",
-        Access::Fixed,
-        slot!(cluster.ports.proxy),
-    ),
-    supported(
-        "cluster-replica-no-failover",
-        Kind::Bool,
-        "no",
-        Access::Mutable,
-        slot!(cluster.replica_no_failover),
-    )
-    .or("cluster-slave-no-failover"),
+    supported("cluster-proxy-port", Kind::Int(0, 65535), "0", slot!(cluster.ports.proxy)).fixed(),
+    supported("cluster-replica-no-failover", Kind::Bool, "no", slot!(cluster.replica_no_failover))
+        .or("cluster-slave-no-failover"),
     supported(
         "cluster-replica-validity-factor",
         Kind::Int(0, INT),
         "10",
-        Access::Mutable,
         slot!(cluster.replica_validity_factor),
     )
     .or("cluster-slave-validity-factor"),
@@ -147,7 +83,6 @@ pub(super) const ROWS: &[Directive] = &[
         "cluster-require-full-coverage",
         Kind::Bool,
         "yes",
-        Access::Mutable,
         slot!(cluster.require_full_coverage),
     ),
 ];

@@ -1,6 +1,6 @@
 //! Memory and encodings.
 
-use super::super::directive::{Access, Directive, INT, MEMORY, ignored, not_applicable, supported};
+use super::super::directive::{Directive, INT, MEMORY, ignored, not_applicable, supported};
 use super::super::field::Policy;
 use super::super::kind::Kind;
 use store::stream::IdempotencyLimits;
@@ -9,54 +9,37 @@ const LAZY: &str = "large values are always freed in the background";
 
 /// Memory and encodings.
 pub(super) const ROWS: &[Directive] = &[
-    supported(
-        "active-defrag-cycle-max",
-        Kind::Int(1, 99),
-        "25",
-        Access::Mutable,
-        slot!(memory.defrag.cycle_max),
-    ),
-    supported(
-        "active-defrag-cycle-min",
-        Kind::Int(1, 99),
-        "1",
-        Access::Mutable,
-        slot!(memory.defrag.cycle_min),
-    ),
+    supported("active-defrag-cycle-max", Kind::Int(1, 99), "25", slot!(memory.defrag.cycle_max)),
+    supported("active-defrag-cycle-min", Kind::Int(1, 99), "1", slot!(memory.defrag.cycle_min)),
     supported(
         "active-defrag-ignore-bytes",
         Kind::Memory(1, MEMORY),
         "104857600",
-        Access::Mutable,
         slot!(memory.defrag.ignore_bytes),
     ),
     not_applicable(
         "active-defrag-max-scan-fields",
         Kind::Int(1, i64::MAX),
         "1000",
-        Access::Mutable,
         "every collection is defragmented incrementally",
     ),
     supported(
         "active-defrag-threshold-lower",
         Kind::Int(0, 1000),
         "10",
-        Access::Mutable,
         slot!(memory.defrag.threshold_lower),
     ),
     supported(
         "active-defrag-threshold-upper",
         Kind::Int(0, 1000),
         "100",
-        Access::Mutable,
         slot!(memory.defrag.threshold_upper),
     ),
-    supported("activedefrag", Kind::Bool, "no", Access::Mutable, slot!(memory.defrag.on)),
+    supported("activedefrag", Kind::Bool, "no", slot!(memory.defrag.on)),
     supported(
         "hash-max-listpack-entries",
         Kind::Int(0, i64::MAX),
         "512",
-        Access::Mutable,
         slot!(memory.thresholds.hash_entries),
     )
     .or("hash-max-ziplist-entries"),
@@ -64,7 +47,6 @@ pub(super) const ROWS: &[Directive] = &[
         "hash-max-listpack-value",
         Kind::Memory(0, MEMORY),
         "64",
-        Access::Mutable,
         slot!(memory.thresholds.hash_value),
     )
     .or("hash-max-ziplist-value"),
@@ -72,108 +54,79 @@ pub(super) const ROWS: &[Directive] = &[
         "hll-sparse-max-bytes",
         Kind::Memory(0, MEMORY),
         "3000",
-        Access::Mutable,
         slot!(memory.thresholds.hll_sparse_bytes),
     ),
-    ignored("jemalloc-bg-thread", Kind::Bool, "yes", Access::Mutable),
-    supported(
-        "lazyfree-lazy-eviction",
-        Kind::Bool,
-        "no",
-        Access::Mutable,
-        slot!(memory.lazy_eviction),
-    ),
-    not_applicable("lazyfree-lazy-expire", Kind::Bool, "no", Access::Mutable, LAZY),
-    not_applicable("lazyfree-lazy-server-del", Kind::Bool, "no", Access::Mutable, LAZY),
-    not_applicable("lazyfree-lazy-user-del", Kind::Bool, "no", Access::Mutable, LAZY),
-    not_applicable("lazyfree-lazy-user-flush", Kind::Bool, "no", Access::Mutable, LAZY),
-    supported("lfu-decay-time", Kind::Int(0, INT), "1", Access::Mutable, slot!(memory.lfu_decay)),
-    supported("lfu-log-factor", Kind::Int(0, INT), "10", Access::Mutable, slot!(memory.lfu_factor)),
+    ignored("jemalloc-bg-thread", Kind::Bool, "yes"),
+    supported("lazyfree-lazy-eviction", Kind::Bool, "no", slot!(memory.lazy_eviction)),
+    not_applicable("lazyfree-lazy-expire", Kind::Bool, "no", LAZY),
+    not_applicable("lazyfree-lazy-server-del", Kind::Bool, "no", LAZY),
+    not_applicable("lazyfree-lazy-user-del", Kind::Bool, "no", LAZY),
+    not_applicable("lazyfree-lazy-user-flush", Kind::Bool, "no", LAZY),
+    supported("lfu-decay-time", Kind::Int(0, INT), "1", slot!(memory.lfu_decay)),
+    supported("lfu-log-factor", Kind::Int(0, INT), "10", slot!(memory.lfu_factor)),
     supported(
         "list-compress-depth",
         Kind::Int(0, INT),
         "0",
-        Access::Mutable,
         slot!(memory.thresholds.list_nodes.compress_depth),
     ),
     supported(
         "list-max-listpack-size",
         Kind::Int(i32::MIN as i64, INT),
         "-2",
-        Access::Mutable,
         slot!(memory.thresholds.list_size),
     )
     .or("list-max-ziplist-size"),
-    supported("maxmemory", Kind::Memory(0, u64::MAX), "0", Access::Mutable, slot!(memory.limit)),
-    supported(
-        "maxmemory-eviction-tenacity",
-        Kind::Int(0, 100),
-        "10",
-        Access::Mutable,
-        slot!(memory.tenacity),
-    ),
-    supported(
-        "maxmemory-policy",
-        Kind::Enum(&Policy::NAMES),
-        "noeviction",
-        Access::Mutable,
-        slot!(memory.policy),
-    ),
-    supported("maxmemory-samples", Kind::Int(1, INT), "5", Access::Mutable, slot!(memory.samples)),
+    supported("maxmemory", Kind::Memory(0, u64::MAX), "0", slot!(memory.limit)),
+    supported("maxmemory-eviction-tenacity", Kind::Int(0, 100), "10", slot!(memory.tenacity)),
+    supported("maxmemory-policy", Kind::Enum(&Policy::NAMES), "noeviction", slot!(memory.policy)),
+    supported("maxmemory-samples", Kind::Int(1, INT), "5", slot!(memory.samples)),
     supported(
         "set-max-intset-entries",
         Kind::Int(0, i64::MAX),
         "512",
-        Access::Mutable,
         slot!(memory.thresholds.intset_entries),
     ),
     supported(
         "set-max-listpack-entries",
         Kind::Int(0, i64::MAX),
         "128",
-        Access::Mutable,
         slot!(memory.thresholds.set_entries),
     ),
     supported(
         "set-max-listpack-value",
         Kind::Memory(0, MEMORY),
         "64",
-        Access::Mutable,
         slot!(memory.thresholds.set_value),
     ),
     supported(
         "stream-idmp-duration",
         Kind::Int(1, IdempotencyLimits::MAX.duration as i64),
         "100",
-        Access::Mutable,
         slot!(memory.thresholds.stream_idmp.duration),
     ),
     supported(
         "stream-idmp-maxsize",
         Kind::Int(1, IdempotencyLimits::MAX.max_size as i64),
         "100",
-        Access::Mutable,
         slot!(memory.thresholds.stream_idmp.max_size),
     ),
     supported(
         "stream-node-max-bytes",
         Kind::Memory(0, MEMORY),
         "4096",
-        Access::Mutable,
         slot!(memory.thresholds.stream_bytes),
     ),
     supported(
         "stream-node-max-entries",
         Kind::Int(0, i64::MAX),
         "100",
-        Access::Mutable,
         slot!(memory.thresholds.stream_entries),
     ),
     supported(
         "zset-max-listpack-entries",
         Kind::Int(0, i64::MAX),
         "128",
-        Access::Mutable,
         slot!(memory.thresholds.zset_entries),
     )
     .or("zset-max-ziplist-entries"),
@@ -181,7 +134,6 @@ pub(super) const ROWS: &[Directive] = &[
         "zset-max-listpack-value",
         Kind::Memory(0, MEMORY),
         "64",
-        Access::Mutable,
         slot!(memory.thresholds.zset_value),
     )
     .or("zset-max-ziplist-value"),

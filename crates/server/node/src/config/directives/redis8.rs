@@ -1,6 +1,6 @@
 //! Directives of Redis 8.8 that Redis 7.2 and Valkey lack.
 
-use super::super::directive::{Access, Directive, INT, MEMORY, ignored, not_applicable, supported};
+use super::super::directive::{Directive, INT, MEMORY, ignored, not_applicable, supported};
 use super::super::kind::Kind;
 
 const ARRAYS: &str = "arrays are not implemented";
@@ -9,31 +9,23 @@ const SYNC: &str = "a full sync uses one connection, and the primary buffers the
 
 /// Redis 8's directives.
 pub(super) const ROWS: &[Directive] = &[
-    ignored("aof-load-corrupt-tail-max-size", Kind::Int(0, i64::MAX), "0", Access::Mutable),
-    not_applicable("array-slice-size", Kind::Int(256, 65536), "4096", Access::Mutable, ARRAYS),
-    not_applicable("array-sparse-kmax", Kind::Int(0, 256), "10", Access::Mutable, ARRAYS),
-    not_applicable("array-sparse-kmin", Kind::Int(0, 256), "5", Access::Mutable, ARRAYS),
-    ignored("cluster-compatibility-sample-ratio", Kind::Int(0, 100), "0", Access::Mutable),
+    ignored("aof-load-corrupt-tail-max-size", Kind::Int(0, i64::MAX), "0"),
+    not_applicable("array-slice-size", Kind::Int(256, 65536), "4096", ARRAYS),
+    not_applicable("array-sparse-kmax", Kind::Int(0, 256), "10", ARRAYS),
+    not_applicable("array-sparse-kmin", Kind::Int(0, 256), "5", ARRAYS),
+    ignored("cluster-compatibility-sample-ratio", Kind::Int(0, 100), "0"),
     not_applicable(
         "cluster-slot-migration-handoff-max-lag-bytes",
         Kind::Memory(0, MEMORY),
         "1048576",
-        Access::Mutable,
         MIGRATION,
     ),
-    not_applicable(
-        "cluster-slot-migration-max-archived-tasks",
-        Kind::Int(1, INT),
-        "32",
-        Access::Mutable,
-        MIGRATION,
-    )
-    .hidden(),
+    not_applicable("cluster-slot-migration-max-archived-tasks", Kind::Int(1, INT), "32", MIGRATION)
+        .hidden(),
     not_applicable(
         "cluster-slot-migration-sync-buffer-drain-timeout",
         Kind::Int(0, i64::MAX),
         "60000",
-        Access::Mutable,
         MIGRATION,
     )
     .hidden(),
@@ -41,39 +33,24 @@ pub(super) const ROWS: &[Directive] = &[
         "cluster-slot-migration-write-pause-timeout",
         Kind::Int(0, i64::MAX),
         "10000",
-        Access::Mutable,
         MIGRATION,
     ),
-    ignored("key-memory-histograms", Kind::Bool, "no", Access::Mutable),
-    ignored("lazyexpire-nested-arbitrary-keys", Kind::Bool, "yes", Access::Mutable).hidden(),
-    ignored("lookahead", Kind::Int(1, INT), "16", Access::Mutable),
-    not_applicable("repl-rdb-channel", Kind::Bool, "yes", Access::Mutable, SYNC).hidden(),
-    not_applicable(
-        "replica-full-sync-buffer-limit",
-        Kind::Memory(0, MEMORY),
-        "0",
-        Access::Mutable,
-        SYNC,
-    ),
-    supported(
-        "slowlog-entry-max-argc",
-        Kind::Int(2, INT),
-        "32",
-        Access::Mutable,
-        slot!(latency.entry.args),
-    ),
+    ignored("key-memory-histograms", Kind::Bool, "no"),
+    ignored("lazyexpire-nested-arbitrary-keys", Kind::Bool, "yes").hidden(),
+    ignored("lookahead", Kind::Int(1, INT), "16"),
+    not_applicable("repl-rdb-channel", Kind::Bool, "yes", SYNC).hidden(),
+    not_applicable("replica-full-sync-buffer-limit", Kind::Memory(0, MEMORY), "0", SYNC),
+    supported("slowlog-entry-max-argc", Kind::Int(2, INT), "32", slot!(latency.entry.args)),
     supported(
         "slowlog-entry-max-string-len",
         Kind::Memory(1, MEMORY),
         "128",
-        Access::Mutable,
         slot!(latency.entry.arg_bytes),
     ),
     not_applicable(
         "vset-force-single-threaded-execution",
         Kind::Bool,
         "no",
-        Access::Mutable,
         "vector sets are not implemented",
     ),
 ];

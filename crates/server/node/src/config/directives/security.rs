@@ -1,6 +1,6 @@
 //! Passwords and access control.
 
-use super::super::directive::{Access, Directive, FieldAccess, supported};
+use super::super::directive::{Directive, FieldAccess, supported};
 use super::super::kind::Kind;
 
 /// Passwords and access control.
@@ -9,7 +9,6 @@ pub(super) const ROWS: &[Directive] = &[
         "acl-pubsub-default",
         Kind::Enum(&["allchannels", "resetchannels"]),
         "resetchannels",
-        Access::Mutable,
         FieldAccess {
             get: |config| match config.admission.acl.grants_channels {
                 true => b"allchannels".into(),
@@ -18,19 +17,12 @@ pub(super) const ROWS: &[Directive] = &[
             set: |config, value| config.admission.acl.grants_channels = value == b"allchannels",
         },
     ),
-    supported("aclfile", Kind::Text, "", Access::Fixed, slot!(admission.acl.file)),
-    supported(
-        "acllog-max-len",
-        Kind::Int(0, i64::MAX),
-        "128",
-        Access::Mutable,
-        slot!(admission.acl.log_max_len),
-    ),
+    supported("aclfile", Kind::Text, "", slot!(admission.acl.file)).fixed(),
+    supported("acllog-max-len", Kind::Int(0, i64::MAX), "128", slot!(admission.acl.log_max_len)),
     supported(
         "requirepass",
         Kind::Bytes,
         "",
-        Access::Mutable,
         FieldAccess {
             get: |config| config.admission.acl.requirepass().into(),
             set: |config, value| config.admission.acl.set_requirepass(value),
