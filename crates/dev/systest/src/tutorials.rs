@@ -37,7 +37,7 @@ mod view;
 
 use crate::options::Options;
 use crate::soak::layouts;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 use sandbox::Sandbox;
 use testkit::{Program, tree};
 
@@ -210,9 +210,7 @@ fn compare(
             unwanted.push(*name);
         }
     }
-    if !unwanted.is_empty() {
-        bail!("differs from Redis in: {}", unwanted.join(", "));
-    }
+    ensure!(unwanted.is_empty(), "differs from Redis in: {}", unwanted.join(", "));
     Ok(())
 }
 

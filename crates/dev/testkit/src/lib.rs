@@ -30,7 +30,7 @@ pub use background::with_load;
 pub use certificates::Certificates;
 pub use dir::TestDir;
 pub use outcome::Outcome;
-pub use process::{Daemon, Process, run_with_input};
+pub use process::{Daemon, Process, run_checked, run_with_input};
 pub use program::{Program, holdfast, holdfast_command, set_holdfast};
 pub use pty::Pty;
 pub use relay::Relay;

@@ -2,7 +2,7 @@
 
 use crate::connection::{Address, Connection};
 use crate::wait::{or_panic, try_until};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -191,6 +191,13 @@ pub fn run_with_input(command: &mut Command, input: impl AsRef<[u8]>) -> Output 
     // The command may exit without reading its input.
     thread::spawn(move || stdin.write_all(&input));
     process.output()
+}
+
+/// Runs a command to its end. If it fails, the error has its standard error.
+pub fn run_checked(command: &mut Command) -> Result<()> {
+    let output = command.output().with_context(|| format!("starting {command:?}"))?;
+    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
 }
 
 pub(crate) fn read_log(path: &Path, offset: usize) -> String {

@@ -1,11 +1,11 @@
 //! A small filesystem for one server, in a private mount namespace.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use testkit::{Script, TIMEOUT};
+use testkit::{Script, TIMEOUT, run_checked};
 
 /// Adds the directories of administration tools.
 const PATH: &str = "PATH=$PATH:/sbin:/usr/sbin";
@@ -68,11 +68,7 @@ impl Disk {
         let script = &format!("{PATH}; {script}");
         let mut command = Command::new("nsenter");
         command.args(["--mount", "--target", &self.holder().to_string(), "sh", "-c", script]);
-        let output = command.args([&self.dir, &self.image]).output()?;
-        if !output.status.success() {
-            bail!("{script}: {}", String::from_utf8_lossy(&output.stderr));
-        }
-        Ok(())
+        run_checked(command.args([&self.dir, &self.image]))
     }
 
     /// Fills the free space with a file.

@@ -121,8 +121,7 @@ fn by_sentinels(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
     play.start(sandbox, Mode::Sentinel, &sentinels::SENTINELS)?;
     let first = primary(sandbox)?;
     play.mark()?;
-    let said = sandbox.query(sentinels::SENTINELS[0], "sentinel failover mymaster")?;
-    ensure!(said == "OK", "SENTINEL FAILOVER: {said}");
+    sandbox.expect(sentinels::SENTINELS[0], "sentinel failover mymaster", "OK")?;
     until("another is the primary", || Ok(primary(sandbox)? != first))?;
     play.get_on("after SENTINEL FAILOVER", false)?;
     until("the old one follows", || Ok(sandbox.field(first, "master_link_status")? == "up"))?;
@@ -159,8 +158,7 @@ fn in_a_cluster(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
     let first = owner(sandbox, all[0])?;
     let heir = only_replica(sandbox, first)?;
     play.mark()?;
-    let said = sandbox.query(heir, "cluster failover")?;
-    ensure!(said == "OK", "CLUSTER FAILOVER: {said}");
+    sandbox.expect(heir, "cluster failover", "OK")?;
     until("the replica has taken over", || Ok(owner(sandbox, heir)? == heir))?;
     play.get_on("after CLUSTER FAILOVER", false)?;
     linked(sandbox, first)?;

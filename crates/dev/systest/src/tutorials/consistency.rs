@@ -6,8 +6,7 @@ use anyhow::{Result, ensure};
 
 /// Runs a command from the tutorial's second terminal.
 fn other_tab(sandbox: &Sandbox, line: &str) -> Result<String> {
-    let (code, said) = sandbox.sh(&format!("redis-cli -c -p 7000 {line}"))?;
-    ensure!(code == 0, "{line}: rc {code}: {said}");
+    let said = sandbox.sh_ok(&format!("redis-cli -c -p 7000 {line}"))?;
     let value = said.lines().find(|line| !line.is_empty() && !line.starts_with("->"));
     Ok(value.unwrap_or_default().trim().to_string())
 }

@@ -1,12 +1,12 @@
 //! Creates a cluster on one host with redis-trib.rb, using a continued command line.
 
-use super::sandbox::{PORTS, Sandbox, covered};
+use super::sandbox::{PORTS, Sandbox, confirm_creation, covered};
 use super::view::{Node, nodes};
 use anyhow::{Result, ensure};
 use testkit::Program;
 
 pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
-    sandbox.six()?;
+    sandbox.six(&[])?;
     let mut shell = sandbox.shell()?;
     // Debian's redis-trib.rb only says what to type instead.
     shell.enter(match sandbox.side {
@@ -15,12 +15,7 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     })?;
     shell.enter("127.0.0.1:7002 127.0.0.1:7003 127.0.0.1:7004 127.0.0.1:7005")?;
     shell.expect(">>> Performing hash slots allocation on 6 nodes...")?;
-    let plan = shell.expect("Can I set the above configuration? (type 'yes' to accept): ")?;
-    shell.enter("yes")?;
-    shell.expect("[OK] All nodes agree about slots configuration.")?;
-    shell.expect("[OK] All 16384 slots covered.")?;
-    shell.enter("echo rc=$?")?;
-    shell.expect("rc=0")?;
+    let plan = confirm_creation(&mut shell)?;
     shell.enter("exit")?;
     ensure!(shell.finish()? == 0, "the shell ends with an error");
     covered()?;

@@ -1,27 +1,20 @@
 //! Creates clusters with create-cluster, and manually from a five-line configuration file.
 
 use super::sandbox::{PORTS, Sandbox, until};
+use super::view::nodes;
 use anyhow::{Context, Result, ensure};
+use std::collections::BTreeMap;
 use std::fs;
 use testkit::Program;
 
 fn good(sandbox: &Sandbox, line: &str) -> Result<String> {
-    let (code, said) = sandbox.sh(&format!("cd here && {line}"))?;
-    ensure!(code == 0, "{line}: rc {code}: {said}");
-    Ok(said)
+    sandbox.sh_ok(&format!("cd here && {line}"))
 }
 
-/// Ids with their slots.
-fn owners(text: &str) -> Vec<String> {
-    let mut owners: Vec<String> = text
-        .lines()
-        .filter_map(|line| {
-            let words: Vec<&str> = line.split(' ').collect();
-            Some(format!("{} {}", words.first()?, words.get(8).unwrap_or(&"")))
-        })
-        .collect();
-    owners.sort();
-    owners
+/// Ids with their first slots, as a node sees them.
+fn owners(sandbox: &Sandbox, port: u16) -> Result<BTreeMap<String, Option<String>>> {
+    let nodes = nodes(sandbox, port)?.into_iter();
+    Ok(nodes.map(|node| (node.id, node.slots.into_iter().next())).collect())
 }
 
 /// Runs create-cluster on ports whose bus ports are outside the ephemeral range. On the default
@@ -75,7 +68,7 @@ fn play(sandbox: &mut Sandbox, first: u16) -> Result<()> {
     shell.finish()?;
     let said = good(sandbox, "create-cluster call ping")?;
     ensure!(said == "PONG\n".repeat(6), "{said}");
-    let before = owners(&sandbox.query(first, "cluster nodes")?);
+    let before = owners(sandbox, first)?;
     let watched = good(sandbox, "timeout 2 create-cluster watch; true")?;
     ensure!(watched.contains("myself,master"), "{watched}");
     let tail = good(sandbox, "timeout 1 create-cluster tail 1; true")?;
@@ -84,10 +77,8 @@ fn play(sandbox: &mut Sandbox, first: u16) -> Result<()> {
     let (_, running) = sandbox.sh(&format!("ps -ef | grep '[: ]{first}'"))?;
     ensure!(!running.contains("redis-server"), "{running}");
     good(sandbox, "create-cluster start")?;
-    until("the cluster serves again", || {
-        Ok(sandbox.query(first, "cluster info")?.contains("cluster_state:ok"))
-    })?;
-    ensure!(owners(&sandbox.query(first, "cluster nodes")?) == before, "ids or slots have changed");
+    sandbox.wait_for(first, "cluster info", "cluster_state:ok")?;
+    ensure!(owners(sandbox, first)? == before, "ids or slots have changed");
     good(sandbox, "create-cluster stop")?;
     good(sandbox, "create-cluster clean")?;
     let left = fs::read_dir(sandbox.path("here"))?.count();

@@ -76,8 +76,7 @@ fn shown(sandbox: &Sandbox, ports: &[u16]) -> Result<Vec<String>> {
 
 fn parsed(sandbox: &Sandbox, ports: &[u16]) -> Result<Vec<String>> {
     let words: Vec<String> = ports.iter().map(u16::to_string).collect();
-    let (code, said) = sandbox.sh(&format!("/usr/bin/python3 {PARSER} {}", words.join(" ")))?;
-    ensure!(code == 0, "redis-py: rc {code}: {said}");
+    let said = sandbox.sh_ok(&format!("/usr/bin/python3 {PARSER} {}", words.join(" ")))?;
     let mut all: Vec<String> = said.lines().map(String::from).collect();
     all.sort();
     Ok(all)
@@ -157,8 +156,7 @@ fn open(sandbox: &mut Sandbox, all: &[u16]) -> Result<()> {
     let wanted = [format!("7000 of 7000: [866->-{to}]"), format!("7001 of 7001: [866-<-{from}]")];
     ensure!(told == wanted, "{told:?}");
     for port in [7000, 7001] {
-        let said = sandbox.query(port, "cluster setslot 866 stable")?;
-        ensure!(said == "OK", "{said}");
+        sandbox.expect(port, "cluster setslot 866 stable", "OK")?;
     }
     let words = told.join("; ").replace(&from, "FROM").replace(&to, "TO");
     sandbox.fact("open", words);
@@ -176,8 +174,7 @@ fn pinged(sandbox: &Sandbox, at: u16, port: u16) -> Result<u64> {
 fn signal(sandbox: &Sandbox, ports: &[u16], name: &str) -> Result<()> {
     for port in ports {
         let pid = sandbox.pid(*port)?;
-        let (code, said) = sandbox.sh(&format!("kill -{name} {pid}"))?;
-        ensure!(code == 0, "kill -{name} {port}: {said}");
+        sandbox.sh_ok(&format!("kill -{name} {pid}"))?;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use super::sandbox::Sandbox;
 use anyhow::{Context, Result, ensure};
-use testkit::{Program, Pty};
+use testkit::Program;
 
 /// What is typed, and what must be shown.
 const LINES: &[(&str, &str, &str, &str)] = &[
@@ -14,12 +14,8 @@ const LINES: &[(&str, &str, &str, &str)] = &[
 
 pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
-    let clients = match sandbox.side {
-        Program::Holdfast => &[Program::Redis, Program::Holdfast][..],
-        _ => &[Program::Redis],
-    };
     let mut sessions = Vec::new();
-    for client in clients {
+    for client in sandbox.clients() {
         let shown = session(sandbox, *client)
             .with_context(|| format!("with the redis-cli of {}", client.name()))?;
         sessions.push(shown);
@@ -31,9 +27,7 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
 
 /// All that is shown from the redirections on.
 fn session(sandbox: &Sandbox, client: Program) -> Result<String> {
-    let mut command = sandbox.program(client, "redis-cli");
-    command.args(["-c", "-p", "7000"]);
-    let mut cli = Pty::spawn(command)?;
+    let mut cli = sandbox.cli(client, &["-c", "-p", "7000"])?;
     cli.expect("127.0.0.1:7000> ")?;
     let mut seen = String::new();
     for (line, slot, reply, prompt) in LINES {

@@ -1,13 +1,13 @@
 //! Creates a six-node cluster on two hosts, and tests creation errors, resetting and the tutorial's
 //! demo. The second host is another local address.
 
-use super::sandbox::{Sandbox, until};
+use super::sandbox::{Sandbox, confirm_creation, until};
 use super::two_hosts::{PORTS, host};
 use super::view::nodes;
 use crate::lan::Host;
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
-use testkit::{Program, Pty};
+use testkit::Program;
 
 const A: &str = "127.0.0.1";
 const B: &str = "127.0.0.2";
@@ -19,16 +19,13 @@ fn address(port: u16) -> &'static str {
 }
 
 fn six(sandbox: &mut Sandbox) -> Result<()> {
-    for port in PORTS {
-        serve(sandbox, port, &[])?;
-    }
-    Ok(())
+    PORTS.into_iter().try_for_each(|port| serve(sandbox, port, &[]))
 }
 
 fn serve(sandbox: &mut Sandbox, port: u16, more: &[&str]) -> Result<()> {
     let common = ["--bind", "0.0.0.0", "--protected-mode", "no", "--cluster-enabled", "yes"];
     let own = ["--cluster-announce-ip", address(port), "--cluster-node-timeout", "5000"];
-    sandbox.serve(sandbox.side, port, &[&common[..], &own, more].concat())
+    sandbox.serve(port, &[&common[..], &own, more].concat())
 }
 
 fn line() -> String {
@@ -40,12 +37,7 @@ fn line() -> String {
 fn make(sandbox: &Sandbox) -> Result<String> {
     let mut shell = sandbox.shell()?;
     shell.enter(&sandbox.trib(&line()))?;
-    let plan = shell.expect("Can I set the above configuration? (type 'yes' to accept): ")?;
-    shell.enter("yes")?;
-    shell.expect("[OK] All nodes agree about slots configuration.")?;
-    shell.expect("[OK] All 16384 slots covered.")?;
-    shell.enter("echo rc=$?")?;
-    shell.expect("rc=0")?;
+    let plan = confirm_creation(&mut shell)?;
     for port in PORTS {
         until("every node knows all", || {
             let info = sandbox.query(port, "cluster info")?;
@@ -119,7 +111,7 @@ pub(super) fn fails(sandbox: &mut Sandbox) -> Result<()> {
     let before = before.collect::<Result<Vec<_>>>()?;
     sandbox
         .trib_fails(&line(), "Could not connect to Redis at 127.0.0.2:6384: Connection refused")?;
-    sandbox.serve(sandbox.side, 6384, &["--bind", "0.0.0.0", "--protected-mode", "no"])?;
+    sandbox.serve(6384, &["--bind", "0.0.0.0", "--protected-mode", "no"])?;
     let refused = "[ERR] Node 127.0.0.2:6384 is not configured as a cluster node.";
     sandbox.trib_fails(&line(), refused)?;
     sandbox.kill(6384);
@@ -188,9 +180,7 @@ pub(super) fn again(sandbox: &mut Sandbox) -> Result<()> {
 pub(super) fn demo(sandbox: &mut Sandbox) -> Result<()> {
     six(sandbox)?;
     make(sandbox)?;
-    let mut command = sandbox.program(sandbox.side, "redis-cli");
-    command.args(["-h", A, "-c", "-p", "6379"]);
-    let mut cli = Pty::spawn(command)?;
+    let mut cli = sandbox.cli(sandbox.side, &["-h", A, "-c", "-p", "6379"])?;
     let first = [("set xxx taknk1", "OK"), ("get xxx", "\"taknk1\"")];
     cli.expect("127.0.0.1:6379> ")?;
     for (typed, shown) in first {
@@ -200,9 +190,7 @@ pub(super) fn demo(sandbox: &mut Sandbox) -> Result<()> {
     }
     cli.enter("exit")?;
     ensure!(cli.finish()? == 0, "it ends with an error");
-    let mut command = sandbox.program(sandbox.side, "redis-cli");
-    command.args(["-h", B, "-c", "-p", "6382"]);
-    let mut cli = Pty::spawn(command)?;
+    let mut cli = sandbox.cli(sandbox.side, &["-h", B, "-c", "-p", "6382"])?;
     cli.expect("127.0.0.2:6382> ")?;
     cli.enter("get xxx")?;
     cli.expect("-> Redirected to slot [4038] located at 127.0.0.1:6379")?;

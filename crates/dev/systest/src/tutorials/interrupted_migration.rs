@@ -3,7 +3,7 @@
 
 use super::sandbox::{Sandbox, until};
 use super::two_hosts::{NODE_TIMEOUT, TwoHosts, host};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use std::process::Stdio;
 use std::time::Duration;
 use testkit::{Process, Program};
@@ -83,9 +83,10 @@ impl<'s> Scenario<'s> {
     /// The slot must be half-way.
     fn half_way(&self, moving: &Moving) -> Result<()> {
         let (there, left) = (self.count(moving.to)?, self.count(moving.from)?);
-        if there == 0 || left == 0 {
-            bail!("{there} keys are at the target and {left} at the source: not half-way");
-        }
+        ensure!(
+            there > 0 && left > 0,
+            "not half-way: the target has {there} keys, the source {left}"
+        );
         Ok(())
     }
 

@@ -16,9 +16,9 @@ fn syncs(sandbox: &Sandbox) -> Result<[String; 2]> {
 }
 
 pub(super) fn cuts(sandbox: &mut Sandbox) -> Result<()> {
-    sandbox.serve(sandbox.side, PRIMARY, &["--repl-backlog-size", "1mb"])?;
+    sandbox.serve(PRIMARY, &["--repl-backlog-size", "1mb"])?;
     let wire = Relay::to(PRIMARY)?;
-    sandbox.serve(sandbox.side, REPLICA, &["--slaveof", "127.0.0.1", &wire.port.to_string()])?;
+    sandbox.serve(REPLICA, &["--slaveof", "127.0.0.1", &wire.port.to_string()])?;
     linked(sandbox, REPLICA)?;
     wire.cut();
     sandbox.query(PRIMARY, "set few 1")?;
@@ -43,13 +43,13 @@ pub(super) fn cuts(sandbox: &mut Sandbox) -> Result<()> {
 
     sandbox.query(PRIMARY, "shutdown save")?;
     sandbox.kill(PRIMARY);
-    sandbox.serve(sandbox.side, PRIMARY, &["--repl-backlog-size", "1mb"])?;
+    sandbox.serve(PRIMARY, &["--repl-backlog-size", "1mb"])?;
     linked(sandbox, REPLICA)?;
     ensure!(syncs(sandbox)? == ["0", "1"], "after a restart: {:?}", syncs(sandbox)?);
 
     sandbox.kill(PRIMARY);
     sandbox.sh("rm -f 6379/dump.rdb")?;
-    sandbox.serve(sandbox.side, PRIMARY, &["--repl-backlog-size", "1mb"])?;
+    sandbox.serve(PRIMARY, &["--repl-backlog-size", "1mb"])?;
     linked(sandbox, REPLICA)?;
     let back = sandbox.query(PRIMARY, "get few")?;
     ensure!(
@@ -60,7 +60,7 @@ pub(super) fn cuts(sandbox: &mut Sandbox) -> Result<()> {
     // Nothing is left that says it had replicas.
     sandbox.kill(PRIMARY);
     sandbox.sh("rm -f 6379/dump.rdb 6379/replicas-6379.conf")?;
-    sandbox.serve(sandbox.side, PRIMARY, &["--repl-backlog-size", "1mb"])?;
+    sandbox.serve(PRIMARY, &["--repl-backlog-size", "1mb"])?;
     if sandbox.side == Program::Holdfast {
         until("the primary has its data back", || Ok(sandbox.query(PRIMARY, "get few")? == "1"))?;
     }
@@ -72,15 +72,11 @@ pub(super) fn cuts(sandbox: &mut Sandbox) -> Result<()> {
 }
 
 pub(super) fn gates(sandbox: &mut Sandbox) -> Result<()> {
-    sandbox.serve(
-        sandbox.side,
-        PRIMARY,
-        &["--min-slaves-to-write", "2", "--min-slaves-max-lag", "8"],
-    )?;
+    sandbox.serve(PRIMARY, &["--min-slaves-to-write", "2", "--min-slaves-max-lag", "8"])?;
     let mut said = vec![sandbox.query(PRIMARY, "set key 1")?];
     for port in [REPLICA, 6381] {
         let follow = ["--slaveof", "127.0.0.1", "6379", "--slave-serve-stale-data", "no"];
-        sandbox.serve(sandbox.side, port, &follow)?;
+        sandbox.serve(port, &follow)?;
         linked(sandbox, port)?;
     }
     until("two are good", || Ok(sandbox.field(PRIMARY, "min_slaves_good_slaves")? == "2"))?;
@@ -88,9 +84,7 @@ pub(super) fn gates(sandbox: &mut Sandbox) -> Result<()> {
     let stopped = sandbox.pid(6381)?;
     let began = Instant::now();
     sandbox.sh(&format!("kill -STOP {stopped}"))?;
-    until("writes are refused", || {
-        Ok(sandbox.query(PRIMARY, "set key 2")?.contains("NOREPLICAS"))
-    })?;
+    sandbox.wait_for(PRIMARY, "set key 2", "NOREPLICAS")?;
     let took = began.elapsed();
     ensure!(took < Duration::from_millis(10_500), "refused after {took:?} only");
     said.push(sandbox.query(PRIMARY, "set key 2")?);
@@ -100,9 +94,7 @@ pub(super) fn gates(sandbox: &mut Sandbox) -> Result<()> {
     level(sandbox, &[PRIMARY, REPLICA, 6381])?;
     said.push(sandbox.query(REPLICA, "set key 4")?);
     sandbox.kill(PRIMARY);
-    until("the link is down", || {
-        Ok(sandbox.query(REPLICA, "info replication")?.contains("master_link_status:down"))
-    })?;
+    sandbox.wait_for(REPLICA, "info replication", "master_link_status:down")?;
     said.push(sandbox.query(REPLICA, "get key")?);
     said.push(sandbox.query(REPLICA, "slaveof no one")?);
     said.push(sandbox.query(REPLICA, "get key")?);
@@ -120,13 +112,9 @@ const KEYS: u32 = 5_000_000;
 pub(super) fn beats(sandbox: &mut Sandbox) -> Result<()> {
     let both = "--repl-timeout 5 --repl-ping-slave-period 1 --enable-debug-command yes";
     let both: Vec<&str> = both.split(' ').chain(["--save", ""]).collect();
-    sandbox.serve(sandbox.side, PRIMARY, &both)?;
+    sandbox.serve(PRIMARY, &both)?;
     sandbox.query(PRIMARY, &format!("debug populate {KEYS}"))?;
-    sandbox.serve(
-        sandbox.side,
-        REPLICA,
-        &[&both[..], &["--slaveof", "127.0.0.1", "6379"]].concat(),
-    )?;
+    sandbox.serve(REPLICA, &[&both[..], &["--slaveof", "127.0.0.1", "6379"]].concat())?;
     linked(sandbox, REPLICA)?;
     for port in [REPLICA, PRIMARY] {
         for _ in 0..2 {
@@ -144,7 +132,7 @@ pub(super) fn beats(sandbox: &mut Sandbox) -> Result<()> {
     ensure!(lost == 0 || sandbox.side == Program::Redis, "the link was lost {lost} times");
     sandbox.fact("links lost", lost.to_string());
     let slow = ["--repl-ping-slave-period", "10", "--repl-timeout", "5", "--save", ""];
-    sandbox.serve(sandbox.side, 6381, &slow)?;
+    sandbox.serve(6381, &slow)?;
     let warned = sandbox.log(6381)?.contains("repl-timeout (5) is not larger than");
     ensure!(warned || sandbox.side == Program::Redis, "no warning about the timeout");
     sandbox.fact("warning", if warned { "given" } else { "none" });

@@ -39,8 +39,7 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
 fn hand_over(sandbox: &Sandbox, from: u16, to: u16) -> Result<()> {
     linked(sandbox, to)?;
     let begin = sandbox.log(to)?.len();
-    let said = sandbox.query(to, "cluster failover")?;
-    ensure!(said == "OK", "{said}");
+    sandbox.expect(to, "cluster failover", "OK")?;
     until("the roles have changed", || Ok(sandbox.query(to, "role")?.starts_with("master")))?;
     linked(sandbox, from)?;
     let log = sandbox.log(to)?;

@@ -20,14 +20,14 @@ const LONGEST: Duration = Duration::from_millis(5);
 
 pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     let debug = ["--enable-debug-command", "yes", "--save", "", "--repl-diskless-sync-delay", "0"];
-    sandbox.serve(Program::Holdfast, PORT, &debug)?;
+    sandbox.serve_with(Program::Holdfast, PORT, None, &debug)?;
     let group = Group::new(sandbox.pid(PORT)?)?;
     sandbox.query(PORT, FILL)?;
     sandbox.query(PORT, "config set appendonly yes")?;
     rewritten(sandbox)?;
     let used: u64 = sandbox.field(PORT, "used_memory_rss")?.parse()?;
     group.limit(used * 13 / 10)?;
-    sandbox.serve(Program::Holdfast, REPLICA, &["--save", ""])?;
+    sandbox.serve_with(Program::Holdfast, REPLICA, None, &["--save", ""])?;
     let (mut saving, mut syncing) = (Duration::MAX, Duration::MAX);
     for round in 0..sandbox.rounds.max(1) {
         saving = saving.min(under_writes(|| save(sandbox))?);
@@ -48,23 +48,19 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
 }
 
 fn save(sandbox: &Sandbox) -> Result<()> {
-    let said = sandbox.query(PORT, "bgsave")?;
-    ensure!(said == "Background saving started", "{said}");
+    sandbox.expect(PORT, "bgsave", "Background saving started")?;
     let mut client = Connection::open(PORT)?;
     let mut is_over = |field| Ok(client.info_in("persistence", field)?.as_deref() == Some("0"));
     until("it is saved", || is_over("rdb_bgsave_in_progress"))?;
     ensure!(sandbox.field(PORT, "rdb_last_bgsave_status")? == "ok");
-    let said = sandbox.query(PORT, "bgrewriteaof")?;
-    ensure!(said == "Background append only file rewriting started", "{said}");
+    sandbox.expect(PORT, "bgrewriteaof", "Background append only file rewriting started")?;
     rewritten(sandbox)?;
-    let said = sandbox.query(PORT, "save")?;
-    ensure!(said == "OK", "{said}");
+    sandbox.expect(PORT, "save", "OK")?;
     Ok(())
 }
 
 fn sync(sandbox: &Sandbox, round: usize) -> Result<()> {
-    let said = sandbox.query(REPLICA, &format!("replicaof 127.0.0.1 {PORT}"))?;
-    ensure!(said == "OK", "{said}");
+    sandbox.expect(REPLICA, &format!("replicaof 127.0.0.1 {PORT}"), "OK")?;
     until("the replica is there", || Ok(sandbox.field(REPLICA, "master_link_status")? == "up"))?;
     ensure!(sandbox.field(PORT, "sync_full")? == (round + 1).to_string());
     sandbox.query(REPLICA, "replicaof no one")?;

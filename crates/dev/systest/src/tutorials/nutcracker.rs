@@ -41,7 +41,7 @@ impl Drop for Daemon {
 
 fn background(sandbox: &mut Sandbox) -> Result<()> {
     [POOL, STATS].into_iter().try_for_each(free)?;
-    sandbox.serve(sandbox.side, SERVER, &["--save", ""])?;
+    sandbox.serve(SERVER, &["--save", ""])?;
     let (code, said) =
         sandbox.sh("nutcracker -d -c nutcracker.yml -o log -p pid -s 22222 -i 10")?;
     ensure!(code == 0 && said.is_empty(), "rc {code}: {said}");

@@ -30,7 +30,7 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     [11212, 11213].into_iter().try_for_each(free)?;
     SERVERS
         .into_iter()
-        .try_for_each(|port| sandbox.serve(Program::Holdfast, port, &["--save", ""]))?;
+        .try_for_each(|port| sandbox.serve_with(Program::Holdfast, port, None, &["--save", ""]))?;
     let mut seen = Vec::new();
     for side in [Program::Redis, Program::Holdfast] {
         let mut client = start(sandbox, side, &sample)?;
@@ -135,7 +135,7 @@ fn ejection(sandbox: &mut Sandbox, side: Program, client: &mut Client, key: &str
     says(client, &set, "+OK")?;
     stats_with("\"server_ejects\":1,")?;
     let heir = SERVERS.skip(1).find(|port| Client::connect(*port).line(&get) == "here");
-    sandbox.serve(Program::Holdfast, SERVERS.start, &["--save", ""])?;
+    sandbox.serve_with(Program::Holdfast, SERVERS.start, None, &["--save", ""])?;
     sandbox.query(SERVERS.start, &format!("set {key} back"))?;
     until("the server is asked again", || Ok(client.line(&get) == "back"))?;
     let took = began.elapsed();

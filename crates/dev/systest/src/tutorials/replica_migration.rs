@@ -70,11 +70,7 @@ fn orphan(sandbox: &mut Sandbox, alive: &mut Vec<u16>, port: u16) -> Result<u16>
 }
 
 fn set(sandbox: &Sandbox, ports: &[u16], what: &str) -> Result<()> {
-    for port in ports {
-        let said = sandbox.query(*port, &format!("config set {what}"))?;
-        ensure!(said == "OK", "{what} at {port}: {said}");
-    }
-    Ok(())
+    ports.iter().try_for_each(|port| sandbox.expect(*port, &format!("config set {what}"), "OK"))
 }
 
 /// How many living replicas the three primaries have, as 7000 sees it.

@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 const PRIMARY: u16 = 6379;
 
 pub(super) fn ways(sandbox: &mut Sandbox) -> Result<()> {
-    sandbox.serve(sandbox.side, PRIMARY, &[])?;
+    sandbox.serve(PRIMARY, &[])?;
     sandbox.query(PRIMARY, "set key one")?;
-    sandbox.serve(sandbox.side, 6380, &[])?;
+    sandbox.serve(6380, &[])?;
     let mut said = vec![sandbox.query(6380, "slaveof 127.0.0.1 6379")?];
     linked(sandbox, 6380)?;
     said.push(sandbox.query(6380, "get key")?);
     said.push(sandbox.query(6380, "slaveof 127.0.0.1 6379")?);
-    sandbox.serve(sandbox.side, 6381, &["--slaveof", "127.0.0.1", "6379"])?;
+    sandbox.serve(6381, &["--slaveof", "127.0.0.1", "6379"])?;
     linked(sandbox, 6381)?;
     std::fs::write(sandbox.path("slave.conf"), "slaveof 127.0.0.1 6379\n")?;
     let file = sandbox.path("slave.conf").display().to_string();
@@ -42,16 +42,12 @@ pub(super) fn ways(sandbox: &mut Sandbox) -> Result<()> {
     ];
     ensure!(said == wanted, "{said:?}");
     sandbox.query(PRIMARY, "config set requirepass secret")?;
-    sandbox.serve(
-        sandbox.side,
-        6383,
-        &["--slaveof", "127.0.0.1", "6379", "--masterauth", "wrong"],
-    )?;
+    sandbox.serve(6383, &["--slaveof", "127.0.0.1", "6379", "--masterauth", "wrong"])?;
     let refused = "Unable to AUTH to MASTER: -WRONGPASS";
     until("the log names the password", || Ok(sandbox.log(6383)?.contains(refused)))?;
     sandbox.query(6383, "config set masterauth secret")?;
     linked(sandbox, 6383)?;
-    sandbox.serve(sandbox.side, 6384, &["--cluster-enabled", "yes"])?;
+    sandbox.serve(6384, &["--cluster-enabled", "yes"])?;
     let cluster = sandbox.query(6384, "slaveof 127.0.0.1 6379")?;
     ensure!(cluster == "ERR REPLICAOF not allowed in cluster mode.", "{cluster}");
     sandbox.fact("said", said.join(", "));
@@ -59,8 +55,8 @@ pub(super) fn ways(sandbox: &mut Sandbox) -> Result<()> {
 }
 
 pub(super) fn info(sandbox: &mut Sandbox) -> Result<()> {
-    sandbox.serve(sandbox.side, PRIMARY, &[])?;
-    sandbox.serve(sandbox.side, 6380, &["--slaveof", "127.0.0.1", "6379"])?;
+    sandbox.serve(PRIMARY, &[])?;
+    sandbox.serve(6380, &["--slaveof", "127.0.0.1", "6379"])?;
     linked(sandbox, 6380)?;
     until("it is online", || Ok(sandbox.field(PRIMARY, "slave0")?.contains("state=online")))?;
     let end = Instant::now() + Duration::from_secs(3);
@@ -129,10 +125,10 @@ fn heartbeats() -> Result<f64> {
 
 pub(super) fn tree(sandbox: &mut Sandbox) -> Result<()> {
     let (middle, leaf) = (6380, 6381);
-    sandbox.serve(sandbox.side, PRIMARY, &[])?;
-    sandbox.serve(sandbox.side, middle, &["--slaveof", "127.0.0.1", "6379"])?;
+    sandbox.serve(PRIMARY, &[])?;
+    sandbox.serve(middle, &["--slaveof", "127.0.0.1", "6379"])?;
     linked(sandbox, middle)?;
-    sandbox.serve(sandbox.side, leaf, &["--slaveof", "127.0.0.1", "6380"])?;
+    sandbox.serve(leaf, &["--slaveof", "127.0.0.1", "6380"])?;
     linked(sandbox, leaf)?;
     for n in 0..100 {
         sandbox.query(PRIMARY, &format!("set key:{n} {n}"))?;
@@ -153,9 +149,9 @@ pub(super) fn tree(sandbox: &mut Sandbox) -> Result<()> {
 
 pub(super) fn by_hand(sandbox: &mut Sandbox) -> Result<()> {
     let (first, second) = (6380, 6381);
-    sandbox.serve(sandbox.side, PRIMARY, &[])?;
+    sandbox.serve(PRIMARY, &[])?;
     for port in [first, second] {
-        sandbox.serve(sandbox.side, port, &["--slaveof", "127.0.0.1", "6379"])?;
+        sandbox.serve(port, &["--slaveof", "127.0.0.1", "6379"])?;
         linked(sandbox, port)?;
     }
     sandbox.query(PRIMARY, "set before 1")?;
@@ -165,7 +161,7 @@ pub(super) fn by_hand(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.query(first, "set after 2")?;
     sandbox.query(second, "slaveof 127.0.0.1 6380")?;
     linked(sandbox, second)?;
-    sandbox.serve(sandbox.side, PRIMARY, &[])?;
+    sandbox.serve(PRIMARY, &[])?;
     sandbox.query(PRIMARY, "slaveof 127.0.0.1 6380")?;
     linked(sandbox, PRIMARY)?;
     level(sandbox, &[PRIMARY, first, second])?;

@@ -1,14 +1,16 @@
 //! The environment of a tutorial: a directory, the programs under their Redis names, and servers
 //! on the tutorial's ports.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use std::ffi::OsString;
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use testkit::connection::{Connection, field};
-use testkit::{Process, Program, Pty, TestDir, try_until};
+use testkit::{Process, Program, Pty, TestDir, run_checked};
+
+pub(crate) use testkit::try_wait_until as until;
 
 /// The Redis program names under which Holdfast is installed.
 const NAMES: &[&str] = &[
@@ -65,6 +67,14 @@ impl Sandbox {
         command
     }
 
+    /// The redis-cli programs that are tried on this side.
+    pub(crate) fn clients(&self) -> &'static [Program] {
+        match self.side {
+            Program::Holdfast => &[Program::Redis, Program::Holdfast],
+            _ => &[Program::Redis],
+        }
+    }
+
     /// The `PATH` by which the names lead to the programs of this side.
     pub(crate) fn search_path(&self) -> OsString {
         let mut path = OsString::new();
@@ -82,6 +92,13 @@ impl Sandbox {
         command.current_dir(self.dir.data()).env("PS1", "$ ");
         command.env("PATH", self.search_path());
         command.arg("-i");
+        Pty::spawn(command)
+    }
+
+    /// The redis-cli of one side, on a terminal.
+    pub(crate) fn cli(&self, side: Program, arguments: &[&str]) -> Result<Pty> {
+        let mut command = self.program(side, "redis-cli");
+        command.args(arguments);
         Pty::spawn(command)
     }
 
@@ -112,6 +129,13 @@ impl Sandbox {
         Ok((code, String::from_utf8_lossy(&text).into_owned()))
     }
 
+    /// Like [`Sandbox::sh`], for a command that must succeed.
+    pub(crate) fn sh_ok(&self, line: &str) -> Result<String> {
+        let (code, said) = self.sh(line)?;
+        ensure!(code == 0, "{line}: rc {code}: {said}");
+        Ok(said)
+    }
+
     /// The redis-trib.rb command line, or its equivalent on Redis: Debian's redis-trib.rb only
     /// prints the replacement command.
     pub(crate) fn trib(&self, line: &str) -> String {
@@ -129,40 +153,33 @@ impl Sandbox {
     /// Runs redis-trib.rb, which must succeed and print `text`.
     pub(crate) fn trib_succeeds(&self, line: &str, text: &str) -> Result<String> {
         let (code, said) = self.run_trib(line)?;
-        if code != 0 || !said.contains(text) {
-            bail!("{line}: rc {code}, no {text:?} in: {said}");
-        }
+        ensure!(code == 0 && said.contains(text), "{line}: rc {code}, no {text:?} in: {said}");
         Ok(said)
     }
 
     /// Runs redis-trib.rb, which must fail and print `text`.
     pub(crate) fn trib_fails(&self, line: &str, text: &str) -> Result<String> {
         let (code, said) = self.run_trib(line)?;
-        if code != 1 || !said.contains(text) {
-            bail!("{line}: rc {code}, no {text:?} in: {said}");
-        }
+        ensure!(code == 1 && said.contains(text), "{line}: rc {code}, no {text:?} in: {said}");
         Ok(said)
     }
 
     /// Installs, and copies our redis.conf here, with its pidfile here too.
     pub(crate) fn settings(&self) -> Result<()> {
         let mut command = Command::new(&self.ours);
-        let output = command.args(["install", "--prefix"]).arg(self.path("prefix")).output()?;
-        if !output.status.success() {
-            bail!("{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-        }
+        run_checked(command.args(["install", "--prefix"]).arg(self.path("prefix")))?;
         let text = fs::read_to_string(self.path("prefix/share/redis.conf"))?;
         let here = format!("{}/", self.dir.data().display());
         fs::write(self.path("redis.conf"), text.replace("/var/run/", &here))?;
         Ok(())
     }
 
-    /// Starts a server of one side and waits until it answers.
-    pub(crate) fn serve(&mut self, side: Program, port: u16, arguments: &[&str]) -> Result<()> {
-        self.serve_with(side, port, None, arguments)
+    /// Starts a server of this side and waits until it answers.
+    pub(crate) fn serve(&mut self, port: u16, arguments: &[&str]) -> Result<()> {
+        self.serve_with(self.side, port, None, arguments)
     }
 
-    /// As [`Sandbox::serve`], with a file of settings.
+    /// As [`Sandbox::serve`], for either side and with a configuration file.
     pub(crate) fn serve_with(
         &mut self,
         side: Program,
@@ -196,6 +213,20 @@ impl Sandbox {
         Ok(said.replace('\r', "").trim_end().to_string())
     }
 
+    /// Fails unless [`Sandbox::query`] returns this text.
+    pub(crate) fn expect(&self, port: u16, line: &str, text: &str) -> Result<()> {
+        let said = self.query(port, line)?;
+        ensure!(said == text, "{line} at {port}: {said:?}, not {text:?}");
+        Ok(())
+    }
+
+    /// Waits until [`Sandbox::query`] returns a text that contains `part`.
+    pub(crate) fn wait_for(&self, port: u16, line: &str, part: &str) -> Result<()> {
+        until(&format!("{line} at {port} shows {part}"), || {
+            Ok(self.query(port, line)?.contains(part))
+        })
+    }
+
     /// A field of INFO at a port; empty: there is none.
     pub(crate) fn field(&self, port: u16, name: &str) -> Result<String> {
         let info = self.query(port, "info everything")?;
@@ -218,12 +249,8 @@ impl Sandbox {
         self.servers.retain(|(at, _)| *at != port);
     }
 
-    /// Starts six servers that are to be a cluster.
-    pub(crate) fn six(&mut self) -> Result<()> {
-        self.six_with(&[])
-    }
-
-    fn six_with(&mut self, more: &[&str]) -> Result<()> {
+    /// Starts six servers that are to be a cluster, with these directives as well.
+    pub(crate) fn six(&mut self, more: &[&str]) -> Result<()> {
         for port in PORTS.flat_map(|port| [port, port + 10_000]) {
             free(port)?;
         }
@@ -233,7 +260,7 @@ impl Sandbox {
     /// Starts a server of a cluster, with these directives as well.
     pub(crate) fn serve_node(&mut self, port: u16, more: &[&str]) -> Result<()> {
         let directives = ["--cluster-enabled", "yes", "--cluster-node-timeout", "5000"];
-        self.serve(self.side, port, &[&directives[..], more].concat())
+        self.serve(port, &[&directives[..], more].concat())
     }
 
     /// Creates a six-node cluster without prompts.
@@ -243,15 +270,12 @@ impl Sandbox {
 
     /// As [`Sandbox::cluster`], with more directives for each server.
     pub(crate) fn cluster_with(&mut self, more: &[&str]) -> Result<()> {
-        self.six_with(more)?;
+        self.six(more)?;
         let mut command = self.program(self.side, "redis-cli");
         command.args(["--cluster", "create"]);
         command.args(PORTS.map(|port| format!("127.0.0.1:{port}")));
         command.args(["--cluster-replicas", "1", "--cluster-yes"]);
-        let output = command.output()?;
-        if !output.status.success() {
-            bail!("{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-        }
+        run_checked(&mut command)?;
         covered()
     }
 }
@@ -268,14 +292,20 @@ pub(crate) fn covered() -> Result<()> {
     })
 }
 
+/// Accepts the plan of `create` on a terminal, waits for its success, and returns the plan.
+pub(crate) fn confirm_creation(shell: &mut Pty) -> Result<String> {
+    let plan = shell.expect("Can I set the above configuration? (type 'yes' to accept): ")?;
+    shell.enter("yes")?;
+    shell.expect("[OK] All nodes agree about slots configuration.")?;
+    shell.expect("[OK] All 16384 slots covered.")?;
+    shell.enter("echo rc=$?")?;
+    shell.expect("rc=0")?;
+    Ok(plan)
+}
+
 /// Fails if a port is in use: the tutorials use fixed ports.
 pub(crate) fn free(port: u16) -> Result<()> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .with_context(|| format!("port {port}, which the tutorial uses, is not free"))?;
     Ok(())
-}
-
-/// Polls until `done` returns true, with a timeout.
-pub(crate) fn until(what: &str, mut done: impl FnMut() -> Result<bool>) -> Result<()> {
-    try_until(what, || Ok(done()?.then_some(())))
 }

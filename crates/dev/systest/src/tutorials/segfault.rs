@@ -3,7 +3,7 @@
 use super::checker::Check;
 use super::sandbox::{Sandbox, covered, until};
 use super::view::{linked, node, only_replica, replicas};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use std::process::Command;
 use testkit::{Program, Pty};
 
@@ -51,7 +51,7 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
 
 /// DEBUG SEGFAULT is rejected unless it is enabled.
 fn refused(sandbox: &mut Sandbox) -> Result<()> {
-    sandbox.serve(sandbox.side, 6379, &[])?;
+    sandbox.serve(6379, &[])?;
     let said = sandbox.query(6379, "debug segfault")?;
     let begin = "ERR DEBUG command not allowed. If the enable-debug-command option is set to \
                  \"local\"";
@@ -111,8 +111,7 @@ fn report(sandbox: &mut Sandbox) -> Result<()> {
     let lines =
         ["=== REDIS BUG REPORT START: Cut & paste starting from here ===", "crashed by signal: 11"];
     for line in lines {
-        let found = log.lines().find(|shown| shown.contains(line));
-        found.with_context(|| format!("no {line:?} in the log: {log}"))?;
+        ensure!(log.contains(line), "no {line:?} in the log: {log}");
     }
     sandbox.fact("report", "signal 11");
     Ok(())

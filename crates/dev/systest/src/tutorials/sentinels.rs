@@ -34,16 +34,16 @@ pub(super) fn three(sandbox: &mut Sandbox) -> Result<()> {
         let logs = SENTINELS.map(|port| sandbox.log(port).unwrap_or_default());
         Ok(logs.iter().any(|log| is_told(log)))
     })?;
-    sandbox.serve(sandbox.side, PRIMARY, &[])?;
+    sandbox.serve(PRIMARY, &[])?;
     until("the old one is a replica", || Ok(sandbox.field(PRIMARY, "role")? == "slave"))?;
     copied(sandbox)
 }
 
 /// Starts a primary with two replicas, and three Sentinels that know all of them.
 pub(super) fn group(sandbox: &mut Sandbox) -> Result<()> {
-    sandbox.serve(sandbox.side, PRIMARY, &[])?;
+    sandbox.serve(PRIMARY, &[])?;
     for port in &SERVERS[1..] {
-        sandbox.serve(sandbox.side, *port, &["--slaveof", "127.0.0.1", "6379"])?;
+        sandbox.serve(*port, &["--slaveof", "127.0.0.1", "6379"])?;
     }
     until("both follow", || Ok(sandbox.field(PRIMARY, "connected_slaves")? == "2"))?;
     let text = "port 26379\nsentinel monitor mymaster 127.0.0.1 6379 2\n\

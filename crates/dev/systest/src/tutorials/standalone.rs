@@ -10,15 +10,13 @@ use testkit::Program;
 
 pub(super) fn install(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.settings()?;
-    let (code, version) = sandbox.sh("redis-server --version")?;
-    ensure!(code == 0, "{version}");
+    let version = sandbox.sh_ok("redis-server --version")?;
     if sandbox.side == Program::Holdfast {
         ensure!(version.starts_with("Redis server v=7.2"), "{version}");
         let names = "redis-server redis-sentinel redis-cli redis-benchmark redis-check-rdb \
                      redis-check-aof redis-trib.rb redis-trib create-cluster nutcracker";
         for name in names.split_whitespace() {
-            let (code, _) = sandbox.sh(&format!("test -x prefix/bin/{name}"))?;
-            ensure!(code == 0, "no bin/{name}");
+            sandbox.sh_ok(&format!("test -x prefix/bin/{name}"))?;
         }
         let (code, said) = sandbox.sh(
             "ln -s prefix prefix-current && ls prefix-current/share && cp prefix/bin/holdfast \
@@ -46,8 +44,7 @@ pub(super) fn daemon(sandbox: &mut Sandbox) -> Result<()> {
         ensure!(fs::read_to_string(proc.join("comm"))?.trim() == "redis-server", "its name");
         let (_, processes) = sandbox.sh("ps -ef | grep redis")?;
         ensure!(processes.contains("redis-server 127.0.0.1:6379"), "{processes}");
-        let (code, said) = sandbox.sh(end)?;
-        ensure!(code == 0, "{end}: rc {code}: {said}");
+        sandbox.sh_ok(end)?;
         until("it is gone", || Ok(!proc.exists()))?;
         ensure!(!sandbox.path("redis_6379.pid").exists(), "the pidfile is still there");
     }
@@ -122,8 +119,7 @@ pub(super) fn files(sandbox: &mut Sandbox) -> Result<()> {
 }
 
 fn start(sandbox: &Sandbox, port: u16) -> Result<()> {
-    let (code, said) = sandbox.sh(&format!("redis-server {port}.conf"))?;
-    ensure!(code == 0, "rc {code}: {said}");
+    sandbox.sh_ok(&format!("redis-server {port}.conf"))?;
     until("it answers", || Ok(sandbox.query(port, "ping")? == "PONG"))
 }
 
@@ -142,7 +138,7 @@ pub(super) fn reach(sandbox: &mut Sandbox) -> Result<()> {
     let own = own.split_whitespace().next().context("this host has no address but its own")?;
     let port = 6383;
     let arguments = ["--bind", "0.0.0.0", "--save", ""];
-    sandbox.serve(sandbox.side, port, &arguments)?;
+    sandbox.serve(port, &arguments)?;
     let ping = format!("redis-cli -h {own} -p {port}");
     let (code, said) = sandbox.sh(&format!("{ping} ping"))?;
     ensure!(code == 0 && said.contains("DENIED Redis is running in protected mode"), "{said}");

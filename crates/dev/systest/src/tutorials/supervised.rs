@@ -17,10 +17,7 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     let mut command = Command::new("/usr/bin/python3");
     command.args(["-m", "supervisor.supervisord", "-n", "-c"]);
     command.arg(sandbox.path("supervisord.conf")).env("PYTHONPATH", sandbox.path("supervisor"));
-    if sandbox.side == Program::Holdfast {
-        let path = std::env::var("PATH").unwrap_or_default();
-        command.env("PATH", format!("{}:{path}", sandbox.path("bin").display()));
-    }
+    command.env("PATH", sandbox.search_path());
     sandbox.spawn(SUPERVISOR, command)?;
     let played = play(sandbox);
     // On SIGTERM the supervisor stops its children; on SIGKILL it would not.
@@ -32,8 +29,7 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
 /// Fetches the supervisor, and writes the settings of all: three times those of the example.
 fn prepare(sandbox: &Sandbox) -> Result<()> {
     let fetch = "/usr/bin/python3 -m pip install -q --target supervisor supervisor==4.3.0";
-    let (code, said) = sandbox.sh(fetch)?;
-    ensure!(code == 0, "{said}");
+    sandbox.sh_ok(fetch)?;
     let example = fs::read_to_string(tree::root().join("examples/sentinel/supervisord.conf"))?;
     let (head, programs) = example.split_once("[program:").context("no programs")?;
     let mut text = String::from(head);

@@ -31,7 +31,7 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
         let mut servers = [Program::Redis, Program::Holdfast];
         servers.rotate_left(round % 2);
         for server in servers {
-            sandbox.serve(server, PORT, &[])?;
+            sandbox.serve_with(server, PORT, None, &[])?;
             for generator in [Program::Redis, Program::Holdfast] {
                 let printed = type_line(sandbox, generator)?;
                 for (test, _) in SHOWN {
