@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod catalog;
+mod cluster_nodes;
 mod lan;
 mod options;
 mod soak;
@@ -15,7 +16,7 @@ use catalog::Test;
 use clap::Parser;
 use options::Options;
 use std::path::PathBuf;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::Instant;
 use testkit::tree;
 
@@ -57,7 +58,7 @@ fn run(arguments: &Arguments) -> Result<()> {
     }
     let ours = match &arguments.ours {
         Some(path) => path.canonicalize().with_context(|| path.display().to_string())?,
-        None => build()?,
+        None => tree::build_dist()?,
     };
     testkit::set_holdfast(&ours);
     let run = |test: &Test| {
@@ -77,11 +78,4 @@ fn run(arguments: &Arguments) -> Result<()> {
     let failed = results.iter().filter(|(passed, _)| !passed).count();
     ensure!(failed == 0, "{failed} of {} tests failed", tests.len());
     Ok(())
-}
-
-fn build() -> Result<PathBuf> {
-    let mut cargo = Command::new(tree::cargo());
-    cargo.args(["build", "--profile=dist", "-p", "holdfast"]).current_dir(tree::root());
-    ensure!(cargo.status()?.success(), "the dist build failed");
-    Ok(tree::target_dir().join("dist/holdfast"))
 }

@@ -7,6 +7,7 @@ use testkit::Program;
 #[derive(clap::Args, Clone)]
 #[command(about = None, long_about = None)]
 pub(crate) struct Options {
+    /// The binary under test. The path is absolute, because a server runs in its own directory.
     #[arg(skip)]
     pub(crate) ours: PathBuf,
     #[arg(skip)]

@@ -33,21 +33,19 @@ use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
-use testkit::Program;
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
 use testkit::measured::CommandLine;
+use testkit::{Program, try_until};
 
 /// The maximum duration of an event-loop iteration, in microseconds.
 const LONGEST: u64 = 2000;
 /// The general timeout.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Holdfast's command line. The path is absolute, because a server runs in its own directory.
-fn ours(options: &Options) -> Result<CommandLine> {
-    let path = options.ours.canonicalize();
-    let path = path.with_context(|| format!("no server at {}", options.ours.display()))?;
-    Ok(CommandLine::server(Program::Holdfast, path))
+/// Holdfast's command line.
+fn ours(options: &Options) -> CommandLine {
+    CommandLine::server(Program::Holdfast, options.ours.clone())
 }
 
 /// Sets keys in one pipeline and takes the replies.
@@ -102,6 +100,21 @@ fn poll(error: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
         thread::sleep(Duration::from_millis(20));
     }
     Ok(())
+}
+
+/// Retries until `check` succeeds. At the timeout, the error includes its last failure.
+fn eventually(what: &str, mut check: impl FnMut() -> Result<()>) -> Result<()> {
+    let mut last = String::new();
+    try_until(what, || Ok(check().map_err(|error| last = format!("{error:#}")).ok())).context(last)
+}
+
+/// How many of these keys a server lacks.
+fn count_missing(server: &mut Connection, keys: &[String]) -> Result<usize> {
+    let mut found = 0;
+    for some in keys.chunks(1000) {
+        found += server.query(&format!("EXISTS {}", some.join(" ")))?.parse::<usize>()?;
+    }
+    Ok(keys.len() - found)
 }
 
 /// Whether the `persistence` section of INFO shows that a save or a rewrite is not running.

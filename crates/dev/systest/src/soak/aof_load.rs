@@ -8,6 +8,7 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::client::request;
 use testkit::connection::Connection;
 use testkit::measured::CommandLine;
 use testkit::peers::cached_valkey;
@@ -17,7 +18,7 @@ use testkit::{Program, Server, TestDir};
 pub(crate) fn run(options: &Options) -> Result<()> {
     let log = Directory(TestDir::new());
     log.write(options.keys)?;
-    let ours = ours(options)?;
+    let ours = ours(options);
     let valkey = cached_valkey(false)?.map(|path| CommandLine::server(Program::Valkey, path));
     println!("{} mixed keys, seconds until they are served:", options.keys);
     println!("{:>10} {:>10} {:>10} {:>8}", "", "holdfast", "valkey", "ratio");
@@ -55,9 +56,7 @@ impl Directory {
         fs::write(parts.join("appendonly.aof.manifest"), manifest)?;
         let mut file = BufWriter::new(File::create(parts.join("appendonly.aof.1.incr.aof"))?);
         for n in 0..keys {
-            let words = command(n);
-            write!(file, "*{}\r\n", words.len())?;
-            words.iter().try_for_each(|word| write!(file, "${}\r\n{word}\r\n", word.len()))?;
+            file.write_all(&request(&command(n)))?;
         }
         Ok(file.flush()?)
     }

@@ -30,9 +30,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     println!("{:>10} {:>8} {:>10} {:>8} {:>14}", "", "at rest", "rewriting", "seconds", "memory");
     let mut missed = true;
     for round in 0..options.rounds {
-        for program in [Some(ours(options)?), valkey.clone()].into_iter().flatten() {
-            let name = program.name.clone();
-            let Cost { at_rest, rewriting, took, growth } = measure(program, options)?;
+        for program in [Some(ours(options)), valkey.clone()].into_iter().flatten() {
+            let name = &program.name;
+            let Cost { at_rest, rewriting, took, growth } = measure(&program, options)?;
             println!(
                 "{name:>10} {:>8} {:>10} {took:>8.1} {growth:>12} %",
                 at_rest.as_micros(),
@@ -60,10 +60,8 @@ struct Cost {
     growth: u64,
 }
 
-fn measure(mut program: CommandLine, options: &Options) -> Result<Cost> {
-    let more = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"];
-    program.command.extend(more.map(str::to_string));
-    let server = program.start()?;
+fn measure(program: &CommandLine, options: &Options) -> Result<Cost> {
+    let server = program.with("--appendonly yes --auto-aof-rewrite-percentage 0").start()?;
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(TIMEOUT))?;

@@ -21,7 +21,7 @@ const PIPELINE: usize = 16;
 /// A hash and a sorted set of as many members as `--keys` says are changed at random, `--rate`
 /// times a second, at rest and while a save runs, in each round.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let server = on_server_core(|| ours(options)?.start())?;
+    let server = on_server_core(|| ours(options).start())?;
     let mut load = Load::new(server.port, options)?;
     load.fill()?;
     let mut asking = Connection::open(server.port)?;

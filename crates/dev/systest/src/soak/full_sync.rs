@@ -17,7 +17,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 fn full_sync(options: &Options) -> Result<()> {
-    let program = ours(options)?;
+    let program = ours(options);
     // Each end gets a core; the writer shares that of the end which is not being measured.
     let (primary, replica) = match options.measured {
         Measured::Primary => (on_server_core(|| program.start())?, program.start()?),

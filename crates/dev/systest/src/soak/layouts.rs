@@ -17,7 +17,7 @@ use crate::lan::Host::{self, A, B, C};
 use anyhow::{Result, ensure};
 use client::Client;
 use deployment::{Deployment, Role};
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -125,28 +125,19 @@ pub(crate) fn survive(only: &str) -> Result<()> {
     cases.retain(|(layout, fault)| format!("{} {}", layout.name, fault.name()).contains(only));
     ensure!(!cases.is_empty(), "there is no such row");
     println!("{:<21} {:<24} {:<9} {:>11} {:>5}", "layout", "fault", "survives", "no write", "lost");
-    let wrong = Mutex::new(0);
-    let next = Mutex::new(cases.iter());
+    let (next, wrong) = (AtomicUsize::new(0), AtomicUsize::new(0));
     thread::scope(|scope| {
         for _ in 0..AT_ONCE {
             scope.spawn(|| {
-                while let Some((layout, fault)) = take(&next) {
-                    if !shown(layout, *fault)
-                        && let Ok(mut wrong) = wrong.lock()
-                    {
-                        *wrong += 1;
-                    }
+                while let Some((layout, fault)) = cases.get(next.fetch_add(1, Relaxed)) {
+                    wrong.fetch_add(usize::from(!shown(layout, *fault)), Relaxed);
                 }
             });
         }
     });
-    let wrong = wrong.into_inner().unwrap_or(usize::MAX);
+    let wrong = wrong.into_inner();
     ensure!(wrong == 0, "{wrong} rows are not as docs/guarantees.md says");
     Ok(())
-}
-
-fn take<'a, T>(cases: &Mutex<std::slice::Iter<'a, T>>) -> Option<&'a T> {
-    cases.lock().ok()?.next()
 }
 
 /// Runs and prints one case, and returns whether the result was as expected.

@@ -223,11 +223,7 @@ pub(super) fn settle_all(ledgers: &mut [Ledger], at: Address) -> Result<()> {
 fn read(connection: &mut Connection) -> Result<Data> {
     let mut data = Data::new();
     for db in 0..DATABASES {
-        let keys = connection
-            .pipeline(&[format!("SELECT {db}"), "KEYS *".into()])?
-            .pop()
-            .context("keys")?;
-        let keys = texts(&keys);
+        let keys = texts(&connection.pipeline(&[&format!("SELECT {db}"), "KEYS *"])?[1]);
         let ask = |key: &String| {
             // The letter behind a writer's name says what it is.
             let kind = key.split(':').nth(1).and_then(|rest| rest.chars().next());

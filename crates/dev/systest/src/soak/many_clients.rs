@@ -1,6 +1,6 @@
 //! Measures the longest event-loop iteration while many clients connect, are listed and disconnect.
 
-use super::{Options, longest, longest_pause, ours};
+use super::{Options, TIMEOUT, longest, longest_pause, ours, poll};
 use anyhow::{Result, bail};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{Read, Write};
@@ -12,8 +12,6 @@ use testkit::cores::on_server_core;
 
 /// The maximum duration of an event-loop iteration, in microseconds.
 const LONGEST: u64 = 5000;
-/// Nothing may take longer than this.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Process statistics are updated ten times a second.
 const REPORTED: Duration = Duration::from_millis(250);
 
@@ -42,9 +40,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 fn round(options: &Options) -> Result<Vec<(&'static str, u64)>> {
     let most = options.clients + 100;
     raise_open_files(most as u64 + 100)?;
-    let mut program = ours(options)?;
-    let limits = ["--maxclients", &most.to_string(), "--tcp-backlog", "4096"];
-    program.command.extend(limits.map(str::to_string));
+    let program = ours(options).with(&format!("--maxclients {most} --tcp-backlog 4096"));
     let server = on_server_core(|| program.start())?;
     let mut asking = Connection::open(server.port)?;
     let mut metrics = Vec::new();
@@ -81,14 +77,9 @@ fn end(asking: &mut Connection) -> Result<u64> {
 
 /// Waits until there are so many clients.
 fn wait_for(asking: &mut Connection, count: usize) -> Result<()> {
-    let (began, count) = (Instant::now(), count.to_string());
-    while asking.info_in("clients", "connected_clients")?.as_deref() != Some(&count) {
-        if began.elapsed() > TIMEOUT {
-            bail!("there are not {count} clients");
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
-    Ok(())
+    poll(&format!("there are not {count} clients"), || {
+        Ok(asking.info_in("clients", "connected_clients")? == Some(count.to_string()))
+    })
 }
 
 /// Sends a command and waits until it is answered, whatever it is answered.

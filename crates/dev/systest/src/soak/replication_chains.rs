@@ -13,11 +13,17 @@ use testkit::Program;
 /// Runs the selected chains, and prints a row for each.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let sync = FullSync::for_interop(options)?;
-    let mut table = Table::new();
-    let (mut faults, mut skipped) = (Vec::new(), Vec::new());
+    // A cell with a fault has two characters more.
+    let width = |(name, cell): (&String, &String)| name.len().max(cell.len() + 2);
+    let widths: Vec<usize> = names().iter().zip(&expectations()).map(width).collect();
+    let print = |name: &str, cells: &[String]| {
+        let cells = cells.iter().zip(&widths).map(|(cell, width)| format!("  {cell:<width$}"));
+        println!("{name:<26}{}", cells.collect::<String>().trim_end());
+    };
+    let (mut rows, mut faults, mut skipped) = (0, Vec::new(), Vec::new());
     println!("full+partial syncs given by the first, and by the second");
-    table.print("first>second>third", &names());
-    table.print("expected", &expectations());
+    print("first>second>third", &names());
+    print("expected", &expectations());
     for programs in chains() {
         let name = programs.map(Program::name).join(">");
         if !name.contains(&options.only) {
@@ -29,18 +35,18 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             continue;
         }
         let (cells, wrong) = play(sync, programs);
-        table.print(&name, &cells);
-        table.rows += 1;
+        print(&name, &cells);
+        rows += 1;
         faults.extend(wrong.into_iter().map(|fault| format!("{name}: {fault}")));
     }
     skipped.iter().chain(&faults).for_each(|line| println!("{line}"));
-    if table.rows == 0 {
+    if rows == 0 {
         bail!("there is no such chain");
     }
     if !faults.is_empty() {
         bail!("{} differences", faults.len());
     }
-    println!("{} chains, all as expected", table.rows);
+    println!("{rows} chains, all as expected");
     Ok(())
 }
 
@@ -49,26 +55,4 @@ fn chains() -> impl Iterator<Item = [Program; 3]> {
     all.into_iter().flat_map(move |top| {
         all.into_iter().flat_map(move |middle| all.map(|leaf| [top, middle, leaf]))
     })
-}
-
-/// Prints rows whose cells stand below one another.
-struct Table {
-    widths: Vec<usize>,
-    rows: usize,
-}
-
-impl Table {
-    fn new() -> Self {
-        // A cell with a fault has two characters more.
-        let width = |(name, cell): (&String, &String)| name.len().max(cell.len() + 2);
-        Self { widths: names().iter().zip(&expectations()).map(width).collect(), rows: 0 }
-    }
-
-    fn print(&self, name: &str, cells: &[String]) {
-        let mut line = format!("{name:<26}");
-        for (cell, width) in cells.iter().zip(&self.widths) {
-            line += &format!("  {cell:<width$}");
-        }
-        println!("{}", line.trim_end());
-    }
 }

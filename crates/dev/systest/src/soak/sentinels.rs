@@ -8,12 +8,13 @@
 pub(super) mod group;
 mod writers;
 
-use super::Options;
+use super::{Options, count_missing};
 use anyhow::{Context, Result, ensure};
 use group::Group;
 use rustix::process::Signal;
 use std::time::Duration;
 use testkit::Program;
+use testkit::connection::Connection;
 
 /// The programs under test, and their names in the table.
 const PROGRAMS: [(Program, &str); 2] =
@@ -140,7 +141,7 @@ fn play(program: Program, lossless: bool, fault: Fault, rounds: u32) -> Result<M
 fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
     let old = group.settle()?;
     group.at(old)?.connect()?.ask("FLUSHALL")?;
-    let (mut seen, primary) = writers::during(&group.sentinels(), |writers| {
+    let (seen, primary) = writers::during(&group.sentinels(), |writers| {
         writers.go_on(WRITES)?;
         match fault {
             Fault::Kill => group.at(old)?.process.kill(),
@@ -159,6 +160,6 @@ fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
         writers.go_on(WRITES)?;
         Ok(primary)
     })?;
-    let lost = seen.lost(primary)?;
+    let lost = count_missing(&mut Connection::open(primary)?, &seen.keys)?;
     Ok((seen.gap, lost))
 }

@@ -59,11 +59,12 @@ const EXCUSES: &[Excuse] = &[
 /// Runs them on both proxies.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let theirs = on_path("nutcracker").context("no nutcracker on the PATH")?;
-    let ours = options.ours.canonicalize().with_context(|| options.ours.display().to_string())?;
     let mut failed = Vec::new();
-    for (name, proxy, excuses) in [("nutcracker", theirs, &[][..]), ("holdfast", ours, EXCUSES)] {
+    for (name, proxy, excuses) in
+        [("nutcracker", &theirs, &[][..]), ("holdfast", &options.ours, EXCUSES)]
+    {
         println!("== {name}");
-        if judge(&report(name, &proxy, &options.only)?, excuses)? > 0 {
+        if judge(&report(name, proxy, &options.only)?, excuses)? > 0 {
             failed.push(name);
         }
     }

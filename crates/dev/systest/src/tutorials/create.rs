@@ -1,7 +1,8 @@
 //! Creates a cluster on one host with redis-trib.rb, using a continued command line.
 
 use super::sandbox::{PORTS, Sandbox, confirm_creation, covered};
-use super::view::{Node, nodes};
+use super::view::nodes;
+use crate::cluster_nodes::Node;
 use anyhow::{Result, ensure};
 use testkit::Program;
 

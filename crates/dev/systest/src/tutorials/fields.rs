@@ -2,7 +2,8 @@
 //! redis-py must be able to parse them.
 
 use super::sandbox::{PORTS, Sandbox, until};
-use super::view::{self, Node, nodes};
+use super::view::{self, nodes};
+use crate::cluster_nodes::{self, Node};
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -68,7 +69,7 @@ fn shown(sandbox: &Sandbox, ports: &[u16]) -> Result<Vec<String>> {
         }
         let myself = text.lines().filter(|line| line.contains(" myself,")).count();
         ensure!(myself == 1, "{port} is {myself} nodes: {text}");
-        all.extend(view::read(&text)?.iter().map(|node| as_parsed(*port, node)));
+        all.extend(cluster_nodes::read(&text)?.iter().map(|node| as_parsed(*port, node)));
     }
     all.sort();
     Ok(all)

@@ -2,7 +2,7 @@
 //! host A two of the three primaries.
 
 use super::sandbox::{Sandbox, until};
-use super::view::{self, Node};
+use crate::cluster_nodes::{self, Node};
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
@@ -94,7 +94,7 @@ impl<'s> TwoHosts<'s> {
 
     /// The cluster as a node sees it.
     pub(crate) fn nodes(&self, port: u16) -> Result<Vec<Node>> {
-        view::read(&self.query(port, "cluster nodes")?)
+        cluster_nodes::read(&self.query(port, "cluster nodes")?)
     }
 
     /// Whether a node says that the cluster serves.

@@ -40,18 +40,9 @@ pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
 pub(crate) fn ours(options: &Options) -> Result<CommandLine> {
     let path = match &options.ours {
         Some(path) => path.canonicalize().with_context(|| format!("{}", path.display()))?,
-        None => build_ours()?,
+        None => testkit::tree::build_dist()?,
     };
     Ok(CommandLine::server(Program::Holdfast, path))
-}
-
-fn build_ours() -> Result<PathBuf> {
-    let mut cargo = Command::new(testkit::tree::cargo());
-    cargo.current_dir(testkit::tree::root()).args(["build", "--profile=dist", "-p", "holdfast"]);
-    if !cargo.status().context("starting cargo")?.success() {
-        bail!("cannot build holdfast; pass --ours PATH to measure an existing binary");
-    }
-    Ok(testkit::tree::target_dir().join("dist/holdfast"))
 }
 
 /// The Valkey of [`programs`], or conda-forge's if that has not been built.

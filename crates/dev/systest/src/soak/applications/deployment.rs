@@ -20,7 +20,9 @@ impl Deployment {
     pub(super) fn start(program: Program, in_cluster: bool) -> Result<Self> {
         if in_cluster {
             let cluster = Cluster::create(program)?;
-            let heir = heir(&cluster)?;
+            let mut nodes = cluster.view(1)?.into_iter();
+            let heir = nodes.find(|node| node.primary == cluster.nodes[0].id);
+            let heir = cluster.index(&heir.context("the first primary has no replica")?.id)?;
             return Ok(Deployment::Cluster(cluster, heir));
         }
         Ok(Deployment::Single(server(program).args(&KEPT).try_start()?.into()))
@@ -62,12 +64,4 @@ impl Deployment {
             }
         }
     }
-}
-
-/// The replica of the first primary.
-fn heir(cluster: &Cluster) -> Result<usize> {
-    let (first, text) = (&cluster.nodes[0].id, cluster.ask(1, "CLUSTER NODES")?);
-    let line = text.lines().find(|line| line.split(' ').nth(3) == Some(first));
-    let id = line.and_then(|line| line.split(' ').next()).context("it has no replica")?;
-    cluster.nodes.iter().position(|node| node.id == id).context("an unknown node")
 }

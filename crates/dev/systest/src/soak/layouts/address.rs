@@ -4,17 +4,16 @@
 use super::deployment::{Deployment, NAME, Role, SENTINEL, SERVER, connect};
 use super::{Fault, LAYOUTS};
 use crate::lan::{Host, Lan};
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Result, ensure};
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::Command;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
-use testkit::{holdfast, try_until};
+use testkit::{holdfast, try_until, try_wait_until, with_load};
 
 const ADDRESS: &str = "10.0.0.100";
 const SCRIPT: &str = include_str!("../../../../../holdfast/src/share/holdfast-vip");
@@ -103,33 +102,24 @@ fn moved(deployment: &Deployment, old: Host) -> Result<()> {
 
 /// The longest time without an answer at the address while `work` runs.
 fn during(lan: &Lan, work: impl FnOnce() -> Result<()>) -> Result<Duration> {
-    let (ended, answers) = (AtomicBool::new(false), AtomicUsize::new(0));
-    let longest = Mutex::new(Duration::ZERO);
-    thread::scope(|scope| {
-        let asking = scope.spawn(|| {
-            lan.inside(Host::D, || {
-                let mut last = Instant::now();
-                while !ended.load(Relaxed) {
-                    let said = connect(&format!("{ADDRESS}:{SERVER}"))
-                        .and_then(|mut connection| connection.ask("SET asked 1"));
-                    if said.is_ok_and(|said| said == "OK") {
-                        let gap = last.elapsed();
-                        last = Instant::now();
-                        let mut longest = longest.lock().map_err(|_| anyhow!("a panic"))?;
-                        *longest = gap.max(*longest);
-                        answers.fetch_add(1, Relaxed);
-                    }
-                    thread::sleep(PAUSE);
-                }
-                Ok(())
-            })
-        });
-        let worked = work();
+    let answers = AtomicUsize::new(0);
+    let ask = |stop: &AtomicBool| {
+        let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
+        while !stop.load(Relaxed) {
+            let said = connect(&format!("{ADDRESS}:{SERVER}"))
+                .and_then(|mut connection| connection.ask("SET asked 1"));
+            if said.is_ok_and(|said| said == "OK") {
+                (longest, last) = (longest.max(last.elapsed()), Instant::now());
+                answers.fetch_add(1, Relaxed);
+            }
+            thread::sleep(PAUSE);
+        }
+        Ok(longest)
+    };
+    let work = || {
+        work()?;
         let before = answers.load(Relaxed);
-        let again = try_until("it answers", || Ok((answers.load(Relaxed) > before).then_some(())));
-        ended.store(true, Relaxed);
-        asking.join().map_err(|_| anyhow!("the loop panicked"))??;
-        worked.and(again)
-    })?;
-    longest.into_inner().ok().context("the loop panicked")
+        try_wait_until("it answers", || Ok(answers.load(Relaxed) > before))
+    };
+    Ok(with_load(|stop| lan.inside(Host::D, || ask(stop)), work)?.0)
 }

@@ -3,7 +3,8 @@
 
 use super::deployment::{Deployment, NAME, SENTINEL, SERVER, connect};
 use crate::lan::Host;
-use anyhow::{Context, Result, anyhow, bail};
+use crate::soak::count_missing;
+use anyhow::{Result, anyhow, bail, ensure};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread::{self, JoinHandle};
@@ -16,8 +17,6 @@ use wire::value::Value;
 const PAUSE: Duration = Duration::from_millis(20);
 /// How long it stays connected.
 const VISIT: Duration = Duration::from_secs(1);
-/// So many keys are looked for at a time.
-const PORTION: usize = 1000;
 
 /// One at work.
 pub(super) struct Client {
@@ -83,21 +82,15 @@ fn write(
         None => open.insert(find(sentinels)?),
     };
     let said = connection.ask(&format!("SET {number} {number}"))?;
-    if said != "OK" {
-        bail!("{said}");
-    }
+    ensure!(said == "OK", "{said}");
     Ok(())
 }
 
 /// Connects to the primary from the first Sentinel that reports one.
 fn find(sentinels: &[String]) -> Result<Connection> {
     for sentinel in sentinels {
-        let named = connect(sentinel).and_then(|mut connection| {
-            connection
-                .pipeline(&[format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}")])?
-                .pop()
-                .context("none")
-        });
+        let line = format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}");
+        let named = connect(sentinel).and_then(|mut connection| connection.call(&line));
         let Ok(Value::Array(place)) = named else { continue };
         let address = place.iter().map(text).collect::<Vec<_>>().join(":");
         let Ok(mut connection) = connect(&address) else { continue };
@@ -114,21 +107,15 @@ impl Seen {
         self.0.iter().any(|(at, _)| *at > from && *at <= to)
     }
 
+    /// How many writes are missing at this server.
+    pub(super) fn lost(&self, primary: &mut Connection) -> Result<usize> {
+        count_missing(primary, &self.0.iter().map(|(_, key)| key.to_string()).collect::<Vec<_>>())
+    }
+
     /// The longest time without a write.
     pub(super) fn gap(&self, from: Instant, to: Instant) -> Duration {
         let times = self.0.iter().map(|(at, _)| *at).filter(|at| *at > from && *at < to);
         let times: Vec<Instant> = [from].into_iter().chain(times).chain([to]).collect();
         times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
-    }
-
-    /// How many writes are missing at this server.
-    pub(super) fn lost(&self, primary: &mut Connection) -> Result<usize> {
-        let mut lost = 0;
-        for keys in self.0.chunks(PORTION) {
-            let names: Vec<String> = keys.iter().map(|(_, key)| key.to_string()).collect();
-            let there = primary.ask(&format!("EXISTS {}", names.join(" ")))?;
-            lost += keys.len() - there.parse::<usize>().context(there)?;
-        }
-        Ok(lost)
     }
 }

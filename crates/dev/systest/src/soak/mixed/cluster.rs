@@ -4,8 +4,10 @@ use super::super::compare;
 use super::super::lossless::mode;
 use super::super::servers::FullSync;
 use super::security::Security;
+use crate::cluster_nodes;
 use crate::lan::{Host, Lan};
-use anyhow::{Context, Result, bail, ensure};
+use crate::soak::eventually;
+use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -46,13 +48,6 @@ pub(in super::super) struct Cluster {
     is_lossless: bool,
 }
 
-/// The fields on which all nodes must agree: a node's primary and its slots.
-#[derive(PartialEq, Eq, Debug)]
-struct Seen {
-    primary: String,
-    slots: String,
-}
-
 impl Cluster {
     /// Primaries that share the slots, then replicas, each with the index of its primary.
     pub(super) fn start(
@@ -60,26 +55,18 @@ impl Cluster {
         primaries: &[Program],
         replicas: &[(Program, usize)],
     ) -> Result<Self> {
-        Self::start_with(sync, NODE_TIMEOUT, primaries, replicas)
+        Self::start_on(sync, NODE_TIMEOUT, primaries, replicas, Hosts::This, false)
     }
 
     /// Three Holdfast primaries, each with a replica.
     pub(super) fn of_holdfast(timeout: u16) -> Result<Self> {
         let replicas = [0, 1, 2].map(|primary| (Program::Holdfast, primary));
-        Self::start_with(FullSync::Diskless, timeout, &[Program::Holdfast; 3], &replicas)
+        let primaries = [Program::Holdfast; 3];
+        Self::start_on(FullSync::Diskless, timeout, &primaries, &replicas, Hosts::This, false)
     }
 
-    /// Like [`Cluster::start`], with another node timeout.
-    pub(super) fn start_with(
-        sync: FullSync,
-        timeout: u16,
-        primaries: &[Program],
-        replicas: &[(Program, usize)],
-    ) -> Result<Self> {
-        Self::start_on(sync, timeout, primaries, replicas, Hosts::This, false)
-    }
-
-    /// The same with nodes on these hosts, and optionally with TLS and ACL users.
+    /// Like [`Cluster::start`], with this node timeout, on these hosts, and optionally with TLS and
+    /// ACL users.
     pub(super) fn start_on(
         sync: FullSync,
         timeout: u16,
@@ -196,6 +183,16 @@ impl Cluster {
         Ok(())
     }
 
+    /// The cluster as a node sees it.
+    pub(in super::super) fn view(&self, node: usize) -> Result<Vec<cluster_nodes::Node>> {
+        cluster_nodes::read(&self.ask(node, "CLUSTER NODES")?)
+    }
+
+    /// The index of the node with this ID.
+    pub(in super::super) fn index(&self, id: &str) -> Result<usize> {
+        self.nodes.iter().position(|node| node.id == id).context("an unknown node")
+    }
+
     /// Starts a node that was killed again, with the data it has.
     pub(in super::super) fn restart(&mut self, node: usize) -> Result<()> {
         self.nodes[node].server.try_restart()
@@ -213,59 +210,35 @@ impl Cluster {
 
     /// Waits until all nodes agree on a complete topology, and every replica is in sync.
     pub(in super::super) fn settle(&self) -> Result<()> {
-        let mut last = String::new();
-        try_until("all see the same cluster", || {
-            last = match self.fault() {
-                Ok(None) => return Ok(Some(())),
-                Ok(Some(fault)) => fault,
-                Err(error) => format!("{error:#}"),
-            };
-            Ok(None)
-        })
-        .with_context(|| last)
+        eventually("all see the same cluster", || self.check_converged())
     }
 
-    /// The reason why the cluster has not converged, if any.
-    fn fault(&self) -> Result<Option<String>> {
-        let mut first: Option<BTreeMap<String, Seen>> = None;
+    fn check_converged(&self) -> Result<()> {
+        let mut first = None;
         for index in 0..self.nodes.len() {
             let port = self.port(index);
-            let text = self.ask(index, "CLUSTER NODES")?;
+            // The fields on which all nodes must agree: each node's primary and its slots.
             let mut seen = BTreeMap::new();
-            for line in text.lines() {
-                let words: Vec<&str> = line.split(' ').collect();
-                let [id, _, flags, primary, _, _, _, link, ..] = words[..] else {
-                    bail!("not a node: {line}")
-                };
-                let sound = flags
-                    .split(',')
-                    .all(|flag| ["myself", "master", "slave", "nofailover"].contains(&flag));
-                if !sound || link != "connected" {
-                    return Ok(Some(format!("{port} says {line}")));
-                }
-                let slots = words[8..].join(" ");
-                seen.insert(id.to_string(), Seen { primary: primary.to_string(), slots });
+            for node in self.view(index)? {
+                let is_usual = |flag| ["myself", "master", "slave", "nofailover"].contains(&flag);
+                let is_well = node.flags.split(',').all(is_usual) && node.link == "connected";
+                ensure!(is_well, "{port} says {node:?}");
+                seen.insert(node.id, (node.primary, node.slots));
             }
-            if seen.len() != self.nodes.len() {
-                return Ok(Some(format!("{port} knows {} nodes", seen.len())));
-            }
-            if first.as_ref().is_some_and(|first| *first != seen) {
-                return Ok(Some(format!("{port} differs: {text}")));
-            }
+            ensure!(seen.len() == self.nodes.len(), "{port} knows {} nodes", seen.len());
+            ensure!(first.as_ref().is_none_or(|first| *first == seen), "{port} differs: {seen:?}");
             let info = self.ask(index, "INFO replication")?;
-            if info.contains("master_link_status:down") {
-                return Ok(Some(format!("{port} has no link to its primary")));
-            }
+            ensure!(!info.contains("master_link_status:down"), "{port} has no link to its primary");
             if self.is_lossless {
                 mode::check_complete(&info).with_context(|| format!("port {port}"))?;
             }
-            let served = seen.values().any(|seen| !seen.slots.is_empty());
-            if served && !self.ask(index, "CLUSTER INFO")?.contains("cluster_state:ok") {
-                return Ok(Some(format!("{port} does not serve")));
+            if seen.values().any(|(_, slots)| !slots.is_empty()) {
+                let info = self.ask(index, "CLUSTER INFO")?;
+                ensure!(info.contains("cluster_state:ok"), "{port} does not serve");
             }
             first = Some(seen);
         }
-        Ok(None)
+        Ok(())
     }
 
     /// Waits until every replica receives the replication stream, which Redis starts up to a second
@@ -285,17 +258,10 @@ impl Cluster {
 
     /// Whether every replica holds what its primary holds; nobody may write meanwhile.
     pub(super) fn compare(&self) -> Result<()> {
-        let text = self.ask(0, "CLUSTER NODES")?;
-        let at = |id: &str| -> Result<Address> {
-            let node = self.nodes.iter().find(|node| node.id == id).context("an unknown node")?;
-            Ok(node.server.address())
-        };
+        let at = |id: &str| self.index(id).map(|node| self.nodes[node].server.address());
         let mut shards: BTreeMap<Address, Vec<Address>> = BTreeMap::new();
-        for line in text.lines() {
-            let words: Vec<&str> = line.split(' ').collect();
-            if let Some(primary) = words.get(3).filter(|primary| **primary != "-") {
-                shards.entry(at(primary)?).or_default().push(at(words[0])?);
-            }
+        for replica in self.view(0)?.iter().filter(|node| node.primary != "-") {
+            shards.entry(at(&replica.primary)?).or_default().push(at(&replica.id)?);
         }
         for (primary, replicas) in shards {
             let keys = compare::settled(primary, &replicas)?;
@@ -330,10 +296,5 @@ impl Cluster {
             ensure!(clean, "{text}");
         }
         Ok(())
-    }
-
-    /// Removes a node that has left, and ends it.
-    pub(super) fn drop_node(&mut self, id: &str) {
-        self.nodes.retain(|node| node.id != id);
     }
 }

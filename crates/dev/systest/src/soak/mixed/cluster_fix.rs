@@ -170,21 +170,10 @@ fn is_open(cluster: &Cluster, source: usize, target: usize) -> bool {
 /// The primary that has the most of the slots that clients write to, how many, and the other
 /// primaries.
 fn ends(cluster: &Cluster) -> Result<(usize, usize, Vec<usize>)> {
-    let nodes = cluster.ask(0, "CLUSTER NODES")?;
     let mut owners: Vec<(usize, usize)> = Vec::new();
-    for line in nodes.lines().filter(|line| line.contains("master")) {
-        let mut words = line.split(' ');
-        let id = words.next().unwrap_or_default();
-        let index = cluster.nodes.iter().position(|node| node.id == id);
-        let runs = words.skip(7).filter_map(|run| {
-            let (first, last) = run.split_once('-').unwrap_or((run, run));
-            Some(
-                usize::from(SLOTS)
-                    .min(last.parse::<usize>().ok()? + 1)
-                    .saturating_sub(first.parse().ok()?),
-            )
-        });
-        owners.push((runs.sum(), index.context("an unknown node")?));
+    for node in cluster.view(0)?.iter().filter(|node| node.is("master")) {
+        let slots = (0..usize::from(SLOTS)).filter(|slot| node.has(*slot)).count();
+        owners.push((slots, cluster.index(&node.id)?));
     }
     owners.sort();
     let (slots, source) = owners.pop().context("there is no primary")?;

@@ -9,11 +9,13 @@ use super::super::Options;
 use super::super::rng::Rng;
 use super::cluster::Cluster;
 use super::counters::{Counts, KEYS, SLOTS};
+use crate::soak::eventually;
 use anyhow::{Context, Result, bail, ensure};
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{scope, sleep};
 use std::time::Duration;
-use testkit::try_until;
+use testkit::connection::text;
+use wire::value::Value;
 
 /// `cluster-node-timeout`, in milliseconds.
 const NODE_TIMEOUT: u16 = 2000;
@@ -85,16 +87,8 @@ fn play(
     totals.rounds += 1;
     totals.cut += u32::from(moved.is_err());
     // Retries the migration with the promoted nodes.
-    let mut last = String::new();
-    try_until("the move is finished", || {
-        let heir = shard_of(cluster, target);
-        last = match heir.and_then(|heir| finish(cluster, slot, heir)) {
-            Ok(()) => return Ok(Some(())),
-            Err(error) => format!("{error:#}"),
-        };
-        Ok(None)
-    })
-    .with_context(|| format!("{last}; {}", views(cluster)))?;
+    eventually("the move is finished", || finish(cluster, slot, shard_of(cluster, target)?))
+        .with_context(|| views(cluster))?;
     cluster.settle().with_context(|| views(cluster))?;
     // Every counter is looked at before the next round.
     counts.wait_for_writes(usize::from(SLOTS) * KEYS * 2)?;
@@ -153,11 +147,8 @@ pub(super) fn views(cluster: &Cluster) -> String {
 /// Ten keys of a slot.
 fn keys(cluster: &Cluster, node: usize, slot: u16) -> Result<Vec<String>> {
     let line = format!("CLUSTER GETKEYSINSLOT {slot} 10");
-    let reply = cluster.nodes[node].server.connect()?.pipeline(&[line])?.pop();
-    match reply {
-        Some(wire::value::Value::Array(keys)) => {
-            Ok(keys.iter().map(testkit::connection::text).collect())
-        }
+    match cluster.nodes[node].server.connect()?.call(&line)? {
+        Value::Array(keys) => Ok(keys.iter().map(text).collect()),
         other => bail!("GETKEYSINSLOT: {other:?}"),
     }
 }
@@ -176,14 +167,8 @@ pub(super) fn primaries(cluster: &Cluster) -> Result<Vec<usize>> {
 /// The node that claims a slot.
 pub(super) fn holder(cluster: &Cluster, slot: u16) -> Result<Option<usize>> {
     for node in 0..cluster.nodes.len() {
-        let text = cluster.ask(node, "CLUSTER NODES")?;
-        let mine = text.lines().find(|line| line.contains("myself,master")).unwrap_or_default();
-        let has = |run: &str| {
-            let (first, last) = run.split_once('-').unwrap_or((run, run));
-            let range = first.parse::<u16>().ok().zip(last.parse::<u16>().ok());
-            range.is_some_and(|(first, last)| (first..=last).contains(&slot))
-        };
-        if mine.split(' ').skip(8).any(has) {
+        let view = cluster.view(node)?;
+        if view.iter().any(|it| it.is("myself") && it.is("master") && it.has(slot.into())) {
             return Ok(Some(node));
         }
     }
@@ -192,8 +177,6 @@ pub(super) fn holder(cluster: &Cluster, slot: u16) -> Result<Option<usize>> {
 
 /// The primary of the shard that a node is of.
 fn shard_of(cluster: &Cluster, node: usize) -> Result<usize> {
-    let text = cluster.ask(node, "CLUSTER NODES")?;
-    let mine = text.lines().find(|line| line.contains("myself")).context("not itself")?;
-    let primary = mine.split(' ').nth(3).unwrap_or_default();
-    Ok(cluster.nodes.iter().position(|other| other.id == primary).unwrap_or(node))
+    let mine = cluster.view(node)?.into_iter().find(|it| it.is("myself")).context("not itself")?;
+    Ok(cluster.index(&mine.primary).unwrap_or(node))
 }

@@ -4,7 +4,7 @@
 use super::super::servers::FullSync;
 use super::cluster::Cluster;
 use super::load::Metrics;
-use super::rows::load;
+use super::rows::{finish, load};
 use anyhow::{Result, ensure};
 use testkit::{Program, try_wait_until};
 
@@ -17,17 +17,15 @@ pub(super) fn play(sync: FullSync, old: Program, new: Program) -> Result<Metrics
     let load = load(&cluster)?;
     for [primary, replica] in &leaving {
         let heir = join(&mut cluster, new, primary)?;
-        cluster.must(index(&cluster, &heir), "CLUSTER FAILOVER")?;
-        cluster.promoted(index(&cluster, &heir))?;
+        cluster.must(cluster.index(&heir)?, "CLUSTER FAILOVER")?;
+        cluster.promoted(cluster.index(&heir)?)?;
         cluster.settle()?;
         join(&mut cluster, new, &heir)?;
         for gone in [primary, replica] {
             leave(&mut cluster, &heir, gone)?;
         }
     }
-    let metrics = load.end()?;
-    cluster.compare()?;
-    cluster.check()?;
+    let metrics = finish(&cluster, load)?;
     for node in 0..cluster.nodes.len() {
         let text = cluster.ask(node, "CLUSTER NODES")?;
         let known = text.lines().count();
@@ -37,31 +35,24 @@ pub(super) fn play(sync: FullSync, old: Program, new: Program) -> Result<Metrics
     Ok(metrics)
 }
 
-fn index(cluster: &Cluster, id: &str) -> usize {
-    cluster.nodes.iter().position(|node| node.id == id).unwrap_or_default()
-}
-
 /// A new node follows this primary, and has its data; its id.
 fn join(cluster: &mut Cluster, program: Program, primary: &str) -> Result<String> {
     let node = cluster.add(program)?;
     let new = format!("127.0.0.1:{}", cluster.port(node));
-    let known = index(cluster, primary);
+    let known = cluster.index(primary)?;
     let words = [&new, "--cluster-slave", "--cluster-master-id", primary];
     cluster.tool(known, "add-node", &words)?;
-    try_wait_until("it has its primary's data", || {
-        let up = cluster.ask(node, "INFO replication")?.contains("master_link_status:up");
-        Ok(up)
-    })?;
+    cluster.nodes[node].server.try_wait_for_info("master_link_status", "up")?;
     cluster.settle()?;
     Ok(cluster.nodes[node].id.clone())
 }
 
 /// A node without slots leaves, and ends.
 fn leave(cluster: &mut Cluster, known: &str, gone: &str) -> Result<()> {
-    cluster.tool(index(cluster, known), "del-node", &[gone])?;
+    cluster.tool(cluster.index(known)?, "del-node", &[gone])?;
     // The removed node still runs, and must not mislead clients or other nodes.
-    let left = index(cluster, gone);
+    let left = cluster.index(gone)?;
     try_wait_until("it is alone", || Ok(cluster.ask(left, "CLUSTER NODES")?.lines().count() == 1))?;
-    cluster.drop_node(gone);
+    cluster.nodes.remove(left);
     cluster.settle()
 }

@@ -6,7 +6,6 @@ use super::load::{Load, Metrics};
 use super::replace;
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
-use testkit::connection::Address;
 use testkit::{Program, try_until};
 
 /// See the module's documentation.
@@ -126,8 +125,7 @@ const REPLICA: usize = 3;
 
 /// The load, once it writes everywhere and its writes reach the replicas.
 pub(super) fn load(cluster: &Cluster) -> Result<Load> {
-    let nodes: Vec<Address> = cluster.nodes.iter().map(|node| node.server.address()).collect();
-    let load = Load::start(&nodes, cluster.security.as_deref())?;
+    let load = Load::start(&cluster.addresses(), cluster.security.as_deref())?;
     try_until("the check writes", || {
         let mut keys = 0;
         for node in 0..cluster.shards {
@@ -137,6 +135,14 @@ pub(super) fn load(cluster: &Cluster) -> Result<Load> {
     })?;
     cluster.streaming()?;
     Ok(load)
+}
+
+/// Ends the load, and checks the data and the topology.
+pub(super) fn finish(cluster: &Cluster, load: Load) -> Result<Metrics> {
+    let metrics = load.end()?;
+    cluster.compare()?;
+    cluster.check()?;
+    Ok(metrics)
 }
 
 /// The first primary is killed, or stopped until it has been replaced. It comes back as a replica.
@@ -172,10 +178,7 @@ fn handed_over(sync: FullSync, primaries: [Program; 3], replica: Program) -> Res
     cluster.must(REPLICA, "CLUSTER FAILOVER")?;
     cluster.promoted(REPLICA)?;
     cluster.settle()?;
-    let metrics = load.end()?;
-    cluster.compare()?;
-    cluster.check()?;
-    Ok(metrics)
+    finish(&cluster, load)
 }
 
 /// Some slots of the first primary go to the second one.
@@ -187,8 +190,5 @@ fn moved(sync: FullSync, primaries: [Program; 3]) -> Result<Metrics> {
         ["--cluster-from", from, "--cluster-to", to, "--cluster-slots", "400", "--cluster-yes"];
     cluster.tool(0, "reshard", &words)?;
     cluster.settle()?;
-    let metrics = load.end()?;
-    cluster.compare()?;
-    cluster.check()?;
-    Ok(metrics)
+    finish(&cluster, load)
 }

@@ -98,8 +98,8 @@ impl Group {
 
     /// The primary that all Sentinels name, if it is the same.
     fn named(&self) -> Result<Option<u16>> {
-        let ports: Vec<Option<u16>> =
-            self.sentinels().into_iter().map(primary).collect::<Result<_>>()?;
+        let ports = self.sentinels.iter().map(|it| ask_for_primary(&mut it.connect()?));
+        let ports: Vec<Option<u16>> = ports.collect::<Result<_>>()?;
         Ok(ports[0].filter(|_| ports.iter().all(|port| *port == ports[0])))
     }
 
@@ -117,12 +117,7 @@ impl Group {
     }
 }
 
-/// Whom a Sentinel names as the primary.
-pub(super) fn primary(sentinel: u16) -> Result<Option<u16>> {
-    ask_for_primary(&mut Connection::open(sentinel)?)
-}
-
-/// The same over a connection.
+/// The port that a Sentinel reports for the primary.
 pub(in super::super) fn ask_for_primary(connection: &mut Connection) -> Result<Option<u16>> {
     let answer = connection.pipeline(&[format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}")])?.pop();
     let Some(Value::Array(words)) = answer else { return Ok(None) };

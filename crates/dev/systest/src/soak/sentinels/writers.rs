@@ -17,8 +17,6 @@ const WRITERS: usize = 4;
 const PAUSE: Duration = Duration::from_millis(1);
 /// A reply that takes longer is not waited for.
 const LATE: Duration = Duration::from_millis(100);
-/// So many keys are looked for at a time.
-const PORTION: usize = 1000;
 
 /// Clients at work.
 pub(super) struct Writers {
@@ -32,7 +30,7 @@ pub(super) struct Seen {
     /// The longest time in which one of them could not write.
     pub(super) gap: Duration,
     /// Keys whose writing was acknowledged.
-    keys: Vec<String>,
+    pub(super) keys: Vec<String>,
 }
 
 /// Writes while `action` runs; what was seen, and its result.
@@ -105,24 +103,10 @@ fn find(sentinels: &[u16]) -> Result<Connection> {
     });
     let mut connection =
         Connection::with_timeout(LATE, port.context("no Sentinel knows the primary")?)?;
-    let role = connection.pipeline(&["ROLE"])?.pop().context("no reply")?;
-    match role {
+    match connection.call("ROLE")? {
         wire::value::Value::Array(words) if words.first().map(text) == Some("master".into()) => {
             Ok(connection)
         }
         _ => bail!("it is no primary"),
-    }
-}
-
-impl Seen {
-    /// How many keys are missing at this server.
-    pub(super) fn lost(&mut self, primary: u16) -> Result<usize> {
-        let mut connection = Connection::open(primary)?;
-        let mut lost = 0;
-        for keys in self.keys.chunks(PORTION) {
-            let there = connection.ask(&format!("EXISTS {}", keys.join(" ")))?;
-            lost += keys.len() - there.parse::<usize>().context(there)?;
-        }
-        Ok(lost)
     }
 }
