@@ -1,6 +1,6 @@
 //! Finds the programs that Holdfast is compared with.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -41,9 +41,7 @@ pub fn cached_valkey(build: bool) -> Result<Option<PathBuf>> {
     if !path.exists() && build {
         eprintln!("building Valkey in {}", cache.display());
         let status = Command::new("bash").args(["-c", BUILD_VALKEY, "peers"]).arg(&cache).status();
-        if !status?.success() {
-            bail!("Valkey does not build");
-        }
+        ensure!(status?.success(), "Valkey does not build");
     }
     Ok(path.exists().then_some(path))
 }

@@ -1,7 +1,7 @@
 //! An interactive program on a pseudo-terminal.
 
 use crate::Process;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 use std::ffi::OsStr;
@@ -113,9 +113,7 @@ impl Pty {
             if let Some(status) = self.process.exit_status() {
                 return status.code().context("ended by a signal");
             }
-            if Instant::now() > end {
-                bail!("does not end in {TIMEOUT:?}");
-            }
+            ensure!(Instant::now() <= end, "does not end in {TIMEOUT:?}");
             std::thread::park_timeout(Duration::from_millis(10));
         }
     }

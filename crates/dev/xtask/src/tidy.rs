@@ -16,7 +16,7 @@ mod unimplemented_commands;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 
 use self::source::Source;
 
@@ -72,9 +72,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     for line in &verdict {
         println!("{line}");
     }
-    if !verdict.is_empty() {
-        bail!("tidy: {} violations", verdict.len());
-    }
+    ensure!(verdict.is_empty(), "tidy: {} violations", verdict.len());
     println!("tidy: {} files checked, no violations", sources.len());
     Ok(())
 }
@@ -87,9 +85,7 @@ fn sources() -> Result<Vec<Source>> {
         .current_dir(&root)
         .output()
         .context("starting git")?;
-    if !output.status.success() {
-        bail!("git ls-files: {}", String::from_utf8_lossy(&output.stderr));
-    }
+    ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
     let list = String::from_utf8(output.stdout)?;
     let mut paths: Vec<&str> = list.split('\0').filter(|path| !path.is_empty()).collect();
     paths.sort_unstable();

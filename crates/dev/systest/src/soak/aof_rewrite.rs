@@ -2,7 +2,7 @@
 //! built.
 
 use super::{Options, TIMEOUT, is_idle, longest_pause, ours, poll};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -47,9 +47,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             "round {round}: a loop that does nothing was interrupted for up to {pause} just after"
         );
     }
-    if missed {
-        bail!("over {LONGEST} µs or {MOST} % in every round");
-    }
+    ensure!(!missed, "over {LONGEST} µs or {MOST} % in every round");
     Ok(())
 }
 

@@ -4,7 +4,7 @@
 use super::compare;
 use super::servers::{BACKLOG, FullSync, sync_obstacle};
 use super::writer::Writer;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use testkit::connection::Connection;
 use testkit::{Program, Relay, Server, try_wait_until};
 
@@ -292,9 +292,7 @@ impl Chain {
         let mut connection: Connection = self.top.connect()?;
         let written = connection.ask("SET waited 1")?;
         let have = connection.ask("WAIT 1 20000")?;
-        if (written.as_str(), have.as_str()) != ("OK", "1") {
-            bail!("SET: {written}, WAIT: {have}");
-        }
+        ensure!((written.as_str(), have.as_str()) == ("OK", "1"), "SET: {written}, WAIT: {have}");
         Ok(())
     }
 
@@ -326,8 +324,6 @@ fn follow(replica: &Server, port: u16) -> Result<()> {
 
 fn expect(server: &Server, line: &str, reply: &str) -> Result<()> {
     let got = server.connect()?.ask(line)?;
-    if got != reply {
-        bail!("{} at {line}: {got}", server.options.program.name());
-    }
+    ensure!(got == reply, "{} at {line}: {got}", server.options.program.name());
     Ok(())
 }

@@ -3,7 +3,7 @@
 
 use super::{LONGEST, TIMEOUT, longest, longest_pause, ours, pace, poll, write};
 use crate::options::{Measured, Options};
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::thread;
@@ -73,9 +73,7 @@ fn compare(primary: &Server, replica: &Server, keys: u64) -> Result<()> {
     let (mut a, mut b) = (Connection::open(primary.port)?, Connection::open(replica.port)?);
     let offset = |server: &mut Connection| server.info_in("replication", "master_repl_offset");
     poll("the replica does not catch up", || Ok(offset(&mut a)? == offset(&mut b)?))?;
-    if a.query("DBSIZE")? != b.query("DBSIZE")? {
-        bail!("the replica has another number of keys");
-    }
+    ensure!(a.query("DBSIZE")? == b.query("DBSIZE")?, "the replica has another number of keys");
     let connect = |server: &Server| TcpStream::connect((Ipv4Addr::LOCALHOST, server.port));
     let (mut a, mut b) = (connect(primary)?, connect(replica)?);
     for from in (0..keys).step_by(10_000) {

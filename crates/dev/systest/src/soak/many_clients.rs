@@ -1,12 +1,12 @@
 //! Measures the longest event-loop iteration while many clients connect, are listed and disconnect.
 
 use super::{Options, TIMEOUT, longest, longest_pause, ours, poll};
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
 
@@ -90,9 +90,7 @@ fn answered(stream: &mut TcpStream, command: &str) -> Result<()> {
     let (mut tail, mut bytes) = (Vec::new(), vec![0; 1 << 20]);
     while !tail.ends_with(END) {
         let got = testkit::retry_interrupted(|| stream.read(&mut bytes))?;
-        if got == 0 {
-            bail!("'{command}' was not answered");
-        }
+        ensure!(got != 0, "'{command}' was not answered");
         tail.extend_from_slice(&bytes[..got]);
         tail.drain(..tail.len().saturating_sub(END.len()));
     }

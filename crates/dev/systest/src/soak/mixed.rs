@@ -18,7 +18,7 @@ mod security;
 
 use super::Options;
 use super::servers::FullSync;
-use anyhow::{Result, bail};
+use anyhow::{Result, ensure};
 use load::Metrics;
 use rows::Row;
 use testkit::Program;
@@ -40,9 +40,7 @@ pub(crate) fn with_peers(options: &Options) -> Result<()> {
 fn run(options: &Options, sync: FullSync, rows: Vec<Row>) -> Result<()> {
     let wanted: Vec<Row> =
         rows.into_iter().filter(|row| row.name().contains(&options.only)).collect();
-    if wanted.is_empty() {
-        bail!("there is no such row");
-    }
+    ensure!(!wanted.is_empty(), "there is no such row");
     let width = wanted.iter().map(|row| row.name().len()).max().unwrap_or(0);
     println!("{:<width$}  back within  at most  lost  no ack  errors  writes", "row");
     let mut faults = Vec::new();
@@ -56,9 +54,7 @@ fn run(options: &Options, sync: FullSync, rows: Vec<Row>) -> Result<()> {
         faults.extend(fault.map(|fault| format!("{}: {fault:#}", row.name())));
     }
     faults.iter().for_each(|fault| println!("{fault}"));
-    if !faults.is_empty() {
-        bail!("{} of {} rows failed", faults.len(), wanted.len());
-    }
+    ensure!(faults.is_empty(), "{} of {} rows failed", faults.len(), wanted.len());
     println!("{} rows, all passed", wanted.len());
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The property tests once, then the simulator, with seeds that no earlier run has used.
 
 use crate::options::Options;
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use std::process::Command;
 
 /// Derives the seeds from the time, so that each run differs.
@@ -39,9 +39,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         command.args(["run", "--release", "-q", "-p", "sim", "--bin", "sim", "--"]);
         command.args(mode.split_whitespace());
         command.args(["--for", &format!("{seconds}s"), "--seed", &first.to_string()]);
-        if !command.status()?.success() {
-            bail!("a simulation failed");
-        }
+        ensure!(command.status()?.success(), "a simulation failed");
     }
     Ok(())
 }

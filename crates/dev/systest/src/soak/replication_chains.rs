@@ -7,7 +7,7 @@
 use super::Options;
 use super::chain::{expectations, names, play};
 use super::servers::{FullSync, sync_obstacle};
-use anyhow::{Result, bail};
+use anyhow::{Result, ensure};
 use testkit::Program;
 
 /// Runs the selected chains, and prints a row for each.
@@ -40,12 +40,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         faults.extend(wrong.into_iter().map(|fault| format!("{name}: {fault}")));
     }
     skipped.iter().chain(&faults).for_each(|line| println!("{line}"));
-    if rows == 0 {
-        bail!("there is no such chain");
-    }
-    if !faults.is_empty() {
-        bail!("{} differences", faults.len());
-    }
+    ensure!(rows != 0, "there is no such chain");
+    ensure!(faults.is_empty(), "{} differences", faults.len());
     println!("{rows} chains, all as expected");
     Ok(())
 }

@@ -2,18 +2,15 @@
 //!
 //! The cluster node owns all slots, so that every request is routed and none is redirected.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
-use anyhow::{Result, bail};
+use anyhow::Result;
 
 use super::measure::{self};
 use super::options::{Case, Options};
 use super::peers;
 use super::report;
 use testkit::connection::Connection;
-use testkit::measured;
 use testkit::measured::CommandLine;
+use testkit::{measured, try_wait_until};
 
 /// The maximum CPU time per command in cluster mode, as a multiple of standalone mode.
 const TARGET: f64 = 1.15;
@@ -40,12 +37,7 @@ pub(crate) fn bus_port(node: &mut Connection) -> Result<String> {
 pub(crate) fn own_all_slots(port: u16) -> Result<()> {
     let mut client = Connection::open(port)?;
     client.query("CLUSTER ADDSLOTSRANGE 0 16383")?;
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while !client.query("CLUSTER INFO")?.contains("cluster_state:ok") {
-        if Instant::now() > deadline {
-            bail!("the single-node cluster did not reach cluster_state:ok within 10 s");
-        }
-        sleep(Duration::from_millis(10));
-    }
-    Ok(())
+    try_wait_until("the single-node cluster is up", || {
+        Ok(client.query("CLUSTER INFO")?.contains("cluster_state:ok"))
+    })
 }

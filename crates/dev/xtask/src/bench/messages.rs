@@ -38,10 +38,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Measures all programs, prints a line per case, and with `--gate` fails when a target is missed.
 pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
-    let mut programs = programs.to_vec();
-    for program in &mut programs {
-        program.command.extend(["--maxclients", "11000"].map(str::to_string));
-    }
+    let programs: Vec<_> = programs.iter().map(|it| it.with("--maxclients 11000")).collect();
     let servers = measured::start_all(&programs)?;
     let mut samples = vec![vec![Vec::new(); servers.len()]; CASES.len()];
     for round in 0..options.shape.rounds {

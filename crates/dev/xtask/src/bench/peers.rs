@@ -3,9 +3,8 @@
 //! Valkey is built from Debian's source package and kept in the user's cache.
 
 use std::path::PathBuf;
-use std::process::Command;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 
 use super::options::Options;
 use testkit::measured::CommandLine;
@@ -28,9 +27,7 @@ pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
     }
     if let Some(line) = &options.floor {
         let command: Vec<String> = line.split_whitespace().map(str::to_string).collect();
-        if command.is_empty() {
-            bail!("--floor is empty");
-        }
+        ensure!(!command.is_empty(), "--floor is empty");
         programs.push(CommandLine { name: "floor".into(), command });
     }
     Ok(programs)

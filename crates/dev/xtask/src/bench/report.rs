@@ -2,7 +2,7 @@
 //!
 //! The targets are ratios to Valkey in the same run, since absolute results depend on the machine.
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 
 use super::measure::Metrics;
 use super::options::{Case, MANY_KEYS, Operation, Options, Shape};
@@ -107,9 +107,7 @@ pub(crate) fn json(options: &Options, cases: &[Case], metrics: &[Metrics]) -> St
 
 /// Fails if Holdfast misses a target against Valkey.
 pub(crate) fn gate(options: &Options, cases: &[Case], metrics: &[Metrics]) -> Result<()> {
-    if options.shape.size != 256 {
-        bail!("the targets are for values of 256 bytes");
-    }
+    ensure!(options.shape.size == 256, "the targets are for values of 256 bytes");
     let Some(ours) = metrics.iter().find(|metric| metric.server == "holdfast") else {
         bail!("--gate needs results for Holdfast: omit --peers-only");
     };
@@ -124,9 +122,7 @@ pub(crate) fn gate(options: &Options, cases: &[Case], metrics: &[Metrics]) -> Re
             missed += 1;
         }
     }
-    if missed > 0 {
-        bail!("{missed} of {} targets missed", cases.len());
-    }
+    ensure!(missed <= 0, "{missed} of {} targets missed", cases.len());
     println!("all {} targets met", cases.len());
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Downloads an upstream test suite, runs its files and parses their output.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -100,17 +100,13 @@ impl Suite {
         // One thread downloads, and the others find the result.
         static DOWNLOAD: Mutex<()> = Mutex::new(());
         let output = DOWNLOAD.lock().map(|_held| obtain.output()).expect("no panic")?;
-        if !output.status.success() {
-            bail!("{}", String::from_utf8_lossy(&output.stderr).trim());
-        }
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
         let kept = PathBuf::from(String::from_utf8(output.stdout)?.trim());
         let first_port = ports::reserve_range(ports::BLOCK);
         let name = format!("holdfast-suite-{}-{first_port}", std::process::id());
         let directory = std::env::temp_dir().join(name);
         let copied = Command::new("cp").arg("-r").args([&kept, &directory]).status()?;
-        if !copied.success() {
-            bail!("the suite cannot be copied to {}", directory.display());
-        }
+        ensure!(copied.success(), "the suite cannot be copied to {}", directory.display());
         adapt(make, &directory)?;
         // The cached suite may contain temporary files of an earlier run.
         let _ = fs::remove_dir_all(directory.join("tests/tmp"));

@@ -1,7 +1,7 @@
 //! Runs `holdfast check` against a cluster, and parses its counters.
 
 use super::security::Security;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use std::process::{Command, Stdio};
 use testkit::connection::Address;
@@ -56,9 +56,7 @@ impl Load {
             errors: count("read_errors")? + count("write_errors")?,
             writes: count("writes")?,
         };
-        if metrics.writes < 1000 {
-            bail!("only {} writes: that proves nothing", metrics.writes);
-        }
+        ensure!(metrics.writes >= 1000, "only {} writes: that proves nothing", metrics.writes);
         Ok(metrics)
     }
 }
