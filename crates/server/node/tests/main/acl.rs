@@ -5,11 +5,10 @@ use machine::Span;
 
 #[test]
 fn the_replication_stream_and_the_aof_are_applied_whatever_the_users_may_do() {
-    let mut d = Deployment::with(1, 2, |config| {
+    let mut d = Deployment::loaded(1, 2, |config| {
         config.aof.on = true;
         config.admission.acl.set_user(b"default", &[b"-@write"]).expect("a rule");
     });
-    (0..2).for_each(|server| d.wait(server, "loading", "0"));
     d.attach(1, 0);
     assert!(d.ask(0, "SET a 1").starts_with("-NOPERM"));
     assert_eq!(d.ask(0, "ACL SETUSER default +set"), "OK");

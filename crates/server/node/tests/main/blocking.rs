@@ -1,12 +1,11 @@
 //! Blocking list commands, and the writes that unblock them.
 
-use crate::deployment::{Client, Deployment, line, replies, say};
+use crate::deployment::{Client, Deployment, replies, say};
 use machine::Span;
 
 /// Returns a new client that is blocked in this command.
 fn waiter(d: &mut Deployment, words: &str) -> Client {
-    let desk = d.send(0, line(words));
-    d.world.run_for(Span::millis(100));
+    let desk = d.sent(0, words);
     assert!(desk.borrow().replies.is_empty(), "{words} does not wait");
     desk
 }
@@ -79,8 +78,7 @@ fn a_blocked_request_counts_toward_client_memory() {
 fn a_client_of_a_writable_replica_is_served_by_what_the_primary_writes() {
     let mut d = Deployment::with(54, 2, |config| config.replica.read_only = false);
     d.attach(1, 0);
-    let desk = d.send(1, line("BLPOP k 0"));
-    d.world.run_for(Span::millis(100));
+    let desk = d.sent(1, "BLPOP k 0");
     // Blocked clients are not served within a transaction, and the list is gone at its end.
     d.ask_all(0, &["MULTI", "RPUSH k a", "DEL k", "EXEC", "RPUSH k b"]);
     d.world.run_for(Span::millis(100));

@@ -43,6 +43,13 @@ fn config(number: usize) -> Config {
     }
 }
 
+/// Configures server 1 as the replica of server 0, so that it stays one across restarts.
+pub(crate) fn with_replica(config: &mut Config) {
+    if config.bind == ip(1).to_string() {
+        config.replicaof = format!("{} 6379", ip(0));
+    }
+}
+
 fn machine(number: usize, seed: u64, adjust: impl Fn(&mut Config)) -> Box<Node> {
     let mut config = config(number);
     adjust(&mut config);
@@ -75,6 +82,10 @@ pub(crate) fn show(value: &Value) -> String {
     }
 }
 
+fn field_of<'i>(info: &'i str, name: &str) -> Option<&'i str> {
+    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}
+
 /// Queues a request of a client.
 pub(crate) fn say(client: &Client, words: &str) {
     client.borrow_mut().outgoing.push_back(line(words));
@@ -99,7 +110,12 @@ impl Deployment {
 
     /// Starts primaries with an AOF, and waits until they have loaded it.
     pub(crate) fn with_aof(seed: u64, count: usize) -> Self {
-        let mut d = Self::with(seed, count, |config| config.aof.on = true);
+        Self::loaded(seed, count, |config| config.aof.on = true)
+    }
+
+    /// Like [`Deployment::with`], and waits until every server has loaded its files.
+    pub(crate) fn loaded(seed: u64, count: usize, adjust: fn(&mut Config)) -> Self {
+        let mut d = Self::with(seed, count, adjust);
         (0..count).for_each(|server| d.wait(server, "loading", "0"));
         d
     }
@@ -143,6 +159,13 @@ impl Deployment {
     pub(crate) fn send(&mut self, server: usize, bytes: Vec<u8>) -> Client {
         let client = self.client(server);
         client.borrow_mut().outgoing.push_back(bytes);
+        client
+    }
+
+    /// Connects a new client that sends this command, and lets 100 ms pass.
+    pub(crate) fn sent(&mut self, server: usize, words: &str) -> Client {
+        let client = self.send(server, line(words));
+        self.world.run_for(Span::millis(100));
         client
     }
 
@@ -247,8 +270,7 @@ impl Deployment {
     /// A field of INFO.
     pub(crate) fn info(&mut self, server: usize, field: &str) -> String {
         let text = self.ask(server, "INFO everything");
-        let found = text.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
-        found.unwrap_or("").to_owned()
+        field_of(&text, field).unwrap_or("").to_owned()
     }
 
     /// Advances time until a field of INFO has this value.
@@ -286,15 +308,12 @@ impl Deployment {
     pub(crate) fn observe(&mut self, server: usize) {
         let Some(reply) = self.try_ask(server, line("INFO replication")) else { return };
         let text = show(&reply);
-        let field = |name: &str| {
-            let found = text.lines().find_map(|l| l.strip_prefix(name)?.strip_prefix(':'));
-            found.map(str::to_owned)
-        };
+        let field = |name| field_of(&text, name);
         let (Some(id), Some(offset)) = (field("master_replid"), field("master_repl_offset")) else {
             return;
         };
         let offset: u64 = offset.parse().expect("a number");
-        let seen = self.offsets.entry((server, id.clone())).or_default();
+        let seen = self.offsets.entry((server, id.to_owned())).or_default();
         assert!(offset >= *seen, "{server} went back from {seen} to {offset} in {id}");
         *seen = offset;
     }

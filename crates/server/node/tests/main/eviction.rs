@@ -74,8 +74,7 @@ fn noeviction_evicts_nothing_and_rejects_writes() {
     d.ask(0, "CONFIG SET maxmemory 0");
     d.ask(0, "MULTI");
     d.ask(0, "SET c 1");
-    d.send(0, line("CONFIG SET maxmemory 1"));
-    d.world.run_for(Span::millis(100));
+    d.sent(0, "CONFIG SET maxmemory 1");
     let exec = d.ask(0, "EXEC");
     assert_eq!(exec, format!("-EXECABORT Transaction discarded because of: {}", &OOM[1..]));
     assert_eq!(d.ask(0, "DEL kept"), ":1");

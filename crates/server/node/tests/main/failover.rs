@@ -41,20 +41,15 @@ fn failover_under_write_load_loses_nothing() {
 
 #[test]
 fn client_pause_defers_readonly_errors_after_a_failover() {
-    let mut d = Deployment::new(9, 2);
-    d.attach(1, 0);
-    let waiting = d.client(0);
-    waiting.borrow_mut().outgoing.push_back(line("BRPOP jobs 0"));
+    let mut d = Deployment::chain(9, 2);
+    let waiting = d.send(0, line("BRPOP jobs 0"));
     d.world.run_for(Span::millis(50));
     assert_eq!(d.ask(0, "CLIENT PAUSE 2500 WRITE"), "OK");
-    let writing = d.client(0);
-    writing.borrow_mut().outgoing.push_back(line("LPUSH jobs 1"));
+    let writing = d.send(0, line("LPUSH jobs 1"));
     assert_eq!(d.ask(0, "FAILOVER"), "OK");
     d.wait(0, "master_failover_state", "no-failover");
     assert_eq!(roles(&mut d, 2), ["slave", "master"]);
-    let late = d.client(0);
-    late.borrow_mut().outgoing.push_back(line("LPUSH jobs 2"));
-    d.world.run_for(Span::millis(100));
+    let late = d.sent(0, "LPUSH jobs 2");
     for client in [&waiting, &writing, &late] {
         assert_eq!(client.borrow().replies.len(), 0);
     }
@@ -75,8 +70,7 @@ fn client_pause_defers_readonly_errors_after_a_failover() {
 #[test]
 fn writes_get_readonly_only_after_the_target_is_promoted() {
     for seed in 0..10 {
-        let mut d = Deployment::new(seed, 2);
-        d.attach(1, 0);
+        let mut d = Deployment::chain(seed, 2);
         let clients: Vec<_> = (0..100).map(|_| d.client(0)).collect();
         clients
             .iter()
@@ -110,8 +104,7 @@ fn failover_is_aborted_if_the_replica_does_not_catch_up_in_time() {
     assert_eq!(d.ask(0, "FAILOVER TIMEOUT 500"), "OK");
     assert_eq!(d.info(0, "master_failover_state"), "waiting-for-sync");
     assert_eq!(d.ask(0, "GET a"), "1");
-    let blocked = d.client(0);
-    blocked.borrow_mut().outgoing.push_back(line("SET a 2"));
+    let blocked = d.send(0, line("SET a 2"));
     d.world.run_for(Span::millis(300));
     assert!(blocked.borrow().replies.is_empty());
     assert_eq!(d.ask(0, "FAILOVER"), "-ERR FAILOVER already in progress.");

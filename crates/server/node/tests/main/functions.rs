@@ -1,7 +1,7 @@
 //! Function libraries are data: replicas and files have them, and they run without being loaded
 //! again.
 
-use crate::deployment::{Deployment, line, replies, request};
+use crate::deployment::{Deployment, replies, request};
 use machine::Span;
 
 const SHOP: &str = "#!lua name=shop
@@ -58,8 +58,7 @@ fn functions_survive_a_restart() {
 fn a_running_function_shows_in_stats_and_can_be_killed() {
     let mut d = Deployment::new(4, 1);
     load(&mut d, "#!lua name=a\nredis.register_function('f', function() while true do end end)");
-    let caller = d.send(0, line("FCALL f 1 k"));
-    d.world.run_for(Span::millis(100));
+    let caller = d.sent(0, "FCALL f 1 k");
     let stats = d.ask(0, "FUNCTION STATS");
     assert!(stats.starts_with("running_script name f command FCALL f 1 k duration_ms"), "{stats}");
     assert!(d.ask(0, "SCRIPT KILL").starts_with("-BUSY"));

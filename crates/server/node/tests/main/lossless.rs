@@ -6,16 +6,11 @@ mod copies;
 mod replies;
 mod roles;
 
-use crate::deployment::{Deployment, ip, line, show};
+use crate::deployment::{Client, Deployment, ip, line, show, with_replica};
 use machine::Span;
 use node::config::Config;
-use sim::local_client::ClientQueue;
-use std::cell::RefCell;
-use std::rc::Rc;
 
 const WITNESSES: [usize; 3] = [2, 3, 4];
-
-type Client = Rc<RefCell<ClientQueue>>;
 
 fn addresses(servers: &[usize]) -> String {
     servers.iter().map(|it| format!("{}:6379", ip(*it))).collect::<Vec<_>>().join("\t")
@@ -23,13 +18,6 @@ fn addresses(servers: &[usize]) -> String {
 
 fn enable(witnesses: &[usize]) -> String {
     format!("CONFIG SET lossless yes lossless-witnesses {}", addresses(witnesses))
-}
-
-/// Server 1 is configured as the replica, so that it stays one across restarts.
-fn with_replica(config: &mut Config) {
-    if config.bind == ip(1).to_string() {
-        config.replicaof = format!("{} 6379", ip(0));
-    }
 }
 
 /// Server 0 has the lossless directives, so that it finds its shard without a state file.
@@ -46,8 +34,7 @@ fn durable(config: &mut Config) {
 
 /// A lossless shard with the key `old`.
 fn shard(adjust: fn(&mut Config)) -> Deployment {
-    let mut d = Deployment::with(1, 6, adjust);
-    (0..6).for_each(|server| d.wait(server, "loading", "0"));
+    let mut d = Deployment::loaded(1, 6, adjust);
     d.wait(1, "master_link_status", "up");
     assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
     d.wait(0, "lossless", "ok");

@@ -1,18 +1,11 @@
 //! MIGRATE between Holdfast servers: concurrent commands, errors, and where the keys end up.
 
-use crate::deployment::{Client, Deployment, ip, line, replies, say};
+use crate::deployment::{Deployment, ip, replies, say};
 use machine::Span;
 
 /// Builds a `MIGRATE` command with server 1 as the target.
 fn migrate(rest: &str) -> String {
     format!("MIGRATE {} 6379 {rest}", ip(1))
-}
-
-/// Another client of server 0 sends this.
-fn send(d: &mut Deployment, words: &str) -> Client {
-    let client = d.send(0, line(words));
-    d.world.run_for(Span::millis(100));
-    client
 }
 
 #[test]
@@ -80,10 +73,10 @@ fn only_writes_to_a_migrating_key_are_blocked() {
     let mut d = Deployment::new(2, 2);
     d.ask(0, "MSET a 1 b 2 c 3");
     d.world.pause(d.machines[1]);
-    let mover = send(&mut d, &migrate("a 0 5000"));
-    let waiting = ["INCR a", "DEL b a", "FLUSHALL", "RENAME b a"].map(|words| send(&mut d, words));
-    let again = send(&mut d, &migrate("a 0 5000"));
-    let transaction = send(&mut d, "MULTI");
+    let mover = d.sent(0, &migrate("a 0 5000"));
+    let waiting = ["INCR a", "DEL b a", "FLUSHALL", "RENAME b a"].map(|words| d.sent(0, words));
+    let again = d.sent(0, &migrate("a 0 5000"));
+    let transaction = d.sent(0, "MULTI");
     say(&transaction, "SET a 5");
     say(&transaction, "EXEC");
     d.world.run_for(Span::millis(100));
@@ -116,7 +109,7 @@ fn migrate_copy_blocks_no_writes() {
     let mut d = Deployment::new(3, 2);
     d.ask(0, "SET a 1");
     d.world.pause(d.machines[1]);
-    let mover = send(&mut d, &migrate("a 0 5000 COPY"));
+    let mover = d.sent(0, &migrate("a 0 5000 COPY"));
     assert_eq!(d.ask(0, "INCR a"), ":2");
     d.world.resume(d.machines[1]);
     d.world.run_for(Span::millis(500));
@@ -130,8 +123,8 @@ fn a_target_that_does_not_answer_gets_nothing_more_and_the_keys_stay() {
     d.ask(0, "MSET a 1 b 2");
     d.ask(0, &migrate("b 0 1000 COPY"));
     d.world.pause(d.machines[1]);
-    let mover = send(&mut d, &migrate("a 0 700"));
-    let writer = send(&mut d, "INCR a");
+    let mover = d.sent(0, &migrate("a 0 700"));
+    let writer = d.sent(0, "INCR a");
     d.world.run_for(Span::millis(400));
     assert!(replies(&mover).is_empty() && replies(&writer).is_empty());
     d.world.run_for(Span::millis(300));
@@ -161,14 +154,14 @@ fn a_connection_that_ends_before_an_answer_is_replaced() {
     d.ask(0, "MSET a 1 b 2");
     assert_eq!(d.ask(0, &migrate("a 0 1000")), "OK");
     d.world.pause(d.machines[1]);
-    let mover = send(&mut d, &migrate("b 0 1000"));
+    let mover = d.sent(0, &migrate("b 0 1000"));
     d.world.kill(d.machines[1]);
     d.world.restart(d.machines[1]);
     d.world.run_for(Span::millis(500));
     assert_eq!(replies(&mover), ["OK"]);
     d.ask(0, "SET b 3");
     d.world.pause(d.machines[1]);
-    let mover = send(&mut d, &migrate("b 0 1000"));
+    let mover = d.sent(0, &migrate("b 0 1000"));
     d.world.kill(d.machines[1]);
     d.world.run_for(Span::millis(500));
     assert_eq!(replies(&mover), ["-IOERR error or timeout writing to target instance"]);
@@ -182,7 +175,7 @@ fn keys_are_deleted_after_a_pause_and_kept_after_a_demotion() {
     d.ask(0, "MSET a 1 b 2");
     let offset = |d: &mut Deployment| d.info(0, "master_repl_offset");
     d.world.pause(d.machines[1]);
-    let mover = send(&mut d, &migrate("a 0 5000"));
+    let mover = d.sent(0, &migrate("a 0 5000"));
     d.ask(0, "CLIENT PAUSE 1000 WRITE");
     let before = offset(&mut d);
     d.world.resume(d.machines[1]);
@@ -193,7 +186,7 @@ fn keys_are_deleted_after_a_pause_and_kept_after_a_demotion() {
     assert_eq!(replies(&mover), ["OK"]);
     assert_eq!(d.ask(0, "GET a"), "(null)");
     d.world.pause(d.machines[1]);
-    let mover = send(&mut d, &migrate("b 0 5000"));
+    let mover = d.sent(0, &migrate("b 0 5000"));
     d.ask(2, "REPLICAOF NO ONE");
     d.attach(0, 2);
     d.world.resume(d.machines[1]);
@@ -209,8 +202,8 @@ fn a_script_waits_for_migrating_keys() {
     let mut d = Deployment::new(31, 2);
     d.ask(0, "SET a old");
     d.world.pause(d.machines[1]);
-    send(&mut d, &migrate("a 0 5000"));
-    let script = send(&mut d, "EVAL return(redis.call('set',KEYS[1],'new')) 1 a");
+    d.sent(0, &migrate("a 0 5000"));
+    let script = d.sent(0, "EVAL return(redis.call('set',KEYS[1],'new')) 1 a");
     d.world.resume(d.machines[1]);
     d.world.run_for(Span::millis(100));
     assert_eq!(replies(&script), ["OK"]);

@@ -1,6 +1,6 @@
 //! The restart policy outside a cluster: whose data counts after a primary has restarted.
 
-use crate::deployment::{Deployment, ip, line};
+use crate::deployment::{Deployment, ip, line, with_replica};
 use machine::Span;
 use node::config::{Config, Repl};
 
@@ -17,9 +17,7 @@ fn with_aof(config: &mut Config) {
 
 /// Server 0 with a key, and all others as its replicas.
 fn deployment(count: usize, adjust: fn(&mut Config)) -> Deployment {
-    let mut d = Deployment::with(1, count, adjust);
-    d.wait(0, "loading", "0");
-    (1..count).for_each(|replica| d.wait(replica, "loading", "0"));
+    let mut d = Deployment::loaded(1, count, adjust);
     (1..count).for_each(|replica| d.attach(replica, 0));
     replicate(&mut d, "SET old 1", count - 1);
     d
@@ -283,11 +281,7 @@ fn an_aof_created_in_an_empty_directory_is_no_restore() {
 
 #[test]
 fn a_replica_that_restarted_from_its_file_is_still_a_source() {
-    let mut d = Deployment::with(1, 2, |config| {
-        if config.bind == ip(1).to_string() {
-            config.replicaof = format!("{} 6379", ip(0));
-        }
-    });
+    let mut d = Deployment::with(1, 2, with_replica);
     d.wait(1, "master_link_status", "up");
     replicate(&mut d, "SET old 1", 1);
     d.world.run_for(Span::secs(1));

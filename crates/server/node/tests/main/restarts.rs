@@ -1,6 +1,6 @@
 //! Restarts and shutdowns: the replication ID and offset survive in the RDB's auxiliary fields.
 
-use crate::deployment::{Client, Deployment, ip, line, say, show};
+use crate::deployment::{Client, Deployment, line, say, show, with_replica};
 use crate::replication::writer;
 use machine::Span;
 use node::config::Config;
@@ -8,9 +8,7 @@ use wire::value::Value;
 
 /// Configures server 1 as a replica of server 0.
 fn second_follows(config: &mut Config) {
-    if config.bind == ip(1).to_string() {
-        config.replicaof = format!("{} 6379", ip(0));
-    }
+    with_replica(config);
     config.repl_backlog_size = 4 << 20;
 }
 

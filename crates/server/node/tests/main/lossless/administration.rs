@@ -9,8 +9,7 @@ use machine::Span;
 
 #[test]
 fn enabling_with_an_unusable_witness_changes_nothing() {
-    let mut d = Deployment::new(1, 5);
-    (0..5).for_each(|server| d.wait(server, "loading", "0"));
+    let mut d = Deployment::loaded(1, 5, |_| {});
     assert_error(&mut d, 0, "CONFIG SET lossless yes", "requires three or five");
     assert_eq!(d.ask(4, "CONFIG SET requirepass secret"), "OK");
     assert_error(&mut d, 0, &enable(&WITNESSES), "10.0.0.5:6379: authentication failed");
@@ -165,8 +164,7 @@ fn a_damaged_state_file_stops_the_start() {
 
 #[test]
 fn an_interrupted_enabling_can_be_repeated() {
-    let mut d = Deployment::new(1, 5);
-    (0..5).for_each(|server| d.wait(server, "loading", "0"));
+    let mut d = Deployment::loaded(1, 5, |_| {});
     d.world.kill(d.machines[1]);
     assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
     // The witnesses have the first record, and the server has not saved it.
@@ -179,8 +177,7 @@ fn an_interrupted_enabling_can_be_repeated() {
 
 #[test]
 fn enabling_does_not_empty_a_replica_that_holds_lost_writes() {
-    let mut d = Deployment::with(1, 5, with_replica);
-    (0..5).for_each(|server| d.wait(server, "loading", "0"));
+    let mut d = Deployment::loaded(1, 5, with_replica);
     d.wait(1, "master_link_status", "up");
     assert_eq!(d.ask(0, "SET old 1"), "OK");
     assert_eq!(d.ask(0, "WAIT 1 5000"), ":1");
@@ -205,8 +202,7 @@ fn enabling_does_not_empty_a_replica_that_holds_lost_writes() {
 
 /// An asynchronous primary with the key `old`, which has been killed and has lost all its files.
 fn wiped_primary(adjust: fn(&mut node::config::Config)) -> Deployment {
-    let mut d = Deployment::with(1, 5, adjust);
-    (0..5).for_each(|server| d.wait(server, "loading", "0"));
+    let mut d = Deployment::loaded(1, 5, adjust);
     d.wait(1, "master_link_status", "up");
     assert_eq!([d.ask(0, "SET old 1"), d.ask(0, "WAIT 1 5000")], ["OK", ":1"]);
     d.world.run_for(Span::secs(2));
@@ -255,8 +251,7 @@ fn a_replica_that_has_left_the_shard_is_not_in_a_new_set_under_its_old_copy_id()
 
 /// A primary that Sentinels monitor enables the mode while replica 1 is partitioned.
 fn enabled_without_one_replica() -> Deployment {
-    let mut d = Deployment::with(1, 6, with_replica);
-    (0..6).for_each(|server| d.wait(server, "loading", "0"));
+    let mut d = Deployment::loaded(1, 6, with_replica);
     d.attach(5, 0);
     [1, 5].into_iter().for_each(|replica| d.wait(replica, "master_link_status", "up"));
     assert_eq!(d.ask(0, "SET old 1"), "OK");

@@ -109,15 +109,17 @@ fn with_clone(original: usize, adjust: fn(&mut node::config::Config)) -> Deploym
     d
 }
 
+fn with_second_replica(config: &mut node::config::Config) {
+    durable(config);
+    if config.bind == ip(5).to_string() {
+        config.replicaof = format!("{} 6379", ip(0));
+    }
+}
+
 #[test]
 fn a_replica_seeded_from_the_directory_of_another_server_is_a_new_copy() {
     for original in [0, 1] {
-        let mut d = with_clone(original, |config| {
-            durable(config);
-            if config.bind == ip(5).to_string() {
-                config.replicaof = format!("{} 6379", ip(0));
-            }
-        });
+        let mut d = with_clone(original, with_second_replica);
         d.restart(5);
         d.wait(0, "lossless_copies", "3");
         assert_eq!(d.logged(5, &format!("The data files were written by {}", ip(original))), 1);
@@ -207,12 +209,7 @@ fn a_primary_keeps_its_copy_id_across_restarts_without_witnesses() {
 
 #[test]
 fn a_copied_directory_is_not_elected_even_if_the_shard_has_no_primary() {
-    let mut d = with_clone(1, |config| {
-        durable(config);
-        if config.bind == ip(5).to_string() {
-            config.replicaof = format!("{} 6379", ip(0));
-        }
-    });
+    let mut d = with_clone(1, with_second_replica);
     d.world.kill(d.machines[0]);
     d.restart(5);
     d.world.run_for(Span::secs(3));
@@ -237,10 +234,9 @@ fn a_primary_that_restarts_without_files_and_directives_learns_the_mode_from_its
 #[test]
 fn a_durable_copy_stays_in_sync_if_the_disk_fails_just_after_a_restart() {
     for delay in 0..30 {
-        let mut d = Deployment::with(1, 5, |config| {
+        let mut d = Deployment::loaded(1, 5, |config| {
             (config.aof.on, config.aof.fsync) = (true, "always".into());
         });
-        (0..5).for_each(|server| d.wait(server, "loading", "0"));
         assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
         assert_eq!(d.ask(0, "SET a 1"), "OK");
         d.world.run_for(Span::secs(1));
