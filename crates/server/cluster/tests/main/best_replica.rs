@@ -24,11 +24,10 @@ fn kill_unnoticed_by_voters(rig: &mut Rig) {
 pub(crate) fn a_slow_disk_does_not_let_a_replica_with_less_data_win_a_fast_failover() {
     for (ahead, behind) in [(3, 4), (4, 3)] {
         let mut rig = with_outdated_replica(Rig::formed(21), behind);
-        let host = rig.servers[ahead].host;
-        rig.world.fill_disk(host, true);
+        rig.fill_disk(ahead, true);
         rig.kill(0);
         rig.run(Span::millis(400));
-        rig.world.fill_disk(host, false);
+        rig.fill_disk(ahead, false);
         rig.wait("a failover", Span::secs(2), |rig| rig.writer(0).is_some());
         assert_eq!(rig.writer(0), Some(ahead), "writes are lost");
     }

@@ -35,15 +35,14 @@ const ASKED: &str = "Manual failover requested by replica";
 #[test]
 fn a_manual_failover_does_not_wait_for_the_old_primarys_disk() {
     let mut rig = Rig::formed(12);
-    let host = rig.servers[0].host;
     rig.run(Span::secs(3));
-    rig.world.fill_disk(host, true);
+    rig.fill_disk(0, true);
     rig.command(3, &["FAILOVER"]);
     rig.wait("it stops", Span::secs(1), |rig| rig.logged(0, ASKED) > 0);
     rig.wait("manual failover", Span::millis(200), |rig| rig.writer(0) == Some(3));
     // A primary that restarts without having saved its demotion gets no lease from the voters.
     rig.kill(0);
-    rig.world.fill_disk(host, false);
+    rig.fill_disk(0, false);
     rig.restart(0);
     let two = |rig: &Rig| rig.writer(0) != Some(3);
     assert!(!rig.until(Span::millis(3 * TIMEOUT), two), "the old primary writes");
@@ -54,15 +53,14 @@ fn a_manual_failover_does_not_wait_for_the_old_primarys_disk() {
 #[test]
 fn a_manual_failover_pauses_no_writes_while_its_epoch_is_saved() {
     let mut rig = Rig::formed(13);
-    let host = rig.servers[3].host;
     rig.run(Span::secs(3));
     let replies = rig.servers[3].seen.borrow().replies.len();
-    rig.world.fill_disk(host, true);
+    rig.fill_disk(3, true);
     rig.command(3, &["FAILOVER"]);
     rig.run(Span::secs(4));
     assert_eq!(rig.servers[3].seen.borrow().replies[replies..], ["+OK\r\n"]);
     assert_eq!(rig.logged(0, ASKED), 0, "its writers wait");
-    rig.world.fill_disk(host, false);
+    rig.fill_disk(3, false);
     rig.wait("it stops", Span::secs(2), |rig| rig.logged(0, ASKED) > 0);
     rig.wait("manual failover", Span::millis(200), |rig| rig.writer(0) == Some(3));
 }
@@ -72,10 +70,7 @@ fn a_manual_failover_pauses_no_writes_while_its_epoch_is_saved() {
 fn the_epoch_of_a_manual_failover_is_not_gossiped_before_the_election() {
     let mut rig = Rig::formed(14);
     rig.run(Span::secs(3));
-    let epoch = |rig: &Rig, index: usize| {
-        let seen = rig.servers[index].seen.borrow();
-        seen.topology.as_ref().map_or(0, |topology| topology.current_epoch)
-    };
+    let epoch = |rig: &Rig, index: usize| rig.topology(index).current_epoch;
     let before = epoch(&rig, 1);
     rig.pause(0);
     rig.command(3, &["FAILOVER"]);
@@ -181,11 +176,7 @@ fn bus_links_to_a_restarted_primary_stay_open() {
 #[test]
 fn a_stale_bus_link_does_not_delay_a_later_fast_failover() {
     let mut rig = Rig::formed(6);
-    let host = rig.servers[3].host;
-    rig.servers[3].alive = false;
-    rig.world.crash(host);
-    rig.world.power_on(host);
-    rig.restart(3);
+    rig.crash(3);
     rig.wait("it is back", Span::secs(10), |rig| rig.is_replica(3) && rig.is_settled());
     rig.run(Span::secs(2));
     rig.command(3, &["FAILOVER"]);

@@ -134,9 +134,8 @@ fn a_partitioned_takeover_does_not_take_back_a_migrated_slot() {
         let mut rig = Rig::formed(seed);
         rig.run(SECOND);
         rig.cut(&[3]);
-        let (zero, one) = (rig.id(0), rig.id(1));
-        assert_eq!(rig.set_slot(1, &format!("7 importing {zero}")), "+OK");
-        assert_eq!(rig.set_slot(0, &format!("7 migrating {one}")), "+OK");
+        let one = rig.id(1);
+        rig.open_slot(7, 0, 1);
         assert_eq!(rig.set_slot(1, &format!("7 node {one}")), "+OK");
         assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
         rig.run(SECOND);

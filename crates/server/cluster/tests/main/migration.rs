@@ -21,6 +21,12 @@ impl Rig {
         self.say(index, &format!("SETSLOT {words}"))
     }
 
+    /// Marks a slot as importing at `to`, and as migrating at `from`.
+    pub(crate) fn open_slot(&mut self, slot: u16, from: usize, to: usize) {
+        assert_eq!(self.set_slot(to, &format!("{slot} importing {}", self.id(from))), "+OK");
+        assert_eq!(self.set_slot(from, &format!("{slot} migrating {}", self.id(to))), "+OK");
+    }
+
     /// The migrating and importing slots of a server as in CLUSTER NODES, with node IDs replaced by
     /// server indexes.
     pub(crate) fn open(&self, index: usize) -> String {
@@ -34,14 +40,11 @@ impl Rig {
     }
 
     pub(crate) fn owner(&self, index: usize, slot: u16) -> String {
-        let seen = self.servers[index].seen.borrow();
-        let topology = seen.topology.as_ref().expect("it has started");
-        topology.owner(slot).map_or(String::new(), |owner| owner.id.to_string())
+        self.topology(index).owner(slot).map_or(String::new(), |owner| owner.id.to_string())
     }
 
     pub(crate) fn epoch(&self, index: usize) -> u64 {
-        let seen = self.servers[index].seen.borrow();
-        seen.topology.as_ref().expect("it has started").me().config_epoch
+        self.topology(index).me().config_epoch
     }
 }
 
@@ -76,10 +79,8 @@ fn errors_are_those_of_redis() {
 
 #[test]
 fn a_slot_is_moved() {
-    let mut rig = Rig::formed(2);
+    let mut rig = opened(2);
     let (zero, one) = (rig.id(0), rig.id(1));
-    assert_eq!(rig.set_slot(1, &format!("7 importing {zero}")), "+OK");
-    assert_eq!(rig.set_slot(0, &format!("7 migrating {one}")), "+OK");
     assert_eq!((rig.open(0), rig.open(1)), (" [7->-1]".into(), " [7-<-0]".into()));
     rig.wait("saved", SECOND, |rig| rig.conf(0).contains("[7->-") && rig.conf(1).contains("[7-<-"));
     let highest = (0..6).map(|index| rig.epoch(index)).max();
@@ -121,9 +122,7 @@ fn a_claim_does_not_end_an_import_but_a_takeover_moves_it() {
 /// Starts migrating slot 7 from the first primary to the second.
 pub(crate) fn opened(seed: u64) -> Rig {
     let mut rig = Rig::formed(seed);
-    let (zero, one) = (rig.id(0), rig.id(1));
-    assert_eq!(rig.set_slot(1, &format!("7 importing {zero}")), "+OK");
-    assert_eq!(rig.set_slot(0, &format!("7 migrating {one}")), "+OK");
+    rig.open_slot(7, 0, 1);
     rig
 }
 
@@ -184,7 +183,7 @@ fn a_slot_stays_with_the_shard_that_was_given_it_when_its_primary_dies() {
 pub(crate) fn a_slot_stays_with_a_target_whose_disk_was_full() {
     let mut rig = opened(10);
     let (zero, one, four) = (rig.id(0), rig.id(1), rig.id(4));
-    rig.world.fill_disk(rig.servers[1].host, true);
+    rig.fill_disk(1, true);
     rig.command(1, &["SETSLOT", "7", "NODE", &one]);
     // The source itself releases the slot without a claim.
     let known = |rig: &Rig| [2, 3, 4, 5].iter().any(|index| rig.owner(*index, 7) != zero);
@@ -303,10 +302,7 @@ fn forget_succeeds_for_a_node_already_forgotten_through_gossip() {
     let mut rig = Rig::formed(5);
     let five = rig.id(5);
     assert_eq!(rig.say(0, &format!("FORGET {five}")), "+OK");
-    rig.wait("another forgets", SECOND, |rig| {
-        let seen = rig.servers[1].seen.borrow();
-        seen.topology.as_ref().is_some_and(|topology| topology.nodes.len() == 5)
-    });
+    rig.wait("another forgets", SECOND, |rig| rig.topology(1).nodes.len() == 5);
     assert_eq!(rig.say(1, &format!("FORGET {five}")), "+OK");
     let nobody = "0123456789012345678901234567890123456789";
     assert_eq!(rig.say(1, &format!("FORGET {nobody}")), format!("-ERR Unknown node {nobody}"));

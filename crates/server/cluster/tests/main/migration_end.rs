@@ -21,10 +21,8 @@ pub(crate) fn has_lease(rig: &Rig, index: usize) -> bool {
 }
 
 pub(crate) fn move_slot(rig: &mut Rig, slot: u16, from: usize, to: usize) {
-    let (source, target) = (rig.id(from), rig.id(to));
-    assert_eq!(rig.set_slot(to, &format!("{slot} importing {source}")), "+OK");
-    assert_eq!(rig.set_slot(from, &format!("{slot} migrating {target}")), "+OK");
-    assert_eq!(rig.set_slot(to, &format!("{slot} node {target}")), "+OK");
+    rig.open_slot(slot, from, to);
+    assert_eq!(rig.set_slot(to, &format!("{slot} node {}", rig.id(to))), "+OK");
     rig.run(SECOND);
 }
 
@@ -56,9 +54,8 @@ fn a_primary_without_slots_has_a_lease_for_its_first_keys() {
 #[test]
 fn a_primary_that_dies_during_its_first_import_is_replaced() {
     let mut rig = with_empty_shard(2);
-    let (zero, four, five) = (rig.id(0), rig.id(4), rig.id(5));
-    assert_eq!(rig.set_slot(4, &format!("7 importing {zero}")), "+OK");
-    assert_eq!(rig.set_slot(0, &format!("7 migrating {four}")), "+OK");
+    let five = rig.id(5);
+    rig.open_slot(7, 0, 4);
     rig.run(Span::millis(100));
     rig.kill(4);
     rig.wait("a fast failover", SECOND, |rig| has_lease(rig, 5) && rig.open(0) == " [7->-5]");
@@ -107,7 +104,7 @@ fn the_new_owner_outbids_an_epoch_that_the_source_could_not_save() {
     let mut rig = opened(5);
     rig.say(1, "BUMPEPOCH");
     rig.run(SECOND);
-    rig.world.fill_disk(rig.servers[0].host, true);
+    rig.fill_disk(0, true);
     rig.command(0, &["BUMPEPOCH"]);
     rig.run(Span::millis(200));
     assert!(rig.epoch(0) > rig.epoch(1));
@@ -186,9 +183,7 @@ fn a_promoted_replica_imports_a_slot_while_its_former_primary_is_down() {
     let four = rig.id(4);
     // Each voter sees one of the two migrations as a third party.
     for (source, slot) in [(0, 7), (2, 16000)] {
-        let id = rig.id(source);
-        assert_eq!(rig.set_slot(4, &format!("{slot} importing {id}")), "+OK");
-        assert_eq!(rig.set_slot(source, &format!("{slot} migrating {four}")), "+OK");
+        rig.open_slot(slot, source, 4);
         assert_eq!(rig.set_slot(4, &format!("{slot} node {four}")), "+OK");
         all_agree(&mut rig, slot, 4);
     }
@@ -198,11 +193,9 @@ fn a_promoted_replica_imports_a_slot_while_its_former_primary_is_down() {
 #[test]
 fn a_last_slot_gets_its_owner_when_only_the_source_gets_setslot_node() {
     let mut rig = with_empty_shard(10);
-    let (zero, four) = (rig.id(0), rig.id(4));
-    for (from, to, source, target) in [(0, 4, &zero, &four), (4, 0, &four, &zero)] {
-        assert_eq!(rig.set_slot(to, &format!("7 importing {source}")), "+OK");
-        assert_eq!(rig.set_slot(from, &format!("7 migrating {target}")), "+OK");
-        assert_eq!(rig.set_slot(from, &format!("7 node {target}")), "+OK");
+    for (from, to) in [(0, 4), (4, 0)] {
+        rig.open_slot(7, from, to);
+        assert_eq!(rig.set_slot(from, &format!("7 node {}", rig.id(to))), "+OK");
         all_agree(&mut rig, 7, to);
     }
     rig.wait("the source follows", SECOND, |rig| rig.is_replica(4) && rig.writer(7) == Some(0));
@@ -353,11 +346,9 @@ fn a_replica_that_missed_the_first_slot_of_its_shard_takes_it_over() {
     let mut rig = with_empty_shard(12);
     rig.cut(&[5]);
     rig.servers[5].seen.borrow_mut().link = Link::Down;
-    let (source, target) = (rig.id(0), rig.id(4));
-    assert_eq!(rig.set_slot(4, &format!("7 importing {source}")), "+OK");
-    assert_eq!(rig.set_slot(0, &format!("7 migrating {target}")), "+OK");
+    rig.open_slot(7, 0, 4);
     assert!(rig.say(0, "BUMPEPOCH").starts_with("+BUMPED"));
-    assert_eq!(rig.set_slot(4, &format!("7 node {target}")), "+OK");
+    assert_eq!(rig.set_slot(4, &format!("7 node {}", rig.id(4))), "+OK");
     rig.run(SECOND);
     rig.kill(4);
     (0..5).for_each(|index| rig.world.reset(rig.servers[5].host, rig.servers[index].host));

@@ -3,12 +3,14 @@
 use crate::checkers::{Checkers, PROBES};
 use crate::stub::{Seen, Streams, Stub};
 use cluster::message::ToCluster;
+use cluster::topology::Topology;
 use cluster::{Cluster, Config, Rule, Setup};
 use machine::{Address, Span};
 use sim::{HostId, World};
 use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// `cluster-node-timeout` of all servers.
 pub(crate) const TIMEOUT: u64 = 2000;
@@ -118,9 +120,8 @@ impl Rig {
         let id = self.id(0);
         self.command(4, &["REPLICATE", &id]);
         self.wait("it is a replica", Span::secs(5), |rig| {
-            rig.servers.iter().all(|server| {
-                let seen = server.seen.borrow();
-                let nodes = &seen.topology.as_ref().expect("it has started").nodes;
+            (0..6).all(|index| {
+                let nodes = &rig.topology(index).nodes;
                 nodes.iter().filter(|n| n.primary.is_some_and(|p| p.to_string() == id)).count() == 2
             })
         });
@@ -142,9 +143,13 @@ impl Rig {
         self.servers[index].seen.borrow_mut().commands.push_back(words);
     }
 
+    /// The topology that a server's data plane has last received.
+    pub(crate) fn topology(&self, index: usize) -> Arc<Topology> {
+        self.servers[index].seen.borrow().topology.clone().expect("it has started")
+    }
+
     pub(crate) fn id(&self, index: usize) -> String {
-        let seen = self.servers[index].seen.borrow();
-        seen.topology.as_ref().expect("it has started").me().id.to_string()
+        self.topology(index).me().id.to_string()
     }
 
     /// Advances time, checking the invariants.
@@ -239,6 +244,17 @@ impl Rig {
                 self.world.cut(self.servers[a].host, self.servers[b].host);
             }
         }
+    }
+
+    pub(crate) fn fill_disk(&mut self, index: usize, is_full: bool) {
+        self.world.fill_disk(self.servers[index].host, is_full);
+    }
+
+    /// Cuts the power of a server's host, and starts the server again.
+    pub(crate) fn crash(&mut self, index: usize) {
+        self.world.crash(self.servers[index].host);
+        self.world.power_on(self.servers[index].host);
+        self.restart(index);
     }
 
     pub(crate) fn conf(&self, index: usize) -> String {

@@ -175,13 +175,13 @@ fn a_takeover_follows_a_partition_at_once() {
 fn a_voter_forgets_a_takeover() {
     let mut rig = running();
     rig.cut(&[0]);
-    rig.world.fill_disk(rig.servers[1].host, true);
+    rig.fill_disk(1, true);
     assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
     rig.run(BOUND);
     rig.kill(1);
     rig.world.heal_all();
     rig.cut(&[0, 1]);
-    rig.world.fill_disk(rig.servers[1].host, false);
+    rig.fill_disk(1, false);
     rig.restart(1);
     rig.wait("the old primary writes", BOUND, |rig| rig.writer(0) == Some(0));
 }

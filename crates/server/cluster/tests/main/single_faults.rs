@@ -61,13 +61,10 @@ fn a_killed_primary_is_replaced_within_half_a_second() {
 #[test]
 fn an_exit_is_detected_by_voters_that_had_no_link_to_the_primary() {
     let mut rig = Rig::formed(1);
-    let id = rig.servers[0].seen.borrow().topology.as_ref().expect("it has started").me().id;
-    let is_linked = |rig: &Rig, voter: usize| {
-        let seen = rig.servers[voter].seen.borrow();
-        seen.topology.iter().flat_map(|it| &it.nodes).any(|node| node.id == id && node.linked)
-    };
+    let id = rig.topology(0).me().id;
+    let is_linked = |rig: &Rig| rig.topology(1).nodes.iter().any(|it| it.id == id && it.linked);
     rig.send(1, ToCluster::Unlink { id, to: true, from: false });
-    rig.wait("the link is closed", BOUND, |rig| !is_linked(rig, 1));
+    rig.wait("the link is closed", BOUND, |rig| !is_linked(rig));
     rig.kill(0);
     rig.wait("takeover", Span::millis(500), |rig| rig.writer(0) == Some(3));
 }
@@ -208,11 +205,7 @@ pub(crate) fn no_vote_is_given_twice_in_an_epoch() {
         let epoch: u64 =
             rig.conf(1).rsplit(' ').next().and_then(|n| n.trim().parse().ok()).expect("vars");
         assert!(epoch > 0, "the vote is not saved");
-        let host = rig.servers[1].host;
-        rig.servers[1].alive = false;
-        rig.world.crash(host);
-        rig.world.power_on(host);
-        rig.restart(1);
+        rig.crash(1);
         rig.wait("the cluster settles", Span::secs(30), Rig::is_settled);
         let again = format!("for epoch {epoch}");
         assert_eq!(rig.logged(1, &format!("{granted} {} {again}", rig.id(3))), 1);
@@ -279,16 +272,10 @@ fn commands_answer_as_redis_does() {
 fn full_disks_at_the_voters_delay_a_failover() {
     let mut rig = Rig::formed(9);
     rig.kill(0);
-    for index in 1..3 {
-        let host = rig.servers[index].host;
-        rig.world.fill_disk(host, true);
-    }
+    (1..3).for_each(|index| rig.fill_disk(index, true));
     rig.run(Span::secs(10));
     assert_eq!(rig.servers[3].seen.borrow().promotions, 0);
-    for index in 1..3 {
-        let host = rig.servers[index].host;
-        rig.world.fill_disk(host, false);
-    }
+    (1..3).for_each(|index| rig.fill_disk(index, false));
     rig.wait("takeover", Span::secs(10), |rig| rig.writer(0) == Some(3));
 }
 
@@ -315,8 +302,7 @@ fn a_forgotten_node_stays_once_it_is_met_again_and_until_it_is_forgotten_again()
     let mut rig = Rig::formed(22);
     let id = rig.id(5);
     let knows = |rig: &Rig, index: usize| {
-        let seen = rig.servers[index].seen.borrow();
-        seen.topology.iter().flat_map(|it| &it.nodes).any(|node| node.id.to_string() == id)
+        rig.topology(index).nodes.iter().any(|node| node.id.to_string() == id)
     };
     assert_eq!(rig.say(0, &format!("FORGET {id}")), "+OK");
     rig.wait("all forget it", Span::secs(5), |rig| (0..5).all(|index| !knows(rig, index)));
