@@ -198,14 +198,10 @@ pub(crate) fn tracking_info(session: &Session, reply: &mut Reply<'_>) {
     ];
     flags.extend(rules.into_iter().filter(|(is, _)| *is).map(|(_, flag)| flag));
     reply.map(3);
-    reply.bulk(b"flags");
-    reply.set(flags.len());
+    reply.field("flags").set(flags.len());
     flags.iter().for_each(|flag| reply.bulk(flag.as_bytes()));
-    reply.bulk(b"redirect");
-    reply.integer(redirect(session));
-    reply.bulk(b"prefixes");
-    reply.array(tracked.prefixes.len());
-    tracked.prefixes.iter().for_each(|prefix| reply.bulk(prefix));
+    reply.field("redirect").integer(redirect(session));
+    reply.field("prefixes").bulks(tracked.prefixes.iter());
 }
 
 #[cfg(test)]

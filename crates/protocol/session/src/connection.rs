@@ -256,25 +256,17 @@ fn hello(
 fn hello_reply(session: &Session, login: ServerContext<'_>, reply: &mut Reply<'_>) {
     let has_role = login.mode != Mode::Sentinel;
     reply.map(6 + usize::from(has_role) + usize::from(!login.zone.is_empty()));
-    reply.bulk(b"server");
-    reply.bulk(b"redis");
-    reply.bulk(b"version");
-    reply.bulk(login.version.as_bytes());
-    reply.bulk(b"proto");
-    reply.integer(if session.protocol == Protocol::Resp3 { 3 } else { 2 });
-    reply.bulk(b"id");
-    reply.integer(session.id as i64);
-    reply.bulk(b"mode");
-    reply.bulk(login.mode.name().as_bytes());
+    reply.field("server").bulk(b"redis");
+    reply.field("version").bulk(login.version.as_bytes());
+    reply.field("proto").integer(if session.protocol == Protocol::Resp3 { 3 } else { 2 });
+    reply.field("id").integer(session.id as i64);
+    reply.field("mode").bulk(login.mode.name().as_bytes());
     if has_role {
-        reply.bulk(b"role");
-        reply.bulk(login.role.as_bytes());
+        reply.field("role").bulk(login.role.as_bytes());
     }
-    reply.bulk(b"modules");
-    reply.array(0);
+    reply.field("modules").array(0);
     if !login.zone.is_empty() {
-        reply.bulk(b"availability_zone");
-        reply.bulk(login.zone.as_bytes());
+        reply.field("availability_zone").bulk(login.zone.as_bytes());
     }
 }
 

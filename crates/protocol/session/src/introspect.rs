@@ -119,8 +119,7 @@ fn list(words: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) {
     };
     let rows = built(mode).flat_map(|spec| std::iter::once(spec).chain(subcommands(spec, mode)));
     let names: Vec<String> = rows.filter(|spec| takes(spec)).map(name).collect();
-    reply.array(names.len());
-    names.iter().for_each(|name| reply.bulk(name.as_bytes()));
+    reply.bulks(names.iter());
 }
 
 fn list_infos(rows: impl Iterator<Item = &'static Command>, mode: Mode, reply: &mut Reply<'_>) {
@@ -145,8 +144,7 @@ fn info(row: &Command, mode: Mode, reply: &mut Reply<'_>) {
     let categories: Vec<_> = row.categories.names().collect();
     reply.set(categories.len());
     categories.iter().for_each(|name| reply.simple(&format!("@{name}")));
-    reply.array(row.tips.len());
-    row.tips.iter().for_each(|tip| reply.bulk(tip.as_bytes()));
+    reply.bulks(row.tips.iter());
     reply.array(row.keys.len());
     row.keys.iter().for_each(|spec| key_spec(spec, reply));
     list_infos(subcommands(row, mode), mode, reply);
@@ -187,17 +185,13 @@ fn key_spec(spec: &KeySpec, reply: &mut Reply<'_>) {
 /// Writes one step of a key specification: its type, an optional keyword and its numbers.
 fn typed(kind: &str, numbers: &[(&str, i16)], word: Option<(&str, &str)>, reply: &mut Reply<'_>) {
     reply.map(2);
-    reply.bulk(b"type");
-    reply.bulk(kind.as_bytes());
-    reply.bulk(b"spec");
-    reply.map(numbers.len() + usize::from(word.is_some()));
+    reply.field("type").bulk(kind.as_bytes());
+    reply.field("spec").map(numbers.len() + usize::from(word.is_some()));
     if let Some((name, word)) = word {
-        reply.bulk(name.as_bytes());
-        reply.bulk(word.as_bytes());
+        reply.field(name).bulk(word.as_bytes());
     }
     for (name, number) in numbers {
-        reply.bulk(name.as_bytes());
-        reply.integer(i64::from(*number));
+        reply.field(name).integer(i64::from(*number));
     }
 }
 
@@ -231,25 +225,21 @@ fn docs(spec: &Command, mode: Mode, reply: &mut Reply<'_>) {
     reply.bulk(spec.full_name().to_string().as_bytes());
     reply.map(fields);
     for (field, text) in texts {
-        reply.bulk(field.as_bytes());
-        reply.bulk(text.as_bytes());
+        reply.field(field).bulk(text.as_bytes());
     }
     if !marks.is_empty() {
-        reply.bulk(b"doc_flags");
-        reply.set(marks.len());
+        reply.field("doc_flags").set(marks.len());
         marks.iter().for_each(|mark| reply.simple(mark));
     }
     if let Some(since) = spec.deprecated {
-        reply.bulk(b"deprecated_since");
-        reply.bulk(since.as_bytes());
+        reply.field("deprecated_since").bulk(since.as_bytes());
     }
     if !arguments.is_empty() {
         reply.bulk(b"arguments");
         list_arguments(&arguments, reply);
     }
     if !subcommands.is_empty() {
-        reply.bulk(b"subcommands");
-        reply.map(subcommands.len());
+        reply.field("subcommands").map(subcommands.len());
         subcommands.iter().for_each(|spec| docs(spec, mode, reply));
     }
 }
@@ -262,21 +252,16 @@ fn list_arguments(arguments: &[Argument], reply: &mut Reply<'_>) {
         let texts = texts.into_iter().filter_map(|(field, text)| Some((field, (*text)?)));
         let lists = usize::from(!flags.is_empty()) + usize::from(!parts.is_empty());
         reply.map(2 + usize::from(keys.is_some()) + texts.clone().count() + lists);
-        reply.bulk(b"name");
-        reply.bulk(name.as_bytes());
-        reply.bulk(b"type");
-        reply.bulk(kind.as_bytes());
+        reply.field("name").bulk(name.as_bytes());
+        reply.field("type").bulk(kind.as_bytes());
         if let Some(keys) = keys {
-            reply.bulk(b"key_spec_index");
-            reply.integer(*keys);
+            reply.field("key_spec_index").integer(*keys);
         }
         for (field, text) in texts {
-            reply.bulk(field.as_bytes());
-            reply.bulk(text.as_bytes());
+            reply.field(field).bulk(text.as_bytes());
         }
         if !flags.is_empty() {
-            reply.bulk(b"flags");
-            reply.set(flags.len());
+            reply.field("flags").set(flags.len());
             flags.iter().for_each(|flag| reply.simple(flag));
         }
         if !parts.is_empty() {

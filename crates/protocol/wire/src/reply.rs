@@ -118,6 +118,19 @@ impl<'b> Reply<'b> {
         self.buf.extend_from_slice(CRLF);
     }
 
+    /// An array of bulk strings.
+    pub fn bulks(&mut self, values: impl ExactSizeIterator<Item = impl AsRef<[u8]>>) {
+        self.array(values.len());
+        values.for_each(|value| self.bulk(value.as_ref()));
+    }
+
+    /// The name of a pair in a map. The caller goes on to write its value.
+    #[inline]
+    pub fn field(&mut self, name: &str) -> &mut Self {
+        self.bulk(name.as_bytes());
+        self
+    }
+
     /// A bulk string holding a number.
     pub fn bulk_integer(&mut self, value: i64) {
         self.bulk(itoa::Buffer::new().format(value).as_bytes());

@@ -211,12 +211,10 @@ impl SlotJobs {
 impl JobRecord {
     fn describe(&self, reply: &mut Reply<'_>) {
         let text = |reply: &mut Reply<'_>, name: &str, value: &str| {
-            reply.bulk(name.as_bytes());
-            reply.bulk(value.as_bytes());
+            reply.field(name).bulk(value.as_bytes());
         };
         let number = |reply: &mut Reply<'_>, name: &str, value: u64| {
-            reply.bulk(name.as_bytes());
-            reply.integer(value as i64);
+            reply.field(name).integer(value as i64);
         };
         reply.map(12);
         text(reply, "name", self.job.name.as_str());

@@ -290,8 +290,7 @@ impl Statistics {
         for (spec, stats) in rows {
             reply.bulk(spec.full_name().to_string().as_bytes());
             reply.map(2);
-            reply.bulk(b"calls");
-            reply.integer(stats.calls as i64);
+            reply.field("calls").integer(stats.calls as i64);
             reply.bulk(b"histogram_usec");
             let histogram = self.histogram(stats);
             reply.map(histogram.len());

@@ -83,8 +83,7 @@ impl AclState {
                 }
             }
             (CommandId::AclUsers, _) => {
-                reply.array(acl.users.len());
-                acl.users.keys().for_each(|name| reply.bulk(name));
+                reply.bulks(acl.users.keys());
             }
             (CommandId::AclWhoami, _) => reply.bulk(session.user.name()),
             (CommandId::AclCat, []) => {
@@ -166,15 +165,12 @@ fn write_user(user: &User, reply: &mut Reply<'_>) {
     // Redis has no such field, so it appears only if one of Valkey's database rules is in use.
     let with_databases = user.selectors.iter().any(|selector| selector.databases.is_some());
     reply.map(6 + usize::from(with_databases));
-    reply.bulk(b"flags");
-    reply.set(flags.len());
+    reply.field("flags").set(flags.len());
     flags.iter().for_each(|flag| reply.bulk(flag.as_bytes()));
-    reply.bulk(b"passwords");
-    reply.array(user.passwords.len());
+    reply.field("passwords").array(user.passwords.len());
     user.passwords.iter().for_each(|hash| reply.bulk(hex(hash).as_bytes()));
     write_selector(&user.selectors[0], with_databases, reply);
-    reply.bulk(b"selectors");
-    reply.array(user.selectors.len() - 1);
+    reply.field("selectors").array(user.selectors.len() - 1);
     for selector in &user.selectors[1..] {
         reply.map(3 + usize::from(with_databases));
         write_selector(selector, with_databases, reply);
@@ -187,13 +183,11 @@ fn write_selector(selector: &Selector, with_databases: bool, reply: &mut Reply<'
         ("keys", &selector.key_rules()),
         ("channels", &selector.channel_rules()),
     ] {
-        reply.bulk(name.as_bytes());
-        reply.bulk(&rules.join(&b' '));
+        reply.field(name).bulk(&rules.join(&b' '));
     }
     if with_databases {
         let rule = selector.databases.as_ref().map(|allowed| allowed.rule().unwrap_or_default());
-        reply.bulk(b"databases");
-        reply.bulk(rule.as_deref().unwrap_or(b"alldbs"));
+        reply.field("databases").bulk(rule.as_deref().unwrap_or(b"alldbs"));
     }
 }
 

@@ -155,28 +155,24 @@ impl Log {
             let reason = ["auth", "database", "command", "key", "channel"][*reason as usize];
             let context = ["toplevel", "multi", "lua"][*context as usize];
             reply.map(10);
-            reply.bulk(b"count");
-            reply.integer(entry.count as i64);
+            reply.field("count").integer(entry.count as i64);
             for (name, text) in [
                 ("reason", reason.as_bytes()),
                 ("context", context.as_bytes()),
                 ("object", object),
                 ("username", user),
             ] {
-                reply.bulk(name.as_bytes());
-                reply.bulk(text);
+                reply.field(name).bulk(text);
             }
             reply.bulk(b"age-seconds");
             reply.double((now.wall.0 / 1000).saturating_sub(entry.updated_ms) as f64 / 1000.0);
-            reply.bulk(b"client-info");
-            reply.bulk(&entry.client);
+            reply.field("client-info").bulk(&entry.client);
             for (name, number) in [
                 ("entry-id", entry.id),
                 ("timestamp-created", entry.created_ms),
                 ("timestamp-last-updated", entry.updated_ms),
             ] {
-                reply.bulk(name.as_bytes());
-                reply.integer(number as i64);
+                reply.field(name).integer(number as i64);
             }
         }
     }

@@ -55,10 +55,8 @@ impl Entry {
 
     pub(super) fn reply(&self, reply: &mut Reply<'_>) {
         reply.map(2 + self.fields.len());
-        reply.bulk(b"time");
-        reply.integer(self.time_ms);
-        reply.bulk(b"event");
-        reply.bulk(self.event.as_bytes());
+        reply.field("time").integer(self.time_ms);
+        reply.field("event").bulk(self.event.as_bytes());
         for (name, value) in &self.fields {
             reply.bulk(name.as_bytes());
             match parse_i64(value).filter(|_| INTEGER_FIELDS.contains(&name.as_str())) {

@@ -255,8 +255,7 @@ fn replicas(topology: &Topology, id: &[u8], tls: bool, reply: &mut Reply<'_>) {
         .replicas(node.id)
         .map(|replica| topology_replies::line(topology, replica, tls))
         .collect();
-    reply.array(lines.len());
-    lines.iter().for_each(|line| reply.bulk(line.as_bytes()));
+    reply.bulks(lines.iter());
 }
 
 /// CLUSTER INFO. `unleased`: this node rejects writes because it has no lease.

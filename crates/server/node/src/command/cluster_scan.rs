@@ -59,8 +59,7 @@ impl Node {
         };
         reply.array(2);
         reply.bulk(cursor.as_bytes());
-        reply.array(keys.len());
-        keys.iter().for_each(|key| reply.bulk(key));
+        reply.bulks(keys.iter());
     }
 
     /// Collects the next keys. Returns the next cursor, or `None` at the end.

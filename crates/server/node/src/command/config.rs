@@ -328,8 +328,7 @@ pub(super) fn get(config: &Config, patterns: &[&[u8]], reply: &mut Reply<'_>) {
     }
     reply.map(found.len());
     for (name, directive) in found {
-        reply.bulk(name.as_bytes());
-        reply.bulk(&config.value(directive));
+        reply.field(name).bulk(&config.value(directive));
     }
 }
 

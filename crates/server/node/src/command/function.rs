@@ -137,25 +137,19 @@ impl Node {
             None => reply.null(),
             Some(run) => {
                 reply.map(3);
-                reply.bulk(b"name");
-                reply.bulk(run.callee.name.as_bytes());
+                reply.field("name").bulk(run.callee.name.as_bytes());
                 reply.bulk(b"command");
                 let (_, args, _) = run.request.get(0);
-                reply.array(args.len());
-                args.iter().for_each(|arg| reply.bulk(arg));
+                reply.bulks(args.iter());
                 reply.bulk(b"duration_ms");
                 reply.integer((now.mono.since(run.began.mono).0 / 1_000_000) as i64);
             }
         }
-        reply.bulk(b"engines");
-        reply.map(1);
-        reply.bulk(b"LUA");
-        reply.map(2);
+        reply.field("engines").map(1);
+        reply.field("LUA").map(2);
         let counts = self.scripting.function_sizes();
-        reply.bulk(b"libraries_count");
-        reply.integer(counts.libraries as i64);
-        reply.bulk(b"functions_count");
-        reply.integer(counts.functions as i64);
+        reply.field("libraries_count").integer(counts.libraries as i64);
+        reply.field("functions_count").integer(counts.functions as i64);
     }
 
     /// FUNCTION LIST.
@@ -171,16 +165,12 @@ impl Node {
         reply.array(shown.len());
         for (name, text, functions) in shown {
             reply.map(if with_code { 4 } else { 3 });
-            reply.bulk(b"library_name");
-            reply.bulk(name);
-            reply.bulk(b"engine");
-            reply.bulk(b"LUA");
-            reply.bulk(b"functions");
-            reply.array(functions.len());
+            reply.field("library_name").bulk(name);
+            reply.field("engine").bulk(b"LUA");
+            reply.field("functions").array(functions.len());
             functions.iter().for_each(|function| show(function, reply));
             if with_code {
-                reply.bulk(b"library_code");
-                reply.bulk(text);
+                reply.field("library_code").bulk(text);
             }
         }
     }
@@ -188,15 +178,13 @@ impl Node {
 
 fn show(function: &Function, reply: &mut Reply<'_>) {
     reply.map(3);
-    reply.bulk(b"name");
-    reply.bulk(function.name.as_bytes());
+    reply.field("name").bulk(function.name.as_bytes());
     reply.bulk(b"description");
     match &function.description {
         Some(text) => reply.bulk(text),
         None => reply.null(),
     }
-    reply.bulk(b"flags");
-    reply.set(function.flags.names().count());
+    reply.field("flags").set(function.flags.names().count());
     function.flags.names().for_each(|name| reply.simple(name));
 }
 

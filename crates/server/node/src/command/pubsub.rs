@@ -106,8 +106,7 @@ impl Node {
             (_, [] | [_]) => {
                 let names: Vec<&[u8]> =
                     self.subscriptions.names(topic, words.first().copied()).collect();
-                reply.array(names.len());
-                names.iter().for_each(|name| reply.bulk(name));
+                reply.bulks(names.iter());
             }
             _ => {
                 let name = wire::command::get(id).name;

@@ -32,8 +32,7 @@ impl Node {
             reply.integer(i64::from(slot));
             reply.map(metrics.len());
             for (name, metric) in &metrics {
-                reply.bulk(name.as_bytes());
-                reply.integer(self.slot_metric(slot, *metric));
+                reply.field(name).integer(self.slot_metric(slot, *metric));
             }
         }
     }

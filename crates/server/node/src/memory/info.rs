@@ -205,8 +205,7 @@ impl MemoryStats {
         number(reply, "keys.bytes-per-key", grown.checked_div(keys as u64).unwrap_or(0));
         number(reply, "dataset.bytes", dataset);
         let fraction = |reply: &mut Reply<'_>, name: &str, value: f64| {
-            reply.bulk(name.as_bytes());
-            reply.double(value);
+            reply.field(name).double(value);
         };
         fraction(reply, "dataset.percentage", share(dataset.min(grown), grown));
         fraction(reply, "peak.percentage", share(self.used, self.peak));
@@ -232,8 +231,7 @@ impl MemoryStats {
 }
 
 fn number(reply: &mut Reply<'_>, name: &str, value: u64) {
-    reply.bulk(name.as_bytes());
-    reply.integer(value as i64);
+    reply.field(name).integer(value as i64);
 }
 
 /// Writes the overhead of a database's tables, and returns its sum.

@@ -119,8 +119,7 @@ impl Log {
             for number in [entry.id, entry.seconds, entry.value] {
                 reply.integer(number as i64);
             }
-            reply.array(entry.args.len());
-            entry.args.iter().for_each(|arg| reply.bulk(arg));
+            reply.bulks(entry.args.iter());
             reply.bulk(entry.peer.as_bytes());
             reply.bulk(entry.name.as_bytes());
         }

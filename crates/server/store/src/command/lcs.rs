@@ -75,8 +75,7 @@ fn lcs(cx: &mut Context<'_>, request: &Request<'_>) {
     let matches: Vec<_> =
         matches.into_iter().filter(|(of_a, _)| of_a.len() >= options.least).collect();
     cx.reply.map(2);
-    cx.reply.bulk(b"matches");
-    cx.reply.array(matches.len());
+    cx.reply.field("matches").array(matches.len());
     for (of_a, of_b) in matches {
         cx.reply.array(if options.with_len { 3 } else { 2 });
         for range in [&of_a, &of_b] {
@@ -88,8 +87,7 @@ fn lcs(cx: &mut Context<'_>, request: &Request<'_>) {
             cx.reply.integer(of_a.len() as i64);
         }
     }
-    cx.reply.bulk(b"len");
-    cx.reply.integer(common.len() as i64);
+    cx.reply.field("len").integer(common.len() as i64);
 }
 
 /// Where a run of the subsequence stands in both strings.
