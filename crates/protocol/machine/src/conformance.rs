@@ -37,13 +37,13 @@ pub trait Rig {
 /// After this long a machine of the suite gives up and exits.
 pub const TIME_LIMIT: crate::Span = crate::Span::secs(20);
 
-type Make = fn(&[IpAddr]) -> Vec<Box<dyn Machine + Send>>;
+type Machines = Vec<Box<dyn Machine + Send>>;
 
 /// A case of the suite.
 pub struct Case {
     /// What it shows.
     pub name: &'static str,
-    make: Make,
+    make: fn(&[IpAddr]) -> Machines,
 }
 
 /// All cases.

@@ -1,11 +1,10 @@
 //! Input: order, keeping, bodies, pauses.
 
+use super::Machines;
 use super::probe::{Cx, LASTS, client, matches, say, send, server, word};
 use crate::{Action, ConnId, Event, Machine, Out, Span, TURN_INPUT};
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 use core::net::IpAddr;
-
-type Machines = Vec<Box<dyn Machine + Send>>;
 
 /// A client that sends the first `len` bytes of the stream and passes when its end is closed.
 fn sender(len: usize) -> Box<dyn Machine + Send> {

@@ -1,11 +1,10 @@
 //! Ends of connections, refusals, deadlines, messages.
 
+use super::Machines;
 use super::probe::{Cx, Note, client, listen, matches, probe, say, send, server, word};
 use crate::{Action, Address, CloseReason, Event, Machine, NetError, Out, Span, TURN_CONNS, Token};
 use alloc::{boxed::Box, vec::Vec};
 use core::net::IpAddr;
-
-type Machines = Vec<Box<dyn Machine + Send>>;
 
 /// A server that lets `len` bytes and the end pile up before it reads.
 fn late_reader(ip: IpAddr, len: usize, greet: bool) -> Box<dyn Machine + Send> {

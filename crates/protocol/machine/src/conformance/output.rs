@@ -1,11 +1,10 @@
 //! Output: order among connections, gates, drained queues.
 
+use super::Machines;
 use super::probe::{Cx, client, say, server, word};
 use crate::{Event, FileOp, Machine, Out, OutputBarrier, Span};
 use alloc::{boxed::Box, vec::Vec};
 use core::net::IpAddr;
-
-type Machines = Vec<Box<dyn Machine + Send>>;
 
 /// The server greets both connections, and then answers each request on both. The one that carries
 /// the requests is the unmarked one.

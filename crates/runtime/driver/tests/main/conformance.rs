@@ -4,8 +4,6 @@ use driver::{Driver, Mailboxes, Options, TlsContext};
 use machine::conformance::{CASES, Outcome, OverTls, Rig, run};
 use machine::{Address, Machine};
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
@@ -36,7 +34,7 @@ fn run_one(
     post: Mailboxes,
     (tls, io_threads): (TlsContext, usize),
 ) -> Outcome {
-    let directory = Directory::new();
+    let directory = tempfile::tempdir().expect("a directory");
     let log = Arc::new(Mutex::new(Vec::new()));
     let sink = log.clone();
     let options = Options {
@@ -45,33 +43,12 @@ fn run_one(
         address,
         tls,
         io_threads,
-        dir: Some(directory.0.clone()),
+        dir: Some(directory.path().into()),
         ..Options::default()
     };
     let status = Driver::new(machine, options).and_then(|mut driver| driver.run());
     let log = log.lock().expect("no writer panics").clone();
     Outcome { status: status.ok(), log }
-}
-
-/// A temporary directory that is removed on drop.
-struct Directory(PathBuf);
-
-impl Directory {
-    fn new() -> Self {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("holdfast-shell-{}-{number}", std::process::id());
-        let path = std::env::temp_dir().join(name);
-        std::fs::create_dir(&path).expect("a new directory");
-        Directory(path)
-    }
-}
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        // Leftovers in the system's temporary directory are harmless.
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
 }
 
 #[test]

@@ -1,43 +1,27 @@
 //! Connecting to the first of several addresses that accepts.
 
+use crate::Script;
 use driver::{Driver, Options};
-use machine::{Action, Event, Instant, Machine, NetError, Now, Out, Peer, Span, Token};
+use machine::{Action, Event, NetError, Out, Peer, Token};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::channel;
 
-struct Caller {
-    to: Vec<SocketAddr>,
-    outcome: Sender<Result<SocketAddr, NetError>>,
-    deadline: Option<Instant>,
-}
-
-impl Machine for Caller {
-    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
+fn connect(to: &[SocketAddr]) -> Vec<Result<SocketAddr, NetError>> {
+    let (to, (outcomes, received)) = (to.to_vec(), channel());
+    let caller = move |event: Event<'_>, out: &mut Out| {
         let outcome = match event {
             Event::Started => {
-                self.deadline = Some(now.mono + Span::secs(60));
-                let to = self.to.clone();
-                return out.act(Action::ConnectAny { token: Token(1), to, from: None });
+                return out.act(Action::ConnectAny { token: Token(1), to: to.clone(), from: None });
             }
             Event::Connected { peer: Peer::Tcp { remote, .. }, .. } => Ok(*remote),
             Event::ConnectFailed { why, .. } => Err(why),
-            Event::Wake => Err(NetError::TimedOut),
             _ => return,
         };
-        self.outcome.send(outcome).expect("the test waits");
+        outcomes.send(outcome).expect("the test waits");
         out.act(Action::Exit { status: 0 });
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        self.deadline
-    }
-}
-
-fn connect(to: &[SocketAddr]) -> Vec<Result<SocketAddr, NetError>> {
-    let (outcome, outcomes) = channel();
-    let caller = Caller { to: to.into(), outcome, deadline: None };
-    Driver::new(caller, Options::default()).expect("a driver").run().expect("a run");
-    outcomes.try_iter().collect()
+    };
+    Driver::new(Script(caller, None), Options::default()).expect("a driver").run().expect("a run");
+    received.try_iter().collect()
 }
 
 #[test]

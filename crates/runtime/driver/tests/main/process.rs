@@ -1,46 +1,34 @@
 //! Signals, process metrics and resource limits of a real process.
 
+use crate::Script;
 use driver::{Allocator, Driver, Options};
-use machine::{Action, Event, Instant, Machine, Now, Out, Signal, Span};
+use machine::{Action, Event, Out, Signal};
 
 /// Sends SIGTERM to its own process after two metrics reports, and exits when it arrives.
-#[derive(Default)]
-struct Patient {
-    vitals: u32,
-    give_up: Option<Instant>,
-}
-
-impl Machine for Patient {
-    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        match event {
-            Event::Started => self.give_up = Some(now.mono + Span::secs(20)),
-            Event::ProcessMetrics(vitals) => {
-                assert_eq!(vitals.pid, std::process::id());
-                assert!(vitals.memory_resident > 100_000);
-                assert!(vitals.capacity.host > vitals.memory_resident);
-                assert!(vitals.os.starts_with("Linux ") || !cfg!(target_os = "linux"));
-                let memory = [vitals.memory_allocated, vitals.memory_active, vitals.memory_kept];
-                assert_eq!(memory, [7, 8, 9]);
-                assert_eq!(out.memory(), Some(7));
-                self.vitals += 1;
-                // The second report comes from the periodic timer.
-                if self.vitals == 2 {
-                    let own = rustix::process::getpid();
-                    rustix::process::kill_process(own, rustix::process::Signal::TERM)
-                        .expect("a signal to ourselves");
-                }
+fn terminates_itself() -> impl FnMut(Event<'_>, &mut Out) {
+    let mut reports = 0;
+    move |event, out| match event {
+        Event::ProcessMetrics(vitals) => {
+            assert_eq!(vitals.pid, std::process::id());
+            assert!(vitals.memory_resident > 100_000);
+            assert!(vitals.capacity.host > vitals.memory_resident);
+            assert!(vitals.os.starts_with("Linux ") || !cfg!(target_os = "linux"));
+            let memory = [vitals.memory_allocated, vitals.memory_active, vitals.memory_kept];
+            assert_eq!(memory, [7, 8, 9]);
+            assert_eq!(out.memory(), Some(7));
+            reports += 1;
+            // The second report comes from the periodic timer.
+            if reports == 2 {
+                let own = rustix::process::getpid();
+                rustix::process::kill_process(own, rustix::process::Signal::TERM)
+                    .expect("a signal to ourselves");
             }
-            Event::Signal(signal) => {
-                assert_eq!(signal, Signal::Terminate);
-                out.act(Action::Exit { status: 3 });
-            }
-            Event::Wake => out.act(Action::Exit { status: 1 }),
-            _ => {}
         }
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        self.give_up
+        Event::Signal(signal) => {
+            assert_eq!(signal, Signal::Terminate);
+            out.act(Action::Exit { status: 3 });
+        }
+        _ => {}
     }
 }
 
@@ -50,7 +38,7 @@ fn process_metrics_arrive_every_second_and_signals_are_delivered() {
     let allocator =
         Allocator { report: || [7, 8, 9], allocated: || 7, purge: || {}, set_thread_cache: |_| {} };
     let options = Options { signals: true, memory: Some(allocator), ..Options::default() };
-    let mut driver = Driver::new(Patient::default(), options).expect("a driver");
+    let mut driver = Driver::new(Script(terminates_itself(), None), options).expect("a driver");
     assert_eq!(driver.run().expect("a run"), 3);
 }
 

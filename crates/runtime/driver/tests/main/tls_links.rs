@@ -1,10 +1,8 @@
 //! What TLS adds to the contract: certificates, reloads and failed handshakes.
 
+use crate::Script;
 use driver::{Driver, Options};
-use machine::{
-    Action, ConnId, Event, Instant, ListenOn, Machine, NetError, Now, Out, Span, TlsLoaded,
-    TlsSettings, Token,
-};
+use machine::{Action, ConnId, Event, ListenOn, NetError, Out, TlsLoaded, TlsSettings, Token};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
@@ -21,22 +19,6 @@ pub(crate) fn settings(dir: &Path, name: &str) -> TlsSettings {
     let mut settings = TlsSettings { ca_cert_file, ..TlsSettings::default() };
     (settings.server.cert_file, settings.server.key_file) = (own.clone(), own);
     settings
-}
-
-struct Script<F>(F, Option<Instant>);
-
-impl<F: FnMut(Event<'_>, &mut Out)> Machine for Script<F> {
-    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        self.1.get_or_insert(now.mono + Span::secs(60));
-        match event {
-            Event::Wake => out.act(Action::Exit { status: 1 }),
-            event => (self.0)(event, out),
-        }
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        self.1
-    }
 }
 
 /// Runs a driver on a thread and returns its log.
