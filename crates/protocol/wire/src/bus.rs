@@ -331,13 +331,6 @@ pub enum BusError {
     Text,
 }
 
-impl BusError {
-    /// Returns whether framing is lost, so that the connection must be closed.
-    pub fn is_fatal(self) -> bool {
-        matches!(self, BusError::Signature | BusError::Length(_))
-    }
-}
-
 impl fmt::Display for BusError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -82,7 +82,7 @@ fn lengths_are_validated_before_use() {
     bytes[at::KIND + 1] = 0;
     bytes[at::COUNT] = 0xff;
     let wrong = decode(&bytes).expect_err("a count without entries");
-    assert!(matches!(wrong, BusError::Mismatch { kind: 0, .. }) && !wrong.is_fatal());
+    assert!(matches!(wrong, BusError::Mismatch { kind: 0, .. }));
 }
 
 /// The sender would be taken for dead.

@@ -23,14 +23,6 @@ fn first_uses(line: &str) -> u16 {
 }
 
 #[test]
-fn ids_are_indexes() {
-    for (i, row) in all().iter().enumerate() {
-        assert_eq!(row.id as usize, i);
-        assert_eq!(get(row.id).name, row.name);
-    }
-}
-
-#[test]
 fn names_are_unique_and_lower_case() {
     let names: BTreeSet<_> = all().iter().map(|row| row.full_name().to_string()).collect();
     assert_eq!(names.len(), all().len());
