@@ -31,20 +31,6 @@ fn a_meet_that_is_lost_with_its_link_is_repeated() {
     rig.wait("the handshake", BOUND, |rig| known(rig, 0) == 2 && known(rig, 1) == 2);
 }
 
-#[test]
-fn a_killed_primary_is_replaced_in_time() {
-    for seed in 0..4 {
-        let mut rig = Rig::formed(seed);
-        rig.kill(0);
-        let took = rig.wait("takeover", BOUND, |rig| rig.writer(0) == Some(3));
-        eprintln!("seed {seed}: killed, writable after {took} ms");
-        assert_eq!(rig.logged(3, "Failover election won: I'm the new master."), 1);
-        rig.wait("the cluster settles", Span::secs(5), Rig::is_settled);
-        rig.restart(0);
-        rig.wait("rejoin", Span::secs(10), |rig| rig.is_replica(0));
-    }
-}
-
 /// The kernel closes its connections and refuses new ones, so no node waits for the node timeout.
 #[test]
 fn a_killed_primary_is_replaced_within_half_a_second() {
@@ -54,6 +40,10 @@ fn a_killed_primary_is_replaced_within_half_a_second() {
         rig.wait("takeover", Span::millis(500), |rig| rig.writer(0) == Some(3));
         assert_eq!(rig.logged(1, "is gone"), 1);
         assert_eq!(rig.logged(4, "Cluster state changed: fail"), 0);
+        assert_eq!(rig.logged(3, "Failover election won: I'm the new master."), 1);
+        rig.wait("the cluster settles", Span::secs(5), Rig::is_settled);
+        rig.restart(0);
+        rig.wait("rejoin", Span::secs(10), |rig| rig.is_replica(0));
     }
 }
 
