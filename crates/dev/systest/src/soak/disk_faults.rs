@@ -145,15 +145,9 @@ fn turn_read_only(rng: &mut Rng) -> Result<()> {
     fixture.disk.repair()?;
     fixture.disk.remount("ro")?;
     fixture.server.respawn()?;
-    ensure!(
-        !fixture.server.process.try_wait()?.success(),
-        "it must not start where it may not write"
-    );
-    ensure!(
-        fixture.server.process.log_tail().contains("Read-only file system"),
-        "{}",
-        fixture.server.process.log_tail()
-    );
+    let (status, log) = (fixture.server.process.try_wait()?, fixture.server.process.log_tail());
+    ensure!(!status.success(), "it must not start where it may not write");
+    ensure!(log.contains("Read-only file system"), "{log}");
     fixture.disk.remount("rw")?;
     fixture.server.try_restart()?;
     settle_all(&mut ledgers, at)?;

@@ -45,7 +45,7 @@ fn run(options: &Options, sync: FullSync, rows: Vec<Row>) -> Result<()> {
     println!("{:<width$}  back within  at most  lost  no ack  errors  writes", "row");
     let mut faults = Vec::new();
     for row in &wanted {
-        let played = row.play(sync);
+        let played = (row.run)(sync);
         match &played {
             Ok(metrics) => println!("{:<width$}  {}", row.name(), cells(metrics, row.within)),
             Err(_) => println!("{:<width$}  failed", row.name()),

@@ -18,8 +18,7 @@ fn syncs(sandbox: &Sandbox) -> Result<[String; 2]> {
 pub(super) fn cuts(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve(PRIMARY, &["--repl-backlog-size", "1mb"])?;
     let wire = Relay::to(PRIMARY)?;
-    sandbox.serve(REPLICA, &["--slaveof", "127.0.0.1", &wire.port.to_string()])?;
-    linked(sandbox, REPLICA)?;
+    sandbox.serve_replica(REPLICA, wire.port, &[])?;
     wire.cut();
     sandbox.query(PRIMARY, "set few 1")?;
     std::thread::sleep(Duration::from_secs(1));
@@ -75,9 +74,7 @@ pub(super) fn gates(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve(PRIMARY, &["--min-slaves-to-write", "2", "--min-slaves-max-lag", "8"])?;
     let mut said = vec![sandbox.query(PRIMARY, "set key 1")?];
     for port in [REPLICA, 6381] {
-        let follow = ["--slaveof", "127.0.0.1", "6379", "--slave-serve-stale-data", "no"];
-        sandbox.serve(port, &follow)?;
-        linked(sandbox, port)?;
+        sandbox.serve_replica(port, PRIMARY, &["--slave-serve-stale-data", "no"])?;
     }
     until("two are good", || Ok(sandbox.field(PRIMARY, "min_slaves_good_slaves")? == "2"))?;
     said.push(sandbox.query(PRIMARY, "set key 1")?);
@@ -114,8 +111,7 @@ pub(super) fn beats(sandbox: &mut Sandbox) -> Result<()> {
     let both: Vec<&str> = both.split(' ').chain(["--save", ""]).collect();
     sandbox.serve(PRIMARY, &both)?;
     sandbox.query(PRIMARY, &format!("debug populate {KEYS}"))?;
-    sandbox.serve(REPLICA, &[&both[..], &["--slaveof", "127.0.0.1", "6379"]].concat())?;
-    linked(sandbox, REPLICA)?;
+    sandbox.serve_replica(REPLICA, PRIMARY, &both)?;
     for port in [REPLICA, PRIMARY] {
         for _ in 0..2 {
             sandbox.sh(&format!("redis-cli -p {port} keys '*' > /dev/null"))?;

@@ -18,8 +18,7 @@ pub(super) fn ways(sandbox: &mut Sandbox) -> Result<()> {
     linked(sandbox, 6380)?;
     said.push(sandbox.query(6380, "get key")?);
     said.push(sandbox.query(6380, "slaveof 127.0.0.1 6379")?);
-    sandbox.serve(6381, &["--slaveof", "127.0.0.1", "6379"])?;
-    linked(sandbox, 6381)?;
+    sandbox.serve_replica(6381, PRIMARY, &[])?;
     std::fs::write(sandbox.path("slave.conf"), "slaveof 127.0.0.1 6379\n")?;
     let file = sandbox.path("slave.conf").display().to_string();
     sandbox.serve_with(sandbox.side, 6382, Some(&file), &[])?;
@@ -56,8 +55,7 @@ pub(super) fn ways(sandbox: &mut Sandbox) -> Result<()> {
 
 pub(super) fn info(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve(PRIMARY, &[])?;
-    sandbox.serve(6380, &["--slaveof", "127.0.0.1", "6379"])?;
-    linked(sandbox, 6380)?;
+    sandbox.serve_replica(6380, PRIMARY, &[])?;
     until("it is online", || Ok(sandbox.field(PRIMARY, "slave0")?.contains("state=online")))?;
     let end = Instant::now() + Duration::from_secs(3);
     while Instant::now() < end {
@@ -126,10 +124,8 @@ fn heartbeats() -> Result<f64> {
 pub(super) fn tree(sandbox: &mut Sandbox) -> Result<()> {
     let (middle, leaf) = (6380, 6381);
     sandbox.serve(PRIMARY, &[])?;
-    sandbox.serve(middle, &["--slaveof", "127.0.0.1", "6379"])?;
-    linked(sandbox, middle)?;
-    sandbox.serve(leaf, &["--slaveof", "127.0.0.1", "6380"])?;
-    linked(sandbox, leaf)?;
+    sandbox.serve_replica(middle, PRIMARY, &[])?;
+    sandbox.serve_replica(leaf, middle, &[])?;
     for n in 0..100 {
         sandbox.query(PRIMARY, &format!("set key:{n} {n}"))?;
     }
@@ -151,8 +147,7 @@ pub(super) fn by_hand(sandbox: &mut Sandbox) -> Result<()> {
     let (first, second) = (6380, 6381);
     sandbox.serve(PRIMARY, &[])?;
     for port in [first, second] {
-        sandbox.serve(port, &["--slaveof", "127.0.0.1", "6379"])?;
-        linked(sandbox, port)?;
+        sandbox.serve_replica(port, PRIMARY, &[])?;
     }
     sandbox.query(PRIMARY, "set before 1")?;
     level(sandbox, &[PRIMARY, first, second])?;

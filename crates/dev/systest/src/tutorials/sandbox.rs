@@ -1,6 +1,7 @@
 //! The environment of a tutorial: a directory, the programs under their Redis names, and servers
 //! on the tutorial's ports.
 
+use super::view::linked;
 use anyhow::{Context, Result, ensure};
 use std::ffi::OsString;
 use std::fs;
@@ -261,6 +262,12 @@ impl Sandbox {
     pub(crate) fn serve_node(&mut self, port: u16, more: &[&str]) -> Result<()> {
         let directives = ["--cluster-enabled", "yes", "--cluster-node-timeout", "5000"];
         self.serve(port, &[&directives[..], more].concat())
+    }
+
+    /// Starts a replica of the server at `primary`, and waits until it has that server's data.
+    pub(crate) fn serve_replica(&mut self, port: u16, primary: u16, more: &[&str]) -> Result<()> {
+        self.serve(port, &[&["--slaveof", "127.0.0.1", &primary.to_string()], more].concat())?;
+        linked(self, port)
     }
 
     /// Creates a six-node cluster without prompts.

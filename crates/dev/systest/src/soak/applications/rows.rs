@@ -79,8 +79,7 @@ pub(super) struct Application {
     pub(super) clusters: bool,
 }
 
-/// One that also works on a cluster.
-const fn anywhere(
+const fn application(
     name: &'static str,
     command: &'static [&'static str],
     metrics: &'static [&'static str],
@@ -88,39 +87,36 @@ const fn anywhere(
     Application { name, command, metrics, clusters: true }
 }
 
-/// One that works on a single server only.
-const fn single(
-    name: &'static str,
-    command: &'static [&'static str],
-    metrics: &'static [&'static str],
-) -> Application {
-    Application { name, command, metrics, clusters: false }
+impl Application {
+    const fn standalone_only(self) -> Self {
+        Application { clusters: false, ..self }
+    }
 }
 
 pub(super) static ALL: [Application; 25] = [
-    anywhere("socket.io", &["rooms.js", "plain"], MESSAGES),
-    anywhere("socket.io, sharded", &["rooms.js", "sharded"], MESSAGES),
-    anywhere("socket.io, streams", &["rooms.js", "streams"], MESSAGES),
-    anywhere("ioredis subscribers", &["subscribers.js"], MESSAGES),
-    anywhere("redis-py subscribers", &["subscribers.py"], MESSAGES),
-    single("Django Channels", &["chat.py"], MESSAGES),
-    anywhere("node-redis cache", &["cached_reads.js"], CACHE),
-    anywhere("redlock", &["locks.js"], LOCKS),
-    anywhere("redis-py locks", &["locks.py", "redis-py"], LOCKS),
-    anywhere("redlock-py", &["locks.py", "redlock-py"], LOCKS),
-    anywhere("pottery locks", &["locks.py", "pottery"], LOCKS),
-    anywhere("python-redis-lock", &["locks.py", "python-redis-lock"], LOCKS),
-    anywhere("rate-limiter-flexible", &["limits.js", "flexible"], LIMITS),
-    anywhere("rate-limit-redis", &["limits.js", "express"], LIMITS),
-    anywhere("Flask-Limiter", &["visitors.py"], LIMITS),
-    anywhere("Bull", &["jobs.js", "bull"], JOBS),
-    anywhere("BullMQ", &["jobs.js", "bullmq"], JOBS),
-    single("Bee-Queue", &["jobs.js", "bee"], JOBS),
-    single("Celery", &["tasks.py", "celery"], JOBS),
-    single("Huey", &["tasks.py", "huey"], JOBS),
-    single("Dramatiq", &["tasks.py", "dramatiq"], JOBS),
-    single("RQ", &["tasks.py", "rq"], JOBS),
-    single("Sidekiq", &["jobs.rb"], JOBS),
-    single("django-redis", &["site_cache.py"], COUNTS),
-    single("PHP sessions", &["php_sessions.py"], COUNTS),
+    application("socket.io", &["rooms.js", "plain"], MESSAGES),
+    application("socket.io, sharded", &["rooms.js", "sharded"], MESSAGES),
+    application("socket.io, streams", &["rooms.js", "streams"], MESSAGES),
+    application("ioredis subscribers", &["subscribers.js"], MESSAGES),
+    application("redis-py subscribers", &["subscribers.py"], MESSAGES),
+    application("Django Channels", &["chat.py"], MESSAGES).standalone_only(),
+    application("node-redis cache", &["cached_reads.js"], CACHE),
+    application("redlock", &["locks.js"], LOCKS),
+    application("redis-py locks", &["locks.py", "redis-py"], LOCKS),
+    application("redlock-py", &["locks.py", "redlock-py"], LOCKS),
+    application("pottery locks", &["locks.py", "pottery"], LOCKS),
+    application("python-redis-lock", &["locks.py", "python-redis-lock"], LOCKS),
+    application("rate-limiter-flexible", &["limits.js", "flexible"], LIMITS),
+    application("rate-limit-redis", &["limits.js", "express"], LIMITS),
+    application("Flask-Limiter", &["visitors.py"], LIMITS),
+    application("Bull", &["jobs.js", "bull"], JOBS),
+    application("BullMQ", &["jobs.js", "bullmq"], JOBS),
+    application("Bee-Queue", &["jobs.js", "bee"], JOBS).standalone_only(),
+    application("Celery", &["tasks.py", "celery"], JOBS).standalone_only(),
+    application("Huey", &["tasks.py", "huey"], JOBS).standalone_only(),
+    application("Dramatiq", &["tasks.py", "dramatiq"], JOBS).standalone_only(),
+    application("RQ", &["tasks.py", "rq"], JOBS).standalone_only(),
+    application("Sidekiq", &["jobs.rb"], JOBS).standalone_only(),
+    application("django-redis", &["site_cache.py"], COUNTS).standalone_only(),
+    application("PHP sessions", &["php_sessions.py"], COUNTS).standalone_only(),
 ];

@@ -90,13 +90,13 @@ fn holder(deployment: &Deployment) -> Option<Host> {
 
 /// Waits until another host answers at the address, and `old` has removed it, even if partitioned.
 fn moved(deployment: &Deployment, old: Host) -> Result<()> {
-    try_until("another host answers at the address", || {
+    try_wait_until("another host answers at the address", || {
         let answers = deployment.lan.inside(Host::D, || {
             let mut connection = connect(&format!("{ADDRESS}:{SERVER}"))?;
             Ok(connection.info("role")? == "master" && connection.ask("SET moved 1")? == "OK")
         });
         let has_moved = holder(deployment).is_some_and(|host| host != old);
-        Ok((answers.unwrap_or(false) && has_moved).then_some(()))
+        Ok(answers.unwrap_or(false) && has_moved)
     })
 }
 

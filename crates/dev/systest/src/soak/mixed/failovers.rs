@@ -35,9 +35,9 @@ pub(super) fn rows(mode: Mode) -> Vec<Row> {
     // In lossless mode, the successor of a hung primary also waits for its read lease to expire.
     let (after_kill, after_hang) = if mode.lossless { (0.3, 4.0) } else { (1.0, 3.0) };
     let mut rows = vec![
-        Row::of_ours("kill -9 (15 s)", after_kill, move |sync| died(sync, mode, Life::Over)),
+        Row::of_ours("kill -9 (15 s)", after_kill, move |sync| died(sync, mode, None)),
         Row::of_ours("kill -9, back without data after 100 ms (15 s)", 1.0, move |sync| {
-            died(sync, mode, Life::Again)
+            died(sync, mode, Some(AT_ONCE))
         }),
         Row::of_ours("SIGSTOP, then SIGCONT (2 s)", after_hang, move |sync| hung(sync, mode)),
         Row::of_ours("4 of 10 primaries killed at once (15 s)", 3.0, move |sync| four(sync, mode)),
@@ -52,13 +52,6 @@ pub(super) fn rows(mode: Mode) -> Vec<Row> {
         rows.insert(3, Row::of_ours(title, 3.5, move |sync| cut_off(sync, mode.tls)));
     }
     rows
-}
-
-/// What becomes of a killed process before it has been replaced.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Life {
-    Over,
-    Again,
 }
 
 /// So many primaries, each with a replica.
@@ -85,16 +78,17 @@ fn ended(cluster: &Cluster, load: super::load::Load, former: &[usize]) -> Result
     Ok(metrics)
 }
 
-fn died(sync: FullSync, mode: Mode, life: Life) -> Result<Metrics> {
+/// The killed primary restarts after this time, or else after the failover.
+fn died(sync: FullSync, mode: Mode, restart_after: Option<Duration>) -> Result<Metrics> {
     let mut cluster = start(sync, mode, USUAL, 3)?;
     let load = load(&cluster)?;
     cluster.nodes[0].server.process.kill();
-    if life == Life::Again {
-        sleep(AT_ONCE);
+    if let Some(time) = restart_after {
+        sleep(time);
         cluster.restart(0)?;
     }
     cluster.promoted(3)?;
-    if life == Life::Over {
+    if restart_after.is_none() {
         cluster.restart(0)?;
     }
     ended(&cluster, load, &[0])

@@ -17,7 +17,7 @@ pub(super) struct Row {
     pub(super) within: f64,
     /// So many acknowledged writes may be lost.
     may_lose: u64,
-    run: Box<dyn Fn(FullSync) -> Result<Metrics>>,
+    pub(super) run: Box<dyn Fn(FullSync) -> Result<Metrics>>,
 }
 
 /// The maximum outage after a process exits, if another Holdfast node confirms the failure.
@@ -100,11 +100,6 @@ impl Row {
         self.title.replace("THEIRS", self.theirs.name())
     }
 
-    /// Runs the scenario.
-    pub(super) fn play(&self, sync: FullSync) -> Result<Metrics> {
-        (self.run)(sync)
-    }
-
     /// Checks the metrics against the limits.
     pub(super) fn judge(&self, metrics: &Metrics) -> Result<()> {
         let lost = metrics.lost;
@@ -114,12 +109,7 @@ impl Row {
     }
 }
 
-/// Three primaries, and a replica of the first one.
-fn start(sync: FullSync, primaries: [Program; 3], replica: Program) -> Result<Cluster> {
-    Cluster::start(sync, &primaries, &[(replica, 0)])
-}
-
-/// The nodes of [`start`].
+/// The first of three primaries, and its replica.
 const PRIMARY: usize = 0;
 const REPLICA: usize = 3;
 
@@ -152,7 +142,7 @@ fn replaced(
     replica: Program,
     signal: Signal,
 ) -> Result<Metrics> {
-    let mut cluster = start(sync, primaries, replica)?;
+    let mut cluster = Cluster::start(sync, &primaries, &[(replica, PRIMARY)])?;
     let load = load(&cluster)?;
     cluster.nodes[PRIMARY].server.process.signal(signal);
     cluster.promoted(REPLICA)?;
@@ -173,7 +163,7 @@ fn replaced(
 
 /// A manual failover.
 fn handed_over(sync: FullSync, primaries: [Program; 3], replica: Program) -> Result<Metrics> {
-    let cluster = start(sync, primaries, replica)?;
+    let cluster = Cluster::start(sync, &primaries, &[(replica, PRIMARY)])?;
     let load = load(&cluster)?;
     cluster.must(REPLICA, "CLUSTER FAILOVER")?;
     cluster.promoted(REPLICA)?;
