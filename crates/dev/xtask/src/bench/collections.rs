@@ -417,9 +417,7 @@ fn sample(case: &Case, server: &Server, links: &mut Links) -> Result<f64> {
     let pipelines = links.prepare(case.words, case.draw, case.requests);
     let before = cpu::used_by(server.pid())?;
     links.send(&pipelines).with_context(|| case.name.to_string())?;
-    // The scheduler updates a thread's CPU time when the thread goes to sleep.
-    std::thread::sleep(Duration::from_millis(2));
-    let used = cpu::used_by(server.pid())?.saturating_sub(before);
+    let used = measure::settled(server.pid())?.saturating_sub(before);
     Ok(used.as_secs_f64() * 1e6 / case.requests as f64)
 }
 

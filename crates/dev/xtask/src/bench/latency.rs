@@ -20,7 +20,7 @@ pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let mut rows = vec![head.map(str::to_string).to_vec()];
     for server in measured::start_all(programs)? {
         let value = batch::value(options.shape.size);
-        let mut load = Load::connect(server.port, options.shape.connections)?;
+        let mut load = Load::connect(server.port, options.shape.connections, None)?;
         preload(&mut load, options.shape.keys, &value)?;
         let rest = sample(options, &value, &mut load)?;
         rows.push(row(&server, "at rest", &rest));

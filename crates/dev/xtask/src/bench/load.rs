@@ -52,13 +52,8 @@ pub(crate) struct Work<'a> {
 }
 
 impl Load {
-    /// Opens plaintext connections.
-    pub(crate) fn connect(port: u16, connections: usize) -> Result<Self> {
-        Self::connect_with(port, connections, None)
-    }
-
     /// Opens the connections, with TLS if a client configuration is given.
-    pub(crate) fn connect_with(
+    pub(crate) fn connect(
         port: u16,
         connections: usize,
         tls: Option<&tls::Client>,

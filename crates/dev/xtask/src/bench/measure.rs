@@ -65,7 +65,7 @@ pub(crate) fn rounds_with(
     let mut metrics: Vec<Metrics> = Vec::new();
     let tls = shape.tls.then(|| Certificates::shared().client());
     for (index, server) in servers.iter().enumerate() {
-        let mut load = Load::connect_with(server.port, shape.connections, tls.as_ref())
+        let mut load = Load::connect(server.port, shape.connections, tls.as_ref())
             .with_context(|| server.name.clone())?;
         if shape.acl {
             load.log_in_restricted().with_context(|| server.name.clone())?;
@@ -125,7 +125,7 @@ fn sample(
 
 /// Returns the CPU time after a pause. The scheduler updates it when a thread goes to sleep, which
 /// the server does shortly after its last reply.
-fn settled(pid: u32) -> Result<Duration> {
+pub(crate) fn settled(pid: u32) -> Result<Duration> {
     std::thread::sleep(Duration::from_millis(2));
     cpu::used_by(pid)
 }

@@ -20,7 +20,7 @@ const VALUE_BYTES: usize = 32;
 pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let mut rows = vec![["server", "RSS B/key", "used_memory B/key"].map(str::to_string).to_vec()];
     for server in measured::start_all(programs)? {
-        let mut load = Load::connect(server.port, options.shape.connections)?;
+        let mut load = Load::connect(server.port, options.shape.connections, None)?;
         // Writes one key first, to exclude the memory of the connections and of the first write.
         preload(&mut load, 1, &batch::value(VALUE_BYTES))?;
         let before = usage(&server)?;

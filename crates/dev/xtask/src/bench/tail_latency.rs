@@ -44,7 +44,7 @@ pub(crate) fn measure(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<
     let servers: Vec<Server> =
         cores::on_all_cores(|| programs.iter().map(CommandLine::start).collect())?;
     for server in &servers {
-        preload(&mut Load::connect(server.port, shape.connections)?, KEYS, &value)?;
+        preload(&mut Load::connect(server.port, shape.connections, None)?, KEYS, &value)?;
     }
     let mut rows = Vec::new();
     for (name, activity) in ACTIVITIES {
