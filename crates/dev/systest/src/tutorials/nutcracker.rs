@@ -8,6 +8,7 @@ use std::fs;
 use std::io::Read;
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::PathBuf;
+use testkit::Daemon;
 
 const INIT: &str = include_str!("nutcracker/init.sh");
 /// The ports of the installed file: of its pool and of that one's server.
@@ -29,16 +30,6 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     scripts(sandbox)
 }
 
-/// A daemonized process, which is stopped on drop.
-struct Daemon(Pid);
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = kill_process(self.0, Signal::TERM);
-    }
-}
-
 fn background(sandbox: &mut Sandbox) -> Result<()> {
     [POOL, STATS].into_iter().try_for_each(free)?;
     sandbox.serve(SERVER, &["--save", ""])?;
@@ -47,7 +38,7 @@ fn background(sandbox: &mut Sandbox) -> Result<()> {
     ensure!(code == 0 && said.is_empty(), "rc {code}: {said}");
     let pid = || Pid::from_raw(fs::read_to_string(sandbox.path("pid")).ok()?.trim().parse().ok()?);
     until("there is a pid file", || Ok(pid().is_some()))?;
-    let daemon = Daemon(pid().context("the pid file is gone")?);
+    let daemon = Daemon(pid().context("the pid file is gone")?, Signal::TERM);
     until("the proxy serves", || Ok(sandbox.query(POOL, "set foo bar")? == "OK"))?;
     ensure!(sandbox.query(SERVER, "get foo")? == "bar");
     let told = stats_with("\"client_eof\":1,")?;

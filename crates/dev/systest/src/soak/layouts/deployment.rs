@@ -7,11 +7,10 @@ use std::collections::BTreeMap;
 use std::fs::{self};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use testkit::connection::{Address, Connection, text};
-use testkit::{Process, TestDir, holdfast, tree, try_until};
+use testkit::{Process, TestDir, holdfast_command, tree, try_until};
 
 /// The ports of servers and Sentinels.
 pub(super) const SERVER: u16 = 6379;
@@ -77,8 +76,7 @@ impl Deployment {
 
     fn run(&mut self, host: Host, kind: Role) -> Result<()> {
         let dir = self.dir.file(&dir_of(host));
-        let mut program = Command::new(holdfast());
-        program.args([kind.name(), &format!("{}.conf", kind.name())]);
+        let program = holdfast_command(&[kind.name(), &format!("{}.conf", kind.name())]);
         let mut command = self.lan.command(host, &program);
         let process = Process::spawn_logged(command.current_dir(&dir), &dir.join("log"))?;
         self.running.insert((host, kind), process);

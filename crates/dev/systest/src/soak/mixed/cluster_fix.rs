@@ -11,11 +11,11 @@ use super::cluster::Cluster;
 use super::counters::{Counts, KEYS, SLOTS};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use testkit::{holdfast, try_wait_until};
+use testkit::{holdfast_command, try_wait_until};
 
 /// `cluster-node-timeout`, in milliseconds.
 const NODE_TIMEOUT: u16 = 2000;
@@ -182,8 +182,8 @@ fn ends(cluster: &Cluster) -> Result<(usize, usize, Vec<usize>)> {
 
 /// `holdfast cluster` with a node.
 fn tool(cluster: &Cluster, node: usize, words: &[&str]) -> Result<Child> {
-    let mut command = Command::new(holdfast());
-    command.args(["cluster", words[0], &format!("127.0.0.1:{}", cluster.port(node))]);
+    let mut command =
+        holdfast_command(&["cluster", words[0], &format!("127.0.0.1:{}", cluster.port(node))]);
     command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.spawn().context("holdfast cluster")
 }

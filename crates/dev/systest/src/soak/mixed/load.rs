@@ -3,9 +3,9 @@
 use super::security::Security;
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use testkit::connection::Address;
-use testkit::{Process, holdfast};
+use testkit::{Process, holdfast_command};
 
 /// A check that runs; killed when dropped.
 pub(super) struct Load(Process);
@@ -31,8 +31,7 @@ pub(super) struct Metrics {
 impl Load {
     /// Starts it with these nodes to begin with.
     pub(super) fn start(nodes: &[Address], security: Option<&Security>) -> Result<Self> {
-        let mut command = Command::new(holdfast());
-        command.args(["check", "--json"]);
+        let mut command = holdfast_command(&["check", "--json"]);
         command.args(security.map(Security::load_args).unwrap_or_default());
         for Address(at) in nodes {
             command.args([at.ip().to_string(), at.port().to_string()]);
