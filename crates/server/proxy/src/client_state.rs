@@ -196,7 +196,7 @@ fn change_of(command: &command::Command, request: &[u8]) -> Option<Change> {
     use CommandId::*;
     Some(match command.id {
         Auth | Hello | Select | ClientSetname | ClientSetinfo | ClientCapa | ClientNoEvict
-        | ClientNoTouch => {
+        | ClientNoTouch | ScriptLoad => {
             Change::Setup(command.id, request.iter().take(MAX_SETUP + 1).copied().collect())
         }
         Multi => Change::Multi,
@@ -204,13 +204,12 @@ fn change_of(command: &command::Command, request: &[u8]) -> Option<Change> {
         Discard => Change::Discard,
         Watch => Change::Watch,
         Unwatch => Change::Unwatch,
-        Wait | Waitaof | ScriptDebug => Change::Pin,
-        Ping | Echo | Publish | Spublish | Info | Role | Time | Dbsize | ConfigGet | Flushdb
-        | Flushall | ClientGetname | CommandDocs => return None,
-        _ => match command.group {
-            Group::Connection | Group::Pubsub | Group::Server | Group::Cluster => Change::Pin,
-            _ => return None,
-        },
+        // A cursor would skip elements on another server.
+        Scan | Hscan | Sscan | Zscan => Change::Pin,
+        Wait | Waitaof | ScriptDebug | Debug | Monitor | Sync | Psync | Replconf => Change::Pin,
+        Ping | Echo | Publish | Spublish | ClientGetname | ClientInfo | ClientList => return None,
+        _ if matches!(command.group, Group::Connection | Group::Pubsub) => Change::Pin,
+        _ => return None,
     })
 }
 
@@ -258,6 +257,8 @@ mod tests {
             ("CLIENT REPLY SKIP=-ERR;", false),
             ("RENAMED 1=+OK;", false),
             ("WAIT 1 0=:1;", false),
+            ("HSCAN h 0=*2;$1;7;*0;", false),
+            ("SCRIPT LOAD return=$1;a;, MEMORY USAGE k=:1;", true),
             (&format!("AUTH {long}=+OK;"), false),
         ] {
             for piece in [1, 7, usize::MAX] {
