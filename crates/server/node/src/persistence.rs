@@ -250,7 +250,10 @@ impl Persistence {
         let since = seconds.abs_diff(self.last_save);
         let rested = self.last_ok || seconds.abs_diff(self.last_try) >= RETRY_SECS;
         let mut points = config.save_points().into_iter();
-        points.find(|(after, least)| rested && changes >= *least && since > *after)
+        // Redis waits for the save point, even if the disk has long had room again. Until then the
+        // server rejects writes, and Sentinels would not promote it.
+        let is_blocking = self.is_misconfigured(config);
+        points.find(|(after, least)| rested && (is_blocking || changes >= *least && since > *after))
     }
 
     /// Records the start of a save.
@@ -362,6 +365,8 @@ mod tests {
         assert!(files.is_misconfigured(&config));
         assert!(!files.is_misconfigured(&Config { save: String::new(), ..config.clone() }));
         assert_eq!(files.due_save_point(&config, 9, 1004), None);
+        let hourly = Config { save: String::from("3600 1"), ..config.clone() };
+        assert_eq!(files.due_save_point(&hourly, 0, 1005), Some((3600, 1)));
         // The clock was set back meanwhile.
         assert_eq!(files.due_save_point(&config, 9, 990), Some((1, 1)));
         files.saved(Span::secs(0), 990);

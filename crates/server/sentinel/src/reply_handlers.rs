@@ -44,6 +44,12 @@ impl Sentinel {
                 );
                 if text.starts_with(b"PONG") {
                     server.rebooted = None;
+                    // While it was down it may have rejected this too, as after a failed save.
+                    if server.sdown.now.is_some() && server.info.lossless.is_some() {
+                        server
+                            .link
+                            .send_on_channel(&[settings.name("PING"), FOLLOWS_WITNESSES], out);
+                    }
                 }
                 server.busy = match server.busy {
                     _ if !is_busy => Busy::No,
