@@ -193,33 +193,11 @@ pub struct Topology {
     pub is_unsaved: bool,
     /// `cluster_size`: primaries with slots.
     pub size: usize,
-    /// Epoch of the last vote.
-    pub last_vote_epoch: u64,
     /// `cluster_stats_messages_*`.
     pub traffic: BusStats,
 }
 
 impl Topology {
-    /// A cluster of one node without slots.
-    pub fn alone(me: NodeView) -> Self {
-        Topology {
-            generation: 0,
-            current_epoch: 0,
-            nodes: alloc::vec![me],
-            owners: alloc::vec![UNASSIGNED; SLOTS].into(),
-            moving: None,
-            ok: false,
-            recovering: false,
-            has_foreign_voters: false,
-            has_witness_failover: false,
-            key_by_key_nodes: Vec::new(),
-            is_unsaved: false,
-            size: 0,
-            last_vote_epoch: 0,
-            traffic: BusStats::default(),
-        }
-    }
-
     /// This node.
     pub fn me(&self) -> &NodeView {
         &self.nodes[0]

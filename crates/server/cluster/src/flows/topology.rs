@@ -89,7 +89,6 @@ impl Cluster {
             has_witness_failover: !self.members.iter().any(|it| it.1.status.lacks_witness_failover),
             is_unsaved: self.storage.failing,
             size: self.health.size(),
-            last_vote_epoch: self.epochs.last_vote,
             traffic: self.links.traffic,
         }
     }
