@@ -233,10 +233,14 @@ impl Election {
                 _ => Failure::NoWitnesses,
             });
         }
+        let is_takeover = matches!(self.motive, Motive::Takeover { .. });
         let step = match (&self.stage, identity) {
             (Stage::Find { .. }, _) => return self.find(views, facts, rng, now),
             (Stage::Store(record), _) => return self.check_stored(record, views),
             (_, None) => Ok(None),
+            (Stage::Read(_), _) if facts.leaves_role_to_others() && !is_takeover => {
+                Err(Failure::NotReady)
+            }
             (Stage::Read(_), Some(_)) => self.read(views, facts, rng),
             (&Stage::Promise(_, term), Some(me)) => self.collect_promises(term, views, facts, me),
         };

@@ -35,6 +35,15 @@ pub struct Facts<'f> {
     pub is_enabling: bool,
     /// Writes are paused, perhaps for a failover that will wait for the end of the lease.
     pub is_paused: bool,
+    /// Its disk takes no data, so as a primary it could acknowledge no write.
+    pub is_disk_stalled: bool,
+}
+
+impl Facts<'_> {
+    /// Whether this replica must not win over one that could accept writes.
+    pub(crate) fn leaves_role_to_others(&self) -> bool {
+        self.is_disk_stalled && matches!(self.role, Role::Replica { .. })
+    }
 }
 
 /// A server's replication role.

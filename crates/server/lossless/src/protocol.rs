@@ -505,7 +505,7 @@ impl Protocol {
         if is_primary && !is_vacant && is_own == Some(false) && primary.copy != facts.copy {
             return Some(Event::Replaced(primary.clone()));
         }
-        if now < self.quiet_until {
+        if now < self.quiet_until || facts.leaves_role_to_others() {
             return None;
         }
         if self.should_stand(&record, facts, now) {
@@ -670,6 +670,7 @@ mod tests {
             may_found: false,
             is_enabling: false,
             is_paused: false,
+            is_disk_stalled: false,
         };
         protocol.advance(&facts, Instant(1))
     }

@@ -39,6 +39,7 @@ pub struct Tenure {
     joining: Option<CopyId>,
     /// Until when members that have not connected yet are waited for.
     grace_until: Instant,
+    began: Instant,
     checked: Instant,
     /// The witnesses that the operator has asked for, and when.
     new_witnesses: Option<(Vec<Address>, Instant)>,
@@ -83,6 +84,7 @@ impl Tenure {
             replicas: BTreeMap::new(),
             joining: None,
             grace_until: now + if resumed { LATE } else { FAILOVER_GRACE },
+            began: now,
             checked: now,
             new_witnesses: None,
             is_disabling: false,
@@ -127,11 +129,12 @@ impl Tenure {
         self.drops_reserve = true;
     }
 
-    /// The replicas in the set that are connected and not late.
+    /// The replicas in the set that are connected and not late, or are expected after a failover.
     pub fn responsive_replicas(&self, now: Instant) -> usize {
         let is_responsive = |it: &Follower| it.lost.is_none() && !it.is_late(self.lease, now);
-        let replicas = self.agreed.members[1..].iter().filter_map(|it| self.replicas.get(&it.copy));
-        replicas.filter(|replica| is_responsive(replica)).count()
+        let is_expected = now.since(self.began) < LATE;
+        let replicas = self.agreed.members[1..].iter().map(|it| self.replicas.get(&it.copy));
+        replicas.filter(|replica| replica.map_or(is_expected, is_responsive)).count()
     }
 
     /// The members that have not acknowledged `offset`.

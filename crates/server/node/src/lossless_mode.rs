@@ -107,6 +107,7 @@ pub(crate) struct Situation {
     pub(crate) needs_shard: bool,
     pub(crate) may_found: bool,
     pub(crate) is_paused: bool,
+    pub(crate) is_disk_stalled: bool,
 }
 
 /// Startup.
@@ -566,6 +567,7 @@ impl LosslessMode {
             may_found: situation.may_found,
             is_enabling,
             is_paused: situation.is_paused,
+            is_disk_stalled: situation.is_disk_stalled,
         };
         (&mut self.protocol, facts)
     }

@@ -255,6 +255,7 @@ impl World {
             may_found: is_founder && !self.checker.is_disabling,
             is_enabling: false,
             is_paused: false,
+            is_disk_stalled: false,
         };
         if let Some(event) = process.protocol.advance(&facts, self.net.now) {
             self.log(format_args!("server {server}: {event:?}"));

@@ -129,7 +129,8 @@ impl Node {
         }
         self.lossless
             .time_missing_lease(self.needs_witness_lease() && !self.is_loading(), now.mono);
-        let is_failing = self.lossless.has_timed_out() || self.held.is_stuck();
+        let is_stalled = self.lossless.is_serving() && self.files.aof().is_stalled(now.mono);
+        let is_failing = self.lossless.has_timed_out() || self.held.is_stuck() || is_stalled;
         let problem = is_failing.then(|| self.lossless.state(&self.lossless_context(now.mono)).1);
         self.lossless.log_changes(problem.flatten(), out);
         self.lossless.flush(self.aof_ids(), self.config.lossless.on, now.mono, out);
@@ -276,6 +277,7 @@ impl Node {
                 && !self.lossless.is_founding_barred(now.mono)
                 && self.clustering.as_ref().is_none_or(has_current_slots),
             is_paused: self.pause.stops_stream(),
+            is_disk_stalled: self.files.aof().is_stalled(now.mono),
         }
     }
 
@@ -368,6 +370,7 @@ impl Node {
             has_witness_failover: self.has_witness_failover(),
             has_foreign_replica: has_voters
                 && self.replica_links.replicas().iter().any(|(_, it)| is_foreign(it)),
+            is_disk_stalled: self.files.aof().is_stalled(now),
             min_replicas: self.min_replicas(),
             end: self.stream.end(),
             data_term: self.stream.term(),

@@ -20,12 +20,14 @@ pub(crate) struct InfoContext<'n> {
     pub(crate) has_foreign_replica: bool,
     /// The shard fails over when the lease lapses.
     pub(crate) has_witness_failover: bool,
+    pub(crate) is_disk_stalled: bool,
     pub(crate) min_replicas: usize,
     pub(crate) end: u64,
     pub(crate) data_term: Option<DataTerm>,
     pub(crate) now: Instant,
 }
 
+const OWN_DISK: &str = "Writes wait for this node's disk";
 const RECOVER: &str = "Start one. If none has its data, run holdfast lossless recover, which sends \
                        LOSSLESS TAKEOVER to the best copy";
 const OTHER_SHARD: &str = "The witnesses have a shard that does not name this node. If this node \
@@ -173,10 +175,13 @@ impl LosslessMode {
                 "{responsive} in-sync replicas respond, and min-replicas-to-write is {needed}"
             ));
         }
+        if cx.is_disk_stalled {
+            return Some(OWN_DISK.into());
+        }
         let offset = cx.held.awaited_offset().filter(|_| cx.held.is_stuck())?;
         let lagging: Vec<Member> = tenure.lagging(offset).cloned().collect();
         Some(self.explain(&match lagging[..] {
-            [] => "Writes wait for this node's disk".into(),
+            [] => OWN_DISK.into(),
             _ => format!("Writes wait for {} or for its removal from the set", addresses(&lagging)),
         }))
     }

@@ -576,6 +576,7 @@ impl Aof {
         self.fsync_always = policy == FsyncPolicy::Always;
         let is_late = policy == FsyncPolicy::EverySecond && writer.sync_is_late(now.mono);
         self.pressure.delayed_syncs += u64::from(is_late);
+        writer.watch_progress(now.mono);
         let is_requested = std::mem::take(&mut self.pressure.is_fsync_requested);
         writer.sync(if is_requested { FsyncPolicy::Always } else { policy }, now.mono, out);
         if let Stage::On = self.stage {

@@ -2,7 +2,7 @@
 
 use super::{Aof, AofWriter};
 use crate::backpressure::Backpressure;
-use machine::Out;
+use machine::{Instant, Out};
 use session::{Awaited, Session, Sessions};
 
 /// In bytes.
@@ -31,6 +31,11 @@ impl Aof {
     /// `aof_buffer_length`.
     pub(crate) fn buffered(&self) -> usize {
         self.writer.as_ref().map_or(0, AofWriter::buffered)
+    }
+
+    /// Whether the disk has stopped taking data, so that no write can be acknowledged.
+    pub(crate) fn is_stalled(&self, now: Instant) -> bool {
+        self.writer.as_ref().is_some_and(|writer| writer.is_stalled(now))
     }
 
     /// Whether writers have to wait for the disk.

@@ -43,6 +43,8 @@ pub(super) struct AofWriter {
     switch_after: Option<u64>,
     /// When the last sync began.
     since: Instant,
+    /// The last written batch, and since when the next one has been waiting for the disk.
+    waiting: Option<(u64, Instant)>,
 }
 
 /// Data not yet written to the kernel.
@@ -113,6 +115,7 @@ impl AofWriter {
             buffer: Buffer::default(),
             switch_after: None,
             since: now,
+            waiting: None,
         }
     }
 
@@ -177,6 +180,19 @@ impl AofWriter {
     pub(super) fn sync_is_late(&mut self, now: Instant) -> bool {
         let is_late = now.since(self.since) >= Span::secs(2);
         self.sync.as_mut().is_some_and(|it| is_late && !std::mem::replace(&mut it.is_late, true))
+    }
+
+    /// Notes whether the disk makes progress, at the end of an event-loop iteration.
+    pub(super) fn watch_progress(&mut self, now: Instant) {
+        let earlier = self.waiting.filter(|(written, _)| *written == self.written);
+        self.waiting = (!self.is_written()).then(|| earlier.unwrap_or((self.written, now)));
+    }
+
+    /// Whether the disk has taken no data for a second.
+    pub(super) fn is_stalled(&self, now: Instant) -> bool {
+        self.waiting.is_some_and(|(written, since)| {
+            written == self.written && now.since(since) > Span::secs(1)
+        })
     }
 
     /// Returns the size of the current incremental file in bytes.

@@ -6,6 +6,8 @@ use super::programs;
 use crate::deployment::Health;
 use crate::server::{PORT, ip};
 use machine::{Signal, Span};
+use node::config::Aof;
+use sim::local_client::show;
 
 /// The lease, and the time to elect and announce a successor.
 const BOUND: Span = Span::millis(1100);
@@ -177,17 +179,53 @@ fn stopping_everything_at_once_causes_no_wait() {
     });
 }
 
+/// Stops the primary, and returns at the moment when server 1 is promoted.
+fn hand_over(site: &mut Deployment) {
+    site.request(1, "CONFIG SET replica-priority 10").unwrap();
+    site.request(0, "CONFIG SET shutdown-on-sigterm failover").unwrap();
+    site.run(SETTLING).unwrap();
+    let from = site.world.transcript().len();
+    site.programs[0].health = Health::Dead;
+    site.world.signal(site.programs[0].process, Signal::Terminate);
+    let is_promotion = |line: &sim::Entry| line.text.contains("MASTER MODE enabled");
+    assert!(site.world.run_until(BOUND, |it| it.transcript()[from..].iter().any(is_promotion)));
+}
+
+#[test]
+fn a_successor_accepts_writes_while_its_required_replica_reconnects() {
+    let mut shape = lossless_shape(1, false);
+    shape.lossless.as_mut().unwrap().min_replicas = 1;
+    let mut site = start(1, &shape);
+    hand_over(&mut site);
+    assert_eq!(show(&site.request(1, "SET k v").unwrap()), "OK");
+}
+
+#[test]
+fn a_stalled_disk_is_reported_on_a_primary_and_keeps_a_replica_from_taking_over() {
+    for fault in [lose_power, Deployment::kill] {
+        let aof = Aof { on: true, fsync: "everysec".into(), ..Aof::default() };
+        let mut shape = DeploymentSpec { aof, colocated: false, ..lossless_shape(1, false) };
+        let witnesses = [3, 4, 5].map(|it| programs::address(&shape, it).to_string()).join(" ");
+        shape.lossless.as_mut().unwrap().witnesses = vec![witnesses; 3];
+        let mut site = start(1, &shape);
+        site.request(1, "CONFIG SET replica-priority 10").unwrap();
+        for server in [1, 0] {
+            site.world.slow_disk(site.programs[server].host, 100_000_000);
+            site.run(Span::secs(3)).unwrap();
+        }
+        let reason = site.programs[0].field("lossless_reason");
+        assert_eq!(reason, Some("Writes wait for this node's disk"));
+        fault(&mut site, 0);
+        site.run(Span::secs(3)).unwrap();
+        assert_eq!(site.programs[5].reported_primary(), Some(2));
+    }
+}
+
 #[test]
 fn a_successor_that_stops_at_once_has_saved_its_role() {
     in_both_modes(|mut site| {
-        site.request(1, "CONFIG SET replica-priority 10").unwrap();
-        site.request(0, "CONFIG SET shutdown-on-sigterm failover").unwrap();
-        site.run(SETTLING).unwrap();
-        let (from, [old, new]) =
-            (site.world.transcript().len(), [0, 1].map(|it| site.programs[it].process));
-        site.world.signal(old, Signal::Terminate);
-        let is_promotion = |line: &sim::Entry| line.text.contains("MASTER MODE enabled");
-        assert!(site.world.run_until(BOUND, |it| it.transcript()[from..].iter().any(is_promotion)));
+        hand_over(&mut site);
+        let new = site.programs[1].process;
         site.world.signal(new, Signal::Terminate);
         assert!(site.world.run_until(SETTLING, |world| !world.is_alive(new)));
         let saved = site.world.file(site.programs[1].host, programs::SERVER_FILE).unwrap();
