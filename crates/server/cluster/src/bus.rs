@@ -8,6 +8,7 @@ use crate::NodeId;
 use crate::members::MemberKey;
 use crate::message::PacketFilter;
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::net::IpAddr;
 use machine::{ConnId, Instant, Now, Peer, Token, UnixMicros};
 
@@ -54,6 +55,8 @@ pub(crate) struct ConnectAttempt {
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     pub(crate) open: BTreeMap<ConnId, Link>,
+    /// The inbound links whose peers were unknown at the last accept. Some may have closed since.
+    pub(crate) unidentified: Vec<ConnId>,
     pub(crate) attempts: BTreeMap<Token, ConnectAttempt>,
     pub(crate) count: u64,
     pub(crate) traffic: BusStats,

@@ -9,7 +9,7 @@ pub(crate) use member::{LinkState, Member, NodeAddress, NodeLabels, Status};
 
 use crate::NodeId;
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cell::Cell;
 use machine::ConnId;
@@ -24,7 +24,7 @@ pub(crate) struct MemberKey(pub(crate) u32);
 #[derive(Debug)]
 pub(crate) struct Members {
     me: MemberKey,
-    /// Sorted by key, so new members are appended. Scanned for every packet and cron run.
+    /// Sorted by key, so new members are appended. Scanned in every cron run.
     all: Vec<(MemberKey, Box<Member>)>,
     ids: BTreeMap<NodeId, MemberKey>,
     next: u32,
@@ -36,6 +36,8 @@ pub(crate) struct Members {
     /// The index of the last member borrowed mutably. Only that one can have uncounted changes, so
     /// finding them needs no scan.
     last_borrowed: usize,
+    /// The [doubtful](Member::is_doubtful) members, except perhaps for the `last_borrowed` one.
+    doubtful: BTreeSet<MemberKey>,
     successions: Successions,
     /// The number of voters, and the [version](Members::version) that had it.
     voters: Cell<(usize, u64)>,
@@ -51,6 +53,7 @@ impl Members {
             membership_changes: 0,
             changes: 0,
             last_borrowed: 0,
+            doubtful: BTreeSet::new(),
             successions: Successions::default(),
             voters: Cell::default(),
         };
@@ -69,7 +72,12 @@ impl Members {
     }
 
     fn borrow_at(&mut self, index: usize) -> &mut Member {
-        self.changes += self.all[self.last_borrowed].1.take_changes();
+        let (key, member) = &mut self.all[self.last_borrowed];
+        self.changes += member.take_changes();
+        match member.is_doubtful() {
+            true => self.doubtful.insert(*key),
+            false => self.doubtful.remove(key),
+        };
         self.last_borrowed = index;
         &mut self.all[index].1
     }
@@ -80,6 +88,7 @@ impl Members {
         self.changes += member.take_changes();
         let key = MemberKey(self.next);
         self.ids.insert(member.id(), key);
+        self.doubtful.extend(member.is_doubtful().then_some(key));
         self.all.push((key, Box::new(member)));
         key
     }
@@ -107,7 +116,12 @@ impl Members {
     }
 
     fn index_of(&self, key: MemberKey) -> Option<usize> {
-        self.all.binary_search_by_key(&key, |(key, _)| *key).ok()
+        // Keys are consecutive after the last member that was removed.
+        let guess = (self.all.len() + key.0 as usize).wrapping_sub(self.next as usize + 1);
+        match self.all.get(guess) {
+            Some((found, _)) if *found == key => Some(guess),
+            _ => self.all.binary_search_by_key(&key, |(key, _)| *key).ok(),
+        }
     }
 
     pub(crate) fn get(&self, key: MemberKey) -> Option<&Member> {
@@ -148,8 +162,9 @@ impl Members {
 
     /// Removes a member. The caller clears its slots and links.
     pub(crate) fn remove(&mut self, key: MemberKey) -> Option<Member> {
+        self.borrow_at(0);
         let (_, mut gone) = self.all.remove(self.index_of(key)?);
-        self.last_borrowed = 0;
+        self.doubtful.remove(&key);
         self.membership_changes += 1;
         self.changes += gone.take_changes();
         self.ids.remove(&gone.id());
@@ -169,6 +184,20 @@ impl Members {
 
     pub(crate) fn keys(&self) -> Vec<MemberKey> {
         self.all.iter().map(|(key, _)| *key).collect()
+    }
+
+    /// The member at a position below [`Members::len`].
+    pub(crate) fn key_at(&self, index: usize) -> MemberKey {
+        self.all[index].0
+    }
+
+    /// Includes all doubtful members, in order, without a scan.
+    pub(crate) fn doubtful(&self) -> Vec<MemberKey> {
+        let mut keys: Vec<MemberKey> = self.doubtful.iter().copied().collect();
+        let last = self.key_at(self.last_borrowed);
+        keys.binary_search(&last).err().into_iter().for_each(|at| keys.insert(at, last));
+        debug_assert!(self.iter().all(|(key, it)| !it.is_doubtful() || keys.contains(&key)));
+        keys
     }
 
     /// Iterates over all members except this node.

@@ -2,6 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey, NodeAddress};
+use crate::throttle::Throttle;
 use crate::{NodeId, members::LinkState};
 use alloc::vec::Vec;
 use machine::{Level, Now, Out, Span, UnixMicros};
@@ -29,17 +30,13 @@ impl Cluster {
                 || is_displaced
                 || member.has_exited()
         };
-        let (mut keys, mut suspects) = (Vec::with_capacity(self.members.len()), Vec::new());
-        for (key, member) in self.members.others() {
-            if fit(member) && Some(key) != to {
-                keys.push(key);
-            }
-            if suspect(member) {
-                suspects.push(key);
-            }
-        }
-        let wanted = if is_brief { 0 } else { self.members.len() / 10 };
-        let wanted = wanted.max(MIN_RANDOM).min(keys.len());
+        let (size, me) = (self.members.len(), self.members.my_key());
+        let wanted = if is_brief { MIN_RANDOM } else { (size / 10).max(MIN_RANDOM) };
+        let mut keys = self.gossip_candidates(wanted);
+        keys.retain(|key| *key != me && Some(*key) != to && fit(self.members.known(*key)));
+        let mut suspects = self.members.doubtful();
+        suspects.retain(|key| *key != me && suspect(self.members.known(*key)));
+        let wanted = wanted.min(keys.len());
         for at in 0..wanted {
             let other = at + self.rng.below((keys.len() - at) as u64) as usize;
             keys.swap(at, other);
@@ -47,6 +44,20 @@ impl Cluster {
         keys.truncate(wanted);
         keys.append(&mut suspects);
         keys.iter().filter_map(|key| self.members.get(*key)).map(entry).collect()
+    }
+
+    /// All members or, in a large cluster, a sample of three times the `wanted` number.
+    fn gossip_candidates(&mut self, wanted: usize) -> Vec<MemberKey> {
+        let size = self.members.len();
+        if !Throttle::applies(size) {
+            return self.members.keys();
+        }
+        let sample =
+            (0..3 * wanted).map(|_| self.members.key_at(self.rng.below(size as u64) as usize));
+        let mut keys: Vec<MemberKey> = sample.collect();
+        keys.sort_unstable();
+        keys.dedup();
+        keys
     }
 
     /// Processes the gossip section of a known sender.
@@ -99,10 +110,12 @@ impl Cluster {
                 member.times.pong = machine::Instant(now.mono.0.saturating_sub(age.0));
             }
         }
-        let address = gossiped_address(about);
         let known = member.is(flag::FAIL | flag::PFAIL) && !ill;
-        if known && about.flags & flag::NO_ADDRESS == 0 && *member.address() != address {
-            member.set_address(address);
+        if known
+            && about.flags & flag::NO_ADDRESS == 0
+            && *member.address() != gossiped_address(about)
+        {
+            member.set_address(gossiped_address(about));
             member.set(flag::NO_ADDRESS, false);
             self.unlink(key, out);
         }

@@ -66,11 +66,13 @@ impl Cluster {
         if listener != LISTENER {
             return;
         }
-        let unknown_peers =
-            self.links.open.keys().filter(|conn| self.is_unknown_peer(**conn)).count();
-        if unknown_peers >= MAX_UNKNOWN_PEERS {
+        let mut unknown = core::mem::take(&mut self.links.unidentified);
+        unknown.retain(|it| *it != conn && self.owns_conn(*it) && self.is_unknown_peer(*it));
+        self.links.unidentified = unknown;
+        if self.links.unidentified.len() >= MAX_UNKNOWN_PEERS {
             return out.close(conn);
         }
+        self.links.unidentified.push(conn);
         self.links.open.insert(conn, Link::new(now, None, peer, self.config.transport.tls));
     }
 

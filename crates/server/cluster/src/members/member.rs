@@ -214,6 +214,11 @@ impl Member {
         self.is_primary() && self.saved.slots > 0
     }
 
+    /// Whether it may have to be named in all gossip.
+    pub(crate) fn is_doubtful(&self) -> bool {
+        self.is(flag::PFAIL | flag::NO_ADDRESS) || self.has_exited()
+    }
+
     pub(crate) fn has_exited(&self) -> bool {
         self.exited_at.is_some()
     }

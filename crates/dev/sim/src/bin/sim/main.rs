@@ -40,9 +40,9 @@ fn main() -> ExitCode {
             Some(file) => play(file, &options),
             None if options.crowd > 0 => gossip_cost::run(options.crowd, options.virtual_secs),
             None if options.zones > 0 => {
-                let report = zone_loss::run(options.zones);
-                let report = report.inspect_err(|why| println!("FAILED: {why}"));
-                report.inspect(|it| print!("{it}")).map_or(ExitCode::FAILURE, |_| ExitCode::SUCCESS)
+                let outcome =
+                    zone_loss::run(options.zones).inspect_err(|why| println!("FAILED: {why}"));
+                outcome.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
             }
             None => runner::run(&options),
         },

@@ -8,7 +8,6 @@ use crate::gossip_cost;
 use crate::server::{PORT, ip};
 use machine::Span;
 use sim::HostId;
-use std::fmt::Write;
 use std::time::Duration;
 use wire::slot::{SLOTS, slot};
 use wire::value::Value;
@@ -32,20 +31,23 @@ struct Zones {
     writes: i64,
 }
 
-/// Runs the experiment with about so many nodes, and returns its report.
-pub(crate) fn run(nodes: usize) -> Outcome<String> {
+/// Runs the experiment with about so many nodes, and prints the results as they come.
+pub(crate) fn run(nodes: usize) -> Outcome<()> {
     let mut zones = Zones::start(nodes.div_ceil(2).max(ZONES));
     zones.write_all(Span::secs(30))?;
     zones.deployment.world.run_for(Span::secs(3));
-    let mut report =
-        String::from("per second            sent by a node   CPU   by a witness   CPU\n");
-    zones.measure("at rest", PERIOD, &mut report, |_| Ok(()))?;
+    println!("per second            sent by a node   CPU   by a witness   CPU");
+    zones.measure("at rest", PERIOD, |_| Ok(()))?;
     zones.write_all(STEP)?;
     let lost: Vec<usize> = (0..2 * zones.shards).filter(|it| zones.zone(*it) == 0).collect();
     lost.iter().for_each(|server| zones.deployment.crash(*server));
-    let times = zones.measure("the next 3 s", LIMIT, &mut report, |it| it.write_all(LIMIT))?;
+    let times = zones.measure("the next 3 s", LIMIT, |it| it.write_all(LIMIT))?;
+    for (zone, name) in [(0, "its primary"), (2, "its replica"), (1, "no node")] {
+        let longest = times.iter().skip(zone).step_by(ZONES).max().map_or(0, |it| it.as_millis());
+        println!("  a shard that lost {name} writes within {longest} ms");
+    }
     zones.deployment.world.run_for(Span::secs(7));
-    zones.measure("until they are FAIL", Span::secs(15), &mut report, |_| Ok(()))?;
+    zones.measure("until they are FAIL", Span::secs(15), |_| Ok(()))?;
     zones.write_all(STEP)?;
     let failed = |server: &Server| {
         let view = server.view.borrow();
@@ -55,13 +57,7 @@ pub(crate) fn run(nodes: usize) -> Outcome<String> {
     if running.any(|server| failed(server) != lost.len()) {
         return Err(String::from("not exactly the lost nodes are marked as failed"));
     }
-    // Writing to a String cannot fail.
-    let _ = writeln!(report, "\n{} of {} nodes are lost", lost.len(), 2 * zones.shards);
-    for (zone, name) in [(0, "its primary"), (2, "its replica"), (1, "no node")] {
-        let longest = times.iter().skip(zone).step_by(ZONES).max().map_or(0, |it| it.as_millis());
-        let _ = writeln!(report, "a shard that lost {name} writes within {longest} ms");
-    }
-    Ok(report)
+    Ok(())
 }
 
 impl Zones {
@@ -161,7 +157,6 @@ impl Zones {
         &mut self,
         name: &str,
         length: Span,
-        report: &mut String,
         phase: impl FnOnce(&mut Self) -> Outcome<T>,
     ) -> Outcome<T> {
         let (before, begun) = (self.usage(), self.deployment.world.time());
@@ -169,12 +164,12 @@ impl Zones {
         let world = &mut self.deployment.world;
         world.run_for(Span((begun + length.0).saturating_sub(world.time())));
         let seconds = (self.deployment.world.time() - begun) as f64 / 1e9;
-        let _ = write!(report, "{name:<20}");
+        print!("{name:<20}");
         for ((sent, cpu), (old_sent, old_cpu)) in self.usage().into_iter().zip(before) {
             let (sent, cpu) = ((sent - old_sent) as f64 / 1e3, (cpu - old_cpu).as_secs_f64() * 1e3);
-            let _ = write!(report, "{:>10.0} kB {:>6.1} ms", sent / seconds, cpu / seconds);
+            print!("{:>10.0} kB {:>6.1} ms", sent / seconds, cpu / seconds);
         }
-        report.push('\n');
+        println!();
         Ok(result)
     }
 
@@ -195,6 +190,6 @@ impl Zones {
 mod tests {
     #[test]
     fn every_shard_of_sixty_nodes_survives_the_loss_of_a_zone() {
-        assert!(super::run(60).unwrap().contains("20 of 60 nodes are lost"));
+        assert_eq!(super::run(60), Ok(()));
     }
 }
