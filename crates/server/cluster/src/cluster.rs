@@ -18,7 +18,7 @@ use crate::ownership::{Handoffs, Slots};
 use crate::recovery::Recovery;
 use crate::rule::{Mark, Rule, Rules};
 use crate::storage::Storage;
-use crate::throttle::Throttles;
+use crate::throttle::{Round, Throttle};
 use crate::version::Version;
 use alloc::boxed::Box;
 use machine::{Address, Event, Instant, Machine, Now, Out, Rng};
@@ -32,7 +32,7 @@ pub struct Cluster {
     pub(crate) rng: Rng,
     pub(crate) rules: Rules,
     pub(crate) timers: Timers,
-    pub(crate) throttles: Throttles,
+    pub(crate) throttle: Throttle,
     /// The process is about to exit.
     pub(crate) is_leaving: bool,
 
@@ -106,7 +106,7 @@ impl Cluster {
             rng,
             rules: Rules::default(),
             timers: Timers::default(),
-            throttles: Throttles::default(),
+            throttle: Throttle::default(),
             is_leaving: false,
             members: Members::new(me),
             forgotten: Forgotten::default(),
@@ -225,10 +225,9 @@ impl Cluster {
     /// role or slots has a deferred action, and so is never postponed.
     fn publish_and_save(&mut self, now: Now, out: &mut Out) {
         let has_changed = self.view_is_stale() || self.can_save();
-        let updates = &mut self.throttles.updates;
         let is_routine = has_changed && self.announcer.pending.is_empty();
-        if is_routine && !updates.request(self.members.len(), now.mono) {
-            return self.timers.arm(updates.next());
+        if is_routine && !self.throttle.request(Round::Update, self.members.len(), now.mono) {
+            return self.timers.arm(self.throttle.next(Round::Update));
         }
         if self.view_is_stale() {
             self.publish_topology(out);

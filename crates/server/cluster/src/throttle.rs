@@ -11,38 +11,24 @@ const MEMBERS_PER_STEP: usize = 40;
 /// Exit evidence needs an answer of the voters from the last second.
 const MAX_INTERVAL: Span = Span::millis(500);
 
-/// The rounds of each kind of work.
-#[derive(Debug)]
-pub(crate) struct Throttles {
-    /// Broadcasts of suspicions.
-    pub(crate) alarms: Throttle,
+/// A kind of work.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Round {
+    /// A broadcast of suspicions.
+    Alarm,
     /// PINGs to all voters, when a member may have exited.
-    pub(crate) voter_checks: Throttle,
-    /// New epochs that resolve a collision. Nodes that take one together collide again.
-    pub(crate) collisions: Throttle,
+    VoterCheck,
+    /// A new epoch that resolves a collision. Nodes that take one together collide again.
+    Collision,
     /// The topology and nodes.conf, when only other nodes have changed.
-    pub(crate) updates: Throttle,
+    Update,
 }
 
-impl Default for Throttles {
-    fn default() -> Self {
-        let step =
-            |millis| Throttle { step: Span::millis(millis), next: Instant(0), is_due: false };
-        Throttles {
-            alarms: step(20),
-            voter_checks: step(20),
-            collisions: step(20),
-            updates: step(2),
-        }
-    }
-}
-
-/// The rounds of one kind.
-#[derive(Debug)]
+/// The rounds of all kinds, by [`Round`].
+#[derive(Debug, Default)]
 pub(crate) struct Throttle {
-    step: Span,
-    next: Instant,
-    is_due: bool,
+    next: [Instant; 4],
+    is_postponed: [bool; 4],
 }
 
 impl Throttle {
@@ -51,23 +37,25 @@ impl Throttle {
     }
 
     /// Returns whether a round may begin now. Otherwise it is postponed.
-    pub(crate) fn request(&mut self, members: usize, now: Instant) -> bool {
-        self.is_due = now < self.next;
-        if !self.is_due {
-            self.next =
-                now + Span(self.step.0 * (members / MEMBERS_PER_STEP) as u64).min(MAX_INTERVAL);
+    pub(crate) fn request(&mut self, round: Round, members: usize, now: Instant) -> bool {
+        let may_begin = now >= self.next(round);
+        self.is_postponed[round as usize] = !may_begin;
+        if may_begin {
+            let step = if round == Round::Update { 2 } else { 20 };
+            let interval = Span::millis(step * (members / MEMBERS_PER_STEP) as u64);
+            self.next[round as usize] = now + interval.min(MAX_INTERVAL);
         }
-        !self.is_due
+        may_begin
     }
 
     /// Returns whether a postponed round begins now.
-    pub(crate) fn take_postponed(&mut self, members: usize, now: Instant) -> bool {
-        self.is_due && self.request(members, now)
+    pub(crate) fn take_postponed(&mut self, round: Round, members: usize, now: Instant) -> bool {
+        self.is_postponed[round as usize] && self.request(round, members, now)
     }
 
     /// The earliest time of the next round.
-    pub(crate) fn next(&self) -> Instant {
-        self.next
+    pub(crate) fn next(&self, round: Round) -> Instant {
+        self.next[round as usize]
     }
 }
 
@@ -78,10 +66,13 @@ mod tests {
     #[test]
     fn only_a_large_cluster_combines_rounds() {
         let at = |millis| Instant(0) + Span::millis(millis);
-        let (mut small, mut large) = (Throttles::default().alarms, Throttles::default().alarms);
-        assert_eq!([0, 0, 0].map(|it| small.request(39, at(it))), [true; 3]);
-        assert_eq!([0, 0, 9].map(|it| large.request(1000, at(it))), [true, false, false]);
-        let postponed = [499, 500, 2000].map(|it| large.take_postponed(1000, at(it)));
+        let (mut small, mut large) = (Throttle::default(), Throttle::default());
+        assert_eq!([0, 0, 0].map(|it| small.request(Round::Alarm, 39, at(it))), [true; 3]);
+        assert_eq!(
+            [0, 0, 9].map(|it| large.request(Round::Alarm, 1000, at(it))),
+            [true, false, false]
+        );
+        let postponed = [499, 500, 2000].map(|it| large.take_postponed(Round::Alarm, 1000, at(it)));
         assert_eq!(postponed, [false, true, false]);
     }
 }

@@ -3,10 +3,10 @@
 
 use crate::events::Subject;
 use crate::failover::{FailoverStage, send_replicaof};
-use crate::group::{Group, Member};
+use crate::group::{Group, GroupSettings, Member};
 use crate::link::Request;
 use crate::sentinel::Sentinel;
-use crate::server::{Busy, Role};
+use crate::server::{Busy, Role, Server};
 use crate::server_info;
 use machine::{Instant, Level, Out, Span};
 use wire::sentinel::FOLLOWS_WITNESSES;
@@ -22,6 +22,37 @@ fn kill_command(reply: &[u8]) -> &'static str {
     if String::from_utf8_lossy(reply).contains("FUNCTION KILL") { "FUNCTION" } else { "SCRIPT" }
 }
 
+/// Handles a server's reply to PING.
+fn handle_pong(
+    settings: &GroupSettings,
+    server: &mut Server,
+    is_primary: bool,
+    text: &[u8],
+    now: Instant,
+    out: &mut Out,
+) {
+    let is_busy = text.starts_with(b"BUSY");
+    // A primary lives while it runs a script. A replica is down, so that it is neither
+    // promoted nor read from.
+    server.link.record_pong(is_healthy_reply(text) || is_busy && is_primary, now);
+    if text.starts_with(b"PONG") {
+        server.rebooted = None;
+        // While it was down it may have rejected this too, as after a failed save.
+        if server.sdown.now.is_some() && server.info.lossless.is_some() {
+            server.link.send_on_channel(&[settings.name("PING"), FOLLOWS_WITNESSES], out);
+        }
+    }
+    server.busy = match server.busy {
+        _ if !is_busy => Busy::No,
+        Busy::No => Busy::Since(now),
+        Busy::Since(since) if now.since(since) > settings.down_after => {
+            server.link.send(&[settings.name(kill_command(text)), "KILL"], Request::Ignored, out);
+            Busy::KillSent
+        }
+        busy => busy,
+    };
+}
+
 impl Sentinel {
     /// Handles a reply from a monitored server.
     pub(crate) fn handle_server_reply(
@@ -35,35 +66,7 @@ impl Sentinel {
         let Some((settings, server)) = group.settings_and_server(member) else { return };
         match (server.link.pop_request(), reply) {
             (Some(Request::Ping), Value::Simple(text) | Value::Error(text)) => {
-                let is_busy = text.starts_with(b"BUSY");
-                // A primary lives while it runs a script. A replica is down, so that it is neither
-                // promoted nor read from.
-                server.link.record_pong(
-                    is_healthy_reply(text) || is_busy && *member == Member::Primary,
-                    now,
-                );
-                if text.starts_with(b"PONG") {
-                    server.rebooted = None;
-                    // While it was down it may have rejected this too, as after a failed save.
-                    if server.sdown.now.is_some() && server.info.lossless.is_some() {
-                        server
-                            .link
-                            .send_on_channel(&[settings.name("PING"), FOLLOWS_WITNESSES], out);
-                    }
-                }
-                server.busy = match server.busy {
-                    _ if !is_busy => Busy::No,
-                    Busy::No => Busy::Since(now),
-                    Busy::Since(since) if now.since(since) > settings.down_after => {
-                        server.link.send(
-                            &[settings.name(kill_command(text)), "KILL"],
-                            Request::Ignored,
-                            out,
-                        );
-                        Busy::KillSent
-                    }
-                    busy => busy,
-                };
+                handle_pong(settings, server, *member == Member::Primary, text, now, out);
             }
             (Some(Request::Info), Value::Bulk(text) | Value::Verbatim { text, .. }) => {
                 let text = String::from_utf8_lossy(text).into_owned();

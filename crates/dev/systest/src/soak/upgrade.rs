@@ -30,7 +30,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 fn run_from(old: &Path, options: &Options) -> Result<()> {
     println!("From {}", old.display());
     println!(
-        "deployment          direction    keys    writes  lost  errors  full resyncs  longest outage"
+        "{:<18}  direction    keys    writes  lost  errors  full resyncs  longest outage",
+        "deployment"
     );
     let has_lossless = Command::new(old).args(["lossless", "--help"]).output()?.status.success();
     let modes = [false, true].into_iter().filter(|lossless| has_lossless || !lossless);

@@ -7,6 +7,7 @@ use crate::detection;
 use crate::members::MemberKey;
 use crate::ownership::Claim;
 use crate::rule::{Mark, Rule};
+use crate::throttle::Round;
 use core::cmp::Ordering;
 use machine::{Level, Now, Out};
 use wire::bus::{Body, Handoff, Header, SlotSet, own_flag};
@@ -127,7 +128,9 @@ impl Cluster {
             || !self.is_recovering() && !self.may_have_successor(now) && !self.may_be_deposed(now);
         if !yields && (id > mine.id() || is_successor) && (is_safe() || is_disputed()) {
             // The next packet with that epoch brings it up again.
-            if !is_disputed() && !self.throttles.collisions.request(self.members.len(), now.mono) {
+            if !is_disputed()
+                && !self.throttle.request(Round::Collision, self.members.len(), now.mono)
+            {
                 return;
             }
             let epoch = self.epochs.next();

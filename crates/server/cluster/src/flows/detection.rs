@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::detection::{self, HealthInputs, ProbeStep};
 use crate::members::{Member, MemberKey};
 use crate::rule::Mark;
-use crate::throttle::Throttle;
+use crate::throttle::{Round, Throttle};
 use alloc::vec::Vec;
 use machine::{CloseReason, Level, NetError, Now, Out};
 use wire::bus::{Body, HeartbeatKind, flag};
@@ -70,7 +70,7 @@ impl Cluster {
         match step {
             Some(ProbeStep::Begin) => {
                 self.timers.arm(now.mono);
-                if self.throttles.voter_checks.request(self.members.len(), now.mono) {
+                if self.throttle.request(Round::VoterCheck, self.members.len(), now.mono) {
                     self.ping_voters(now, out);
                 }
             }
@@ -146,7 +146,9 @@ impl Cluster {
     fn announce_suspicion(&mut self, now: Now, key: MemberKey, out: &mut Out) {
         let (size, suspect) = (self.members.len(), self.members.known(key));
         let counts = suspect.is_voter() && self.members.me().is_primary();
-        if (counts || !Throttle::applies(size)) && self.throttles.alarms.request(size, now.mono) {
+        if (counts || !Throttle::applies(size))
+            && self.throttle.request(Round::Alarm, size, now.mono)
+        {
             return self.broadcast_pong(now, out);
         }
         let replicas = self.members.replicas_of(suspect.id()).filter(|_| suspect.has_exited());
@@ -157,10 +159,10 @@ impl Cluster {
 
     /// Sends the rounds that have been postponed.
     pub(crate) fn send_throttled(&mut self, now: Now, out: &mut Out) {
-        if self.throttles.voter_checks.take_postponed(self.members.len(), now.mono) {
+        if self.throttle.take_postponed(Round::VoterCheck, self.members.len(), now.mono) {
             self.ping_voters(now, out);
         }
-        if self.throttles.alarms.take_postponed(self.members.len(), now.mono) {
+        if self.throttle.take_postponed(Round::Alarm, self.members.len(), now.mono) {
             self.broadcast_pong(now, out);
         }
     }

@@ -407,8 +407,8 @@ impl Cluster {
         }
         let caller = self.links.get(conn).and_then(|link| link.from);
         let known = to.or(caller.and_then(|id| self.members.key(id)));
-        // Voters ping each other for their leases, and a PONG on an outbound link is an announcement.
-        // With full gossip, their traffic would grow with the square of the cluster's size.
+        // Voters ping each other for their leases, and a PONG on an outbound link announces a
+        // change. With full gossip, that traffic would grow with the square of the cluster's size.
         let peer = known.and_then(|key| self.members.get(key)).filter(|it| it.boot.is_some());
         let is_announcement = to.is_some() && touch == HeartbeatKind::Pong;
         let is_brief =

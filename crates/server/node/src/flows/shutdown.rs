@@ -154,8 +154,8 @@ impl Node {
         self.replica_links.lagging(self.stream.end())
     }
 
-    /// Continues the shutdown once its files are written, the replicas have caught up or the timeout
-    /// has expired.
+    /// Continues the shutdown once its files are written, the replicas have caught up or the
+    /// timeout has expired.
     pub(crate) fn check_shutdown(&mut self, now: Now, out: &mut Out) {
         if let Some(exit) = self.shutdown.rewriting()
             && (!self.writes_initial_aof() || self.files.aof().has_failed_rewrite())
