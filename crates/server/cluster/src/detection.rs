@@ -13,7 +13,7 @@ pub(crate) use health::{Busy, Health, HealthInputs};
 use crate::members::{LinkState, Member, MemberKey, Members};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use machine::{Instant, Level, Now, Out, Span};
+use machine::{Instant, Level, Now, Out, Rng, Span};
 use wire::bus::flag;
 
 /// A failure report is valid for this many node timeouts.
@@ -28,6 +28,8 @@ const GRACE: Span = Span::millis(1000);
 pub(crate) struct FailureReports {
     /// When each report arrived, by its subject and its reporter.
     received: BTreeMap<MemberKey, BTreeMap<MemberKey, Instant>>,
+    /// The members that this node has marked as FAIL, and that no node has announced yet.
+    unannounced: Vec<MemberKey>,
 }
 
 impl FailureReports {
@@ -80,7 +82,22 @@ impl FailureReports {
 
     pub(crate) fn forget(&mut self, key: MemberKey) {
         self.received.remove(&key);
+        self.on_announced(key);
         self.received.values_mut().for_each(|reports| _ = reports.remove(&key));
+    }
+
+    pub(crate) fn postpone_announcement(&mut self, failed: MemberKey) {
+        self.unannounced.push(failed);
+    }
+
+    pub(crate) fn on_announced(&mut self, failed: MemberKey) {
+        self.unannounced.retain(|key| *key != failed);
+    }
+
+    /// A random one, so that the nodes which have reached the same verdicts share the work.
+    pub(crate) fn take_unannounced(&mut self, rng: &mut Rng) -> Option<MemberKey> {
+        let count = self.unannounced.len() as u64;
+        (count > 0).then(|| self.unannounced.swap_remove(rng.below(count) as usize))
     }
 
     /// Drops the expired reports.

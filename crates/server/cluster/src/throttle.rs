@@ -16,6 +16,8 @@ const MAX_INTERVAL: Span = Span::millis(500);
 pub(crate) enum Round {
     /// A broadcast of suspicions.
     Alarm,
+    /// A broadcast of FAIL, which names only one node.
+    Verdict,
     /// PINGs to all voters, when a member may have exited.
     VoterCheck,
     /// A new epoch that resolves a collision. Nodes that take one together collide again.
@@ -27,8 +29,8 @@ pub(crate) enum Round {
 /// The rounds of all kinds, by [`Round`].
 #[derive(Debug, Default)]
 pub(crate) struct Throttle {
-    next: [Instant; 4],
-    is_postponed: [bool; 4],
+    next: [Instant; 5],
+    is_postponed: [bool; 5],
 }
 
 impl Throttle {

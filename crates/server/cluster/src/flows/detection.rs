@@ -157,8 +157,13 @@ impl Cluster {
         }
     }
 
-    /// Sends the rounds that have been postponed.
+    /// Sends the rounds that have been postponed, but only one FAIL.
     pub(crate) fn send_throttled(&mut self, now: Now, out: &mut Out) {
+        let failed =
+            self.reports.take_unannounced(&mut self.rng).map(|key| self.members.known(key));
+        if let Some(id) = failed.filter(|it| it.is(flag::FAIL)).map(Member::id) {
+            self.broadcast(&self.packet(Body::Fail(id.0)), out);
+        }
         if self.throttle.take_postponed(Round::VoterCheck, self.members.len(), now.mono) {
             self.ping_voters(now, out);
         }
@@ -191,12 +196,16 @@ impl Cluster {
             let id = self.members.known(key).id();
             out.log(Level::Notice, format_args!("Marking node {id} as failing (quorum reached)."));
             self.mark_failed(now, key);
-            self.broadcast(&self.packet(Body::Fail(id.0)), out);
+            match self.throttle.request(Round::Verdict, self.members.len(), now.mono) {
+                true => self.broadcast(&self.packet(Body::Fail(id.0)), out),
+                false => self.reports.postpone_announcement(key),
+            }
         }
     }
 
     /// Handles a FAIL packet.
     pub(crate) fn handle_fail(&mut self, now: Now, from: NodeId, about: NodeId, out: &mut Out) {
+        self.members.key(about).into_iter().for_each(|key| self.reports.on_announced(key));
         let is_news = |key: &MemberKey| !self.members.known(*key).is(flag::FAIL | flag::MYSELF);
         if let Some(key) = self.members.key(about).filter(is_news) {
             out.log(Level::Notice, format_args!("FAIL message received from {from} about {about}"));

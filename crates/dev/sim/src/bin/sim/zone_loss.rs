@@ -19,6 +19,8 @@ const LATENCIES: [Span; 2] = [Span::micros(100), Span::micros(500)];
 const LIMIT: Span = Span::secs(3);
 /// How often the shards are checked.
 const STEP: Span = Span::millis(10);
+/// How many packets for each peer a node may send in one step.
+const BURST: u64 = 3;
 /// Half of the node timeout, in which every node renews all its grants.
 const PERIOD: Span = Span::millis(7500);
 
@@ -161,8 +163,9 @@ impl Zones {
     ) -> Outcome<T> {
         let (before, begun) = (self.usage(), self.deployment.world.time());
         let result = phase(self)?;
-        let world = &mut self.deployment.world;
-        world.run_for(Span((begun + length.0).saturating_sub(world.time())));
+        while self.deployment.world.time() < begun + length.0 {
+            self.run_without_burst()?;
+        }
         let seconds = (self.deployment.world.time() - begun) as f64 / 1e9;
         print!("{name:<20}");
         for ((sent, cpu), (old_sent, old_cpu)) in self.usage().into_iter().zip(before) {
@@ -171,6 +174,20 @@ impl Zones {
         }
         println!();
         Ok(result)
+    }
+
+    /// Lets a step pass, in which no node may flood the bus.
+    fn run_without_burst(&mut self) -> Outcome<()> {
+        let d = &mut self.deployment;
+        let before: Vec<u64> = d.hosts().map(|host| d.world.sent(host)).collect();
+        d.world.run_for(STEP);
+        let most = d.hosts().zip(before).map(|(host, sent)| d.world.sent(host) - sent).max();
+        // A packet that lists a third of the nodes as suspects.
+        let (nodes, packet) = (d.servers.len() as u64, 3000 + 40 * d.servers.len() as u64);
+        match most.filter(|bytes| *bytes > BURST * nodes * packet) {
+            Some(bytes) => Err(format!("a node has sent {bytes} bytes in {} ms", STEP.as_millis())),
+            None => Ok(()),
+        }
     }
 
     /// What an ordinary primary, and one that is a witness, have sent and computed on average.
