@@ -42,7 +42,7 @@ fn main() -> ExitCode {
             None if options.zones > 0 => {
                 let outcome =
                     zone_loss::run(options.zones).inspect_err(|why| println!("FAILED: {why}"));
-                outcome.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+                outcome.map_or(ExitCode::FAILURE, |_| ExitCode::SUCCESS)
             }
             None => runner::run(&options),
         },

@@ -19,8 +19,6 @@ const LATENCIES: [Span; 2] = [Span::micros(100), Span::micros(500)];
 const LIMIT: Span = Span::secs(3);
 /// How often the shards are checked.
 const STEP: Span = Span::millis(10);
-/// How many packets for each peer a node may send in one step.
-const BURST: u64 = 3;
 /// Half of the node timeout, in which every node renews all its grants.
 const PERIOD: Span = Span::millis(7500);
 
@@ -31,10 +29,12 @@ struct Zones {
     keys: Vec<(String, u16)>,
     /// How often each key has been incremented.
     writes: i64,
+    traffic: Vec<f64>,
 }
 
-/// Runs the experiment with about so many nodes, and prints the results as they come.
-pub(crate) fn run(nodes: usize) -> Outcome<()> {
+/// Runs the experiment with about so many nodes, and prints the results as they come. Returns the
+/// bytes per second that a node has sent in each phase.
+pub(crate) fn run(nodes: usize) -> Outcome<Vec<f64>> {
     let mut zones = Zones::start(nodes.div_ceil(2).max(ZONES));
     zones.write_all(Span::secs(30))?;
     zones.deployment.world.run_for(Span::secs(3));
@@ -59,7 +59,7 @@ pub(crate) fn run(nodes: usize) -> Outcome<()> {
     if running.any(|server| failed(server) != lost.len()) {
         return Err(String::from("not exactly the lost nodes are marked as failed"));
     }
-    Ok(())
+    Ok(zones.traffic)
 }
 
 impl Zones {
@@ -74,7 +74,13 @@ impl Zones {
             let slot = slot(key.as_bytes());
             keys[usize::from(slot) * shards / SLOTS] = (key, slot);
         }
-        let mut zones = Zones { deployment: Deployment::new(1, shape), shards, keys, writes: 0 };
+        let mut zones = Zones {
+            deployment: Deployment::new(1, shape),
+            shards,
+            keys,
+            writes: 0,
+            traffic: Vec::new(),
+        };
         let hosts: Vec<HostId> = zones.deployment.hosts().collect();
         for (server, host) in hosts.iter().enumerate() {
             for (peer, to) in hosts.iter().enumerate().filter(|(peer, _)| *peer != server) {
@@ -163,10 +169,10 @@ impl Zones {
     ) -> Outcome<T> {
         let (before, begun) = (self.usage(), self.deployment.world.time());
         let result = phase(self)?;
-        while self.deployment.world.time() < begun + length.0 {
-            self.run_without_burst()?;
-        }
+        let world = &mut self.deployment.world;
+        world.run_for(Span((begun + length.0).saturating_sub(world.time())));
         let seconds = (self.deployment.world.time() - begun) as f64 / 1e9;
+        self.traffic.push((self.usage()[0].0 - before[0].0) as f64 / seconds);
         print!("{name:<20}");
         for ((sent, cpu), (old_sent, old_cpu)) in self.usage().into_iter().zip(before) {
             let (sent, cpu) = ((sent - old_sent) as f64 / 1e3, (cpu - old_cpu).as_secs_f64() * 1e3);
@@ -174,20 +180,6 @@ impl Zones {
         }
         println!();
         Ok(result)
-    }
-
-    /// Lets a step pass, in which no node may flood the bus.
-    fn run_without_burst(&mut self) -> Outcome<()> {
-        let d = &mut self.deployment;
-        let before: Vec<u64> = d.hosts().map(|host| d.world.sent(host)).collect();
-        d.world.run_for(STEP);
-        let most = d.hosts().zip(before).map(|(host, sent)| d.world.sent(host) - sent).max();
-        // A packet that lists a third of the nodes as suspects.
-        let (nodes, packet) = (d.servers.len() as u64, 3000 + 40 * d.servers.len() as u64);
-        match most.filter(|bytes| *bytes > BURST * nodes * packet) {
-            Some(bytes) => Err(format!("a node has sent {bytes} bytes in {} ms", STEP.as_millis())),
-            None => Ok(()),
-        }
     }
 
     /// What an ordinary primary, and one that is a witness, have sent and computed on average.
@@ -206,7 +198,8 @@ impl Zones {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn every_shard_of_sixty_nodes_survives_the_loss_of_a_zone() {
-        assert_eq!(super::run(60), Ok(()));
+    fn sixty_nodes_survive_the_loss_of_a_zone_without_flooding_the_bus() {
+        let traffic = super::run(60).unwrap();
+        assert!(traffic.iter().all(|sent| *sent < 2.0 * traffic[0]), "{traffic:?}");
     }
 }

@@ -197,7 +197,13 @@ fn a_successor_accepts_writes_while_its_required_replica_reconnects() {
     shape.lossless.as_mut().unwrap().min_replicas = 1;
     let mut site = start(1, &shape);
     hand_over(&mut site);
-    assert_eq!(show(&site.request(1, "SET k v").unwrap()), "OK");
+    [0, 2].into_iter().for_each(|server| site.pause(server));
+    site.run(Span::millis(50)).unwrap();
+    site.send(1, "SET k v");
+    site.run(Span::millis(50)).unwrap();
+    site.resume(2);
+    site.run(Span::secs(2)).unwrap();
+    assert_eq!(show(&site.request(2, "GET k").unwrap()), "v");
 }
 
 #[test]
