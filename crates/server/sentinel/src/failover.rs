@@ -238,8 +238,8 @@ impl Sentinel {
 
     /// Advances the failover in progress.
     pub(crate) fn advance_failover(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
-        let Some(failover) = &group.failover else { return };
-        match failover.stage {
+        let Some(Failover { stage, coordinated, .. }) = group.failover else { return };
+        match stage {
             FailoverStage::WaitStart => self.wait_for_votes(group, now, out),
             FailoverStage::SelectReplica => self.select(group, now, out),
             FailoverStage::Promote => self.promote(group, now, out),
@@ -251,6 +251,14 @@ impl Sentinel {
             FailoverStage::Verify => self.verify_promotion(group, now, out),
             FailoverStage::Reconfigure => self.reconfigure(group, now, out),
             FailoverStage::Over => {}
+        }
+        // The clients of the proxy ports are waiting, so the next stage does not wait for a tick.
+        let is_next = |it: &Failover| {
+            it.stage != stage
+                && matches!(it.stage, FailoverStage::SelectReplica | FailoverStage::Promote)
+        };
+        if coordinated && group.failover.as_ref().is_some_and(is_next) {
+            self.advance_failover(group, now, out);
         }
     }
 
