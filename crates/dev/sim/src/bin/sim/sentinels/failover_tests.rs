@@ -4,10 +4,11 @@ use super::deployment::Deployment;
 use super::plan::{DeploymentSpec, Plan};
 use super::programs;
 use crate::deployment::Health;
-use crate::server::{PORT, ip};
+use crate::server::{PORT, ip, server_at};
 use machine::{Signal, Span};
 use node::config::Aof;
 use sim::local_client::show;
+use wire::value::Value;
 
 /// The lease, and the time to elect and announce a successor.
 const BOUND: Span = Span::millis(1100);
@@ -138,9 +139,13 @@ fn in_both_modes(test: fn(Deployment)) {
 fn a_primary_that_stops_with_its_sentinel_is_replaced_first() {
     in_both_modes(|mut site| {
         assert!(terminate(&mut site, &[0, 3]) < Span::millis(500));
+        // Asked directly, because the polled INFO is up to a second old.
         site.run(Span::secs(1)).unwrap();
-        let successor = site.programs[4].reported_primary().filter(|it| *it != 0).unwrap();
-        assert_eq!(site.programs[5].reported_primary(), Some(successor));
+        let [named, other] =
+            [4, 5].map(|it| site.request(it, "SENTINEL GET-MASTER-ADDR-BY-NAME g").unwrap());
+        let Value::Array(address) = &named else { panic!("{named:?}") };
+        let successor = server_at(&show(&address[0])).filter(|it| *it != 0).unwrap();
+        assert_eq!(other, named);
         let saved = site.world.file(site.programs[0].host, programs::SERVER_FILE).unwrap();
         assert!(String::from_utf8_lossy(saved).contains(&format!("replicaof {}", ip(successor))));
     });
