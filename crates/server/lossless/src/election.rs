@@ -316,6 +316,7 @@ impl Election {
             witness_sets: vec![set],
             former: Vec::new(),
             reserve: None,
+            is_solo: false,
         });
         Progress::Waiting
     }
@@ -464,7 +465,7 @@ impl Election {
         let latest = (!is_founder).then(|| replaced.clone());
         let former = latest.into_iter().chain(earlier).take(MAX_FORMER).collect();
         let members = [me.clone()].into_iter().chain(others).collect();
-        Record { term, version: 1, members, former, ..old.clone() }
+        Record { term, version: 1, members, former, is_solo: false, ..old.clone() }
     }
 
     fn check_stored(&self, record: &Record, views: &Views) -> Progress {

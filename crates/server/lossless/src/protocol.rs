@@ -92,6 +92,8 @@ pub struct Protocol {
     /// The copy and term with which this process was last the primary. Unlike a restarted process,
     /// it has everything that it sent to its replicas.
     led: Option<(CopyId, Term)>,
+    /// The term of an automatic election that was outbid while it stored its record.
+    interrupted: Option<Term>,
 }
 
 #[derive(Clone, Debug)]
@@ -122,6 +124,7 @@ impl Protocol {
             watches_lease: false,
             has_met_other_shard: false,
             led: None,
+            interrupted: None,
         }
     }
 
@@ -420,6 +423,8 @@ impl Protocol {
                 Some(Event::Elected(motive))
             }
             Progress::Failed(failure) => {
+                let is_automatic = matches!(motive, Motive::Lapse | Motive::PrimaryFailed);
+                self.interrupted = election.storing().filter(|_| is_automatic).map(|it| it.term);
                 self.step_down();
                 self.has_met_other_shard = failure == Failure::OtherShard;
                 if self.has_met_other_shard {
@@ -505,15 +510,27 @@ impl Protocol {
         if is_primary && !is_vacant && is_own == Some(false) && primary.copy != facts.copy {
             return Some(Event::Replaced(primary.clone()));
         }
-        if now < self.quiet_until || facts.leaves_role_to_others() {
-            return None;
-        }
-        if self.should_stand(&record, facts, now) {
-            self.stand(Motive::Vacancy, now);
-        } else if self.takeover_time(&record, facts).is_some_and(|at| at <= now) {
-            self.stand(Motive::Lapse, now);
+        if let Some(motive) = self.motive_to_stand(&record, facts, now) {
+            self.stand(motive, now);
         }
         None
+    }
+
+    fn motive_to_stand(&self, record: &Record, facts: &Facts<'_>, now: Instant) -> Option<Motive> {
+        // The other candidate gives up when it sees this record, so no one else would complete it.
+        let is_unfinished = self.interrupted == Some(record.term)
+            && self.vacant_since.is_some_and(|since| now.since(since) >= RANK_DELAY);
+        if facts.leaves_role_to_others() {
+            None
+        } else if is_unfinished && self.watches_lease && record.primary().copy == facts.copy {
+            Some(Motive::Lapse)
+        } else if now < self.quiet_until {
+            None
+        } else if self.should_stand(record, facts, now) {
+            Some(Motive::Vacancy)
+        } else {
+            self.takeover_time(record, facts).filter(|at| *at <= now).map(|_| Motive::Lapse)
+        }
     }
 
     /// Whether this is a first record that did not reach all witnesses, so that no write was

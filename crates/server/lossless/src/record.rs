@@ -12,6 +12,9 @@ pub(crate) const MAX_FORMER: usize = 8;
 /// Begins the entry of the reserve among the former primaries, where older versions keep it as a
 /// name. It ends with the record's own term, because they copy it to later records.
 const RESERVE: &str = "reserve=";
+/// Begins the entry for [`Record::is_solo`] in the same place, which ends with the record's own
+/// term and version.
+const SOLO: &str = "solo=";
 /// An upper bound on the length of a record's text.
 pub(crate) const MAX_LEN: usize = 12 << 10;
 
@@ -35,6 +38,8 @@ pub struct Record {
     /// The previous term, while its primary has everything that this one has revealed. The process
     /// that was that primary may be elected like a member. Only a term's first record has this.
     pub reserve: Option<Term>,
+    /// No replica has ever joined, although the version may be above 1.
+    pub is_solo: bool,
 }
 
 /// A copy in the in-sync set.
@@ -84,7 +89,7 @@ impl Record {
     /// Whether the founder has been the only member so far. A replica that joins and leaves raises
     /// the version to at least 2, and a later election then records a former primary.
     pub fn has_only_had_founder(&self) -> bool {
-        self.members.len() == 1 && self.version <= 1 && self.former.is_empty()
+        self.members.len() == 1 && (self.version <= 1 || self.is_solo) && self.former.is_empty()
     }
 
     /// Whether no other server has been the primary. A successor may not know all of its
@@ -123,6 +128,7 @@ impl Record {
             let (previous, own) = entry.strip_prefix(RESERVE)?.split_once('/')?;
             Term::parse(previous).filter(|_| own == term && version == "1")
         };
+        let is_name = |entry: &&str| !entry.starts_with(RESERVE) && !entry.starts_with(SOLO);
         let record = Record {
             shard: ShardId::parse(shard)?,
             term: Term::parse(term)?,
@@ -131,7 +137,8 @@ impl Record {
             members: members.split(',').map(Member::parse).collect::<Option<_>>()?,
             witness_sets: sets.split('/').map(parse_set).collect::<Option<_>>()?,
             reserve: entries.clone().find_map(reserve),
-            former: entries.filter(|it| !it.starts_with(RESERVE)).map(String::from).collect(),
+            is_solo: entries.clone().any(|entry| entry == format!("{SOLO}{term}/{version}")),
+            former: entries.filter(is_name).map(String::from).collect(),
         };
         (text.len() <= MAX_LEN && record.witness_sets.len() <= 2).then_some(record)
     }
@@ -173,7 +180,8 @@ impl fmt::Display for Record {
         let mode = if self.is_enabled { "on" } else { "off" };
         let sets: Vec<String> = self.witness_sets.iter().map(|set| list(set)).collect();
         let reserve = self.reserve.map(|previous| format!("{RESERVE}{previous}/{term}"));
-        let former: Vec<&String> = self.former.iter().chain(&reserve).collect();
+        let solo = self.is_solo.then(|| format!("{SOLO}{term}/{version}"));
+        let former: Vec<&String> = self.former.iter().chain(&reserve).chain(&solo).collect();
         let (members, sets, former) = (list(&self.members), sets.join("/"), list(&former));
         write!(f, "{shard} {term} {version} {mode} {members} {sets} {former}")
     }
@@ -214,6 +222,14 @@ mod tests {
             let record = Record::parse(&later).unwrap();
             assert_eq!((record.reserve, record.former), (None, vec!["b:9".into()]));
         }
+    }
+
+    #[test]
+    fn a_shard_is_solo_only_in_the_record_that_says_so() {
+        let text = "00000000000000aa 1.f 3 on 0000000000000001@a:1 0000000000000005@w:1 solo=1.f/3";
+        let record = Record::parse(text).unwrap();
+        assert!(record.has_only_had_founder() && record.to_string() == text);
+        assert!(!Record::parse(&text.replace(" 3 ", " 5 ")).unwrap().has_only_had_founder());
     }
 
     #[test]

@@ -270,6 +270,7 @@ impl Tenure {
             let Some(sets) = self.next_witness_sets(views, now)? else { return Ok(()) };
             next.witness_sets = sets;
         }
+        next.is_solo = self.agreed.has_only_had_founder() && next.members.len() == 1;
         self.proposed = Some(next);
         Ok(())
     }
