@@ -40,8 +40,8 @@ Usage: holdfast server [redis.conf] [--directive value ...]
 const SENTINEL_USAGE: &str = "\
 Usage: holdfast sentinel sentinel.conf [--directive value ...]
 
-Monitors primaries and fails them over. The configuration file must be writable, because
-Sentinel saves its state there. A minimal one:
+Monitors primaries and fails them over. It saves its state in the configuration file, or in
+'dir' if that file is read-only. A minimal one:
 
     port 26379
     sentinel monitor mymaster 127.0.0.1 6379 2
@@ -209,7 +209,7 @@ pub(crate) fn enter_dir(config: &Config) -> Result<(), String> {
 
 /// Checks the directives that depend on each other.
 fn check(config: &Config) -> Result<(), &'static str> {
-    config::cluster::check_ports(config).and(config.lossless.check())
+    config::cluster::check_ports(config).and(config.check_deployment())
 }
 
 fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
@@ -246,6 +246,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let proxy = proxy.transpose().inspect_err(warn)?;
     let node = Node::new(Setup { config, secret, run_id, control: cluster_bus::CONTROL, proxy })
         .with_certificates(certificates)
+        .with_hostname(&rustix::system::uname().nodename().to_string_lossy())
         .with_lease_keeper(lease_keeper::prepare(&post, tls.clone(), log()?));
     let options = Options {
         keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),

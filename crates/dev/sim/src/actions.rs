@@ -50,7 +50,8 @@ impl Process {
                 self.deliver_after(0, Incoming::ConnectFailed(token, NetError::NotFound), core);
             }
             Action::Resolve { token, host } => {
-                let found = core.hosts.iter().filter(|h| h.name == host).map(|h| h.ip).collect();
+                let named = || core.hosts.iter().filter(|h| h.name == host).map(|h| h.ip).collect();
+                let found = core.hosts[self.host.0].dns.get(&host).cloned().unwrap_or_else(named);
                 self.deliver_after(200_000, Incoming::Resolved(token, found), core);
             }
             Action::Close { conn, flush } => self.close(conn, flush, core),
@@ -88,8 +89,7 @@ impl Process {
             Action::PurgeMemory | Action::SetIoThreads { .. } => {}
             // A packet here is as large as what is written at once.
             Action::SetNagle { .. } => {}
-            Action::Ready => {}
-            Action::LogAs { .. } => {}
+            Action::Ready | Action::LogAs { .. } => {}
             Action::Stall { span } => self.stall(span.0, core),
             Action::Crash { .. } => self.end.exit = Some(128 + 11),
             Action::Exit { status } => self.end.exit = Some(status),

@@ -33,6 +33,8 @@ pub enum InboundPolicy {
 pub(crate) struct Host {
     pub(crate) name: String,
     pub(crate) ip: IpAddr,
+    /// What names resolve to on this host, if not to the hosts of those names.
+    pub(crate) dns: BTreeMap<String, Vec<IpAddr>>,
     pub(crate) inbound: InboundPolicy,
     pub(crate) up: bool,
     pub(crate) disk: Disk,

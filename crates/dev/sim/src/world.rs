@@ -49,6 +49,7 @@ impl World {
         self.core.hosts.push(Host {
             name: name.into(),
             ip,
+            dns: BTreeMap::new(),
             inbound: InboundPolicy::Open,
             up: true,
             disk,
@@ -336,6 +337,12 @@ impl World {
         to.disk.copy_from(&from.disk);
     }
 
+    /// Gives a host whose processes are down an empty disk.
+    pub fn wipe_disk(&mut self, host: HostId) {
+        self.core.record(Some(host), "the disk is replaced with an empty one".into());
+        self.core.hosts[host.0].disk = Disk::new(self.core.rng.between(0, u64::MAX));
+    }
+
     /// Moves a host's files to a new directory, as `cp -r` does.
     pub fn copy_directory(&mut self, host: HostId) {
         self.core.record(Some(host), "the files are copied to a new directory".into());
@@ -432,6 +439,11 @@ impl World {
         let old = std::mem::replace(&mut self.core.hosts[host.0].ip, ip);
         let listened = self.core.network.listeners.keys().any(|place| place.ip() == old);
         assert!(!listened, "somebody listens at {old}");
+    }
+
+    /// Sets what a name resolves to on one host.
+    pub fn set_dns(&mut self, host: HostId, name: &str, addresses: Vec<IpAddr>) {
+        self.core.hosts[host.0].dns.insert(name.into(), addresses);
     }
 
     /// Resets every stream between two hosts, at both ends.

@@ -2,7 +2,9 @@
 
 use crate::options::Options;
 use crate::soak::{aof_kill, aof_load, aof_rewrite, applications, collections, disk_faults};
-use crate::soak::{full_sync, layouts, lossless, many_clients, mixed, new_seeds, primary_restart};
+use crate::soak::{
+    deployments, full_sync, layouts, lossless, many_clients, mixed, new_seeds, primary_restart,
+};
 use crate::soak::{proxy_load, replication_chains, sentinels, twemproxy, upgrade};
 use crate::tutorials;
 use anyhow::{Result, bail};
@@ -50,6 +52,8 @@ const LONG_RUNS: &[Row] = &[
         "`cluster fix` completes interrupted migrations"),
     ("durability/lossless", 200, lossless::run,
         "lossless mode through kills, pauses, partitions and restarts (needs root, 10 min)"),
+    ("durability/deployments", 100, deployments::run,
+        "replica sets and clusters repair themselves after random events (needs root, 15 min)"),
     ("failover/cluster", 3, mixed::failovers,
         "downtime when a cluster loses primaries or a host"),
     ("failover/lossless", 50, lossless::downtime::run,

@@ -4,6 +4,7 @@
 use anyhow::{Context, Result, anyhow, bail};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::File;
+use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -146,6 +147,17 @@ impl Lan {
     /// Reconnects a host.
     pub(crate) fn plug(&self, host: Host) -> Result<()> {
         self.port(host, "master switch")
+    }
+
+    /// Gives a host another address in 10.0.0.0/24. [`Lan::address`] then no longer applies to it.
+    pub(crate) fn readdress(&self, host: Host, address: Ipv4Addr) -> Result<()> {
+        let space = self.namespace(host.name());
+        ip(&format!("-n {space} addr flush dev eth0"))?;
+        // As a container network does, so that no neighbour keeps the address's previous owner.
+        for other in &self.hosts {
+            ip(&format!("-n {} neigh flush to {address}", self.namespace(other.name())))?;
+        }
+        ip(&format!("-n {space} addr add {address}/24 dev eth0"))
     }
 
     /// Partitions two hosts, by sending their packets to a nonexistent MAC address.

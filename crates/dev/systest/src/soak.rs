@@ -7,6 +7,7 @@ pub(crate) mod applications;
 mod chain;
 pub(crate) mod collections;
 mod compare;
+pub(crate) mod deployments;
 mod disk;
 pub(crate) mod disk_faults;
 pub(crate) mod full_sync;

@@ -97,7 +97,7 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
 
 /// Returns the simulation steps and their output file. They use virtual time, so they run at the
 /// lowest priority and do not disturb tests of real servers.
-fn simulations() -> Result<([Step; 16], PathBuf)> {
+fn simulations() -> Result<([Step; 17], PathBuf)> {
     let path = tree::target_dir().join("simulation.txt");
     let output = File::create(&path).with_context(|| format!("{}", path.display()))?;
     let seeds = |name, arguments: &[&str]| -> Result<Step> {
@@ -128,6 +128,7 @@ fn simulations() -> Result<([Step; 16], PathBuf)> {
         lossless("lossless outages", &["--outages"], "8")?,
         lossless("lossless sentinels", &["--sentinels"], "30")?,
         lossless("lossless replication", &["--replication"], "56")?,
+        seeds("deployments", &["--deployments", "--seed", "1", "--count", "40"])?,
     ];
     Ok((steps, path))
 }

@@ -1,6 +1,7 @@
-//! The proxy at a cluster node's `cluster-proxy-port`, on a thread of its own.
+//! The proxy at a server's `proxy-port`, on a thread of its own: a relay in a cluster, and a
+//! forwarder in a replica set.
 
-use super::forwarding::available_files;
+use super::forwarding::{self, available_files};
 use crate::addresses;
 use connector::Target;
 use driver::{Driver, LogSink, Mailboxes, TlsContext};
@@ -19,7 +20,7 @@ pub(crate) fn reserve_files(
     config: &mut Config,
     log: &mut LogSink,
 ) -> std::io::Result<Option<u64>> {
-    if !config.cluster.enabled || config.cluster.ports.proxy == 0 {
+    if config.cluster.ports.proxy == 0 || !config.cluster.enabled && !config.is_declared() {
         return Ok(None);
     }
     // A blocked or subscribed client of the proxy takes two.
@@ -52,6 +53,17 @@ pub(crate) fn start(
             let why = client::reason(&error);
             return Err(format!("Failed listening on port {port} (cluster-proxy-port): {why}"));
         }
+    }
+    if !config.cluster.enabled {
+        let setup = proxy::Setup {
+            bind: bound,
+            backlog: config.process.tcp_backlog,
+            source: config.repl.source.parse().ok(),
+            clients: (files / 2).max(1) as usize,
+            moves_clients: true,
+        };
+        let started = forwarding::start(setup, 1, post, log);
+        return started.map(|()| forwarding::FORWARDER).map_err(|error| error.to_string());
     }
     let transport = config.proxy_transport();
     let node = Target { host: own_address(&bound).to_string(), port: transport.node_port };

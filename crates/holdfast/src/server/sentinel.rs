@@ -1,6 +1,8 @@
 //! `holdfast sentinel`: runs a Sentinel. Argument parsing and process setup are the server's.
 
-use super::{Logs, acl_file, adjust_open_files_limit, enter_dir, random_bytes, supervisor, tls};
+use super::{
+    Logs, acl_file, adjust_open_files_limit, enter_dir, random_bytes, read_text, supervisor, tls,
+};
 use crate::addresses::bind_addresses;
 use crate::metrics_port;
 use crate::process::{PRIVATE_VARIABLES, PidFile};
@@ -8,11 +10,12 @@ use crate::proxy::forwarding;
 use driver::{ChildOptions, Driver, Mailboxes, Options};
 use http_server::exporter::Program;
 use machine::{Level, ListenOn, TlsInfo};
-use node::config::{Config, SentinelLine};
+use node::config::{Config, SentinelLine, read_sentinel};
 use rustix::fs::{Access, access};
 use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
+use std::fs::OpenOptions;
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 /// Runs a Sentinel until shutdown.
@@ -21,15 +24,15 @@ pub(crate) fn run(
     lines: &[SentinelLine],
 ) -> Result<i32, Box<dyn std::error::Error>> {
     enter_dir(&config)?;
-    let words: Vec<Words> = lines.iter().map(|line| line.words.clone()).collect();
-    let may_run = |path: &str| access(path, Access::EXEC_OK).is_ok();
-    let settings = Settings::read(&words, &may_run);
-    let settings = settings.map_err(|(line, why)| lines[line].refused(&why))?;
     let logs = Logs::new(&config, 'X');
     let mut log = logs.sink(logs.min_level())?;
-    if let Err(why) = keeps_state(&config.process.source.path) {
-        log(Level::Warning, &why);
-        return Err(why.into());
+    let path = state_path(&config).inspect_err(|why| log(Level::Warning, why))?;
+    let settings = read_settings(&config, lines, &path)?;
+    if path != config.process.source.path {
+        let text =
+            format!("The configuration file is read-only: keeping this Sentinel's state in {path}");
+        log(Level::Notice, &text);
+        config.process.source.path = path;
     }
     acl_file::load(&mut config).inspect_err(|why| log(Level::Warning, why))?;
     if let Some(warning) = config.admission.acl.requirepass_warning() {
@@ -97,26 +100,63 @@ fn server_config(
     })
 }
 
-/// Checks that the configuration file is writable, since a Sentinel saves its state there.
-fn keeps_state(path: &str) -> Result<(), String> {
+/// The file in which the Sentinel saves its state: its configuration, or else one in `dir`.
+fn state_path(config: &Config) -> Result<String, String> {
+    let path = &config.process.source.path;
     if path.is_empty() {
         return Err("Sentinel needs config file on disk to save state. Exiting...".into());
     }
-    access(path, Access::WRITE_OK).map_err(|error| {
-        let why = std::io::Error::from(error).to_string();
-        let why = why.split(" (os error").next().unwrap_or_default();
-        format!("Sentinel config file {path} is not writable: {why}. Exiting...")
-    })
+    let Err(error) = access(path, Access::WRITE_OK) else { return Ok(path.clone()) };
+    let other =
+        std::path::absolute(format!("sentinel-{}.conf", config.main_port())).unwrap_or_default();
+    let create = || OpenOptions::new().append(true).create(true).mode(0o600).open(&other);
+    if !is_public_dir() && create().is_ok() {
+        return Ok(other.display().to_string());
+    }
+    let why = client::reason(&error.into());
+    Err(format!(
+        "Sentinel config file {path} is not writable: {why}. Exiting... To keep the state \
+         elsewhere, set 'dir' to a writable directory that is not public like /tmp."
+    ))
 }
 
-/// The path of the event history: in `dir`, unless that is a public directory such as `/tmp`, the
-/// value in Redis's sample sentinel.conf. There a reboot or systemd's `PrivateTmp` would delete the
-/// file, and any user could plant a link or a pipe under its name.
-fn history_path(config: &Config) -> String {
+/// Parses the `sentinel` directives, together with the state at `path`.
+fn read_settings(config: &Config, lines: &[SentinelLine], path: &str) -> Result<Settings, String> {
+    let text = read_text(Path::new(path)).map_err(|error| format!("can't read {path}: {error}"))?;
+    let words = |lines: &[SentinelLine]| {
+        lines.iter().map(|line| line.words.clone()).collect::<Vec<Words>>()
+    };
+    let mut all = words(lines);
+    if path != config.process.source.path {
+        let (_, saved) =
+            read_sentinel(&wire::text_file::normalize(&text), &mut |_| Ok(Vec::new()))?;
+        all = sentinel::merge_state(all, words(&saved));
+    }
+    let may_run = |path: &str| access(path, Access::EXEC_OK).is_ok();
+    let mut settings =
+        Settings::read(&all, &may_run).map_err(|(line, why)| match lines.get(line) {
+            Some(line) => line.refused(&why),
+            None => {
+                format!("{path} does not fit the configuration: {why} Correct it, or remove it")
+            }
+        })?;
+    settings.read_group_ids(&text);
+    Ok(settings)
+}
+
+/// Whether `dir` is a directory such as `/tmp`, the value in Redis's sample sentinel.conf. There a
+/// reboot or systemd's `PrivateTmp` would delete a file, and any user could plant a link or a pipe
+/// under its name.
+fn is_public_dir() -> bool {
     const STICKY_AND_WORLD_WRITABLE: u32 = 0o1002;
-    let name = sentinel::history_file_name(config.main_port());
     let mode = std::fs::metadata(".").map_or(0, |dir| dir.permissions().mode());
-    match mode & STICKY_AND_WORLD_WRITABLE == STICKY_AND_WORLD_WRITABLE {
+    mode & STICKY_AND_WORLD_WRITABLE == STICKY_AND_WORLD_WRITABLE
+}
+
+/// The path of the event history: in `dir`, unless that is public.
+fn history_path(config: &Config) -> String {
+    let name = sentinel::history_file_name(config.main_port());
+    match is_public_dir() {
         true => Path::new(&config.process.source.path).with_file_name(name).display().to_string(),
         false => name,
     }

@@ -26,6 +26,11 @@ fn the_quick_start_works() {
 }
 
 #[test]
+fn the_replica_set_setup_works() {
+    assert_eq!(run_page("docs/deploy/deployment.md"), 3);
+}
+
+#[test]
 fn the_replication_setup_works() {
     assert_eq!(run_page("docs/deploy/replication.md"), 3);
 }

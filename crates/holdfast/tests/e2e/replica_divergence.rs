@@ -35,7 +35,7 @@ fn listen(stream: TcpStream, heard: &Sender<String>) -> std::io::Result<()> {
                 let _ = heard.send(format!("ack {position}"));
             }
             // The option names and values of its handshake.
-            ["replconf", "capa" | "listening-port" | "version", _] => {
+            ["replconf", "capa" | "group" | "listening-port" | "version", _] => {
                 (&stream).write_all(b"+OK\r\n")?;
             }
             _ => {}

@@ -11,7 +11,7 @@ pub struct Route {
     pub name: String,
     /// The port to listen on; 0 removes the route.
     pub port: u16,
-    /// The server.
+    /// The server. Port 0 means that none is known, so that clients wait for one.
     pub target: Target,
 }
 

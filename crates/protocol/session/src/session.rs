@@ -323,6 +323,10 @@ pub struct Modes {
     pub tls: bool,
     /// It is a Sentinel that has sent [`FOLLOWS_WITNESSES`](wire::sentinel::FOLLOWS_WITNESSES).
     pub follows_witnesses: bool,
+    /// It has asked for the state of the deployment, so it does not depend on this server's role.
+    pub is_observer: bool,
+    /// It is a Sentinel that expects this group ID.
+    pub expected_group: Option<core::num::NonZeroU64>,
 }
 
 /// Which replies a session wants.

@@ -20,3 +20,14 @@ pub const FOLLOWS_WITNESSES: &str = "follows-witnesses";
 /// Published in the same way by a primary that shuts down with FAILOVER, followed by the start of
 /// the ID of the Sentinel that is to replace it.
 pub const FAILOVER_NOTICE: &str = "failover ";
+
+/// Begins the first client name that a Sentinel sets on a connection, and ends with the ID that it
+/// expects there: a server's group ID, or another Sentinel's ID. A Holdfast process with another ID
+/// closes the connection. Every Sentinel may send CLIENT SETNAME, even to a server that is loading.
+pub const EXPECTATION: &str = "sentinel-expects-";
+
+/// The ID in a CLIENT SETNAME that is an [`EXPECTATION`].
+pub fn expected_id<'a>(id: crate::command::CommandId, args: &[&'a [u8]]) -> Option<&'a [u8]> {
+    let name = args.get(2).filter(|_| id == crate::command::CommandId::ClientSetname)?;
+    name.strip_prefix(EXPECTATION.as_bytes())
+}

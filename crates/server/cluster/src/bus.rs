@@ -33,6 +33,8 @@ pub(crate) struct Link {
     pub(crate) logged_invalid: bool,
     /// Whether it uses TLS. This differs from `tls-cluster` for a while after that has changed.
     pub(crate) tls: bool,
+    /// It carries only one PING, to the host name of this member.
+    pub(crate) scouts_for: Option<MemberKey>,
 }
 
 /// Which port of a member is probed to check whether its process has exited.
@@ -42,6 +44,8 @@ pub(crate) enum Probe {
     Clients,
     /// The bus port, to replace a link that was opened before `tls-cluster` changed.
     Replacement,
+    /// The bus port at the address of its host name, or the lookup of that.
+    Name,
 }
 
 /// A connection attempt in progress.
@@ -54,6 +58,8 @@ pub(crate) struct ConnectAttempt {
 /// All connections of the bus.
 #[derive(Debug, Default)]
 pub(crate) struct Links {
+    /// A peer has connected since the start, and so has shown this node its own address.
+    pub(crate) has_seen_own_address: bool,
     pub(crate) open: BTreeMap<ConnId, Link>,
     /// The inbound links whose peers were unknown at the last accept. Some may have closed since.
     pub(crate) unidentified: Vec<ConnId>,
@@ -80,6 +86,7 @@ impl Link {
             established: now.mono,
             logged_invalid: false,
             tls,
+            scouts_for: None,
         }
     }
 }
@@ -87,6 +94,10 @@ impl Link {
 impl Links {
     pub(crate) fn get(&self, conn: ConnId) -> Option<&Link> {
         self.open.get(&conn)
+    }
+
+    pub(crate) fn is_scout(&self, conn: ConnId) -> bool {
+        self.get(conn).is_some_and(|link| link.scouts_for.is_some())
     }
 
     /// Iterates over the open links.

@@ -239,9 +239,7 @@ impl Cluster {
 
     fn handle_message(&mut self, now: Now, message: ToCluster, out: &mut Out) {
         match message {
-            ToCluster::Applied { generation } => {
-                self.view.applied = self.view.applied.max(generation);
-            }
+            ToCluster::Applied { generation: it } => self.view.applied = self.view.applied.max(it),
             ToCluster::Frozen { epoch, offset, data_age_ms } => {
                 self.data.record_report(now, offset, data_age_ms);
                 self.with_election(now, out, |election, cx| election.on_frozen(epoch, cx));
@@ -290,6 +288,7 @@ impl Cluster {
             ToCluster::Messages(messages) => self.forward_published(messages, out),
             ToCluster::Delivered { bytes } => self.delivered(bytes),
             ToCluster::Unlink { id, to, from } => self.close_links(now, id, (to, from), out),
+            ToCluster::Introduce { id, ip, ports } => self.introduce(now, id, ip, ports, out),
             ToCluster::Filter(filter) => self.links.filter = filter,
             ToCluster::Fence { number } => {
                 self.after_apply_only(Deferred::Reply(number, b"+OK\r\n".into()));
@@ -373,6 +372,11 @@ impl Machine for Cluster {
             }
             Event::Connected { conn, token, peer } => self.connected(now, conn, token, peer, out),
             Event::ConnectFailed { token, why } => self.connect_failed(now, token, why, out),
+            Event::Resolved { token, addresses } => self.resolved(now, token, addresses, out),
+            Event::Received { conn, bytes } if self.links.is_scout(conn) => {
+                out.consumed(bytes.len());
+                out.close(conn);
+            }
             Event::Received { conn, bytes } => self.received(now, conn, bytes, out),
             Event::Closed { conn, why } => self.closed(now, conn, why, out),
             Event::FileDone { ticket, result } => self.file_done(now, ticket, result, out),

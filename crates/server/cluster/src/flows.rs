@@ -3,6 +3,7 @@
 //! Only these modules refer to [`Cluster`](crate::Cluster). They pass each component what it needs,
 //! and send the packets and messages that follow from its answer.
 
+mod addresses;
 mod announce;
 mod atomic_migration;
 mod claims;

@@ -241,6 +241,15 @@ pub enum ToCluster {
         /// Its link to us.
         from: bool,
     },
+    /// A member of this node's deployment has answered at this address.
+    Introduce {
+        /// Its node ID.
+        id: NodeId,
+        /// Its IP address.
+        ip: String,
+        /// Its client port and its bus port.
+        ports: (u16, u16),
+    },
     /// Sets the DEBUG filter for bus packets.
     Filter(PacketFilter),
     /// A barrier: answered with OK by [`ToNode::Reply`] once the data plane has applied all earlier

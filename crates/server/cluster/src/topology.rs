@@ -10,7 +10,6 @@ use core::cmp::Ordering;
 use core::fmt;
 use machine::{Instant, UnixMicros};
 use wire::bus::SlotSet;
-use wire::slot::SLOTS;
 
 /// A node ID: 40 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -260,15 +259,13 @@ impl Topology {
 
     /// A node's slots, as inclusive ranges.
     pub fn ranges(&self, id: NodeId) -> Vec<(u16, u16)> {
-        let mut ranges: Vec<(u16, u16)> = Vec::new();
-        for slot in 0..SLOTS as u16 {
-            if self.owner(slot).is_none_or(|owner| owner.id != id) {
-                continue;
+        let (mut ranges, mut first) = (Vec::new(), 0);
+        for run in self.owners.chunk_by(|a, b| a == b) {
+            let next = first + run.len() as u16;
+            if self.owner(first).is_some_and(|owner| owner.id == id) {
+                ranges.push((first, next - 1));
             }
-            match ranges.last_mut() {
-                Some((_, last)) if *last + 1 == slot => *last = slot,
-                _ => ranges.push((slot, slot)),
-            }
+            first = next;
         }
         ranges
     }

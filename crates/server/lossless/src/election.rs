@@ -292,7 +292,7 @@ impl Election {
             (self.stage, self.since) = (Stage::Read(record.shard), now);
             return Progress::Found(record.clone());
         }
-        let is_ready = facts.may_found && facts.acknowledged.is_some();
+        let is_ready = facts.may_found && facts.acknowledged.is_some() && !witnesses.is_empty();
         let Some(set) = views.identify(witnesses, self.since).filter(|_| is_ready) else {
             return Progress::Waiting;
         };
@@ -366,7 +366,7 @@ impl Election {
     ) -> Result<bool, Failure> {
         // In a cluster, a promoted replica claims the slots of whichever node it replicates from.
         if let Role::Replica { primary, .. } = facts.role
-            && facts.identity.is_some_and(|me| me.node_id.is_some())
+            && facts.is_clustered
             && !record.names(primary)
         {
             return Err(Failure::ForeignPrimary);

@@ -15,6 +15,10 @@ pub struct Facts<'f> {
     pub final_term: Option<Term>,
     /// The term to which its data belongs, if that is known.
     pub data_term: Option<DataTerm>,
+    /// It is a cluster node.
+    pub is_clustered: bool,
+    /// It has joined a deployment, whose manager chooses the witnesses.
+    pub is_managed: bool,
     /// Its replication role.
     pub role: Role<'f>,
     /// The offset that its copy acknowledges; `None` while the copy must not be elected.
@@ -69,7 +73,7 @@ pub enum Role<'f> {
 pub struct Identity {
     /// The address at which replicas can connect to it.
     pub address: Address,
-    /// Its cluster node ID, in a cluster.
+    /// Its node ID, in a cluster or a replica set.
     pub node_id: Option<String>,
 }
 

@@ -39,6 +39,19 @@ fn a_state_file_may_name_its_server_and_directory() {
 }
 
 #[test]
+fn a_state_file_may_name_its_deployment() {
+    let text = format!(
+        "# State of lossless mode. Never restore it from a backup.\n\
+         deployment 00000000000000dd shop {} 3\n",
+        "a".repeat(40)
+    );
+    for variant in variants(&text) {
+        assert_eq!(State::parse(&variant).unwrap().to_string(), text);
+    }
+    assert_eq!(State::parse(&text.replace("aa 3", " 3")), Err("line 2 is invalid".into()));
+}
+
+#[test]
 fn the_first_witness_file_is_read() {
     let text = format!(
         "# Witness state for lossless mode. Never edit it or restore it from a backup.\n\

@@ -34,6 +34,11 @@ random_id! {
 }
 
 random_id! {
+    /// Identifies the servers that the `deployment-*` directives have brought together.
+    DeploymentId
+}
+
+random_id! {
     /// Identifies a witness's file. A witness that has lost its file is a different witness.
     WitnessId
 }

@@ -22,6 +22,11 @@ pub trait Requester {
     /// The witnesses to be connected to.
     fn contacts(&self) -> impl Iterator<Item = &Address>;
 
+    /// Whether a witness is expected at this contact, and not just searched for.
+    fn is_named(&self, _: &Address) -> bool {
+        true
+    }
+
     /// The request to send to a connected witness now, if any.
     fn next_request(&mut self, address: &Address, now: Instant) -> Option<Request>;
 
@@ -167,7 +172,10 @@ impl Links {
         protocol.on_disconnect(address);
         link.conn().into_iter().for_each(|conn| out.close(conn));
         // The first failure may be a restart, or a Sentinel's CLIENT KILL.
-        if link.retry > FIRST_RETRY && link.error.as_deref() != Some(why) {
+        if link.retry > FIRST_RETRY
+            && link.error.as_deref() != Some(why)
+            && protocol.is_named(address)
+        {
             let level = if link.error.is_none() { Level::Warning } else { Level::Verbose };
             out.log(level, format_args!("Lossless witness {address} is unavailable: {why}"));
             link.error = Some(why.into());

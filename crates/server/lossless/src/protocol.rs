@@ -29,6 +29,9 @@ const ELECTION_TIME: Span = Span::millis(1500);
 const RANK_DELAY: Span = Span::millis(200);
 /// The time that a cluster or Sentinels get to replace a primary whose process has exited.
 const HEAD_START: Span = Span::millis(400);
+/// How many addresses are searched for a missing witness at a time, and for how long.
+const SEARCH_WIDTH: usize = 16;
+const SEARCH_TIME: Span = Span::secs(1);
 /// How many forgotten shards are remembered.
 const MAX_FORGOTTEN: usize = 8;
 
@@ -67,6 +70,8 @@ pub struct Protocol {
     rng: Rng,
     /// `lossless-witnesses`, for a server that knows no shard.
     configured: Vec<Address>,
+    /// Where else a witness may be.
+    candidates: Vec<Address>,
     /// `lossless-lease`.
     lease: Span,
     /// The newest record of the server's shard.
@@ -110,6 +115,7 @@ impl Protocol {
         Protocol {
             rng: Rng::new(seed),
             configured: Vec::new(),
+            candidates: Vec::new(),
             lease: LEASE,
             record,
             forgotten,
@@ -131,6 +137,28 @@ impl Protocol {
     /// Sets `lossless-witnesses`.
     pub fn configure(&mut self, witnesses: Vec<Address>) {
         self.configured = witnesses;
+    }
+
+    /// Sets the addresses at which to look for a witness that does not answer at its own.
+    pub fn search_at(&mut self, candidates: Vec<Address>) {
+        self.candidates = candidates;
+    }
+
+    /// The witnesses of the known records that do not answer at any address.
+    pub fn missing_witnesses(&self) -> impl Iterator<Item = &WitnessRef> {
+        self.known_witnesses().filter(|witness| self.views.of(witness).is_none())
+    }
+
+    /// Whether another witness answers at this one's address.
+    pub fn is_replaced(&self, witness: &WitnessRef) -> bool {
+        self.views.at(&witness.address).is_some_and(|answer| answer.reply.witness != witness.id)
+    }
+
+    fn known_witnesses(&self) -> impl Iterator<Item = &WitnessRef> {
+        let pending = self.tenure().into_iter().flat_map(Tenure::records);
+        let read = self.views.records().filter(|_| self.tenure().is_none());
+        let storing = self.election().and_then(Election::storing);
+        self.record.iter().chain(pending).chain(read).chain(storing).flat_map(Record::all_witnesses)
     }
 
     /// Sets `lossless-lease`.
@@ -233,6 +261,11 @@ impl Protocol {
         self.vacant_since.is_some()
     }
 
+    /// Whether a majority reports that some copy does.
+    pub fn is_served(&self, now: Instant) -> bool {
+        self.has_witness_majority(now) && !self.is_vacant() && self.electing().is_none()
+    }
+
     /// Whether the shard's only primary so far is not serving, and no other copy is taking over.
     pub fn is_deserted(&self, now: Instant) -> bool {
         let record = self.record.as_ref().filter(|record| record.has_had_one_primary());
@@ -255,10 +288,13 @@ impl Protocol {
 
     /// The state of a witness of the record.
     pub fn witness_state(&self, witness: &WitnessRef, now: Instant) -> WitnessState {
-        match self.views.at(&witness.address).filter(|it| now.since(it.asked) <= MAX_AGE) {
-            None => WitnessState::Down,
-            Some(answer) if answer.reply.witness == witness.id => WitnessState::Ok,
-            Some(_) => WitnessState::Replaced,
+        let is_fresh = |answer: &Answer| now.since(answer.asked) <= MAX_AGE;
+        match self.views.of(witness).is_some_and(is_fresh) {
+            true => WitnessState::Ok,
+            false if self.views.at(&witness.address).is_some_and(is_fresh) => {
+                WitnessState::Replaced
+            }
+            false => WitnessState::Down,
         }
     }
 
@@ -374,7 +410,7 @@ impl Protocol {
         let event = event.or_else(|| self.elect(facts, now));
         let is_quiet = is_linked && !(self.watches_lease && self.is_vacant());
         self.poll = if is_quiet { SLOW_POLL } else { FAST_POLL };
-        self.update_contacts();
+        self.update_contacts(now);
         event
     }
 
@@ -558,8 +594,7 @@ impl Protocol {
             }
             (Some(rank), Role::Replica { .. }) => {
                 // A cluster's own failover ranks the replicas differently, and goes first.
-                let is_clustered = facts.identity.is_some_and(|me| me.node_id.is_some());
-                let delay = rank_delay(rank, if is_clustered { HEAD_START } else { Span(0) });
+                let delay = rank_delay(rank, if facts.is_clustered { HEAD_START } else { Span(0) });
                 is_vacant_for(delay) && self.invited_since.is_some_and(|it| now.since(it) >= delay)
             }
         }
@@ -577,7 +612,7 @@ impl Protocol {
         // A promise ends the lease too, and another candidate is then about to be elected.
         let head_start = match self.views.answers().any(|it| it.reply.promised > record.term) {
             true => ELECTION_TIME,
-            false if is_linked => Span(0),
+            false if is_linked || facts.is_managed && !facts.is_clustered => Span(0),
             false => HEAD_START,
         };
         Some(self.lapsed_since? + rank_delay(rank, head_start))
@@ -591,15 +626,27 @@ fn rank_delay(rank: usize, head_start: Span) -> Span {
 
 /// Communication with the witnesses.
 impl Protocol {
-    fn update_contacts(&mut self) {
-        let mut needed: Vec<&Address> = match &self.activity {
+    /// The addresses that the records, the operator or the configuration name.
+    fn named_addresses(&self) -> Vec<&Address> {
+        let mut named: Vec<&Address> = match &self.activity {
             Activity::Leading(tenure) => tenure.witnesses().collect(),
-            _ => {
-                let records = self.record.iter().chain(self.views.records());
-                records.flat_map(Record::all_witnesses).map(|it| &it.address).collect()
-            }
+            _ => self.known_witnesses().map(|it| &it.address).collect(),
         };
-        needed.extend(self.election().iter().flat_map(|election| election.witnesses()));
+        named.extend(self.election().iter().flat_map(|election| election.witnesses()));
+        named
+    }
+
+    fn update_contacts(&mut self, now: Instant) {
+        let mut needed = self.named_addresses();
+        let moved = self.known_witnesses().filter(|witness| {
+            self.views.at(&witness.address).is_none_or(|it| it.reply.witness != witness.id)
+        });
+        needed.extend(moved.flat_map(|it| self.views.find(it.id)).map(|(address, _)| address));
+        if self.missing_witnesses().next().is_some() {
+            let mut batches = self.candidates.chunks(SEARCH_WIDTH);
+            let turn = (now.0 / SEARCH_TIME.0) as usize % batches.len().max(1);
+            needed.extend(batches.nth(turn).unwrap_or_default());
+        }
         needed.sort_unstable();
         needed.dedup();
         if !needed.iter().copied().eq(self.contacts()) {
@@ -619,10 +666,20 @@ impl Requester for Protocol {
         self.views.0.keys()
     }
 
+    fn is_named(&self, address: &Address) -> bool {
+        self.named_addresses().contains(&address)
+    }
+
     fn next_request(&mut self, address: &Address, now: Instant) -> Option<Request> {
         let view = self.views.0.get(address).filter(|view| view.pending.is_none())?;
         let request = match (&self.activity, self.shard()) {
             (_, Some(shard)) if view.needs_release => Request::Release(shard),
+            // Only a witness of the shard may be asked to store anything about it.
+            (Activity::Electing(_), Some(shard))
+                if !self.known_witnesses().any(|it| Some(it.id) == view.witness()) =>
+            {
+                Request::Get(Some(shard).filter(|_| view.is_due(FAST_POLL, now))?)
+            }
             (Activity::Electing(election), _) => election.request(view, now)?,
             (Activity::Leading(tenure), _) => tenure.request(address, view, now)?,
             (Activity::Watching, shard) => {
@@ -672,6 +729,8 @@ mod tests {
             copy: CopyId(2),
             final_term: None,
             data_term: None,
+            is_clustered: false,
+            is_managed: false,
             role: Role::Replica {
                 primary: "h:1",
                 is_linked: false,

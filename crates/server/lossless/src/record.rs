@@ -145,11 +145,15 @@ impl Record {
 }
 
 fn parse_set(text: &str) -> Option<Vec<WitnessRef>> {
-    let parse = |text: &str| {
+    text.split(',').map(WitnessRef::parse).collect()
+}
+
+impl WitnessRef {
+    /// Parses `ID@HOST:PORT`.
+    pub fn parse(text: &str) -> Option<Self> {
         let (id, address) = text.split_once('@')?;
         Some(WitnessRef { id: WitnessId::parse(id)?, address: Address::parse(address)? })
-    };
-    text.split(',').map(parse).collect()
+    }
 }
 
 impl Member {

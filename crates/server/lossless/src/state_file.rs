@@ -1,6 +1,6 @@
 //! `lossless-PORT.conf`: a server's newest record and its stored copy ID.
 
-use crate::id::{CopyId, ShardId};
+use crate::id::{CopyId, DeploymentId, ShardId};
 use crate::local_copy::StoredCopy;
 use crate::record::Record;
 use crate::text_file::{Submit, TextFile, lines};
@@ -20,6 +20,37 @@ pub struct State {
     pub replication_ids: Vec<String>,
     /// Shards that the server has left although their records may name it.
     pub forgotten: Vec<ShardId>,
+    /// The deployment that the server has joined.
+    pub membership: Option<Membership>,
+}
+
+/// A server's place in a deployment. It shares the file with the copy ID, so that neither outlasts
+/// the other.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Membership {
+    /// The deployment's ID.
+    pub deployment: DeploymentId,
+    /// Its `deployment-name`.
+    pub name: String,
+    /// The server's node ID in a replica set.
+    pub node: String,
+    /// The number of shards for which a cluster's slots were last balanced.
+    pub balanced_for: u16,
+}
+
+impl Membership {
+    fn parse(text: &str) -> Option<Self> {
+        let [id, name, node, shards] = text.split_whitespace().collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let is_node_id = node.len() == 40 && node.bytes().all(|byte| byte.is_ascii_hexdigit());
+        Some(Membership {
+            deployment: DeploymentId::parse(id)?,
+            name: name.into(),
+            node: is_node_id.then(|| node.to_ascii_lowercase())?,
+            balanced_for: shards.parse().ok()?,
+        })
+    }
 }
 
 /// The file, and the content that it should have.
@@ -106,6 +137,7 @@ impl State {
     fn parse_line(&mut self, keyword: &str, rest: &str) -> Option<()> {
         match keyword {
             "record" => self.record = Some(Record::parse(rest)?),
+            "deployment" => self.membership = Some(Membership::parse(rest)?),
             "server" => self.server = Some(rest.into()),
             // No longer written.
             "directory" => {}
@@ -128,6 +160,9 @@ impl State {
 impl fmt::Display for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "# State of lossless mode. Never restore it from a backup.")?;
+        if let Some(Membership { deployment, name, node, balanced_for }) = &self.membership {
+            writeln!(f, "deployment {deployment} {name} {node} {balanced_for}")?;
+        }
         self.record.iter().try_for_each(|record| writeln!(f, "record {record}"))?;
         if let Some(StoredCopy { id, is_durable, was_shut_down }) = self.copy {
             let durable = if is_durable { " durable" } else { "" };

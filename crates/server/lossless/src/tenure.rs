@@ -3,13 +3,14 @@
 use crate::address::Address;
 use crate::election::Failure;
 use crate::facts::{Facts, ReplicaProgress};
-use crate::id::CopyId;
+use crate::id::{CopyId, WitnessId};
 use crate::message::Request;
 use crate::record::{MAX_MEMBERS, Member, Record, WitnessRef};
 use crate::rule::Rule;
 use crate::views::{View, Views, backoff, duplicate, renewal_period};
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 /// A replica that takes longer than the lease to acknowledge an offset is removed, but it has at
 /// least and at most this long.
@@ -161,7 +162,7 @@ impl Tenure {
         self.is_disabling
     }
 
-    fn records(&self) -> impl Iterator<Item = &Record> {
+    pub(crate) fn records(&self) -> impl Iterator<Item = &Record> {
         [&self.agreed].into_iter().chain(&self.proposed)
     }
 
@@ -267,7 +268,7 @@ impl Tenure {
         let needs_writes = self.drops_reserve || self.replicas_in_sync() >= facts.min_replicas;
         let drops_reserve = self.agreed.reserve.is_some() && needs_writes;
         if next.is_enabled && next.members == self.agreed.members && !drops_reserve {
-            let Some(sets) = self.next_witness_sets(views, now)? else { return Ok(()) };
+            let Some(sets) = self.next_witness_sets(views, facts, now)? else { return Ok(()) };
             next.witness_sets = sets;
         }
         next.is_solo = self.agreed.has_only_had_founder() && next.members.len() == 1;
@@ -321,10 +322,11 @@ impl Tenure {
         Some(Member { copy: replica.copy, identity: replica.identity.clone() })
     }
 
-    /// The next step of a witness change. A witness that has lost its file is changed too.
+    /// The next step of a witness change. A witness that has moved or lost its file is changed too.
     fn next_witness_sets(
         &mut self,
         views: &Views,
+        facts: &Facts<'_>,
         now: Instant,
     ) -> Result<Option<Vec<Vec<WitnessRef>>>, Failure> {
         let current = self.agreed.witnesses().to_vec();
@@ -342,16 +344,25 @@ impl Tenure {
                 let new = new.ok_or(Failure::NoWitnesses)?;
                 duplicate(&new).map_or(Ok(new), |(a, b)| Err(Failure::SameWitness(a, b)))?
             }
-            None => {
-                let renew = |old: &WitnessRef| {
-                    let id = views.at(&old.address).map_or(old.id, |it| it.reply.witness);
-                    WitnessRef { id, ..old.clone() }
-                };
-                current.iter().map(renew).collect()
-            }
+            None => current.iter().map(|old| renewed(old, &current, views, facts)).collect(),
         };
         let is_change = new != current && duplicate(&new).is_none();
-        Ok(is_change.then(|| if Rule::Sets.applies() { vec![current, new] } else { vec![new] }))
+        let has_same_ids = new.iter().map(|it| it.id).eq(current.iter().map(|it| it.id));
+        let is_joint = Rule::Sets.applies() && !has_same_ids;
+        Ok(is_change.then(|| if is_joint { vec![current, new] } else { vec![new] }))
+    }
+}
+
+/// A witness with the address at which it answers now, or else the new one at its address.
+fn renewed(old: &WitnessRef, set: &[WitnessRef], views: &Views, facts: &Facts<'_>) -> WitnessRef {
+    let there = views.at(&old.address).map(|answer| answer.reply.witness);
+    let is_new = |id: &WitnessId| !facts.is_managed && set.iter().all(|it| it.id != *id);
+    // A name outlasts the address that it has now.
+    let is_name = old.address.host().parse::<IpAddr>().is_err();
+    match views.find(old.id).next() {
+        Some(_) if there == Some(old.id) || is_name => old.clone(),
+        Some((address, _)) => WitnessRef { address: address.clone(), ..old.clone() },
+        None => WitnessRef { id: there.filter(is_new).unwrap_or(old.id), ..old.clone() },
     }
 }
 
@@ -375,11 +386,11 @@ impl Tenure {
         let is_due = view.is_due(self.renewal_period(now), now);
         let reply = view.answer.as_ref().map(|answer| &answer.reply);
         let is_named = |witness: &WitnessRef| {
-            witness.address == *address && reply.is_none_or(|reply| reply.witness == witness.id)
+            reply.map_or(witness.address == *address, |reply| reply.witness == witness.id)
         };
         let is_outbid = reply.is_some_and(|reply| reply.promised > latest.term);
         if is_outbid || !self.records().flat_map(Record::all_witnesses).any(is_named) {
-            is_due.then_some(Request::Get(latest.shard))
+            (is_due || reply.is_none()).then_some(Request::Get(latest.shard))
         } else if reply.is_some() && view.position() < Some(latest.position()) {
             Some(Request::Store(latest.clone(), lease))
         } else {

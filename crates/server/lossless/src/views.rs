@@ -1,7 +1,7 @@
 //! What a server has learnt from each witness, and the conclusions that a majority allows.
 
 use crate::address::Address;
-use crate::id::{CopyId, Term};
+use crate::id::{CopyId, Term, WitnessId};
 use crate::message::{LEASE, Reply, Request};
 use crate::record::{Record, WitnessRef};
 use crate::rule::Rule;
@@ -104,6 +104,11 @@ impl View {
         request
     }
 
+    /// The witness that answers on the current connection.
+    pub(crate) fn witness(&self) -> Option<WitnessId> {
+        self.answer.as_ref().map(|answer| answer.reply.witness)
+    }
+
     /// The position of the record in its last reply.
     pub(crate) fn position(&self) -> Option<(Term, u64)> {
         self.answer.as_ref()?.reply.record.as_ref().map(Record::position)
@@ -116,9 +121,14 @@ impl Views {
         self.0.get(address)?.answer.as_ref()
     }
 
-    /// The last answer of this witness. One from another witness at its address does not count.
+    /// The addresses at which this witness answers. An address only says where it may be.
+    pub(crate) fn find(&self, id: WitnessId) -> impl Iterator<Item = (&Address, &View)> {
+        self.0.iter().filter(move |(_, view)| view.witness() == Some(id))
+    }
+
+    /// The last answer of this witness, at any address.
     pub(crate) fn of(&self, witness: &WitnessRef) -> Option<&Answer> {
-        self.at(&witness.address).filter(|answer| answer.reply.witness == witness.id)
+        self.find(witness.id).filter_map(|(_, it)| it.answer.as_ref()).max_by_key(|it| it.asked)
     }
 
     pub(crate) fn answers(&self) -> impl Iterator<Item = &Answer> + Clone {
@@ -165,8 +175,8 @@ impl Views {
     /// The latest `time` that the grants of a majority of each witness set reach.
     pub(crate) fn granted(&self, record: &Record, time: fn(Grant) -> Instant) -> Option<Instant> {
         let granted = |witness: &WitnessRef| {
-            let grant = self.0.get(&witness.address)?.grant?;
-            (grant.term == record.term && self.of(witness).is_some()).then(|| time(grant))
+            let grants = self.find(witness.id).filter_map(|(_, view)| view.grant);
+            grants.filter(|grant| grant.term == record.term).map(time).max()
         };
         let is_majority = |at: &Instant| record.has_quorum(|it| granted(it) >= Some(*at));
         record.all_witnesses().filter_map(granted).filter(is_majority).max()

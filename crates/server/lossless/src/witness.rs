@@ -71,6 +71,17 @@ impl Witness {
         Ok(Witness { id, shards, generation: 0, created: 0 })
     }
 
+    /// Its ID, once the file has this generation or a later one.
+    pub fn id(&self, saved: u64) -> Option<WitnessId> {
+        (saved >= self.created).then_some(self.id)
+    }
+
+    /// Whether it stores an enabled shard that has had a replica.
+    pub fn has_replicated_shard(&self) -> bool {
+        let mut records = self.shards.values().filter_map(|shard| shard.record.as_ref());
+        records.any(|record| record.is_enabled && !record.has_only_had_founder())
+    }
+
     /// The generation of the current state.
     pub fn generation(&self) -> u64 {
         self.generation

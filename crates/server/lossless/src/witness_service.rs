@@ -56,6 +56,23 @@ impl WitnessService {
         self.file.as_ref().is_some_and(|file| file.error().is_some())
     }
 
+    /// Reads or creates the file, so that [`WitnessService::id`] becomes known.
+    pub fn prepare(&mut self, now: Instant, out: &mut Out) {
+        let (path, id, submit) = (&self.path, self.file_id, self.submit);
+        let file = self.file.get_or_insert_with(|| TextFile::open(path.clone(), id, submit, out));
+        self.witness.iter().for_each(|it| file.save(it.generation(), it, now, out));
+    }
+
+    /// The witness's ID, once that is in the file.
+    pub fn id(&self) -> Option<WitnessId> {
+        self.witness.as_ref()?.id(self.file.as_ref()?.saved())
+    }
+
+    /// See [`Witness::has_replicated_shard`].
+    pub fn has_replicated_shard(&self) -> bool {
+        self.witness.as_ref().is_some_and(Witness::has_replicated_shard)
+    }
+
     /// Handles a command. Returns the encoded reply, or `None` if the client has to wait for
     /// [`WitnessService::file_done`].
     pub fn request(
@@ -69,8 +86,7 @@ impl WitnessService {
             return Some("-ERR syntax error\r\n".into());
         };
         if self.witness.is_none() {
-            let (path, id, submit) = (self.path.clone(), self.file_id, self.submit);
-            self.file.get_or_insert_with(|| TextFile::open(path, id, submit, out));
+            self.prepare(now, out);
             self.unread.push((conn, request));
             return None;
         }

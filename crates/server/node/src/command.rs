@@ -7,6 +7,7 @@ mod cluster_scan;
 mod command_log;
 mod config;
 mod debug;
+mod deployment;
 mod function;
 mod info;
 mod latency;
@@ -17,6 +18,7 @@ mod migrate;
 mod persistence;
 mod pubsub;
 mod replication;
+mod sentinel;
 mod slot_migration;
 mod slot_stats;
 mod status;
@@ -122,6 +124,8 @@ impl Node {
             CommandId::Replconf => self.replconf(args, session, cx),
             CommandId::LosslessTakeover => self.lossless_takeover(args, session, cx),
             CommandId::LosslessForget => self.lossless_forget(session, cx),
+            CommandId::DeploymentReport => self.deployment_report(&args[2..], session, cx),
+            CommandId::DeploymentOrder => self.deployment_order(&args[2..], session, cx),
             CommandId::Psync => self.psync(args, session, cx),
             CommandId::Sync => self.sync(session, cx),
             CommandId::Failover => self.failover(&args[1..], session, cx),
@@ -156,6 +160,7 @@ impl Node {
                     let mut reply = Reply::new(cx.buffer, session.protocol);
                     command_log::run(&mut self.command_logs, id, &args[2..], &mut reply);
                 }
+                Some(CommandId::Sentinel) => self.sentinel_command(id, &args[2..], session, cx),
                 Some(CommandId::Latency) => self.latency_command(id, session, args, cx),
                 _ => return false,
             },

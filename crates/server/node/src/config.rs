@@ -4,6 +4,7 @@
 //! CONFIG GET returns what was set.
 
 pub mod cluster;
+mod deployment;
 mod derived;
 mod field;
 mod hint;
@@ -26,6 +27,7 @@ mod users;
 mod validators;
 mod warnings;
 
+pub use self::deployment::Deployment;
 pub use self::lossless::Lossless;
 pub(crate) use derived::{Change, ConfigSet};
 pub use directive::{Access, Directive, Support};
@@ -83,6 +85,8 @@ pub struct Config {
     pub replica: ReplicaPolicy,
     /// Lossless mode.
     pub lossless: Lossless,
+    /// The deployment that the server forms with its peers.
+    pub deployment: Deployment,
     /// `repl-timeout`, in seconds.
     pub repl_timeout: u64,
     /// `repl-ping-replica-period`, in seconds.
@@ -447,6 +451,7 @@ impl Default for Config {
                 accept_empty_primary: false,
             },
             lossless: Lossless::default(),
+            deployment: Deployment::default(),
             repl_timeout: 60,
             repl_ping_period: 10,
             repl_backlog_size: 1 << 20,

@@ -14,6 +14,7 @@ mod busy_script;
 mod commit;
 mod control_plane;
 mod delete_slots;
+mod deployment;
 mod eviction;
 mod flushall;
 mod full_sync;
@@ -28,6 +29,7 @@ mod recovery;
 mod replicated_scripts;
 mod role;
 mod saving;
+mod sentinels;
 mod shutdown;
 mod slot_migration;
 

@@ -21,6 +21,7 @@ mod file_owner;
 mod flows;
 mod listeners;
 mod lossless_mode;
+mod member;
 mod memory;
 mod migrate;
 mod node;

@@ -25,7 +25,7 @@ use copy::Provenance;
 use keeper_link::KeeperLink;
 use lossless::{
     Address, CopyId, DataOffsets, DataTerm, Event, Facts, Identity, Links, LoadedData, LocalCopy,
-    Member, Motive, Origin, Protocol, Record, Role, State, StateFile, Tenure,
+    Member, Membership, Motive, Origin, Protocol, Record, Role, State, StateFile, Tenure,
 };
 use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
 use replicas::Followers;
@@ -48,6 +48,7 @@ pub(crate) struct LosslessMode {
     stage: Stage,
     rng: Rng,
     identity: Option<Identity>,
+    membership: Option<Membership>,
     followers: Followers,
     requests: Requests,
     lease: Lease,
@@ -99,6 +100,7 @@ struct Lease {
 pub(crate) struct Situation {
     /// On a replica: whether its link is up, and whether its primary has invited it to take over.
     pub(crate) link: Option<(bool, bool)>,
+    pub(crate) is_clustered: bool,
     pub(crate) data: DataOffsets,
     pub(crate) data_term: Option<DataTerm>,
     pub(crate) end: u64,
@@ -122,6 +124,7 @@ impl LosslessMode {
             stage: Stage::Reading { is_loaded: false },
             rng,
             identity: None,
+            membership: None,
             followers: Followers::default(),
             requests: Requests::default(),
             lease: Lease::default(),
@@ -164,7 +167,8 @@ impl LosslessMode {
             return Ok(false);
         };
         result.map_err(|why| format!("Cannot use '{}': {why}", file.path()))?;
-        let State { record, forgotten, .. } = file.state().clone();
+        let State { record, forgotten, membership, .. } = file.state().clone();
+        self.membership = membership;
         self.protocol = Protocol::new(record, forgotten, self.rng.next_u64());
         Ok(std::mem::replace(&mut self.stage, Stage::Loading) == Stage::Reading { is_loaded: true })
     }
@@ -237,6 +241,11 @@ impl LosslessMode {
     /// Whether it is in one, or is looking for one.
     pub(crate) fn is_engaged(&self) -> bool {
         self.is_enrolled() || self.protocol.electing().is_some()
+    }
+
+    /// The deployment that the node has joined.
+    pub(crate) fn membership(&self) -> Option<&Membership> {
+        self.membership.as_ref()
     }
 
     pub(crate) fn protocol(&self) -> &Protocol {
@@ -350,7 +359,9 @@ impl LosslessMode {
 
     /// What a replica reports with an acknowledgement. The record has the IDs of listed nodes.
     pub(crate) fn copy_report(&self) -> CopyReport {
-        let is_listed = self.protocol.record().is_some_and(|it| it.lists(self.copy.id()));
+        let mut members = self.protocol.record().into_iter().flat_map(|record| &record.members);
+        let is_listed =
+            members.any(|it| it.copy == self.copy.id() && it.identity.node_id.is_some());
         let report = self.handshake_report();
         CopyReport { node_id: report.node_id.filter(|_| !is_listed), ..report }
     }
@@ -398,6 +409,22 @@ impl LosslessMode {
     /// Sets how the other members know this node.
     pub(crate) fn set_identity(&mut self, identity: Option<Identity>) {
         self.identity = identity;
+    }
+
+    /// Sets the witnesses for a shard that this node may found.
+    pub(crate) fn set_witnesses(&mut self, witnesses: Vec<Address>) {
+        self.protocol.configure(witnesses);
+    }
+
+    /// Joins or leaves a deployment.
+    pub(crate) fn set_membership(&mut self, membership: Option<Membership>) {
+        self.membership = membership;
+        self.wake();
+    }
+
+    /// Sets the addresses at which to look for a witness that has moved.
+    pub(crate) fn search_at(&mut self, candidates: Vec<Address>) {
+        self.protocol.search_at(candidates);
     }
 
     /// Sets whether the cluster or the Sentinels accept a successor that has stood by itself.
@@ -549,6 +576,8 @@ impl LosslessMode {
             copy: self.copy.id(),
             final_term: self.provenance.origin.final_term(),
             data_term: situation.data_term,
+            is_clustered: situation.is_clustered,
+            is_managed: self.membership.is_some(),
             role: match situation.link {
                 Some((is_linked, is_invited)) => Role::Replica {
                     primary,
@@ -592,7 +621,8 @@ impl LosslessMode {
     pub(crate) fn flush(&mut self, ids: AofIds, is_wanted: bool, now: Instant, out: &mut Out) {
         self.links.advance(&mut self.protocol, now, out);
         let is_engaged = self.is_engaged();
-        if is_engaged || self.file.as_ref().is_some_and(|it| *it.state() != State::default()) {
+        let has_content = self.file.as_ref().is_some_and(|it| *it.state() != State::default());
+        if is_engaged || has_content || self.membership.is_some() {
             self.save(ids, now, out);
         }
         let is_saved = self.file.as_ref().is_some_and(StateFile::is_saved);
@@ -615,6 +645,7 @@ impl LosslessMode {
             server: server.filter(|_| copy.is_some()),
             replication_ids: ids.map(|id| id.to_string()).collect(),
             forgotten: self.protocol.forgotten().to_vec(),
+            membership: self.membership.clone(),
         };
         file.save(state, now, out);
         if file.is_saved() && is_engaged {

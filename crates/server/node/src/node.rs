@@ -11,6 +11,7 @@ use crate::failover::Failover;
 use crate::file_owner::FileOwner;
 use crate::listeners::Listeners;
 use crate::lossless_mode::{HeldReplies, LosslessMode};
+use crate::member::Member;
 use crate::memory::{Memory, OomScore};
 use crate::migrate::Migrations;
 use crate::persistence::{FileIds, Persistence};
@@ -26,6 +27,7 @@ use crate::snapshot::Snapshot;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
 use authority::restart::Mode;
 use authority::role::Role;
+use deployment::Manager;
 use lossless::WitnessService;
 use machine::{
     Action, Address, CloseReason, ConnId, Detail, Event, FileError, FileOutput, Instant, Level,
@@ -51,7 +53,7 @@ pub struct Setup {
     pub run_id: String,
     /// The control plane's address, in cluster mode.
     pub control: Address,
-    /// The address of the proxy at `cluster-proxy-port`, if there is one.
+    /// The address of the proxy at `proxy-port`, if there is one.
     pub proxy: Option<Address>,
 }
 
@@ -123,6 +125,8 @@ pub struct Node {
     pub(crate) lossless: LosslessMode,
     pub(crate) held: HeldReplies,
     pub(crate) witness: WitnessService,
+    pub(crate) member: Member,
+    pub(crate) manager: Manager,
     /// In cluster mode only.
     pub(crate) clustering: Option<ClusterState>,
 
@@ -159,7 +163,16 @@ impl Node {
     /// Creates a node that has not started yet.
     pub fn new(setup: Setup) -> Self {
         let (clustered, seed) = (setup.config.cluster.enabled, seed(&setup.run_id));
-        let (mut random, mut file_ids) = (Random::new(seed), FileIds::default());
+        Node::assemble(setup, clustered, seed, Random::new(seed), FileIds::default())
+    }
+
+    fn assemble(
+        setup: Setup,
+        clustered: bool,
+        seed: u64,
+        mut random: Random,
+        mut file_ids: FileIds,
+    ) -> Self {
         Node {
             data: new_store(&setup, seed),
             stream: ReplicationStream::new(new_id(&mut random)),
@@ -210,6 +223,8 @@ impl Node {
             event_log: EventLog::default(),
             lossless: LosslessMode::new(seed.rotate_left(17)),
             held: HeldReplies::default(),
+            member: Member::new(seed.rotate_left(29), setup.proxy.filter(|_| !clustered)),
+            manager: Manager::new(machine::Rng::new(seed.rotate_left(41)).next_u64()),
             clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),
             slot_jobs: SlotJobs::default(),
             slot_markers: ShardMarkers::default(),
@@ -236,6 +251,13 @@ impl Node {
         self
     }
 
+    /// Sets the name of the host, by which a deployment orders its servers.
+    #[must_use]
+    pub fn with_hostname(mut self, name: &str) -> Self {
+        self.member.set_hostname(name);
+        self
+    }
+
     fn start(&mut self, now: Now, out: &mut Out) {
         self.started = now.mono;
         self.set_log_level(out);
@@ -252,10 +274,10 @@ impl Node {
         self.open_history(out);
         self.lossless.begin(self.file_ids.next(), &self.config, out);
         self.load_saved(now, out);
-        if let Some((host, port)) = self.config.replicaof.clone().rsplit_once(' ') {
-            let target = Target { host: host.into(), port: port.parse().unwrap_or(0) };
-            self.recovery.start_as_replica();
-            self.replicate_from(target, now, out);
+        self.configure_deployment(false, out);
+        // A member's role is in its state file.
+        if !self.config.is_replica_set() {
+            self.apply_replicaof(now, out);
         }
         for warning in self.config.warnings(&Config::default()) {
             out.log(Level::Warning, format_args!("{warning}"));
@@ -264,6 +286,15 @@ impl Node {
         // In cluster mode, listening starts when the first topology tells the node its identity.
         if self.clustering.is_none() {
             self.listeners.listen(&self.config, out);
+        }
+    }
+
+    /// Starts as the replica that `replicaof` makes this node.
+    pub(crate) fn apply_replicaof(&mut self, now: Now, out: &mut Out) {
+        if let Some((host, port)) = self.config.replicaof.clone().rsplit_once(' ') {
+            let target = Target { host: host.into(), port: port.parse().unwrap_or(0) };
+            self.recovery.start_as_replica();
+            self.replicate_from(target, now, out);
         }
     }
 
@@ -312,6 +343,8 @@ impl Node {
         if self.advance_script(now, out) {
             return self.busy_turn_end(units, now, out);
         }
+        self.advance_deployment(now, out);
+        self.advance_role_check(now, out);
         self.advance_acl_file(out);
         self.run_postponed(now, out);
         self.advance_load(now, out);
@@ -468,6 +501,7 @@ impl Node {
         self.check_backlog(now, out);
         self.heartbeat(now);
         self.recovery.allow_retry();
+        self.maintain_group(now, out);
         self.update_record(now, out);
         self.check_clients(now, out);
         self.migrations.drop_idle(now.mono, out);
@@ -562,11 +596,10 @@ impl Machine for Node {
             }
             Event::TurnEnd { units } => self.turn_end(units, now, out),
             event if self.is_witness_event(&event) => self.on_witness_event(event, now, out),
+            event if self.offer_to_surveys(&event, now, out) => {}
             event if self.is_export_event(&event) => self.on_export_event(event, now, out),
             Event::Body { conn, body } => self.body(conn, body),
-            Event::Accepted { conn, peer, listener } => {
-                self.accepted(conn, peer, listener, now, out)
-            }
+            Event::Accepted { conn, peer, listener: at } => self.accepted(conn, peer, at, now, out),
             Event::Closed { conn, why } => self.closed(conn, why, now, out),
             Event::Started => self.start(now, out),
             Event::Listening { token, .. } => {

@@ -12,13 +12,16 @@
 //! control plane decides when to copy and when to serve, because a failover may come first.
 
 mod attempt;
+mod group;
 mod known_replicas;
 mod late_replicas;
 mod record;
 mod record_file;
 mod record_updates;
+mod role_check;
 mod safety_copy;
 
+pub(crate) use group::{GroupId, parse_group_id};
 pub(crate) use known_replicas::REFUSAL_HINT;
 pub(crate) use record::DataFile;
 pub use record_file::restart_record_name;
@@ -54,6 +57,7 @@ pub(crate) struct Recovery {
     stage: Stage,
     disk: RecordFile,
     roster: KnownReplicas,
+    role_check: role_check::RoleCheck,
     /// The data file that was loaded at startup.
     loaded: Option<DataFile>,
     /// The deliberate truncation of that file, if no earlier process has started from it.
@@ -138,6 +142,7 @@ impl Recovery {
             stage: Stage::Loading,
             disk: RecordFile::default(),
             roster: KnownReplicas::default(),
+            role_check: role_check::RoleCheck::default(),
             loaded: None,
             new_restore: None,
             start: StartupData::Missing,

@@ -426,5 +426,6 @@ pub(crate) fn link_options(
         copy,
         record: None,
         primary_id: None,
+        group: None,
     }
 }

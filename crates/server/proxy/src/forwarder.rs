@@ -190,6 +190,9 @@ impl Forwarder {
         if let Some(until) = self.holds.get(&waiting.client.route).filter(|until| now < **until) {
             return self.reschedule(conn, *until);
         }
+        if target.port == 0 {
+            return self.reschedule(conn, late);
+        }
         self.count += 1;
         let token = Token(self.count);
         self.attempts.insert(token, conn);

@@ -10,6 +10,10 @@
 //! [`LinkEvent::NeedMore`] and acts on each [`LinkEvent`]. Once the link is streaming, the
 //! caller applies the replication stream itself.
 
+mod handshake;
+
+pub(crate) use handshake::parse_offset_capa;
+
 use crate::ack::{AckOffsets, PendingFack};
 use crate::copy_report::{COPY_LOST, CopyReport, NO_PRIMARY_LINK};
 use crate::data_report::{Claim, parse_loss};
@@ -19,10 +23,10 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use authority::restart::Loss;
-use connector::{ConnectAttempt, Credentials, LineTooLong, Target};
+use connector::{ConnectAttempt, LineTooLong, Target};
 use core::net::IpAddr;
+use handshake::{send_handshake, send_psync};
 use machine::{Action, ConnId, Instant, Level, NetError, Out, Span, Token};
-use wire::request::encode;
 
 /// The replica's handshake parameters and timeout.
 #[derive(Clone, Debug, Default)]
@@ -53,6 +57,8 @@ pub struct LinkOptions {
     pub record: Option<String>,
     /// In a cluster, the node ID that the peer must have.
     pub primary_id: Option<String>,
+    /// The argument of `REPLCONF group`: the group ID that the primary must have, or `-` for any.
+    pub group: Option<String>,
 }
 
 /// What the primary has reported about its lossless shard in the last handshake.
@@ -154,6 +160,8 @@ pub struct Link {
     /// The primary has answered `-LOADING` since it last refused a connection.
     loading: bool,
     shard: ShardReport,
+    /// The last reply to `REPLCONF group`.
+    group: Option<Vec<u8>>,
 }
 
 /// The delays before the next attempt.
@@ -185,9 +193,14 @@ enum PendingReply {
     Copy,
     /// `REPLCONF primary-id`.
     PrimaryId,
+    /// `REPLCONF group`.
+    Group,
     /// CLUSTER MYID, to a peer that does not know that option.
     MyId,
 }
+
+const OTHER_GROUP: &str = "The server at the primary's address belongs to another Sentinel \
+    deployment. If it is the right one, send this replica REPLICAOF with that address";
 
 /// The delay between connection attempts.
 const RETRY: Span = Span::secs(1);
@@ -206,8 +219,6 @@ const FAST_ACK_PERIOD: Span = Span::millis(50);
 const FAST_ACK_DURATION: Span = Span::secs(3);
 /// The word that a Holdfast primary appends to `+FULLRESYNC` for a Holdfast replica.
 const HOLDFAST_MARKER: &[u8] = b"holdfast";
-/// Prefix of the capability that reports the replica's replication ID and offset before PSYNC.
-const OFFSET_CAPA_PREFIX: &str = "at:";
 /// Logged if a different server has taken the address of a cluster primary.
 const OTHER_NODE: &str = "The server at the primary's address has not confirmed its node ID";
 /// The length limit of a handshake line.
@@ -232,6 +243,7 @@ impl Link {
             delays: RetryDelays { declined: RETRY, failed: RETRY },
             loading: false,
             shard: ShardReport::default(),
+            group: None,
         }
     }
 
@@ -248,6 +260,11 @@ impl Link {
     /// What the primary has reported about its lossless shard.
     pub fn shard(&self) -> &ShardReport {
         &self.shard
+    }
+
+    /// The primary's reply to `REPLCONF group` in the last handshake.
+    pub fn group(&self) -> Option<&[u8]> {
+        self.group.as_deref()
     }
 
     /// The connection, if there is one.
@@ -615,6 +632,8 @@ impl Link {
                 return Err("Unable to AUTH to MASTER");
             }
             PendingReply::Copy => self.shard.record = line.strip_prefix(b"+").unwrap_or(&[]).into(),
+            PendingReply::Group if line.starts_with(b"-WRONGGROUP") => return Err(OTHER_GROUP),
+            PendingReply::Group => self.group = Some(line.into()),
             PendingReply::PrimaryId if line.starts_with(b"-ERR Unrecognized") => {
                 out.queue(conn, b"*2\r\n$7\r\nCLUSTER\r\n$4\r\nMYID\r\n");
                 awaited.push(PendingReply::MyId);
@@ -714,86 +733,4 @@ impl Link {
         self.drop_link(now, out);
         LinkEvent::Down
     }
-}
-
-/// Parses the capability in which a Holdfast replica reports its replication ID and offset.
-pub(crate) fn parse_offset_capa(word: &[u8]) -> Option<(ReplicationId, u64)> {
-    let (id, position) = word.strip_prefix(OFFSET_CAPA_PREFIX.as_bytes())?.split_at_checked(40)?;
-    let position = wire::number::parse_u64(position.strip_prefix(b":")?)?;
-    Some((ReplicationId::parse(id)?, position))
-}
-
-/// Sends AUTH and REPLCONF. Returns the replies to expect.
-fn send_handshake(
-    conn: ConnId,
-    options: &LinkOptions,
-    at: Option<(ReplicationId, u64)>,
-    out: &mut Out,
-) -> Vec<PendingReply> {
-    let (mut request, mut awaited) = (Vec::new(), Vec::new());
-    if let Some(password) = &options.password {
-        let credentials = Credentials { user: options.user.clone(), password: password.clone() };
-        credentials.encode(&mut request);
-        awaited.push(PendingReply::Auth);
-    }
-    if let Some(id) = &options.primary_id {
-        encode(&["REPLCONF", "primary-id", id], &mut request);
-        awaited.push(PendingReply::PrimaryId);
-    }
-    encode(&["REPLCONF", "listening-port", &options.port.to_string()], &mut request);
-    awaited.push(PendingReply::Replconf);
-    if let Some(ip) = &options.announce_ip {
-        encode(&["REPLCONF", "ip-address", ip], &mut request);
-        awaited.push(PendingReply::Replconf);
-    }
-    if let Some(record) = &options.record {
-        encode(&["REPLCONF", "shard", record], &mut request);
-        awaited.push(PendingReply::Replconf);
-    }
-    // In a request of its own: a server closes the connection of an unauthenticated client that
-    // sends more than ten words, and the replica would never read NOAUTH.
-    if let Some(claim) = options.claim {
-        encode(&["REPLCONF", "capa", &claim.encode()], &mut request);
-        awaited.push(PendingReply::Replconf);
-    }
-    if let Some(copy) = options.copy {
-        encode(&["REPLCONF", "copy", &copy.to_string()], &mut request);
-        awaited.push(PendingReply::Copy);
-    }
-    // Servers ignore capabilities that they do not know.
-    let mut words = Vec::from(["REPLCONF", "capa", "eof", "capa", "psync2", "capa", "holdfast"]);
-    let offset_capa = at.map(|(id, position)| format!("{OFFSET_CAPA_PREFIX}{id}:{position}"));
-    words.extend(offset_capa.iter().flat_map(|offset_capa| ["capa", offset_capa.as_str()]));
-    words.extend(options.recovering.then_some(["capa", "returned"]).into_iter().flatten());
-    encode(&words, &mut request);
-    awaited.push(PendingReply::Replconf);
-    // Redis replies with an error, which is ignored.
-    encode(&["REPLCONF", "version", wire::VALKEY_VERSION], &mut request);
-    awaited.push(PendingReply::Replconf);
-    out.queue(conn, &request);
-    awaited
-}
-
-fn send_psync(conn: ConnId, at: Option<(ReplicationId, u64)>, failover: bool, out: &mut Out) {
-    let mut request = Vec::new();
-    match at {
-        Some((id, position)) => {
-            // PSYNC takes the 1-based number of the next byte.
-            let next = (position + 1).to_string();
-            out.log(
-                Level::Notice,
-                format_args!("Trying a partial resynchronization (request {id}:{next})."),
-            );
-            let words = ["PSYNC", id.as_str(), &next, "FAILOVER"];
-            encode(&words[..if failover { 4 } else { 3 }], &mut request);
-        }
-        None => {
-            out.log(
-                Level::Notice,
-                format_args!("Partial resynchronization not possible (no cached master)"),
-            );
-            encode(&["PSYNC", "?", "-1"], &mut request);
-        }
-    }
-    out.queue(conn, &request);
 }

@@ -259,6 +259,13 @@ impl Sentinel {
         };
         let previous_protocol = session.protocol;
         let mut reply = Reply::new(cx.buffer, session.protocol);
+        if let Some(expected) = wire::sentinel::expected_id(id, args) {
+            session.closing = expected != self.settings.id.as_bytes();
+            return match session.closing {
+                true => reply.error("WRONGGROUP This Sentinel has another ID"),
+                false => reply.ok(),
+            };
+        }
         match session::connection_command(id, args, session, login, &mut reply) {
             Handled::Yes => {}
             Handled::No => self.sentinel(id, args, session, cx),

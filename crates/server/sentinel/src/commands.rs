@@ -195,6 +195,7 @@ impl Sentinel {
 
     fn reset(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         self.leave(group, out);
+        group.id = None;
         let address = group.primary.address.clone();
         group.primary = crate::server::Server::new(address, crate::server::Role::Primary, now);
         self.event(Level::Warning, "+reset-master", group, PRIMARY, "", out);

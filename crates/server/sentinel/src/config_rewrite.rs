@@ -6,6 +6,7 @@
 
 use crate::group::{Credentials, Group};
 use crate::history::History;
+use crate::saved_state::{GROUP_ID, group_id_directive};
 use crate::sentinel::Sentinel;
 use lossless::WitnessService;
 use machine::{
@@ -199,7 +200,8 @@ impl Lines {
     }
 
     fn put(&mut self, key: (&'static str, String), values: &[&[u8]], needed: bool) {
-        let mut text = Vec::from(b"sentinel ");
+        // Redis Sentinel and earlier releases would reject the directive.
+        let mut text = Vec::from(if key.0 == GROUP_ID { "# sentinel " } else { "sentinel " });
         text.extend_from_slice(key.0.as_bytes());
         let group = (!key.1.is_empty()).then_some(key.1.as_bytes());
         for word in group.into_iter().chain(values.iter().copied()) {
@@ -289,6 +291,9 @@ impl Sentinel {
         let monitor_args =
             [primary.announced_host(names).as_bytes(), port.as_bytes(), quorum.as_bytes()];
         add("monitor", &monitor_args, true);
+        if let Some(id) = &group.id {
+            add(GROUP_ID, &[monitor_args[0], monitor_args[1], id.as_bytes()], true);
+        }
         let (settings, usual) = (&group.settings, crate::group::GroupSettings::default());
         for (name, span, usual) in [
             ("down-after-milliseconds", settings.down_after, usual.down_after),
@@ -364,8 +369,10 @@ fn rewrite(old: &[u8], mut lines: Vec<Line>, acl: &Acl) -> Vec<u8> {
     let old = old.strip_suffix(b"\n").unwrap_or(&old);
     for line in old.split(|byte| *byte == b'\n').filter(|_| !old.is_empty()) {
         signed |= line.trim_ascii() == SIGNATURE;
-        let comment = line.trim_ascii().starts_with(b"#");
-        let Some((name, group)) = key(line).filter(|_| !comment) else {
+        let directive = group_id_directive(line).unwrap_or(line);
+        let Some((name, group)) =
+            key(directive).filter(|_| !directive.trim_ascii().starts_with(b"#"))
+        else {
             text.push(line.into());
             continue;
         };

@@ -30,6 +30,7 @@ impl Sentinel {
             return;
         }
         self.check_peer_sdown(group, now, out);
+        self.forget_replaced_peer(group, out);
         self.check_odown(group, out, now);
         self.cancel_if_primary_is_back(group, out);
         group.review_backoff(&self.periods, now);

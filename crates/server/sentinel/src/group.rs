@@ -100,6 +100,8 @@ pub(crate) struct PeerState {
     pub(crate) answered: Instant,
     /// The leader that it voted for, and the epoch.
     pub(crate) vote: Option<(String, u64)>,
+    /// When it joined, unless it has since been taken for the replacement of another peer.
+    pub(crate) joined: Option<Instant>,
 }
 
 impl PeerState {
@@ -111,6 +113,7 @@ impl PeerState {
             primary_down: false,
             answered: now,
             vote: None,
+            joined: None,
         }
     }
 }
@@ -134,6 +137,8 @@ pub(crate) struct Group {
     pub(crate) replaced: Option<Replaced>,
     /// In lossless mode, the shard and the last term in which the primary was seen to serve.
     pub(crate) shard: Option<LosslessInfo>,
+    /// The [group ID](crate::group_id) that its servers must have.
+    pub(crate) id: Option<String>,
 }
 
 impl Group {
@@ -152,6 +157,7 @@ impl Group {
             attempt: None,
             replaced: None,
             shard: None,
+            id: None,
         }
     }
 

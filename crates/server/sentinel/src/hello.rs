@@ -187,10 +187,12 @@ impl Sentinel {
         let there = |(other, peer): (&String, &Peer)| {
             (other != id && peer.address.is_same(&address)).then(|| other.clone())
         };
+        let replaced = self.peers.iter().find_map(there);
+        let has_replaced = replaced.is_some();
         if moved {
             let more = format!(" ip {host} port {port} for {id}");
             self.event(Level::Notice, "+sentinel-address-switch", group, PRIMARY, &more, out);
-        } else if let Some(other) = self.peers.iter().find_map(there) {
+        } else if let Some(other) = replaced {
             // The Sentinel that had this address is gone.
             let about = Subject::Peer(&other, &address);
             self.event(Level::Notice, "+sentinel-invalid-addr", group, about, "", out);
@@ -209,7 +211,8 @@ impl Sentinel {
                 self.peers.insert(id.into(), peer);
             }
         }
-        group.peers.insert(id.into(), PeerState::new(now));
+        let joined = (!moved && !has_replaced).then_some(now);
+        group.peers.insert(id.into(), PeerState { joined, ..PeerState::new(now) });
         let about = Subject::Peer(id, &address);
         let others = self.groups.values().filter(|group| group.peers.contains_key(id)).count();
         if !moved {
@@ -218,6 +221,25 @@ impl Sentinel {
             let more = format!(" {others} additional matching instances");
             self.event(Level::Notice, "+sentinel-address-update", group, about, &more, out);
         }
+        self.state.save();
+    }
+
+    /// Forgets a peer that is down, if another has joined since its last hello. Replaced Sentinels
+    /// would otherwise count as voters until no majority is left. One that returns joins again.
+    pub(crate) fn forget_replaced_peer(&mut self, group: &mut Group, out: &mut Out) {
+        let (down, up): (Vec<_>, Vec<_>) =
+            group.peers.iter().partition(|(_, it)| it.sdown.now.is_some());
+        let pair = down.iter().find_map(|(old, peer)| {
+            let (new, _) = up.iter().find(|(_, it)| it.joined > Some(peer.hello_received))?;
+            Some(((*old).clone(), (*new).clone()))
+        });
+        let Some((old, new)) = pair else { return };
+        group.peers.remove(&old);
+        group.peers.entry(new.clone()).and_modify(|peer| peer.joined = None);
+        let text =
+            format_args!("Forgetting Sentinel {old} of '{}', which {new} has replaced", group.name);
+        out.log(Level::Notice, text);
+        self.drop_unused_peers(&[old], group, out);
         self.state.save();
     }
 

@@ -6,8 +6,8 @@
 //!
 //! | Topic | Modules |
 //! |---|---|
-//! | sentinel.conf | `settings` (parsing), `config_rewrite` |
-//! | Monitored state | `group`, `server`, `identity`, `dns` |
+//! | sentinel.conf | `settings` (parsing), `config_rewrite`, `saved_state` |
+//! | Monitored state | `group`, `group_id`, `server`, `identity`, `dns` |
 //! | Monitoring | `link`, `down_detection`, `reply_handlers`, `hello`, `notices` |
 //! | Failover | `vote`, `failover`, `manual_failover`, `pause`, `old_primary`, `backoff` |
 //! | Clients | `clients`, `commands`, `acl`, `proxy_routes` |
@@ -28,6 +28,7 @@ mod down_detection;
 mod events;
 mod failover;
 mod group;
+mod group_id;
 mod hello;
 mod history;
 mod identity;
@@ -43,6 +44,7 @@ mod pause;
 mod periods;
 mod proxy_routes;
 mod reply_handlers;
+mod saved_state;
 mod scripts;
 mod sentinel;
 mod server;
@@ -55,6 +57,7 @@ mod tls;
 mod vote;
 mod witness;
 
+pub use saved_state::merge_state;
 pub use sentinel::{Sentinel, ServerConfig, Setup};
 pub use session::event_log::file_name as history_file_name;
 pub use settings::{Settings, Words};

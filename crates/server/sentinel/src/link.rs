@@ -36,6 +36,8 @@ pub(crate) enum Request {
     Rewrite,
     /// The EXEC of a REPLICAOF transaction.
     ReplicaOf,
+    /// The [ID](crate::group_id) that the other end must have.
+    Expectation,
     /// AUTH.
     Auth,
     /// The reply is ignored; the effect shows in INFO.
@@ -303,7 +305,7 @@ impl Link {
     pub(crate) fn established(
         &mut self,
         (conn, owner, channel): (ConnId, Owner, bool),
-        (greeting, replies): (&[u8], usize),
+        (greeting, requests): (&[u8], &[Request]),
         now: Instant,
         (wires, out): (&mut Connections, &mut Out),
     ) {
@@ -315,10 +317,7 @@ impl Link {
         if channel {
             self.last_message = now;
         } else {
-            self.requests = std::iter::repeat_n(Request::Ignored, replies).collect();
-            if replies > 1 {
-                self.requests[0] = Request::Auth;
-            }
+            self.requests = requests.iter().cloned().collect();
         }
     }
 

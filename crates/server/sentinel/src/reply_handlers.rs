@@ -97,6 +97,9 @@ impl Sentinel {
                     out.log(Level::Warning, text);
                 }
             }
+            (Some(Request::Expectation), Value::Error(why)) if why.starts_with(b"WRONGGROUP") => {
+                group.on_foreign_server(member, out);
+            }
             (Some(Request::Pause), Value::Simple(_)) => group.pause_confirmed(member, now),
             (Some(Request::Failover), reply) => self.handle_failover_reply(group, reply, now, out),
             _ => {}
@@ -159,6 +162,7 @@ impl Sentinel {
             self.event(Level::Verbose, event, group, about, &more, out);
         }
         group.note_shard(member);
+        self.share_group_id(group, member, out);
         // TILT mode doubts this Sentinel's timeouts, on which the witnesses do not depend.
         if matches!(member, Member::Replica(key) if self.adopt_elected(group, key, now, out))
             || self.timer.is_tilted()

@@ -6,7 +6,7 @@ use crate::checks::Checks;
 use crate::config_rewrite::StateFile;
 use crate::group::{Group, Member};
 use crate::info_command::Stats;
-use crate::link::{Connections, Link, Owner};
+use crate::link::{Connections, Link, Owner, Request};
 use crate::periods::Periods;
 use crate::proxy_routes::Routes;
 use crate::scripts::Scripts;
@@ -233,8 +233,8 @@ impl Sentinel {
         Some(work(link, &mut self.connections))
     }
 
-    /// The first commands on a new connection, and the number of replies to AUTH and SETNAME.
-    fn greeting(&self, owner: &Owner, channel: bool) -> (Vec<u8>, usize) {
+    /// The first commands on a new connection, and those of them that precede any SUBSCRIBE.
+    fn greeting(&self, owner: &Owner, channel: bool) -> (Vec<u8>, Vec<Request>) {
         let mut bytes = Vec::new();
         let settings = match owner {
             Owner::Server(name, _) => self.groups.get(name).map(|group| &group.settings),
@@ -250,14 +250,20 @@ impl Sentinel {
             }
             None => self.settings.login.clone(),
         };
-        let auth_sent = login.encode(name("AUTH"), &mut bytes);
+        let mut requests =
+            Vec::from_iter(login.encode(name("AUTH"), &mut bytes).then_some(Request::Auth));
+        if let Some(expectation) = self.expectation(owner) {
+            encode(&[name("CLIENT"), "SETNAME", &expectation], &mut bytes);
+            requests.push(Request::Expectation);
+        }
         let kind = if channel { "pubsub" } else { "cmd" };
         let id = self.settings.id.get(..8).unwrap_or_default();
         encode(&[name("CLIENT"), "SETNAME", &format!("sentinel-{id}-{kind}")], &mut bytes);
         if channel {
             encode(&[name("SUBSCRIBE"), HELLO_CHANNEL], &mut bytes);
         }
-        (bytes, 1 + usize::from(auth_sent))
+        requests.push(Request::Ignored);
+        (bytes, requests)
     }
 
     fn connected(&mut self, conn: ConnId, token: Token, ends: &Ends, now: Instant, out: &mut Out) {
@@ -267,7 +273,7 @@ impl Sentinel {
         {
             self.note_address(&owner, remote.ip());
         }
-        let (bytes, replies) = self.greeting(&owner, channel);
+        let (bytes, requests) = self.greeting(&owner, channel);
         let ping = match &owner {
             Owner::Server(name, _) => {
                 self.groups.get(name).map(|group| group.settings.name("PING"))
@@ -276,7 +282,7 @@ impl Sentinel {
         };
         let ping = String::from(ping.unwrap_or("PING"));
         let stands = self.link(&owner.clone(), |link, wires| {
-            link.established((conn, owner, channel), (&bytes, replies), now, (wires, out));
+            link.established((conn, owner, channel), (&bytes, &requests), now, (wires, out));
             if !channel {
                 if let Ends::Tcp { local, .. } = ends {
                     link.local = Some(local.ip());

@@ -58,6 +58,8 @@ impl Since {
 /// A monitored primary or replica.
 #[derive(Debug)]
 pub(crate) struct Server {
+    /// Another deployment's server has answered at its address.
+    pub(crate) is_foreign: bool,
     pub(crate) address: Address,
     pub(crate) link: Link,
     /// When the last hello was published on it; `None` forces one now.
@@ -88,6 +90,7 @@ pub(crate) struct Server {
 impl Server {
     pub(crate) fn new(address: Address, role: Role, now: Instant) -> Self {
         Server {
+            is_foreign: false,
             address,
             link: Link::new(true, now),
             hello_published: Some(now),

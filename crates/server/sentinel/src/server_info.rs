@@ -1,6 +1,7 @@
 //! Parsing of a monitored server's INFO reply.
 
 use crate::address::Address;
+use crate::group_id::is_group_id;
 use crate::server::Role;
 use machine::Span;
 
@@ -28,6 +29,8 @@ pub(crate) struct ServerInfo {
     pub(crate) priority: u32,
     pub(crate) offset: u64,
     pub(crate) announced: bool,
+    /// The ID by which a Holdfast server recognises its Sentinels.
+    pub(crate) group: Option<String>,
     /// Present if its shard is in lossless mode.
     pub(crate) lossless: Option<LosslessInfo>,
 }
@@ -82,6 +85,7 @@ impl Default for ServerInfo {
             priority: 100,
             offset: 0,
             announced: true,
+            group: None,
             lossless: None,
         }
     }
@@ -122,6 +126,7 @@ pub(crate) fn read(text: &str) -> ServerInfo {
             }
             "lossless_in_sync" => report.lossless.get_or_insert_default().is_in_sync = value == "1",
             "lossless_serving" => report.lossless.get_or_insert_default().is_serving = value == "1",
+            "sentinel_group" => report.group = is_group_id(value).then(|| value.into()),
             "master_refused" => report.refuses = true,
             "master_failover_state" => report.failing_over = value != "no-failover",
             "loading" => report.dataset.loading = value == "1",

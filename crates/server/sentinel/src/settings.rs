@@ -67,6 +67,7 @@ struct GroupConfig {
     settings: crate::group::GroupSettings,
     config_epoch: u64,
     vote_epoch: u64,
+    id: Option<String>,
     replicas: Vec<Address>,
     peers: BTreeMap<String, Address>,
 }
@@ -114,6 +115,21 @@ impl Settings {
         Ok(settings)
     }
 
+    /// Takes the group IDs from the text of the file. One that was saved
+    /// for another primary is ignored: the operator has edited `sentinel monitor` since.
+    pub fn read_group_ids(&mut self, text: &[u8]) {
+        for [name, host, port, id] in crate::saved_state::group_ids(text) {
+            let is_same = |it: &&mut GroupConfig| {
+                it.address.host == host && it.address.port.to_string() == port
+            };
+            self.groups
+                .get_mut(&name)
+                .filter(is_same)
+                .into_iter()
+                .for_each(|it| it.id = Some(id.clone()));
+        }
+    }
+
     fn line(&mut self, line: &Words, may_run: &dyn Fn(&str) -> bool) -> Result<(), String> {
         let Some((name, words)) = line.split_first() else { return Err(UNKNOWN.into()) };
         let name = String::from_utf8_lossy(name).to_ascii_lowercase();
@@ -152,6 +168,7 @@ impl Settings {
             settings: crate::group::GroupSettings::default(),
             config_epoch: 0,
             vote_epoch: 0,
+            id: None,
             replicas: Vec::new(),
             peers: BTreeMap::new(),
         };
@@ -305,7 +322,7 @@ impl Sentinel {
             let mut group = Group::new(&name, group_config.address, group_config.quorum, now);
             group.settings = group_config.settings;
             group.config_epoch = group_config.config_epoch;
-            group.vote.1 = group_config.vote_epoch;
+            (group.vote.1, group.id) = (group_config.vote_epoch, group_config.id);
             for address in group_config.replicas {
                 group.add_replica(address, now);
             }

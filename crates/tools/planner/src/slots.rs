@@ -11,6 +11,13 @@ pub struct Slots {
 }
 
 impl Slots {
+    /// The slots of ascending ranges. Returns `None` if these touch, or are invalid.
+    pub fn from_runs(runs: Vec<(u16, u16)>) -> Option<Self> {
+        let is_valid = |&(first, last): &(u16, u16)| first <= last && usize::from(last) < SLOTS;
+        let are_apart = || runs.windows(2).all(|pair| pair[0].1 + 1 < pair[1].0);
+        (runs.iter().all(is_valid) && are_apart()).then_some(Slots { runs })
+    }
+
     /// All 16384 slots.
     pub fn all() -> Self {
         Slots { runs: vec![(0, SLOTS as u16 - 1)] }

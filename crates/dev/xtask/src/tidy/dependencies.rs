@@ -18,6 +18,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("script", &["wire", "machine"]),
     ("replication", &["wire", "machine", "connector", "authority"]),
     ("lossless", &["wire", "machine", "connector"]),
+    ("deployment", &["wire", "machine", "connector", "lossless", "planner"]),
     ("cluster", &["wire", "machine", "authority"]),
     (
         "node",
@@ -32,6 +33,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "replication",
             "lossless",
             "cluster",
+            "deployment",
         ],
     ),
     ("sentinel", &["wire", "machine", "connector", "session", "lossless"]),
@@ -46,7 +48,20 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("preflight", &["wire", "client", "node"]),
     ("ops", &["wire", "client", "planner", "cli", "store", "proxy", "tls", "http-server"]),
     // The driver itself knows `machine` alone; its program `sim` runs whole servers.
-    ("sim", &["wire", "machine", "connector", "lossless", "node", "cluster", "sentinel", "proxy"]),
+    (
+        "sim",
+        &[
+            "wire",
+            "machine",
+            "connector",
+            "lossless",
+            "deployment",
+            "node",
+            "cluster",
+            "sentinel",
+            "proxy",
+        ],
+    ),
     ("testkit", &["wire", "tls"]),
     ("systest", &["wire", "testkit"]),
     // Tidy counts the command table of `wire`, and the load generator uses `tls`.

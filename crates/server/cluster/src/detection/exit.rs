@@ -168,7 +168,7 @@ impl ExitDetector {
                     .begin_probing(member, now)
                     .inspect(|_| rules.mark(Mark::RefusedLink));
             }
-            (None, ..) | (_, Probe::Replacement, _) => {}
+            (None, ..) | (_, Probe::Replacement | Probe::Name, _) => {}
             (Some(probing), Probe::Bus, NetError::Refused) => {
                 probing.refusals = [probing.refusals[1], probing.refusals[2], Some(now)];
                 let is_due = probing.is_bus_port_closed() && !probing.client_port_refused;

@@ -70,9 +70,11 @@ impl Cluster {
 
     fn reconnect(&mut self, now: Now, key: MemberKey, out: &mut Out) {
         let timeout = Span::millis(self.config.node_timeout.max(1000));
-        let Some(member) = self.members.get_mut(key).filter(|it| !it.is(flag::MYSELF)) else {
-            return;
-        };
+        let Some(member) = self.members.get(key).filter(|it| !it.is(flag::MYSELF)) else { return };
+        if member.conn().is_none() {
+            self.look_up(now, key, out);
+        }
+        let member = self.members.known_mut(key);
         if member.is(flag::NO_ADDRESS) {
             // It cannot be pinged, and times out like any other node that does not answer.
             return member.await_pong(now);

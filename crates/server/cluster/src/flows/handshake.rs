@@ -48,7 +48,10 @@ impl Cluster {
     pub(crate) fn learn_own_address(&mut self, conn: ConnId, touch: HeartbeatKind, out: &mut Out) {
         let local = self.links.get(conn).and_then(|link| link.local);
         let me = self.members.me_mut();
-        let wanted = touch == HeartbeatKind::Meet || me.address().ip.is_empty();
+        // The address in nodes.conf may be from before a move. A local peer does not show it.
+        let is_first = local.is_some_and(|ip| !ip.to_canonical().is_loopback())
+            && !core::mem::replace(&mut self.links.has_seen_own_address, true);
+        let wanted = touch == HeartbeatKind::Meet || me.address().ip.is_empty() || is_first;
         if let Some(ip) = local
             && wanted
             && self.config.announce.ip.is_none()
@@ -95,9 +98,12 @@ impl Cluster {
             return true;
         }
         if member.id() != id {
-            // Another node answers there now.
-            member.set(flag::NO_ADDRESS, true);
-            member.set_address(NodeAddress::default());
+            // Another node answers there now. A name may yet resolve to the right one.
+            member.resolved = None;
+            if !member.address().is_name() {
+                member.set(flag::NO_ADDRESS, true);
+                member.set_address(NodeAddress::default());
+            }
             self.unlink(key, out);
             self.displaced(now, key, out);
             return false;

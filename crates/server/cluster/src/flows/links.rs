@@ -5,7 +5,7 @@ use crate::NodeId;
 use crate::bus::{ConnectAttempt, LISTENER, Link, Probe, TOKENS};
 use crate::cluster::Cluster;
 use crate::detection::Busy;
-use crate::members::{LinkState, Member, MemberKey};
+use crate::members::{LinkState, MemberKey};
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
 use machine::{
@@ -126,6 +126,9 @@ impl Cluster {
         out: &mut Out,
     ) {
         let call = self.links.attempts.remove(&token);
+        if let Some(ConnectAttempt { to: key, port: Probe::Name }) = call {
+            return self.scout(now, conn, key, peer, out);
+        }
         let Some(ConnectAttempt { to: key, port: port @ (Probe::Bus | Probe::Replacement) }) = call
         else {
             // An abandoned attempt, or a successful probe of the client port.
@@ -225,7 +228,9 @@ impl Cluster {
     pub(crate) fn connect(&mut self, now: Now, key: MemberKey, out: &mut Out) {
         self.links.abandon_attempts(Some((key, Probe::Bus)));
         if !self.probe(key, Probe::Bus, out) {
-            return;
+            // A member whose name does not resolve times out like any other.
+            let named = self.members.get_mut(key).filter(|it| it.address().is_name());
+            return named.into_iter().for_each(|member| member.await_pong(now));
         }
         if let Some(member) = self.members.get_mut(key) {
             member.link = LinkState::Connecting(now.mono);
@@ -236,21 +241,32 @@ impl Cluster {
 
     /// Starts connecting to one of a member's ports. Returns false if it has no valid address.
     pub(crate) fn probe(&mut self, key: MemberKey, port: Probe, out: &mut Out) -> bool {
-        let Some(address) = self.members.get(key).map(Member::address) else { return false };
-        let Ok(ip) = address.ip.parse::<IpAddr>() else { return false };
+        let Some(member) = self.members.get(key) else { return false };
+        let address = member.address();
+        let resolved = member.resolved.filter(|_| address.is_name());
+        let Some(ip) = address.ip.parse::<IpAddr>().ok().or(resolved) else { return false };
         let number = match port {
             Probe::Clients if address.port == 0 => address.other_port,
             Probe::Clients => address.port,
-            Probe::Bus | Probe::Replacement => address.bus_port,
+            Probe::Bus | Probe::Replacement | Probe::Name => address.bus_port,
         };
-        let (token, to) = (self.links.token(key, port), SocketAddr::new(ip, number));
-        let from = self.config.transport.source;
+        self.begin_attempt(key, port, SocketAddr::new(ip, number), out);
+        true
+    }
+
+    pub(crate) fn begin_attempt(
+        &mut self,
+        key: MemberKey,
+        port: Probe,
+        to: SocketAddr,
+        out: &mut Out,
+    ) {
+        let (token, from) = (self.links.token(key, port), self.config.transport.source);
         // A probe of the client port only asks whether the connection is refused.
         out.act(match self.config.transport.tls && port != Probe::Clients {
             true => Action::ConnectTls { token, to: alloc::vec![to], from, server_name: None },
             false => Action::Connect { token, to, from },
         });
-        true
     }
 
     /// Closes the link to a removed member and cancels its connection attempts.

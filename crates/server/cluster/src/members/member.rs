@@ -74,6 +74,8 @@ pub(crate) struct Times {
     pub(crate) failed: Instant,
     /// Since when it has been an orphaned primary.
     pub(crate) orphaned: Option<Instant>,
+    /// When its name was last looked up.
+    pub(crate) looked_up: Option<Instant>,
 }
 
 /// What a node says about itself in [Holdfast's flags](wire::bus::own_flag).
@@ -141,6 +143,8 @@ pub(crate) struct Member {
     /// Since when there is [evidence](crate::detection::ExitDetector) that its process has exited.
     pub(crate) exited_at: Option<Instant>,
     pub(crate) link: LinkState,
+    /// The IP address of the name that it announces in place of one.
+    pub(crate) resolved: Option<core::net::IpAddr>,
 }
 
 impl Member {
@@ -165,6 +169,7 @@ impl Member {
             status: Status::default(),
             exited_at: None,
             link: LinkState::None,
+            resolved: None,
         }
     }
 

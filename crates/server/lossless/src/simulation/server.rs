@@ -244,6 +244,8 @@ impl World {
             copy: process.copy.id(),
             final_term: None,
             data_term: process.data_term,
+            is_clustered: false,
+            is_managed: false,
             role,
             acknowledged,
             end: process.log.len() as u64,

@@ -46,6 +46,8 @@ pub(crate) mod hold {
     pub(crate) const SCRIPT: u8 = 32;
     /// This lossless primary is waiting for its lease. Reads wait too.
     pub(crate) const LOSSLESS: u8 = 64;
+    /// This restarted primary is asking its Sentinels whether it has been replaced.
+    pub(crate) const ROLE: u8 = 128;
 }
 
 impl Pause {

@@ -64,7 +64,8 @@ impl Node {
                 ));
             }
         }
-        if let Err(why) = crate::config::cluster::check_ports(&config) {
+        let checked = self.check_declaration(&mut config, &changes);
+        if let Err(why) = crate::config::cluster::check_ports(&config).and(checked) {
             let name = changes[0].0.name;
             return reply.error(&format!("{FAILED} '{name}') - {why}"));
         }

@@ -12,7 +12,7 @@ use wire::command::CommandId;
 use wire::words::one_line;
 
 /// The sections in INFO's order, and whether each is shown by default.
-const SECTIONS: [(&str, bool); 13] = [
+const SECTIONS: [(&str, bool); 14] = [
     ("server", true),
     ("clients", true),
     ("memory", true),
@@ -25,6 +25,7 @@ const SECTIONS: [(&str, bool); 13] = [
     ("errorstats", true),
     ("latencystats", false),
     ("cluster", true),
+    ("deployment", true),
     ("keyspace", true),
 ];
 
@@ -53,7 +54,8 @@ impl Node {
         let default = sections.is_empty() || named("default");
         let mut text = String::new();
         for (name, by_default) in SECTIONS {
-            if all || named(name) || (default && by_default) {
+            let exists = name != "deployment" || self.config.is_declared();
+            if exists && (all || named(name) || (default && by_default)) {
                 if !text.is_empty() {
                     text.push_str("\r\n");
                 }
@@ -118,6 +120,7 @@ impl Node {
             // Modules are not supported.
             "modules" => {}
             "cluster" => field("cluster_enabled", &u8::from(self.clustering.is_some())),
+            "deployment" => self.deployment_section(now, &mut field),
             _ => self.keyspace_section(now, &mut field),
         }
     }

@@ -32,6 +32,7 @@ impl Node {
             let error = "ERR Command not allowed inside a transaction";
             return Reply::new(cx.buffer, session.protocol).error(error);
         }
+        session.modes.is_observer = true;
         match self.witness.request(session.conn, args, cx.now.mono, cx.out) {
             Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
             None => session.waiting.begin(Awaited::WitnessFile),
@@ -56,6 +57,7 @@ impl Node {
             || self.recovery.is_in_window(cx.now.mono)
             || self.needs_witness_lease() && self.lossless.protocol().has_met_other_shard();
         let is_new = !self.lossless.is_enrolled()
+            && !self.config.is_declared()
             && !self.lossless.protocol().forgotten().contains(&record.shard);
         if is_starting && is_new && !self.role.is_replica() && !self.recovery.is_loading() {
             let text = "A replica reports that this node is the primary of a lossless shard";
@@ -100,6 +102,7 @@ impl Node {
     pub(super) fn lossless_forget(&mut self, session: &Session, cx: &mut RequestContext<'_>) {
         self.disconnect_held("LOSSLESS FORGET", cx.out);
         let record = self.lossless.protocol().record().cloned();
+        self.leave_deployment();
         self.lossless.forget();
         self.lossless.renew_id();
         self.lossless.upstream_mut().decline(record.filter(|_| self.primary_link.is_up()));
@@ -138,7 +141,12 @@ impl Node {
     }
 
     /// Makes the client wait for the witnesses. In a transaction, only its later commands wait.
-    fn await_witnesses(&mut self, goal: Goal, session: &mut Session, cx: &mut RequestContext<'_>) {
+    pub(super) fn await_witnesses(
+        &mut self,
+        goal: Goal,
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
         let mut answer = Answer::Status;
         if session.transaction.running.is_some() {
             Reply::new(cx.buffer, session.protocol).ok();

@@ -7,6 +7,7 @@ use machine::{Out, OutputBarrier};
 use session::{Session, Topic};
 use wire::command::CommandId;
 use wire::reply::Reply;
+use wire::sentinel::HELLO_CHANNEL;
 
 /// Whether a command subscribes or unsubscribes. Its confirmations are push messages, which CLIENT
 /// REPLY does not suppress.
@@ -38,6 +39,9 @@ impl Node {
     ) {
         let topic = if id == CommandId::Spublish { Topic::Shard } else { Topic::Channel };
         let (channel, message) = (args[1], args[2]);
+        if channel == HELLO_CHANNEL.as_bytes() && session.label.name.starts_with("sentinel-") {
+            self.note_hello(message, cx.now);
+        }
         let batch = self.held.record_message(session);
         let reached = self.subscriptions.publish(topic, channel, message, batch.is_some());
         match &mut self.clustering {

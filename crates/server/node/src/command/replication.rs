@@ -40,6 +40,9 @@ impl Node {
             if self.primary_link.refused().is_some() {
                 self.rescue.guard_next_resync();
             }
+            if !session.label.name.starts_with("sentinel-") {
+                self.recovery.group_mut().forget_sentinels();
+            }
             self.record_requested_promotion(FailoverCause::Replicaof, cx.now);
             return self.promote("user request", cx.now, cx.out);
         }
@@ -49,6 +52,9 @@ impl Node {
         };
         let target = Target { host: String::from_utf8_lossy(args[1]).into_owned(), port };
         if self.primary_link.target() == Some(&target) && self.primary_link.refused().is_none() {
+            if !self.primary_link.is_up() && !session.label.name.starts_with("sentinel-") {
+                self.recovery.forget_primary();
+            }
             cx.out.log(
                 Level::Notice,
                 format_args!(
@@ -57,6 +63,11 @@ impl Node {
                 ),
             );
             return reply.simple("OK Already connected to specified master");
+        }
+        if self.is_member() {
+            return reply.error(
+                "ERR The deployment assigns the roles. To change the primary, send it FAILOVER",
+            );
         }
         if !self.role.is_replica() && self.lossless.tenure().is_some() && !self.may_abandon_shard()
         {
@@ -148,6 +159,13 @@ impl Node {
         match args {
             [_, b"shard", record] => return self.replconf_shard(record, session, cx),
             [_, b"primary-id", id] => return self.verify_node_id(id, session, cx),
+            [_, b"group", id] => {
+                if self.verify_group(id, session, cx) {
+                    let own = self.group_id().map_or("OK".into(), |id| format!("{id:016x}"));
+                    Reply::new(cx.buffer, session.protocol).simple(&own);
+                }
+                return;
+            }
             _ => {}
         }
         let answer = self.replica_links.replconf(session.conn, &args[1..], cx.now.mono);
@@ -171,10 +189,12 @@ impl Node {
     /// because this node would act on what it reports.
     fn verify_node_id(&self, id: &[u8], session: &mut Session, cx: &mut RequestContext<'_>) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
-        match self.clustering.as_ref().map(|it| it.topology().map(|it| it.me().id)) {
+        let member = self.is_member().then(|| Some(self.member.id()));
+        match self.clustering.as_ref().map(|it| it.topology().map(|it| it.me().id)).or(member) {
             Some(Some(own)) if own.0 == id => return reply.ok(),
             Some(Some(own)) => reply.error(&format!("ERR This node has the ID {own}")),
             Some(None) => reply.error("LOADING this node has not read its ID yet"),
+            None if self.config.is_declared() => reply.error("ERR This node has not joined yet"),
             None => reply.error("ERR This instance has cluster support disabled"),
         }
         session.closing = true;
@@ -345,6 +365,7 @@ impl Node {
             }
         }
         self.recovery.info(&mut line);
+        self.group_id().iter().for_each(|id| line("sentinel_group", &format_args!("{id:016x}")));
         self.lossless.info(&self.lossless_context(now.mono), &mut line);
         line("master_failover_state", &self.failover.name());
         line("master_replid", &self.stream.identity().id);

@@ -37,7 +37,7 @@ impl Node {
     }
 
     /// Why clients should use another node, if they should.
-    fn not_ready(&self, now: Now) -> Option<&'static str> {
+    pub fn not_ready(&self, now: Now) -> Option<&'static str> {
         let topology = self.clustering.as_ref().and_then(ClusterState::topology);
         let link = &self.primary_link;
         // Once it has been in sync, a replica stays ready while its primary is down or replaced.
@@ -62,7 +62,8 @@ impl Node {
             (is_alone, "not in a cluster"),
             (is_down, "cluster down"),
             (topology.is_some_and(|it| it.is_unsaved), "cannot save nodes.conf"),
-            (self.lossless.has_timed_out(), "no lossless lease"),
+            (self.awaits_place(), "not in its place in the deployment"),
+            (self.lossless.has_timed_out() && !self.withholds_data(), "no lossless lease"),
             (self.scripting.is_slow(), "busy script"),
         ];
         reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))

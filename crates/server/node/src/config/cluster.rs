@@ -53,7 +53,7 @@ pub struct Limits {
 pub struct Ports {
     /// `cluster-port`; 0: `port`, or with `tls-cluster` `tls-port`, + 10000.
     pub bus: u16,
-    /// `cluster-proxy-port`, for clients without cluster support; 0 disables it.
+    /// `cluster-proxy-port`, which also serves a replica set; 0 disables it.
     pub proxy: u16,
 }
 
@@ -187,7 +187,9 @@ pub fn control(config: &Config) -> cluster::Config {
         fast_failover: cluster.fast_failover,
         busy_timeout: cluster.busy_timeout,
         replica_ping_period: config.repl_ping_period,
-        migration_barrier: cluster.allow_replica_migration.then_some(cluster.migration_barrier),
+        // In a deployment, only the manager assigns replicas.
+        migration_barrier: (cluster.allow_replica_migration && !config.is_declared())
+            .then_some(cluster.migration_barrier),
         link_limit: cluster.limits.link,
     }
 }

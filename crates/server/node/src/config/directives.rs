@@ -1,6 +1,7 @@
 //! The directive table, one module per topic.
 
 mod cluster;
+mod deployment;
 mod general;
 mod memory;
 mod network;
@@ -25,6 +26,7 @@ pub const GROUPS: &[(&str, &[Directive])] = &[
     ("Persistence", persistence::ROWS),
     ("Replication", replication::ROWS),
     ("Cluster mode", cluster::ROWS),
+    ("Deployments", deployment::ROWS),
     ("Redis 8", redis8::ROWS),
     ("Valkey", valkey::ROWS),
 ];

@@ -1,5 +1,7 @@
 //! The settings of lossless mode.
 
+use super::directive::FieldAccess;
+use super::field::Field;
 use super::{Config, ConfigError, PrimaryLogin};
 use ::lossless::{Address, LEASE, LinkOptions, parse_witnesses};
 use connector::Credentials;
@@ -15,14 +17,33 @@ pub struct Lossless {
     pub login: PrimaryLogin,
     /// `lossless-lease`, in milliseconds.
     pub lease: u64,
+    /// `lossless-auto-takeover`.
+    pub auto_takeover: bool,
+    /// `lossless no` is stated, and not just the default.
+    pub is_declined: bool,
 }
 
 impl Default for Lossless {
     fn default() -> Self {
-        let (login, lease) = (PrimaryLogin::default(), LEASE.as_millis());
-        Lossless { on: false, witnesses: String::new(), login, lease }
+        Lossless {
+            on: false,
+            witnesses: String::new(),
+            login: PrimaryLogin::default(),
+            lease: LEASE.as_millis(),
+            auto_takeover: false,
+            is_declined: false,
+        }
     }
 }
+
+/// The accessors of `lossless`.
+pub(super) const MODE: FieldAccess = FieldAccess {
+    get: |config| config.lossless.on.show(),
+    set: |config, value| {
+        config.lossless.on.take(value);
+        config.lossless.is_declined = !config.lossless.on;
+    },
+};
 
 impl Lossless {
     /// Checks that the directives fit together.
@@ -56,7 +77,10 @@ impl Config {
     /// Whether a server with this configuration and no files accepts writes without any witness.
     /// A cluster node would have no slots.
     pub(crate) fn is_asynchronous_primary(&self) -> bool {
-        !self.lossless.on && self.replicaof.is_empty() && !self.cluster.enabled
+        !self.lossless.on
+            && self.replicaof.is_empty()
+            && !self.cluster.enabled
+            && !self.is_declared()
     }
 
     /// This replica's place among those that replace a lossless primary; 0 if it must not.

@@ -6,11 +6,19 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 11] = [
+const HOLDFAST_ONLY: [&str; 19] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
+    "deployment-name",
+    "deployment-paused",
+    "deployment-peers",
+    "deployment-replace-after",
+    "deployment-replicas",
+    "deployment-shards",
+    "deployment-witness-only",
     "lossless",
+    "lossless-auto-takeover",
     "lossless-lease",
     "lossless-witness-password",
     "lossless-witness-user",
@@ -25,7 +33,7 @@ pub fn reference_page() -> String {
     let is_own = |directive: &&Directive| HOLDFAST_ONLY.contains(&directive.name);
     let mut page = String::from(INTRODUCTION);
     page += &supported_table("Holdfast's own directives", rows().filter(is_own));
-    for (heading, group) in GROUPS {
+    for (heading, group) in GROUPS.iter().filter(|(_, rows)| !rows.iter().all(|it| is_own(&it))) {
         page += &supported_table(heading, group.iter().filter(|directive| !is_own(directive)));
     }
     page += "\n## Unsupported directives\n\n| Directive | Default | Support |\n|---|---|---|\n";

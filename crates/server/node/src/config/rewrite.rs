@@ -92,7 +92,7 @@ fn lines(config: &Config, directive: &Directive) -> Vec<Vec<u8>> {
         ("client-output-buffer-limit", _) => words.chunks(4).map(line).collect(),
         (_, Kind::Memory(..)) => vec![line(&[memory(&value).as_bytes()])],
         (_, Kind::Words)
-        | ("cluster-slot-stats-enabled", _)
+        | ("cluster-slot-stats-enabled" | "deployment-peers", _)
         | ("oom-score-adj-values" | "shutdown-on-sigint" | "shutdown-on-sigterm", _) => {
             vec![line(&words)]
         }

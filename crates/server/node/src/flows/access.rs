@@ -39,7 +39,7 @@ impl Node {
     pub(crate) fn needs_witness_lease(&self) -> bool {
         match self.lossless.is_enrolled() {
             true => !self.role.is_replica(),
-            false => self.needs_shard() && !self.lossless.is_enabling(),
+            false => self.needs_shard() && !self.lossless.is_enabling() || self.withholds_data(),
         }
     }
 

@@ -69,7 +69,7 @@ impl Node {
             ToNode::RetryCopies => self.recovery.retry_copies(),
             ToNode::Promote(promotion) => self.replace_primary(&promotion, now, out),
             ToNode::FailoverAborted { reason } => self.record_aborted_failover(&reason, now, out),
-            ToNode::Leave => self.leave_cluster(now, out),
+            ToNode::Leave => self.leave_shard("CLUSTER RESET or REPLICATE NO ONE", now, out),
             ToNode::Message(it) => {
                 let topic = if it.sharded { Topic::Shard } else { Topic::Channel };
                 self.subscriptions.publish(topic, &it.channel, &it.message, false);
@@ -105,13 +105,13 @@ impl Node {
     }
 
     /// Becomes an empty primary. Like FLUSHALL, this also empties the replicas.
-    fn leave_cluster(&mut self, now: Now, out: &mut Out) {
+    pub(crate) fn leave_shard(&mut self, why: &str, now: Now, out: &mut Out) {
         if self.lossless.is_enrolled() {
             self.lossless.forget();
             self.end_lossless(now, out);
         }
         self.lossless.renew_copy();
-        self.become_primary("CLUSTER RESET or REPLICATE NO ONE", now, out);
+        self.become_primary(why, now, out);
         self.end_all_markers(now, out);
         self.data.clear();
         self.data.effects.notify(Event::FLUSHED, 0, b"");

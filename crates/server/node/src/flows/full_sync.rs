@@ -254,7 +254,7 @@ impl Node {
         self.data.effects.record(false);
         self.primary_link.loaded(offer.offset, now.mono, out);
         out.log(Level::Notice, format_args!("MASTER <-> REPLICA sync: Finished with success"));
-        self.on_synced();
+        self.on_synced(out);
         self.restart_aof(out);
     }
 }
@@ -280,7 +280,7 @@ impl Node {
         }
         let own = || Format { extensions: self.data.keyspace.extensions(), vendor };
         let Some(FullSync { replicas, diskless: straight, format }) =
-            self.replica_links.due_full_sync(&self.config.repl, own, now.mono)
+            self.replica_links.due_full_sync(&self.config.repl, self.is_member(), own, now.mono)
         else {
             return;
         };

@@ -34,7 +34,7 @@ impl Node {
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
             failover: _, recovery: _, rescue: _, has_redirect_clients: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
-            slot_claims: _, role: _,
+            slot_claims: _, role: _, manager: _, member: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -79,7 +79,7 @@ impl Node {
         #[rustfmt::skip]
         let Node {
             config, primary_link, waits, snapshot, files, recovery, pause, scripting, migrations,
-            blocking, failover, shutdown, switches, next_cron, lossless,
+            blocking, failover, shutdown, switches, next_cron, lossless, manager, member,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
             statistics: _, certificates: _, event_log: _, held: _, slot_export: _, slot_import: _,
@@ -106,6 +106,9 @@ impl Node {
             failover.deadline(),
             shutdown.deadline(),
             lossless.deadline(),
+            recovery.role_check().deadline().filter(|_| scripting.paused().is_none()),
+            member.is_active().then(|| manager.deadline()).filter(|_| scripting.paused().is_none()),
+            member.deadline().filter(|_| scripting.paused().is_none()),
             runs_cron.then_some(*next_cron),
         ];
         deadlines.into_iter().flatten().min()

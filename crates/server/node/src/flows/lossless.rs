@@ -27,6 +27,7 @@ impl Node {
     pub(crate) fn needs_shard(&self) -> bool {
         self.config.lossless.on
             && !self.role.is_replica()
+            && (!self.config.is_declared() || self.member.may_found(self.clustering.is_some()))
             && (self.clustering.as_ref().is_none_or(ClusterState::holds_slots)
                 || self.slot_markers.has_imports())
     }
@@ -38,6 +39,7 @@ impl Node {
         }
         let reason = match self.role.is_deposed() {
             true => Some("This node has been replaced and has not resynced yet".into()),
+            false if self.withholds_data() => return self.deployment_error(now),
             false => self.lossless_reason(now),
         };
         format!("MASTERDOWN Lossless mode: {}", reason.as_deref().unwrap_or("try again"))
@@ -100,6 +102,7 @@ impl Node {
         self.lossless.set_identity(self.identity());
         self.lossless.allow_takeover(self.has_witness_failover() && !self.is_exiting());
         self.lossless.list_replicas(&self.replica_links, &self.sessions);
+        self.lossless.search_at(self.witness_candidates());
         // A yielded script must end under the role with which it began.
         if self.scripting.paused().is_some() && self.lossless.tenure().is_none() {
             self.lossless.postpone(now.mono);
@@ -132,8 +135,10 @@ impl Node {
         let is_stalled = self.lossless.is_serving() && self.files.aof().is_stalled(now.mono);
         let is_failing = self.lossless.has_timed_out() || self.held.is_stuck() || is_stalled;
         let problem = is_failing.then(|| self.lossless.state(&self.lossless_context(now.mono)).1);
-        self.lossless.log_changes(problem.flatten(), out);
-        self.lossless.flush(self.aof_ids(), self.config.lossless.on, now.mono, out);
+        self.lossless.log_changes(problem.flatten().filter(|_| !self.withholds_data()), out);
+        let is_wanted = self.config.lossless.on || self.config.is_declared();
+        self.lossless.flush(self.aof_ids(), is_wanted, now.mono, out);
+        self.on_shard_change(now, out);
         let has_new_standing = self.lossless.take_standing_change();
         if has_new_standing {
             self.notify_sentinels(STANDING_NOTICE);
@@ -261,6 +266,7 @@ impl Node {
         let aof = &self.config.aof;
         Situation {
             link: link.map(|link| (link.is_streaming(), is_invited(link))),
+            is_clustered: self.clustering.is_some(),
             data: DataOffsets {
                 applied: (!is_replaced).then(|| self.stream.confirmed()),
                 fsynced: self.files.aof().fsynced_offset(),
@@ -273,6 +279,7 @@ impl Node {
                 || self.clustering.as_ref().is_some_and(ClusterState::awaits_commit),
             needs_shard: self.needs_shard(),
             may_found: !self.recovery.is_undecided()
+                && !self.recovery.role_check().is_on()
                 && !self.recovery.expects_replicas(now.mono)
                 && !self.lossless.is_founding_barred(now.mono)
                 && self.clustering.as_ref().is_none_or(has_current_slots),
@@ -308,11 +315,12 @@ impl Node {
             return clustering.topology().is_some_and(|it| it.has_witness_failover);
         }
         let mut sentinels = self.sentinels().peekable();
-        sentinels.peek().is_some() && sentinels.all(|it| it.modes.follows_witnesses)
+        self.is_member()
+            || sentinels.peek().is_some() && sentinels.all(|it| it.modes.follows_witnesses)
     }
 
     /// The Sentinels' connections to the hello channel.
-    pub(super) fn sentinels(&self) -> impl Iterator<Item = &Session> {
+    pub(crate) fn sentinels(&self) -> impl Iterator<Item = &Session> {
         let subscribers = self.subscriptions.subscribers(HELLO_CHANNEL.as_bytes());
         let sessions = subscribers.filter_map(|id| self.sessions.by_id(id));
         sessions.filter(|session| session.label.name.starts_with("sentinel-"))
@@ -323,17 +331,24 @@ impl Node {
     }
 
     /// How the other members of the shard know this node.
-    fn identity(&self) -> Option<Identity> {
+    pub(crate) fn identity(&self) -> Option<Identity> {
         let me = match &self.clustering {
             Some(clustering) => Some(clustering.topology()?.me()),
             None => None,
         };
-        let announced = [Some(&self.config.repl.announce_ip), me.map(|me| &me.at.ip)];
+        let surveyed = self.manager.local_ip().map(|ip| self.reachable_ip(ip));
+        let announced = [
+            Some(&self.config.repl.announce_ip),
+            me.map(|_| &self.config.cluster.announce.ip),
+            surveyed.as_ref(),
+            me.map(|me| &me.at.ip),
+        ];
         let host = announced.into_iter().flatten().find(|host| !host.is_empty()).cloned();
         let host = host.or_else(|| Some(self.reachable_ip(self.lossless.local_ip()?)))?;
         let port = Some(self.config.repl.announce_port).filter(|port| *port != 0);
         let address = Address::new(&host, port.unwrap_or(self.config.replication_port()))?;
-        Identity::new(address, me.map(|me| me.id.as_str()))
+        let member = self.lossless.membership().map(|it| it.node.as_str());
+        Identity::new(address, me.map(|me| me.id.as_str()).or(member))
     }
 
     /// The source address of the witness connections, unless the node does not listen on it.
@@ -364,7 +379,7 @@ impl Node {
         InfoContext {
             held: &self.held,
             is_primary: !self.role.is_replica(),
-            needs_lease: self.needs_witness_lease(),
+            needs_lease: self.needs_witness_lease() && !self.withholds_data(),
             is_configured: self.config.lossless.on,
             is_saved: !self.rewriting.starts_asynchronous_primary(),
             has_witness_failover: self.has_witness_failover(),

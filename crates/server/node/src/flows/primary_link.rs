@@ -16,7 +16,16 @@ impl Node {
         let record = self.lossless.record_of_primary().filter(|_| !self.primary_link.is_up());
         let options = link_options(&self.config, asks, returned, self.claim(), copy);
         let primary_id = self.primary_link.unverified_id();
-        LinkOptions { record: record.map(ToString::to_string), primary_id, ..options }
+        // The source address of the link may not be one that this node listens on.
+        let own = self.is_member().then(|| self.identity()).flatten();
+        let announce_ip = own.map(|it| it.address.host().into()).or(options.announce_ip);
+        LinkOptions {
+            announce_ip,
+            group: self.expected_group(),
+            record: record.map(ToString::to_string),
+            primary_id,
+            ..options
+        }
     }
 
     /// What this replica reports about its data in a handshake.
@@ -139,7 +148,7 @@ impl Node {
     /// Handles a partial resync. The ID is new if the primary was promoted meanwhile.
     fn continued(&mut self, id: Option<ReplicationId>, out: &mut Out) {
         self.primary_link.continued();
-        self.on_synced();
+        self.on_synced(out);
         if let Some(id) = id.filter(|id| *id != self.stream.identity().id) {
             self.stream.shift_id(id);
             out.log(Level::Notice, format_args!("Master replication ID changed to {id}"));

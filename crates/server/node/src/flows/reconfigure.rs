@@ -19,7 +19,7 @@ impl Node {
         if self.clustering.is_none() {
             // A Sentinel sends CONFIG REWRITE before the witnesses have elected its replica.
             let is_promoted = self.lossless.goals().any(|goal| matches!(goal, Goal::Promotion(_)));
-            let target = self.primary_link.target().filter(|_| !is_promoted);
+            let target = self.primary_link.target().filter(|_| !is_promoted && !self.is_member());
             config.replicaof =
                 target.map_or_else(String::new, |to| format!("{} {}", to.host, to.port));
         }
@@ -59,6 +59,7 @@ impl Node {
         });
         self.stream.set_limit(self.config.repl_backlog_size);
         self.lossless.configure(&self.config);
+        self.configure_deployment(true, out);
         self.send_settings(out);
         if let Some(clustering) = &mut self.clustering {
             clustering.send_proxy_slots(&self.config, out);

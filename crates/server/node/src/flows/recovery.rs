@@ -30,6 +30,7 @@ impl Node {
             self.recovery.skip(&self.stream, !self.data.keyspace.is_empty());
             self.defer_to_primary(now, out);
         } else {
+            self.begin_role_check(now, out);
             self.recovery.classify(
                 &self.stream,
                 !self.data.keyspace.is_empty(),

@@ -19,8 +19,8 @@ impl Node {
         self.link_to_primary(target, was_primary, now, out);
     }
 
-    /// The same in a cluster, where the link stays if it already leads to `target`.
-    pub(super) fn replicate_from_node(
+    /// The same for a primary with a node ID. The link stays if it already leads to `target`.
+    pub(crate) fn replicate_from_node(
         &mut self,
         id: NodeId,
         target: Target,
@@ -58,6 +58,9 @@ impl Node {
 
     fn link_to_primary(&mut self, target: Target, was_primary: bool, now: Now, out: &mut Out) {
         self.prepare_link(target, now, out);
+        if was_primary && self.is_member() && self.clustering.is_none() {
+            self.disconnect_clients(out);
+        }
         // While loading the offset is not known yet, and FAILOVER may still be aborted.
         if was_primary && !self.recovery.is_loading() && !self.failover.is_on() {
             self.record_demotion(now, out);
@@ -205,6 +208,9 @@ impl Node {
     fn apply_failover_step(&mut self, step: failover::FailoverStep, now: Now, out: &mut Out) {
         match step {
             failover::FailoverStep::Wait => {}
+            failover::FailoverStep::Demote(target) if let Some(id) = self.member_at(&target) => {
+                self.replicate_from_node(id, target, now, out);
+            }
             failover::FailoverStep::Demote(target) => {
                 self.replicate_from(
                     self.lossless.upstream().inviters().preferred(target),

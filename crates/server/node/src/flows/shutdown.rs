@@ -55,6 +55,7 @@ impl Node {
             Signal::Terminate => &process.on_sigterm,
         };
         let mut exit = ShutdownOptions::from_words(words);
+        exit.failover |= signal == Signal::Terminate && words == "default" && self.is_member();
         exit.now |= signal == Signal::Interrupt && self.shutdown.is_in_progress();
         self.shut_down(exit, now, out);
     }

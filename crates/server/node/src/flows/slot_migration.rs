@@ -28,7 +28,15 @@ impl Node {
     /// Whether this node has an atomic slot migration, or the markers or waiting clients of one.
     #[inline]
     pub fn has_slot_jobs(&self) -> bool {
-        !self.slot_markers.is_empty()
+        !self.slot_markers.is_empty() || self.is_migrating_slots()
+    }
+
+    /// The same, without the markers that outlast a successful migration.
+    pub(crate) fn is_migrating_slots(&self) -> bool {
+        let markers = self.slot_markers.get();
+        markers.given.is_some()
+            || markers.importing.is_some()
+            || !markers.dropped.is_empty()
             || self.slot_export.is_some()
             || self.slot_import.is_some()
             || !self.slot_jobs.is_idle()

@@ -56,6 +56,10 @@ impl LosslessMode {
             let listed = members.find(|it| it.copy == copy);
             let node_id = report.node_id.as_ref().and_then(|id| str::from_utf8(id).ok());
             let node_id = node_id.or(listed.and_then(|it| it.identity.node_id.as_deref()));
+            // A replica from outside a deployment must never become its primary.
+            if self.membership.is_some() && node_id.is_none() && listed.is_none() {
+                continue;
+            }
             let address = Address::new(&host, replica.handshake.port);
             let identity = address.and_then(|address| Identity::new(address, node_id));
             if let Some(identity) = identity.filter(|_| progress.iter().all(|it| it.copy != copy)) {

@@ -139,7 +139,7 @@ mod tests {
         let config = Defrag { on: true, ..Defrag::default() };
         assert_eq!(starts(&config, |passes| 800 >> passes), [0, 1, 2]);
         assert_eq!(starts(&config, |_| 800), [0, 2, 6, 14, 30]);
-        assert_eq!(starts(&Defrag { ignore_bytes: 801 << 20, ..config }, |_| 800), []);
-        assert_eq!(starts(&Defrag::default(), |_| 800), []);
+        assert!(starts(&Defrag { ignore_bytes: 801 << 20, ..config }, |_| 800).is_empty());
+        assert!(starts(&Defrag::default(), |_| 800).is_empty());
     }
 }

@@ -62,10 +62,11 @@ impl ReplicaLinks {
 
     /// Returns the full resync to start for waiting replicas, if one is due. `own` returns the
     /// format of this node's files. Replicas that need another format than the first wait their
-    /// turn.
+    /// turn. `is_urgent`: the shard is short of copies until then, so no delay applies.
     pub(crate) fn due_full_sync(
         &self,
         repl: &Repl,
+        is_urgent: bool,
         own: impl FnOnce() -> Format,
         now: Instant,
     ) -> Option<FullSync> {
@@ -73,7 +74,7 @@ impl ReplicaLinks {
         let has_eof = |conn: &ConnId| self.replica(*conn).is_some_and(|replica| replica.eof);
         // A replica without `capa eof` needs the length in advance, and only a file has one.
         let diskless = repl.diskless_sync && waiting.iter().all(has_eof);
-        if diskless && !self.is_sync_delay_over(&waiting, repl, now) {
+        if diskless && !is_urgent && !self.is_sync_delay_over(&waiting, repl, now) {
             return None;
         }
         let asked = |conn: &&ConnId| self.replica(**conn).map(|replica| replica.sync_requested_at);

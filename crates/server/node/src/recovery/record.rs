@@ -4,6 +4,7 @@
 //! docs/reference/files.md describes the format. Readers ignore lines that they do not know, so
 //! older versions still find `history`, `previous` and `replicas`.
 
+use super::group::Group;
 use authority::restart::Retained;
 use replication::{ReplicationId, ReplicationIds, Target};
 use std::fmt;
@@ -61,6 +62,8 @@ pub(super) struct Record {
     pub(super) replica_count: usize,
     /// Sentinels monitor this primary, and replace it while it restarts.
     pub(super) monitored: bool,
+    /// The node's Sentinel deployment.
+    pub(super) group: Group,
     /// The primary that a replica's data came from.
     pub(super) primary: Option<Target>,
     /// Replication IDs under which the primary may have lost writes, oldest first.
@@ -151,7 +154,7 @@ impl Record {
                 let complete = words[1..].iter().filter_map(|word| DataFile::parse(word));
                 self.shutdown = Some(complete.collect());
             }
-            _ => {}
+            _ => self.group.parse_line(words)?,
         }
         Some(())
     }
@@ -189,6 +192,7 @@ impl fmt::Display for Record {
         if self.monitored {
             writeln!(f, "sentinels")?;
         }
+        write!(f, "{}", self.group)?;
         for (id, retained) in &self.gaps {
             match retained {
                 Retained::Nothing => writeln!(f, "gap {id} nothing")?,

@@ -95,6 +95,15 @@ impl RecordFile {
         self.found
     }
 
+    /// Whether the previous process's record has been read, or found to be missing.
+    pub(super) fn is_read(&self) -> bool {
+        !self.pending.iter().any(|(_, operation)| matches!(operation, Operation::Read))
+    }
+
+    pub(super) fn is_copy(&self) -> bool {
+        self.is_copy
+    }
+
     /// How the previous process ended, with regard to the file that was loaded.
     pub(super) fn shutdown(&self, loaded: Option<DataFile>) -> Shutdown {
         match &self.previous_shutdown {

@@ -35,6 +35,16 @@ impl Node {
             if self.lossless.owns(conn) {
                 return self.on_witness_event(Event::Received { conn, bytes }, now, out);
             }
+            if self.manager.owns(conn) {
+                return self.manager.handle(&Event::Received { conn, bytes }, now.mono, out);
+            }
+            if self.recovery.role_check().owns(&Event::Received { conn, bytes }) {
+                return self.recovery.role_check_mut().handle(
+                    &Event::Received { conn, bytes },
+                    &self.run_id,
+                    out,
+                );
+            }
             if self.is_export_event(&Event::Received { conn, bytes }) {
                 return self.on_export_event(Event::Received { conn, bytes }, now, out);
             }

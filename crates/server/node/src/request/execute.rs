@@ -187,8 +187,9 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) -> Result<&'static Command, CommandRejection> {
         let args = call.request.args;
-        let spec = admission::resolve(call.spec, args, |spec| spec.implemented)
-            .map_err(CommandRejection::Error)?;
+        let is_known = |spec: &Command| spec.implemented || self.answers_as_sentinel(spec);
+        let spec =
+            admission::resolve(call.spec, args, is_known).map_err(CommandRejection::Error)?;
         let mut demands = self.specs[spec.id as usize].demands;
         let closed = session.closed_gates | self.active_gates;
         let mut shut = closed & (demands | gate::RESTRICTED) != 0;
@@ -538,6 +539,8 @@ impl Node {
     ) {
         if matches!(id, CommandId::Publish | CommandId::Spublish) {
             return self.publish(id, args, session, cx);
+        } else if let Some(group) = wire::sentinel::expected_id(id, args) {
+            return self.answer_expectation(group, session, cx);
         }
         if self.subscriptions.has_pending() && session.transaction.running.is_none() {
             // Deliver earlier messages first, before this command can change the protocol or

@@ -76,8 +76,10 @@ impl Node {
         if !self.pause.is_on() || self.replica_links.is_attached(session.conn) {
             return false;
         }
-        // Other shards depend on this node as their witness.
-        if spec.id == CommandId::Replconf && lossless::is_witness_request(call.request.args) {
+        // Other shards depend on this node as their witness, and the manager on its reports.
+        if spec.id == CommandId::Replconf && lossless::is_witness_request(call.request.args)
+            || spec.id == CommandId::DeploymentReport
+        {
             return false;
         }
         if self.pause.is_for_script() && is_allowed_during_script(spec, call.request.args, session)

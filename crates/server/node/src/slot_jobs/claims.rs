@@ -5,6 +5,7 @@ use cluster::markers::{Job, Marker, Markers};
 use cluster::message::ToCluster;
 use cluster::{NodeId, Topology};
 use machine::{Instant, Span};
+use std::collections::BTreeMap;
 use wire::bus::SlotSet;
 
 /// How often the markers are compared with the topology.
@@ -27,6 +28,15 @@ struct Attempt {
     is_requested: bool,
 }
 
+/// Why a claim is incomplete.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Obstacle {
+    /// Another shard claims some of the slots.
+    Refused,
+    /// Some of them are neither claimed nor offered.
+    Vacant,
+}
+
 /// A primary's progress with its TAKE markers.
 #[derive(Default)]
 pub(crate) struct SlotClaims {
@@ -40,23 +50,23 @@ pub(crate) struct SlotClaims {
     check_at: Instant,
     /// Since when this node has owned all of them.
     complete_since: Option<Instant>,
-    /// Since when the control plane has found that another shard claims some of them.
-    refused_since: Option<Instant>,
-    /// Since when some of them have been neither claimed nor offered.
-    vacant_since: Option<Instant>,
+    /// By job: what has kept its claims from completing, and since when.
+    obstacles: BTreeMap<NodeId, (Obstacle, Instant)>,
 }
 
 impl SlotClaims {
     /// Starts over for slots that have just been taken.
     pub(crate) fn on_take(&mut self, job: &Job) {
         self.owned = self.owned.without(&job.slots);
-        (self.complete_since, self.refused_since) = (None, None);
+        self.complete_since = None;
+        self.obstacles.remove(&job.name);
         self.on_offer(job);
     }
 
     /// The source still waits for the claim.
     pub(crate) fn on_offer(&mut self, job: &Job) {
-        (self.offered, self.check_at, self.vacant_since) = (Some(job.name), Instant(0), None);
+        (self.offered, self.check_at) = (Some(job.name), Instant(0));
+        self.obstacles.retain(|name, (why, _)| *name != job.name || *why != Obstacle::Vacant);
     }
 
     /// Forgets everything, because this node is not a primary.
@@ -85,14 +95,21 @@ impl SlotClaims {
             return Some(ClaimStep::Write(Marker::End(passed_on)));
         }
         let unclaimed = markers.taken.iter().filter(|job| !job.slots.without(mine).is_empty());
-        let Some(job) = unclaimed.max_by_key(|job| self.offered == Some(job.name)) else {
-            self.refused_since = None;
+        let unclaimed: Vec<&Job> = unclaimed.collect();
+        self.obstacles.retain(|name, _| unclaimed.iter().any(|job| job.name == *name));
+        // An old file may have many jobs. They take turns, so that their waits overlap.
+        let next = unclaimed.get(self.number as usize % unclaimed.len().max(1));
+        let Some(&job) = unclaimed.iter().find(|job| self.offered == Some(job.name)).or(next)
+        else {
             let is_settled = now.since(*self.complete_since.get_or_insert(now)) >= settle_time;
             return (is_settled && !taken.is_empty())
                 .then_some(ClaimStep::Write(Marker::End(taken)));
         };
         self.complete_since = None;
-        if self.vacant_since.take_if(|since| now.since(*since) >= settle_time).is_some() {
+        let is_final = |(_, since): &(Obstacle, Instant)| now.since(*since) >= settle_time;
+        let is_due = self.obstacles.get(&job.name).is_some_and(is_final);
+        let obstacle = is_due.then(|| self.obstacles.remove(&job.name)).flatten().map(|it| it.0);
+        if obstacle == Some(Obstacle::Vacant) {
             // The source has seen a claim of this node's predecessor, and no longer offers them.
             self.offered = Some(job.name);
         }
@@ -100,7 +117,7 @@ impl SlotClaims {
         Some(if topology.me().shard != job.target_shard && topology.node(job.target).is_none() {
             // The data is from a backup of another cluster.
             ClaimStep::Write(Marker::End(slots))
-        } else if self.refused_since.take_if(|since| now.since(*since) >= settle_time).is_some() {
+        } else if obstacle == Some(Obstacle::Refused) {
             // A TAKE from an old file must not delete the keys of a later key-by-key import.
             let importing = slots.intersection(&topology.importing_slots());
             ClaimStep::Write(match importing.is_empty() {
@@ -155,9 +172,11 @@ impl SlotClaims {
             self.attempt.take_if(|it| it.is_requested && number == self.number)?;
         self.owned = self.owned.union(&job.slots.intersection(mine));
         let is_complete = job.slots.without(mine).is_empty();
-        self.refused_since =
-            (is_decided && !is_complete).then(|| self.refused_since.unwrap_or(now));
-        self.vacant_since = (!is_decided && !is_complete).then(|| self.vacant_since.unwrap_or(now));
+        let obstacle = if is_decided { Obstacle::Refused } else { Obstacle::Vacant };
+        let earlier = self.obstacles.remove(&job.name).filter(|(why, _)| *why == obstacle);
+        if !is_complete {
+            self.obstacles.insert(job.name, earlier.unwrap_or((obstacle, now)));
+        }
         is_complete.then_some(job)
     }
 }

@@ -34,7 +34,7 @@ fn durable(config: &mut Config) {
 
 /// A lossless shard with the key `old`.
 fn shard(adjust: fn(&mut Config)) -> Deployment {
-    let mut d = Deployment::loaded(1, 6, adjust);
+    let mut d = Deployment::loaded(1, 7, adjust);
     d.wait(1, "master_link_status", "up");
     assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
     d.wait(0, "lossless", "ok");

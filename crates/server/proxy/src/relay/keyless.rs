@@ -170,6 +170,7 @@ pub(super) fn unsupported_error(spec: &Command) -> Option<String> {
         | CommandId::Failover
         | CommandId::Shutdown
         | CommandId::Debug
+        | CommandId::Deployment
         | CommandId::Eventlog
         | CommandId::Lossless
         | CommandId::Save

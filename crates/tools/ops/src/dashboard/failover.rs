@@ -75,6 +75,9 @@ pub(crate) fn plan(
                 (sentinel, command, &[CHOICE, loss])
             }
         }
+        Kind::Replication if deployment.is_declared() => {
+            (primary, failover_command(primary, replica)?, &[NO_LOSS])
+        }
         Kind::Replication => {
             let effects =
                 &[NO_LOSS, "It then becomes a replica: point the clients to the new primary."];

@@ -4,6 +4,7 @@ mod access;
 mod configuration;
 mod health;
 mod lossless;
+mod manager;
 mod outage;
 mod placement;
 
@@ -51,6 +52,7 @@ impl Severity {
 /// Runs all checks. Critical risks come first.
 pub fn risks(deployment: &Deployment) -> Vec<Risk> {
     let mut report = Report { deployment, risks: Vec::new() };
+    manager::check(&mut report);
     health::check(&mut report);
     lossless::check(&mut report);
     placement::check(&mut report);

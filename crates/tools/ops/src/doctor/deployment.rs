@@ -13,7 +13,7 @@ pub enum Kind {
     Cluster,
     /// Sentinels.
     Sentinel,
-    /// Nothing: a primary, with or without replicas.
+    /// A primary with its replicas, if any. Only a replica set fails over.
     #[default]
     Replication,
 }
@@ -183,7 +183,15 @@ impl Deployment {
 
     /// Whether a shard serves keys. In a cluster, that takes slots.
     pub fn has_keyspace(&self, shard: &Shard) -> bool {
-        self.kind != Kind::Cluster || !shard.slots.is_empty()
+        match self.kind {
+            Kind::Cluster => !shard.slots.is_empty(),
+            _ => !self.nodes[shard.primary].latest.as_deref().is_some_and(Reading::is_spare),
+        }
+    }
+
+    /// Whether its servers have the `deployment-*` directives.
+    pub fn is_declared(&self) -> bool {
+        self.nodes.iter().filter_map(|node| node.latest.as_deref()).any(Reading::is_declared)
     }
 
     /// The shards that serve keys.

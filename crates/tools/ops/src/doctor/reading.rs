@@ -16,11 +16,12 @@ pub(crate) const CLIENT_NAME: &str = "holdfast-doctor";
 /// How many slow log entries are read from each node.
 const SLOW_COMMANDS: &str = "20";
 /// Commands that monitoring, replication and slot migration send. They would distort the load.
-const ADMINISTRATIVE: [&str; 13] = [
+const ADMINISTRATIVE: [&str; 14] = [
     "acl",
     "auth",
     "cluster",
     "config",
+    "deployment",
     "eventlog",
     "info",
     "migrate",
@@ -256,6 +257,24 @@ impl Reading {
         match kind {
             Kind::Cluster => self.config.text(NO_FAILOVER) == Some("yes"),
             _ => self.info.field("slave_priority") == Some("0"),
+        }
+    }
+
+    /// Whether the server has the `deployment-*` directives.
+    pub(crate) fn is_declared(&self) -> bool {
+        self.info.field("deployment_name").is_some()
+    }
+
+    /// Whether it has joined that deployment, whose manager then decides its role.
+    pub(crate) fn is_member(&self) -> bool {
+        self.info.field("deployment_id").is_some()
+    }
+
+    /// Whether it is such a server, and serves no keys.
+    pub(crate) fn is_spare(&self) -> bool {
+        match self.info.field("deployment_role") {
+            Some("none") => !self.info.is_replica() && self.info.databases().all(|db| db.keys == 0),
+            role => role == Some("spare"),
         }
     }
 

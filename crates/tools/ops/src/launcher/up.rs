@@ -1,10 +1,12 @@
-//! `holdfast up`: runs and supervises a local cluster in the foreground. The Sentinel variant is in
-//! `sentinel_group`.
+//! `holdfast up`: runs and supervises a local cluster in the foreground. The other topologies are
+//! in `replica_set` and `sentinel_group`.
 
 mod access;
 mod data_dir;
 mod lossless;
 mod process;
+mod replica_set;
+mod role;
 mod sentinel_group;
 
 use crate::dashboard::Dashboard;
@@ -26,7 +28,7 @@ use std::time::{Duration, Instant};
 
 /// A larger node count is treated as a usage error.
 const MAX_NODES: u16 = 100;
-/// Offset from a node's client port to its `cluster-proxy-port`.
+/// Offset from a node's client port to its proxy port.
 const PROXY_PORT_OFFSET: u16 = 500;
 const HOST: &str = "127.0.0.1";
 const TIMEOUT: Duration = Duration::from_millis(500);
@@ -48,6 +50,9 @@ pub struct Options {
     /// Run one primary, two replicas and three Sentinels instead of a cluster
     #[arg(long)]
     sentinel: bool,
+    /// Run three servers that elect their primary, instead of a cluster. It is always lossless
+    #[arg(long, conflicts_with_all = ["sentinel", "primaries", "replicas", "node_timeout"])]
+    replica_set: bool,
     /// Lose no acknowledged write in a failover. It also sets appendfsync always
     #[arg(long)]
     lossless: bool,
@@ -57,11 +62,14 @@ pub struct Options {
     /// Number of replicas per primary
     #[arg(long, default_value_t = 1, conflicts_with = "sentinel")]
     replicas: u16,
-    /// Port of the first node (6379 with --sentinel); the others use the next ports. Cluster proxy
-    /// ports are 500 higher, cluster bus ports 10000 higher, and Sentinel ports 20000 higher
+    /// Port of the first node (6379 with --sentinel or --replica-set); the others use the next
+    /// ports. Proxy ports are 500 higher, cluster bus ports 10000, and Sentinel ports 20000
+    #[arg(default_value_if("replica_set", "true", "6379"))]
     #[arg(long, default_value_t = 30001, default_value_if("sentinel", "true", "6379"))]
     port: u16,
-    /// Data directory for all nodes (holdfast-data/sentinel with --sentinel)
+    /// Data directory for all nodes (holdfast-data/sentinel with --sentinel, and
+    /// holdfast-data/replica-set with --replica-set)
+    #[arg(default_value_if("replica_set", "true", "holdfast-data/replica-set"))]
     #[arg(long, default_value = "holdfast-data")]
     #[arg(default_value_if("sentinel", "true", "holdfast-data/sentinel"))]
     dir: PathBuf,
@@ -105,6 +113,8 @@ pub fn run(options: &Options) -> Result<(), String> {
     }
     if options.sentinel {
         return sentinel_group::run(options);
+    } else if options.replica_set {
+        return replica_set::run(options);
     }
     let nodes = u32::from(options.primaries) * (u32::from(options.replicas) + 1);
     if options.primaries < 3 {

@@ -6,6 +6,7 @@
 
 mod counter_client;
 mod coverage;
+mod declared;
 mod deployment;
 mod displacement;
 mod final_views;

@@ -17,6 +17,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --streams        clusters with stream producers and blocking readers
   --migrations     clusters whose slots are migrated atomically all the time
   --sentinels      a primary and its replicas, monitored by Sentinels, under faults
+  --deployments    replica sets and clusters that form themselves, at changing addresses
   --lossless       with lossless mode, checking linearizability; combines with the above
   --replication    with --lossless: a primary and its replicas, without Sentinels
   --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
@@ -37,6 +38,8 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
 pub(crate) enum Mode {
     /// Clusters under faults.
     Usual,
+    /// Servers with the `deployment-*` directives.
+    Deployments,
     /// Clusters under faults, with pub/sub and caching clients.
     PubSub,
     /// Clusters under faults, with atomic slot migration.
@@ -57,6 +60,7 @@ impl Mode {
     pub(crate) fn argument(self) -> &'static str {
         match self {
             Mode::Usual => "",
+            Mode::Deployments => " --deployments",
             Mode::PubSub => " --pubsub",
             Mode::Migrations => " --migrations",
             Mode::Outages => " --outages",
@@ -112,12 +116,12 @@ impl Options {
             zones: 0,
             virtual_secs: 3600,
         };
-        let mut alone = false;
-        let mut rest = arguments.iter();
+        let (mut alone, mut rest) = (false, arguments.iter());
         while let Some(name) = rest.next() {
             let mut value = || rest.next().ok_or_else(|| format!("{name} needs a value"));
             match name.as_str() {
                 "-h" | "--help" => return Ok(None),
+                "--deployments" => options.variant.mode = Mode::Deployments,
                 "--migrations" => options.variant.mode = Mode::Migrations,
                 "--outages" => options.variant.mode = Mode::Outages,
                 "--pubsub" => options.variant.mode = Mode::PubSub,
@@ -143,12 +147,13 @@ impl Options {
                 _ => return Err(format!("what is '{name}'?")),
             }
         }
-        if options.variant.mode == Mode::Replication && !options.variant.lossless {
-            return Err(String::from("--replication needs --lossless"));
-        }
-        if options.variant.mode == Mode::Outages && options.variant.mixed {
-            return Err(String::from("--mixed does not combine with --outages"));
-        }
+        let Variant { mode, lossless, mixed } = options.variant;
+        match mode {
+            Mode::Replication if !lossless => Err("--replication needs --lossless"),
+            Mode::Outages if mixed => Err("--mixed does not combine with --outages"),
+            Mode::Deployments if mixed || lossless => Err("--deployments combines with no mode"),
+            _ => Ok(()),
+        }?;
         if options.count.is_none() && options.time.is_none() {
             match alone {
                 true => options.count = Some(1),

@@ -1,6 +1,7 @@
 //! Runs many seeds on up to two threads, and prints progress and a summary.
 
 use crate::coverage;
+use crate::declared;
 use crate::deployment::Outcome;
 use crate::lossless::LosslessStats;
 use crate::options::{Mode, Options, Variant};
@@ -134,6 +135,9 @@ fn run_seed(
     seed: u64,
     Variant { mode, lossless, mixed }: Variant,
 ) -> (String, World, Outcome<RunStats>) {
+    if mode == Mode::Deployments {
+        return declared::run(seed);
+    }
     if mode == Mode::Outages {
         let plan = outage::Plan::new(seed);
         let plan = if lossless { plan.with_lossless() } else { plan };

@@ -10,7 +10,7 @@ use crate::command::flag::{
 };
 use crate::command::keys::uses::{OW, RO, UPDATE};
 
-pub(super) const ROWS: [Command; 88] = [
+pub(super) const ROWS: [Command; 92] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
@@ -146,6 +146,21 @@ pub(super) const ROWS: [Command; 88] = [
     command(Id::Debug, "debug", -2, ADMIN | NOSCRIPT | LOADING | STALE | PROTECTED, NONE)
         .about("1.0.0", "", "Commands for testing the server itself.")
         .system(),
+    command(Id::Deployment, "deployment", -2, NONE, NONE).about(
+        "7.2.4",
+        "",
+        "Commands that the servers of a deployment send each other.",
+    ),
+    command(Id::DeploymentHelp, "help", 2, LOADING | STALE, NONE)
+        .about("7.2.4", "O(1)", "Describes the subcommands.")
+        .within(Id::Deployment),
+    command(Id::DeploymentOrder, "order", -4, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
+        .about("7.2.4", "O(N)", "Carries out one step of the deployment's manager.")
+        .within(Id::Deployment),
+    command(Id::DeploymentReport, "report", -2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
+        .about("7.2.4", "O(N)", "Describes this server to the deployment's manager.")
+        .within(Id::Deployment)
+        .tips(&["nondeterministic_output"]),
     command(Id::Eventlog, "eventlog", -2, SENTINEL, NONE).about(
         "7.2.4",
         "",

@@ -7,7 +7,8 @@ use ::lossless::LEASE_RANGE_MS;
 
 /// Replication.
 pub(super) const ROWS: &[Directive] = &[
-    supported("lossless", Kind::Bool, "no", slot!(lossless.on)),
+    supported("lossless", Kind::Bool, "no", lossless::MODE),
+    supported("lossless-auto-takeover", Kind::Bool, "no", slot!(lossless.auto_takeover)),
     supported(
         "lossless-lease",
         Kind::Int(*LEASE_RANGE_MS.start() as i64, *LEASE_RANGE_MS.end() as i64),

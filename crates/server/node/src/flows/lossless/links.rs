@@ -4,9 +4,11 @@
 use crate::node::Node;
 use crate::recovery::DataFile;
 use authority::restart::StartupData;
-use lossless::{Links, LoadedData};
-use machine::{Action, Event, FileError, FileOutput, Level, Now, Out, Ticket};
-use session::Awaited;
+use lossless::{Address, Links, LoadedData, WitnessRef};
+use machine::{Action, Event, FileError, FileOutput, Level, Now, Out, Peer, Ticket};
+use session::{Awaited, Session};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 impl Node {
     /// Whether an event belongs to a connection to a witness.
@@ -28,6 +30,51 @@ impl Node {
         self.update_gates();
     }
 
+    /// Where a witness that does not answer may have moved to.
+    pub(super) fn witness_candidates(&self) -> Vec<Address> {
+        let missing: Vec<&WitnessRef> = self.lossless.protocol().missing_witnesses().collect();
+        if missing.is_empty() {
+            return Vec::new();
+        } else if self.is_member() {
+            let is_missing = |id| missing.iter().any(|witness| Some(witness.id) == id);
+            let found = self.manager.reports().filter(|(_, report)| is_missing(report.witness));
+            return found
+                .map(|(at, report)| report.address.as_ref().unwrap_or(at).clone())
+                .collect();
+        }
+        let hosts = self.known_hosts();
+        // A witness that is merely down keeps its address in the cluster.
+        let has_moved = |it: &&WitnessRef| {
+            it.address.host().parse::<IpAddr>().is_ok()
+                && (self.clustering.is_none()
+                    || !hosts.contains(it.address.host())
+                    || self.lossless.protocol().is_replaced(it))
+        };
+        let ports: BTreeSet<u16> =
+            missing.into_iter().filter(has_moved).map(|it| it.address.port()).collect();
+        ports
+            .iter()
+            .flat_map(|port| hosts.iter().filter_map(|host| Address::new(host, *port)))
+            .collect()
+    }
+
+    /// The hosts of the cluster's nodes, or else of the Sentinels and the replication links.
+    fn known_hosts(&self) -> BTreeSet<String> {
+        if let Some(clustering) = &self.clustering {
+            let nodes = clustering.topology().into_iter().flat_map(|topology| &topology.nodes);
+            return nodes.map(|node| node.at.ip.clone()).collect();
+        }
+        let remote = |session: &Session| match session.peer {
+            Peer::Tcp { remote, .. } => Some(remote.ip().to_canonical().to_string()),
+            Peer::Unix { .. } => None,
+        };
+        let links = &self.replica_links;
+        let replicas = links.replicas().iter().map(|(conn, _)| links.host(conn, &self.sessions));
+        let primary = self.primary_link.target().map(|target| target.host.clone());
+        let own = self.lossless.local_ip().map(|ip| ip.to_string());
+        self.sentinels().filter_map(remote).chain(replicas).chain(primary).chain(own).collect()
+    }
+
     /// Handles the completion of an operation on the state file.
     pub(crate) fn state_file_done(
         &mut self,
@@ -36,7 +83,12 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        match self.lossless.file_done(ticket, result, now.mono, out) {
+        let was_reading = self.lossless.is_reading();
+        let done = self.lossless.file_done(ticket, result, now.mono, out);
+        if was_reading && !self.lossless.is_reading() {
+            self.resume_membership(now, out);
+        }
+        match done {
             Ok(true) => self.finish_startup(now, out),
             Ok(false) if self.recovery.is_closing() => self.exit_if_recorded(now, out),
             Ok(false) => {}

@@ -142,6 +142,9 @@ impl Node {
         if self.clustering.is_some() || self.recovery.is_closing() {
             return;
         }
+        if self.is_member() && primary.identity.node_id.is_some() {
+            return self.follow_replica_set(true, now, out);
+        }
         let address = &primary.identity.address;
         let text = "is the shard's primary according to the witnesses: replicating from it";
         out.log(Level::Warning, format_args!("{address} {text}"));
@@ -156,7 +159,10 @@ impl Node {
     /// The node has left its shard, and replicates asynchronously. The caller turns `lossless` off,
     /// unless the node is to join another shard.
     pub(crate) fn end_lossless(&mut self, now: Now, out: &mut Out) {
+        self.config.lossless.on |= self.is_member();
         self.lossless.upstream_mut().on_left();
+        // A later shard gets the witnesses that this one had in the end.
+        self.lossless.set_witnesses(self.config.lossless.addresses());
         self.reconcile();
         if self.role.is_primary() {
             self.held.end(&mut self.sessions, out);
@@ -173,7 +179,7 @@ impl Node {
     /// not be in sync.
     pub(super) fn follow_elected_primary(&mut self, now: Now, out: &mut Out) {
         let is_idle = self.lossless.protocol().electing().is_none() && !self.failover.is_on();
-        if self.clustering.is_some() || !self.role.is_replica() || !is_idle {
+        if self.clustering.is_some() || self.is_member() || !self.role.is_replica() || !is_idle {
             return;
         }
         let Some(record) = self.lossless.protocol().record() else { return };
@@ -214,9 +220,8 @@ impl Node {
 
     /// Remembers a primary that invites this replica to replace it, until it serves again.
     pub(super) fn track_inviters(&mut self) {
-        let Some(link) = self.primary_link.link().filter(|_| self.clustering.is_none()) else {
-            return;
-        };
+        let has_fixed_address = self.clustering.is_none() && !self.is_member();
+        let Some(link) = self.primary_link.link().filter(|_| has_fixed_address) else { return };
         let primary =
             self.lossless.protocol().record().map(|it| it.primary().identity.address.clone());
         let is_serving = self.primary_link.is_up() && self.lossless.is_in_sync();
@@ -266,7 +271,7 @@ impl Node {
 
         // In a cluster, a primary leaves for another shard when it has no slots left.
         let is_leaving = self.lossless.tenure().is_some_and(|tenure| match node_id {
-            Some(id) => !tenure.names(id),
+            Some(id) => self.clustering.is_some() && !tenure.names(id),
             None => was_primary && !self.failover.is_on() && self.may_abandon_shard(),
         });
         let abandoned = self.lossless.protocol().record().map(|record| record.shard);
@@ -285,6 +290,7 @@ impl Node {
     pub(crate) fn may_abandon_shard(&self) -> bool {
         let record = self.lossless.tenure().map(|tenure| tenure.record());
         let sole = record.filter(|record| record.members.len() == 1);
+        let sole = sole.filter(|_| !self.is_member());
         sole.is_some_and(|record| record.has_only_had_founder() || self.data.keyspace.is_empty())
     }
 
@@ -297,7 +303,8 @@ impl Node {
     }
 
     /// The link is up: takes the record that the primary has sent in the handshake.
-    pub(crate) fn on_synced(&mut self) {
+    pub(crate) fn on_synced(&mut self, out: &mut Out) {
+        self.adopt_group(out);
         self.lossless.upstream_mut().on_synced();
         self.reconcile();
         let Some(link) = self.primary_link.link().filter(|_| !self.role.is_copying()) else {

@@ -1,4 +1,4 @@
-//! SHUTDOWN FAILOVER: a primary has a cluster replica or a Sentinel run a manual failover first.
+//! SHUTDOWN FAILOVER: a primary has itself replaced by a manual failover first.
 
 use crate::blocked::hold;
 use crate::clustering::takeover_request;
@@ -22,6 +22,7 @@ impl Node {
     pub(super) fn may_be_replaced(&self) -> bool {
         match &self.clustering {
             Some(clustering) => clustering.owns_slots(),
+            None if self.is_member() => self.lossless.tenure().is_some(),
             None => self.role.is_primary() && self.sentinels().next().is_some(),
         }
     }
@@ -48,6 +49,12 @@ impl Node {
             );
             self.stream.append_raw(&takeover_request(id));
             id.to_string()
+        } else if self.is_member() {
+            let Some(successor) = self.successor(|it| !is_asked(&it.to_string())) else {
+                return false;
+            };
+            self.hand_over(successor.clone(), now, out);
+            successor.to_string()
         } else {
             let Some(id) = self.next_sentinel() else { return false };
             out.log(

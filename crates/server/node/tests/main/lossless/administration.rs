@@ -63,7 +63,8 @@ fn a_replica_that_missed_the_replacement_of_all_witnesses_resyncs() {
     d.world.reset(d.hosts[0], d.hosts[1]);
     assert_eq!(d.ask(0, "CONFIG SET repl-backlog-size 16384"), "OK");
     let change = |to: &[usize]| format!("CONFIG SET lossless-witnesses {}", addresses(to));
-    assert_eq!(d.ask(0, &change(&[0, 4, 5])), "OK");
+    // Not the primary, on whose host the replica would find the new record.
+    assert_eq!(d.ask(0, &change(&[4, 5, 6])), "OK");
     WITNESSES.into_iter().for_each(|server| d.world.kill(d.machines[server]));
     assert_eq!(d.ask(0, "SETRANGE old 0 2"), ":1");
     assert_eq!(d.ask(0, &format!("SET filler {}", "x".repeat(2_000_000))), "OK");

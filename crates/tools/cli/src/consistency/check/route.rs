@@ -25,7 +25,7 @@ pub(super) struct SentinelOptions {
     /// Name of the primary, if the Sentinels monitor several
     #[arg(long, value_name = "NAME", requires = "sentinel")]
     master: Option<String>,
-    /// Password of the Sentinels
+    /// Password of the Sentinels, if they need another than the servers
     #[arg(long, value_name = "PASSWORD", requires = "sentinel")]
     sentinel_pass: Option<String>,
     /// User to authenticate as on the Sentinels
@@ -89,10 +89,17 @@ pub(super) fn find(
     let addresses: Vec<Address> = addresses.collect::<Result<_, _>>()?;
     let password = watched.sentinel_pass.clone().map(String::into_bytes);
     let user = watched.sentinel_user.clone().map(String::into_bytes);
-    let of_sentinels =
+    let mut of_sentinels =
         connector.with_credentials(password.map(|password| Credentials { user, password }));
-    let first = Sentinels::new(addresses.clone(), of_sentinels.with_timeout(CONNECT_TIMEOUT));
-    let name = name(first, watched.master.as_deref())?;
+    let first =
+        |it: &Connector| Sentinels::new(addresses.clone(), it.with_timeout(CONNECT_TIMEOUT));
+    // The servers of a replica set are their own Sentinels.
+    if watched.sentinel_pass.is_none()
+        && first(&of_sentinels).names().is_err_and(|error| error.is_authentication())
+    {
+        of_sentinels = connector.clone();
+    }
+    let name = name(first(&of_sentinels), watched.master.as_deref())?;
     let mut sentinels = Sentinels::new(addresses, of_sentinels);
     sentinels.discover(&name);
     let unusable = format!("the Sentinels know '{name}', but it cannot be used");

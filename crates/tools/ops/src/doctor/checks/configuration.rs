@@ -59,7 +59,8 @@ pub(super) fn check(report: &mut Report<'_>) {
         directive(*node, "requirepass") == Some("set") && directive(*node, "masterauth") == Some("")
     };
     let nodes: Vec<usize> = replicated.flat_map(Shard::servers).filter(lacks_masterauth).collect();
-    if !nodes.is_empty() {
+    // With the `deployment-*` directives, requirepass serves for the replication links too.
+    if !nodes.is_empty() && !deployment.is_declared() {
         let message = format!(
             "masterauth is missing on {}. Without it, a server cannot replicate after a failover.",
             report.names(&nodes)

@@ -244,6 +244,7 @@ fn unreachable(report: &mut Report<'_>) {
                 "Wait for the script, or end it with SCRIPT KILL or FUNCTION KILL."
             }
             _ if node.is_rejecting => "It is running. Check credentials, permissions and renames.",
+            _ if deployment.is_declared() => "Restart it, or start an empty server in its place.",
             _ if node.address.1 == 0 => "If it was replaced, run holdfast cluster del-node.",
             _ if serves => "Restart it, or repair the network.",
             Kind::Cluster => "Restart it. If it is gone for good, run holdfast cluster del-node.",
@@ -262,7 +263,8 @@ fn unreachable(report: &mut Report<'_>) {
 fn slots(report: &mut Report<'_>) {
     let deployment = report.deployment;
     let covered: Slots = deployment.shards.iter().flat_map(|shard| shard.slots.iter()).collect();
-    if covered.len() < wire::slot::SLOTS {
+    // The manager assigns the slots of a new cluster, and has its own check.
+    if covered.len() < wire::slot::SLOTS && !(covered.is_empty() && deployment.is_declared()) {
         let message =
             format!("No primary serves slots {}.", short(&Slots::all().without(&covered)));
         let remedy = "Run holdfast cluster fix, or for new nodes holdfast cluster create.";
@@ -290,7 +292,7 @@ fn not_checked(report: &mut Report<'_>) {
         let remedy = "The checks that need this command did not run. It is renamed or forbidden.";
         report.add("not-checked", Severity::Warning, message, remedy);
     }
-    if deployment.kind == Kind::Replication {
+    if deployment.kind == Kind::Replication && !deployment.is_declared() {
         let monitored = Symptom {
             check: "not-checked",
             severity: Severity::Warning,

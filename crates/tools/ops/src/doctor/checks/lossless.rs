@@ -8,6 +8,7 @@ use client::Address;
 use std::collections::BTreeSet;
 
 const CHANGE_WITNESSES: &str = "holdfast lossless enable --witnesses";
+const WITNESS_DOWN: &str = "is down, or rejects the servers' credentials";
 const NO_MAJORITY: &str = "Start the witnesses with their files.";
 const RESTORED: &str = "The primary has started from restored files. To keep them and discard the \
                         data of its replicas, send it LOSSLESS TAKEOVER.";
@@ -124,7 +125,7 @@ fn unsaved_directives(report: &mut Report<'_>, shard: &Shard) {
 /// Keys that move to an asynchronous shard lose the guarantee, so one without slots counts too.
 fn modes(report: &mut Report<'_>) {
     let deployment = report.deployment;
-    if deployment.kind != Kind::Cluster {
+    if deployment.kind != Kind::Cluster || deployment.is_declared() {
         return;
     }
     let is_off = |shard: &&Shard| {
@@ -169,10 +170,10 @@ fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
                 "has lost its file, and does not count yet",
                 String::from("The primary adds it again by itself."),
             ),
-            _ => (
-                "is down, or rejects the servers' credentials",
-                format!("Restart it, or replace it with {CHANGE_WITNESSES}."),
-            ),
+            _ if report.deployment.is_declared() => {
+                (WITNESS_DOWN, "Restart it. The manager replaces it if another server can.".into())
+            }
+            _ => (WITNESS_DOWN, format!("Restart it, or replace it with {CHANGE_WITNESSES}.")),
         };
         let message = format!("Witness {} {problem}.", name(address));
         let remedy = if is_blocked { NO_MAJORITY.into() } else { remedy };
@@ -188,6 +189,9 @@ fn witness_hosts(report: &mut Report<'_>, witnesses: &[Address]) {
     );
     // A deployment on one host is for trying things out.
     let is_spread = report.deployment.nodes.iter().any(|node| node.host != host);
-    let remedy = format!("Name witnesses on different hosts with {CHANGE_WITNESSES}.");
+    let remedy = match report.deployment.is_declared() {
+        true => "Run the servers on at least three hosts.".into(),
+        false => format!("Name witnesses on different hosts with {CHANGE_WITNESSES}."),
+    };
     report.add("lossless-witness", Severity::critical_if(is_spread), message, &remedy);
 }

@@ -54,7 +54,8 @@ pub(super) fn check(report: &mut Report<'_>) {
 
 fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
     let (nodes, kind) = (&report.deployment.nodes, report.deployment.kind);
-    let primary = &nodes[shard.primary];
+    let (primary, is_declared) = (&nodes[shard.primary], report.deployment.is_declared());
+    let fails_over = kind != Kind::Replication || is_declared;
     if primary.role == Role::Replica {
         let message =
             format!("Shard {} has no primary: {} is a replica too.", shard.name, primary.name());
@@ -85,11 +86,12 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
         let remedy = match kind {
             _ if is_syncing => "Wait for the full resync of its replica.",
             _ if !shard.replicas.is_empty() => "Restore its replica, or add another.",
+            _ if is_declared => "Start the servers in deployment-peers.",
             Kind::Cluster => "Add one on another host: holdfast cluster add-node --cluster-slave.",
             _ => "Start a server on another host with the directive replicaof.",
         };
-        report.add("no-replica", Severity::critical_if(kind != Kind::Replication), message, remedy);
-    } else if kind != Kind::Replication && usable.iter().all(is_barred) {
+        report.add("no-replica", Severity::critical_if(fails_over), message, remedy);
+    } else if fails_over && usable.iter().all(is_barred) {
         let message = format!("No replica of {} may be promoted.", primary.name());
         let remedy = match kind {
             Kind::Cluster => "Set cluster-replica-no-failover to no on one of them.",

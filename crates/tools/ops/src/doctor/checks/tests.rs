@@ -315,3 +315,28 @@ fn a_primary_that_has_left_its_lossless_shard_is_critical() {
     let fixture = group(&[], 0).info("a:1", "lossless:off").info("b:1", "lossless:blocked");
     expect(&fixture, "a:1", &["critical lossless-mode: Lossless mode is off on the primary a:1"]);
 }
+
+/// A member of the replica set `shop`.
+fn member(fixture: Fixture, address: &str, role: &str) -> Fixture {
+    let fields = format!("deployment_name:shop\ndeployment_id:1\ndeployment_role:{role}");
+    fixture.info(address, &fields)
+}
+
+#[test]
+fn a_deployment_that_cannot_form_has_one_message() {
+    let fields = "deployment_name:shop\ndeployment_role:none\ndeployment_state:waiting\n\
+                  deployment_step:b:1 does not answer";
+    let expected = ["critical deployment: Deployment 'shop' has not formed: b:1 does not answer."];
+    expect(&Fixture::default().server("a:1", None).info("a:1", fields), "a:1", &expected);
+    expect(&Fixture::cluster(&[("a:1", "")]).info("a:1", fields), "a:1", &expected);
+}
+
+#[test]
+fn a_spare_needs_no_replica_and_a_replaced_primary_is_no_outage() {
+    let shard = lossless(group(&[], 0), "ok", "b:1", ["a:1", "b:1", "c:1"]).server("c:1", None);
+    let set = member(member(member(shard, "a:1", "primary"), "b:1", "replica"), "c:1", "spare");
+    expect(&set, "a:1", &[]);
+    let set = set.info("a:1", "lossless_serving:1").server("d:1", None);
+    let replaced = member(set, "d:1", "primary").down("d:1");
+    expect(&replaced, "a:1", &["warning unreachable: Replica d:1 cannot be read"]);
+}

@@ -4,12 +4,14 @@ use super::{Samples, node};
 use crate::doctor::deployment::{Deployment, Kind, Node, Role, Shard};
 use crate::doctor::reading::{Group, Reading};
 use client::Address;
+use client::info::address;
 use std::collections::BTreeMap;
 
 /// The addresses that a server or Sentinel names.
 pub(super) fn peers(reading: &Reading) -> Vec<Address> {
     let mut peers: Vec<Address> = reading.replicas().map(|(address, _)| address).collect();
     peers.extend(reading.primary().into_iter().chain(reading.waiting_replicas()));
+    peers.extend(reading.info.with_prefix("deployment_member").filter_map(|(_, it)| address(it)));
     for group in &reading.groups {
         peers.extend(group.primary.ip_and_port());
         peers.extend(group.replicas.iter().chain(&group.sentinels).cloned());
@@ -58,6 +60,16 @@ fn distinct(seed: &Address, samples: &Samples) -> Vec<Node> {
 
 /// A node's role and primary: by its own last reading, or else by the server that lists it.
 fn relation(deployment: &Deployment, node: &Node) -> (Role, Option<usize>) {
+    let is_elected = |it: &Node| {
+        it.reading().is_some_and(Reading::is_member)
+            && it.lossless().is_some_and(|it| it.is_serving)
+    };
+    // In a replica set, a server that is down has been replaced, whatever it was before.
+    let is_replaced =
+        node.error.is_some() && !node.latest.as_deref().is_some_and(Reading::is_spare);
+    if let Some(primary) = deployment.nodes.iter().position(is_elected).filter(|_| is_replaced) {
+        return (Role::Replica, Some(primary));
+    }
     match node.latest.as_deref() {
         Some(reading) if reading.is_sentinel() => (Role::Sentinel, None),
         Some(reading) => match reading.primary() {

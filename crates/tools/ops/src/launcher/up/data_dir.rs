@@ -112,6 +112,22 @@ pub(super) fn check_group(dir: &Path, port: u16, count: u16) -> Result<(), Strin
     }
 }
 
+/// Fails if the directory holds another topology, or a replica set on other ports.
+pub(super) fn check_replica_set(dir: &Path, port: u16) -> Result<(), String> {
+    let (all, shown) = (node_dirs(dir), dir.display());
+    let is_other = |it: &Path| [SERVER, "nodes.conf"].iter().any(|name| it.join(name).exists());
+    if all.iter().any(|(_, directory)| is_other(directory)) {
+        return Err(format!("{shown} holds another kind of deployment; choose another --dir"));
+    }
+    match all.first().filter(|(first, _)| *first != port) {
+        Some((first, _)) => Err(format!(
+            "{shown} holds a replica set from port {first} on. Start it with --port {first}, or \
+             choose another --dir"
+        )),
+        None => Ok(()),
+    }
+}
+
 /// Refuses a directory whose servers have saved a password, as they do at a failover.
 pub(super) fn check_no_password(dir: &Path) -> Result<(), String> {
     let sets_password = |line: &str| {

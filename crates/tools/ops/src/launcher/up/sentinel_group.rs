@@ -5,11 +5,10 @@
 
 use super::access::Access;
 use super::process::{self, Process};
+use super::role::Roles;
 use super::{HOST, Options, PASSWORD_DIRECTIVES, START, data_dir, lossless};
 use client::reply::{field, info_field};
 use client::{Connector, Sentinels, TlsOptions, wait_until};
-use std::collections::BTreeMap;
-use std::fmt;
 use std::fs;
 use std::io::Write;
 use std::net::TcpListener;
@@ -46,6 +45,7 @@ struct Group {
     sentinels: Vec<Process>,
     /// For the servers. The Sentinels have no password.
     access: Access,
+    roles: Roles,
 }
 
 /// Runs until Ctrl-C.
@@ -106,7 +106,8 @@ fn write_once(path: &Path, text: &str) -> Result<(), String> {
 impl Group {
     /// Creates the directories and configuration files without starting anything.
     fn prepare(options: &Options, access: Access) -> Result<Self, String> {
-        let mut group = Group { servers: Vec::new(), sentinels: Vec::new(), access };
+        let mut group =
+            Group { servers: Vec::new(), sentinels: Vec::new(), access, roles: Roles::default() };
         let tls = &group.access.tls;
         let first = options.port;
         for port in first..first + COUNT {
@@ -229,14 +230,6 @@ impl Group {
         primary.ok().map(|(_, port)| port)
     }
 
-    /// The current role of each server that responds.
-    fn roles(&self) -> Vec<(u16, Role)> {
-        let role = |node: &Process| {
-            Some((node.port, Role::read(&self.query(node.port, &["ROLE"]).ok()?)?))
-        };
-        self.servers.iter().filter_map(role).collect()
-    }
-
     fn sentinel_connector(&self) -> Connector {
         self.access.connector.with_credentials(None)
     }
@@ -245,24 +238,11 @@ impl Group {
         self.access.connector.query((HOST, port), words)
     }
 
-    fn show(&self, dashboard: &super::StartedDashboard) {
-        println!();
-        println!("{:<17} {:<8} {:<11} pid", "address", "role", "replica of");
-        let line = |node: &Process, role: &str, of: &str| {
-            println!("{:<17} {role:<8} {of:<11} {}", format!("{HOST}:{}", node.port), node.pid());
-        };
-        let roles: BTreeMap<u16, Role> = self.roles().into_iter().collect();
-        for node in &self.servers {
-            match roles.get(&node.port) {
-                Some(Role::Primary) => line(node, "primary", "-"),
-                Some(Role::ReplicaOf(port)) => line(node, "replica", &port.to_string()),
-                None => line(node, "-", "-"),
-            }
-        }
-        self.sentinels.iter().for_each(|node| line(node, "Sentinel", "-"));
+    fn show(&mut self, dashboard: &super::StartedDashboard) {
+        self.roles.update(&self.servers, &self.access.connector);
+        self.roles.print(&self.servers, &self.sentinels);
         let ports: Vec<u16> = self.sentinels.iter().map(|node| node.port).collect();
         let all: Vec<String> = ports.iter().map(|port| format!("{HOST}:{port}")).collect();
-        println!();
         println!("Clients ask the Sentinels for '{NAME}': {}", all.join(", "));
         println!();
         let cli = self.access.command("holdfast cli");
@@ -285,7 +265,6 @@ impl Group {
     fn watch(&mut self, restart: bool, stop: &AtomicBool) {
         let began = Instant::now();
         let log = |text: String| println!("[{:8.3}] {text}", began.elapsed().as_secs_f64());
-        let mut last: BTreeMap<u16, Role> = self.roles().into_iter().collect();
         let mut named = self.primary();
         while !stop.load(Ordering::Relaxed) {
             for node in self.servers.iter_mut().chain(&mut self.sentinels) {
@@ -293,11 +272,7 @@ impl Group {
                     log(text);
                 }
             }
-            for (port, role) in self.roles() {
-                if last.insert(port, role) != Some(role) {
-                    log(format!("{HOST}:{port} is {role}"));
-                }
-            }
+            self.roles.update(&self.servers, &self.access.connector).into_iter().for_each(log);
             if let primary @ Some(port) = self.primary()
                 && primary != named
             {
@@ -345,36 +320,6 @@ fn start(nodes: &mut [Process]) -> Result<(), String> {
         .iter_mut()
         .try_for_each(Process::spawn)
         .map_err(|error| format!("cannot start a node: {error}"))
-}
-
-/// The role that a server reports.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Role {
-    Primary,
-    ReplicaOf(u16),
-}
-
-impl Role {
-    /// From the answer to ROLE.
-    fn read(answer: &Value) -> Option<Self> {
-        let Value::Array(words) = answer else { return None };
-        match words.first()?.as_bytes()? {
-            b"master" => Some(Role::Primary),
-            _ => match words.get(2)? {
-                Value::Integer(port) => Some(Role::ReplicaOf(u16::try_from(*port).ok()?)),
-                _ => None,
-            },
-        }
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Role::Primary => out.write_str("a primary"),
-            Role::ReplicaOf(port) => write!(out, "a replica of {port}"),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -22,7 +22,8 @@ impl Recovery<'_> {
         }
         let (address, deadline) = (&chosen.node.address, Instant::now() + self.timeout);
         server::wait_for(&self.access.servers, address, deadline, "serving", |it| it.is_serving)?;
-        if plan.kind != Kind::Cluster {
+        // The servers of a cluster or replica set find their primary by themselves.
+        if plan.kind != Kind::Cluster && !is_member(chosen) {
             others(plan).try_for_each(|other| self.attach(other, chosen))?;
             self.save(plan);
         }
@@ -46,6 +47,8 @@ impl Recovery<'_> {
         }
         for other in others(plan) {
             if plan.kind != Kind::Cluster {
+                // A member of a replica set accepts REPLICAOF only once it has left that.
+                is_member(other).then(|| forget(other)).transpose()?;
                 self.attach(other, chosen)?;
             }
             forget(other)?;
@@ -91,6 +94,10 @@ impl Recovery<'_> {
         let connector = self.access.servers.with_timeout(server::CHANGE_TIMEOUT);
         Ok(connector.query(&copy.node.address, words).map(drop)?)
     }
+}
+
+fn is_member(copy: &ServerCopy) -> bool {
+    copy.node.reading().is_some_and(|reading| reading.is_member())
 }
 
 fn others(plan: &Plan) -> impl Iterator<Item = &ServerCopy> {

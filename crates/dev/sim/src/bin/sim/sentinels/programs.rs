@@ -100,7 +100,8 @@ pub(super) fn sentinel(text: &[u8], seed: u64) -> Box<dyn Machine> {
     let (config, lines) = read.expect("settings that hold");
     let lines: Vec<Words> = lines.into_iter().map(|line| line.words).collect();
     let settings = Settings::read(&lines, &|_| true);
-    let settings = settings.unwrap_or_else(|(line, why)| panic!("line {line}: {why}"));
+    let mut settings = settings.unwrap_or_else(|(line, why)| panic!("line {line}: {why}"));
+    settings.read_group_ids(text);
     Box::new(Sentinel::new(Setup { settings, server: place(&config, seed), seed }))
 }
 

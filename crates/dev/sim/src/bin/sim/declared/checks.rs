@@ -1,0 +1,91 @@
+//! What must hold at all times, and what it means that a deployment is as declared.
+
+use super::pods::{Set, Site};
+use crate::deployment::Outcome;
+use deployment::Report;
+use node::Node;
+use sim::World;
+use std::collections::BTreeSet;
+use wire::slot::SLOTS;
+
+/// Invariant: each set of servers is one deployment for good, and the two are different ones.
+pub(super) fn check_identity(site: &mut Site) -> Outcome<()> {
+    for set in &mut site.sets {
+        for (number, pod) in set.pods.iter().enumerate() {
+            let Some(report) = pod.report(&site.world) else { continue };
+            // A founder that crashes before anything is stored has founded nothing.
+            let Some(id) = report.deployment.filter(|_| report.shard.is_some()) else { continue };
+            if *set.id.get_or_insert(id.to_string()) != id.to_string() {
+                return Err(format!(
+                    "server {number} is in the deployment {id}, not in {:?}",
+                    set.id
+                ));
+            }
+        }
+    }
+    match &site.sets {
+        [Set { id: Some(a), .. }, Set { id: Some(b), .. }] if a == b => {
+            Err("the two deployments have merged".into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Succeeds if a server's readiness probe does.
+pub(super) fn check_ready(set: &Set, number: usize, world: &World) -> Outcome<()> {
+    let why = set.pods[number].inspect(world, Node::not_ready).unwrap_or(Some("not running"));
+    why.map_or(Ok(()), |why| Err(format!("server {number} is not ready: {why}")))
+}
+
+/// Succeeds if the declared servers are ready, and hold all data and all witnesses in the declared
+/// shape. Any others may then be removed.
+pub(super) fn check_declared(set: &Set, world: &World) -> Outcome<()> {
+    (0..set.count).try_for_each(|number| check_ready(set, number, world))?;
+    let reports: Vec<Report> =
+        set.pods[..set.count].iter().filter_map(|it| it.report(world)).collect();
+    let primaries: Vec<&Report> = reports.iter().filter(|report| report.is_serving).collect();
+    let fail = |what: &str| Err(format!("{what}; {}", describe(set, world)));
+    if primaries.len() != set.shape.shards || reports.iter().any(|report| report.is_busy) {
+        return fail(&format!("{} shards are serving", primaries.len()));
+    }
+    for primary in primaries {
+        let is_copy = |it: &&Report| {
+            it.shard == primary.shard && it.is_in_sync && primary.copies.contains(&it.node)
+        };
+        let copies = reports[..set.shape.data_nodes()].iter().filter(is_copy).count();
+        let is_there = |witness: &&_| {
+            let is_it = |it: &Report| {
+                Some(format!("{witness}"))
+                    == it.witness.zip(it.address.as_ref()).map(|(id, at)| format!("{id}@{at}"))
+            };
+            reports.iter().any(is_it)
+        };
+        let witnesses = primary.witnesses.iter().filter(is_there).count();
+        let share = SLOTS / set.shape.shards;
+        if copies != 1 + set.shape.replicas || copies != primary.copies.len() {
+            return fail(&format!(
+                "a shard has {copies} of {} copies in place",
+                primary.copies.len()
+            ));
+        } else if witnesses < 3
+            || witnesses != primary.witnesses.len()
+            || primary.is_changing_witnesses
+        {
+            return fail(&format!("a shard has {witnesses} witnesses in place"));
+        } else if set.shape.is_cluster && primary.slots.len().abs_diff(share) > share / 50 {
+            return fail(&format!("a shard has {} slots", primary.slots.len()));
+        }
+    }
+    let states =
+        set.pods[..set.count].iter().filter_map(|pod| pod.inspect(world, Node::deployment_state));
+    match states.flatten().collect::<BTreeSet<String>>().is_empty() {
+        true => Ok(()),
+        false => fail("the manager has not finished"),
+    }
+}
+
+/// What the servers say about their deployment.
+pub(super) fn describe(set: &Set, world: &World) -> String {
+    let states = set.pods.iter().filter_map(|pod| pod.inspect(world, Node::deployment_state));
+    format!("the servers report {:?}", states.flatten().collect::<BTreeSet<String>>())
+}

@@ -1,0 +1,293 @@
+//! Carries out the events of a plan, as an orchestrator would: it knows only the readiness probes,
+//! and waits for the declared state before it removes servers.
+
+use super::checks::{check_declared, check_identity, check_ready, describe};
+use super::plan::{Event, Plan};
+use super::pods::Site;
+use crate::deployment::Outcome;
+use crate::lossless::Persistence;
+use deployment::Shape;
+use machine::{Signal, Span};
+
+const TICK: Span = Span::millis(50);
+/// How long a deployment may take to reach a state. It waits for up to 40 s for a flapping server.
+const LIMIT: Span = Span::secs(150);
+/// How long a pod takes to start at an address that one of another deployment has given up.
+const POD_START: Span = Span::millis(1500);
+
+/// Returns the longest time from the end of an event to the declared state.
+pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
+    let mut longest = Span(0);
+    for (event, has_faults) in &plan.events {
+        site.world.note(&format!("event: {event:?}"));
+        match *event {
+            Event::Found => site.found(*has_faults)?,
+            Event::ReplaceHost(millis) => site.replace_host(Span::millis(millis), *has_faults)?,
+            Event::RollingRestart { keeps_disks } => site.restart_each(keeps_disks, *has_faults)?,
+            Event::RestartAll => site.restart_all()?,
+            Event::Scale { shape, by_restart } => site.scale(shape, by_restart, *has_faults)?,
+            Event::Faults => {}
+        }
+        if *has_faults {
+            site.inject_faults()?;
+        }
+        longest = longest.max(site.settle(0)?);
+    }
+    site.sets[1].id.is_some().then(|| site.settle(1)).transpose()?;
+    Ok(longest)
+}
+
+/// Waiting.
+impl Site {
+    fn run(&mut self, span: Span) -> Outcome<()> {
+        let end = self.world.time() + span.0;
+        while self.world.time() < end {
+            self.world.run_for(TICK.min(Span(end - self.world.time())));
+            self.advance_dns();
+            check_identity(self)?;
+        }
+        Ok(())
+    }
+
+    fn run_up_to(&mut self, millis: u64) -> Outcome<()> {
+        let span = Span::micros(self.rng.between(1, millis * 1000));
+        self.run(span)
+    }
+
+    fn wait(&mut self, check: impl Fn(&Site) -> Outcome<()>) -> Outcome<Span> {
+        let began = self.world.time();
+        loop {
+            let waited = Span(self.world.time() - began);
+            match check(self) {
+                Ok(()) => return Ok(waited),
+                Err(why) if waited > LIMIT => {
+                    return Err(format!("{why} ({})", describe(&self.sets[0], &self.world)));
+                }
+                Err(_) => self.run(Span(2 * TICK.0))?,
+            }
+        }
+    }
+
+    /// Waits for the declared state, removes the servers that are not in it, and waits for a write
+    /// to every counter.
+    fn settle(&mut self, set: usize) -> Outcome<Span> {
+        let waited = self.wait(|site| check_declared(&site.sets[set], &site.world))?;
+        let surplus = self.sets[set].count..self.sets[set].pods.len();
+        for number in surplus.filter(|it| self.sets[set].pods[*it].ip.is_some()).collect::<Vec<_>>()
+        {
+            self.stop(set, number)?;
+            self.release_address(set, number);
+            self.world.wipe_disk(self.sets[set].pods[number].host);
+        }
+        let now = self.world.time();
+        self.sets[set].progress.borrow_mut().is_hurried = true;
+        self.wait(|site| {
+            let written = site.sets[set].progress.borrow().written;
+            written
+                .iter()
+                .all(|at| *at > now)
+                .then_some(())
+                .ok_or("a counter takes no write".into())
+        })?;
+        self.sets[set].progress.borrow_mut().is_hurried = false;
+        self.wait(|site| check_declared(&site.sets[set], &site.world))?;
+        Ok(waited)
+    }
+
+    /// Sends SIGTERM, and waits for the exit.
+    fn stop(&mut self, set: usize, number: usize) -> Outcome<()> {
+        self.sets[set].pods[number]
+            .process
+            .into_iter()
+            .for_each(|it| self.world.signal(it, Signal::Terminate));
+        self.await_exit(set, number)
+    }
+
+    fn await_exit(&mut self, set: usize, number: usize) -> Outcome<()> {
+        self.wait(|site| match site.sets[set].pods[number].is_running(&site.world) {
+            true => Err(format!("server {number} does not exit")),
+            false => Ok(()),
+        })?;
+        // The host's kernel delivers what the process has sent.
+        self.run(TICK)
+    }
+
+    fn any_server(&mut self) -> usize {
+        self.rng.between(0, self.sets[0].count as u64) as usize
+    }
+}
+
+/// Events.
+impl Site {
+    fn found(&mut self, has_faults: bool) -> Outcome<()> {
+        let mut order: Vec<usize> = (0..self.sets[0].count).collect();
+        while !order.is_empty() {
+            let number = order.remove(self.rng.between(0, order.len() as u64) as usize);
+            self.configure(0, number);
+            self.start(0, number);
+            let longest = if self.rng.one_in(4) { 2000 } else { 20 };
+            self.run_up_to(longest)?;
+        }
+        if has_faults {
+            self.run_up_to(2000)?;
+        }
+        Ok(())
+    }
+
+    fn replace_host(&mut self, downtime: Span, has_faults: bool) -> Outcome<()> {
+        let number = self.any_server();
+        self.release_address(0, number);
+        self.world.wipe_disk(self.sets[0].pods[number].host);
+        self.run(downtime)?;
+        if downtime >= POD_START {
+            self.move_neighbour()?;
+        }
+        if has_faults && self.rng.one_in(2) {
+            self.inject_faults()?;
+        }
+        self.start(0, number);
+        Ok(())
+    }
+
+    /// Has the other deployment start or move a server, which may take a released address.
+    fn move_neighbour(&mut self) -> Outcome<()> {
+        if self.rng.one_in(2) {
+            return Ok(());
+        } else if self.sets[1].pods[0].process.is_none() {
+            for number in (0..3).rev() {
+                self.configure(1, number);
+                self.start(1, number);
+            }
+            return self.settle(1).map(drop);
+        }
+        self.settle(1)?;
+        let number = self.rng.between(0, 3) as usize;
+        self.stop(1, number)?;
+        self.release_address(1, number);
+        self.run(POD_START)?;
+        self.start(1, number);
+        self.run(POD_START)
+    }
+
+    fn restart_each(&mut self, keeps_disks: bool, has_faults: bool) -> Outcome<()> {
+        let running: Vec<usize> =
+            (0..self.sets[0].pods.len()).filter(|it| self.sets[0].pods[*it].ip.is_some()).collect();
+        // A server that is no longer named has nothing to be restarted with.
+        let is_named = |number: &usize| self.plan.has_one_name || *number < self.sets[0].count;
+        for number in running.into_iter().filter(is_named).rev().collect::<Vec<_>>() {
+            self.stop(0, number)?;
+            self.release_address(0, number);
+            if !keeps_disks {
+                self.world.wipe_disk(self.sets[0].pods[number].host);
+            }
+            self.run_up_to(2000)?;
+            self.configure(0, number);
+            self.start(0, number);
+            // Without a durable copy, the next stop would be a second failure.
+            if has_faults
+                && keeps_disks
+                && self.plan.persistence != Persistence::None
+                && self.rng.one_in(3)
+            {
+                self.inject_faults()?;
+            }
+            self.wait(|site| check_ready(&site.sets[0], number, &site.world))?;
+        }
+        Ok(())
+    }
+
+    fn restart_all(&mut self) -> Outcome<()> {
+        let all = 0..self.sets[0].count;
+        if self.plan.persistence != Persistence::Always || self.rng.one_in(2) {
+            for number in all.clone() {
+                let process = self.sets[0].pods[number].process;
+                process.into_iter().for_each(|it| self.world.signal(it, Signal::Terminate));
+                self.run_up_to(10)?;
+            }
+            all.clone().try_for_each(|number| self.await_exit(0, number))?;
+        }
+        all.clone().for_each(|number| self.release_address(0, number));
+        self.run(POD_START)?;
+        self.move_neighbour()?;
+        for number in all {
+            self.start(0, number);
+            self.run_up_to(1000)?;
+        }
+        Ok(())
+    }
+
+    fn scale(&mut self, shape: Shape, by_restart: bool, has_faults: bool) -> Outcome<()> {
+        let before = self.sets[0].count;
+        (self.sets[0].shape, self.sets[0].count) = (shape, self.plan.servers(shape));
+        for number in before..self.sets[0].count {
+            self.configure(0, number);
+            self.start(0, number);
+        }
+        if by_restart && self.plan.has_one_name {
+            return self.restart_each(true, has_faults);
+        }
+        let pairs = self.declaration(0).into_iter().flat_map(|(name, value)| [name.into(), value]);
+        let command: Vec<String> =
+            ["CONFIG".into(), "SET".into()].into_iter().chain(pairs).collect();
+        for number in 0..before {
+            self.configure(0, number);
+            *self.sets[0].pods[number].command.borrow_mut() = Some(command.clone());
+            self.run_up_to(500)?;
+        }
+        let is_done =
+            |site: &Site| site.sets[0].pods.iter().all(|pod| pod.command.borrow().is_none());
+        self.wait(|site| is_done(site).then_some(()).ok_or("CONFIG SET fails".into()))?;
+        // Faults should hit the steps, which begin when the deployment is calm.
+        self.run_up_to(7000)
+    }
+
+    /// Faults that destroy no copy. They may overlap.
+    fn inject_faults(&mut self) -> Outcome<()> {
+        let running: Vec<usize> = (0..self.sets[0].pods.len())
+            .filter(|it| self.sets[0].pods[*it].is_running(&self.world))
+            .collect();
+        let (mut paused, mut dead) = (Vec::new(), Vec::new());
+        for _ in 0..self.rng.between(1, 4) {
+            let [number, other] =
+                [(); 2].map(|()| running[self.rng.between(0, running.len() as u64) as usize]);
+            let (pods, world) = (&self.sets[0].pods, &mut self.world);
+            let (host, peer) = (pods[number].host, pods[other].host);
+            let process = pods[number]
+                .process
+                .filter(|_| !paused.contains(&number) && !dead.contains(&number));
+            let is_durable =
+                self.plan.persistence == Persistence::Always && self.sets[0].id.is_some();
+            match (self.rng.between(0, 7), process) {
+                (0 | 1, _) => running
+                    .iter()
+                    .filter(|it| **it != number)
+                    .for_each(|it| world.cut(host, pods[*it].host)),
+                (2, _) if host != peer => world.cut_one_way(host, peer),
+                (3, _) if host != peer => world.reset(host, peer),
+                (kind @ (5 | 6), Some(process)) if is_durable => {
+                    if kind == 5 {
+                        world.kill(process)
+                    } else {
+                        world.crash(host)
+                    }
+                    dead.push(number);
+                }
+                (_, Some(process)) => {
+                    world.pause(process);
+                    paused.push(number);
+                }
+                _ => {}
+            }
+            let longest = [100, 1500, 5000, 12_000][self.rng.between(0, 4) as usize];
+            self.run_up_to(longest)?;
+        }
+        self.world.heal_all();
+        paused
+            .iter()
+            .filter_map(|it| self.sets[0].pods[*it].process)
+            .for_each(|it| self.world.resume(it));
+        dead.into_iter().for_each(|number| self.start(0, number));
+        // The servers need a moment to notice the last fault.
+        self.run(Span::secs(2))
+    }
+}

@@ -1,0 +1,101 @@
+//! What a seed selects: the declaration, and the events that follow its founding.
+
+use crate::lossless::Persistence;
+use deployment::Shape;
+use sim::SimRng;
+use std::fmt;
+
+#[derive(Clone, Debug)]
+pub(super) struct Plan {
+    pub(super) seed: u64,
+    pub(super) shape: Shape,
+    /// Servers beyond those that hold data.
+    pub(super) spares: usize,
+    pub(super) persistence: Persistence,
+    /// `deployment-peers` is one name for all servers, and not one for each.
+    pub(super) has_one_name: bool,
+    /// How many zones the servers are in.
+    pub(super) zones: usize,
+    /// The longest delay of a link, in microseconds, and of a change in DNS, in milliseconds.
+    pub(super) latency: u64,
+    pub(super) dns_delay: u64,
+    /// Each event, and whether further faults occur while it is handled.
+    pub(super) events: Vec<(Event, bool)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Event {
+    /// All servers start for the first time.
+    Found,
+    /// A host loses its power and its disk, and is replaced after this many milliseconds.
+    ReplaceHost(u64),
+    /// One server after the other is stopped, and started at another address.
+    RollingRestart { keeps_disks: bool },
+    /// All servers stop together, and return at each other's addresses.
+    RestartAll,
+    /// The declaration changes, by CONFIG SET or by a rolling restart.
+    Scale { shape: Shape, by_restart: bool },
+    /// Only faults occur.
+    Faults,
+}
+
+fn draw_shape(is_cluster: bool, rng: &mut SimRng) -> Shape {
+    let shards = if is_cluster { rng.between(1, 5) as usize } else { 1 };
+    let most = if shards > 2 { 1 } else { 3 - usize::from(is_cluster) };
+    Shape { is_cluster, shards, replicas: rng.between(1, most as u64 + 1) as usize }
+}
+
+impl Plan {
+    pub(super) fn new(seed: u64) -> Self {
+        let mut rng = SimRng::new(seed ^ 0x6465_706c_6f79);
+        let shape = draw_shape(rng.one_in(4), &mut rng);
+        let persistence =
+            [Persistence::None, Persistence::AtShutdown, Persistence::Always, Persistence::Always]
+                [rng.between(0, 4) as usize];
+        let mut events = vec![(Event::Found, rng.one_in(2))];
+        for _ in 0..rng.between(1, 4) {
+            let event = match rng.between(0, 7) {
+                0 | 1 => Event::ReplaceHost([10, 1000, 4000, 14_000][rng.between(0, 4) as usize]),
+                2 => Event::RollingRestart { keeps_disks: !rng.one_in(3) },
+                3 if persistence != Persistence::None => Event::RestartAll,
+                4 | 5 => Event::Scale {
+                    shape: draw_shape(shape.is_cluster, &mut rng),
+                    by_restart: rng.one_in(3),
+                },
+                _ => Event::Faults,
+            };
+            events.push((event, event == Event::Faults || rng.one_in(2)));
+        }
+        Plan {
+            seed,
+            shape,
+            spares: usize::from(rng.one_in(3)),
+            persistence,
+            has_one_name: rng.one_in(2),
+            zones: [1, 3][rng.between(0, 2) as usize],
+            latency: [200, 2000, 20_000][rng.between(0, 3) as usize],
+            dns_delay: [1, 500, 4000][rng.between(0, 3) as usize],
+            events,
+        }
+    }
+
+    /// How many servers a shape has.
+    pub(super) fn servers(&self, shape: Shape) -> usize {
+        (shape.data_nodes() + self.spares).max(3)
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Plan { shape, persistence, zones, latency, dns_delay, .. } = self;
+        let names = if self.has_one_name { "one name" } else { "a name each" };
+        writeln!(f, "{} servers with {names} in {zones} zones: {shape}", self.servers(*shape))?;
+        writeln!(
+            f,
+            "persistence {persistence:?}, links up to {latency} us, DNS up to {dns_delay} ms late"
+        )?;
+        self.events.iter().try_for_each(|(event, has_faults)| {
+            writeln!(f, "  {event:?}{}", if *has_faults { ", with faults" } else { "" })
+        })
+    }
+}

@@ -1,0 +1,288 @@
+//! The hosts, their addresses and DNS, as an orchestrator would manage them.
+
+use super::client::{Client, Progress, Shared};
+use super::plan::Plan;
+use crate::invariants::History;
+use crate::lossless::Persistence;
+use crate::server::PORT;
+use deployment::{Report, Shape};
+use machine::{Address, Event, Instant, Machine, Now, Out};
+use node::Node;
+use node::config::Config;
+use sim::{HostId, SimRng, World};
+use std::cell::RefCell;
+use std::net::{IpAddr, Ipv4Addr};
+use std::rc::Rc;
+
+const PROXY_PORT: u16 = 7100;
+/// The most servers of a deployment.
+const MAX_SERVERS: usize = 9;
+
+type Directives = Vec<(&'static str, String)>;
+
+/// Two deployments of one name on one network. The second exists to take addresses of the first.
+pub(super) struct Site {
+    pub(super) world: World,
+    pub(super) rng: SimRng,
+    pub(super) plan: Plan,
+    pub(super) sets: [Set; 2],
+    /// Addresses that have been given up, the latest last.
+    pub(super) released: Vec<IpAddr>,
+    next_address: u16,
+    /// When each of these hosts gets current answers from DNS.
+    stale: Vec<(u64, HostId)>,
+}
+
+/// One deployment.
+pub(super) struct Set {
+    name: &'static str,
+    pub(super) shape: Shape,
+    pub(super) pods: Vec<Pod>,
+    /// How many of them are declared.
+    pub(super) count: usize,
+    /// The deployment ID that its servers have reported.
+    pub(super) id: Option<String>,
+    pub(super) history: Rc<RefCell<History>>,
+    pub(super) progress: Rc<RefCell<Progress>>,
+}
+
+/// A host with one server.
+pub(super) struct Pod {
+    pub(super) host: HostId,
+    /// `None` while it has no address.
+    pub(super) ip: Option<IpAddr>,
+    /// The data plane, with which the other machines of the process end and start.
+    pub(super) process: Option<Address>,
+    clients: Vec<Address>,
+    directives: Rc<RefCell<Directives>>,
+    pub(super) command: Rc<RefCell<Option<Vec<String>>>>,
+    node: NodeCell,
+}
+
+/// A running node, and the time of its last event.
+type NodeCell = Rc<RefCell<Option<(Node, Option<Now>)>>>;
+
+/// Lets the checks read a running node.
+struct SharedNode(NodeCell);
+
+impl Machine for SharedNode {
+    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
+        if let Some((node, last)) = &mut *self.0.borrow_mut() {
+            *last = Some(now);
+            node.handle(now, event, out);
+        }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.0.borrow().as_ref()?.0.deadline()
+    }
+}
+
+impl Pod {
+    pub(super) fn is_running(&self, world: &World) -> bool {
+        self.process.is_some_and(|process| world.is_alive(process))
+    }
+
+    /// Applies `read` to the node, if that is running.
+    pub(super) fn inspect<T>(
+        &self,
+        world: &World,
+        read: impl FnOnce(&Node, Now) -> T,
+    ) -> Option<T> {
+        let node = self.node.borrow();
+        let (node, now) = node.as_ref().filter(|_| self.is_running(world))?;
+        Some(read(node, (*now)?))
+    }
+
+    pub(super) fn report(&self, world: &World) -> Option<Report> {
+        self.inspect(world, Node::own_report)
+    }
+}
+
+fn config(directives: &RefCell<Directives>) -> Config {
+    let mut config = Config::default();
+    for (name, value) in directives.borrow().iter() {
+        config.apply(name, &value.split(' ').collect::<Vec<_>>()).expect("a valid directive");
+    }
+    config
+}
+
+impl Site {
+    pub(super) fn new(plan: &Plan) -> Self {
+        let mut world = World::new(plan.seed);
+        let mut set = |name, shape, count, most: u8| {
+            let pod = |number| Pod {
+                host: world
+                    .host(&format!("{name}-{number}"), Ipv4Addr::new(10, 9, most, number).into()),
+                ip: None,
+                process: None,
+                clients: Vec::new(),
+                directives: Rc::default(),
+                command: Rc::default(),
+                node: Rc::default(),
+            };
+            let (pods, history) = ((0..most).map(pod).collect(), Rc::<RefCell<History>>::default());
+            history.borrow_mut().restart(0);
+            Set { name, shape, pods, count, id: None, history, progress: Rc::default() }
+        };
+        let small = Shape { shards: 1, replicas: 2, ..plan.shape };
+        let sets = [
+            set("db", plan.shape, plan.servers(plan.shape), MAX_SERVERS as u8),
+            set("other", small, 3, 3),
+        ];
+        let hosts: Vec<HostId> =
+            sets.iter().flat_map(|set| &set.pods).map(|pod| pod.host).collect();
+        for (a, b) in
+            hosts.iter().flat_map(|a| hosts.iter().map(move |b| (*a, *b))).filter(|(a, b)| a != b)
+        {
+            let link = world.link(a, b);
+            (link.latency, link.jitter) = (plan.latency * 100, plan.latency * 900);
+        }
+        let (rng, plan) = (SimRng::new(!plan.seed), plan.clone());
+        Site { world, rng, plan, sets, released: Vec::new(), next_address: 0, stale: Vec::new() }
+    }
+
+    /// The directives that change when a deployment is scaled.
+    pub(super) fn declaration(&self, set: usize) -> Directives {
+        let Set { name, shape, count, .. } = &self.sets[set];
+        let peers: Vec<String> = match self.plan.has_one_name {
+            true => vec![format!("{name}-all")],
+            false => (0..*count).map(|number| format!("{name}-{number}")).collect(),
+        };
+        vec![
+            ("deployment-peers", peers.join(" ")),
+            ("deployment-shards", shape.shards.to_string()),
+            ("deployment-replicas", shape.replicas.to_string()),
+        ]
+    }
+
+    /// Brings the configuration file of a server up to date.
+    pub(super) fn configure(&mut self, set: usize, number: usize) {
+        let yes = |is_set| String::from(if is_set { "yes" } else { "no" });
+        let persistence = self.plan.persistence;
+        let mut directives = vec![
+            ("deployment-name", "shop".into()),
+            ("deployment-replace-after", "8".into()),
+            ("cluster-enabled", yes(self.plan.shape.is_cluster)),
+            ("availability-zone", format!("zone-{}", number % self.plan.zones)),
+            ("bind", "0.0.0.0".into()),
+            ("port", PORT.to_string()),
+            ("proxy-port", PROXY_PORT.to_string()),
+            ("protected-mode", "no".into()),
+            ("save", if persistence == Persistence::AtShutdown { "3600 1" } else { "" }.into()),
+            ("appendonly", yes(persistence == Persistence::Always)),
+            ("appendfsync", "always".into()),
+        ];
+        directives.extend(self.declaration(set));
+        *self.sets[set].pods[number].directives.borrow_mut() = directives;
+    }
+
+    /// Takes the address of a host whose processes are down.
+    pub(super) fn release_address(&mut self, set: usize, number: usize) {
+        let pod = &mut self.sets[set].pods[number];
+        self.released.extend(pod.ip.take());
+        if self.world.is_up(pod.host) {
+            self.world.crash(pod.host);
+        }
+        self.world.set_address(pod.host, Ipv4Addr::new(10, 8, set as u8, number as u8).into());
+        self.publish_addresses();
+    }
+
+    /// Starts a server, on a host that gets a new or a released address if it has none.
+    pub(super) fn start(&mut self, set: usize, number: usize) {
+        let host = self.sets[set].pods[number].host;
+        if self.sets[set].pods[number].ip.is_none() {
+            self.next_address += 1;
+            let [high, low] = self.next_address.to_be_bytes();
+            let count = self.released.len() as u64;
+            let ip = match count > 0 && !self.rng.one_in(3) {
+                true => {
+                    self.released.remove(self.rng.between(count.saturating_sub(3), count) as usize)
+                }
+                false => Ipv4Addr::new(10, 0, high, low).into(),
+            };
+            self.world.set_address(host, ip);
+            self.sets[set].pods[number].ip = Some(ip);
+            self.publish_addresses();
+            self.refresh_dns(host);
+        }
+        if !self.world.is_up(host) {
+            self.world.power_on(host);
+        }
+        let pod = &self.sets[set].pods[number];
+        let Some(process) = pod.process else { return self.install(set, number) };
+        let machines = [process].into_iter().chain(pod.clients.iter().copied());
+        for machine in machines.filter(|it| !self.world.is_alive(*it)).collect::<Vec<_>>() {
+            self.world.restart(machine);
+        }
+    }
+
+    fn install(&mut self, set: usize, number: usize) {
+        let (Set { name, pods, history, progress, .. }, world) =
+            (&mut self.sets[set], &mut self.world);
+        let (pod, first) = (&mut pods[number], world.next_address().0);
+        let [main, keeper, third] = [0, 1, 2].map(|offset| Address(first + offset));
+        let (directives, shared) = (Rc::clone(&pod.directives), Rc::clone(&pod.node));
+        let (is_cluster, hostname) = (self.plan.shape.is_cluster, format!("{name}-{number}"));
+        pod.process = Some(world.start(pod.host, move |seed| {
+            let (secret, run_id) = (u128::from(seed).to_le_bytes(), format!("{seed:040x}"));
+            let (config, proxy) = (config(&directives), (!is_cluster).then_some(third));
+            let node = Node::new(node::Setup { config, secret, run_id, control: third, proxy });
+            *shared.borrow_mut() =
+                Some((node.with_lease_keeper(keeper).with_hostname(&hostname), None));
+            Box::new(SharedNode(Rc::clone(&shared)))
+        }));
+        world.start_companion(main, |_| Box::new(node::LeaseKeeper::default()));
+        let directives = Rc::clone(&pod.directives);
+        world.start_companion(keeper, move |seed| match is_cluster {
+            true => {
+                let config = node::config::cluster::control(&config(&directives));
+                Box::new(cluster::Cluster::new(cluster::Setup { config, seed, node: main }))
+            }
+            false => Box::new(proxy::Forwarder::new(proxy::Setup {
+                bind: vec![(Ipv4Addr::UNSPECIFIED.into(), true)],
+                backlog: 511,
+                source: None,
+                clients: 100,
+                moves_clients: true,
+            })),
+        });
+        for port in [PORT].into_iter().chain((!is_cluster).then_some(PROXY_PORT)) {
+            let command = if port == PORT { Rc::clone(&pod.command) } else { Rc::default() };
+            let (history, progress) = (Rc::clone(history), Rc::clone(progress));
+            let shared = Shared { history, progress, command, server: number, port };
+            pod.clients.push(
+                world.start(pod.host, move |seed| Box::new(Client::new(shared.clone(), seed))),
+            );
+        }
+    }
+
+    /// Lets every host learn the present addresses, each after a delay of its own.
+    fn publish_addresses(&mut self) {
+        for pod in self.sets.iter().flat_map(|set| &set.pods) {
+            let delay = self.rng.between(0, self.plan.dns_delay) * 1_000_000;
+            self.stale.push((self.world.time() + delay, pod.host));
+        }
+    }
+
+    /// Applies the changes in DNS that are due.
+    pub(super) fn advance_dns(&mut self) {
+        let now = self.world.time();
+        for (_, host) in self.stale.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>() {
+            self.refresh_dns(host);
+        }
+    }
+
+    fn refresh_dns(&mut self, host: HostId) {
+        for Set { name, pods, .. } in &self.sets {
+            for (number, pod) in pods.iter().enumerate() {
+                self.world.set_dns(host, &format!("{name}-{number}"), pod.ip.into_iter().collect());
+            }
+            self.world.set_dns(
+                host,
+                &format!("{name}-all"),
+                pods.iter().filter_map(|it| it.ip).collect(),
+            );
+        }
+    }
+}

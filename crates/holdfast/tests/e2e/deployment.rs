@@ -1,0 +1,335 @@
+//! The `deployment-*` directives: founding, repair, scaling, adoption and bad input.
+
+use crate::support::cluster::{Up, stop_check};
+use anyhow::{Context, Result, ensure};
+use rustix::process::Signal;
+use std::process::Command;
+use testkit::client::Client;
+use testkit::connection::Connection;
+use testkit::{Outcome, Process, Program, Server, ServerOptions, TIMEOUT, TestDir};
+use testkit::{holdfast_command, ports, retry, wait_until};
+
+/// From a client port to its `proxy-port`.
+const PROXY: u16 = 500;
+const PASSWORD: &str = "secret";
+
+/// Servers on consecutive ports that have the same directives.
+struct Deployment {
+    first: u16,
+    directives: String,
+    servers: Vec<Server>,
+}
+
+fn peers(first: u16, count: u16) -> String {
+    (first..first + count).map(|port| format!("127.0.0.1:{port}")).collect::<Vec<_>>().join(" ")
+}
+
+/// Sends a line to a port, with the password.
+fn query(port: u16, line: &str) -> Result<String> {
+    let mut connection = Connection::open(port)?;
+    connection.ask(&format!("AUTH {PASSWORD}"))?;
+    let reply = connection.show(line)?;
+    ensure!(!reply.starts_with('-'), "{reply}");
+    Ok(reply)
+}
+
+/// Repeats a line until its reply has this text. A busy machine may cause a failover at any time.
+#[track_caller]
+fn expect(port: u16, line: &str, text: &str) {
+    retry(&format!("'{text}' in the reply to {line}"), TIMEOUT, || {
+        let reply = query(port, line)?;
+        ensure!(reply.contains(text), "{reply}");
+        Ok(())
+    });
+}
+
+fn tool(words: &[&str]) -> Command {
+    let mut command = holdfast_command(words);
+    command.env("REDISCLI_AUTH", PASSWORD);
+    command
+}
+
+impl Deployment {
+    /// Declares `count` servers without starting any.
+    fn declare(count: u16, more: &str) -> Self {
+        let first = ports::reserve_range(10);
+        let directives = format!(
+            "deployment-name shop\ndeployment-peers {}\nrequirepass {PASSWORD}\n{more}",
+            peers(first, count)
+        );
+        Deployment { first, directives, servers: Vec::new() }
+    }
+
+    fn start(count: u16, more: &str) -> Self {
+        let mut deployment = Deployment::declare(count, more);
+        (0..count).for_each(|_| deployment.add(""));
+        deployment.settle();
+        deployment
+    }
+
+    fn options(&self, port: u16, more: &str) -> ServerOptions {
+        let text = format!("{}\nproxy-port {}\n{more}", self.directives, port + PROXY);
+        ServerOptions::new(Program::Holdfast).port(port).config(&text)
+    }
+
+    fn add(&mut self, more: &str) {
+        self.servers.push(self.options(self.first + self.servers.len() as u16, more).start());
+    }
+
+    #[track_caller]
+    fn settle(&self) {
+        for server in &self.servers {
+            expect(server.port, "INFO deployment", "deployment_ready:1");
+            expect(server.port, "INFO deployment", "deployment_state:ok");
+        }
+    }
+
+    /// The indexes of the servers that have this role.
+    fn with_role(&self, role: &str) -> Vec<usize> {
+        let line = format!("deployment_role:{role}");
+        let has_it =
+            |it: &Server| query(it.port, "INFO deployment").is_ok_and(|it| it.contains(&line));
+        (0..self.servers.len()).filter(|index| has_it(&self.servers[*index])).collect()
+    }
+
+    fn primary(&self) -> usize {
+        retry("one primary", TIMEOUT, || match self.with_role("primary")[..] {
+            [primary] => Ok(primary),
+            ref all => anyhow::bail!("{all:?}"),
+        })
+    }
+
+    fn proxy(&self, index: usize) -> u16 {
+        self.servers[index % self.servers.len()].port + PROXY
+    }
+
+    /// Sends CONFIG SET with these names and values to every server.
+    fn configure(&self, pairs: &[&str]) {
+        for server in &self.servers {
+            let mut client = server.client();
+            client.ok(&format!("AUTH {PASSWORD}"));
+            assert_eq!(client.call(&[&["CONFIG", "SET"], pairs].concat()), "+OK");
+        }
+    }
+
+    /// Waits until the first server's log and `doctor` have this message. It must not have joined.
+    #[track_caller]
+    fn expect_problem(&self, text: &str) {
+        let server = &self.servers[0];
+        server.dir.wait_for_log(text);
+        let doctor = Outcome::of(&mut tool(&["doctor", &format!("127.0.0.1:{}", server.port)]));
+        let words: Vec<&str> = doctor.stdout.split_whitespace().collect();
+        assert!(words.join(" ").contains(text), "{}", doctor.text());
+        expect(server.port, "INFO deployment", "deployment_role:none");
+    }
+}
+
+#[test]
+fn a_replica_set_forms_fails_over_and_takes_in_an_empty_server() {
+    let mut set = Deployment::start(3, "");
+    expect(set.proxy(1), "MSET a 1 b 2", "OK");
+    expect(set.proxy(2), "MOVE b 3", "");
+    let old = set.primary();
+    let (port, other) = (set.servers[old].port, set.servers[(old + 1) % 3].port);
+    expect(other, "SENTINEL GET-MASTER-ADDR-BY-NAME shop", &port.to_string());
+    let mut subscriber = Client::connect(other);
+    subscriber.lines(&[&format!("AUTH {PASSWORD}"), "SUBSCRIBE +switch-master"]);
+
+    set.servers[old].process.kill();
+    assert!(subscriber.replies(1)[0].contains(&format!("shop 127.0.0.1 {port} 127.0.0.1")));
+    expect(set.proxy(old + 1), "GET a", "1");
+    set.servers[old] = set.options(port, "").start();
+    set.settle();
+    expect(port, "INFO keyspace", "db3:keys=1");
+
+    // The new server is a witness too, or this second failure would stop the writes.
+    let second = (old + 1) % 3;
+    set.servers[second].process.kill();
+    expect(set.proxy(old), "SET c 3", "OK");
+    expect(set.proxy(old), "GET a", "1");
+}
+
+#[test]
+fn sigterm_hands_over_and_replicaof_is_refused() {
+    let mut set = Deployment::start(3, "");
+    let old = set.primary();
+    set.servers[old].process.signal(Signal::TERM);
+    assert!(set.servers[old].process.wait().success());
+    assert!(set.servers[old].dir.log().contains("Handing the primary role over"));
+    let new = set.servers[set.primary()].port;
+    let refused = query(new, "REPLICAOF 127.0.0.1 1").expect_err("a member has no other primary");
+    assert!(refused.to_string().contains("The deployment assigns the roles"), "{refused}");
+}
+
+#[test]
+fn two_servers_and_a_witness_survive_the_loss_of_the_primary() {
+    let mut set = Deployment::declare(3, "deployment-replicas 1");
+    ["deployment-witness-only yes", "", ""].into_iter().for_each(|more| set.add(more));
+    set.settle();
+    assert_eq!(set.with_role("spare"), [0]);
+    expect(set.proxy(0), "SET a 1", "OK");
+    let primary = set.primary();
+    set.servers[primary].process.kill();
+    expect(set.proxy(0), "APPEND a 2", "");
+    expect(set.proxy(0), "GET a", "12");
+    expect(set.first, "INFO deployment", "deployment_role:spare");
+}
+
+#[test]
+fn after_all_servers_crash_only_auto_takeover_accepts_their_files() {
+    let mut set = Deployment::start(3, "appendonly yes");
+    expect(set.proxy(0), "SET a 1", "OK");
+    set.servers.iter().for_each(|server| expect(server.port, "INFO keyspace", "keys=1"));
+    set.servers.iter().for_each(|server| server.process.signal(Signal::STOP));
+    set.servers.iter_mut().for_each(|server| server.process.kill());
+    set.servers.iter_mut().for_each(Server::restart);
+    expect(set.first, "INFO deployment", "holdfast lossless recover");
+    set.configure(&["lossless-auto-takeover", "yes"]);
+    set.settle();
+    expect(set.proxy(0), "GET a", "1");
+}
+
+#[test]
+fn a_cluster_forms_and_scales_out_and_in() {
+    let mut cluster =
+        Deployment::start(4, "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1");
+    let keys: Vec<String> = (0..500).map(|number| format!("key:{number}")).collect();
+    expect(cluster.proxy(0), &format!("MSET {} 1", keys.join(" 1 ")), "OK");
+    (0..2).for_each(|_| cluster.add(""));
+    for (shards, spares) in [(3, &[][..]), (2, &[4, 5])] {
+        let all = peers(cluster.first, 6);
+        cluster.configure(&["deployment-peers", &all, "deployment-shards", &shards.to_string()]);
+        expect(cluster.first, "CLUSTER INFO", &format!("cluster_size:{shards}"));
+        wait_until("the spares", || cluster.with_role("spare") == spares);
+        cluster.settle();
+        expect(cluster.proxy(5), &format!("EXISTS {}", keys.join(" ")), "500");
+    }
+}
+
+#[test]
+fn tls_and_a_restricted_user_serve_for_all_internal_links() {
+    let user =
+        "masteruser peer\nmasterauth other\nuser peer on >other +deployment +ping +psync +replconf";
+    let mut set = Deployment::declare(3, user);
+    for port in set.first..set.first + 3 {
+        set.servers.push(set.options(port, "proxy-port 0").tls().start());
+    }
+    set.settle();
+    let old = set.primary();
+    expect(set.servers[old].port, "SET a 1", "OK");
+    set.servers[old].process.kill();
+    expect(set.servers[set.primary()].port, "GET a", "1");
+    expect(set.servers[set.primary()].port, "CLIENT LIST", "user=peer");
+}
+
+#[test]
+fn a_primary_and_its_replicas_are_adopted_while_they_serve() {
+    let mut set = Deployment::declare(3, "");
+    set.directives =
+        format!("requirepass {PASSWORD}\nmasterauth {PASSWORD}\nrepl-diskless-sync-delay 0");
+    // The first peer is not the primary.
+    let replica = format!("replicaof 127.0.0.1 {}", set.first + 1);
+    [&replica, "", &replica].into_iter().for_each(|more| set.add(more));
+    expect(set.first + 1, "SET a 1", "OK");
+    set.servers.iter().for_each(|server| expect(server.port, "GET a", "1"));
+    set.configure(&["deployment-name", "shop", "deployment-peers", &peers(set.first, 3)]);
+    set.settle();
+    expect(set.first + 1, "INFO stats", "sync_full:2");
+    let primary = set.primary();
+    set.servers[primary].process.kill();
+    expect(set.servers[set.primary()].port, "GET a", "1");
+}
+
+#[test]
+fn an_existing_cluster_is_adopted_with_its_slots() {
+    let up = Up::with(&["-a", PASSWORD]);
+    expect(up.port + PROXY, "MSET a 1 b 2 c 3", "OK");
+    let all = peers(up.port, 6);
+    let declare = |shards: &str| {
+        for mut client in (up.port..up.port + 6).map(Client::connect) {
+            client.ok(&format!("AUTH {PASSWORD}"));
+            let shape = ["deployment-shards", shards, "deployment-replicas", "1"];
+            let words = ["CONFIG", "SET", "deployment-name", "shop", "deployment-peers", &all];
+            assert_eq!(client.call(&[&words[..], &shape].concat()), "+OK");
+        }
+    };
+    declare("1");
+    expect(up.port, "INFO deployment", "The existing cluster has 3 shards");
+    declare("3");
+    expect(up.port, "INFO deployment", "deployment_state:ok");
+    (up.port..up.port + 6).for_each(|port| expect(port, "INFO replication", "lossless:ok"));
+    expect(up.port + PROXY, "EXISTS a b c", "3");
+}
+
+#[test]
+fn a_deployment_that_cannot_form_names_the_cause() {
+    let rows = [
+        (
+            "deployment-replicas 1",
+            "declares deployment-replicas 1, instead of deployment-replicas 2",
+        ),
+        ("requirepass other", "rejects this server's credentials"),
+        ("deployment-name other", "belongs to the deployment 'other'"),
+        ("deployment-witness-only yes", "The deployment needs 3 servers with data"),
+    ];
+    for (last, text) in rows {
+        let mut set = Deployment::declare(3, "");
+        ["", "", last].into_iter().for_each(|more| set.add(more));
+        set.expect_problem(text);
+        assert!(query(set.first, "SET a 1").is_err_and(|it| it.to_string().contains("MASTERDOWN")));
+    }
+}
+
+#[test]
+fn servers_with_different_data_keep_it() {
+    let mut set = Deployment::declare(3, "");
+    for index in 0..2 {
+        let server = Server::start();
+        server.client().lines(&[&format!("SET a {index}"), "SAVE"]);
+        let started = set.options(set.first + index, "").try_start_in(server.into_dir());
+        set.servers.push(started.expect("it starts"));
+    }
+    set.add("");
+    set.expect_problem("have different data");
+    (0..2).for_each(|index| expect(set.first + index, "GET a", &index.to_string()));
+}
+
+#[test]
+fn contradictory_directives_stop_the_start() {
+    for (more, text) in [
+        ("lossless no", "a deployment is always lossless"),
+        ("deployment-shards 2", "requires 'cluster-enabled yes'"),
+        ("deployment-peers a b a", "a is listed twice"),
+        ("deployment-peers \"\"", "must be set together"),
+    ] {
+        let set = Deployment::declare(3, more);
+        let mut server = set.options(set.first, "").spawn_in(TestDir::new()).expect("a process");
+        assert!(!server.process.wait().success());
+        assert!(server.dir.log().contains(text), "{}", server.dir.log());
+    }
+}
+
+#[test]
+fn up_runs_a_replica_set_that_loses_nothing_and_resumes() -> Result<()> {
+    let options = ["--replica-set", "-a", PASSWORD];
+    let up = Up::with(&options);
+    let log = up.process.log();
+    let seeds = log.lines().find_map(|line| line.split_once("holdfast check --sentinel "));
+    let check = Process::capture(&mut tool(&[
+        "check",
+        "--json",
+        "--sentinel",
+        seeds.context("no command")?.1,
+    ]));
+    expect(up.port, "INFO commandstats", "cmdstat_incr");
+    rustix::process::kill_process(up.pid(0), Signal::KILL)?;
+    up.dir.wait_for_log(&format!("server {} restarted", up.port));
+    expect(up.port + PROXY, "SET kept yes", "OK");
+    stop_check(check, Signal::INT);
+    let Up { process, dir, port } = up;
+    process.signal(Signal::TERM);
+    process.output();
+    let _up = Up::spawn(dir, port, &options).ready();
+    expect(port + PROXY, "GET kept", "yes");
+    Ok(())
+}

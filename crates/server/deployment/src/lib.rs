@@ -1,0 +1,32 @@
+//! Deployments that form and repair themselves (docs/internals/deployments.md).
+//!
+//! Every server with the `deployment-*` directives has a [`Manager`]. It collects each peer's
+//! [`Report`], and on one server at a time it turns these into the next [`Order`].
+//!
+//! | Module | Job |
+//! |---|---|
+//! | `peers`, `link` | resolve `deployment-peers`, and poll each address |
+//! | `observation` | what the replies mean: who is present, in which order, and who is not |
+//! | `plan` | a pure function from an observation to one step |
+//! | `vote` | who manages while no shard is serving |
+//! | `manager` | when to poll, plan and repeat |
+//!
+//! Failover does not depend on this crate.
+#![forbid(unsafe_code)]
+
+mod declaration;
+mod link;
+mod manager;
+mod observation;
+mod order;
+mod peers;
+mod plan;
+mod report;
+mod vote;
+
+pub use declaration::{Declaration, Shape, check_name, parse_peers};
+pub use manager::{Announcement, Manager, Situation, State};
+pub use observation::ClusterNode;
+pub use order::{ORDER_LIFETIME, Order};
+pub use planner::Slots;
+pub use report::Report;

@@ -1,0 +1,210 @@
+//! The connection to one address, with at most one request at a time.
+
+use crate::report::Report;
+use connector::ConnectAttempt;
+use lossless::{Address, LinkOptions};
+use machine::{ConnId, Event, Instant, Out, Peer, Span, Token};
+use std::net::IpAddr;
+use wire::request::encode;
+use wire::value::{Value, decode};
+
+/// How long connecting, or a report, may take.
+const TIMEOUT: Span = Span::secs(1);
+/// How long an order may take. Some wait for the disk.
+const ORDER_TIMEOUT: Span = Span::secs(5);
+/// The longest reply. A report with 8,192 ranges of slots has a tenth of this.
+const MAX_REPLY: usize = 1 << 20;
+
+/// How a request has ended. An error completes a sentence that begins with the address.
+pub(crate) enum Outcome {
+    Report(Result<Box<Report>, String>),
+    Order(Result<(), String>),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Link {
+    state: State,
+    request: Option<Request>,
+    /// The index of the credentials to use.
+    credentials: usize,
+    /// The reply to AUTH, if that was an error. The server may need no password.
+    auth_error: Option<String>,
+    /// This host's address on the last connection.
+    local_ip: Option<IpAddr>,
+}
+
+#[derive(Debug, Default)]
+enum State {
+    #[default]
+    Closed,
+    Connecting(ConnectAttempt),
+    Open(ConnId),
+}
+
+#[derive(Debug)]
+struct Request {
+    /// What has yet to be sent.
+    bytes: Vec<u8>,
+    awaits_auth: bool,
+    is_order: bool,
+    deadline: Instant,
+}
+
+impl Link {
+    pub(crate) fn is_idle(&self) -> bool {
+        self.request.is_none()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.request.as_ref().map(|request| request.deadline)
+    }
+
+    pub(crate) fn local_ip(&self) -> Option<IpAddr> {
+        self.local_ip
+    }
+
+    pub(crate) fn conn(&self) -> Option<ConnId> {
+        let State::Open(conn) = self.state else { return None };
+        Some(conn)
+    }
+
+    pub(crate) fn token(&self) -> Option<Token> {
+        let State::Connecting(attempt) = &self.state else { return None };
+        Some(attempt.token())
+    }
+
+    /// Asks for a report, over a new connection with this token if necessary.
+    pub(crate) fn poll(
+        &mut self,
+        words: &[String],
+        (address, options, token): (&Address, &LinkOptions, Token),
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let (mut bytes, mut awaits_auth) = (Vec::new(), false);
+        if let State::Closed = self.state {
+            let LinkOptions { tls, source, credentials } = options;
+            let attempt = ConnectAttempt::begin_with(&address.target(), *source, *tls, token, out);
+            (self.state, self.auth_error) = (State::Connecting(attempt), None);
+            if let Some(credentials) = credentials.get(self.credentials % credentials.len().max(1))
+            {
+                credentials.encode(&mut bytes);
+                awaits_auth = true;
+            }
+        }
+        encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
+        self.request =
+            Some(Request { bytes, awaits_auth, is_order: false, deadline: now + TIMEOUT });
+        self.flush(out);
+    }
+
+    /// Sends an order to the process that has sent the last report. Returns whether it could.
+    pub(crate) fn order(&mut self, words: &[String], now: Instant, out: &mut Out) -> bool {
+        let is_ready = self.is_idle() && self.conn().is_some();
+        if is_ready {
+            let (mut bytes, deadline) = (Vec::new(), now + ORDER_TIMEOUT);
+            encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
+            self.request = Some(Request { bytes, awaits_auth: false, is_order: true, deadline });
+            self.flush(out);
+        }
+        is_ready
+    }
+
+    fn flush(&mut self, out: &mut Out) {
+        if let (State::Open(conn), Some(request)) = (&self.state, &mut self.request) {
+            out.queue(*conn, &std::mem::take(&mut request.bytes));
+        }
+    }
+
+    /// Ends the connection, and the request with this error.
+    pub(crate) fn fail(&mut self, why: String, out: &mut Out) -> Outcome {
+        self.conn().into_iter().for_each(|conn| out.close(conn));
+        self.state = State::Closed;
+        match self.request.take() {
+            Some(Request { is_order: true, .. }) => Outcome::Order(Err(why)),
+            _ => Outcome::Report(Err(why)),
+        }
+    }
+
+    /// Handles an event of this link.
+    pub(crate) fn handle(&mut self, event: &Event<'_>, out: &mut Out) -> Option<Outcome> {
+        match (event, &mut self.state) {
+            (Event::Resolved { addresses, .. }, State::Connecting(attempt)) => {
+                let failure = attempt.resolved(addresses, out).err();
+                failure.map(|_| self.fail("does not resolve".into(), out))
+            }
+            (Event::ConnectFailed { why, .. }, _) => {
+                Some(self.fail(format!("is unreachable: {why}"), out))
+            }
+            (Event::Connected { conn, peer, .. }, _) => {
+                if let Peer::Tcp { local, .. } = peer {
+                    self.local_ip = Some(local.ip().to_canonical());
+                }
+                self.state = State::Open(*conn);
+                self.flush(out);
+                None
+            }
+            (Event::Closed { .. }, _) => {
+                self.state = State::Closed;
+                Some(self.fail("has closed the connection".into(), out))
+            }
+            (Event::Received { bytes, .. }, _) => self.receive(bytes, out),
+            _ => None,
+        }
+    }
+
+    fn receive(&mut self, bytes: &[u8], out: &mut Out) -> Option<Outcome> {
+        let mut taken = 0;
+        let outcome = loop {
+            match (decode(&bytes[taken..]), &mut self.request) {
+                (Ok(Some((reply, len))), Some(request)) if request.awaits_auth => {
+                    (taken, request.awaits_auth) = (taken + len, false);
+                    self.auth_error = error_text(&reply);
+                }
+                (Ok(Some((reply, _))), Some(_)) => {
+                    taken = bytes.len();
+                    break Some(self.complete(&reply, out));
+                }
+                (Ok(None), _) if bytes.len() <= MAX_REPLY => break None,
+                _ => {
+                    taken = bytes.len();
+                    break Some(self.fail("does not speak the Redis protocol".into(), out));
+                }
+            }
+        };
+        out.consumed(taken);
+        outcome
+    }
+
+    fn complete(&mut self, reply: &Value, out: &mut Out) -> Outcome {
+        let error = error_text(reply);
+        if self.request.take().is_some_and(|request| request.is_order) {
+            return Outcome::Order(error.map_or(Ok(()), |error| Err(format!("replies: {error}"))));
+        }
+        let text = reply.as_bytes().and_then(|bytes| str::from_utf8(bytes).ok());
+        let why = match (text.and_then(Report::parse), error) {
+            (Some(report), _) => return Outcome::Report(Ok(Box::new(report))),
+            (None, Some(error)) if error.starts_with("NOAUTH") || error.starts_with("NOPERM") => {
+                self.credentials += 1;
+                let cause = self.auth_error.take().unwrap_or(error);
+                format!(
+                    "rejects this server's credentials ({cause}). Use the same requirepass on all \
+                     servers, or set masteruser and masterauth"
+                )
+            }
+            (None, Some(error)) if error.starts_with("ERR unknown command") => {
+                "is not this version of Holdfast, or is a Sentinel".into()
+            }
+            (None, Some(error)) => format!("replies: {error}"),
+            (None, None) => "has sent an invalid report".into(),
+        };
+        self.fail(why, out)
+    }
+}
+
+/// The start of an error reply, without any arguments that it quotes.
+fn error_text(reply: &Value) -> Option<String> {
+    let Value::Error(text) = reply else { return None };
+    let text = String::from_utf8_lossy(&text[..text.len().min(200)]);
+    Some(text.split(", with args").next()?.trim_end_matches('.').into())
+}

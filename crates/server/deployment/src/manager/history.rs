@@ -1,0 +1,60 @@
+//! When servers have come and gone, so that the manager does not chase one that flaps.
+
+use crate::observation::Observation;
+use machine::{Instant, Span};
+use std::collections::BTreeMap;
+
+/// How long all servers must have stayed after one has come or gone. It doubles whenever the same
+/// server goes again.
+const CALM: Span = Span::secs(5);
+const MAX_DOUBLINGS: u32 = 6;
+/// A server that has stayed, or stayed away, for this long starts afresh.
+const MEMORY: Span = Span::secs(600);
+
+#[derive(Debug, Default)]
+pub(super) struct History {
+    /// By node ID.
+    nodes: BTreeMap<String, Presence>,
+    calm_at: Instant,
+}
+
+#[derive(Debug)]
+struct Presence {
+    /// Its run ID, while it answers.
+    run: Option<String>,
+    since: Instant,
+    departures: u32,
+}
+
+impl History {
+    pub(super) fn observe(&mut self, seen: &Observation<'_>, now: Instant) {
+        let runs: BTreeMap<&String, &String> =
+            seen.nodes.iter().map(|it| (&it.node, &it.run)).collect();
+        let known = seen.cluster.iter().map(|(node, _)| &node.id);
+        for id in known.clone().chain(runs.keys().copied()) {
+            if !self.nodes.contains_key(id) {
+                self.nodes.insert(id.clone(), Presence { run: None, since: now, departures: 0 });
+            }
+        }
+        self.nodes.retain(|id, node| {
+            let (run, is_old) = (runs.get(id).copied(), now.since(node.since) > MEMORY);
+            node.departures *= u32::from(!is_old);
+            if node.run.as_ref() != run {
+                node.departures += u32::from(node.run.is_some());
+                (node.run, node.since) = (run.cloned(), now);
+                let doublings = node.departures.saturating_sub(1).min(MAX_DOUBLINGS);
+                self.calm_at = self.calm_at.max(now + Span(CALM.0 << doublings));
+            }
+            run.is_some() || !is_old || known.clone().any(|known| known == id)
+        });
+    }
+
+    pub(super) fn is_calm(&self, now: Instant) -> bool {
+        now >= self.calm_at
+    }
+
+    /// For how long a node has not answered this manager.
+    pub(super) fn silence(&self, id: &str, now: Instant) -> Span {
+        self.nodes.get(id).filter(|it| it.run.is_none()).map_or(Span(0), |it| now.since(it.since))
+    }
+}

@@ -1,0 +1,244 @@
+//! What the survey has found: the servers that belong to the deployment, and the peers that are
+//! missing from it.
+
+use crate::declaration::Declaration;
+use crate::peers::{Entry, Peers};
+use crate::report::Report;
+use lossless::{Address, DeploymentId};
+use machine::{Instant, Span};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Deref;
+
+/// The input of the planner.
+pub(crate) struct Observation<'o> {
+    pub(crate) declaration: &'o Declaration,
+    pub(crate) own: &'o Report,
+    /// This server's deployment, or else that of the first peer that has one.
+    pub(crate) deployment: Option<DeploymentId>,
+    /// Its members and the servers that may join it, in the order in which they get data.
+    pub(crate) nodes: Vec<Node<'o>>,
+    pub(crate) absent: Vec<Absent<'o>>,
+    /// The other nodes in this server's cluster, each with for how long it has not reported.
+    pub(crate) cluster: Vec<(&'o ClusterNode, Span)>,
+    /// No server has come or gone lately.
+    pub(crate) is_calm: bool,
+    /// The ID to give a new deployment.
+    pub(crate) new_id: DeploymentId,
+}
+
+/// A node as this server's cluster view has it.
+#[derive(Clone, Debug)]
+pub struct ClusterNode {
+    /// Its node ID.
+    pub id: String,
+    /// Its client port.
+    pub address: Option<Address>,
+    /// It owns slots.
+    pub has_slots: bool,
+}
+
+/// A server that answers.
+#[derive(Clone, Copy)]
+pub(crate) struct Node<'o> {
+    pub(crate) report: &'o Report,
+    /// Where it was polled.
+    pub(crate) polled_at: &'o Address,
+    /// The index of its entry in `deployment-peers`.
+    pub(crate) entry: Option<usize>,
+}
+
+/// A declared peer that does not answer, or cannot be part of the deployment.
+pub(crate) struct Absent<'o> {
+    pub(crate) entry: usize,
+    /// From its last report; empty if there was none.
+    pub(crate) hostname: &'o str,
+    /// A sentence that names it and the cause.
+    pub(crate) why: String,
+    pub(crate) duration: Span,
+}
+
+/// Orders servers by their entry, and then so that `db-9` precedes `db-10`.
+pub(crate) type Rank<'o> = (usize, usize, &'o str);
+
+impl Absent<'_> {
+    pub(crate) fn rank(&self) -> Rank<'_> {
+        (self.entry, self.hostname.len(), self.hostname)
+    }
+}
+
+impl<'o> Node<'o> {
+    pub(crate) fn rank(&self) -> Rank<'o> {
+        (self.entry.unwrap_or(usize::MAX), self.report.hostname.len(), &self.report.hostname)
+    }
+
+    /// Where the other servers reach it.
+    pub(crate) fn address(&self) -> &'o Address {
+        self.report.address.as_ref().unwrap_or(self.polled_at)
+    }
+
+    pub(crate) fn host(&self) -> &'o str {
+        self.address().host()
+    }
+
+    pub(crate) fn is_member(&self) -> bool {
+        self.deployment.is_some()
+    }
+
+    /// Whether it has anything from before it was given the directives.
+    pub(crate) fn has_history(&self) -> bool {
+        self.has_data || self.shard.is_some() || !self.slots.is_empty() || self.neighbour.is_some()
+    }
+
+    /// Whether it has the same data as `other`, by replication.
+    pub(crate) fn is_copy_of(&self, other: &Report) -> bool {
+        let id = self.replication_ids.first().filter(|_| self.is_replica);
+        id.is_some_and(|id| other.replication_ids.contains(id))
+            || self.shard.is_some() && self.shard == other.shard
+    }
+}
+
+impl Deref for Node<'_> {
+    type Target = Report;
+
+    fn deref(&self) -> &Report {
+        self.report
+    }
+}
+
+impl PartialEq for Node<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.run == other.run
+    }
+}
+
+impl fmt::Display for Node<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.address().fmt(f)
+    }
+}
+
+impl<'o> Observation<'o> {
+    /// Sorts the results of the survey into `nodes` and `absent`.
+    pub(crate) fn add_peers(&mut self, peers: &'o Peers, now: Instant) {
+        let mut entry_of = BTreeMap::new();
+        for (index, entry) in peers.entries().iter().enumerate().rev() {
+            entry_of.extend(entry.addresses.iter().map(|address| (address, index)));
+        }
+        let answering = peers.iter().filter_map(|(polled_at, peer)| {
+            Some(Node {
+                report: peer.current()?,
+                polled_at,
+                entry: entry_of.get(polled_at).copied(),
+            })
+        });
+        let mut nodes: Vec<Node<'o>> = answering.collect();
+        // One server may answer at several addresses.
+        nodes.sort_by_key(|node| (&node.report.run, node.rank()));
+        nodes.dedup();
+        nodes.sort_by_key(|node| (node.rank(), node.address()));
+        let own_name = nodes.iter().filter(|node| node.name == self.declaration.name);
+        self.deployment = self.own.deployment.or(own_name.filter_map(|it| it.deployment).next());
+        for node in &nodes {
+            match (self.objection(node, &nodes), node.entry) {
+                (None, _) => self.nodes.push(*node),
+                (Some(why), Some(entry)) => {
+                    let why = format!("{} {why}", label(&peers.entries()[entry], node.polled_at));
+                    let hostname = &node.report.hostname;
+                    self.absent.push(Absent { entry, hostname, why, duration: Span(u64::MAX) });
+                }
+                (Some(_), None) => {}
+            }
+        }
+        (0..peers.entries().len()).for_each(|entry| self.add_silent(entry, peers, now));
+    }
+
+    fn add_silent(&mut self, index: usize, peers: &'o Peers, now: Instant) {
+        let entry = &peers.entries()[index];
+        if let Some(since) = entry.unresolved_since {
+            let why =
+                format!("The name {} in deployment-peers does not resolve", entry.name.host());
+            self.absent.push(Absent {
+                entry: index,
+                hostname: "",
+                why,
+                duration: now.since(since),
+            });
+        }
+        let is_ipv6 = |address: &Address| address.host().contains(':');
+        let answers =
+            |address: &&Address| peers.get(address).is_some_and(|it| it.failure.is_none());
+        let families: Vec<bool> = entry.addresses.iter().filter(answers).map(is_ipv6).collect();
+        // A host may have an address of each IP version, and listen on only one.
+        let is_used = |it: &&Address| families.is_empty() || families.contains(&is_ipv6(it));
+        for address in entry.addresses.iter().filter(is_used) {
+            let Some(peer) = peers.get(address) else { continue };
+            let Some((why, since)) = &peer.failure else { continue };
+            self.absent.push(Absent {
+                entry: index,
+                hostname: peer.report.as_ref().map_or("", |report| &report.hostname),
+                why: format!("{} {why}", label(entry, address)),
+                duration: now.since(*since),
+            });
+        }
+    }
+
+    /// Why a server that answers cannot be part of this deployment.
+    fn objection(&self, node: &Node<'o>, all: &[Node<'o>]) -> Option<String> {
+        let is_ours = |it: &&Node<'o>| it.is_member() && it.deployment == self.deployment;
+        if node.name != self.declaration.name {
+            Some(format!("belongs to the deployment '{}'. Correct deployment-peers", node.name))
+        } else if node.is_member() && !is_ours(&node) {
+            Some("belongs to another deployment of the same name. Correct deployment-peers".into())
+        } else if !node.is_member() && !node.peers.iter().any(|it| self.own.peers.contains(it)) {
+            // It may be a new server of another deployment, at an address from an old lookup.
+            Some("has entirely different deployment-peers. Give all servers the same".into())
+        } else if node.is_member() || self.deployment.is_none() || !node.has_history() {
+            None
+        } else {
+            let is_known = |id: &String| {
+                self.cluster.iter().any(|(it, _)| it.id == *id)
+                    || all.iter().filter(is_ours).any(|member| member.node == *id)
+            };
+            let has_stray_keys = node.has_data && !node.is_replica && node.slots.is_empty();
+            let is_related = match node.shape.is_cluster {
+                true => node.neighbour.as_ref().is_some_and(is_known) && !has_stray_keys,
+                false => all.iter().filter(is_ours).any(|member| node.is_copy_of(member)),
+            };
+            let why = "has data or cluster state that is not this deployment's. To let it join, \
+                       restart it in an empty directory";
+            (!is_related).then(|| why.into())
+        }
+    }
+
+    pub(crate) fn members(&self) -> impl Iterator<Item = Node<'o>> + Clone {
+        self.nodes.iter().copied().filter(Node::is_member)
+    }
+
+    /// The servers that `deployment-peers` names.
+    pub(crate) fn declared(&self) -> impl Iterator<Item = Node<'o>> + Clone {
+        self.nodes.iter().copied().filter(|node| node.entry.is_some())
+    }
+
+    pub(crate) fn find(&self, id: &str) -> Option<Node<'o>> {
+        self.nodes.iter().copied().find(|node| node.node == id)
+    }
+
+    /// A sentence about a server whose directives differ from this one's.
+    pub(crate) fn disagreement(&self) -> Option<String> {
+        let own = self.own;
+        let node = self.declared().find(|it| it.shape != own.shape || it.peers != own.peers)?;
+        let difference = match node.shape == own.shape {
+            true => "other deployment-peers".into(),
+            false => format!("{}, instead of {}", node.shape, own.shape),
+        };
+        Some(format!("{node} declares {difference}. Give all servers the same directives"))
+    }
+}
+
+fn label(entry: &Entry, address: &Address) -> String {
+    match entry.name == *address {
+        true => address.to_string(),
+        false => format!("{} ({address})", entry.name.host()),
+    }
+}

@@ -1,0 +1,123 @@
+//! What the manager asks of a server: the arguments of DEPLOYMENT ORDER after the clock.
+
+use lossless::{Address, DeploymentId};
+use machine::Span;
+
+/// A server rejects an order that is based on an older report than this. A manager that was
+/// partitioned or suspended therefore cannot act on what it knew before.
+pub const ORDER_LIFETIME: Span = Span::secs(3);
+
+/// One change to one server.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Order {
+    /// Become a member.
+    Join {
+        /// The deployment.
+        deployment: DeploymentId,
+        /// Found its first shard, too.
+        is_founder: bool,
+        /// See [`Report::balanced_for`](crate::Report::balanced_for).
+        balanced_for: u16,
+        /// The witnesses for a new shard.
+        witnesses: Vec<Address>,
+    },
+    /// Use these witnesses.
+    Witnesses(Vec<Address>),
+    /// Become a replica of this node. The server must be a spare.
+    Replicate(String, Address),
+    /// Leave the shard, discard the data, and become a spare.
+    Release,
+    /// In a replica set, make the replica at this address the primary.
+    Failover(Address),
+    /// Replace the in-sync set, all of whose copies are lost.
+    Takeover,
+    /// The slots are balanced for this number of shards.
+    Balanced(u16),
+    /// Run this subcommand of CLUSTER.
+    Cluster(Vec<String>),
+}
+
+impl Order {
+    /// The subcommands that [`Order::Cluster`] may have.
+    const SUBCOMMANDS: [&str; 4] = ["ADDSLOTSRANGE", "FAILOVER", "FORGET", "MIGRATESLOTS"];
+
+    pub(crate) fn cluster(line: &str) -> Self {
+        Order::Cluster(line.split(' ').map(String::from).collect())
+    }
+
+    pub(crate) fn words(&self) -> Vec<String> {
+        let list = |all: &[Address]| all.iter().map(|it| format!(" {it}")).collect::<String>();
+        let line = match self {
+            Order::Join { deployment, is_founder, balanced_for, witnesses } => {
+                let name = if *is_founder { "FOUND" } else { "JOIN" };
+                format!("{name} {deployment} {balanced_for}{}", list(witnesses))
+            }
+            Order::Witnesses(witnesses) => format!("WITNESSES{}", list(witnesses)),
+            Order::Replicate(node, address) => format!("REPLICATE {node} {address}"),
+            Order::Release => "RELEASE".into(),
+            Order::Failover(address) => format!("FAILOVER {address}"),
+            Order::Takeover => "TAKEOVER".into(),
+            Order::Balanced(shards) => format!("BALANCED {shards}"),
+            Order::Cluster(words) => format!("CLUSTER {}", words.join(" ")),
+        };
+        line.split(' ').map(String::from).collect()
+    }
+
+    /// Parses the arguments.
+    pub fn parse(words: &[&[u8]]) -> Option<Self> {
+        let words: Vec<&str> =
+            words.iter().map(|word| str::from_utf8(word).ok()).collect::<Option<_>>()?;
+        let witnesses = |words: &[&str]| {
+            lossless::parse_witnesses(&words.join(" ")).ok().filter(|all| !all.is_empty())
+        };
+        Some(match &words[..] {
+            [name @ ("FOUND" | "JOIN"), deployment, shards, rest @ ..] => Order::Join {
+                deployment: DeploymentId::parse(deployment)?,
+                is_founder: *name == "FOUND",
+                balanced_for: shards.parse().ok()?,
+                witnesses: witnesses(rest)?,
+            },
+            ["WITNESSES", rest @ ..] => Order::Witnesses(witnesses(rest)?),
+            ["REPLICATE", node, address] => {
+                Order::Replicate((*node).into(), Address::parse(address)?)
+            }
+            ["RELEASE"] => Order::Release,
+            ["FAILOVER", address] => Order::Failover(Address::parse(address)?),
+            ["TAKEOVER"] => Order::Takeover,
+            ["BALANCED", shards] => Order::Balanced(shards.parse().ok()?),
+            ["CLUSTER", name, ..] if Order::SUBCOMMANDS.contains(name) => {
+                Order::Cluster(words[1..].iter().copied().map(String::from).collect())
+            }
+            _ => return None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(line: &str) -> Option<Order> {
+        Order::parse(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn an_order_survives_its_text_form() {
+        for line in [
+            "FOUND 00000000000000aa 0 a:1 b:1 c:1",
+            "JOIN 00000000000000aa 3 a:1 b:1 c:1",
+            "WITNESSES a:1 b:1 [::1]:1",
+            "REPLICATE ab12 a:1",
+            "RELEASE",
+            "FAILOVER a:1",
+            "TAKEOVER",
+            "BALANCED 4",
+            "CLUSTER FORGET ab12",
+        ] {
+            assert_eq!(parse(line).unwrap().words().join(" "), line);
+        }
+        for line in ["WITNESSES", "WITNESSES a:1 b:1", "CLUSTER RESET", "RELEASE now"] {
+            assert_eq!(parse(line), None, "{line}");
+        }
+    }
+}

@@ -1,0 +1,273 @@
+//! The survey: resolves `deployment-peers`, and polls every address for its report.
+
+use crate::declaration::MAX_PEERS;
+use crate::link::{Link, Outcome};
+use crate::report::Report;
+use lossless::{Address, LinkOptions};
+use machine::{Action, ConnId, Event, Instant, Out, Span, Token};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+/// The high bits of the tokens of its lookups and connections.
+const TOKENS: u64 = 0x8 << 56;
+/// The interval between lookups of a name.
+const LOOKUP_PERIOD: Span = Span::millis(500);
+
+#[derive(Debug, Default)]
+pub(crate) struct Peers {
+    entries: Vec<Entry>,
+    peers: BTreeMap<Address, Peer>,
+    options: LinkOptions,
+    tokens: u64,
+    /// No report from before this time is current.
+    outdated_at: Instant,
+    local_ip: Option<IpAddr>,
+}
+
+/// An entry of `deployment-peers`.
+#[derive(Debug)]
+pub(crate) struct Entry {
+    pub(crate) name: Address,
+    /// From the last lookup that found any, so that a DNS outage does not look like scaling in.
+    pub(crate) addresses: Vec<Address>,
+    /// When a lookup first found nothing, if none has ever found anything.
+    pub(crate) unresolved_since: Option<Instant>,
+    lookup: Option<Token>,
+    next_lookup: Instant,
+}
+
+/// One address.
+#[derive(Debug, Default)]
+pub(crate) struct Peer {
+    link: Link,
+    /// The last report that it has sent.
+    pub(crate) report: Option<Box<Report>>,
+    /// Why the last request has failed, and since when all have.
+    pub(crate) failure: Option<(String, Instant)>,
+    /// When the request was sent that gave the last result.
+    pub(crate) answered: Option<Instant>,
+    asked: Option<Instant>,
+}
+
+impl Peer {
+    /// Its report, unless it has failed since.
+    pub(crate) fn current(&self) -> Option<&Report> {
+        self.report.as_deref().filter(|_| self.failure.is_none())
+    }
+
+    fn due(&self, period: Span, outdated_at: Instant) -> Instant {
+        let next = match self.asked {
+            Some(asked) if asked >= outdated_at || self.failure.is_some() => asked + period,
+            _ => outdated_at,
+        };
+        self.link.deadline().unwrap_or(next)
+    }
+
+    /// Records a result. Returns that of an order.
+    fn record(&mut self, outcome: Outcome, now: Instant) -> Option<Result<(), String>> {
+        match outcome {
+            Outcome::Order(result) => return Some(result),
+            Outcome::Report(Ok(report)) => (self.report, self.failure) = (Some(report), None),
+            Outcome::Report(Err(why)) => {
+                self.failure = Some((why, self.failure.as_ref().map_or(now, |it| it.1)));
+            }
+        }
+        self.answered = self.asked;
+        None
+    }
+}
+
+/// State queries.
+impl Peers {
+    pub(crate) fn owns_token(token: Token) -> bool {
+        token.0 >> 56 == TOKENS >> 56
+    }
+
+    pub(crate) fn owns(&self, conn: ConnId) -> bool {
+        self.peers.values().any(|peer| peer.link.conn() == Some(conn))
+    }
+
+    pub(crate) fn entries(&self) -> &[Entry] {
+        &self.entries
+    }
+
+    pub(crate) fn get(&self, address: &Address) -> Option<&Peer> {
+        self.peers.get(address)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Address, &Peer)> + Clone {
+        self.peers.iter()
+    }
+
+    /// This host's address on the connections, preferably not a loopback address.
+    pub(crate) fn local_ip(&self) -> Option<IpAddr> {
+        self.local_ip
+    }
+
+    /// Whether every name has been looked up, and every address has either failed or reported
+    /// since the last [`Peers::refresh`].
+    pub(crate) fn is_complete(&self) -> bool {
+        let is_known = |it: &Entry| !it.addresses.is_empty() || it.unresolved_since.is_some();
+        let has_answered = |it: &Peer| {
+            it.failure.is_some() || it.answered.is_some_and(|at| at >= self.outdated_at)
+        };
+        let mut addresses = self.entries.iter().flat_map(|entry| &entry.addresses);
+        self.entries.iter().all(is_known)
+            && addresses.all(|address| self.peers.contains_key(address))
+            && self.peers.values().all(has_answered)
+    }
+
+    /// When [`Peers::advance`] has something to do.
+    pub(crate) fn deadline(&self, period: Span) -> Option<Instant> {
+        let lookups = self.entries.iter().filter(|it| it.lookup.is_none()).map(|it| it.next_lookup);
+        lookups.chain(self.peers.values().map(|it| it.due(period, self.outdated_at))).min()
+    }
+}
+
+/// Polling.
+impl Peers {
+    pub(crate) fn configure(&mut self, names: &[Address], options: LinkOptions) {
+        self.options = options;
+        let mut old = std::mem::take(&mut self.entries);
+        for name in names {
+            let is_ip = name.host().parse::<IpAddr>().is_ok();
+            self.entries.push(match old.iter().position(|entry| entry.name == *name) {
+                Some(index) => old.swap_remove(index),
+                None => Entry {
+                    name: name.clone(),
+                    addresses: is_ip.then(|| name.clone()).into_iter().collect(),
+                    unresolved_since: None,
+                    lookup: None,
+                    next_lookup: Instant(if is_ip { u64::MAX } else { 0 }),
+                },
+            });
+        }
+    }
+
+    /// Has every address that answers polled again at once.
+    pub(crate) fn refresh(&mut self, now: Instant) {
+        // A request of this very instant may have been sent before the change.
+        self.outdated_at = now + Span(1);
+    }
+
+    /// Closes all connections, and forgets the reports.
+    pub(crate) fn stop(&mut self, out: &mut Out) {
+        let peers = std::mem::take(&mut self.peers).into_values();
+        peers.filter_map(|peer| peer.link.conn()).for_each(|conn| out.close(conn));
+    }
+
+    /// Makes the declared addresses and `others` the ones to poll. One that is no longer declared
+    /// stays while `is_member` accepts its report, because it may have data to move.
+    pub(crate) fn select(
+        &mut self,
+        others: &[Address],
+        is_member: impl Fn(&Report) -> bool,
+        out: &mut Out,
+    ) {
+        let declared = self.entries.iter().flat_map(|entry| &entry.addresses);
+        let mut wanted: Vec<&Address> = declared.chain(others).collect();
+        wanted.sort_unstable();
+        let is_unwanted = |address: &Address, peer: &mut Peer| {
+            wanted.binary_search(&address).is_err() && !peer.current().is_some_and(&is_member)
+        };
+        let removed = self.peers.extract_if(.., is_unwanted);
+        removed.filter_map(|(_, peer)| peer.link.conn()).for_each(|conn| out.close(conn));
+        for address in wanted {
+            if !self.peers.contains_key(address) {
+                self.peers.insert(address.clone(), Peer::default());
+            }
+        }
+    }
+
+    /// Starts the lookups and polls that are due. Returns the result of a timed-out order.
+    pub(crate) fn advance(
+        &mut self,
+        period: Span,
+        request: impl Fn(Option<&Report>) -> Vec<String>,
+        now: Instant,
+        out: &mut Out,
+    ) -> Option<Result<(), String>> {
+        for entry in
+            self.entries.iter_mut().filter(|it| it.lookup.is_none() && it.next_lookup <= now)
+        {
+            self.tokens += 1;
+            let token = *entry.lookup.insert(Token(TOKENS | self.tokens));
+            out.act(Action::Resolve { token, host: entry.name.host().into() });
+        }
+        let mut result = None;
+        for (address, peer) in &mut self.peers {
+            if peer.due(period, self.outdated_at) > now {
+                continue;
+            } else if peer.link.is_idle() {
+                self.tokens += 1;
+                let to = (address, &self.options, Token(TOKENS | self.tokens));
+                peer.link.poll(&request(peer.current()), to, now, out);
+                peer.asked = Some(now);
+            } else {
+                let outcome = peer.link.fail("does not answer".into(), out);
+                result = peer.record(outcome, now).or(result);
+            }
+        }
+        result
+    }
+
+    /// Sends an order. Returns whether the connection was ready for it.
+    pub(crate) fn order(
+        &mut self,
+        to: &Address,
+        words: &[String],
+        now: Instant,
+        out: &mut Out,
+    ) -> bool {
+        self.peers.get_mut(to).is_some_and(|peer| peer.link.order(words, now, out))
+    }
+
+    /// Handles an event of a lookup or connection. Returns the result of an order.
+    pub(crate) fn handle(
+        &mut self,
+        event: &Event<'_>,
+        now: Instant,
+        out: &mut Out,
+    ) -> Option<Result<(), String>> {
+        if let Event::Resolved { token, addresses } = *event
+            && let Some(entry) = self.entries.iter_mut().find(|it| it.lookup == Some(token))
+        {
+            entry.resolved(addresses, now);
+            return None;
+        }
+        let is_for = |link: &Link| match *event {
+            Event::Received { conn, .. } | Event::Closed { conn, .. } => link.conn() == Some(conn),
+            Event::Connected { token, .. }
+            | Event::ConnectFailed { token, .. }
+            | Event::Resolved { token, .. } => link.token() == Some(token),
+            _ => false,
+        };
+        let Some(peer) = self.peers.values_mut().find(|peer| is_for(&peer.link)) else {
+            if let Event::Connected { conn, .. } = *event {
+                out.close(conn);
+            }
+            return None;
+        };
+        let outcome = peer.link.handle(event, out);
+        if self.local_ip.is_none_or(|ip| ip.is_loopback()) {
+            self.local_ip = peer.link.local_ip().or(self.local_ip);
+        }
+        peer.record(outcome?, now)
+    }
+}
+
+impl Entry {
+    fn resolved(&mut self, found: &[IpAddr], now: Instant) {
+        (self.lookup, self.next_lookup) = (None, now + LOOKUP_PERIOD);
+        let address = |ip: &IpAddr| Address::new(&ip.to_canonical().to_string(), self.name.port());
+        let mut addresses: Vec<Address> =
+            found.iter().take(MAX_PEERS).filter_map(address).collect();
+        addresses.sort_unstable();
+        addresses.dedup();
+        if !addresses.is_empty() {
+            (self.addresses, self.unresolved_since) = (addresses, None);
+        } else if self.addresses.is_empty() {
+            self.unresolved_since.get_or_insert(now);
+        }
+    }
+}

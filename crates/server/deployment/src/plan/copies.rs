@@ -1,0 +1,99 @@
+//! Gives every shard its replicas, and takes data off the servers that should have none.
+
+use super::layout::{Layout, Shard, Stage, crowding};
+use super::{Next, Planned, step, when_calm};
+use crate::observation::{Node, Observation};
+use crate::order::Order;
+use machine::Span;
+use std::cmp::Reverse;
+
+/// For how long a cluster node that is not among the peers may be restarting.
+const RESTART_TIME: Span = Span::secs(10);
+
+/// Adds a replica to a shard that has too few copies.
+pub(super) fn repair(layout: &Layout<'_>) -> Planned {
+    add_replica(layout, |shard| shard.nodes().count())
+}
+
+fn add_replica<'o>(layout: &Layout<'o>, copies: impl Fn(&Shard<'o>) -> usize) -> Planned {
+    let is_short =
+        |it: &&Shard<'o>| it.stage != Stage::Draining && copies(it) <= layout.shape.replicas;
+    let short = layout.shards.iter().filter(is_short);
+    let Some(shard) = short.clone().min_by_key(|it| (it.stage == Stage::New, copies(it))) else {
+        return Ok(());
+    };
+    let free = layout.free.iter().copied().filter(|it| layout.keeps(*it) && !it.is_starting);
+    let best = free.clone().min_by_key(|node| {
+        // A server that suits few other shards goes first, or the last shard may get a bad one.
+        let rivals = free.clone().chain(short.clone().flat_map(Shard::nodes));
+        (crowding(*node, shard.nodes()), Reverse(crowding(*node, rivals)))
+    });
+    let Some(node) = best else { return Ok(()) };
+    clear(node)?;
+    let primary = shard.primary;
+    let order = Order::Replicate(primary.node.clone(), primary.address().clone());
+    step(node, order, format!("Making {node} a replica of {primary}"))
+}
+
+/// Makes a free server an empty spare.
+pub(super) fn clear(node: Node<'_>) -> Planned {
+    match node.has_data || node.is_replica || node.shard.is_some() {
+        true => step(node, Order::Release, format!("Emptying {node}, which is in no shard")),
+        false => Ok(()),
+    }
+}
+
+/// Moves copies to the servers that should have them, by adding one before it removes one.
+pub(super) fn relocate<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
+    layout.free.iter().copied().try_for_each(clear)?;
+    when_calm(seen, add_replica(layout, |shard| layout.kept_in(shard)))?;
+    let regular = layout.shards.iter().filter(|shard| shard.stage != Stage::Draining);
+    for shard in regular.filter(|shard| layout.kept_in(shard) > layout.shape.replicas) {
+        when_calm(seen, remove_copy(layout, shard))?;
+    }
+    Ok(())
+}
+
+/// The shard has enough copies on servers that stay, and all are in sync.
+fn remove_copy<'o>(layout: &Layout<'o>, shard: &Shard<'o>) -> Planned {
+    let (primary, replicas) = (shard.primary, shard.replicas.iter().copied());
+    if !layout.keeps(primary) {
+        return match replicas.clone().find(|node| layout.keeps(*node) && node.is_electable) {
+            Some(replica) => fail_over(primary, replica),
+            None => Err(Next::Problem(format!(
+                "{primary} should hold no data, but the configuration of its replicas lets none \
+                 replace it"
+            ))),
+        };
+    }
+    let worst = replicas.max_by_key(|node| (!layout.keeps(*node), crowding(*node, shard.nodes())));
+    match worst.filter(|_| shard.replicas.len() > layout.shape.replicas) {
+        Some(node) => {
+            step(node, Order::Release, format!("Removing the surplus replica {node} of {primary}"))
+        }
+        None => Ok(()),
+    }
+}
+
+pub(super) fn fail_over(primary: Node<'_>, replica: Node<'_>) -> Planned {
+    let text = format!("Failing over from {primary} to {replica}");
+    match primary.shape.is_cluster {
+        true => step(replica, Order::cluster("FAILOVER"), text),
+        false => step(primary, Order::Failover(replica.address().clone()), text),
+    }
+}
+
+/// Removes from the cluster a node that is gone. Every shard has its copies without it.
+pub(super) fn forget(seen: &Observation<'_>) -> Planned {
+    let gone = seen.cluster.iter().filter(|(it, _)| !it.has_slots && seen.find(&it.id).is_none());
+    let (Some((node, silence)), Some(manager)) =
+        (gone.max_by_key(|(_, silence)| *silence), seen.find(&seen.own.node))
+    else {
+        return Ok(());
+    };
+    if *silence < RESTART_TIME {
+        return Err(Next::Wait(format!("Waiting for the cluster node {} to return", node.id)));
+    }
+    let text = format!("Forgetting the cluster node {}, which is gone", node.id);
+    step(manager, Order::cluster(&format!("FORGET {}", node.id)), text)
+}

@@ -1,0 +1,144 @@
+//! Founds a deployment or adopts an existing one, and admits further servers.
+
+use super::{Layout, Next, Planned, step, witnesses};
+use crate::observation::{Node, Observation};
+use crate::order::Order;
+
+/// The node ID that this server votes for as the manager. Without a lease, only the agreement of
+/// all peers rules out a second manager.
+pub(crate) fn candidate<'o>(seen: &Observation<'o>) -> Option<&'o str> {
+    let is_unanimous = seen.absent.is_empty() && seen.disagreement().is_none();
+    let node = match is_founded(seen) {
+        _ if !is_unanimous || seen.nodes.iter().any(|node| node.is_leader) => None,
+        true => seen.members().find(|node| node.entry.is_some()),
+        false => founder(seen).ok(),
+    };
+    node.map(|node| node.report.node.as_str())
+}
+
+fn is_founded(seen: &Observation<'_>) -> bool {
+    seen.members().any(|node| node.shard.is_some() || node.shape.is_cluster)
+}
+
+/// A sentence about too few servers.
+pub(super) fn shortage(seen: &Observation<'_>) -> Option<String> {
+    let (shape, all) = (seen.own.shape, seen.declared().count());
+    let with_data = seen.declared().filter(|node| !node.is_witness_only).count();
+    let needed = shape.data_nodes();
+    let text = match with_data < needed {
+        true => {
+            format!("{needed} servers with data ({shape}), and deployment-peers has {with_data}")
+        }
+        false => format!("3 servers as witnesses, and deployment-peers has {all}"),
+    };
+    (with_data < needed || all < 3).then(|| format!("The deployment needs {text}"))
+}
+
+pub(super) fn found(seen: &Observation<'_>) -> Planned {
+    if is_founded(seen) {
+        return Ok(());
+    }
+    let problem = seen.absent.first().map(|absent| absent.why.clone());
+    let problem = problem.or_else(|| seen.disagreement()).or_else(|| shortage(seen));
+    problem.map_or(Ok(()), |why| Err(Next::Problem(why)))?;
+    if let Some(node) = seen.nodes.iter().find(|node| node.is_starting) {
+        return Err(Next::Wait(format!("Waiting for {node} to start")));
+    }
+    if let Some(node) = seen.members().find(|node| node.has_records) {
+        return Err(Next::Problem(format!(
+            "Every copy of this deployment's data is gone. Restore a server's directory. To start \
+             with no data instead, send LOSSLESS FORGET to {node}"
+        )));
+    }
+    let founder = founder(seen)?;
+    let shards = seen.nodes.iter().filter(|node| !node.slots.is_empty()).count();
+    if founder.run == seen.own.run {
+        check_cluster(seen, founder, shards)?;
+    }
+    let witnesses = witnesses::choose(seen.declared(), &Layout::new(seen), &[]);
+    let order = Order::Join {
+        deployment: seen.deployment.unwrap_or(seen.new_id),
+        is_founder: true,
+        balanced_for: shards as u16,
+        witnesses: witnesses.iter().map(|node| node.address().clone()).collect(),
+    };
+    let verb =
+        if founder.has_history() { "Adopting the data of" } else { "Founding the deployment on" };
+    step(founder, order, format!("{verb} {founder}"))
+}
+
+/// The primary of the existing data, or else the first server.
+fn founder<'o>(seen: &Observation<'o>) -> Planned<Node<'o>> {
+    let problem = |text: String| Err(Next::Problem(text));
+    let primaries = seen.declared().filter(|node| !node.is_replica && !node.is_witness_only);
+    let is_source =
+        |it: &Node<'o>| seen.nodes.iter().any(|other| other != it && other.is_copy_of(it));
+    let best = primaries.min_by_key(|it| {
+        let lowest_slot = it.slots.iter().next().unwrap_or(u16::MAX);
+        (lowest_slot, !it.is_serving, !it.has_history(), !is_source(it), !it.is_member())
+    });
+    let Some(founder) = best else {
+        return problem("No server in deployment-peers is a primary. Add the primary".into());
+    };
+    let is_unrelated = |node: &&Node<'o>| match node.shape.is_cluster {
+        true => node.has_data && !node.is_replica && node.slots.is_empty(),
+        false => **node != founder && node.has_history() && !node.is_copy_of(&founder),
+    };
+    match seen.nodes.iter().find(is_unrelated) {
+        Some(node) if node.is_replica => problem(format!(
+            "{node} is a replica, but not of {founder}. Add its primary to deployment-peers, or \
+             restart it in an empty directory"
+        )),
+        Some(node) if node.shape.is_cluster => problem(format!(
+            "{node} has keys, but no slots. Restart it in an empty directory, and move the keys \
+             with holdfast cluster import"
+        )),
+        Some(node) => problem(format!(
+            "{founder} and {node} have different data. Restart one of them in an empty directory"
+        )),
+        None if founder.shard.is_some() && !founder.is_serving => {
+            problem(format!("The lossless shard of {founder} is not serving"))
+        }
+        None => Ok(founder),
+    }
+}
+
+/// Checks that an existing cluster, as this founder sees it, is what the directives describe.
+fn check_cluster(seen: &Observation<'_>, founder: Node<'_>, shards: usize) -> Planned {
+    let is_known = |node: &Node<'_>| seen.cluster.iter().any(|(it, _)| it.id == node.node);
+    let is_foreign = |it: &&Node<'_>| **it != founder && it.has_history() && !is_known(it);
+    let missing =
+        seen.cluster.iter().find(|(it, _)| !seen.declared().any(|node| node.node == it.id));
+    let declared = seen.own.shape.shards;
+    Err(Next::Problem(match (seen.nodes.iter().find(is_foreign), missing) {
+        _ if !founder.shape.is_cluster => return Ok(()),
+        (Some(node), _) => format!(
+            "{founder} and {node} are in different clusters. Restart one of them in an empty \
+             directory"
+        ),
+        (_, Some((node, _))) => format!(
+            "The cluster node {} is not in deployment-peers. Add it, or remove it with CLUSTER \
+             FORGET",
+            node.id
+        ),
+        _ if shards != 0 && shards != declared => format!(
+            "The existing cluster has {shards} shards, and deployment-shards is {declared}. Set it \
+             to {shards} until the cluster is adopted"
+        ),
+        _ => return Ok(()),
+    }))
+}
+
+pub(super) fn admit(seen: &Observation<'_>) -> Planned {
+    let is_waiting = |node: &&Node<'_>| !node.is_member() && !node.is_starting;
+    let may_join = |node: &&Node<'_>| {
+        node.shape.is_cluster == seen.own.shape.is_cluster
+            && (node.entry.is_some() || node.has_history())
+    };
+    let node = seen.nodes.iter().filter(is_waiting).find(may_join);
+    let (Some(node), Some(deployment)) = (node, seen.deployment) else { return Ok(()) };
+    let witnesses = witnesses::current(seen).iter().map(|it| it.address.clone()).collect();
+    let balanced_for = seen.own.balanced_for;
+    let order = Order::Join { deployment, is_founder: false, balanced_for, witnesses };
+    step(*node, order, format!("Admitting {node}"))
+}

@@ -1,0 +1,184 @@
+//! Which servers are in which shard, and which should hold data.
+
+use crate::declaration::Shape;
+use crate::observation::{Node, Observation};
+use std::cmp::Reverse;
+use wire::slot::SLOTS;
+
+pub(super) struct Layout<'o> {
+    /// The declared shape. While the servers disagree, the largest that any declares.
+    pub(super) shape: Shape,
+    /// The shards whose primaries answer.
+    pub(super) shards: Vec<Shard<'o>>,
+    /// The members that are in none of these, and have nothing that another shard may need.
+    pub(super) free: Vec<Node<'o>>,
+    /// The servers that should hold data: the first in `deployment-peers`.
+    kept: Vec<Node<'o>>,
+    /// Every key has a serving primary.
+    pub(super) is_whole: bool,
+}
+
+pub(super) struct Shard<'o> {
+    pub(super) primary: Node<'o>,
+    pub(super) replicas: Vec<Node<'o>>,
+    pub(super) stage: Stage,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// It is to get its first slots.
+    New,
+    Regular,
+    /// Its slots are to go to the other shards.
+    Draining,
+}
+
+impl<'o> Shard<'o> {
+    pub(super) fn nodes(&self) -> impl Iterator<Item = Node<'o>> + Clone {
+        [self.primary].into_iter().chain(self.replicas.iter().copied())
+    }
+
+    pub(super) fn is_in_sync(&self, node: Node<'_>) -> bool {
+        match self.stage {
+            _ if node == self.primary => self.stage == Stage::New || node.is_serving,
+            Stage::New => node.is_linked,
+            _ => node.is_linked && node.is_in_sync && self.primary.copies.contains(&node.node),
+        }
+    }
+
+    /// A server that is not in sync yet.
+    pub(super) fn syncing(&self) -> Option<Node<'o>> {
+        self.nodes().find(|node| !self.is_in_sync(*node))
+    }
+}
+
+/// How many of `others` share a zone with `node`, and how many its host.
+pub(super) fn crowding<'o>(
+    node: Node<'_>,
+    others: impl Iterator<Item = Node<'o>> + Clone,
+) -> (usize, usize) {
+    let in_zone = others.clone().filter(|other| other.zone == node.zone).count();
+    (in_zone, others.filter(|other| other.host() == node.host()).count())
+}
+
+impl<'o> Layout<'o> {
+    pub(super) fn new(seen: &Observation<'o>) -> Self {
+        let shape = seen.declared().fold(seen.own.shape, |shape, node| Shape {
+            shards: shape.shards.max(node.shape.shards),
+            replicas: shape.replicas.max(node.shape.replicas),
+            ..shape
+        });
+        let (shards, free) = (Vec::new(), Vec::new());
+        let mut layout = Layout { shape, shards, free, kept: kept(seen, shape), is_whole: false };
+        if shape.is_cluster {
+            layout.add_cluster(seen);
+        } else if let Some(primary) =
+            seen.members().filter(|it| it.is_serving).max_by_key(|it| it.term)
+        {
+            let others = seen.members().filter(|node| *node != primary);
+            let (replicas, free) = others.partition(|it| it.is_replica || it.shard.is_some());
+            (layout.free, layout.is_whole) = (free, true);
+            layout.shards.push(Shard { primary, replicas, stage: Stage::Regular });
+        }
+        layout
+    }
+
+    fn add_cluster(&mut self, seen: &Observation<'o>) {
+        let replicas = |of: Node<'o>| seen.members().filter(move |it| is_replica_of(seen, *it, of));
+        let shard =
+            |primary, stage| Shard { primary, replicas: replicas(primary).collect(), stage };
+        let owners = seen.members().filter(|node| node.is_serving && !node.slots.is_empty());
+        self.shards = owners.map(|primary| shard(primary, Stage::Regular)).collect();
+        let served: usize = self.shards.iter().map(|shard| shard.primary.slots.len()).sum();
+        self.is_whole = served == SLOTS;
+        let may_scale = self.is_whole && seen.disagreement().is_none();
+        while may_scale && self.shards.len() < self.shape.shards {
+            let is_unused = |it: &Node<'o>| !it.is_replica && self.shard_of(*it).is_none();
+            let candidates = self.kept.iter().copied().filter(is_unused);
+            let primaries = self.shards.iter().map(|shard| shard.primary);
+            let best = candidates.min_by_key(|it| {
+                (!it.is_busy, Reverse(replicas(*it).count()), crowding(*it, primaries.clone()))
+            });
+            let Some(primary) = best else { break };
+            self.shards.push(shard(primary, Stage::New));
+        }
+        if may_scale {
+            self.mark_surplus_shards();
+        }
+        let is_free = |node: &Node<'o>| {
+            let is_empty = !node.has_data && !node.is_replica && node.shard.is_none();
+            self.shard_of(*node).is_none()
+                && node.slots.is_empty()
+                && (self.is_whole || is_empty)
+                && !node.is_busy
+                && replicas(*node).next().is_none()
+        };
+        self.free = seen.members().filter(is_free).collect();
+    }
+
+    /// Prefers a shard that has begun to drain, and then one whose servers are leaving anyway.
+    fn mark_surplus_shards(&mut self) {
+        let largest = self.shards.iter().map(|it| it.primary.slots.len()).max().unwrap_or(0);
+        for _ in self.shape.shards..self.shards.len() {
+            let regular =
+                self.shards.iter().enumerate().filter(|(_, it)| it.stage == Stage::Regular);
+            let surplus = regular.rev().min_by_key(|(_, shard)| {
+                let has_begun = shard.primary.slots.len() * 100 < largest * 97;
+                (if has_begun { shard.primary.slots.len() } else { SLOTS }, self.kept_in(shard))
+            });
+            if let Some((index, _)) = surplus {
+                self.shards[index].stage = Stage::Draining;
+            }
+        }
+    }
+
+    pub(super) fn keeps(&self, node: Node<'_>) -> bool {
+        self.kept.iter().any(|kept| kept.run == node.run)
+    }
+
+    pub(super) fn kept_in(&self, shard: &Shard<'_>) -> usize {
+        shard.nodes().filter(|node| self.keeps(*node)).count()
+    }
+
+    pub(super) fn lacks_nodes(&self) -> bool {
+        self.kept.len() < self.shape.data_nodes()
+    }
+
+    pub(super) fn shard_of(&self, node: Node<'_>) -> Option<&Shard<'o>> {
+        self.shards.iter().find(|shard| shard.nodes().any(|it| it.run == node.run))
+    }
+
+    /// A sentence about keys that are not served.
+    pub(super) fn outage(&self, seen: &Observation<'_>) -> Option<String> {
+        let text = match seen.members().find(|node| node.is_lost) {
+            Some(node) => format!(
+                "No in-sync copy of the shard of {node} is running. Start one, or run holdfast \
+                 lossless recover"
+            ),
+            None if self.shape.is_cluster => "Some slots have no serving primary".into(),
+            None => "No primary is serving".into(),
+        };
+        (!self.is_whole).then_some(text)
+    }
+}
+
+/// After a failover, the lossless shard shows this before a server has heard of its new primary.
+fn is_replica_of(seen: &Observation<'_>, node: Node<'_>, primary: Node<'_>) -> bool {
+    let is_in_shard = |it: Node<'_>| it.shard.is_some() && it.shard == primary.shard;
+    match &node.primary {
+        Some(id) if *id == primary.node => true,
+        _ if !is_in_shard(node) || !primary.is_serving || node == primary => false,
+        Some(id) => seen.find(id).is_none_or(is_in_shard),
+        None => !node.is_serving && !node.slots.is_empty(),
+    }
+}
+
+/// A missing peer keeps its place for `deployment-replace-after`.
+fn kept<'o>(seen: &Observation<'o>, shape: Shape) -> Vec<Node<'o>> {
+    let awaited = seen.absent.iter().filter(|it| it.duration < seen.declaration.replace_after);
+    let present = seen.declared().filter(|node| !node.is_witness_only);
+    let mut places: Vec<_> = awaited.map(|absent| (absent.rank(), None)).collect();
+    places.extend(present.map(|node| (node.rank(), Some(node))));
+    places.sort_by_key(|(rank, _)| *rank);
+    places.into_iter().take(shape.data_nodes()).filter_map(|(_, node)| node).collect()
+}

@@ -1,0 +1,31 @@
+//! `lossless-auto-takeover`: restarts a shard whose in-sync servers have all crashed.
+
+use super::{Planned, step};
+use crate::observation::{Node, Observation};
+use crate::order::Order;
+
+/// Once all of them are back with files of the shard, the one with the most data takes over.
+pub(super) fn take_over<'o>(seen: &Observation<'o>) -> Planned {
+    for lost in seen.members().filter(|node| node.is_lost) {
+        let shard = seen.members().filter(|node| node.shard == lost.shard);
+        let is_back = |node: &Node<'o>| {
+            node.is_lost && node.may_take_over && node.data_term > 0 && node.term == lost.term
+        };
+        let copies =
+            lost.copies.iter().map(|id| shard.clone().find(|it| it.node == *id).filter(is_back));
+        if copies.collect::<Option<Vec<_>>>().is_none() || shard.clone().any(|it| !it.is_lost) {
+            continue;
+        }
+        // A server that had left the set may have saved later than those in it.
+        let eligible = shard.filter(|node| node.may_take_over);
+        if let Some(best) = eligible.max_by_key(|it| (it.data_term, it.offset, !it.is_replica)) {
+            let text = format!(
+                "Making {best} the only copy of its shard, all of whose in-sync servers have \
+                 crashed. Writes after offset {} are lost",
+                best.offset
+            );
+            return step(best, Order::Takeover, text);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,115 @@
+//! Assigns and moves a cluster's slots and primaries, with the planners of `holdfast cluster`.
+
+use super::layout::{Layout, Shard, Stage, crowding};
+use super::{Next, Planned, copies, step, when_calm};
+use crate::observation::{Node, Observation};
+use crate::order::Order;
+use planner::rebalance::{self, RebalanceOptions};
+use planner::{Member, Slots, Topology};
+use std::collections::{BTreeMap, BTreeSet};
+use wire::slot::SLOTS;
+
+/// The most slots of one migration, which starts again from the beginning if it fails.
+const BATCH: usize = 512;
+/// By how many percent a shard may miss its share of the slots.
+const THRESHOLD: f32 = 1.0;
+
+/// Gives a new cluster its slots, in ascending order.
+pub(super) fn assign<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
+    let owners = seen.members().filter(|node| !node.slots.is_empty());
+    let first =
+        owners.clone().filter_map(|it| Some(usize::from(it.slots.runs().last()?.1) + 1)).max();
+    let first = first.unwrap_or(0);
+    let is_new = seen.members().all(|node| node.balanced_for == 0 && !node.is_replica);
+    if !layout.shape.is_cluster || !is_new || first == SLOTS {
+        return Ok(());
+    }
+    // A node that does not answer may have been given these slots.
+    let problem = seen.absent.first().map(|it| it.why.clone()).or_else(|| seen.disagreement());
+    problem.map_or(Ok(()), |why| Err(Next::Problem(why)))?;
+    if seen.cluster.iter().any(|(node, _)| node.has_slots && seen.find(&node.id).is_none()) {
+        return Ok(());
+    }
+    let free = layout.free.iter().copied().filter(|node| layout.keeps(*node));
+    let Some(node) = free.min_by_key(|node| crowding(*node, owners.clone())) else {
+        return Err(Next::Wait("Waiting for a server that can take slots".into()));
+    };
+    let remaining = layout.shape.shards.saturating_sub(owners.count()).max(1);
+    let last = first + (SLOTS - first).div_ceil(remaining) - 1;
+    let order = Order::cluster(&format!("ADDSLOTSRANGE {first} {last}"));
+    step(node, order, format!("Assigning slots {first}-{last} to {node}"))
+}
+
+/// Moves slots after the number of shards has changed. Other imbalances are the operator's.
+pub(super) fn scale<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
+    let Layout { shape, shards, .. } = layout;
+    let outdated = seen.members().find(|node| usize::from(node.balanced_for) != shape.shards);
+    let is_changing = shards.iter().any(|shard| shard.stage != Stage::Regular);
+    if !shape.is_cluster || outdated.is_none() && !is_changing {
+        return Ok(());
+    }
+    let new = shards.iter().filter(|shard| shard.stage == Stage::New);
+    // Other steps have to free servers first.
+    if shards.len() < shape.shards || new.clone().any(|it| it.replicas.len() < shape.replicas) {
+        return Ok(());
+    }
+    when_calm(seen, migrate(layout))?;
+    let Some(node) = outdated else { return Ok(()) };
+    let text = format!("Recording on {node} that the slots are balanced");
+    step(node, Order::Balanced(shape.shards as u16), text)
+}
+
+fn migrate(layout: &Layout<'_>) -> Planned {
+    let draining = layout.shards.iter().filter(|shard| shard.stage == Stage::Draining);
+    let weights = draining.map(|shard| (shard.primary.node.clone(), 0.0)).collect();
+    let topology = topology(&layout.shards);
+    let options = RebalanceOptions { weights, use_empty: true, threshold: THRESHOLD };
+    let transfers = rebalance::plan(&topology, &options).map_err(Next::Problem)?.transfers;
+    let Some(transfer) = transfers.first() else { return Ok(()) };
+    let find = |id: &str| layout.shards.iter().map(|it| it.primary).find(|it| it.node == id);
+    let (Some(from), Some(to)) = (find(&transfer.from.id), find(&transfer.to.id)) else {
+        return Ok(());
+    };
+    if to.slots.is_empty() && to.has_data {
+        return copies::clear(to);
+    }
+    let slots: Slots = transfer.slots.iter().copied().take(BATCH).collect();
+    let ranges: String =
+        slots.runs().iter().map(|(first, last)| format!(" {first} {last}")).collect();
+    let order = Order::cluster(&format!("MIGRATESLOTS SLOTSRANGE{ranges} NODE {}", to.node));
+    let text = format!(
+        "Migrating {} slots from {from} to {to}, starting at {}",
+        slots.len(),
+        transfer.slots[0]
+    );
+    step(from, order, text)
+}
+
+/// Evens out the primaries over zones and hosts.
+pub(super) fn spread_primaries<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
+    let eligible = layout.shards.iter().flat_map(Shard::nodes).filter(|node| layout.keeps(*node));
+    let zones: BTreeMap<_, _> = eligible.map(|it| (it.node.clone(), it.zone.clone())).collect();
+    let topology = topology(&layout.shards);
+    let failovers = planner::primaries::plan(&topology, &zones);
+    let first = failovers.first().and_then(|it| seen.find(&it.from.id).zip(seen.find(&it.to.id)));
+    first.map_or(Ok(()), |(primary, replica)| when_calm(seen, copies::fail_over(primary, replica)))
+}
+
+fn topology(shards: &[Shard<'_>]) -> Topology {
+    let member = |node: Node<'_>| Member {
+        node: planner::Node {
+            id: node.node.clone(),
+            host: node.host().into(),
+            flags: (!node.is_electable).then(|| "nofailover".into()).into_iter().collect(),
+            primary: node.primary.clone(),
+            slots: node.slots.clone(),
+            ..planner::Node::default()
+        },
+        view: String::new(),
+        known: BTreeSet::new(),
+        unlinked: Vec::new(),
+        others: Vec::new(),
+    };
+    let members = shards.iter().flat_map(Shard::nodes).map(member).collect();
+    Topology { members, unreachable_nodes: Vec::new() }
+}

@@ -1,0 +1,205 @@
+//! The next step for invented reports. The simulator tests whole sequences of steps.
+
+use super::{Next, next};
+use crate::declaration::{Declaration, Shape};
+use crate::observation::{Absent, Node, Observation};
+use crate::report::Report;
+use lossless::{Address, DeploymentId, ShardId, WitnessId, WitnessRef};
+use machine::Span;
+
+/// Server `n` is on the host `hn`, and has the node ID `n`. Server 0 plans.
+#[derive(Clone)]
+struct World {
+    reports: Vec<Report>,
+    /// The servers that do not answer, and for how many seconds.
+    silent: Vec<(usize, u64)>,
+    is_calm: bool,
+}
+
+fn address(index: usize) -> Address {
+    Address::new(&format!("h{index}"), 1).unwrap()
+}
+
+impl World {
+    /// Empty servers that have not joined.
+    fn new(count: usize, shards: usize, replicas: usize) -> Self {
+        let report = |index: usize| Report {
+            node: index.to_string(),
+            run: index.to_string(),
+            address: Some(address(index)),
+            shape: Shape { is_cluster: shards > 1, shards, replicas },
+            is_electable: true,
+            witness: Some(WitnessId(index as u64 + 1)),
+            ..Report::default()
+        };
+        World { reports: (0..count).map(report).collect(), silent: Vec::new(), is_calm: true }
+    }
+
+    /// As declared. Each primary precedes its replicas, and the first servers are witnesses.
+    fn formed(count: usize, shards: usize, replicas: usize) -> Self {
+        let mut world = World::new(count, shards, replicas);
+        let witness = |it: usize| WitnessRef { id: WitnessId(it as u64 + 1), address: address(it) };
+        for (index, report) in world.reports.iter_mut().enumerate() {
+            (report.deployment, report.balanced_for) = (Some(DeploymentId(1)), shards as u16);
+            let witnesses = if shards * (1 + replicas) < 5 { 3 } else { 5 };
+            report.witnesses = (0..witnesses).map(witness).collect();
+            let (shard, first) = (index / (1 + replicas), index - index % (1 + replicas));
+            if shard < shards {
+                (report.shard, report.term) = (Some(ShardId(shard as u64 + 1)), 1);
+                (report.has_data, report.is_in_sync) = (true, true);
+                (report.is_serving, report.is_leader) = (index == first, index == 0);
+                (report.is_replica, report.is_linked) = (index != first, index != first);
+                report.copies = (first..=first + replicas).map(|it| it.to_string()).collect();
+                report.primary = (index != first && shards > 1).then(|| first.to_string());
+                let is_own = |slot: &u16| usize::from(*slot) * shards / 16384 == shard;
+                report.slots =
+                    (0..16384).filter(|it| index == first && shards > 1 && is_own(it)).collect();
+            }
+        }
+        world
+    }
+
+    fn with(mut self, index: usize, change: impl FnOnce(&mut Report)) -> Self {
+        change(&mut self.reports[index]);
+        self
+    }
+
+    fn with_all(mut self, change: impl FnMut(&mut Report)) -> Self {
+        self.reports.iter_mut().for_each(change);
+        self
+    }
+
+    fn silent(mut self, index: usize, seconds: u64) -> Self {
+        self.silent.push((index, seconds));
+        self
+    }
+
+    /// Checks the start of the next step's sentence, after its kind.
+    #[track_caller]
+    fn expect(&self, expected: &str) {
+        let declaration = Declaration { replace_after: Span::secs(60), ..Declaration::default() };
+        let answers = |(index, _): &(usize, _)| self.silent.iter().all(|it| it.0 != *index);
+        let nodes = self.reports.iter().enumerate().filter(answers).map(|(index, report)| Node {
+            report,
+            polled_at: report.address.as_ref().unwrap(),
+            entry: Some(index),
+        });
+        let absent = self.silent.iter().map(|&(entry, seconds)| Absent {
+            entry,
+            hostname: "",
+            why: format!("h{entry} is silent"),
+            duration: Span::secs(seconds),
+        });
+        let seen = Observation {
+            declaration: &declaration,
+            own: &self.reports[0],
+            deployment: self.reports[0].deployment,
+            nodes: nodes.collect(),
+            absent: absent.collect(),
+            cluster: Vec::new(),
+            is_calm: self.is_calm,
+            new_id: DeploymentId(2),
+        };
+        let found = match next(&seen) {
+            None => String::from("nothing"),
+            Some(Next::Step(step)) => format!("step: {}", step.text),
+            Some(Next::Wait(text)) => format!("wait: {text}"),
+            Some(Next::Problem(text)) => format!("problem: {text}"),
+        };
+        assert!(found.starts_with(expected), "{found}");
+    }
+}
+
+#[test]
+fn a_deployment_that_is_as_declared_needs_nothing() {
+    World::formed(3, 1, 2).expect("nothing");
+    World::formed(4, 1, 2).expect("nothing");
+    World::formed(4, 2, 1).expect("nothing");
+}
+
+#[test]
+fn founding_needs_every_peer_and_one_declaration() {
+    let new = World::new(3, 1, 2);
+    new.expect("step: Founding the deployment on h0:1");
+    new.clone().silent(2, 3600).expect("problem: h2 is silent");
+    new.with(1, |it| it.shape.replicas = 1).expect("problem: h1:1 declares deployment-replicas 1");
+    World::new(2, 1, 1).expect("problem: The deployment needs 3 servers as witnesses");
+}
+
+#[test]
+fn founding_never_replaces_data() {
+    let one = World::new(3, 1, 2).with(2, |it| it.has_data = true);
+    one.expect("step: Adopting the data of h2:1");
+    one.with(1, |it| it.has_data = true).expect("problem: h1:1 and h2:1 have different data");
+    let witness = |it: &mut Report| (it.deployment, it.has_records) = (Some(DeploymentId(1)), true);
+    World::new(3, 1, 2).with(0, witness).expect("problem: Every copy of this deployment's data");
+}
+
+#[test]
+fn a_witness_is_replaced_before_a_copy() {
+    let set = World::formed(4, 1, 2);
+    set.clone().silent(2, 5).expect("problem: h2 is silent");
+    set.clone().silent(2, 11).expect("step: Making h0:1, h1:1, h3:1 the witnesses");
+    let moved =
+        set.with(0, |it| it.witnesses[2] = WitnessRef { id: WitnessId(4), address: address(3) });
+    moved.clone().silent(2, 59).expect("problem: h2 is silent");
+    moved.silent(2, 61).expect("step: Making h3:1 a replica of h0:1");
+}
+
+#[test]
+fn a_copy_is_removed_only_when_all_agree_and_the_rest_is_healthy_and_calm() {
+    let fewer = World::formed(4, 1, 3).with_all(|it| it.shape.replicas = 2);
+    fewer.expect("step: Removing the surplus replica h3:1");
+    fewer.clone().with(1, |it| it.shape.replicas = 3).expect("problem: h1:1 declares");
+    fewer
+        .clone()
+        .with(1, |it| it.is_in_sync = false)
+        .expect("wait: Waiting for h1:1 to be in sync");
+    fewer.clone().with(2, |it| it.is_paused = true).expect("problem: h2:1 has deployment-paused");
+    World { is_calm: false, ..fewer }.expect("wait: Waiting until no server has come or gone");
+}
+
+#[test]
+fn a_replica_that_has_not_heard_of_a_failover_keeps_its_data() {
+    let cluster = World::formed(6, 2, 2).with(4, |it| it.primary = Some("5".into()));
+    cluster.expect("nothing");
+}
+
+#[test]
+fn the_copies_of_a_shard_that_is_down_keep_their_data() {
+    let cluster = World::formed(4, 2, 1).silent(2, 3600).with(3, |it| it.is_linked = false);
+    let replaced =
+        |it: &mut Report| it.witnesses[2] = WitnessRef { id: WitnessId(4), address: address(3) };
+    cluster.with_all(replaced).expect("problem: h2 is silent");
+}
+
+#[test]
+fn slots_move_to_a_new_shard_once_that_has_its_replicas() {
+    let witness = |it: usize| WitnessRef { id: WitnessId(it as u64 + 1), address: address(it) };
+    let larger = World::formed(6, 2, 1).with_all(|it| {
+        (it.shape.shards, it.witnesses) = (3, (0..5).map(witness).collect());
+    });
+    larger.expect("step: Making h5:1 a replica of h4:1");
+    let linked = |it: &mut Report| {
+        (it.is_replica, it.is_linked, it.primary) = (true, true, Some("4".into()));
+    };
+    larger.with(5, linked).expect("step: Migrating 512 slots");
+}
+
+#[test]
+fn auto_takeover_needs_the_whole_in_sync_set_and_chooses_the_highest_offset() {
+    let crashed = World::formed(3, 1, 2).with(1, |it| it.offset = 7).with_all(|it| {
+        (it.is_serving, it.is_leader, it.is_in_sync) = (false, false, false);
+        (it.is_lost, it.may_take_over, it.data_term) = (true, true, 1);
+    });
+    crashed.expect("step: Making h1:1 the only copy");
+    crashed.clone().with(2, |it| it.data_term = 0).expect("problem: No in-sync copy");
+    crashed.clone().with(2, |it| it.may_take_over = false).expect("problem: No in-sync copy");
+    crashed.silent(2, 3600).expect("problem: h2 is silent");
+}
+
+#[test]
+fn a_copied_directory_stops_the_manager() {
+    let copied = World::formed(4, 1, 2).with(3, |it| it.node = "1".into());
+    copied.expect("problem: h1:1 and h3:1 have the same node ID");
+}

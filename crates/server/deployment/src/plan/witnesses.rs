@@ -1,0 +1,96 @@
+//! Gives all shards the same witnesses: three or five members, spread over zones and hosts.
+
+use super::layout::{Layout, crowding};
+use super::{Planned, step, when_calm};
+use crate::observation::{Node, Observation};
+use crate::order::Order;
+use lossless::{WitnessId, WitnessRef};
+use machine::Span;
+use std::collections::BTreeSet;
+
+/// How long a witness may be restarting. Replacing it moves no data, and lets the deployment
+/// survive another failure.
+pub(super) const PATIENCE: Span = Span::secs(10);
+
+/// The witnesses of the manager's shard, or else of any.
+pub(super) fn current<'o>(seen: &Observation<'o>) -> &'o [WitnessRef] {
+    let named = seen.members().filter(|node| !node.witnesses.is_empty());
+    let best = named.min_by_key(|it| (!it.is_leader, !it.is_serving, it.shard.is_none()));
+    best.map_or(&[], |node| &node.report.witnesses)
+}
+
+/// Whether `node` is this witness. One that is only configured has no ID yet.
+fn is_witness(node: Node<'_>, witness: &WitnessRef) -> bool {
+    match witness.id {
+        WitnessId(0) => *node.address() == witness.address,
+        id => node.witness == Some(id),
+    }
+}
+
+/// The best witnesses among `nodes`, with as few changes to `current` as that allows.
+pub(super) fn choose<'o>(
+    nodes: impl Iterator<Item = Node<'o>>,
+    layout: &Layout<'o>,
+    current: &[WitnessRef],
+) -> Vec<Node<'o>> {
+    let mut rest: Vec<Node<'o>> = nodes.filter(|node| node.witness.is_some()).collect();
+    let hosts = rest.iter().map(Node::host).collect::<BTreeSet<_>>().len();
+    // A spare may be about to be removed by scaling in.
+    let is_spare = |node: Node<'o>| !layout.keeps(node) && !node.is_witness_only;
+    let staying = rest.iter().filter(|node| !is_spare(**node)).count();
+    let mut chosen = Vec::new();
+    while chosen.len() < if hosts.min(staying) >= 5 { 5 } else { 3 } {
+        let best = rest.iter().copied().enumerate().min_by_key(|(_, node)| {
+            let (in_zone, on_host) = crowding(*node, chosen.iter().copied());
+            let is_new = !current.iter().any(|witness| is_witness(*node, witness));
+            (in_zone, on_host, is_spare(*node), is_new)
+        });
+        let Some((index, _)) = best else { break };
+        chosen.push(rest.remove(index));
+    }
+    chosen
+}
+
+fn best<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Vec<Node<'o>> {
+    choose(seen.members().filter(|node| node.entry.is_some()), layout, current(seen))
+}
+
+/// Replaces witnesses that are gone, unless a peer has been missing for less than `patience`.
+pub(super) fn repair<'o>(seen: &Observation<'o>, layout: &Layout<'o>, patience: Span) -> Planned {
+    let find = |witness| seen.members().find(|node| is_witness(*node, witness));
+    let is_expected = seen.absent.iter().any(|absent| absent.duration < patience)
+        || patience > Span(0) && seen.nodes.iter().any(|node| node.witness.is_none());
+    match current(seen).iter().map(find).collect::<Option<Vec<_>>>() {
+        Some(witnesses) => apply(seen, &witnesses),
+        None if is_expected => Ok(()),
+        None => apply(seen, &best(seen, layout)),
+    }
+}
+
+pub(super) fn spread<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
+    when_calm(seen, apply(seen, &best(seen, layout)))
+}
+
+/// Changes the first server that has other witnesses. The manager is first, as [`current`] reads
+/// its own.
+fn apply(seen: &Observation<'_>, witnesses: &[Node<'_>]) -> Planned {
+    let has_them = |node: &Node<'_>| {
+        let is_named = |it: &Node<'_>| {
+            node.witnesses
+                .iter()
+                .any(|named| is_witness(*it, named) && named.address == *it.address())
+        };
+        node.witnesses.len() == witnesses.len() && witnesses.iter().all(is_named)
+    };
+    // A cluster node without a shard needs them for the day that it gets a slot.
+    let decides = |it: &Node<'_>| it.is_serving || it.shard.is_none() && it.shape.is_cluster;
+    let outdated = seen.members().filter(|it| decides(it) && !it.is_starting && !has_them(it));
+    match outdated.min_by_key(|node| !node.is_leader) {
+        Some(node) if witnesses.len() >= 3 && !node.is_changing_witnesses => {
+            let names: Vec<String> = witnesses.iter().map(Node::to_string).collect();
+            let order = Order::Witnesses(witnesses.iter().map(|it| it.address().clone()).collect());
+            step(node, order, format!("Making {} the witnesses of {node}", names.join(", ")))
+        }
+        _ => Ok(()),
+    }
+}

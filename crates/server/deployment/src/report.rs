@@ -1,0 +1,236 @@
+//! What a server reports about itself: the reply to DEPLOYMENT REPORT.
+
+use crate::declaration::Shape;
+use lossless::{Address, DeploymentId, ShardId, WitnessId, WitnessRef};
+use planner::Slots;
+use std::fmt;
+use wire::words::one_line;
+
+/// The text form of a field's value.
+trait Field: Sized {
+    fn show(&self) -> String;
+    fn parse(text: &str) -> Option<Self>;
+}
+
+macro_rules! fields {
+    ($($type:ty: $parse:expr),* $(,)?) => {$(
+        impl Field for $type {
+            fn show(&self) -> String {
+                self.to_string()
+            }
+
+            fn parse(text: &str) -> Option<Self> {
+                $parse(text)
+            }
+        }
+    )*};
+}
+
+fn standard<T: std::str::FromStr>(text: &str) -> Option<T> {
+    text.parse().ok()
+}
+
+fields! {
+    String: standard,
+    bool: standard,
+    u16: standard,
+    u64: standard,
+    Address: Address::parse,
+    DeploymentId: DeploymentId::parse,
+    ShardId: ShardId::parse,
+    WitnessId: WitnessId::parse,
+    WitnessRef: WitnessRef::parse,
+}
+
+impl<T: Field> Field for Option<T> {
+    fn show(&self) -> String {
+        self.as_ref().map(T::show).unwrap_or_default()
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        if text.is_empty() { Some(None) } else { T::parse(text).map(Some) }
+    }
+}
+
+impl<T: Field> Field for Vec<T> {
+    fn show(&self) -> String {
+        self.iter().map(T::show).collect::<Vec<_>>().join(" ")
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        text.split_whitespace().map(T::parse).collect()
+    }
+}
+
+impl Field for Slots {
+    fn show(&self) -> String {
+        self.runs().iter().flat_map(|(first, last)| [*first, *last]).collect::<Vec<_>>().show()
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let ends = Vec::<u16>::parse(text)?;
+        Slots::from_runs(ends.chunks_exact(2).map(|run| (run[0], run[1])).collect())
+    }
+}
+
+impl Field for Shape {
+    fn show(&self) -> String {
+        format!("{} {} {}", u8::from(self.is_cluster), self.shards, self.replicas)
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let [is_cluster, shards, replicas] = Vec::<u16>::parse(text)?[..] else { return None };
+        Some(Shape {
+            is_cluster: is_cluster == 1,
+            shards: shards.into(),
+            replicas: replicas.into(),
+        })
+    }
+}
+
+macro_rules! report {
+    ($($(#[$doc:meta])* $name:ident: $type:ty,)*) => {
+        /// A server's state. Its text form has one `name:value` line per field. Readers ignore
+        /// unknown lines, and give missing fields their defaults.
+        #[derive(Clone, PartialEq, Eq, Debug, Default)]
+        pub struct Report {
+            $($(#[$doc])* pub $name: $type,)*
+        }
+
+        impl Report {
+            /// Parses the text form.
+            pub fn parse(text: &str) -> Option<Self> {
+                let mut report = Report::default();
+                for (name, value) in text.lines().filter_map(|line| line.split_once(':')) {
+                    match name {
+                        $(stringify!($name) => report.$name = Field::parse(value)?,)*
+                        _ => {}
+                    }
+                }
+                let is_node_id = report.node.bytes().all(|byte| byte.is_ascii_alphanumeric());
+                (is_node_id && !report.node.is_empty()).then_some(report)
+            }
+        }
+
+        impl fmt::Display for Report {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                $(writeln!(f, "{}:{}", stringify!($name), one_line(&self.$name.show()))?;)*
+                Ok(())
+            }
+        }
+    };
+}
+
+report! {
+    /// `deployment-name`.
+    name: String,
+    /// The deployment that it has joined.
+    deployment: Option<DeploymentId>,
+    /// Its node ID.
+    node: String,
+    /// Its run ID.
+    run: String,
+    /// Its monotonic time in milliseconds, which an order has to repeat.
+    clock: u64,
+    /// Where the other servers reach it, once it knows that.
+    address: Option<Address>,
+    /// The name of its host, which orders the addresses of one entry of `deployment-peers`.
+    hostname: String,
+    /// `availability-zone`.
+    zone: String,
+    /// The topology that it declares.
+    shape: Shape,
+    /// A checksum of each entry of its `deployment-peers`.
+    peers: Vec<u64>,
+    /// `deployment-witness-only`.
+    is_witness_only: bool,
+    /// `deployment-paused`.
+    is_paused: bool,
+    /// The node that it wants as the manager while no primary is.
+    vote: Option<String>,
+    /// It is the manager by its lease: it serves the replica set, or the lowest slot.
+    is_leader: bool,
+    /// It is loading its files, or has no ID as a witness yet.
+    is_starting: bool,
+    /// It is migrating slots, failing over or shutting down.
+    is_busy: bool,
+    /// It has keys or functions.
+    has_data: bool,
+    /// It is a replica.
+    is_replica: bool,
+    /// The node ID of its primary, in a cluster.
+    primary: Option<String>,
+    /// Its replication link is up.
+    is_linked: bool,
+    /// Its configuration lets it replace a primary.
+    is_electable: bool,
+    /// Its replication ID, and the previous one.
+    replication_ids: Vec<String>,
+    /// Its replication offset.
+    offset: u64,
+    /// Its lossless shard.
+    shard: Option<ShardId>,
+    /// The term of its record.
+    term: u64,
+    /// The term of its data; 0 if it has none from this shard.
+    data_term: u64,
+    /// It holds the shard's lease.
+    is_serving: bool,
+    /// Its copy is in the in-sync set, as far as it knows.
+    is_in_sync: bool,
+    /// The witnesses report that some copy holds the lease.
+    is_served: bool,
+    /// It is out of sync, and the witnesses report that no copy is serving.
+    is_lost: bool,
+    /// `lossless-auto-takeover`.
+    may_take_over: bool,
+    /// The node IDs in that set.
+    copies: Vec<String>,
+    /// The shard's witnesses. Without a shard, the configured ones with ID 0.
+    witnesses: Vec<WitnessRef>,
+    /// These are being changed.
+    is_changing_witnesses: bool,
+    /// Its ID as a witness.
+    witness: Option<WitnessId>,
+    /// As a witness, it stores a shard that has had a replica.
+    has_records: bool,
+    /// Its slots.
+    slots: Slots,
+    /// One of the other cluster nodes that it knows.
+    neighbour: Option<String>,
+    /// Its client port and its bus port, as the cluster knows them.
+    cluster_ports: Vec<u16>,
+    /// The number of shards for which the slots were last balanced; 0 before they are assigned.
+    balanced_for: u16,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_survives_its_text_form() {
+        let report = Report {
+            node: "ab12".into(),
+            deployment: Some(DeploymentId(7)),
+            address: Address::parse("[::1]:7000"),
+            zone: "west: 1".into(),
+            shape: Shape { is_cluster: true, shards: 3, replicas: 1 },
+            slots: (0..10).chain([16383]).collect(),
+            witnesses: WitnessRef::parse("5@w:1").into_iter().collect(),
+            is_serving: true,
+            ..Report::default()
+        };
+        assert_eq!(Report::parse(&format!("{report}later:1\n")), Some(report));
+    }
+
+    #[test]
+    fn text_cannot_add_a_field() {
+        let report =
+            Report { node: "a".into(), zone: "x\nis_leader:true".into(), ..Report::default() };
+        assert!(!report.to_string().lines().any(|line| line == "is_leader:true"));
+        for damaged in ["", "node:a b", "node:a\nslots:9 1", "node:a\nslots:0 16384"] {
+            assert_eq!(Report::parse(damaged), None, "{damaged}");
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! DEPLOYMENT REPORT and DEPLOYMENT ORDER.
+
+use crate::clustering::ClusterState;
+use crate::lossless_mode::Goal;
+use crate::member::Standing;
+use crate::node::Node;
+use crate::request::RequestContext;
+use cluster::NodeId;
+use cluster::message::FailoverCause;
+use deployment::{Announcement, ORDER_LIFETIME, Order};
+use lossless::{Address, Membership, Motive, Tenure};
+use machine::{Level, Now, Out};
+use session::Session;
+use wire::command::{self, CommandId};
+use wire::number::parse_u64;
+use wire::reply::Reply;
+
+const UNDECLARED: &str = "ERR This server has no deployment-name";
+const NOT_SPARE: &str = "ERR This server is not a spare";
+
+type Outcome = Result<(), &'static str>;
+
+impl Node {
+    /// `DEPLOYMENT REPORT [announcement ...]`.
+    pub(super) fn deployment_report(
+        &mut self,
+        words: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        if !self.member.is_active() {
+            return reply.error(UNDECLARED);
+        }
+        session.modes.is_observer = true;
+        let own = self.own_report(cx.now);
+        reply.bulk(own.to_string().as_bytes());
+        if let Some(announcement) = Announcement::parse(words) {
+            let is_leaving = announcement.is_leaving;
+            if self.manager.on_announcement(announcement, &own, cx.now.mono) && is_leaving {
+                self.member.hold_route(cx.out);
+            }
+        }
+    }
+
+    /// `DEPLOYMENT ORDER clock argument ...`.
+    pub(super) fn deployment_order(
+        &mut self,
+        words: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let clock = cx.now.mono.since(self.started).as_millis();
+        let age = parse_u64(words[0]).and_then(|reported| clock.checked_sub(reported));
+        let outcome = match Order::parse(&words[1..]) {
+            None => Err("ERR syntax error"),
+            _ if !self.member.is_active() => Err(UNDECLARED),
+            _ if age.is_none_or(|age| age > ORDER_LIFETIME.as_millis()) => {
+                Err("ERR The order is based on an outdated report")
+            }
+            _ if self.shutdown.is_in_progress() => Err("ERR This server is shutting down"),
+            Some(Order::Join { deployment, is_founder, balanced_for, witnesses }) => {
+                let (name, node) =
+                    (self.config.deployment.name.clone(), self.member.id().to_string());
+                let membership = Membership { deployment, name, node, balanced_for };
+                self.join(membership, is_founder, cx.out).map(|()| self.use_witnesses(witnesses))
+            }
+            _ if !self.is_member() => Err("ERR This server has not joined"),
+            Some(order) => return self.carry_out_order(order, session, cx),
+        };
+        answer(outcome, session, cx);
+    }
+
+    fn carry_out_order(
+        &mut self,
+        order: Order,
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let (now, is_clustered) = (cx.now, self.clustering.is_some());
+        let outcome = match order {
+            Order::Replicate(..) if self.role.is_replica() || self.lossless.is_enrolled() => {
+                Err(NOT_SPARE)
+            }
+            Order::Replicate(node, _) if is_clustered => {
+                return self.run_in_cluster(&["REPLICATE", &node], session, cx);
+            }
+            Order::Replicate(node, address) => NodeId::parse(node.as_bytes())
+                .map(|id| self.replicate_from_node(id, address.target(), now, cx.out))
+                .ok_or("ERR Invalid node ID"),
+            Order::Release if is_clustered && self.role.is_replica() => {
+                return self.run_in_cluster(&["REPLICATE", "NO", "ONE"], session, cx);
+            }
+            Order::Release => self.release(now, cx.out),
+            Order::Cluster(words) => {
+                return self.run_in_cluster(
+                    &words.iter().map(String::as_str).collect::<Vec<_>>(),
+                    session,
+                    cx,
+                );
+            }
+            Order::Takeover if !self.own_report(now).is_lost => Err("ERR This shard is not lost"),
+            Order::Takeover => {
+                self.lossless.stand(Motive::Takeover { is_forced: true }, now.mono);
+                return self.await_witnesses(
+                    Goal::Promotion(FailoverCause::LosslessTakeover),
+                    session,
+                    cx,
+                );
+            }
+            Order::Failover(to) => self
+                .successor(|address| *address == to && !is_clustered)
+                .map(|to| self.hand_over(to, now, cx.out))
+                .ok_or("ERR That replica is not in sync"),
+            Order::Witnesses(witnesses) => {
+                match self.lossless.tenure_mut() {
+                    Some(tenure) => tenure.change_witnesses(witnesses, now.mono),
+                    None => self.use_witnesses(witnesses),
+                }
+                Ok(())
+            }
+            Order::Balanced(balanced_for) | Order::Join { balanced_for, .. } => {
+                let membership = self.lossless.membership().cloned();
+                self.lossless
+                    .set_membership(membership.map(|it| Membership { balanced_for, ..it }));
+                Ok(())
+            }
+        };
+        answer(outcome, session, cx);
+    }
+
+    fn join(&mut self, membership: Membership, is_founder: bool, out: &mut Out) -> Outcome {
+        let is_on_its_own =
+            self.clustering.is_none() && self.role.is_primary() && !self.lossless.is_enrolled();
+        match self.lossless.membership() {
+            Some(own) if own.deployment != membership.deployment => {
+                return Err("ERR This server is in another deployment");
+            }
+            Some(_) => {}
+            None if is_on_its_own && !is_founder && !self.data.keyspace.is_empty() => {
+                return Err("ERR This server has data");
+            }
+            None => {
+                let Membership { name, deployment, .. } = &membership;
+                out.log(
+                    Level::Notice,
+                    format_args!("Joined the deployment '{name}' ({deployment})"),
+                );
+                self.lossless.set_membership(Some(membership));
+            }
+        }
+        self.member.set_standing(if is_founder { Standing::Founder } else { Standing::Waiting });
+        self.config.lossless.on = true;
+        self.recovery.keep_record();
+        self.manager.wake();
+        Ok(())
+    }
+
+    /// Sets the witnesses for a shard that this server may found.
+    fn use_witnesses(&mut self, witnesses: Vec<Address>) {
+        if !self.lossless.is_enrolled() && self.config.lossless.addresses() != witnesses {
+            self.config.lossless.set_addresses(witnesses.iter());
+            self.lossless.step_down();
+        }
+        self.lossless.configure(&self.config);
+    }
+
+    /// Makes this server an empty spare.
+    fn release(&mut self, now: Now, out: &mut Out) -> Outcome {
+        let has_keys_to_serve = match &self.clustering {
+            Some(clustering) => ClusterState::holds_slots(clustering) || self.has_slot_jobs(),
+            None => self.lossless.tenure().is_some() || self.lossless.is_named_primary(),
+        };
+        if has_keys_to_serve {
+            return Err("ERR This server is a primary");
+        } else if self.lossless.tenure().is_some() {
+            // The witnesses can then drop the shard of a primary that has given its slots away.
+            self.lossless.upstream_mut().begin_departure();
+            self.lossless.tenure_mut().into_iter().for_each(Tenure::disable);
+        } else {
+            self.leave_shard("the deployment has made this server a spare", now, out);
+        }
+        Ok(())
+    }
+
+    fn run_in_cluster(
+        &mut self,
+        words: &[&str],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let args: Vec<&[u8]> =
+            ["CLUSTER"].iter().chain(words).map(|word| word.as_bytes()).collect();
+        match command::lookup_sub(command::get(CommandId::Cluster), args[1]) {
+            Some(spec) if spec.accepts(args.len()) => {
+                self.cluster_command(spec.id, &args, session, cx)
+            }
+            _ => answer(Err("ERR syntax error"), session, cx),
+        }
+    }
+}
+
+fn answer(outcome: Outcome, session: &Session, cx: &mut RequestContext<'_>) {
+    let mut reply = Reply::new(cx.buffer, session.protocol);
+    match outcome {
+        Ok(()) => reply.ok(),
+        Err(why) => reply.error(why),
+    }
+}

@@ -1,0 +1,103 @@
+//! The `deployment-*` directives.
+
+use super::kind::one;
+use super::{Config, ConfigError};
+use ::deployment::{Declaration, Shape, check_name, parse_peers};
+use machine::Span;
+
+/// What the server's deployment should be.
+#[derive(Clone, Debug)]
+pub struct Deployment {
+    /// `deployment-name`; empty on a server that is in none.
+    pub name: String,
+    /// `deployment-peers`, separated by spaces.
+    pub peers: String,
+    /// `deployment-shards`.
+    pub shards: u64,
+    /// `deployment-replicas`.
+    pub replicas: u64,
+    /// `deployment-replace-after`, in seconds.
+    pub replace_after: u64,
+    /// `deployment-witness-only`.
+    pub is_witness_only: bool,
+    /// `deployment-paused`.
+    pub is_paused: bool,
+}
+
+impl Default for Deployment {
+    fn default() -> Self {
+        Deployment {
+            name: String::new(),
+            peers: String::new(),
+            shards: 1,
+            replicas: 2,
+            replace_after: 60,
+            is_witness_only: false,
+            is_paused: false,
+        }
+    }
+}
+
+impl Config {
+    /// Whether the server has the `deployment-*` directives.
+    pub fn is_declared(&self) -> bool {
+        !self.deployment.name.is_empty()
+    }
+
+    /// Whether these declare a replica set.
+    pub fn is_replica_set(&self) -> bool {
+        self.is_declared() && !self.cluster.enabled
+    }
+
+    /// Checks that the directives fit together.
+    ///
+    /// # Errors
+    /// The directive to change.
+    pub fn check_deployment(&self) -> Result<(), &'static str> {
+        let Deployment { name, peers, shards, .. } = &self.deployment;
+        if name.is_empty() != peers.is_empty() {
+            Err("'deployment-name' and 'deployment-peers' must be set together")
+        } else if name.is_empty() {
+            self.lossless.check()
+        } else if self.lossless.is_declined {
+            Err("a deployment is always lossless: remove 'lossless no'")
+        } else if *shards > 1 && !self.cluster.enabled {
+            Err("more than one shard in 'deployment-shards' requires 'cluster-enabled yes'")
+        } else if self.replication_port() == 0 {
+            Err("a deployment requires a 'port', or a 'tls-port' with 'tls-replication yes'")
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(crate) fn shape(&self) -> Shape {
+        let (shards, replicas) =
+            (self.deployment.shards as usize, self.deployment.replicas as usize);
+        Shape { is_cluster: self.cluster.enabled, shards, replicas }
+    }
+
+    pub(crate) fn declaration(&self) -> Declaration {
+        let Deployment { name, peers, replace_after, .. } = &self.deployment;
+        Declaration {
+            name: name.clone(),
+            peers: parse_peers(peers, self.replication_port()).unwrap_or_default(),
+            shape: self.shape(),
+            replace_after: Span::secs(*replace_after),
+        }
+    }
+}
+
+/// Validates `deployment-name`.
+pub(super) fn name(_: &str, words: &[&str]) -> Result<String, ConfigError> {
+    let name = one(words)?;
+    check_name(name)?;
+    Ok(name.into())
+}
+
+/// Validates `deployment-peers`.
+pub(super) fn peers(_: &str, words: &[&str]) -> Result<String, ConfigError> {
+    let text = words.iter().flat_map(|word| word.split_whitespace()).collect::<Vec<_>>().join(" ");
+    // The default port is not known yet, and does not matter here.
+    parse_peers(&text, u16::MAX)?;
+    Ok(text.to_ascii_lowercase())
+}

@@ -1,0 +1,16 @@
+//! Deployments that form and repair themselves.
+
+use super::super::deployment::{name, peers};
+use super::super::directive::{Directive, INT, supported};
+use super::super::kind::Kind;
+
+/// Deployments.
+pub(super) const ROWS: &[Directive] = &[
+    supported("deployment-name", Kind::Special(name), "", slot!(deployment.name)),
+    supported("deployment-paused", Kind::Bool, "no", slot!(deployment.is_paused)),
+    supported("deployment-peers", Kind::Special(peers), "", slot!(deployment.peers)),
+    supported("deployment-replace-after", Kind::Int(1, INT), "60", slot!(deployment.replace_after)),
+    supported("deployment-replicas", Kind::Int(1, 15), "2", slot!(deployment.replicas)),
+    supported("deployment-shards", Kind::Int(1, 500), "1", slot!(deployment.shards)),
+    supported("deployment-witness-only", Kind::Bool, "no", slot!(deployment.is_witness_only)),
+];

@@ -1,0 +1,171 @@
+//! A server's identity under Sentinels: its group ID, which keeps two deployments apart when one
+//! gets an address of the other, and the check of its role after a restart.
+
+use crate::blocked::hold;
+use crate::node::Node;
+use crate::recovery::{GroupId, parse_group_id};
+use crate::request::RequestContext;
+use machine::{ConnId, Level, Now, Out, Span};
+use replication::Link;
+use session::Session;
+use std::net::IpAddr;
+use wire::reply::Reply;
+
+/// How long a primary that has no group ID waits for a Sentinel or replica to present one.
+const ID_WAIT: Span = Span::secs(3);
+/// After this long without a hello message, the Sentinels count as removed.
+const FORGET_AFTER: Span = Span::secs(60);
+
+/// The group ID.
+impl Node {
+    pub(crate) fn group_id(&self) -> Option<GroupId> {
+        self.recovery.group()?.id().filter(|_| !self.is_member())
+    }
+
+    /// Checks the ID that a Sentinel or replica expects. Returns false, after an error reply, if it
+    /// is another group's: the rest of the connection's requests are meant for another server.
+    pub(crate) fn verify_group(
+        &mut self,
+        id: &[u8],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> bool {
+        let Some(id) = parse_group_id(id).filter(|_| !self.is_member()) else { return true };
+        let error = match self.recovery.group() {
+            None => "LOADING this server has not read its group ID yet",
+            Some(group) if !group.admits(id) => {
+                "WRONGGROUP This server is in another Sentinel deployment"
+            }
+            Some(group) => {
+                // A replica that has not reached its primary yet gets the ID from there.
+                if group.id().is_none() && (!self.role.is_replica() || self.primary_link.is_up()) {
+                    self.set_group(Some(id), cx.out);
+                }
+                session.modes.expected_group = Some(id);
+                return true;
+            }
+        };
+        Reply::new(cx.buffer, session.protocol).error(error);
+        session.closing = true;
+        false
+    }
+
+    /// The CLIENT SETNAME with which a Sentinel states that ID.
+    #[cold]
+    pub(crate) fn answer_expectation(
+        &mut self,
+        id: &[u8],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        if self.verify_group(id, session, cx) {
+            Reply::new(cx.buffer, session.protocol).ok();
+        }
+    }
+
+    fn set_group(&mut self, id: Option<GroupId>, out: &mut Out) {
+        self.recovery.group_mut().set_id(id);
+        let group = self.recovery.group();
+        let is_foreign = |it: &&Session| {
+            it.modes.expected_group.zip(group).is_some_and(|(id, group)| !group.admits(id))
+        };
+        for conn in
+            self.sessions.iter().filter(is_foreign).map(|it| it.conn).collect::<Vec<ConnId>>()
+        {
+            self.sessions.disconnect(conn, out);
+        }
+    }
+
+    /// The argument of REPLCONF GROUP. Only an IP address that has worked before is suspect: a name
+    /// or a new address leads where the operator wants it to.
+    pub(crate) fn expected_group(&self) -> Option<String> {
+        let target = self
+            .primary_link
+            .target()
+            .filter(|_| self.clustering.is_none() && !self.is_member())?;
+        let is_suspect =
+            self.recovery.last_primary() == Some(target) && target.host.parse::<IpAddr>().is_ok();
+        Some(self.group_id().filter(|_| is_suspect).map_or("-".into(), |id| format!("{id:016x}")))
+    }
+
+    /// A replica takes its primary's ID, or loses its own if the primary has none.
+    pub(crate) fn adopt_group(&mut self, out: &mut Out) {
+        if let Some(reply) =
+            self.primary_link.link().and_then(Link::group).filter(|_| !self.role.is_copying())
+        {
+            self.set_group(reply.strip_prefix(b"+").and_then(parse_group_id), out);
+        }
+    }
+
+    /// Gives a new deployment its ID, and forgets Sentinels that have gone. Called from cron.
+    pub(crate) fn maintain_group(&mut self, now: Now, out: &mut Out) {
+        if self.recovery.is_undecided() || self.clustering.is_some() {
+            return;
+        } else if self.recovery.role_check().silence(now.mono, self.started) > FORGET_AFTER {
+            self.recovery.group_mut().forget_sentinels();
+        }
+        let is_established = self.role.is_primary()
+            && now.mono.since(self.started) > ID_WAIT
+            && self.replica_links.has_online_replica();
+        if self.group_id().is_none()
+            && is_established
+            && !self.is_member()
+            && self.sentinels().next().is_some()
+        {
+            let id = GroupId::new(self.random.number());
+            self.set_group(id, out);
+        }
+    }
+}
+
+/// The role after a restart.
+impl Node {
+    /// Remembers a Sentinel that has published a hello message on this server.
+    pub(crate) fn note_hello(&mut self, hello: &[u8], now: Now) {
+        if let Ok(hello) = str::from_utf8(hello)
+            && !self.recovery.is_loading()
+        {
+            self.recovery.role_check_mut().on_hello(now.mono);
+            self.recovery.group_mut().on_hello(hello, &self.run_id);
+        }
+    }
+
+    /// The data of a server that starts as a primary is loaded.
+    pub(super) fn begin_role_check(&mut self, now: Now, out: &mut Out) {
+        // A copy of the directory is meant to be a server of its own, and witnesses know better.
+        let is_exempt =
+            self.recovery.is_copied() || self.lossless.is_enrolled() || self.is_member();
+        if let Some(watch) = self.recovery.group_mut().watch().filter(|_| !is_exempt).cloned() {
+            let was_replica = self.recovery.last_primary().is_some();
+            self.recovery.role_check_mut().begin(
+                watch,
+                was_replica,
+                &self.config.witness_link_options(),
+                now.mono,
+                out,
+            );
+            self.pause.hold(hold::ROLE, true);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn advance_role_check(&mut self, now: Now, out: &mut Out) {
+        if !self.recovery.role_check().is_on() {
+            return;
+        }
+        let Some(successor) = self.recovery.role_check_mut().finish(now.mono, out) else { return };
+        self.pause.hold(hold::ROLE, false);
+        let is_primary = !self.role.is_replica() && self.lossless.tenure().is_none();
+        if let Some(primary) = successor.filter(|_| is_primary && !self.recovery.is_closing()) {
+            let text = format_args!(
+                "This server is configured as a primary, but its Sentinels have made {}:{} the \
+                 primary: replicating from it",
+                primary.host, primary.port
+            );
+            out.log(Level::Warning, text);
+            self.rescue.before_replicaof();
+            self.replicate_from(primary, now, out);
+            self.update_gates();
+        }
+    }
+}
