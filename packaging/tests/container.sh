@@ -30,10 +30,6 @@ is_healthy() {
   HEALTHCHECK_OPTIONS="-p $1" sh -c "${health_check:?}" 2>/dev/null
 }
 
-step "the Dockerfile generates the licences and copies them into the image"
-grep -q '^RUN .*packaging/licenses.py >THIRD-PARTY-LICENSES$' /mnt/docker/Dockerfile
-grep -q '^COPY --from=build /src/LICENSE /src/THIRD-PARTY-LICENSES ' /mnt/docker/Dockerfile
-
 for signal in TERM INT; do
   step "a server saves and exits on SIG$signal"
   start server

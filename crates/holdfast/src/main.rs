@@ -100,6 +100,8 @@ enum Tool {
     Doctor(ops::doctor::Options),
     /// Enable, disable, show or recover lossless mode, in which no acknowledged write is lost
     Lossless(ops::lossless::Options),
+    /// Change the number of shards or replicas of a deployment, and wait until its data has moved
+    Scale(ops::scale::Options),
     /// Report what would block a migration from a running Redis or Valkey server or cluster
     Preflight(preflight::Options),
     /// Install the binary, symlinks with Redis's and Valkey's names, and sample configuration files
@@ -170,6 +172,7 @@ fn run_tool(tool: Tool, args: &[String]) -> ExitCode {
         Tool::Dashboard(options) => ops::dashboard::run(&options).map(|()| true),
         Tool::Doctor(options) => ops::doctor::run(&options),
         Tool::Lossless(options) => ops::lossless::run(&options),
+        Tool::Scale(options) => ops::scale::run(&options).map(|()| true).map_err(Box::from),
         Tool::Preflight(options) => preflight::run(&options),
         Tool::Proxy(options) => proxy::run(&options).map_err(Box::from),
         Tool::Example(options) => example::run(&options).map(|()| true),

@@ -15,13 +15,18 @@ fn cache_dir() -> Result<PathBuf> {
 /// The server of a conda-forge package, such as `redis-server` 7.2. The package is installed in
 /// the user's cache on first use.
 pub fn conda_server(package: &str, version: &str) -> Result<PathBuf> {
+    conda_program(package, version, package)
+}
+
+/// The same for a program that is not named after its package.
+pub fn conda_program(package: &str, version: &str, program: &str) -> Result<PathBuf> {
     let cache = cache_dir()?;
     let prefix = cache.join(format!("{package}-{version}"));
     std::fs::create_dir_all(&cache)?;
     // Tests run in parallel, in several processes.
     let lock = File::create(cache.join("conda.lock"))?;
     lock.lock()?;
-    let path = prefix.join("bin").join(package);
+    let path = prefix.join("bin").join(program);
     if !path.exists() {
         let mut command = Command::new("micromamba");
         command.args(["create", "-y", "-q", "-c", "conda-forge", "-p"]).arg(&prefix);

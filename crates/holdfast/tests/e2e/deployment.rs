@@ -138,6 +138,7 @@ fn a_replica_set_forms_fails_over_and_takes_in_an_empty_server() {
     set.servers[old].process.kill();
     assert!(subscriber.replies(1)[0].contains(&format!("shop 127.0.0.1 {port} 127.0.0.1")));
     expect(set.proxy(old + 1), "GET a", "1");
+    expect(set.servers[set.primary()].port, "EVENTLOG GET", "cause crash");
     set.servers[old] = set.options(port, "").start();
     set.settle();
     expect(port, "INFO keyspace", "db3:keys=1");
@@ -190,6 +191,35 @@ fn after_all_servers_crash_only_auto_takeover_accepts_their_files() {
 }
 
 #[test]
+fn the_only_survivor_is_adopted_beside_empty_replacements() {
+    let mut set = Deployment::start(3, "");
+    expect(set.proxy(0), "SET a 1", "OK");
+    let others = [1, 2].map(|offset| (set.primary() + offset) % 3);
+    let seed = format!("127.0.0.1:{}", set.servers[set.primary()].port);
+    others.iter().for_each(|index| set.servers[*index].process.signal(Signal::STOP));
+    others.iter().for_each(|index| set.servers[*index].process.kill());
+    for index in others {
+        set.servers[index] = set.options(set.servers[index].port, "").start();
+    }
+    wait_until("they have joined", || set.with_role("spare").len() == 2);
+    let recover = ["lossless", "recover", "--witnesses-lost", "--yes", &seed];
+    Outcome::of(&mut tool(&recover)).assert_code(0);
+    set.settle();
+    set.servers.iter().for_each(|server| expect(server.port, "GET a", "1"));
+}
+
+#[test]
+fn the_rollback_closes_the_proxy_ports() {
+    let set = Deployment::start(3, "");
+    set.configure(&["deployment-paused", "yes"]);
+    set.servers.iter().for_each(|server| expect(server.port, "LOSSLESS FORGET", "OK"));
+    set.configure(&["deployment-name", "", "deployment-peers", "", "deployment-paused", "no"]);
+    (0..3).for_each(|index| {
+        wait_until("it is closed", || Connection::open(set.proxy(index)).is_err())
+    });
+}
+
+#[test]
 fn a_cluster_forms_and_scales_out_and_in() {
     let mut cluster =
         Deployment::start(4, "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1");
@@ -204,6 +234,21 @@ fn a_cluster_forms_and_scales_out_and_in() {
         cluster.settle();
         expect(cluster.proxy(5), &format!("EXISTS {}", keys.join(" ")), "500");
     }
+}
+
+#[test]
+fn scale_empties_the_last_servers_and_saves_the_numbers() {
+    let set = Deployment::start(4, "deployment-replicas 3");
+    let scale = |more: &[&str], code| {
+        let seed = format!("127.0.0.1:{}", set.first + 1);
+        Outcome::of(tool(&["scale", &seed, "--shards", "1"]).args(more)).assert_code(code).text()
+    };
+    assert!(scale(&["--replicas", "4"], 1).contains("needs 5 servers, and 4 answer"));
+    assert!(scale(&["--replicas", "4", "--only-in"], 0).contains("No server has to"));
+    let said = scale(&["--replicas", "2", "--only-in"], 0);
+    assert!(said.contains(&format!("without data: 127.0.0.1:{}.", set.first + 3)), "{said}");
+    let saved = std::fs::read_to_string(set.servers[0].config_file()).expect("a file");
+    assert!(saved.contains("deployment-replicas 2"), "{saved}");
 }
 
 #[test]
@@ -290,7 +335,9 @@ fn servers_with_different_data_keep_it() {
         set.servers.push(started.expect("it starts"));
     }
     set.add("");
-    set.expect_problem("have different data");
+    set.expect_problem("each have their own data");
+    (0..2).for_each(|index| expect(set.first + index, "INFO deployment", "deployment_ready:0"));
+    expect(set.first, "SENTINEL GET-MASTER-ADDR-BY-NAME shop", "(null)");
     (0..2).for_each(|index| expect(set.first + index, "GET a", &index.to_string()));
 }
 

@@ -29,6 +29,7 @@ mod errors_and_command_docs;
 mod failover;
 mod file_compatibility;
 mod full_sync;
+mod helm;
 mod introspection;
 mod lossless_tools;
 mod lua_programs;

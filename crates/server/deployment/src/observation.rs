@@ -78,11 +78,16 @@ impl<'o> Node<'o> {
     }
 
     pub(crate) fn host(&self) -> &'o str {
-        self.address().host()
+        if self.host.is_empty() { self.address().host() } else { &self.report.host }
     }
 
     pub(crate) fn is_member(&self) -> bool {
         self.deployment.is_some()
+    }
+
+    /// Whether this member shows that the deployment has been founded.
+    pub(crate) fn has_founded(&self) -> bool {
+        self.shard.is_some() || self.shape.is_cluster
     }
 
     /// Whether it has anything from before it was given the directives.
@@ -193,7 +198,11 @@ impl<'o> Observation<'o> {
         } else if !node.is_member() && !node.peers.iter().any(|it| self.own.peers.contains(it)) {
             // It may be a new server of another deployment, at an address from an old lookup.
             Some("has entirely different deployment-peers. Give all servers the same".into())
-        } else if node.is_member() || self.deployment.is_none() || !node.has_history() {
+        } else if node.is_member()
+            || !node.has_history()
+            || !all.iter().filter(is_ours).any(|it| it.has_founded())
+        {
+            // Beside members that have no shard, its data may be all that there is.
             None
         } else {
             let is_known = |id: &String| {
@@ -205,8 +214,8 @@ impl<'o> Observation<'o> {
                 true => node.neighbour.as_ref().is_some_and(is_known) && !has_stray_keys,
                 false => all.iter().filter(is_ours).any(|member| node.is_copy_of(member)),
             };
-            let why = "has data or cluster state that is not this deployment's. To let it join, \
-                       restart it in an empty directory";
+            let why = "has data or cluster state that is not this deployment's. If that is not \
+                       needed, restart it in an empty directory";
             (!is_related).then(|| why.into())
         }
     }

@@ -122,5 +122,5 @@ pub(crate) fn ready(seen: &Observation<'_>) -> Vec<String> {
         None => layout.is_whole && !(is_needed && layout.keeps(*node)),
     };
     let ready = seen.members().filter(|node| is_settled && !node.is_starting && has_place(node));
-    ready.map(|node| node.run.clone()).collect()
+    ready.filter(|node| !witnesses::may_need(seen, *node)).map(|node| node.run.clone()).collect()
 }

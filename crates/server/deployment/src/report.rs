@@ -136,6 +136,8 @@ report! {
     address: Option<Address>,
     /// The name of its host, which orders the addresses of one entry of `deployment-peers`.
     hostname: String,
+    /// `deployment-host`.
+    host: String,
     /// `availability-zone`.
     zone: String,
     /// The topology that it declares.

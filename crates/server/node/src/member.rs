@@ -140,6 +140,13 @@ impl Member {
         self.route.as_ref().is_some_and(|route| route.target.port != 0)
     }
 
+    /// Closes `proxy-port`.
+    pub(crate) fn close_route(&mut self, out: &mut Out) {
+        if let Some((forwarder, route)) = self.forwarder.zip(self.route.take()) {
+            out.send_message(forwarder, Box::new(Route { port: 0, ..route }));
+        }
+    }
+
     /// Has the proxy hold its requests until the primary has changed.
     pub(crate) fn hold_route(&self, out: &mut Out) {
         if let Some((forwarder, route)) = self.forwarder.zip(self.route.as_ref()) {

@@ -1,7 +1,7 @@
 //! The tools that operate whole deployments.
 //!
-//! Each module uses only those before it: [`doctor`] surveys a deployment, [`lossless`] and
-//! [`cluster`] change one, [`dashboard`] shows it, and [`launcher`] runs one.
+//! Each module uses only those before it: [`doctor`] surveys a deployment, [`lossless`],
+//! [`cluster`] and [`scale`] change one, [`dashboard`] shows it, and [`launcher`] runs one.
 #![forbid(unsafe_code)]
 
 pub mod cluster;
@@ -9,3 +9,4 @@ pub mod dashboard;
 pub mod doctor;
 pub mod launcher;
 pub mod lossless;
+pub mod scale;

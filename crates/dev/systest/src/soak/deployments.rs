@@ -62,7 +62,7 @@ fn run_topology(
     let mut hosts = Hosts::new(&lan, &options.ours, shapes[0])?;
     lan.inside(hosts::CLIENT, || {
         let keys = found(&mut hosts, name)?;
-        let check = hosts.start_check();
+        let check = hosts.start_check()?;
         for round in 1..=rounds {
             let event = match rng.below(8) {
                 0 | 1 => Event::ReplaceHost,

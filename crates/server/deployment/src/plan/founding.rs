@@ -17,7 +17,7 @@ pub(crate) fn candidate<'o>(seen: &Observation<'o>) -> Option<&'o str> {
 }
 
 fn is_founded(seen: &Observation<'_>) -> bool {
-    seen.members().any(|node| node.shard.is_some() || node.shape.is_cluster)
+    seen.members().any(|node| node.has_founded())
 }
 
 /// A sentence about too few servers.
@@ -44,7 +44,8 @@ pub(super) fn found(seen: &Observation<'_>) -> Planned {
     if let Some(node) = seen.nodes.iter().find(|node| node.is_starting) {
         return Err(Next::Wait(format!("Waiting for {node} to start")));
     }
-    if let Some(node) = seen.members().find(|node| node.has_records) {
+    let has_data = seen.declared().any(|node| node.has_data && !node.is_member());
+    if let Some(node) = seen.members().find(|node| node.has_records && !has_data) {
         return Err(Next::Problem(format!(
             "Every copy of this deployment's data is gone. Restore a server's directory. To start \
              with no data instead, send LOSSLESS FORGET to {node}"
@@ -94,7 +95,8 @@ fn founder<'o>(seen: &Observation<'o>) -> Planned<Node<'o>> {
              with holdfast cluster import"
         )),
         Some(node) => problem(format!(
-            "{founder} and {node} have different data. Restart one of them in an empty directory"
+            "{founder} and {node} each have their own data. Restart the one whose data is not \
+             needed in an empty directory"
         )),
         None if founder.shard.is_some() && !founder.is_serving => {
             problem(format!("The lossless shard of {founder} is not serving"))

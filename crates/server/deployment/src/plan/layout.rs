@@ -152,11 +152,11 @@ impl<'o> Layout<'o> {
     pub(super) fn outage(&self, seen: &Observation<'_>) -> Option<String> {
         let text = match seen.members().find(|node| node.is_lost) {
             Some(node) => format!(
-                "No in-sync copy of the shard of {node} is running. Start one, or run holdfast \
-                 lossless recover"
+                "No in-sync copy of the shard of {node} is left among the running servers. Start \
+                 any others, or run holdfast lossless recover"
             ),
             None if self.shape.is_cluster => "Some slots have no serving primary".into(),
-            None => "No primary is serving".into(),
+            None => "No primary is serving. If that lasts, see holdfast lossless status".into(),
         };
         (!self.is_whole).then_some(text)
     }

@@ -4,13 +4,13 @@ use super::{Planned, step};
 use crate::observation::{Node, Observation};
 use crate::order::Order;
 
-/// Once all of them are back with files of the shard, the one with the most data takes over.
+/// Once all of them are back with their directories, and so with their node IDs, the one with the
+/// most data takes over. Without persistence, that is an empty one.
 pub(super) fn take_over<'o>(seen: &Observation<'o>) -> Planned {
     for lost in seen.members().filter(|node| node.is_lost) {
         let shard = seen.members().filter(|node| node.shard == lost.shard);
-        let is_back = |node: &Node<'o>| {
-            node.is_lost && node.may_take_over && node.data_term > 0 && node.term == lost.term
-        };
+        let is_back =
+            |node: &Node<'o>| node.is_lost && node.may_take_over && node.term == lost.term;
         let copies =
             lost.copies.iter().map(|id| shard.clone().find(|it| it.node == *id).filter(is_back));
         if copies.collect::<Option<Vec<_>>>().is_none() || shard.clone().any(|it| !it.is_lost) {

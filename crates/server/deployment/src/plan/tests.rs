@@ -130,7 +130,7 @@ fn founding_needs_every_peer_and_one_declaration() {
 fn founding_never_replaces_data() {
     let one = World::new(3, 1, 2).with(2, |it| it.has_data = true);
     one.expect("step: Adopting the data of h2:1");
-    one.with(1, |it| it.has_data = true).expect("problem: h1:1 and h2:1 have different data");
+    one.with(1, |it| it.has_data = true).expect("problem: h1:1 and h2:1 each have their own data");
     let witness = |it: &mut Report| (it.deployment, it.has_records) = (Some(DeploymentId(1)), true);
     World::new(3, 1, 2).with(0, witness).expect("problem: Every copy of this deployment's data");
 }
@@ -193,7 +193,7 @@ fn auto_takeover_needs_the_whole_in_sync_set_and_chooses_the_highest_offset() {
         (it.is_lost, it.may_take_over, it.data_term) = (true, true, 1);
     });
     crashed.expect("step: Making h1:1 the only copy");
-    crashed.clone().with(2, |it| it.data_term = 0).expect("problem: No in-sync copy");
+    crashed.clone().with(2, |it| it.node = "new".into()).expect("problem: No in-sync copy");
     crashed.clone().with(2, |it| it.may_take_over = false).expect("problem: No in-sync copy");
     crashed.silent(2, 3600).expect("problem: h2 is silent");
 }
@@ -202,4 +202,11 @@ fn auto_takeover_needs_the_whole_in_sync_set_and_chooses_the_highest_offset() {
 fn a_copied_directory_stops_the_manager() {
     let copied = World::formed(4, 1, 2).with(3, |it| it.node = "1".into());
     copied.expect("problem: h1:1 and h3:1 have the same node ID");
+}
+
+#[test]
+fn servers_on_one_machine_share_a_host_whatever_their_addresses() {
+    let machine = |it: &mut Report| it.host = if *it.node < *"2" { "a" } else { &it.node }.into();
+    let set = World::formed(4, 1, 3).with_all(machine);
+    set.expect("step: Making h0:1, h2:1, h3:1 the witnesses");
 }

@@ -27,6 +27,12 @@ fn is_witness(node: Node<'_>, witness: &WitnessRef) -> bool {
     }
 }
 
+/// Whether a witness is gone, and `node` is not one itself, so that it may have to replace that.
+pub(super) fn may_need(seen: &Observation<'_>, node: Node<'_>) -> bool {
+    let is_gone = |witness| !seen.members().any(|it| is_witness(it, witness));
+    current(seen).iter().any(is_gone) && !current(seen).iter().any(|it| is_witness(node, it))
+}
+
 /// The best witnesses among `nodes`, with as few changes to `current` as that allows.
 pub(super) fn choose<'o>(
     nodes: impl Iterator<Item = Node<'o>>,

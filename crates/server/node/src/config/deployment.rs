@@ -12,6 +12,8 @@ pub struct Deployment {
     pub name: String,
     /// `deployment-peers`, separated by spaces.
     pub peers: String,
+    /// `deployment-host`.
+    pub host: String,
     /// `deployment-shards`.
     pub shards: u64,
     /// `deployment-replicas`.
@@ -29,6 +31,7 @@ impl Default for Deployment {
         Deployment {
             name: String::new(),
             peers: String::new(),
+            host: String::new(),
             shards: 1,
             replicas: 2,
             replace_after: 60,
@@ -92,6 +95,15 @@ pub(super) fn name(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     let name = one(words)?;
     check_name(name)?;
     Ok(name.into())
+}
+
+/// Validates `deployment-host`.
+pub(super) fn host(_: &str, words: &[&str]) -> Result<String, ConfigError> {
+    let host = one(words)?;
+    match host.len() < 256 && host.bytes().all(|byte| byte.is_ascii_graphic()) {
+        true => Ok(host.into()),
+        false => Err("the host must be at most 255 ASCII characters, without spaces".into()),
+    }
 }
 
 /// Validates `deployment-peers`.

@@ -34,8 +34,18 @@ impl Node {
 
     /// Whether a rolling update has to wait for this server.
     pub(crate) fn awaits_place(&self) -> bool {
-        let is_in_use = self.member.standing() == Standing::InUse;
-        self.member.is_active() && !is_in_use && !self.manager.is_confirmed()
+        self.member.is_active() && !self.serves_until_adopted() && !self.manager.is_confirmed()
+    }
+
+    /// Whether clients may be led to this server's data before it has joined. Of several primaries
+    /// with data, all but one will be emptied.
+    fn serves_until_adopted(&self) -> bool {
+        let is_primary = |it: &&Report| it.has_data && !it.is_replica && it.slots.is_empty();
+        let reports = self.manager.reports().map(|(_, report)| report);
+        let mut primaries =
+            reports.filter(|it| it.name == self.config.deployment.name).filter(is_primary);
+        self.member.standing() == Standing::InUse
+            && primaries.next().is_none_or(|first| primaries.all(|it| it.run == first.run))
     }
 
     /// The error for a data command on a server that [withholds data](Node::withholds_data).
@@ -83,6 +93,7 @@ impl Node {
             self.lossless.wake();
         } else {
             self.manager.stop(out);
+            self.member.close_route(out);
         }
     }
 

@@ -128,7 +128,9 @@ fn node_table(deployment: &Deployment) -> Vec<String> {
             state + &chained.map(|it| format!(", through {}", it.name())).unwrap_or_default();
         let shard = deployment.shard_of(index).map_or("-", |shard| &shard.name);
         let product = product(node).unwrap_or_else(|| "-".into());
-        [node.name(), node.role.name().into(), shard.into(), product, state]
+        let is_spare = node.reading().is_some_and(|reading| reading.is_spare());
+        let (role, shard) = if is_spare { ("spare", "-") } else { (node.role.name(), shard) };
+        [node.name(), role.into(), shard.into(), product, state]
     };
     let header = ["address", "role", "shard", "server", "state"].map(String::from);
     align(&std::iter::once(header).chain(order.into_iter().map(row)).collect::<Vec<_>>())

@@ -3,7 +3,7 @@
 use crate::doctor::reading::{CLIENT_NAME, Reading};
 use client::{Address, Connection, Connector, Credentials, Error, Result, reason};
 use std::io;
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::{IpAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Sender};
 use std::time::Instant;
@@ -101,6 +101,10 @@ impl Probe {
             None => {
                 self.ip = resolve(&self.address);
                 let mut connection = self.access.connect(&self.address)?;
+                // A name with several addresses may have led to another.
+                let peer = connection.socket().and_then(|it| TcpStream::from(it).peer_addr());
+                let is_alike = |it: &IpAddr| self.ip.is_some_and(|ip| ip.is_ipv4() == it.is_ipv4());
+                self.ip = peer.map(|it| it.ip()).ok().filter(is_alike).or(self.ip);
                 // The name is optional, so an error reply is ignored.
                 connection.request(&["CLIENT", "SETNAME", CLIENT_NAME])?;
                 let reading = Reading::take(&mut connection, None)?;

@@ -41,10 +41,17 @@ pub(crate) fn named(seed: &Address, samples: &Samples) -> Vec<Address> {
 }
 
 pub(crate) fn assemble(seed: &Address, samples: &Samples) -> Deployment {
-    match kind(seed, samples) {
+    let mut deployment = match kind(seed, samples) {
         Kind::Cluster => cluster::assemble(seed, samples),
         kind => replication::assemble(kind, seed, samples),
+    };
+    // Containers on one machine have different addresses.
+    for node in &mut deployment.nodes {
+        if let Some(host) = node.latest.as_deref().and_then(|it| it.info.field("deployment_host")) {
+            node.aliases.push((std::mem::replace(&mut node.host, host.into()), node.address.1));
+        }
     }
+    deployment
 }
 
 fn kind(seed: &Address, samples: &Samples) -> Kind {

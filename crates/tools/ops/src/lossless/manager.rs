@@ -51,6 +51,7 @@ impl<'r> Manager<'r> {
     /// A server could void the guarantee, there are too few witnesses, or a step failed.
     pub fn enable(&self, settings: &Settings) -> Result<()> {
         let deployment = &self.deployment;
+        self.check_undeclared()?;
         self.check_readable(|shard| deployment.lossless(shard).is_none())?;
         self.check_supported()?;
         self.check_complete()?;
@@ -69,6 +70,12 @@ impl<'r> Manager<'r> {
         };
         self.apply(&deployment.shards.iter().map(change).collect::<Vec<_>>(), true)?;
         self.check_saved(&common)
+    }
+
+    fn check_undeclared(&self) -> Result<()> {
+        let why = "Servers with the deployment-* directives are always lossless, and choose their \
+                   witnesses. holdfast doctor shows what they are waiting for.";
+        if self.deployment.is_declared() { Err(Error::Refused(why.into())) } else { Ok(()) }
     }
 
     /// Fails if a server could restart as an empty primary that knows nothing of its shard.
@@ -95,6 +102,7 @@ impl<'r> Manager<'r> {
     /// # Errors
     /// A primary or a majority of its witnesses cannot be reached.
     pub fn disable(&self) -> Result<()> {
+        self.check_undeclared()?;
         self.check_readable(|_| false)?;
         let change = |shard| Change { shard, witnesses: None };
         self.apply(&self.deployment.shards.iter().map(change).collect::<Vec<_>>(), false)

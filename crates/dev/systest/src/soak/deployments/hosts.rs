@@ -228,13 +228,23 @@ impl Hosts<'_> {
         self.connect(1, PROXY_PORT)
     }
 
-    pub(super) fn start_check(&self) -> Process {
+    /// Returns once it writes.
+    pub(super) fn start_check(&self) -> Result<Process> {
         let seeds: Vec<String> = (0..COUNT).map(name).collect();
         let seeds = match self.shape.shards {
             1 => format!("--sentinel {}", seeds.join(",")),
             _ => seeds.join(" "),
         };
         let arguments = format!("check --json --clients 1 --pass {PASSWORD} {seeds}");
-        Process::capture(&mut self.command(CLIENT, &arguments))
+        let check = Process::capture(&mut self.command(CLIENT, &arguments));
+        self.wait_for_increments().map(|()| check)
+    }
+
+    fn wait_for_increments(&self) -> Result<()> {
+        eventually("holdfast check writes", || {
+            let statistics = self.connect(0, PORT)?.query("INFO commandstats")?;
+            ensure!(statistics.contains("cmdstat_incr"), "no INCR");
+            Ok(())
+        })
     }
 }

@@ -1,11 +1,12 @@
 //! Deployments that form and repair themselves.
 
-use super::super::deployment::{name, peers};
+use super::super::deployment::{host, name, peers};
 use super::super::directive::{Directive, INT, supported};
 use super::super::kind::Kind;
 
 /// Deployments.
 pub(super) const ROWS: &[Directive] = &[
+    supported("deployment-host", Kind::Special(host), "", slot!(deployment.host)),
     supported("deployment-name", Kind::Special(name), "", slot!(deployment.name)),
     supported("deployment-paused", Kind::Bool, "no", slot!(deployment.is_paused)),
     supported("deployment-peers", Kind::Special(peers), "", slot!(deployment.peers)),

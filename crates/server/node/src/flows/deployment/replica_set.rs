@@ -1,6 +1,5 @@
 //! A replica set: its members follow the elected primary, and lead their clients to it.
 
-use crate::member::Standing;
 use crate::node::Node;
 use cluster::NodeId;
 use lossless::Address;
@@ -104,7 +103,7 @@ impl Node {
     fn route_clients(&mut self, now: Now, out: &mut Out) {
         let primary = match self.primary_link.target() {
             _ if self.is_member() => self.verified_primary(now.mono),
-            _ if self.member.standing() != Standing::InUse => None,
+            _ if !self.serves_until_adopted() => None,
             Some(target) => Address::new(&target.host, target.port),
             None => self.identity().map(|identity| identity.address),
         };

@@ -22,6 +22,7 @@ impl Node {
             clock: now.mono.since(self.started).as_millis(),
             address: self.identity().map(|identity| identity.address),
             hostname: self.member.hostname().into(),
+            host: config.deployment.host.clone(),
             zone: config.cluster.announce.zone.clone(),
             shape: config.shape(),
             peers: config
@@ -114,6 +115,10 @@ impl Node {
         field("deployment_name", &own.name);
         own.deployment.iter().for_each(|id| field("deployment_id", id));
         field("deployment_node", &own.node);
+        Some(&own.host)
+            .filter(|it| !it.is_empty())
+            .iter()
+            .for_each(|it| field("deployment_host", it));
         let role = match own.deployment {
             None => "none",
             _ if own.is_replica => "replica",

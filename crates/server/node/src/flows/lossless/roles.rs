@@ -64,8 +64,12 @@ impl Node {
             let is_invited = link.shard().is_copy_lost && motive == Motive::Vacancy;
             let inviters = self.lossless.upstream().inviters().clone();
             self.cancel_failover("this node was elected again", out);
-            let has_lapsed = motive == Motive::Lapse;
-            let usual = if has_lapsed { FailoverCause::Timeout } else { FailoverCause::Replicaof };
+            let usual = match motive {
+                // Only a host that is running closes the link.
+                Motive::Lapse if !self.primary_link.is_up() => FailoverCause::Crash,
+                Motive::Lapse => FailoverCause::Timeout,
+                _ => FailoverCause::Replicaof,
+            };
             self.record_requested_promotion(cause.unwrap_or(usual), now);
             self.promote("elected by the witnesses", now, out);
             if requested.is_none() {

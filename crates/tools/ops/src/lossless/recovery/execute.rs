@@ -58,9 +58,13 @@ impl Recovery<'_> {
         }
         self.save(plan);
         let name = chosen.node.name();
+        let next = match is_member(chosen) {
+            true => "the deployment then forms again",
+            false => "run holdfast lossless enable --witnesses",
+        };
         (self.report)(&format!(
             "Shard {} is served by {name}, with asynchronous replication. Replace the lost \
-             servers, and run holdfast lossless enable --witnesses.",
+             servers, and {next}.",
             plan.name
         ));
         if plan.kind == Kind::Sentinel && !chosen.is_primary {

@@ -1,0 +1,34 @@
+{{- define "holdfast.config" -}}
+deployment-name {{ include "holdfast.name" . }}
+deployment-peers {{ include "holdfast.peers" . }}
+deployment-shards {{ .Values.shards }}
+deployment-replicas {{ .Values.replicas }}
+cluster-enabled {{ gt (int .Values.shards) 1 | ternary "yes" "no" }}
+masteruser holdfast-peer
+proxy-port 6380
+metrics-port 9121
+maxmemory {{ include "holdfast.maxmemory" . }}
+dir /data
+save ""
+{{- with .Values.persistence }}
+{{- if .enabled }}
+appendonly yes
+appendfsync {{ .appendfsync }}
+{{- end }}
+{{- if not (and .enabled (eq .appendfsync "always")) }}
+lossless-auto-takeover yes
+{{- end }}
+{{- end }}
+{{- if .Values.tls.secret }}
+port 0
+tls-port 6379
+tls-replication yes
+tls-cluster yes
+tls-cert-file /tls/tls.crt
+tls-key-file /tls/tls.key
+tls-ca-cert-file /tls/ca.crt
+tls-auth-clients {{ .Values.tls.requireClientCertificates | ternary "yes" "no" }}
+tls-auto-reload-interval 10
+{{- end }}
+{{ .Values.config }}
+{{- end }}

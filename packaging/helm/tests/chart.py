@@ -1,0 +1,162 @@
+"""chart.py IMAGE [TEST ...]: the chart's tests. `run` starts this next to a Kubernetes node."""
+
+import collections
+import math
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import events
+from release import Release, run, wait
+from writer import Writers
+
+# The longest time without an acknowledged write, in seconds. It includes reconnecting.
+PLANNED, FAILURE, ANY = 0.3, 2.0, math.inf
+too_slow: list[str] = []
+Step = tuple[str, float, Callable[[Release], None]]
+
+UPDATES: list[Step] = [("helm upgrade", PLANNED, events.upgrade), ("rollout restart", PLANNED, events.restart)]
+FAILURES: list[Step] = [
+    ("primary killed and force-deleted", FAILURE, events.force_delete_primary),
+    ("primary force-deleted", FAILURE, events.force_delete_running_primary),
+    ("primary's network cut", FAILURE, events.cut_primary),
+]
+VOLUMES: list[Step] = [
+    ("all pods deleted", ANY, events.delete_all_pods),
+    ("one volume deleted", PLANNED, events.delete_volume),
+]
+
+
+def report(release: Release, name: str, seconds: float, limit: float, more: str = "") -> None:
+    print(f"{release.name:<14} {name:<34} {seconds:6.2f} s  {'TOO SLOW' if seconds > limit else 'ok':<8}  {more}")
+    too_slow.extend([f"{release.name}: {name}"] * (seconds > limit))
+
+
+@contextmanager
+def installed(release: Release) -> Iterator[Release]:
+    began = time.monotonic()
+    release.apply()
+    try:
+        wait("the first write", lambda: release.connect().set("first", 1))
+        report(release, "install", time.monotonic() - began, 30)
+        release.settle()
+        yield release
+    except Exception:
+        print(release.logs())
+        raise
+    finally:
+        release.remove()
+
+
+def go_through(release: Release, steps: list[Step]) -> None:
+    writers = Writers(release)
+    for name, limit, event in steps:
+        began = time.monotonic()
+        event(release)
+        release.settle()
+        gap, errors = writers.verify()
+        counts = dict(collections.Counter(errors)) or "no errors"
+        report(release, name, gap, limit, f"settled after {time.monotonic() - began:.0f} s, {counts}")
+    writers.is_running = False
+    run("helm", "test", release.name)
+
+
+def scale(shards: int, replicas: int) -> Step:
+    return f"shards {shards}, replicas {replicas}", ANY, lambda it: events.scale(it, shards, replicas)
+
+
+def replica_set() -> None:
+    with installed(Release("set", "dashboard.enabled=true,auth.users.app=~app:* +@read")) as release:
+        go_through(release, UPDATES + FAILURES + VOLUMES + [scale(1, 3), scale(1, 2)])
+        assert "http://127.0.0.1:8379/" in run("kubectl", "logs", f"deployment/{release.full_name}-dashboard")
+        assert release.connect().acl_getuser("app")["keys"] == ["~app:*"]
+
+
+def cluster() -> None:
+    with installed(Release("cluster", "shards=3,replicas=1")) as release:
+        go_through(release, UPDATES + FAILURES + VOLUMES + [scale(4, 1), scale(3, 1), scale(3, 2)])
+
+
+def without_volumes() -> None:
+    """Two releases, of which one is restarted while the other is watched."""
+    values = "persistence.enabled=false,auth.password=same"
+    releases = [Release("bare-set", values), Release("bare-cluster", f"{values},shards=3,replicas=1")]
+    for release in releases:
+        release.options["password"] = "same"
+    with installed(releases[0]) as first, installed(releases[1]) as second:
+        for release, other in (first, second), (second, first):
+            other.connect().set(f"only-{other.name}", 1)
+            go_through(release, UPDATES + FAILURES[:1])
+            assert other.connect().exists(f"only-{other.name}") and not release.connect().exists(f"only-{other.name}")
+        for release in first, second:
+            events.delete_all_pods(release)
+        for release in first, second:
+            release.settle()
+            assert release.connect().set("again", 1)
+        assert len({state["deployment_id"] for it in releases for state in it.states().values()}) == 2
+
+
+def rotation() -> None:
+    for name, values in ("tls-set", "shards=1"), ("tls-cluster", "shards=2,replicas=1"):
+        with tempfile.TemporaryDirectory() as authority:
+            run(*f"openssl req -x509 -nodes -subj /CN=CA -keyout {authority}/ca.key -out {authority}/ca.crt".split())
+            release = Release(name, f"{values},tls.secret={name}-tls")
+            release.options |= {"ssl": True, "ssl_ca_certs": f"{authority}/ca.crt"}
+            release.tls = ["--tls", "--cacert", "/tls/ca.crt"]
+            events.issue_certificate(release, authority, 1)
+            with installed(release):
+                certificate = ("new certificate", PLANNED, lambda it, at=authority: events.rotate_certificate(it, at))
+                go_through(release, [certificate, ("new password", PLANNED, events.rotate_password)])
+
+
+def job_queues() -> None:
+    here = Path(__file__).parent
+    programs = [
+        ("BullMQ", f"node {here}/jobs.js"),
+        ("Celery", f"{sys.executable} {here}/jobs.py"),
+        ("Celery", f"{sys.executable} -m celery --app jobs --quiet worker --concurrency 2"),
+    ]
+    with installed(Release("jobs", "shards=1")) as release, tempfile.TemporaryDirectory() as directory:
+        host = f"{release.full_name}.default.svc.cluster.local"
+        environment = os.environ | {"HOST": host, "REDISCLI_AUTH": release.options["password"]}
+        processes = []
+        for name, command in programs:
+            with open(Path(directory, name), "a", encoding="utf-8") as log:
+                processes.append(subprocess.Popen(command.split(), stdin=subprocess.PIPE, stdout=log, stderr=log, env=environment))
+
+        def jobs(name: str, state: str) -> set[str]:
+            return set(re.findall(rf"{state} (\d+)\n", Path(directory, name).read_text(encoding="utf-8")))
+
+        for event in None, events.upgrade, events.force_delete_primary:
+            event and event(release)
+            release.settle()
+            for name in "BullMQ", "Celery":
+                count = len(jobs(name, "done"))
+                wait(f"{name} works", lambda it=name, count=count: len(jobs(it, "done")) > count + 20)
+        for process in processes:
+            process.stdin.close()
+        for name in "BullMQ", "Celery":
+            wait(f"every {name} job is done", lambda it=name: jobs(it, "queued") <= jobs(it, "done"))
+            print(f"{release.name:<14} {name}: all {len(jobs(name, 'queued'))} jobs are done")
+        for process in processes:
+            process.terminate()
+
+
+def main() -> None:
+    tests = {it.__name__: it for it in (replica_set, cluster, without_volumes, rotation, job_queues)}
+    if unknown := set(sys.argv[2:]) - set(tests):
+        sys.exit(f"there is no test {unknown.pop()}; choose from {', '.join(tests)}")
+    run("ctr", "-n", "k8s.io", "images", "import", sys.argv[1])
+    for name in sys.argv[2:] or tests:
+        tests[name]()
+    sys.exit(f"too slow: {'; '.join(too_slow)}" if too_slow else 0)
+
+
+if __name__ == "__main__":
+    main()
