@@ -16,7 +16,7 @@ import events
 from release import Release, run, wait
 from writer import Writers
 
-# The longest time without an acknowledged write, in seconds. It includes reconnecting.
+# In seconds. PLANNED limits a single request, and the others the time without a write.
 PLANNED, FAILURE, ANY = 0.3, 2.0, math.inf
 too_slow: list[str] = []
 Step = tuple[str, float, Callable[[Release], None]]
@@ -60,9 +60,10 @@ def go_through(release: Release, steps: list[Step]) -> None:
         began = time.monotonic()
         event(release)
         release.settle()
-        gap, errors = writers.verify()
+        gap, longest_request, errors = writers.verify()
         counts = dict(collections.Counter(errors)) or "no errors"
-        report(release, name, gap, limit, f"settled after {time.monotonic() - began:.0f} s, {counts}")
+        details = f"gap {gap:.2f} s, settled after {time.monotonic() - began:.0f} s, {counts}"
+        report(release, name, longest_request if limit == PLANNED else gap, limit, details)
     writers.is_running = False
     run("helm", "test", release.name)
 

@@ -39,7 +39,13 @@ def cut_primary(release: Release) -> None:
 
 
 def delete_all_pods(release: Release) -> None:
-    run("kubectl", "delete", "pods", "-l", release.selector)
+    def pod_ids() -> set[str]:
+        return set(run("kubectl", "get", "pods", "-l", release.selector, "-o", "jsonpath={..metadata.uid}").split())
+
+    # kubectl can wait forever for a pod that has been recreated.
+    old = pod_ids()
+    run("kubectl", "delete", "pods", "-l", release.selector, "--wait=false")
+    wait("the pods are gone", lambda: not old & pod_ids())
 
 
 def delete_volume(release: Release) -> None:

@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import subprocess
 import tempfile
 import time
@@ -68,9 +67,7 @@ class Release:
 
     def remove(self) -> None:
         run("helm", "uninstall", self.name)
-        run("kubectl", "delete", "pods", "--grace-period=1", "-l", f"app.kubernetes.io/instance={self.name}")
-        for path in self.volumes:
-            shutil.rmtree(path, ignore_errors=True)
+        run("kubectl", "delete", "pods", "--grace-period=1", "--wait=false", "-l", f"app.kubernetes.io/instance={self.name}")
 
     def pods(self) -> dict[str, str]:
         """The address of each server's pod."""
@@ -80,7 +77,8 @@ class Release:
     def connect(self, host: str = "", timeout: float = 10) -> redis.Redis:
         """To a pod's address, or else to the Service."""
         host = host or f"{self.full_name}.default.svc.cluster.local"
-        return redis.Redis(host, socket_timeout=timeout, socket_connect_timeout=0.2, **self.options)
+        timeouts = {"socket_timeout": timeout, "socket_connect_timeout": 0.2}
+        return redis.Redis(host, single_connection_client=True, **timeouts, **self.options)
 
     def states(self) -> dict[str, dict[str, Any]]:
         return {pod: self.connect(host).info("deployment") for pod, host in self.pods().items()}

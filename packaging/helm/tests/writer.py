@@ -21,7 +21,8 @@ class Writers:
         release.connect().mset(dict.fromkeys(POPULATION, "value"))
         self.acknowledged: dict[str, list[int]] = {key: [] for key in KEYS}
         self.last_success = dict.fromkeys(KEYS, time.monotonic())
-        self.longest_gap = 0.0
+        # The longest time between two acknowledged writes, and the longest request.
+        self.gap = self.wait = 0.0
         self.errors: list[str] = []
         for key in KEYS:
             threading.Thread(target=self.write, args=[key], daemon=True).start()
@@ -32,21 +33,23 @@ class Writers:
             try:
                 if not client or client.get_connection_kwargs()["password"] != self.release.options["password"]:
                     client = self.release.connect(timeout=TIMEOUT)
+                began = time.monotonic()
                 client.rpush(key, number)
                 now = time.monotonic()
                 self.acknowledged[key].append(number)
-                self.longest_gap = max(self.longest_gap, now - self.last_success[key])
+                self.gap, self.wait = max(self.gap, now - self.last_success[key]), max(self.wait, now - began)
                 self.last_success[key] = now
             except redis.RedisError as error:
                 self.errors.append(str(error) if isinstance(error, redis.ResponseError) else type(error).__name__)
                 client = None
             time.sleep(0.03)
 
-    def verify(self) -> tuple[float, list[str]]:
-        """Checks that nothing is lost. Returns the longest gap and the errors since the last call."""
+    def verify(self) -> tuple[float, float, list[str]]:
+        """Checks that nothing is lost. Returns the gap, the wait and the errors since the last call."""
         now = time.monotonic()
         wait("all keys are written", lambda: min(self.last_success.values()) > now)
-        result, self.longest_gap, self.errors = (self.longest_gap, self.errors), 0.0, []
+        result = self.gap, self.wait, self.errors
+        self.gap, self.wait, self.errors = 0.0, 0.0, []
         client = self.release.connect()
         assert client.exists(*POPULATION) == len(POPULATION), "keys are missing"
         for key, numbers in self.acknowledged.items():

@@ -29,6 +29,8 @@ pub(crate) struct Cluster {
     pub(crate) shards: Vec<u16>,
     /// Incremented whenever a slot changes owner.
     pub(crate) version: u32,
+    /// That version, and when the timeout check first saw it.
+    noticed: (u32, Instant),
     pub(crate) refresh: SlotRefresh,
     /// The slot map of the node that embeds this proxy. If set, no other node is queried.
     pub(crate) own_map: Option<Vec<u8>>,
@@ -68,10 +70,19 @@ impl Cluster {
             servers: Vec::new(),
             shards: Vec::new(),
             version: 0,
+            noticed: (0, Instant(0)),
             refresh: question,
             own_map: None,
             probes: Probes::default(),
         }
+    }
+
+    /// For how long, at least, no slot has changed its owner.
+    pub(crate) fn map_age(&mut self, now: Instant) -> Span {
+        if self.noticed.0 != self.version {
+            self.noticed = (self.version, now);
+        }
+        now.since(self.noticed.1)
     }
 
     pub(crate) fn deadline(&self) -> Instant {

@@ -12,8 +12,10 @@ const CHECK_INTERVAL: Span = Span::millis(100);
 const STALLED_AFTER: Span = Span::millis(100);
 /// After this long, the checks that wait for it are sent to another node.
 const REPEAT_AFTER: Span = Span::millis(500);
-/// How long a node that no longer owns slots has to answer with a redirect.
+/// How long a node that no longer owns slots has to answer with a redirect: from the request, and
+/// from the change of the slot map.
 const GRACE: Span = Span::secs(1);
+const GRACE_AFTER_CHANGE: Span = Span::millis(250);
 
 /// The result of checking a connection's oldest request.
 enum Verdict {
@@ -31,7 +33,7 @@ impl Relay {
         self.last_timeout_check = now.mono;
         let oldest: Vec<_> = self.links.oldest().collect();
         for (id, server, (blocks, since)) in oldest {
-            match self.judge(server, blocks, now.mono.since(since)) {
+            match self.judge(server, blocks, since, now.mono) {
                 Verdict::Fine => {}
                 Verdict::Doubtful => {
                     let front = self.servers[server as usize].1;
@@ -49,11 +51,16 @@ impl Relay {
         }
     }
 
-    fn judge(&self, server: u32, blocks: bool, silent: Span) -> Verdict {
-        match &self.backends[usize::from(self.servers[server as usize].1)] {
-            Backend::Cluster(cluster) if silent > GRACE && !cluster.servers.contains(&server) => {
-                Verdict::Over
-            }
+    fn judge(&mut self, server: u32, blocks: bool, since: Instant, now: Instant) -> Verdict {
+        let (backend, silent) =
+            (&mut self.backends[usize::from(self.servers[server as usize].1)], now.since(since));
+        if let Backend::Cluster(cluster) = backend
+            && !cluster.servers.contains(&server)
+            && (silent > GRACE || silent.min(cluster.map_age(now)) > GRACE_AFTER_CHANGE)
+        {
+            return Verdict::Over;
+        }
+        match backend {
             _ if blocks => Verdict::Fine,
             Backend::Pool(members) if members.pool.timeout.is_some_and(|most| silent > most) => {
                 Verdict::Over

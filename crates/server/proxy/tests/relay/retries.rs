@@ -117,6 +117,17 @@ fn a_write_is_held_while_its_node_is_silent_and_goes_to_the_successor() {
 }
 
 #[test]
+fn a_request_to_a_node_that_is_then_replaced_does_not_wait_for_a_second() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "SET a", "");
+    assert_eq!(rig.ask(&client, "SET a 1"), "");
+    rig.owner(2);
+    assert_eq!(rig.after(200, &client), "");
+    assert!(rig.after(400, &client).contains("may have been executed"));
+}
+
+#[test]
 fn a_held_write_is_sent_when_its_node_answers_again() {
     let (mut rig, [first, second]) = with_silent_node();
     rig.answers_late(1, "+OK");
