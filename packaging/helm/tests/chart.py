@@ -69,7 +69,7 @@ def go_through(release: Release, steps: list[Step]) -> None:
 
 
 def scale(shards: int, replicas: int) -> Step:
-    return f"shards {shards}, replicas {replicas}", ANY, lambda it: events.scale(it, shards, replicas)
+    return f"shards {shards}, replicas {replicas}", FAILURE, lambda it: events.scale(it, shards, replicas)
 
 
 def replica_set() -> None:

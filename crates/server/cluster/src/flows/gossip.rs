@@ -151,7 +151,12 @@ impl Cluster {
         out.log(Level::Warning, format_args!("Address updated for node {id}, now {ip}:{port}"));
         member.set_address(address);
         member.set(flag::NO_ADDRESS, false);
-        if !has_same_bus && member.link != LinkState::None {
+        if !has_same_bus {
+            // An attempt to reach the old address may take seconds to fail.
+            if let LinkState::Connecting(_) = member.link {
+                member.link = LinkState::None;
+                self.links.abandon_attempts(Some((key, crate::bus::Probe::Bus)));
+            }
             self.unlink(key, out);
         }
         self.view.dirty = true;
