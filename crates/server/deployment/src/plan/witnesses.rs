@@ -41,7 +41,7 @@ pub(super) fn choose<'o>(
 ) -> Vec<Node<'o>> {
     let mut rest: Vec<Node<'o>> = nodes.filter(|node| node.witness.is_some()).collect();
     let hosts = rest.iter().map(Node::host).collect::<BTreeSet<_>>().len();
-    // A spare may be about to be removed by scaling in.
+    // A spare may be about to be removed by scaling in, which begins with the last.
     let is_spare = |node: Node<'o>| !layout.keeps(node) && !node.is_witness_only;
     let staying = rest.iter().filter(|node| !is_spare(**node)).count();
     let mut chosen = Vec::new();
@@ -49,7 +49,7 @@ pub(super) fn choose<'o>(
         let best = rest.iter().copied().enumerate().min_by_key(|(_, node)| {
             let (in_zone, on_host) = crowding(*node, chosen.iter().copied());
             let is_new = !current.iter().any(|witness| is_witness(*node, witness));
-            (in_zone, on_host, is_spare(*node), is_new)
+            (in_zone, on_host, is_spare(*node).then(|| node.rank()), is_new)
         });
         let Some((index, _)) = best else { break };
         chosen.push(rest.remove(index));
