@@ -15,7 +15,7 @@ pub(crate) use settings::read_text;
 
 use crate::metrics_port;
 use crate::process::{self, PidFile, path_of};
-use crate::proxy::embedded;
+use crate::proxy::{embedded, forwarding};
 use data_files::DataFiles;
 use driver::affinity::{self, Group};
 use driver::{Driver, LogSink, LogStyle, Mailboxes, Options, RedisLog, SPARE_FILES};
@@ -265,10 +265,13 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     };
     let mut driver = Driver::new(node, options)?;
     if let Some(setup) = control {
-        cluster_bus::start(setup, post, tls, log()?)?;
+        cluster_bus::start(setup, post.clone(), tls, log()?)?;
     }
     let status = driver.run()?;
     data.mark_exiting();
+    if proxy == Some(forwarding::FORWARDER) {
+        forwarding::close_clients(&post);
+    }
     driver::shutdown_sockets();
     Ok(status)
 }

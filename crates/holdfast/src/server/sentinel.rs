@@ -64,7 +64,7 @@ pub(crate) fn run(
     let options = Options {
         log,
         ready: supervisor::ready_notifier(&config.process.system.supervised),
-        mailboxes: post,
+        mailboxes: post.clone(),
         address: forwarding::SENTINEL,
         memory: Some(driver::allocator::ALLOCATOR),
         signals: true,
@@ -72,7 +72,9 @@ pub(crate) fn run(
         children: ChildOptions { private_variables: PRIVATE_VARIABLES, reap_orphans: true },
         ..Options::default()
     };
-    Ok(Driver::new(machine, options)?.run()?)
+    let status = Driver::new(machine, options)?.run()?;
+    forwarding::close_clients(&post);
+    Ok(status)
 }
 
 /// The directives that a Sentinel shares with a server. `loaded` describes its certificates.

@@ -4,7 +4,7 @@
 //! requests wait instead, and those that [can be moved](ClientState) continue on the new primary.
 
 use crate::client_state::{ClientState, Disconnect};
-use crate::pairs::{Client, Pairs};
+use crate::pairs::{Client, End, Pairs};
 use crate::ports::Ports;
 use connector::{ConnectAttempt, HoldRoute, Route, Target};
 use core::net::IpAddr;
@@ -27,6 +27,10 @@ pub struct Setup {
     /// It may be sent [`HoldRoute`], and so has to follow the state of its clients.
     pub moves_clients: bool,
 }
+
+/// Tells the forwarder that its process is about to exit. It then closes its ports, and each client
+/// once that has its replies: a reply that is cut off may be the only copy of a popped element.
+pub struct CloseClients;
 
 /// A client whose server has not been reached yet.
 struct WaitingClient {
@@ -114,6 +118,25 @@ impl Forwarder {
         let waiting = self.waiting.iter().filter(|(_, waiting)| waiting.client.route == name);
         for conn in waiting.map(|(conn, _)| *conn).collect::<Vec<ConnId>>() {
             self.connect(conn, now, out);
+        }
+    }
+
+    fn close_clients(&mut self, now: Instant, out: &mut Out) {
+        self.holds.clear();
+        for conn in self.waiting.keys().copied().collect::<Vec<ConnId>>() {
+            self.closed(conn, now, out);
+            out.close(conn);
+        }
+        for route in self.ports.open_routes().cloned().collect::<Vec<Route>>() {
+            for conn in self.pairs.of(&route.name) {
+                if self.pairs.client_mut(conn).is_some_and(|it| it.state.can_move()) {
+                    self.pairs.other(conn).into_iter().for_each(|server| out.close(server));
+                    self.detach(conn, now, out);
+                } else {
+                    self.finished(conn, out);
+                }
+            }
+            self.ports.drop_listeners(&route.name, out);
         }
     }
 
@@ -257,8 +280,8 @@ impl Forwarder {
     }
 
     fn received(&mut self, conn: ConnId, bytes: &[u8], out: &mut Out) {
-        let Some(other) = self.pairs.other(conn) else {
-            // The server is not connected yet.
+        let Some(&mut End { other, finished: false, .. }) = self.pairs.end_mut(conn) else {
+            // The server is not connected yet, or the client is being closed.
             return out.act(Action::PauseReads { conn });
         };
         let forwarded = match self.pairs.client_mut(conn) {
@@ -363,6 +386,8 @@ impl Machine for Forwarder {
             Event::Message { message, .. } => {
                 if let Some(HoldRoute(name)) = message.downcast_ref() {
                     self.holds.insert(name.clone(), mono + HOLD_TIME);
+                } else if message.is::<CloseClients>() {
+                    self.close_clients(mono, out);
                 } else if let Ok(route) = message.downcast::<Route>() {
                     self.change(*route, mono, out);
                 }

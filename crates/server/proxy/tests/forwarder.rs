@@ -5,7 +5,7 @@ use machine::{
     Action, Address, CloseReason, ConnId, Event, Machine, NetError, Now, Out, Peer, Span,
     Stopwatch, Token,
 };
-use proxy::{Forwarder, Setup};
+use proxy::{CloseClients, Forwarder, Setup};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 const CLIENT: ConnId = ConnId(1);
@@ -324,4 +324,22 @@ fn requests_wait_only_for_a_second_and_a_later_failover_moves_no_client() {
     bench.pass_on(SERVER, CLIENT, ":1\r\n");
     bench.route(6380, 2);
     assert!(bench.closes(CLIENT));
+}
+
+#[test]
+fn before_an_exit_a_client_gets_its_replies_and_sends_no_further_request() {
+    for unanswered in ["", INCR] {
+        let mut bench = Bench::holding(unanswered);
+        bench.call(Event::Message { from: Address(0), message: Box::new(CloseClients) });
+        assert!(bench.actions.iter().any(|it| matches!(it, Action::Unlisten { .. })));
+        assert_eq!(bench.closes(CLIENT), unanswered.is_empty());
+        if !unanswered.is_empty() {
+            assert_eq!(bench.pass_on(CLIENT, SERVER, INCR), "");
+            bench.call(Event::Drained { conn: SERVER });
+            assert!(matches!(bench.actions.last(), Some(Action::HalfClose { conn: SERVER })));
+            assert_eq!(bench.pass_on(SERVER, CLIENT, ":1\r\n"), ":1\r\n");
+            bench.call(Event::Closed { conn: SERVER, why: CloseReason::Remote });
+            assert!(bench.closes(CLIENT));
+        }
+    }
 }
