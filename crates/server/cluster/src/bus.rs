@@ -23,6 +23,8 @@ pub(crate) struct Link {
     pub(crate) to: Option<MemberKey>,
     /// The ID that the peer of an inbound link has announced.
     pub(crate) from: Option<NodeId>,
+    /// The peer has sent a Holdfast header. It may not be a member yet.
+    pub(crate) is_holdfast: bool,
     pub(crate) remote: Option<IpAddr>,
     pub(crate) local: Option<IpAddr>,
     /// When it was established, in wall-clock time.
@@ -78,6 +80,7 @@ impl Link {
             Peer::Unix { .. } => (None, None),
         };
         Link {
+            is_holdfast: false,
             to,
             from: None,
             remote,

@@ -8,7 +8,8 @@
 //!    can no longer use its grant ([`Rule::Predecessor`]), and the old one nothing from then on
 //!    ([`Rule::OwnedSlots`]).
 //! 2. It does not forget the new owner in a restart ([`Rule::SavedClaim`]), nor the duration of its
-//!    grants ([`Rule::LongestGrant`]).
+//!    grants ([`Rule::LongestGrant`]). If it is replaced, its successor honours them
+//!    ([`Rule::InheritedGrant`]).
 //! 3. The holder's idea of a grant ends before the voter's ([`Rule::SentTime`],
 //!    [`Rule::StatedDuration`], [`Rule::ClosedLink`]).
 //! 4. Each of the two owners takes itself for the shard's voter, so their majorities need not

@@ -49,6 +49,8 @@ listed! {
         ReplacedEmpty,
         /// It honours a longer duration that it has stated before.
         LongestGrant,
+        /// It honours the grants of the voter that it has replaced.
+        InheritedGrant,
         /// A voter votes once in an epoch.
         OneVote,
         /// It saves a vote before it sends it.

@@ -8,19 +8,26 @@ use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey, NodeLabels};
 use alloc::vec::Vec;
-use machine::{Now, Out};
+use machine::{ConnId, Now, Out};
 use wire::bus::{Extension, Header, packet_flag};
 
 impl Cluster {
     /// Builds the extensions of a packet to `to`, which is `None` for an unknown receiver.
-    pub(crate) fn extensions(&self, now: Now, to: Option<MemberKey>) -> Vec<Extension> {
+    pub(crate) fn extensions(
+        &self,
+        now: Now,
+        conn: ConnId,
+        to: Option<MemberKey>,
+    ) -> Vec<Extension> {
         let label = self.members.me().label();
         let mut all = Vec::new();
         if !label.hostname.is_empty() {
             all.push(Extension::Hostname(label.hostname.clone()));
         }
         let understands = |member: &Member| member.label().extends || member.boot.is_some();
-        if !to.and_then(|key| self.members.get(key)).is_some_and(understands) {
+        // A new replica needs the shard ID before its primary has heard of it by gossip.
+        let is_holdfast = self.links.get(conn).is_some_and(|link| link.is_holdfast);
+        if !is_holdfast && !to.and_then(|key| self.members.get(key)).is_some_and(understands) {
             return all;
         }
         if !label.human_name.is_empty() {

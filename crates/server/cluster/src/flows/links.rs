@@ -430,7 +430,7 @@ impl Cluster {
         let is_brief =
             peer.is_some_and(|it| is_announcement || it.is_voter() && self.members.me().is_voter());
         let gossip = self.gossip(to, is_brief);
-        let extensions = self.extensions(now, known);
+        let extensions = self.extensions(now, conn, known);
         let body = Body::Touch { touch, gossip, extensions };
         let mut header = self.header(own_flags);
         // Set even without extensions, to announce support for them.

@@ -24,13 +24,14 @@ impl Cluster {
         let Packet { header, body } = packet;
         let sender = self.sender(conn, &header);
         if header.current_epoch > self.epochs.current.saturating_add(MAX_EPOCH_JUMP) {
-            let id = NodeId(header.sender);
-            let epoch = header.current_epoch;
-            out.log(
+            let (id, epoch) = (NodeId(header.sender), header.current_epoch);
+            return out.log(
                 Level::Warning,
                 format_args!("Refusing epoch {epoch} of node {id}: too far ahead, packet ignored"),
             );
-            return;
+        }
+        if let Some(link) = self.links.open.get_mut(&conn) {
+            link.is_holdfast = header.holdfast.is_some();
         }
         self.set_peer_id(conn, NodeId(header.sender), &body, out);
         if let Some(key) = sender {
@@ -183,6 +184,7 @@ impl Cluster {
         member.announcement = header.holdfast.map_or(0, |own| own.announcement);
         member.announced_epoch = header.current_epoch;
         member.boot = header.holdfast.map(|own| own.boot_id);
+        member.status.grant_duration = self.config.stated_duration(header);
         member.status.supports_handoff = header.has_own_flag(own_flag::HANDOFF);
         member.status.lacks_atomic_migration = !header.has_own_flag(own_flag::ATOMIC_MIGRATION);
         member.status.lacks_witness_failover = !header.has_own_flag(own_flag::WITNESS_FAILOVER);

@@ -22,10 +22,15 @@ impl Cluster {
         self.conceded(me);
         self.members.me_mut().become_primary();
         self.members.me_mut().set_config_epoch(epoch);
+        // Redis 7.0 has none to adopt. Without one, later failovers would look like migrations.
+        if self.members.me().label().shard.is_none() {
+            self.members.me_mut().set_shard(Some(NodeId::random(|| self.rng.next_u64())));
+        }
         self.members.set_predecessor(me, Some(old));
         self.members.on_replaced(old, epoch);
         self.grantor.on_promotion(me, Some(old));
         self.grantor.on_takeover(me, old, &self.members, now.mono, &self.rules);
+        self.grantor.inherit_grants(self.members.known(old));
         self.slots.inherit(old, &mut self.members);
         self.view.followed = None;
         self.election.on_won(Promotion { cause, last_contact, epoch, votes, quorum });

@@ -92,6 +92,9 @@ impl Cluster {
 
     /// A former primary no longer uses its lease, or competes with its successors.
     pub(crate) fn conceded(&mut self, old: MemberKey) {
+        if self.members.predecessor(self.members.my_key()) == Some(old) {
+            self.members.get(old).into_iter().for_each(|it| self.grantor.inherit_grants(it));
+        }
         self.members.on_conceded(old);
         self.grantor.on_conceded(old);
     }

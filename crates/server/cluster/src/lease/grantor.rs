@@ -65,6 +65,8 @@ pub(crate) struct Grantor {
     /// When this process started.
     started: Instant,
     duration: GrantDuration,
+    /// When the grants of the voter that this node has replaced expire.
+    inherited: Option<Instant>,
     votes: Votes,
     /// By owner: when its last grant expires. Only assertions read this, because it does not have
     /// the grants of an earlier process.
@@ -203,7 +205,12 @@ impl Grantor {
                 inherited
             }
             None if owner.has_exited() || members.is_stepping_down(old) => return,
-            None => Wait { predecessor: Some(old), until: Some(self.grants_expire(owner, rules)) },
+            None => {
+                let inherited = self.inherited.filter(|_| rules.applies(Rule::InheritedGrant));
+                let until = Some(self.grants_expire(owner, rules)).max(inherited);
+                rules.assert(Rule::InheritedGrant, || self.inherited <= until);
+                Wait { predecessor: Some(old), until }
+            }
         };
         let covers =
             |until: Option<Instant>| self.outstanding.get(&old).copied() <= until.max(Some(now));
@@ -213,6 +220,12 @@ impl Grantor {
         if wait.until > earlier.max(Some(now)) {
             self.waits.insert(new, wait);
         }
+    }
+
+    /// This node has replaced `voter`, which may have granted leases for as long as it was running.
+    pub(crate) fn inherit_grants(&mut self, voter: &Member) {
+        let last_alive = voter.times.last_received.max(voter.exited_at);
+        self.inherited = self.inherited.max(last_alive.map(|it| it + voter.status.grant_duration));
     }
 
     /// Witnesses have elected `new`. Its predecessor needs their lease to serve, which has ended,

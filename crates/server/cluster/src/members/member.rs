@@ -87,6 +87,8 @@ pub(crate) struct Status {
     pub(crate) awaits_restart: bool,
     /// It has saved that it is a replica of its successor.
     pub(crate) has_conceded: bool,
+    /// How long its grants last.
+    pub(crate) grant_duration: Span,
     pub(crate) supports_handoff: bool,
     pub(crate) lacks_atomic_migration: bool,
     pub(crate) lacks_witness_failover: bool,

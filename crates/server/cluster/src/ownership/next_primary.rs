@@ -48,17 +48,20 @@ impl Slots {
         id.filter(|id| *id != me.id() && members.key(*id).is_some())
     }
 
-    /// A primary that missed its successor's election may lose its last slots to other shards.
-    /// Returns whether `sender` is the newer primary of its shard, unless this node has keys that
-    /// exist nowhere else.
+    /// Whether `sender` is the newer primary of this shard, whose old one has no slots to lose.
+    ///
+    /// A primary that missed its successor's election may have lost them to other shards; it stays
+    /// if it has keys that exist nowhere else. A replica may have been down when they were gained.
     pub(crate) fn is_newer_primary(&self, sender: MemberKey, members: &Members) -> bool {
-        let (me, other) = (members.me(), members.known(sender));
-        me.is_primary()
-            && me.slots() == 0
-            && !self.has_imported_keys()
+        let (old, other) = (members.known(members.shard_primary()), members.known(sender));
+        let is_newer = match members.me().is_primary() {
+            true => !self.has_imported_keys() && other.config_epoch() > old.config_epoch(),
+            false => other.slots() > 0,
+        };
+        is_newer
+            && old.slots() == 0
             && other.is_primary()
             && !members.is_stepping_down(sender)
-            && other.config_epoch() > me.config_epoch()
             && members.share_shard(sender, members.my_key())
     }
 }

@@ -230,9 +230,12 @@ fn no_replica_migrates_away_from_a_dead_primary() {
 /// candidate and applies nothing.
 #[test]
 pub(crate) fn a_candidate_applies_the_writes_received_during_its_election() {
+    (10..20).for_each(|seed| receive_writes_during_election(Rig::formed(seed)));
+}
+
+fn receive_writes_during_election(mut rig: Rig) {
     const PONG: u16 = 1;
     const AUTH_REQUEST: u16 = 5;
-    let mut rig = Rig::formed(15);
     let id = rig.id(0);
     let drop_on = |rig: &mut Rig, servers: &[usize], packet_type| {
         let filter = PacketFilter { packet_type, ..PacketFilter::default() };

@@ -93,9 +93,13 @@ fn a_former_target_does_not_take_a_slot_that_went_elsewhere() {
     let (zero, one, two) = (rig.id(0), rig.id(1), rig.id(2));
     rig.set_slot(2, &format!("7 importing {zero}"));
     rig.set_slot(0, &format!("7 migrating {two}"));
+    // Once it has heard the new owner's claim, it no longer imports the slot.
+    rig.world.cut(rig.servers[1].host, rig.servers[2].host);
     assert_eq!(rig.set_slot(0, &format!("7 node {two}")), "+OK");
-    assert!(rig.set_slot(1, &format!("7 node {one}")).contains("has not released hash slot 7"));
+    let reply = rig.set_slot(1, &format!("7 node {one}"));
+    assert!(reply.contains("has not released hash slot 7"), "{reply}");
     assert_eq!(rig.set_slot(1, "7 stable"), "+OK");
+    rig.world.heal_all();
     all_agree(&mut rig, 7, 2);
 }
 

@@ -27,6 +27,7 @@ fn case(rule: Rule) -> (fn(), &'static str) {
         Rule::Predecessor => (a_takeover_follows_a_partition_at_once, TWO_WRITERS),
         Rule::SavedClaim => (a_voter_forgets_a_takeover, TWO_WRITERS),
         Rule::LongestGrant => (the_voters_lower_their_timeout, TWO_WRITERS),
+        Rule::InheritedGrant => (a_voter_with_a_longer_timeout_is_replaced, TWO_WRITERS),
         Rule::Release => (migration_end::a_primary_keeps_its_role_while_it_imports, TWO_WRITERS),
         Rule::AppliedFirst => (
             leases::an_elected_replica_wins_a_tie_against_a_primary_that_once_replaced_it,
@@ -120,12 +121,18 @@ fn assert_writer(rig: &Rig, index: usize) {
     assert_eq!(rig.writer(0), Some(index), "a working primary was replaced");
 }
 
+/// The outcome depends on the phase of the heartbeats.
 fn grants_arrive_late() {
+    (0..10).for_each(|phase| grants_arrive_late_after(Span::millis(50 * phase)));
+}
+
+fn grants_arrive_late_after(delay: Span) {
     let mut rig = running();
     for voter in [1, 2] {
         rig.world.link(rig.servers[voter].host, rig.servers[0].host).latency = 450_000_000;
     }
     rig.run(Span::secs(2));
+    rig.run(delay);
     let hosts: Vec<_> = rig.servers.iter().map(|server| server.host).collect();
     hosts[1..3].iter().for_each(|voter| rig.world.cut_one_way(hosts[0], *voter));
     hosts[3..].iter().for_each(|replica| rig.world.cut(hosts[0], *replica));
@@ -146,6 +153,15 @@ fn the_voters_lower_their_timeout() {
     rig.run(SECOND);
     rig.cut(&[0]);
     (1..6).for_each(|index| rig.set_timeout(index, TIMEOUT));
+    await_successor(&mut rig);
+}
+
+fn a_voter_with_a_longer_timeout_is_replaced() {
+    let mut rig = running();
+    (0..2).for_each(|index| rig.set_timeout(index, LONG_TIMEOUT));
+    rig.run(Span::millis(LONG_TIMEOUT));
+    rig.cut(&[0]);
+    assert_eq!(rig.say(4, "FAILOVER"), "+OK");
     await_successor(&mut rig);
 }
 

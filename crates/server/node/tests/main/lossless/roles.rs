@@ -290,7 +290,7 @@ fn a_primary_that_restarts_on_a_full_disk_is_replaced() {
         d.world.fill_disk(d.hosts[0], true);
         d.restart(0);
         assert_serves(&mut d, 1, "INCR old", ":2");
-        assert_eq!(d.info(0, "unsaved_state_files"), "lossless");
+        d.wait(0, "unsaved_state_files", "lossless");
         // The role does not return to it.
         d.world.run_for(Span::secs(5));
         assert_eq!([d.info(0, "role"), d.ask(1, "INCR old")], ["slave", ":3"]);

@@ -87,5 +87,8 @@ pub(super) fn check_declared(set: &Set, world: &World) -> Outcome<()> {
 /// What the servers say about their deployment.
 pub(super) fn describe(set: &Set, world: &World) -> String {
     let states = set.pods.iter().filter_map(|pod| pod.inspect(world, Node::deployment_state));
-    format!("the servers report {:?}", states.flatten().collect::<BTreeSet<String>>())
+    let reports = set.pods.iter().map(|pod| pod.report(world));
+    let slots: Vec<_> = reports.map(|report| report.map(|it| it.slots.plain())).collect();
+    let states: BTreeSet<String> = states.flatten().collect();
+    format!("the servers report {states:?}, and the slots {slots:?}")
 }
