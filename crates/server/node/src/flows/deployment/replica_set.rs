@@ -126,11 +126,16 @@ impl Node {
             || self.lossless.protocol().is_served(now)
             || reports.clone().any(|(_, it)| it.deployment == deployment && it.is_served);
         let address = primary.as_ref().map(|it| &it.address).or(self.member.primary())?;
+        // An old record may name an address that a server of another deployment has by now.
+        let is_linked =
+            self.primary_link.is_up() && self.primary_link.target() == Some(&address.target());
+        let is_known = is_linked
+            || primary.as_ref().is_some_and(|it| it.is_serving || it.id == self.member.id());
         let is_there = match reports.find(|(at, _)| *at == address) {
             Some((_, report)) => primary
                 .as_ref()
                 .map_or(is_served && report.shard.is_some(), |it| report.node == it.id.as_str()),
-            None => is_served,
+            None => is_served && (is_known || self.member.primary() == Some(address)),
         };
         is_there.then(|| address.clone())
     }
