@@ -376,3 +376,55 @@ tests:
             exp_annotations:
               summary: "bad has ejected a server from a pool"
               description: "Its keys go to other servers until it answers again."
+  - name: HoldfastBackupBehind
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_backup_lag_seconds{job="holdfast", instance="bad"}', values: 90x30}
+      - {series: 'holdfast_backup_lag_seconds{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastBackupBehind
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has not archived the writes of the last minute"
+              description: "Check its log, and that every shard has a primary."
+  - name: HoldfastBackupGap
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_backup_gaps_total{job="holdfast", instance="bad"}', values: 0x5 1x25}
+      - {series: 'holdfast_backup_gaps_total{job="holdfast", instance="good"}', values: 0x30}
+    alert_rule_test:
+      - alertname: HoldfastBackupGap
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has a gap in its log"
+              description: "Those times cannot be restored. Its log gives the cause."
+  - name: HoldfastBackupSnapshotOld
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_backup_snapshot_age_seconds{job="holdfast", instance="bad"}', values: 90000x30}
+      - {series: 'holdfast_backup_snapshot_age_seconds{job="holdfast", instance="good"}', values: 60x30}
+    alert_rule_test:
+      - alertname: HoldfastBackupSnapshotOld
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has no snapshot of the last day"
+              description: "Its log gives the cause."
+  - name: HoldfastMirrorBehind
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_mirror_lag_seconds{job="holdfast", instance="bad"}', values: 90x30}
+      - {series: 'holdfast_mirror_lag_seconds{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastMirrorBehind
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has not mirrored the writes of the last minute"
+              description: "Check its log, and the link to the target."

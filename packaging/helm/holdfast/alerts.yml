@@ -210,3 +210,34 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has ejected a server from a pool"
           description: "Its keys go to other servers until it answers again."
+
+  - name: Holdfast backup
+    rules:
+      - alert: HoldfastBackupBehind
+        expr: holdfast_backup_lag_seconds > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not archived the writes of the last minute"
+          description: "Check its log, and that every shard has a primary."
+      - alert: HoldfastBackupGap
+        expr: increase(holdfast_backup_gaps_total[1h]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a gap in its log"
+          description: "Those times cannot be restored. Its log gives the cause."
+      - alert: HoldfastBackupSnapshotOld
+        expr: holdfast_backup_snapshot_age_seconds > 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no snapshot of the last day"
+          description: "Its log gives the cause."
+      - alert: HoldfastMirrorBehind
+        expr: holdfast_mirror_lag_seconds > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not mirrored the writes of the last minute"
+          description: "Check its log, and the link to the target."

@@ -71,6 +71,17 @@ metrics:
   alertRules: false
   labels: {}
 
+backup:
+  # s3://BUCKET/PREFIX, or /backups, turns continuous backup on.
+  location: ""
+  snapshotEvery: 6h
+  keep: 7d
+  # For S3: a Secret with the AWS_* variables, or a service account with a role.
+  existingSecret: ""
+  serviceAccount: ""
+  # Mounted at /backups, such as {persistentVolumeClaim: {claimName: backups}}.
+  volume: {}
+
 dashboard:
   enabled: false
 

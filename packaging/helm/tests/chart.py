@@ -1,6 +1,7 @@
 """chart.py IMAGE [TEST ...]: the chart's tests. `run` starts this next to a Kubernetes node."""
 
 import collections
+import json
 import math
 import os
 import re
@@ -18,6 +19,7 @@ from writer import Writers
 
 # In seconds. PLANNED limits a single request, and the others the time without a write.
 PLANNED, FAILURE, ANY = 0.3, 2.0, math.inf
+BACKUP = "backup.location=/backups,backup.volume.emptyDir.sizeLimit=1Gi"
 too_slow: list[str] = []
 Step = tuple[str, float, Callable[[Release], None]]
 
@@ -72,16 +74,27 @@ def scale(shards: int, replicas: int) -> Step:
     return f"shards {shards}, replicas {replicas}", FAILURE, lambda it: events.scale(it, shards, replicas)
 
 
+def check_backup(release: Release) -> None:
+    """The log must reach the present, through all earlier events."""
+    now, pod = time.time() * 1000, f"deployment/{release.full_name}-backup"
+    backup = ["kubectl", "exec", pod, "--", "holdfast", "backup"]
+    wait("the log", lambda: json.loads(run(*backup, "list", "--json", "/backups"))[-1]["until"] > now, 60)
+    run(*backup, "verify", "/backups")
+    print(f"{release.name:<14} backup: {run('kubectl', 'logs', pod).count('has a gap')} gaps")
+
+
 def replica_set() -> None:
-    with installed(Release("set", "dashboard.enabled=true,auth.users.app=~app:* +@read")) as release:
+    with installed(Release("set", f"{BACKUP},dashboard.enabled=true,auth.users.app=~app:* +@read")) as release:
         go_through(release, UPDATES + FAILURES + VOLUMES + [scale(1, 3), scale(1, 2)])
+        check_backup(release)
         assert "http://127.0.0.1:8379/" in run("kubectl", "logs", f"deployment/{release.full_name}-dashboard")
         assert release.connect().acl_getuser("app")["keys"] == ["~app:*"]
 
 
 def cluster() -> None:
-    with installed(Release("cluster", "shards=3,replicas=1")) as release:
+    with installed(Release("cluster", f"{BACKUP},shards=3,replicas=1")) as release:
         go_through(release, UPDATES + FAILURES + VOLUMES + [scale(4, 1), scale(3, 1), scale(3, 2)])
+        check_backup(release)
 
 
 def without_volumes() -> None:

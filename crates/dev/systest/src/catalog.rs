@@ -1,7 +1,9 @@
 //! All system tests, and their selection by name.
 
 use crate::options::Options;
-use crate::soak::{aof_kill, aof_load, aof_rewrite, applications, collections, disk_faults};
+use crate::soak::{
+    aof_kill, aof_load, aof_rewrite, applications, backups, collections, disk_faults,
+};
 use crate::soak::{
     deployments, full_sync, layouts, lossless, many_clients, mixed, new_seeds, primary_restart,
 };
@@ -54,6 +56,8 @@ const LONG_RUNS: &[Row] = &[
         "lossless mode through kills, pauses, partitions and restarts (needs root, 10 min)"),
     ("durability/deployments", 100, deployments::run,
         "replica sets and clusters repair themselves after random events (needs root, 15 min)"),
+    ("durability/backup", 100, backups::run,
+        "restores and a mirror equal a model through kills and resharding (15 min)"),
     ("failover/cluster", 3, mixed::failovers,
         "downtime when a cluster loses primaries or a host"),
     ("failover/lossless", 50, lossless::downtime::run,

@@ -4,6 +4,7 @@ pub(crate) mod aof_kill;
 pub(crate) mod aof_load;
 pub(crate) mod aof_rewrite;
 pub(crate) mod applications;
+pub(crate) mod backups;
 mod chain;
 pub(crate) mod collections;
 mod compare;

@@ -3,6 +3,7 @@
 //! The server under test runs on core 0 and the load generator on core 1. Servers are ranked by CPU
 //! time per command, because with deep pipelines the generator limits the throughput.
 
+mod backup;
 mod batch;
 mod chart;
 mod cluster;
@@ -67,6 +68,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     if options.instead.migration {
         return migration::run(options);
+    }
+    if options.instead.backup {
+        return backup::run(options);
     }
     let cases = options.cases();
     if cases.is_empty() && !options.collections {

@@ -26,8 +26,11 @@ fn the_quick_start_works() {
 }
 
 #[test]
-fn the_replica_set_setup_works() {
-    assert_eq!(run_page("docs/deploy/deployment.md"), 3);
+fn the_replica_set_setup_and_its_backup_work() {
+    let mut hosts = Hosts::new();
+    hosts.run_page("docs/deploy/deployment.md");
+    assert_eq!(hosts.daemons.len(), 3);
+    hosts.run_page("docs/operate/backup.md");
 }
 
 #[test]

@@ -9,7 +9,8 @@ use testkit::{Outcome, Program, Server, ServerOptions, TestDir, holdfast, peers,
 /// Turns on every template.
 const EVERYTHING: &str = "shards=3,tls.secret=certs,auth.users.app=~app:* +@read,\
     auth.previousPassword=old,dashboard.enabled=true,metrics.serviceMonitor=true,\
-    metrics.alertRules=true,persistence.storageClass=fast";
+    metrics.alertRules=true,persistence.storageClass=fast,backup.location=s3://b,\
+    backup.existingSecret=s3";
 
 fn helm(words: &[&str], values: &str) -> Outcome {
     let mut helm =
@@ -36,9 +37,14 @@ fn the_chart_lints() {
 fn the_values_decide_the_pods_and_the_optional_objects() {
     let (plain, all) = (render("replicas=1"), render(EVERYTHING));
     assert!(plain.contains("  replicas: 3\n") && all.contains("  replicas: 9\n"));
-    for text in
-        ["kind: ServiceMonitor", "alert: HoldfastDown", "-dashboard", "user-app", "tls-port"]
-    {
+    for text in [
+        "kind: ServiceMonitor",
+        "alert: HoldfastDown",
+        "-dashboard",
+        "user-app",
+        "tls-port",
+        "--follow",
+    ] {
         assert!(all.contains(text) && !plain.contains(text), "{text}");
     }
     for (values, name) in [

@@ -8,6 +8,7 @@ mod admin;
 mod aof;
 mod aof_replay;
 mod applications;
+mod backup;
 mod bad_input;
 mod bench;
 mod benchmark;

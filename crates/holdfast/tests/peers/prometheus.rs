@@ -8,7 +8,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use testkit::{
-    Program, Server, ServerOptions, TIMEOUT, TestDir, holdfast, ports, retry, run_with_input, tree,
+    Process, Program, Server, ServerOptions, TIMEOUT, TestDir, holdfast, ports, retry,
+    run_with_input, tree,
 };
 
 /// What redis_exporter's Grafana dashboard queries, and the alerts of its mixin.
@@ -66,9 +67,21 @@ fn processes() -> [Monitored; 5] {
     [primary, replica, node, sentinel, proxy]
 }
 
-fn start_prometheus(targets: &[Monitored]) -> Server {
+/// A backup and a mirror of `source`, with their metrics ports.
+fn tools(source: &Server, standby: &Server, dir: &TestDir) -> [(Process, u16); 2] {
+    let (source, standby) = (local(source.port), local(standby.port));
+    [&["backup", "create", "--follow", &source, "backups"][..], &["mirror", &source, &standby]].map(
+        |words| {
+            let (mut command, port) = (Command::new(holdfast()), ports::reserve());
+            command.args(words).args(["--metrics", &local(port)]).current_dir(dir.data());
+            (dir.spawn(command), port)
+        },
+    )
+}
+
+fn start_prometheus(targets: &[u16]) -> Server {
     let (dir, port) = (TestDir::new(), ports::reserve());
-    let targets: Vec<_> = targets.iter().map(|it| format!("127.0.0.1:{}", it.port)).collect();
+    let targets: Vec<_> = targets.iter().map(|it| local(*it)).collect();
     let job = format!("{{job_name: holdfast, static_configs: [{{targets: {targets:?}}}]}}");
     let text = format!("global: {{scrape_interval: 1s}}\nscrape_configs: [{job}]\n");
     fs::write(dir.file("prometheus.yml"), text).expect("a file");
@@ -83,7 +96,11 @@ fn start_prometheus(targets: &[Monitored]) -> Server {
 #[test]
 fn prometheus_scrapes_every_metric_that_the_rules_and_dashboards_use() {
     let processes = processes();
-    let prometheus = start_prometheus(&processes);
+    let (standby, dir) = (Server::with(&["--standby", "yes"]), TestDir::new());
+    let tools = tools(&processes[0].server, &standby, &dir);
+    let targets: Vec<u16> =
+        processes.iter().map(|it| it.port).chain(tools.iter().map(|it| it.1)).collect();
+    let prometheus = start_prometheus(&targets);
     let text = alert_rules() + DASHBOARD_METRICS;
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     let used: BTreeSet<_> =
@@ -91,7 +108,7 @@ fn prometheus_scrapes_every_metric_that_the_rules_and_dashboards_use() {
     retry("the scrapes", TIMEOUT, || {
         let query = |path| get(prometheus.port, path).unwrap_or_default().1;
         let up = query("/api/v1/query?query=sum(up)");
-        ensure!(up.contains(&format!(",\"{}\"]", processes.len())), "{}", query("/api/v1/targets"));
+        ensure!(up.contains(&format!(",\"{}\"]", targets.len())), "{}", query("/api/v1/targets"));
         let names = query("/api/v1/label/__name__/values");
         let missing: Vec<_> =
             used.iter().filter(|it| !names.contains(&format!("\"{it}\""))).collect();

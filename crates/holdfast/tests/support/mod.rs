@@ -3,6 +3,7 @@
 pub(crate) mod admin;
 pub(crate) mod aof;
 pub(crate) mod aof_replay;
+pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod check_aof;
 pub(crate) mod cluster;

@@ -159,6 +159,10 @@ impl Admission {
     #[inline]
     pub fn limits(&self, session: &Session) -> Limits {
         let authenticated = session.is_authenticated();
+        if session.modes.replays {
+            // Any value that a primary can hold.
+            return Limits { authenticated, max_bulk: u32::MAX.into(), max_query: usize::MAX };
+        }
         Limits { authenticated, max_bulk: self.max_bulk, max_query: self.max_query }
     }
 

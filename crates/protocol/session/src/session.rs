@@ -319,6 +319,8 @@ pub struct Modes {
     pub redirect: bool,
     /// CLIENT IMPORT-SOURCE: in `import-mode`, it sees expired keys.
     pub import_source: bool,
+    /// REPLAY: it may write to a standby.
+    pub replays: bool,
     /// Redirects and the topology name TLS ports, as for a client that is connected with TLS.
     pub tls: bool,
     /// It is a Sentinel that has sent [`FOLLOWS_WITNESSES`](wire::sentinel::FOLLOWS_WITNESSES).
@@ -455,6 +457,8 @@ pub struct Sessions {
     last_id: u64,
     /// `acl_access_denied_tls_cert`: clients whose certificate has named no enabled user.
     pub unmatched_certificates: u64,
+    /// Some client has sent CLIENT CAPA redirect.
+    pub has_redirect_clients: bool,
 }
 
 impl Sessions {

@@ -16,7 +16,7 @@ pub use id::CommandId;
 
 /// The number of commands and subcommands.
 pub const COUNT: usize = table::COUNT;
-pub use keys::{KeyPosition, KeyPositions, KeySpec, key_positions};
+pub use keys::{KeyPosition, KeyPositions, KeySpec, key_positions, uses};
 
 /// The specification of a command or subcommand.
 #[derive(Clone, Copy, Debug)]

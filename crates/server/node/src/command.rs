@@ -126,6 +126,7 @@ impl Node {
             CommandId::LosslessForget => self.lossless_forget(session, cx),
             CommandId::DeploymentReport => self.deployment_report(&args[2..], session, cx),
             CommandId::DeploymentOrder => self.deployment_order(&args[2..], session, cx),
+            CommandId::Replay => self.begin_replay(args[1], session, cx),
             CommandId::Psync => self.psync(args, session, cx),
             CommandId::Sync => self.sync(session, cx),
             CommandId::Failover => self.failover(&args[1..], session, cx),

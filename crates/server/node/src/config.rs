@@ -311,6 +311,8 @@ pub struct Clients {
     pub keyspace_events: KeyspaceEvents,
     /// `import-mode`.
     pub import_mode: bool,
+    /// `standby`.
+    pub standby: bool,
 }
 
 /// Directives of the process, its files and its log.
@@ -548,6 +550,7 @@ impl Default for Clients {
             tracked_keys: 1_000_000,
             keyspace_events: KeyspaceEvents::default(),
             import_mode: false,
+            standby: false,
         }
     }
 }

@@ -31,6 +31,7 @@ mod primary;
 mod pubsub_ranges;
 mod recent_writes;
 mod recovery;
+mod replays;
 mod replica;
 mod replica_local_keys;
 mod replication_stream;

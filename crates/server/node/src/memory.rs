@@ -117,7 +117,7 @@ impl Memory {
             let kept = backlog.footprint() as u64;
             // Slow replicas' queues may hold chunks that have left the backlog. The queues of
             // replicas that receive a snapshot are counted with the snapshot.
-            let replicas = users.replica_links.replicas().iter();
+            let replicas = users.replica_links.replicas().readers();
             let replicas = replicas.filter(|(conn, _)| !users.snapshot.feeds(*conn));
             let queued = replicas.map(|(conn, _)| out.exclusive(conn) as u64);
             kept.saturating_sub(backlog.limit()) + queued.sum::<u64>()

@@ -17,6 +17,7 @@ use crate::migrate::Migrations;
 use crate::persistence::{FileIds, Persistence};
 use crate::primary::ReplicaLinks;
 use crate::recovery::{Recovery, SafetyCopy};
+use crate::replays::Replays;
 use crate::replica::PrimaryLink;
 use crate::replication_stream::{ReplicationStream, new_id};
 use crate::request::{CommandDispatch, ParsedInput, specs};
@@ -92,12 +93,11 @@ pub struct Node {
     pub(crate) limits: ClientLimits,
     pub(crate) listings: ClientLists,
     pub(crate) monitors: Monitors,
+    pub(crate) replays: Replays,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) tracking: Tracking,
     /// The ID of the client whose request runs or ran last; 0 during background work.
     pub(crate) current_client: u64,
-    /// Whether any client has sent CLIENT CAPA redirect. Until then a replica keeps its fast path.
-    pub(crate) has_redirect_clients: bool,
     pub(crate) switches: DebugSwitches,
     pub(crate) rewriting: ConfigRewriter,
     pub(crate) scripting: Scripting,
@@ -201,10 +201,10 @@ impl Node {
             limits: ClientLimits::default(),
             listings: ClientLists::default(),
             monitors: Monitors::default(),
+            replays: Replays::default(),
             subscriptions: Subscriptions::default(),
             tracking: Tracking::default(),
             current_client: 0,
-            has_redirect_clients: false,
             switches: DebugSwitches::default(),
             scripting: Scripting::default(),
             memory: Memory::default(),
@@ -428,7 +428,7 @@ impl Node {
         let misconf =
             self.files.is_misconfigured(&self.config) || self.files.aof().write_error().is_some();
         let lonely = !replica && self.replica_links.lacks_replicas(&self.config.repl);
-        let unsound = match (misconf, lonely) {
+        let unsound = match (misconf, lonely || self.config.clients.standby) {
             (true, _) => gate::WRITE | gate::HEALTHY,
             (false, true) => gate::WRITE,
             (false, false) => 0,
@@ -441,7 +441,7 @@ impl Node {
             || self.is_importing()
             || self.slot_pause.is_on()
             || self.is_exporting_within_slot()
-            || self.has_redirect_clients && self.redirect_target().is_some();
+            || self.sessions.has_redirect_clients && self.redirect_target().is_some();
         let special = if special { gate::ALL } else { 0 };
         let open = self.config.admission.debug_command == Allowed::Yes;
         let protected = if open { 0 } else { gate::PROTECTED };
@@ -456,9 +456,11 @@ impl Node {
         self.update_key_event_filter();
     }
 
-    /// Whether this is a primary in `import-mode`, which neither expires nor evicts keys.
+    /// Whether this is a primary that neither expires nor evicts keys, because a tool writes them.
     pub(crate) fn is_importing(&self) -> bool {
-        self.config.clients.import_mode && self.role.is_primary()
+        let clients = &self.config.clients;
+        (clients.import_mode || clients.standby || self.replays.is_active())
+            && self.role.is_primary()
     }
 
     /// Returns the admission checks that apply while loading.

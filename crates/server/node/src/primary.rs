@@ -94,6 +94,11 @@ impl ReplicaLinks {
         std::mem::take(&mut self.attached)
     }
 
+    /// Whether any replica or backup reads the replication stream.
+    pub(crate) fn has_readers(&self) -> bool {
+        self.replicas.readers().next().is_some()
+    }
+
     /// Whether any replica is online.
     pub(crate) fn has_online_replica(&self) -> bool {
         self.replicas.iter().any(|(_, replica)| replica.stage == ReplicaState::Online)
@@ -139,7 +144,7 @@ impl ReplicaLinks {
 
     /// Disconnects all replicas, which will reconnect.
     pub(crate) fn drop_all(&self, out: &mut Out) {
-        self.replicas.iter().for_each(|(conn, _)| out.close(conn));
+        self.replicas.readers().for_each(|(conn, _)| out.close(conn));
     }
 
     /// Removes a closed connection. Returns `None` if it was not a replica's.
@@ -148,7 +153,7 @@ impl ReplicaLinks {
             return None;
         }
         let file_is_over = self.rdb_transfers.forget(conn, out) && self.take_rdb_unused();
-        Some(ReplicaRemoved { last: self.replicas.is_empty(), rdb_unused: file_is_over })
+        Some(ReplicaRemoved { last: !self.has_readers(), rdb_unused: file_is_over })
     }
 }
 
@@ -229,7 +234,7 @@ impl ReplicaLinks {
 
     /// Sends pending replication stream to the replicas. Returns the number of bytes.
     pub(crate) fn feed(&mut self, stream: &mut ReplicationStream, out: &mut Out) -> u64 {
-        let sent = |replicas: &Replicas| replicas.iter().map(|(_, r)| r.offset).sum::<u64>();
+        let sent = |replicas: &Replicas| replicas.readers().map(|(_, r)| r.offset).sum::<u64>();
         let before = sent(&self.replicas);
         stream.feed(&mut self.replicas, out);
         sent(&self.replicas) - before

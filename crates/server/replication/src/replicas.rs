@@ -31,6 +31,8 @@ pub struct Replica {
     pub psync2: bool,
     /// It is a Holdfast node.
     pub holdfast: bool,
+    /// It is a backup or mirror, which can never take over and does not count as a replica.
+    is_backup: bool,
     /// The offset of the next byte to send.
     pub offset: u64,
     /// The offset that it has acknowledged as applied.
@@ -195,6 +197,7 @@ impl Replicas {
                 b"eof" => replica.eof = true,
                 b"psync2" => replica.psync2 = true,
                 b"holdfast" => replica.holdfast = true,
+                b"backup" => replica.is_backup = true,
                 b"returned" => replica.handshake.recovering = true,
                 word => {
                     let resume_from = crate::link::parse_offset_capa(word);
@@ -401,11 +404,11 @@ impl Replicas {
         let seconds = |replica: &Replica| now.since(replica.last_seen).as_millis() / 1000;
         let is_online =
             |it: &&Replica| matches!(it.stage, ReplicaState::Loading | ReplicaState::Online);
-        self.by_conn.values().filter(is_online).filter(|replica| seconds(replica) <= lag).count()
+        self.iter().map(|(_, it)| it).filter(is_online).filter(|it| seconds(it) <= lag).count()
     }
 
     fn online(&self) -> impl Iterator<Item = &Replica> {
-        self.by_conn.values().filter(|replica| replica.stage == ReplicaState::Online)
+        self.iter().map(|(_, it)| it).filter(|replica| replica.stage == ReplicaState::Online)
     }
 
     /// Returns the replicas that have neither sent an ACK nor consumed snapshot data within
@@ -447,6 +450,11 @@ impl Replicas {
 
     /// Iterates over the replicas that have sent PSYNC or SYNC.
     pub fn iter(&self) -> impl Iterator<Item = (ConnId, &Replica)> {
+        self.readers().filter(|(_, replica)| !replica.is_backup)
+    }
+
+    /// The same with the backups: all that read the replication stream.
+    pub fn readers(&self) -> impl Iterator<Item = (ConnId, &Replica)> {
         self.by_conn
             .iter()
             .filter(|(_, replica)| replica.stage != ReplicaState::Handshake)
@@ -467,6 +475,7 @@ impl Replica {
             eof: false,
             psync2: false,
             holdfast: false,
+            is_backup: false,
             offset: 0,
             acked: 0,
             fsynced: None,

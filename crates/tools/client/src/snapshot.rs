@@ -20,15 +20,14 @@ pub fn request(server: &mut (impl Read + Write)) -> io::Result<Size> {
     size(server)
 }
 
-/// Requests a snapshot with PSYNC, and also returns its replication offset.
-pub fn request_with_offset(server: &mut (impl Read + Write)) -> io::Result<(Size, u64)> {
+/// Requests a snapshot with PSYNC, and returns its replication ID and offset. [`size`] follows.
+pub fn request_with_offset(server: &mut (impl Read + Write)) -> io::Result<(String, u64)> {
     announce_version(server)?;
     server.write_all(b"PSYNC ? -1\r\n")?;
     let text = line(server)?;
-    let rest = text.strip_prefix("+FULLRESYNC ");
-    let position = rest.and_then(|rest| rest.split(' ').nth(1)?.parse().ok());
-    let position = position.ok_or_else(|| invalid_data(&text))?;
-    Ok((size(server)?, position))
+    let fields = text.strip_prefix("+FULLRESYNC ").and_then(|rest| rest.split_once(' '));
+    let start = fields.and_then(|(id, offset)| Some((id.into(), offset.parse().ok()?)));
+    start.ok_or_else(|| invalid_data(&text))
 }
 
 /// Lets Valkey send its newest RDB format. Redis replies with an error, which does not matter.
@@ -37,7 +36,8 @@ fn announce_version(server: &mut (impl Read + Write)) -> io::Result<()> {
     line(server).map(drop)
 }
 
-fn line(server: &mut impl Read) -> io::Result<String> {
+/// Reads a line of the handshake.
+pub fn line(server: &mut impl Read) -> io::Result<String> {
     let mut line = Vec::new();
     // The server sends bare newlines as keepalives while it creates the snapshot.
     while line.is_empty() {
@@ -53,7 +53,8 @@ fn line(server: &mut impl Read) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&line).into_owned())
 }
 
-fn size(server: &mut impl Read) -> io::Result<Size> {
+/// Waits until the snapshot begins.
+pub fn size(server: &mut impl Read) -> io::Result<Size> {
     let text = line(server)?;
     let size = text.strip_prefix('$').ok_or_else(|| invalid_data(&text))?;
     match size.strip_prefix("EOF:") {

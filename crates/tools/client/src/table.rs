@@ -23,6 +23,13 @@ pub fn sections(sections: &[(&str, Vec<String>)]) -> String {
     sections.iter().filter(|(_, lines)| !lines.is_empty()).map(section).collect()
 }
 
+/// Formats a progress bar.
+pub fn bar(done: usize, total: usize) -> String {
+    const WIDTH: usize = 30;
+    let full = (WIDTH * done / total.max(1)).min(WIDTH);
+    format!("[{}{}]", "#".repeat(full), ".".repeat(WIDTH - full))
+}
+
 /// A count with its noun, such as `2 keys`.
 pub fn plural(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })

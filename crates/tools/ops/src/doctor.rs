@@ -20,7 +20,7 @@ mod reading;
 mod record;
 mod surveyor;
 mod topology;
-mod units;
+pub(crate) mod units;
 
 pub use checks::{Risk, Severity, risks};
 pub use deployment::{Deployment, Kind, Node, OpenSlot, Role, Shard};
@@ -55,14 +55,31 @@ pub struct Target {
     #[arg(value_name = "HOST:PORT", required_unless_present = "uri")]
     #[arg(value_parser = |word: &str| address::parse_or(word, 6379))]
     node: Option<Address>,
+    #[command(flatten)]
+    sentinels: SentinelLogin,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// The arguments that give access to Sentinels.
+#[derive(clap::Args)]
+#[command(about = None, long_about = None)]
+pub(crate) struct SentinelLogin {
     /// Password of the Sentinels, if it differs from that of the servers
     #[arg(long, value_name = "PASSWORD", allow_hyphen_values = true)]
     sentinel_pass: Option<OsString>,
     /// User to authenticate as on the Sentinels
     #[arg(long, value_name = "NAME", requires = "sentinel_pass")]
     sentinel_user: Option<OsString>,
-    #[command(flatten)]
-    connection: ConnectionOptions,
+}
+
+impl SentinelLogin {
+    pub(crate) fn credentials(&self) -> Option<Credentials> {
+        self.sentinel_pass.clone().map(|password| Credentials {
+            user: self.sentinel_user.clone().map(OsString::into_vec),
+            password: password.into_vec(),
+        })
+    }
 }
 
 impl Target {
@@ -76,10 +93,7 @@ impl Target {
             Some(node) => node.clone(),
             None => self.connection.address()?.ok_or(client::Error::NoAddress)?,
         };
-        let sentinel = self.sentinel_pass.clone().map(|password| Credentials {
-            user: self.sentinel_user.clone().map(OsString::into_vec),
-            password: password.into_vec(),
-        });
+        let sentinel = self.sentinels.credentials();
         let access = Access::new(&self.connection.connector(TIMEOUT)?, sentinel);
         let unreadable = |error| format!("cannot read {}: {}", name(&seed), probe::explain(&error));
         let mut connection = access.connect(&seed).map_err(unreadable)?;

@@ -49,6 +49,11 @@ impl Slots {
         self.runs.iter().flat_map(|(first, last)| *first..=*last)
     }
 
+    /// The set union.
+    pub fn union(&self, other: &Slots) -> Slots {
+        self.iter().chain(other.iter()).collect()
+    }
+
     /// The set difference.
     pub fn without(&self, other: &Slots) -> Slots {
         self.iter().filter(|slot| !other.contains(*slot)).collect()

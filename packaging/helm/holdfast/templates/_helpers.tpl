@@ -62,18 +62,35 @@ securityContext:
 {{- $root := first . }}
 {{- $tls := $root.Values.tls.secret }}
 {{- $options := empty $tls | ternary list (splitList " " "--tls --cacert /tls/ca.crt --cert /tls/tls.crt --key /tls/tls.key") }}
+{{- $command := splitList " " (index . 1) }}
+{{- $backup := eq (first $command) "backup" | ternary $root.Values.backup dict }}
 {{- include "holdfast.pod" $root }}
 containers:
-  - name: {{ index . 1 }}
+  - name: {{ first $command }}
     {{- include "holdfast.container" $root | nindent 4 }}
     command: [holdfast]
-    args: {{ concat (slice . 1 2) $options (slice . 2) | toJson }}
+    args: {{ concat $command $options (slice . 2) | toJson }}
     env:
       - name: REDISCLI_AUTH
         valueFrom: {secretKeyRef: {name: {{ include "holdfast.secret" $root }}, key: password}}
-    resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 256Mi}}
-    {{- if $tls }}
-    volumeMounts: [{name: tls, mountPath: /tls}]
-volumes: [{name: tls, secret: {secretName: {{ $tls }}}}]
+    {{- with $backup.existingSecret }}
+    envFrom: [{secretRef: {name: {{ quote . }}}}]
     {{- end }}
+    resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 256Mi}}
+    volumeMounts:
+      - {name: tmp, mountPath: /tmp}
+      {{- if $tls }}
+      - {name: tls, mountPath: /tls}
+      {{- end }}
+      {{- if $backup.volume }}
+      - {name: backups, mountPath: /backups}
+      {{- end }}
+volumes:
+  - {name: tmp, emptyDir: {}}
+  {{- if $tls }}
+  - {name: tls, secret: {secretName: {{ $tls }}}}
+  {{- end }}
+  {{- with $backup.volume }}
+  - {{ merge (dict "name" "backups") . | toJson }}
+  {{- end }}
 {{- end }}

@@ -70,6 +70,9 @@ pub(crate) struct Instead {
     /// Compare atomic slot migration under load with Valkey's instead
     #[arg(long)]
     pub(crate) migration: bool,
+    /// Measure holdfast backup and holdfast mirror instead
+    #[arg(long)]
+    pub(crate) backup: bool,
     /// Compare this many I/O threads with one, in Holdfast and in Valkey
     #[arg(long, value_name = "N", conflicts_with = "tls")]
     pub(crate) threads: Option<u8>,

@@ -10,6 +10,7 @@ const UNSAFE_MODULES: &[&str] = &[
     "crates/server/store/src/table",
     "crates/server/script/src/raw",
     "crates/runtime/tls/src/x509.rs",
+    "crates/runtime/object-storage/src/spill.rs",
 ];
 
 /// The crates that wait in real time, outside their tests.
@@ -21,6 +22,7 @@ const SLEEPERS: &[&str] =
 const ENVIRONMENT_READERS: &[&str] = &[
     "crates/tools/cli/src/options.rs",
     "crates/tools/cli/src/prompt/history.rs",
+    "crates/tools/ops/src/backup/mirror.rs",
     "crates/tools/ops/src/cluster/arguments.rs",
     "crates/tools/ops/src/cluster/console.rs",
     "crates/tools/ops/src/dashboard.rs",
@@ -55,11 +57,6 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
         }
     }
     if !UNSAFE_MODULES.iter().any(|module| source.path.starts_with(module)) {
-        ban(
-            "unsafe",
-            "unsafe",
-            "only in driver, store::simd, store::table and script::raw",
-            &|_| true,
-        );
+        ban("unsafe", "unsafe", "only in the modules that CONTRIBUTING.md names", &|_| true);
     }
 }

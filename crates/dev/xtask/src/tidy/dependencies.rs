@@ -41,12 +41,26 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tls", &["machine"]),
     ("driver", &["machine", "tls"]),
     ("http-server", &["machine"]),
+    ("object-storage", &[]),
     ("planner", &["wire"]),
     ("client", &["wire", "connector", "planner", "tls"]),
     ("benchmark", &["wire", "client", "driver"]),
     ("cli", &["wire", "client", "store"]),
     ("preflight", &["wire", "client", "node"]),
-    ("ops", &["wire", "client", "planner", "cli", "store", "proxy", "tls", "http-server"]),
+    (
+        "ops",
+        &[
+            "wire",
+            "client",
+            "planner",
+            "cli",
+            "store",
+            "proxy",
+            "tls",
+            "http-server",
+            "object-storage",
+        ],
+    ),
     // The driver itself knows `machine` alone; its program `sim` runs whole servers.
     (
         "sim",

@@ -333,6 +333,7 @@ pub enum CommandId {
     ModuleUnload,
     Monitor,
     Psync,
+    Replay,
     Replconf,
     Replicaof,
     RestoreAsking,

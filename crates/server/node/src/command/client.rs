@@ -32,7 +32,7 @@ impl Node {
     /// Counts the clients, including the caller, whose session is out of the table.
     pub(super) fn count_clients(&self, asking: Option<&Session>) -> ClientCounts {
         let (waiting, bounded) = self.waits.count();
-        let replicas = self.replica_links.replicas().iter().count();
+        let replicas = self.replica_links.replicas().readers().count();
         let (blocked, timed) = self.blocking.count();
         let mut census = ClientCounts {
             connected: self.sessions.len().saturating_sub(replicas).max(asking.iter().len()),

@@ -200,6 +200,26 @@ impl Node {
         session.closing = true;
     }
 
+    /// REPLAY.
+    pub(super) fn begin_replay(
+        &mut self,
+        job: &[u8],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        match (job.to_ascii_lowercase().as_slice(), self.config.clients.standby) {
+            (b"restore", false) => {}
+            (b"mirror", true) => self.replays.set_mirror(Some(session.conn), cx.out),
+            (b"restore", true) => return reply.error("ERR This server is a standby"),
+            (b"mirror", false) => return reply.error("ERR This server is not a standby"),
+            _ => return reply.error("ERR syntax error"),
+        }
+        self.replays.add(session.conn);
+        (session.modes.import_source, session.modes.replays) = (true, true);
+        reply.ok();
+    }
+
     /// PSYNC: accepts a partial resync, or queues the replica for a full one.
     pub(super) fn psync(
         &mut self,
@@ -363,6 +383,9 @@ impl Node {
             if let Some((name, value)) = replica.split_once(':') {
                 line(name, &value);
             }
+        }
+        if self.config.clients.standby {
+            line("standby", &1);
         }
         self.recovery.info(&mut line);
         self.group_id().iter().for_each(|id| line("sentinel_group", &format_args!("{id:016x}")));

@@ -6,7 +6,7 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 19] = [
+const HOLDFAST_ONLY: [&str; 20] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
@@ -26,6 +26,7 @@ const HOLDFAST_ONLY: [&str; 19] = [
     "metrics-port",
     "rdb-format",
     "replica-accept-empty-primary",
+    "standby",
 ];
 
 /// The configuration reference, in Markdown.

@@ -181,7 +181,7 @@ impl Node {
 
     /// Frees the backlog when it has been unused for `repl-backlog-ttl`.
     pub(crate) fn check_backlog(&mut self, now: Now, out: &mut Out) {
-        let read = !self.replica_links.replicas().is_empty()
+        let read = self.replica_links.has_readers()
             || self.files.aof().is_enabled()
             || self.slot_export.is_some();
         let wanted = self.role.is_replicating() || read || self.lossless.is_enrolled();

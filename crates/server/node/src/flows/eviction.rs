@@ -15,6 +15,9 @@ const MIN_KEYS_PER_COMMAND: u32 = 16;
 const KEYS_PER_UNIT: u32 = 4;
 /// Segment pairs that are checked for merging before evicting at the end of an iteration.
 const PAIRS: u32 = 16;
+/// A REPLAY client may exceed `maxmemory` by a quarter, and at least by this many bytes. The writes
+/// of a full cache come before the deletions that make room for them.
+const REPLAY_MARGIN: u64 = 16 << 20;
 
 /// The result of an eviction pass.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -61,6 +64,9 @@ impl Node {
         }
         if excess == 0 {
             self.memory.set_exceeded(false, now);
+            return true;
+        }
+        if session.modes.replays && excess <= REPLAY_MARGIN.max(self.config.memory.limit / 4) {
             return true;
         }
         let left = self.memory.take_budget();

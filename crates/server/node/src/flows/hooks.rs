@@ -25,14 +25,14 @@ impl Node {
         let Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
-            acl, certificates, lossless, held, witness, slot_import, slot_pause,
+            acl, certificates, lossless, held, witness, slot_import, slot_pause, replays,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
             config: _, run_id: _, random: _, started: _, metrics: _, turn_began: _, next_cron: _,
             specs: _, active_gates: _, average_reply_len: _, statistics: _,
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
-            failover: _, recovery: _, rescue: _, has_redirect_clients: _, command_logs: _,
+            failover: _, recovery: _, rescue: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
             slot_claims: _, role: _, manager: _, member: _,
         } = self;
@@ -55,6 +55,7 @@ impl Node {
         limits.forget(conn);
         listings.forget(conn);
         monitors.forget(conn);
+        replays.forget(conn);
         files.forget(conn);
         shutdown.forget(conn);
         rewriting.forget(conn);
@@ -88,8 +89,8 @@ impl Node {
             run_id: _, random: _, started: _, metrics: _, turn_began: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
-            rewriting: _, oom: _, file_ids: _, rescue: _, has_redirect_clients: _, slot_stats: _,
-            acl: _, witness: _, slot_jobs: _, slot_markers: _, role: _,
+            rewriting: _, oom: _, file_ids: _, rescue: _, slot_stats: _,
+            acl: _, witness: _, slot_jobs: _, slot_markers: _, role: _, replays: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [

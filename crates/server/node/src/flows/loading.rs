@@ -52,6 +52,7 @@ impl Node {
     ) {
         // Only a primary expires keys. In cluster mode the role is not known yet.
         let follows = !self.config.replicaof.is_empty() || self.clustering.is_some();
+        let follows = follows || self.config.clients.standby;
         let options = LoadOptions {
             slotted: self.clustering.is_some(),
             // Commands after an AOF base may need keys that have expired since.

@@ -45,6 +45,9 @@ impl Node {
         let other_score = config.process.system.oom != self.config.process.system.oom;
         let changed = limit != std::mem::replace(&mut self.config, config).memory.limit;
         self.config.repl_backlog_size = self.config.repl_backlog_size.max(MIN_BACKLOG);
+        if !self.config.clients.standby {
+            self.replays.set_mirror(None, out);
+        }
         self.set_slow_ticks();
         self.apply_memory_config(changed, out);
         self.set_log_level(out);

@@ -95,7 +95,7 @@ impl Node {
             }
         }
         self.pause.demote();
-        self.stream.revert_to_restored_id(self.replica_links.replicas().is_empty());
+        self.stream.revert_to_restored_id(!self.replica_links.has_readers());
         self.ensure_backlog();
         self.data.effects.record(false);
         out.act(Action::LogAs { role: 'S' });

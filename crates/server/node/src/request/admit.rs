@@ -46,6 +46,7 @@ pub(crate) fn refusal(
     reasons: GateReasons,
 ) -> Option<GateError> {
     let shut = demands & (session.closed_gates | closed);
+    let reasons = GateReasons { standby: reasons.standby && !session.modes.replays, ..reasons };
     GATES
         .iter()
         .find(|(bit, applies, _)| shut & bit != 0 && applies(reasons))
@@ -63,6 +64,8 @@ pub(crate) struct GateReasons {
     pub(crate) too_few_replicas: bool,
     /// This node is a read-only replica.
     pub(crate) readonly: bool,
+    /// Only a mirror may write.
+    pub(crate) standby: bool,
     /// This replica could not apply a command of its primary.
     pub(crate) diverged: bool,
 }
@@ -126,6 +129,7 @@ impl Node {
             misconf: self.files.is_misconfigured(&self.config),
             too_few_replicas: self.role.is_primary()
                 && self.replica_links.lacks_replicas(&self.config.repl),
+            standby: self.config.clients.standby,
             diverged: self.stream.has_diverged(),
             readonly: self.role.is_replicating()
                 && self.config.replica.read_only
@@ -161,12 +165,14 @@ const MISCONF: &str = "MISCONF Redis is configured to save RDB snapshots, but it
 /// The prefix of the error for a failed AOF write. The cause is appended.
 pub(crate) const AOF_WRITE_ERROR: &str = "MISCONF Errors writing to the AOF file: ";
 
+const STANDBY: &str = "READONLY This server is a standby, to which only holdfast mirror writes.";
+
 const DIVERGED: &str =
     "MASTERDOWN This replica has diverged from its master and is waiting for a full resync.";
 
 /// Gates and their errors, in the order in which Redis checks them after
 /// [`Admission::check`](session::Admission::check).
-const GATES: [Gate; 15] = [
+const GATES: [Gate; 16] = [
     (gate::SINGLE, |_| true, Fixed("ERR Command not allowed inside a transaction")),
     (gate::MEMORY, |_| true, Fixed("OOM command not allowed when used memory > 'maxmemory'.")),
     (gate::WRITE, |reasons| reasons.misconf, Fixed(MISCONF)),
@@ -184,6 +190,7 @@ const GATES: [Gate; 15] = [
         |reasons| reasons.readonly,
         Fixed("READONLY You can't write against a read only replica."),
     ),
+    (gate::WRITE, |reasons| reasons.standby, Fixed(STANDBY)),
     (gate::UNSUBSCRIBED, |_| true, Subscribed),
     (gate::FRESH, |reasons| reasons.diverged, Fixed(DIVERGED)),
     (

@@ -567,7 +567,7 @@ impl Node {
         } else if let Handled::WrongPassword { user } = handled {
             self.log_violation(Violation::of_login(args, user, session), session, cx.now, cx.out);
         } else if id == CommandId::ClientCapa {
-            self.has_redirect_clients |= session.modes.redirect;
+            self.sessions.has_redirect_clients |= session.modes.redirect;
             self.update_gates();
         } else if id == CommandId::Reset && !session.modes.replica {
             self.end_transaction(session);

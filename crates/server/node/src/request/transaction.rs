@@ -79,7 +79,7 @@ impl Node {
             queue.db = databases.parse(call.request.args[1]).or(queue.db);
         }
         queue.requests.push(spec, call.request.args, call.request.bodies);
-        if queue.requests.bytes() > self.config.admission.max_query {
+        if queue.requests.bytes() > self.config.admission.limits(session).max_query {
             self.exceed_query_limit(session, cx.out);
         }
     }

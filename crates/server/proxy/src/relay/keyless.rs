@@ -164,6 +164,7 @@ pub(super) fn unsupported_error(spec: &Command) -> Option<String> {
         CommandId::Monitor
         | CommandId::Sync
         | CommandId::Psync
+        | CommandId::Replay
         | CommandId::Replconf
         | CommandId::Replicaof
         | CommandId::Slaveof

@@ -2,7 +2,7 @@
 
 use super::reader::{Item, KeyItem, Loaded};
 use crate::table::Hash;
-use crate::value::{NewEntryValue, Packing};
+use crate::value::{NewEntryValue, Packing, View};
 
 /// The items decoded from one part of an RDB file, in order.
 #[derive(Default)]
@@ -69,6 +69,20 @@ pub struct KeyRead<'a> {
 pub(super) enum ValueRead<'a> {
     Small(NewEntryValue<'a>),
     Loaded(&'a Loaded),
+}
+
+impl KeyRead<'_> {
+    /// Its value; `None` for an empty collection.
+    pub fn view(&self) -> Option<View<'_>> {
+        Some(match &self.value {
+            ValueRead::Loaded(value) => return value.view(),
+            ValueRead::Small(NewEntryValue::Int(n)) => View::Int(*n),
+            ValueRead::Small(NewEntryValue::Bytes(it) | NewEntryValue::Raw(it)) => View::Bytes(it),
+            ValueRead::Small(NewEntryValue::Big(big)) => View::Big(big),
+            ValueRead::Small(NewEntryValue::Packed(packing, it)) => View::Packed(*packing, it),
+            ValueRead::Small(NewEntryValue::Large(large)) => View::Large(large),
+        })
+    }
 }
 
 impl<'a> ValueRead<'a> {

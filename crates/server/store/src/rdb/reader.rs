@@ -6,6 +6,7 @@ mod fields;
 mod idempotency;
 mod location;
 mod module_data;
+mod oversized;
 mod stream;
 mod string_sink;
 mod value_decoder;
@@ -23,6 +24,7 @@ pub(super) use fields::Fields;
 pub use location::{ReadLocation, ReadPhase};
 use module_data::ModuleSkipper;
 pub(super) use module_data::module_type;
+use oversized::Oversized;
 pub(super) use string_sink::Target;
 pub(super) use value_decoder::ValueDecoder;
 
@@ -168,6 +170,10 @@ pub enum Item {
     },
     /// A key.
     Key(KeyItem),
+    /// The next bytes of the DUMP payload of an oversized value; see [`Reader::bounded`].
+    PayloadPart(Vec<u8>),
+    /// The key of that value. Its `value` has the last bytes of the payload.
+    Oversized(KeyItem),
     /// A skipped module key; see [`Reader::checking`].
     Skipped {
         /// Expiry in Unix milliseconds.
@@ -241,6 +247,7 @@ pub struct Reader {
     failed_key: Option<Vec<u8>>,
     /// Skip module values instead of failing, and reject empty collections.
     check_mode: bool,
+    oversized: Option<Oversized>,
 }
 
 /// What comes next.
@@ -314,6 +321,7 @@ impl Reader {
             code: 0,
             failed_key: None,
             check_mode: false,
+            oversized: None,
         }
     }
 
@@ -414,7 +422,7 @@ impl Reader {
         if matches!(self.state, State::Checksum) && item.is_none() {
             item = self.checksum(input)?;
         }
-        Ok(item)
+        Ok(item.or_else(|| self.take_payload_part()))
     }
 
     /// The end. Its checksum covers all before, not itself.
@@ -590,16 +598,26 @@ impl Reader {
         mut value: ValueDecoder,
         input: &mut &[u8],
     ) -> Result<Step, ErrorKind> {
-        let value = match value.next(&mut self.fields, &self.settings, input) {
+        let before = *input;
+        let result = value.next(&mut self.fields, &self.settings, input);
+        let consumed = &before[..before.len() - input.len()];
+        let value = match result {
             Ok(Some(Loaded::Empty(_))) if self.check_mode => {
                 return Err(self.about(key, CollectionError::Empty.of_type(self.code)));
             }
             Ok(Some(value)) => value,
-            Ok(None) => return Ok(self.need_input(State::Value(key, value))),
+            Ok(None) => {
+                self.keep_bytes(consumed, &mut value);
+                return Ok(self.need_input(State::Value(key, value)));
+            }
             Err(error) => return Err(self.about(key, error)),
         };
         let (expires, idle, freq) = (self.expires.take(), self.idle.take(), self.freq.take());
-        Ok(Step::Item(Item::Key(KeyItem { db: self.db, key, expires, idle, freq, value })))
+        let item = KeyItem { db: self.db, key, expires, idle, freq, value };
+        Ok(Step::Item(match self.finish_payload(consumed) {
+            Some(part) => Item::Oversized(KeyItem { value: Loaded::Bytes(part), ..item }),
+            None => Item::Key(item),
+        }))
     }
 
     fn pass(

@@ -95,9 +95,12 @@ fn take(reader: &mut Reader, bytes: &mut &[u8], reporter: &mut Reporter) -> Resu
                 reporter.line(offset, format!("MODULE AUX for: {module}").as_bytes());
             }
             Item::SelectDb(db) => reporter.line(offset, format!("Selecting DB ID {db}").as_bytes()),
-            Item::Key(key) => reporter.key(key.expires),
+            Item::Key(key) | Item::Oversized(key) => reporter.key(key.expires),
             Item::Skipped { expires } => reporter.key(expires),
-            Item::ResizeDb { .. } | Item::SlotImport { .. } | Item::Function(_) => {}
+            Item::ResizeDb { .. }
+            | Item::SlotImport { .. }
+            | Item::Function(_)
+            | Item::PayloadPart(_) => {}
             Item::End { checksum } => {
                 match checksum {
                     Checksum::Verified => reporter.line(offset, b"Checksum OK"),

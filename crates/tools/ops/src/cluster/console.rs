@@ -102,10 +102,3 @@ impl Console {
         self.confirm(&format!("{question} (type 'yes' to accept): "))
     }
 }
-
-/// Formats a progress bar.
-pub(super) fn bar(done: usize, total: usize) -> String {
-    const WIDTH: usize = 30;
-    let full = (WIDTH * done / total.max(1)).min(WIDTH);
-    format!("[{}{}]", "#".repeat(full), ".".repeat(WIDTH - full))
-}

@@ -367,7 +367,7 @@ impl Progress {
         let end = if self.done >= self.total { "\n" } else { "" };
         format!(
             "\r{} {}/{} slots, {keys} keys{speed}  {end}",
-            super::console::bar(self.done, self.total),
+            client::table::bar(self.done, self.total),
             self.done,
             self.total
         )

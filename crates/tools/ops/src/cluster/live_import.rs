@@ -8,15 +8,14 @@
 //! [`proxy::MigrationMarkers`].
 
 mod changes;
-mod peer;
 mod plan;
 mod source;
 mod switch;
-mod target;
 
 use super::console::Console;
 use super::{Context, inspect};
 use crate::cluster::Error;
+use crate::transfer::target::Target;
 use plan::Plan;
 use planner::Address;
 use serde_json::json;
@@ -25,7 +24,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 use switch::Switch;
-use target::Target;
 
 /// After a round this short, clients are paused for the final one.
 const SHORT_ROUND: Duration = Duration::from_millis(50);
@@ -43,7 +41,9 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool, Error> {
     let (pool, cluster) = (&plan.pool, planner::text(seed));
     cx.console.line(format!(">>> Moving pool {pool} into cluster {cluster}"));
     let topology = inspect::load_checked(cx, seed, "importing")?;
-    let target = || Target::open(&topology, &options.access);
+    let connector = options.access.connector(options.access.nodes.clone());
+    let shards = || topology.primaries().map(|node| (node.address(), &node.slots));
+    let target = || Target::open("import", shards(), &connector);
     let mut switch = Switch::new(&plan, target()?)?;
     let sources = (0..plan.servers.len()).map(|index| Source::open(&plan, index, target()?));
     let mut sources = sources.collect::<Result<Vec<_>, Error>>()?;
@@ -83,7 +83,7 @@ fn copy(sources: &mut [Source<'_>], replace: bool, console: &Console) -> Result<
     let draw = |end| {
         let done = tally.keys.load(Relaxed) + tally.strays.load(Relaxed);
         let rate = done as f64 / began.elapsed().as_secs_f64().max(0.001);
-        let bar = super::console::bar(done as usize, total as usize);
+        let bar = client::table::bar(done as usize, total as usize);
         console.part(&format!("\r{bar} {done}/{total} keys, {rate:.0} keys/s  {end}"));
     };
     thread::scope(|scope| {

@@ -170,6 +170,26 @@ impl Deployment {
         slots
     }
 
+    /// Keeps the shard that `--master` names. Primaries that share Sentinels may be unrelated, so a
+    /// command that changes or copies data `needs_one`.
+    pub(crate) fn select(&mut self, master: Option<&str>, needs_one: bool) -> Result<(), String> {
+        let names: Vec<&str> = self.shards.iter().map(|it| it.name.as_str()).collect();
+        let (count, names) = (names.len(), names.join(", "));
+        let problem = match (master, self.kind) {
+            (Some(name), Kind::Sentinel) => {
+                self.shards.retain(|shard| shard.name == name);
+                let unknown = format!("The Sentinels do not monitor '{name}', but: {names}.");
+                self.shards.is_empty().then_some(unknown)
+            }
+            (Some(_), _) => Some(String::from("--master needs the address of a Sentinel.")),
+            (None, Kind::Sentinel) if count > 1 && needs_one => {
+                Some(format!("The Sentinels monitor {names}. Choose one with --master."))
+            }
+            (None, _) => None,
+        };
+        problem.map_or(Ok(()), Err)
+    }
+
     /// The index of the node with this address.
     pub fn find(&self, address: &Address) -> Option<usize> {
         self.nodes.iter().position(|node| node.is_at(address))

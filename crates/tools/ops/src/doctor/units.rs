@@ -32,6 +32,11 @@ pub(crate) fn date(unix_ms: u64) -> String {
     format!("{} {hour:02}:{minute:02}:{second:02} UTC", time.date())
 }
 
+/// The same with milliseconds.
+pub(crate) fn exact_date(unix_ms: u64) -> String {
+    date(unix_ms).replace(" UTC", &format!(".{:03} UTC", unix_ms % 1000))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

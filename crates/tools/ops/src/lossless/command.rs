@@ -1,7 +1,7 @@
 //! The command line and the report of `holdfast lossless`.
 
 use crate::doctor::lossless::State;
-use crate::doctor::{Deployment, Kind, Risk, Severity, Shard};
+use crate::doctor::{Deployment, Risk, Severity, Shard};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::recovery::{RecoverOptions, Recovery};
 use crate::lossless::{Manager, Settings, witnesses};
@@ -70,9 +70,11 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
         false => println!("{}", one_line(line)),
     };
     let timeout = Duration::from_secs(options.timeout.into());
+    let (master, needs_one) =
+        (options.master.as_deref(), !matches!(options.action, Action::Status | Action::Wait));
     let survey = || {
         let mut deployment = crate::doctor::survey(&seed, &access);
-        options.select(&mut deployment).map(|()| deployment)
+        deployment.select(master, needs_one).map(|()| deployment).map_err(Error::Refused)
     };
     match options.action {
         Action::Status => {}
@@ -85,7 +87,7 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
         Action::Enable | Action::Disable => {
             let mut manager = Manager::new(&seed, &access, &report);
             manager.timeout = timeout;
-            options.select(&mut manager.deployment)?;
+            manager.deployment.select(master, needs_one).map_err(Error::Refused)?;
             match options.action {
                 Action::Enable => manager.enable(&settings)?,
                 _ => manager.disable()?,
@@ -128,28 +130,6 @@ impl Options {
             return Err(Error::Refused(text.into()));
         }
         Ok(Settings { witnesses: self.witnesses.clone(), credentials })
-    }
-
-    /// Keeps the shard that `--master` names. Primaries that share Sentinels may be unrelated, so a
-    /// change never applies to all of them.
-    fn select(&self, deployment: &mut Deployment) -> Result<()> {
-        let names: Vec<&str> = deployment.shards.iter().map(|it| it.name.as_str()).collect();
-        let (count, names) = (names.len(), names.join(", "));
-        let problem = match (&self.master, deployment.kind) {
-            (Some(name), Kind::Sentinel) => {
-                deployment.shards.retain(|shard| shard.name == *name);
-                let unknown = format!("The Sentinels do not monitor '{name}', but: {names}.");
-                deployment.shards.is_empty().then_some(unknown)
-            }
-            (Some(_), _) => Some(String::from("--master needs the address of a Sentinel.")),
-            (None, Kind::Sentinel)
-                if count > 1 && !matches!(self.action, Action::Status | Action::Wait) =>
-            {
-                Some(format!("The Sentinels monitor {names}. Choose one with --master."))
-            }
-            (None, _) => None,
-        };
-        problem.map_or(Ok(()), |text| Err(Error::Refused(text)))
     }
 }
 

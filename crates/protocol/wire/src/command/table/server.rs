@@ -10,7 +10,7 @@ use crate::command::flag::{
 };
 use crate::command::keys::uses::{OW, RO, UPDATE};
 
-pub(super) const ROWS: [Command; 92] = [
+pub(super) const ROWS: [Command; 93] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
@@ -287,6 +287,11 @@ pub(super) const ROWS: [Command; 92] = [
         "2.8.0",
         "",
         "Asks a primary for its stream, from an offset on.",
+    ),
+    command(Id::Replay, "replay", 2, ADMIN | NOSCRIPT | NO_MULTI, NONE).about(
+        "7.2.4",
+        "O(1)",
+        "Marks the connection as one that replays the writes of another deployment.",
     ),
     command(Id::Replconf, "replconf", -1, ADMIN | NOSCRIPT | LOADING | STALE | ALLOW_BUSY, NONE)
         .about("3.0.0", "O(1)", "Negotiates and reports between replica and primary.")

@@ -14,4 +14,5 @@ pub(super) const ROWS: &[Directive] = &[
     supported("deployment-replicas", Kind::Int(1, 15), "2", slot!(deployment.replicas)),
     supported("deployment-shards", Kind::Int(1, 500), "1", slot!(deployment.shards)),
     supported("deployment-witness-only", Kind::Bool, "no", slot!(deployment.is_witness_only)),
+    supported("standby", Kind::Bool, "no", slot!(clients.standby)),
 ];

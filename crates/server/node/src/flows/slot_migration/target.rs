@@ -10,7 +10,6 @@ use authority::commit::migration::Outcome;
 use cluster::Topology;
 use cluster::markers::{Job, Marker};
 use machine::{ConnId, Level, Now, Out};
-use session::gate;
 use std::sync::Arc;
 use store::effects::EffectsSummary;
 use store::keyspace::DbSlot;
@@ -151,11 +150,12 @@ impl Node {
 
     /// The error for a client's write, if this node cannot save or replicate it.
     fn write_error(&self) -> Option<String> {
-        let is_closed = self.active_gates & gate::WRITE != 0;
-        is_closed.then(|| match self.reasons().too_few_replicas {
-            true => "NOREPLICAS Not enough good replicas to write.".into(),
-            false => "MISCONF Target node cannot write its RDB file or AOF".into(),
-        })
+        let reasons = self.reasons();
+        if reasons.too_few_replicas {
+            return Some("NOREPLICAS Not enough good replicas to write.".into());
+        }
+        let has_failed = reasons.misconf || reasons.aof_failed;
+        has_failed.then(|| "MISCONF Target node cannot write its RDB file or AOF".into())
     }
 }
 

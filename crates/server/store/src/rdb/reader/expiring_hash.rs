@@ -29,6 +29,8 @@ pub(super) struct ExpiringHashDecoder {
     left: u64,
     /// What has been read of the current field.
     field: (Vec<u8>, Vec<u8>, Option<u64>),
+    /// Further fields are dropped.
+    pub(super) is_discarded: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -54,8 +56,8 @@ impl ExpiringHashDecoder {
             code::HASH_EXPIRING | code::HASH_LISTPACK_EXPIRING => Step::Least,
             _ => return None,
         };
-        let (hash, field) = Default::default();
-        Some(ExpiringHashDecoder { code, is_valkey, hash, step, least: None, left: 0, field })
+        let (hash, least, left, field, is_discarded) = Default::default();
+        Some(ExpiringHashDecoder { code, is_valkey, hash, step, least, left, field, is_discarded })
     }
 
     /// Bytes of memory held for it.
@@ -128,7 +130,7 @@ impl ExpiringHashDecoder {
     fn add_field(&mut self, settings: &Settings) -> Result<Step, CollectionError> {
         let (field, value, expires) = std::mem::take(&mut self.field);
         let limits = (settings.hasher, &settings.thresholds);
-        if !self.hash.put(limits, &field, value[..].into(), expires) {
+        if !self.is_discarded && !self.hash.put(limits, &field, value[..].into(), expires) {
             return Err(CollectionError::Duplicate);
         }
         self.left = self.left.saturating_sub(1);
@@ -140,6 +142,9 @@ impl ExpiringHashDecoder {
         bytes: &[u8],
         settings: &Settings,
     ) -> Result<Step, CollectionError> {
+        if self.is_discarded {
+            return Ok(Step::Done);
+        }
         let (entries, len) = pack::from_listpack(bytes).ok_or(CollectionError::Encoding)?;
         if !len.is_multiple_of(3) {
             return Err(CollectionError::Odd);

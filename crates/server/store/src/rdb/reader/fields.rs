@@ -65,10 +65,22 @@ impl Fields {
         self.packed.capacity() + sink
     }
 
+    /// If the incomplete field is a longer string, reads it as an empty one and returns true.
+    pub(super) fn skip_longer_than(&mut self, limit: usize) -> bool {
+        let (Text::Plain { left, len, .. } | Text::Packed { left, len }) = self.text else {
+            return false;
+        };
+        let is_long = len.max(self.packed.len()) > limit;
+        if is_long {
+            (self.text, self.packed) = (Text::Plain { left, len, sink: Sink::Nothing }, Vec::new());
+        }
+        is_long
+    }
+
     /// Returns the bytes read of an incomplete field, excluding its length prefix.
     pub(super) fn begun(&self) -> usize {
         let text = match &self.text {
-            Text::Plain { left, len, .. } => len - *left as usize,
+            Text::Plain { left, len, .. } => len.saturating_sub(*left as usize),
             Text::Packed { .. } => self.packed.len(),
             _ => 0,
         };

@@ -34,6 +34,8 @@ pub(super) struct StreamDecoder {
     /// Group PEL entries not yet matched to a consumer, with delivery time and count.
     unowned: BTreeMap<Id, (u64, u64)>,
     idempotency: Option<IdempotencyDecoder>,
+    /// The entries and groups are dropped.
+    pub(super) is_discarded: bool,
 }
 
 /// A few fields that are looked at together.
@@ -100,6 +102,7 @@ impl StreamDecoder {
             consumer: Name::from(&b""[..]),
             unowned: BTreeMap::new(),
             idempotency: None,
+            is_discarded: false,
         }
     }
 
@@ -140,6 +143,7 @@ impl StreamDecoder {
             fields.miscounted_streams += u64::from(is_miscounted);
             let next = match self.record {
                 Record::Idempotency(record) => self.take_idempotency(record, settings),
+                _ if self.is_discarded => self.skip(),
                 _ => self.take(settings).and_then(|()| self.following()),
             };
             match next.map_err(|fault| fault.of_type(self.code))? {
@@ -149,6 +153,19 @@ impl StreamDecoder {
             self.numbers.clear();
             self.texts.clear();
         }
+    }
+
+    /// Takes only the count from a record, and returns the next.
+    fn skip(&mut self) -> Result<Option<Record>, CollectionError> {
+        let announced = self.numbers.last().copied().unwrap_or(0);
+        match self.record {
+            Record::Nodes | Record::Summary => self.left[0] = announced,
+            Record::Group | Record::Consumers | Record::ReleasedEntries => self.left[1] = announced,
+            Record::Consumer => self.left[2] = announced,
+            _ => {}
+        }
+        (self.stream, self.unowned) = Default::default();
+        self.following()
     }
 
     /// Applies a complete record.

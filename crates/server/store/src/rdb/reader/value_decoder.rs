@@ -19,6 +19,7 @@ pub(in crate::rdb) struct ValueDecoder {
     /// Boxed, because the decoder is moved between reader states.
     builder: Option<Box<Builder>>,
     step: Step,
+    is_discarded: bool,
 }
 
 /// What comes next.
@@ -79,7 +80,7 @@ impl ValueDecoder {
             }
             _ => Step::ExpiringHash(Box::new(ExpiringHashDecoder::new(number, version)?)),
         };
-        Some(ValueDecoder { code: number, left: 0, builder: None, step })
+        Some(ValueDecoder { code: number, left: 0, builder: None, step, is_discarded: false })
     }
 
     /// Bytes of memory held for it.
@@ -88,6 +89,16 @@ impl ValueDecoder {
             Step::Stream(stream) => stream.held(),
             Step::ExpiringHash(hash) => hash.held(),
             _ => self.builder.as_ref().map_or(0, |builder| builder.held()),
+        }
+    }
+
+    /// Drops the elements, and from now on only looks for the end of the value.
+    pub(super) fn discard(&mut self) {
+        (self.builder, self.is_discarded) = (None, true);
+        match &mut self.step {
+            Step::Stream(stream) => stream.is_discarded = true,
+            Step::ExpiringHash(hash) => hash.is_discarded = true,
+            _ => {}
         }
     }
 
@@ -282,7 +293,9 @@ impl ValueDecoder {
         settings: &Settings,
         add: impl FnOnce(&mut Builder, u8) -> Result<(), CollectionError>,
     ) -> Result<(), ErrorKind> {
-        if self.builder.is_none() {
+        if self.is_discarded {
+            return Ok(());
+        } else if self.builder.is_none() {
             self.builder = Builder::new(self.code, announced, settings).map(Box::new);
         }
         let result =
@@ -291,6 +304,9 @@ impl ValueDecoder {
     }
 
     fn finish(&mut self, settings: &Settings) -> Result<Loaded, ErrorKind> {
+        if self.is_discarded {
+            return Ok(Loaded::Bytes(Vec::new()));
+        }
         let finished =
             self.builder.take().map_or(Err(CollectionError::Encoding), |b| b.finish(settings));
         finished.map_err(|fault| self.fault(fault))

@@ -7,7 +7,7 @@ use crate::support::rdb::settings;
 use std::collections::BTreeMap;
 use store::digest::Digest;
 use store::keyspace::Keyspace;
-use store::rdb::{Batch, LoadOptions, Loader, Reader, Settings};
+use store::rdb::{Batch, Item, LoadOptions, Loader, Reader, Settings, payload};
 use store::thresholds::Thresholds;
 
 /// The content of a keyspace, and the error, if any.
@@ -99,4 +99,47 @@ fn batched_reads_find_the_same_errors() {
         }
     }
     assert!(faults > 5000, "{faults} faults");
+}
+
+/// The payloads that a bounded reader passes on, and the number of keys that it decodes.
+fn oversized(file: &[u8], limit: usize) -> (Vec<Vec<u8>>, usize) {
+    let mut reader = Reader::bounded(settings(), limit);
+    let (mut payloads, mut parts, mut decoded) = (Vec::new(), Vec::new(), 0);
+    for mut input in file.chunks(1) {
+        while let Some(item) = reader.next(&mut input).unwrap() {
+            match item {
+                Item::PayloadPart(part) => parts.extend(part),
+                Item::Oversized(it) => {
+                    parts.extend(it.value.into_bytes());
+                    payloads.push(std::mem::take(&mut parts));
+                }
+                Item::Key(_) => decoded += 1,
+                _ => {}
+            }
+        }
+    }
+    reader.finish().unwrap();
+    (payloads, decoded)
+}
+
+#[test]
+fn a_value_above_any_limit_becomes_its_payload() {
+    for (line, body) in bodies() {
+        let file = around(&body);
+        for limit in 2..body.len().saturating_sub(1) {
+            let (payloads, decoded) = oversized(&file, limit);
+            let last = payloads.iter().find(|it| it.starts_with(&body));
+            let last = last.unwrap_or_else(|| panic!("{line} with the limit {limit}"));
+            assert_eq!((payloads.len() + decoded, last.len()), (3, body.len() + 10), "{line}");
+            assert!(payload::decode(last, &settings()).is_ok(), "{line}");
+        }
+        assert_eq!(oversized(&file, 1 << 20), (Vec::new(), 3), "{line}");
+    }
+    for version in [12, 14, 80] {
+        let path = format!("{}/tests/fixtures/fd2ae208/{version}.rdb", env!("CARGO_MANIFEST_DIR"));
+        let file = std::fs::read(path).unwrap();
+        let (payloads, decoded) = oversized(&file, 0);
+        assert_eq!((payloads.len(), decoded), (oversized(&file, 1 << 20).1, 0));
+        assert!(payloads.iter().all(|it| payload::decode(it, &settings()).is_ok()), "{version}");
+    }
 }

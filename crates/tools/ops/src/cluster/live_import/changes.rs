@@ -1,6 +1,6 @@
 //! Tracks the keys that a source's replication stream changes.
 
-use super::peer::Peer;
+use crate::transfer::peer::Peer;
 use client::reason;
 use std::collections::BTreeSet;
 use std::convert::Infallible;

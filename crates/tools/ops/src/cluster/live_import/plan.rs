@@ -1,9 +1,9 @@
 //! The scope of a live import: its source servers, their keys, and the proxies in front of them.
 
-use super::peer::Peer;
 use crate::cluster::arguments::Options;
 use crate::cluster::error::{Error, Result};
 use crate::cluster::import;
+use crate::transfer::peer::Peer;
 use client::reply::text;
 use client::{Code, Connector, Credentials, Endpoint, Error as ClientError};
 use proxy::pools::{Distribution, NutcrackerConfig, Pool, PoolAddress, Ring};

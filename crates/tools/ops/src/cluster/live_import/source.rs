@@ -1,10 +1,10 @@
 //! Copying from one source server of a live import.
 
 use super::changes::Changes;
-use super::peer::Peer;
 use super::plan::Plan;
-use super::target::{Expiry, Target};
 use crate::cluster::{Error, import};
+use crate::transfer::peer::Peer;
+use crate::transfer::target::{Expiry, Target};
 use client::reason;
 use client::snapshot;
 use std::io::{self, Write};
@@ -60,12 +60,12 @@ impl<'p> Source<'p> {
         server.call(&["REPLCONF", "capa", "eof"])?;
         let reader = Reader::new(self.settings.clone());
         let mut restorer = Restorer { source: self, reader, replace, tally };
-        let copied =
-            snapshot::request_with_offset(&mut server.link).and_then(|(size, position)| {
-                snapshot::receive(&mut server.link, &size, &mut restorer)?;
-                restorer.reader.finish().map_err(io::Error::other)?;
-                restorer.flush().map(|()| position)
-            });
+        let copied = snapshot::request_with_offset(&mut server.link).and_then(|(_, position)| {
+            let size = snapshot::size(&mut server.link)?;
+            snapshot::receive(&mut server.link, &size, &mut restorer)?;
+            restorer.reader.finish().map_err(io::Error::other)?;
+            restorer.flush().map(|()| position)
+        });
         let position = copied.map_err(|why| server.error_text(reason(&why)))?;
         self.changes.spawn_reader(server, position, self.plan.db);
         Ok(())
@@ -137,7 +137,7 @@ impl<'p> Source<'p> {
         };
         // Decode and re-encode, because the cluster may not read the source's RDB version.
         let value = payload::decode(&dump, &self.settings).map_err(|why| wrong(why.to_string()))?;
-        self.target.restore(key, &value, life, true).map(|()| true)
+        self.target.restore((0, key), &value, life, true).map(|()| true)
     }
 }
 
@@ -177,7 +177,7 @@ impl Write for Restorer<'_, '_> {
             match item {
                 Item::Key(item) if item.db == plan.db && plan.is_at(&item.key, *index) => {
                     let life = item.expires.map_or(Expiry::Never, Expiry::Until);
-                    let restored = target.restore(&item.key, &item.value, life, self.replace);
+                    let restored = target.restore((0, &item.key), &item.value, life, self.replace);
                     restored.map_err(io::Error::other)?;
                     self.tally.keys.fetch_add(1, Relaxed);
                 }

@@ -1,10 +1,10 @@
 //! The cutover, at which either all proxies switch to the cluster or none does: see
 //! [`MigrationMarkers`].
 
-use super::peer::Peer;
 use super::plan::Plan;
-use super::target::Target;
 use crate::cluster::Error;
+use crate::transfer::peer::Peer;
+use crate::transfer::target::Target;
 use client::Code;
 use proxy::MigrationMarkers;
 use wire::value::Value;

@@ -1,4 +1,4 @@
-//! A connection to a server, node or proxy in a live import. Its errors name the peer.
+//! A connection to a server, node or proxy in an import or restore. Its errors name the peer.
 
 use client::reply::info_field;
 use client::{Connection, Connector, Endpoint, reason};
@@ -10,50 +10,50 @@ use wire::value::Value;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection and the peer's name for error messages.
-pub(super) struct Peer {
-    pub(super) name: String,
-    pub(super) link: Connection,
+pub(crate) struct Peer {
+    pub(crate) name: String,
+    pub(crate) link: Connection,
 }
 
 impl Peer {
-    pub(super) fn open(endpoint: &Endpoint, connector: &Connector) -> Result<Self, String> {
+    pub(crate) fn open(endpoint: &Endpoint, connector: &Connector) -> Result<Self, String> {
         Peer::connect(endpoint, connector).map_err(|error| error.to_string())
     }
 
-    pub(super) fn connect(endpoint: &Endpoint, connector: &Connector) -> client::Result<Self> {
+    pub(crate) fn connect(endpoint: &Endpoint, connector: &Connector) -> client::Result<Self> {
         let mut link = connector.connect(endpoint.clone())?;
         link.allow_large_replies();
         link.set_timeout(REPLY_TIMEOUT).map_err(|error| link.broken(error))?;
         Ok(Peer { name: endpoint.to_string(), link })
     }
 
-    pub(super) fn error_text(&self, why: impl Display) -> String {
+    pub(crate) fn error_text(&self, why: impl Display) -> String {
         format!("{}: {why}", self.name)
     }
 
     /// Sends RESP-encoded requests.
-    pub(super) fn send(&mut self, requests: &[u8]) -> Result<(), String> {
+    pub(crate) fn send(&mut self, requests: &[u8]) -> Result<(), String> {
         std::io::Write::write_all(&mut self.link, requests)
             .map_err(|why| self.error_text(reason(&why)))
     }
 
     /// The next reply, which may be an error.
-    pub(super) fn receive(&mut self) -> Result<Value, String> {
+    pub(crate) fn receive(&mut self) -> Result<Value, String> {
         self.link.receive().map_err(|why| self.error_text(reason(&why)))
     }
 
     /// A request and its reply, which may be an error.
-    pub(super) fn call<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<Value, String> {
+    pub(crate) fn call<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<Value, String> {
         self.link.request(words).map_err(|error| error.to_string())
     }
 
     /// A request whose reply must be a text or a number.
-    pub(super) fn query_text<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<String, String> {
+    pub(crate) fn query_text<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<String, String> {
         self.link.query_text(words).map_err(|error| error.to_string())
     }
 
     /// Reads a numeric field of INFO replication. Fails if the server is not a primary.
-    pub(super) fn as_primary(&mut self, field: &str) -> Result<u64, String> {
+    pub(crate) fn as_primary(&mut self, field: &str) -> Result<u64, String> {
         let info = self.query_text(&["INFO", "replication"])?;
         let value = |name| info_field(&info, name);
         let number = value(field).filter(|_| value("role") == Some("master"));

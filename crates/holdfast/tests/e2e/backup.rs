@@ -1,0 +1,151 @@
+//! `holdfast backup` with directories.
+
+use crate::support::backup::{at, backup, contents, files, location, populate};
+use crate::support::cluster::Up;
+use std::fs;
+use std::path::PathBuf;
+use testkit::client::Client;
+use testkit::{Server, TestDir, tree};
+
+#[test]
+fn data_goes_from_a_server_to_a_cluster_and_on_to_a_replica_set() {
+    let (server, cluster, set) =
+        (Server::start(), Up::with_node_timeout(30_000), Up::with(&["--replica-set"]));
+    populate(server.port);
+    for (from, to) in [(server.port, cluster.port), (cluster.port + 4, set.port + 1)] {
+        let dir = TestDir::new();
+        backup(&["create", &at(from), &location(&dir)], 0);
+        assert!(backup(&["verify", &location(&dir)], 0).contains("ok, 1006 keys"));
+        assert!(backup(&["restore", &location(&dir), &at(to)], 0).contains("Restored 1006 keys"));
+    }
+    assert_eq!(contents(cluster.port + 500), contents(server.port));
+    assert_eq!(contents(set.port + 500), contents(server.port));
+}
+
+#[test]
+fn a_target_with_data_is_changed_only_as_far_as_was_asked() {
+    let (server, dir) = (Server::start(), TestDir::new());
+    let (address, location, mut client) = (at(server.port), location(&dir), server.client());
+    client.lines(&["MSET a:1 old a:2 old b old", "SELECT 5", "SET a:5 old", "SELECT 0"]);
+    backup(&["create", &address, &location], 0);
+    client.lines(&["FLUSHALL", "MSET a:1 new a:3 new b new c new"]);
+    let restore =
+        |more: &[&str], code| backup(&[&["restore", &location, &address], more].concat(), code);
+    assert!(restore(&[], 1).contains("Add --replace"));
+    assert!(restore(&["--replace"], 1).contains("nothing was changed"));
+    assert!(restore(&["--replace", "--dry-run"], 0).contains("delete the target's 4 keys"));
+    assert_eq!(client.line("MGET a:1 a:2 b c"), "[new (null) new new]");
+    restore(&["--replace", "--yes", "--match", "a:*"], 0);
+    assert_eq!(client.line("MGET a:1 a:2 a:3 b c"), "[old old (null) new new]");
+    restore(&["--replace", "--yes"], 0);
+    assert_eq!(
+        client.lines(&["MGET b c a:5", "SELECT 5", "GET a:5"]),
+        ["[old (null) (null)]", "+OK", "old"]
+    );
+
+    let small = Server::with(&["--databases", "2"]);
+    assert!(backup(&["restore", &location, &at(small.port)], 1).contains("keys in database 5"));
+    assert_eq!(small.client().integer("DBSIZE"), 0);
+}
+
+#[test]
+fn a_time_selects_the_last_backup_up_to_it() {
+    let (server, dir) = (Server::start(), TestDir::new());
+    let (address, location) = (at(server.port), location(&dir));
+    for value in ["first", "second"] {
+        server.client().ok(&format!("SET key {value}"));
+        backup(&["create", &address, &location], 0);
+    }
+    // The second backup's ID is the time at which it began.
+    let second = &files(&dir.file("backups/manifests"))[1];
+    let id = second.file_name().expect("a name").to_string_lossy();
+    let time = format!(
+        "{}-{}-{} {}:{}:{}",
+        &id[..4],
+        &id[4..6],
+        &id[6..8],
+        &id[9..11],
+        &id[11..13],
+        &id[13..19]
+    );
+    let restore = |time: &str, code| {
+        backup(&["restore", &location, &address, "--replace", "--yes", "--time", time], code)
+    };
+    restore(&time, 0);
+    assert_eq!(server.client().line("GET key"), "first");
+    assert!(restore("2020-01-01 00:00:00", 1).contains("before the first backup"));
+    assert_eq!(backup(&["list", &location], 0).lines().count(), 3);
+}
+
+#[test]
+fn a_damaged_backup_is_found_before_the_target_is_changed() {
+    let (server, dir) = (Server::start(), TestDir::new());
+    let (address, location) = (at(server.port), location(&dir));
+    populate(server.port);
+    backup(&["create", &address, &location], 0);
+    server.client().ok("SET later 1");
+    let [manifest, snapshot] = &files(&dir.file("backups"))[..] else { panic!("two files") };
+    let (text, bytes) =
+        (fs::read_to_string(manifest).expect("text"), fs::read(snapshot).expect("bytes"));
+    let mut flipped = bytes.clone();
+    flipped[bytes.len() / 2] ^= 1;
+    for (path, content, message) in [
+        (snapshot, Some(flipped), "is damaged"),
+        (snapshot, Some(bytes[..bytes.len() - 9].to_vec()), "is damaged"),
+        (snapshot, Some([&bytes[..], b"x"].concat()), "differs from the manifest"),
+        (snapshot, None, "No such file"),
+        (manifest, Some(text.replace("16383", "100").into()), "wrong checksum"),
+        (
+            manifest,
+            Some(text.replace("\"format\": 1", "\"format\": 2").into()),
+            "Use a newer Holdfast",
+        ),
+    ] {
+        content.map_or_else(|| fs::remove_file(path), |it| fs::write(path, it)).expect("a change");
+        for words in
+            [&["verify", &location][..], &["restore", &location, &address, "--replace", "--yes"]]
+        {
+            let said = backup(words, 1);
+            assert!(said.contains(message), "{said}");
+        }
+        assert_eq!(server.client().line("GET later"), "1");
+    }
+}
+
+#[test]
+fn a_failed_backup_leaves_no_file() {
+    let (server, dir) =
+        (Server::with(&["--user", "default", "on", "nopass", "+@all", "-psync"]), TestDir::new());
+    assert!(backup(&["create", &at(server.port), &location(&dir)], 1).contains("NOPERM"));
+    assert_eq!(files(&dir.data()), [] as [PathBuf; 0]);
+    assert!(backup(&["restore", &location(&dir), &at(server.port)], 1).contains("has no backup"));
+    assert!(backup(&["list", "gs://bucket"], 1).contains("neither a directory nor s3://"));
+}
+
+#[test]
+fn the_documented_users_suffice() {
+    let page = fs::read_to_string(tree::root().join("docs/operate/backup.md")).expect("the page");
+    let (cluster, dir) = (Up::with_node_timeout(30_000), TestDir::new());
+    populate(cluster.port + 500);
+    let before = contents(cluster.port + 500);
+    for mut node in (cluster.port..cluster.port + 6).map(Client::connect) {
+        page.lines().filter(|line| line.starts_with("ACL SETUSER")).for_each(|line| node.ok(line));
+    }
+    let (address, location) = (at(cluster.port), location(&dir));
+    backup(&["create", "--user", "backup", "--pass", "PASSWORD", &address, &location], 0);
+    backup(
+        &[
+            "restore",
+            "--user",
+            "restore",
+            "--pass",
+            "PASSWORD",
+            "--replace",
+            "--yes",
+            &location,
+            &address,
+        ],
+        0,
+    );
+    assert_eq!(contents(cluster.port + 500), before);
+}

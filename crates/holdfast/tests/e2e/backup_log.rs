@@ -1,0 +1,229 @@
+//! `holdfast backup create --follow`, and restores from its log.
+
+use crate::support::backup::wait_for_archive;
+use crate::support::backup::{at, backup, contents, files, follow, location, populate};
+use crate::support::cluster::Up;
+use crate::support::metrics;
+use rustix::process::{Signal, kill_process};
+use std::fs;
+use testkit::client::Client;
+use testkit::{Outcome, Server, TestDir, holdfast_command, ports, tree, wait_until};
+
+fn restore(dir: &TestDir, port: u16, more: &[&str], code: i32) -> String {
+    backup(&[&["restore", "--replace", "--yes", &location(dir), &at(port)], more].concat(), code)
+}
+
+/// The `--time` that undoes the first event.
+fn before_first_event(location: &str) -> String {
+    backup(&["list", "--events", location], 0).split('\'').nth(1).expect("an event").into()
+}
+
+fn source() -> Server {
+    Server::with(&["--repl-diskless-sync-delay", "0"])
+}
+
+#[test]
+fn a_flushall_is_found_and_undone_on_another_topology() {
+    let (server, cluster, dir) = (source(), Up::with_node_timeout(30_000), TestDir::new());
+    let port = ports::reserve();
+    let _follower = follow(server.port, &dir, &["--metrics", &at(port)]);
+    populate(server.port);
+    let mut client = server.client();
+    client.lines(&["MSET key:1 a key:2 b gone 1", "DEL key:3 gone", "LPUSH list c"]);
+    let before = contents(server.port);
+    client.lines(&["FLUSHALL", "SET after 1", "RENAME after later"]);
+    wait_for_archive(&dir);
+    assert_eq!(client.info("connected_slaves"), "0");
+    assert!(metrics::get(port, "/metrics").expect("a page").1.contains("backup_gaps_total 0"));
+    assert!(backup(&["verify", &location(&dir)], 0).contains("ok, 1613 writes"));
+
+    let time = before_first_event(&location(&dir));
+    restore(&dir, cluster.port, &["--time", &time], 0);
+    assert_eq!(contents(cluster.port + 500), before);
+    assert!(restore(&dir, cluster.port, &[], 1).contains("RENAME of"));
+    assert!(
+        restore(&dir, server.port, &["--time", "2999-01-01 00:00:00"], 1)
+            .contains("does not reach")
+    );
+    assert_eq!(contents(cluster.port + 500), before);
+    restore(&dir, server.port, &["--time", &time, "--match", "l[i]st"], 0);
+    assert_eq!(client.lines(&["LRANGE list 0 -1", "DBSIZE"]), ["[c a b]", ":2"]);
+    let other = Server::start();
+    restore(&dir, other.port, &["--snapshot-only"], 0);
+    assert_eq!(other.client().integer("DBSIZE"), 0);
+}
+
+#[test]
+fn keys_that_have_expired_since_are_there_for_the_writes_that_renew_them() {
+    let (server, target, dir) = (source(), Server::start(), TestDir::new());
+    let mut client = server.client();
+    // The source then keeps expired keys, as if the following writes had come in time.
+    client.lines(&[
+        "REPLAY RESTORE",
+        "SELECT 5",
+        "SET old 1 PXAT 5",
+        "HSET h f 1",
+        "HPEXPIREAT h 5 FIELDS 1 f",
+    ]);
+    let _follower = follow(server.port, &dir, &[]);
+    client.lines(&["SET new 1 PXAT 5", "INCR old", "INCR new", "PERSIST old", "PERSIST new"]);
+    client.lines(&["HPERSIST h FIELDS 1 f", "SET gone 1 PXAT 5", "SWAPDB 5 6"]);
+    wait_for_archive(&dir);
+    restore(&dir, target.port, &[], 0);
+    let replies = target.client().lines(&["SELECT 6", "MGET old new gone", "HGET h f", "DBSIZE"]);
+    assert_eq!(replies, ["+OK", "[2 2 (null)]", "1", ":3"]);
+}
+
+#[test]
+fn the_log_continues_through_migrations_failovers_and_restarts() {
+    let (cluster, target, dir) = (Up::with(&["--lossless"]), Server::start(), TestDir::new());
+    let (proxy, mut follower) = (cluster.port + 500, follow(cluster.port + 1, &dir, &[]));
+    let write = |round: u32| {
+        let lines: Vec<String> = (0..1000).map(|it| format!("APPEND key:{it} {round}")).collect();
+        assert!(Client::connect(proxy).lines(&lines).iter().all(|it| it.starts_with(':')));
+    };
+    populate(proxy);
+    let [from, to] = [1, 2].map(|it| cluster.query(it, &["cluster", "myid"]).trim().to_string());
+    for (round, slots) in ["2000", "3462"].into_iter().enumerate() {
+        let words =
+            ["cluster", "reshard", &at(cluster.port), "--from", &from, "--to", &to, "--yes"];
+        Outcome::of(holdfast_command(&words).args(["--slots", slots])).assert_code(0);
+        write(round as u32);
+    }
+    kill_process(cluster.pid(2), Signal::KILL).expect("a process");
+    let serves = |it: &u16| cluster.query(*it, &["info"]).contains("lossless_serving:1");
+    wait_until("the failover", || [0, 1, 3, 4, 5].into_iter().filter(serves).count() == 2);
+    write(2);
+    wait_for_archive(&dir);
+    assert!(!follower.log().contains("gap"), "{}", follower.log());
+    follower.kill();
+    write(3);
+    let _follower = dir.spawn(holdfast_command(&[
+        "backup",
+        "create",
+        "--follow",
+        &at(cluster.port),
+        &location(&dir),
+    ]));
+    wait_for_archive(&dir);
+    assert_eq!(files(&dir.file("backups/manifests")).len(), 1);
+    restore(&dir, target.port, &[], 0);
+    assert_eq!(contents(target.port), contents(proxy));
+}
+
+#[test]
+fn a_migration_key_by_key_is_reported_as_a_gap() {
+    let (cluster, target, dir) = (Up::with_node_timeout(30_000), Server::start(), TestDir::new());
+    populate(cluster.port + 500);
+    let mut follower = follow(cluster.port, &dir, &[]);
+    let [from, to] = [1, 2].map(|it| cluster.query(it, &["cluster", "myid"]).trim().to_string());
+    let words = ["cluster", "reshard", &at(cluster.port), "--from", &from, "--to", &to, "--yes"];
+    Outcome::of(holdfast_command(&words).args(["--slots", "200", "--key-by-key"])).assert_code(0);
+    follower.wait_for_log("The log has a gap").expect("a gap");
+    for _ in 0..2 {
+        restore(&dir, target.port, &[], 0);
+        assert_eq!(contents(target.port), contents(cluster.port + 500));
+        wait_for_archive(&dir);
+    }
+}
+
+#[test]
+fn a_write_that_is_not_committed_is_not_archived() {
+    let (set, target, dir) = (Up::with(&["--replica-set"]), Server::start(), TestDir::new());
+    let is_primary = |it: &u16| set.query(*it, &["role"]).starts_with("master");
+    let primary = (0..3).find(is_primary).expect("a primary");
+    let mut follower = follow(set.port, &dir, &[]);
+    let mut client = Client::connect(set.port + primary);
+    client.ok("SET kept 1");
+    wait_for_archive(&dir);
+    let signal = |signal| {
+        (0..3)
+            .filter(|it| *it != primary)
+            .for_each(|it| kill_process(set.pid(it), signal).expect("a process"));
+    };
+    signal(Signal::STOP);
+    client.send(b"SET doubtful 1\r\n");
+    follower.wait_for_log("Lost").expect("a failed poll");
+    // A mirror would apply whatever is in a segment that a later one confirms.
+    let said = backup(&["verify", &location(&dir)], 0);
+    restore(&dir, target.port, &[], 0);
+    signal(Signal::CONT);
+    assert!(said.contains("ok, 1 write"), "{said}");
+    assert_eq!(target.client().line("MGET kept doubtful"), "[1 (null)]");
+}
+
+#[test]
+fn old_files_are_deleted_and_a_damaged_log_changes_nothing() {
+    let (server, dir) = (source(), TestDir::new());
+    let mut follower = follow(server.port, &dir, &["--snapshot-every", "1s", "--keep", "1s"]);
+    let first = files(&dir.file("backups"));
+    wait_until("the deletion", || first.iter().all(|file| !file.exists()));
+    follower.kill();
+    let mut follower = dir.spawn(holdfast_command(&[
+        "backup",
+        "create",
+        "--follow",
+        &at(server.port),
+        &location(&dir),
+    ]));
+    for _ in 0..2 {
+        server.client().integer("INCR count");
+        wait_for_archive(&dir);
+    }
+    follower.kill();
+    backup(&["verify", &location(&dir)], 0);
+    restore(&dir, server.port, &[], 0);
+    let segments = files(&dir.file("backups/log"));
+    let [.., segment, last] = &segments[..] else { panic!("{segments:?}") };
+    let mut flipped = fs::read(segment).expect("a file");
+    flipped[40] ^= 1;
+    let other = fs::read(last).expect("a file");
+    for (content, message) in
+        [(Some(flipped), "damaged"), (Some(other), "another number"), (None, "No such file")]
+    {
+        content
+            .map_or_else(|| fs::remove_file(segment), |it| fs::write(segment, it))
+            .expect("a change");
+        for said in [backup(&["verify", &location(&dir)], 1), restore(&dir, server.port, &[], 1)] {
+            assert!(said.contains(message), "{said}");
+        }
+        assert_eq!(server.client().line("GET count"), "2");
+    }
+}
+
+/// Format 1, from a cluster. The second half of [`populate`] and a FLUSHALL are in the log.
+#[test]
+fn values_above_the_limits_of_the_target_are_restored_from_a_snapshot_and_the_log() {
+    let [source, target] = [(); 2].map(|()| Server::with(&["--enable-debug-command", "yes"]));
+    target.client().ok("CONFIG SET proto-max-bulk-len 1mb client-query-buffer-limit 1mb");
+    let fill = "for i = 1, 1e5 do local v = string.rep(i, 20) redis.call('HSET', 'hash', i, v) \
+                redis.call('XADD', 'stream', i, 'f', v) end";
+    let (mut client, dir) = (source.client(), TestDir::new());
+    assert_eq!(client.call(&["EVAL", fill, "0"]), "(null)");
+    client.lines(&["XGROUP CREATE stream g 0", "XREADGROUP GROUP g c COUNT 9 STREAMS stream >"]);
+    client.lines(&["SETRANGE string 20000000 x", "PEXPIREAT string 9999999999999"]);
+    let _follower = follow(source.port, &dir, &[]);
+    assert_eq!(client.call(&["SET", "later", &"0123456789".repeat(2_000_000)]), "+OK");
+    wait_for_archive(&dir);
+    restore(&dir, target.port, &[], 0);
+    let lines = ["DEBUG DIGEST", "XPENDING stream g", "PEXPIRETIME string"];
+    assert_eq!(target.client().lines(&lines), client.lines(&lines));
+}
+
+#[test]
+fn the_log_of_an_idle_server_is_not_taken_over_for_another() {
+    let (idle, other, dir) = (source(), source(), TestDir::new());
+    let mut first = follow(idle.port, &dir, &[]);
+    let said = backup(&["create", "--follow", &at(other.port), &location(&dir)], 1);
+    assert!(said.contains("another process is writing") && first.exit_status().is_none(), "{said}");
+}
+
+#[test]
+fn the_first_format_is_restored() {
+    let (server, expected) = (Server::start(), Server::start());
+    let fixture = tree::root().join("crates/holdfast/tests/fixtures/backup-1");
+    let fixture = fixture.to_str().expect("text");
+    backup(&["restore", "--time", &before_first_event(fixture), fixture, &at(server.port)], 0);
+    populate(expected.port);
+    assert_eq!(contents(server.port), contents(expected.port));
+}

@@ -1,0 +1,169 @@
+//! `holdfast mirror`, and the `standby` directive.
+
+use crate::support::backup::{at, backup, contents, location, populate};
+use crate::support::cluster::Up;
+use std::fs;
+use testkit::client::Client;
+use testkit::{Outcome, Process, Relay, Server, TestDir, holdfast_command, tree, wait_until};
+
+fn start(dir: &TestDir, [source, target]: [u16; 2], more: &[&str]) -> Process {
+    let mut command = holdfast_command(&["mirror", &at(source), &at(target), "--dir"]);
+    command.arg(dir.file("spool")).args(more);
+    dir.spawn(command)
+}
+
+#[track_caller]
+fn mirror(words: &[&str], code: i32) -> String {
+    Outcome::of(holdfast_command(&["mirror"]).args(words)).assert_code(code).text()
+}
+
+fn source() -> Server {
+    Server::with(&["--repl-diskless-sync-delay", "0"])
+}
+
+fn standby() -> Server {
+    Server::with(&["--standby", "yes"])
+}
+
+#[test]
+fn a_standby_takes_writes_only_from_one_mirror_and_keeps_expired_keys() {
+    let mut server = standby();
+    let (mut client, mut first, mut second) = (server.client(), server.client(), server.client());
+    for line in ["SET a 1", "FLUSHALL", "EVAL redis.call('DEL','a') 0"] {
+        assert!(client.line(line).contains("READONLY This server is a standby"), "{line}");
+    }
+    assert_eq!(client.line("REPLAY RESTORE"), "-ERR This server is a standby");
+    first.ok("REPLAY MIRROR");
+    second.ok("REPLAY MIRROR");
+    assert_eq!(first.rest(), "");
+    second.lines(&["SET a 1 PXAT 5", "SAVE"]);
+    assert_eq!(client.line("GET a"), "(null)");
+    server.restart();
+    let (mut client, mut mirror) = (server.client(), server.client());
+    assert_eq!(mirror.lines(&["REPLAY MIRROR", "GET a"]), ["+OK", "1"]);
+    client.ok("CONFIG SET standby no");
+    assert_eq!(mirror.rest(), "");
+    client.repeat_until("DBSIZE", ":0");
+    assert_eq!(client.line("REPLAY MIRROR"), "-ERR This server is not a standby");
+}
+
+#[test]
+fn no_write_is_applied_twice_when_links_break_and_the_mirror_restarts() {
+    let (source, target, dir) = (source(), standby(), TestDir::new());
+    let relay = Relay::to(target.port).expect("a relay");
+    let mut process = start(&dir, [source.port, relay.port], &[]);
+    process.wait_for_log("The target has").expect("a copy");
+    let (mut client, mut reader) = (source.client(), target.client());
+    client.lines(&["SET old 1", "FLUSHDB", "SET swapped 1", "SWAPDB 0 3"]);
+    for round in 1..=12 {
+        let before = reader.number("total_commands_processed");
+        client.lines(&["INCR count", "LPUSH list x"].repeat(5000));
+        wait_until("some writes", || reader.number("total_commands_processed") > before + 2000);
+        match round % 4 {
+            0 => {
+                process.kill();
+                process = start(&dir, [source.port, relay.port], &[]);
+            }
+            _ => relay.interrupt(),
+        }
+    }
+    client.ok("SET last 1");
+    reader.repeat_until("GET last", "1");
+    let said = mirror(&["promote", &at(target.port)], 0);
+    assert!(said.contains("It has those of the source up to"), "{said}");
+    let lines = ["GET count", "LLEN list", "DBSIZE", "SELECT 3", "KEYS *"];
+    assert_eq!(reader.lines(&lines), ["60000", ":60000", ":3", "+OK", "[swapped]"]);
+    assert_eq!(reader.info("cmdstat_flushall").split(',').next(), Some("calls=1"));
+    assert!(process.wait().success() && process.log().contains("has been promoted"));
+}
+
+#[test]
+fn a_switch_to_a_resharded_cluster_loses_nothing_and_is_reversed() {
+    let (source, cluster, dir) = (source(), Up::with_node_timeout(30_000), TestDir::new());
+    let page = fs::read_to_string(tree::root().join("docs/operate/mirror.md")).expect("the page");
+    for mut node in (cluster.port..cluster.port + 6).chain([source.port]).map(Client::connect) {
+        page.lines().filter(|line| line.starts_with("ACL SETUSER")).for_each(|line| node.ok(line));
+    }
+    (0..6).for_each(|it| Client::connect(cluster.port + it).ok("CONFIG SET standby yes"));
+    let user = ["--user", "mirror", "--pass", "PASSWORD"];
+    source.client().ok("SET old 1");
+    let mut process = start(&dir, [source.port, cluster.port], &user);
+    process.wait_for_log("The target has").expect("a copy");
+    source.client().ok("FLUSHALL");
+    populate(source.port);
+    let [from, to] = [1, 2].map(|it| cluster.query(it, &["cluster", "myid"]).trim().to_string());
+    let words = ["cluster", "reshard", &at(cluster.port), "--from", &from, "--to", &to, "--yes"];
+    Outcome::of(holdfast_command(&words).args(["--slots", "2000"])).assert_code(0);
+    let lines: Vec<String> = (0..1000).map(|it| format!("APPEND key:{it} +")).collect();
+    source.client().lines(&lines);
+    let expected = contents(source.port);
+    mirror(&["switch", &at(source.port), &at(cluster.port)], 0);
+    assert_eq!(contents(cluster.port + 500), expected);
+    assert!(source.client().line("SET a 1").starts_with("-READONLY"));
+
+    let dir = TestDir::new();
+    let mut refused = start(&dir, [cluster.port, source.port], &user);
+    assert!(!refused.wait().success() && refused.log().contains("Add --replace"));
+    let _reverse = start(&dir, [cluster.port, source.port], &[&user[..], &["--replace"]].concat());
+    Client::connect(cluster.port + 500).ok("SET new 1");
+    source.client().wait_for_text("GET new", "1");
+}
+
+#[test]
+fn a_gap_causes_a_new_copy() {
+    let (mut source, target, dir) = (source(), standby(), TestDir::new());
+    assert!(mirror(&["promote", &at(target.port)], 1).contains("does not have a complete copy"));
+    let _process = start(&dir, [source.port, target.port], &[]);
+    source.client().ok("SET lost 1");
+    target.client().repeat_until("GET lost", "1");
+    source.restart();
+    source.client().ok("SET new 1");
+    target.client().repeat_until("MGET lost new", "[(null) 1]");
+    assert!(dir.log().contains("The log has a gap"), "{}", dir.log());
+
+    backup(&["create", &at(source.port), &location(&dir)], 0);
+    let said = mirror(&[&at(source.port), &at(target.port), "--dir", &location(&dir)], 1);
+    assert!(said.contains("has backups"), "{said}");
+}
+
+#[test]
+fn a_full_cache_is_mirrored_to_a_target_of_the_same_size() {
+    let (source, target, dir) = (source(), standby(), TestDir::new());
+    source.client().ok("CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru");
+    target.client().ok("CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru");
+    let mut process = start(&dir, [source.port, target.port], &[]);
+    process.wait_for_log("The target has").expect("a copy");
+    let lines: Vec<String> = (0..20_000).map(|it| format!("SET {it} {it:01000}")).collect();
+    lines.chunks(100).for_each(|lines| drop(source.client().lines(lines)));
+    mirror(&["switch", &at(source.port), &at(target.port)], 0);
+    assert!(source.client().number("evicted_keys") > 10_000);
+    assert_eq!(target.client().line("STRLEN 19999"), ":1000");
+}
+
+#[test]
+fn a_mirror_refuses_its_own_source_and_a_wrong_password() {
+    let (source, target, dir) = (source(), standby(), TestDir::new());
+    target.client().lines(&["REPLAY MIRROR", "SET kept 1"]);
+    let mut process = start(&dir, [target.port, target.port], &["--replace"]);
+    assert!(!process.wait().success() && process.log().contains("are one deployment"));
+    assert_eq!(target.client().line("GET kept"), "1");
+    target.client().ok("CONFIG SET requirepass secret");
+    let dir = TestDir::new();
+    let mut process = start(&dir, [source.port, target.port], &[]);
+    assert!(!process.wait().success() && process.log().contains("NOAUTH"), "{}", process.log());
+}
+
+#[test]
+fn an_interrupted_switch_lets_the_source_accept_writes_again() {
+    let (source, target, dir) = (source(), standby(), TestDir::new());
+    let mut process = start(&dir, [source.port, target.port], &[]);
+    process.wait_for_log("The target has").expect("a copy");
+    process.kill();
+    source.client().ok("SET late 1");
+    let mut switch =
+        dir.spawn(holdfast_command(&["mirror", "switch", &at(source.port), &at(target.port)]));
+    source.client().repeat_until("CONFIG GET standby", "[standby yes]");
+    switch.signal(rustix::process::Signal::INT);
+    assert!(!switch.wait().success() && switch.log().contains("accepts writes again"));
+    source.client().ok("SET later 1");
+}

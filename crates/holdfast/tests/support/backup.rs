@@ -1,0 +1,75 @@
+//! Fixtures for the tests in the modules named `backup`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+use testkit::client::Client;
+use testkit::{Outcome, Process, TestDir, holdfast_command, wait_until};
+
+pub(crate) fn at(port: u16) -> String {
+    format!("127.0.0.1:{port}")
+}
+
+pub(crate) fn location(dir: &TestDir) -> String {
+    dir.file("backups").display().to_string()
+}
+
+/// The files below a directory, in the order of their paths.
+pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut all: Vec<_> =
+        entries.flat_map(|it| if it.is_dir() { files(&it) } else { vec![it] }).collect();
+    all.sort();
+    all
+}
+
+/// Starts `backup create --follow`, and waits for its first snapshot.
+pub(crate) fn follow(port: u16, dir: &TestDir, more: &[&str]) -> Process {
+    let mut command =
+        holdfast_command(&["backup", "create", "--follow", &at(port), &location(dir)]);
+    command.args(more);
+    let mut process = dir.spawn(command);
+    process.wait_for_log("Saved").expect("a snapshot");
+    process
+}
+
+/// Waits until the log has all earlier writes.
+pub(crate) fn wait_for_archive(dir: &TestDir) {
+    let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_millis() as u64;
+    wait_until("the log", || {
+        let list =
+            Outcome::of(&mut holdfast_command(&["backup", "list", "--json", &location(dir)]));
+        let list: serde_json::Value = serde_json::from_str(&list.stdout).unwrap_or_default();
+        list.as_array().and_then(|all| all.last()?["until"].as_u64()) >= Some(now)
+    });
+}
+
+/// Runs `holdfast backup`, and returns its output.
+#[track_caller]
+pub(crate) fn backup(words: &[&str], code: i32) -> String {
+    Outcome::with_input(holdfast_command(&["backup"]).args(words), "").assert_code(code).text()
+}
+
+/// Writes 1006 keys of all types, and a function.
+pub(crate) fn populate(port: u16) {
+    let mut client = Client::connect(port);
+    let code = "#!lua name=shop\nredis.register_function('one', function() return 1 end)";
+    assert_eq!(client.call(&["FUNCTION", "LOAD", code]), "shop");
+    let mut lines: Vec<String> = (0..1000).map(|it| format!("SET key:{it} value-{it}")).collect();
+    lines.extend((0..600).map(|it| format!("ZADD ranks {it} member-{it}")));
+    let others = "RPUSH list a b;SADD set 1 2;HSET hash f v;XADD log 1-1 f v;XGROUP CREATE log g 0;\
+                  SET expiring v PXAT 9999999999999";
+    lines.extend(others.split(';').map(String::from));
+    assert!(client.lines(&lines).iter().all(|reply| !reply.starts_with('-')));
+}
+
+/// Reads what [`populate`] has written.
+pub(crate) fn contents(port: u16) -> Vec<String> {
+    let mut lines: Vec<String> = (0..1000).map(|it| format!("GET key:{it}")).collect();
+    let others = "DBSIZE;ZRANGE ranks 0 -1 WITHSCORES;LRANGE list 0 -1;SMEMBERS set;HGETALL hash;\
+                  XRANGE log - +;XPENDING log g;PEXPIRETIME expiring;FCALL one 1 list";
+    lines.extend(others.split(';').map(String::from));
+    let replies = Client::connect(port).lines(&lines);
+    assert!(replies.iter().all(|reply| !reply.starts_with('-')), "{:?}", &replies[1000..]);
+    replies
+}

@@ -1,0 +1,308 @@
+//! Blocking access to a directory or an S3 bucket, for the tools that back up and mirror.
+//! A file becomes visible only once it is complete.
+
+mod spill;
+
+pub use spill::SpillBuffer;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream::BoxStream};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{ClientConfigKey, MultipartUpload, ObjectStore, ObjectStoreExt};
+use object_store::{PutMode, RetryConfig};
+use std::io::{self, Cursor, Read, Write};
+use std::time::Duration;
+use tokio::runtime::{Builder, Runtime};
+
+/// The size of an upload's parts, of which S3 allows 10,000.
+const PART: usize = 16 << 20;
+/// For how long a request is repeated while the store fails or throttles it.
+const RETRY_TIME: Duration = Duration::from_secs(60);
+
+/// Why a location cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// It is a URL of another kind.
+    #[error("'{0}' is neither a directory nor s3://BUCKET/PREFIX")]
+    Unsupported(String),
+    /// The directory is missing, or the S3 settings are invalid.
+    #[error("cannot open {0}: {1}")]
+    Failed(String, io::Error),
+}
+
+/// A directory, or a prefix in a bucket. File names are relative to it, and may contain `/`.
+pub struct Storage {
+    store: Box<dyn ObjectStore>,
+    prefix: Path,
+    runtime: Runtime,
+}
+
+/// The innermost cause is the useful one, such as a full disk or the store's reply.
+fn failure(error: object_store::Error) -> io::Error {
+    let kind = match error {
+        object_store::Error::NotFound { .. } => io::ErrorKind::NotFound,
+        object_store::Error::AlreadyExists { .. } => io::ErrorKind::AlreadyExists,
+        _ => io::ErrorKind::Other,
+    };
+    let mut cause: &dyn std::error::Error = &error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    let text = cause.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+    let element = |name| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+    let reply = element("Code").zip(element("Message")).map(|(code, why)| format!("{code}: {why}"));
+    io::Error::new(kind, reply.unwrap_or(text))
+}
+
+/// A bucket, with the settings of the `AWS_*` environment variables.
+fn bucket(name: &str) -> io::Result<Box<dyn ObjectStore>> {
+    let retry = RetryConfig { retry_timeout: RETRY_TIME, ..RetryConfig::default() };
+    let builder = AmazonS3Builder::from_env().with_bucket_name(name).with_retry(retry);
+    let endpoint = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
+    let is_plaintext = endpoint.is_some_and(|url| url.starts_with("http://"));
+    let settings = [
+        (ClientConfigKey::AllowHttp, is_plaintext.to_string()),
+        // The default also limits a whole download, to 30 s.
+        (ClientConfigKey::Timeout, "24h".into()),
+        (ClientConfigKey::ReadTimeout, "2m".into()),
+    ];
+    let builder = settings.into_iter().fold(builder, |builder, (key, value)| {
+        builder.with_config(AmazonS3ConfigKey::Client(key), value)
+    });
+    Ok(Box::new(builder.build().map_err(failure)?))
+}
+
+impl Storage {
+    /// Opens a directory or `s3://BUCKET/PREFIX`. `create`: a missing directory is created.
+    ///
+    /// # Errors
+    /// See [`OpenError`]. A bucket is not contacted yet.
+    pub fn open(location: &str, create: bool) -> Result<Self, OpenError> {
+        let failed = |error| OpenError::Failed(location.into(), error);
+        let (store, prefix): (Box<dyn ObjectStore>, _) = match location.split_once("://") {
+            Some(("s3", rest)) if !rest.is_empty() && !rest.starts_with('/') => {
+                let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+                (bucket(name).map_err(failed)?, Path::from(prefix))
+            }
+            Some(_) => return Err(OpenError::Unsupported(location.into())),
+            None => {
+                // A backup has all the data, and no password protects it.
+                let mut directory = std::fs::DirBuilder::new();
+                std::os::unix::fs::DirBuilderExt::mode(directory.recursive(true), 0o700);
+                create.then(|| directory.create(location)).transpose().map_err(failed)?;
+                let store =
+                    LocalFileSystem::new_with_prefix(location).map_err(failure).map_err(failed)?;
+                (Box::new(store.with_fsync(true).with_automatic_cleanup(true)), Path::default())
+            }
+        };
+        let runtime = Builder::new_current_thread().enable_all().build().map_err(failed)?;
+        Ok(Storage { store, prefix, runtime })
+    }
+
+    fn path(&self, name: &str) -> Path {
+        self.prefix.parts().chain(Path::from(name).parts()).collect()
+    }
+
+    fn run<T>(&self, work: impl Future<Output = object_store::Result<T>>) -> io::Result<T> {
+        self.runtime.block_on(work).map_err(failure)
+    }
+
+    /// The names of the files in a directory, without that, in ascending order.
+    ///
+    /// # Errors
+    /// The store has failed.
+    pub fn list(&self, directory: &str) -> io::Result<Vec<String>> {
+        let files: Vec<_> = self.run(self.store.list(Some(&self.path(directory))).try_collect())?;
+        let mut names: Vec<String> =
+            files.iter().filter_map(|it| it.location.filename().map(String::from)).collect();
+        names.sort();
+        Ok(names)
+    }
+
+    /// The greatest name in a directory, if any is greater than `after`.
+    ///
+    /// # Errors
+    /// The store has failed.
+    pub fn last(&self, directory: &str, after: &str) -> io::Result<Option<String>> {
+        let offset = self.path(&format!("{directory}/{after}"));
+        let files = self.store.list_with_offset(Some(&self.path(directory)), &offset);
+        self.run(files.try_fold(None, async |last: Option<String>, file| {
+            Ok(last.max(file.location.filename().map(String::from)))
+        }))
+    }
+
+    /// Deletes the files below a directory whose paths in it are less than `name`.
+    ///
+    /// # Errors
+    /// The store has failed.
+    pub fn delete_before(&self, directory: &str, name: &str) -> io::Result<()> {
+        let limit = self.path(&format!("{directory}/{name}"));
+        let files = self.store.list(Some(&self.path(directory))).map_ok(|file| file.location);
+        let old = files.try_filter(move |path| std::future::ready(*path < limit));
+        self.run(self.store.delete_stream(old.boxed()).try_for_each(async |_| Ok(())))
+    }
+
+    /// Writes a small file durably.
+    ///
+    /// # Errors
+    /// The store has failed.
+    pub fn put(&self, name: &str, bytes: Vec<u8>) -> io::Result<()> {
+        self.run(self.store.put(&self.path(name), bytes.into())).map(drop)
+    }
+
+    /// The same, but of several writers of one name, only one succeeds.
+    ///
+    /// # Errors
+    /// The store has failed, or the file exists with other content.
+    pub fn create(&self, name: &str, bytes: impl AsRef<[u8]> + Send + 'static) -> io::Result<()> {
+        let (path, bytes) = (self.path(name), Bytes::from_owner(bytes));
+        match self.run(self.store.put_opts(&path, bytes.clone().into(), PutMode::Create.into())) {
+            // A request that was repeated may have succeeded the first time.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                let mut found = SpillBuffer::default();
+                io::copy(&mut self.read(name)?, &mut found)?;
+                (*found == *bytes).then_some(()).ok_or(error)
+            }
+            result => result.map(drop),
+        }
+    }
+
+    /// Opens a file.
+    ///
+    /// # Errors
+    /// It is missing, or the store has failed.
+    pub fn read(&self, name: &str) -> io::Result<Download<'_>> {
+        let chunks = self.run(self.store.get(&self.path(name)))?.into_stream();
+        let chunks = chunks.map_ok(|chunk| chunk.to_vec()).boxed();
+        Ok(Download { storage: self, chunks, chunk: Cursor::default() })
+    }
+
+    /// Begins a file, which is discarded unless [`Upload::finish`] is called.
+    ///
+    /// # Errors
+    /// The store has failed.
+    pub fn write(&self, name: &str) -> io::Result<Upload<'_>> {
+        let upload = self.run(self.store.put_multipart(&self.path(name)))?;
+        Ok(Upload { storage: self, upload, part: Vec::new(), is_finished: false })
+    }
+
+    /// Deletes a file.
+    ///
+    /// # Errors
+    /// The store has failed.
+    pub fn delete(&self, name: &str) -> io::Result<()> {
+        self.run(self.store.delete(&self.path(name)))
+    }
+}
+
+/// A file that is being read.
+pub struct Download<'s> {
+    storage: &'s Storage,
+    chunks: BoxStream<'static, object_store::Result<Vec<u8>>>,
+    chunk: Cursor<Vec<u8>>,
+}
+
+impl Read for Download<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.chunk.position() == self.chunk.get_ref().len() as u64 {
+            let Some(chunk) = self.storage.run(self.chunks.try_next())? else { break };
+            self.chunk = Cursor::new(chunk);
+        }
+        self.chunk.read(buffer)
+    }
+}
+
+/// A file that is being written.
+pub struct Upload<'s> {
+    storage: &'s Storage,
+    upload: Box<dyn MultipartUpload>,
+    part: Vec<u8>,
+    is_finished: bool,
+}
+
+impl Upload<'_> {
+    fn send_part(&mut self) -> io::Result<()> {
+        let part = std::mem::take(&mut self.part);
+        self.storage.run(async { self.upload.put_part(part.into()).await })
+    }
+
+    /// Makes the file durable and visible.
+    ///
+    /// # Errors
+    /// The store has failed.
+    pub fn finish(mut self) -> io::Result<()> {
+        self.send_part()?;
+        self.storage.run(self.upload.complete())?;
+        self.is_finished = true;
+        Ok(())
+    }
+}
+
+impl Write for Upload<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.part.len() == PART {
+            self.send_part()?;
+        }
+        let taken = bytes.len().min(PART - self.part.len());
+        self.part.extend_from_slice(&bytes[..taken]);
+        Ok(taken)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for Upload<'_> {
+    fn drop(&mut self) {
+        if !self.is_finished {
+            // The error that has ended the upload is the one to report.
+            let _ = self.storage.run(self.upload.abort());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_created_once_and_old_names_are_deleted() {
+        let directory = tempfile::tempdir().unwrap();
+        let storage = Storage::open(directory.path().to_str().unwrap(), false).unwrap();
+        for name in ["d/1", "d/2", "d/3", "d/3", "e/1"] {
+            storage.create(name, b"first".to_vec()).unwrap();
+        }
+        let refused = storage.create("d/3", b"second".to_vec()).unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::AlreadyExists);
+        assert_eq!(storage.last("d", "1").unwrap().as_deref(), Some("3"));
+        assert_eq!(storage.last("d", "3").unwrap(), None);
+        storage.delete_before("d", "2").unwrap();
+        assert_eq!(
+            [storage.list("d").unwrap(), storage.list("e").unwrap()].concat(),
+            ["2", "3", "1"]
+        );
+    }
+
+    #[test]
+    fn only_a_finished_file_is_visible() {
+        let directory = tempfile::tempdir().unwrap();
+        let storage = Storage::open(directory.path().to_str().unwrap(), false).unwrap();
+        let content: Vec<u8> = (0..PART + 9).map(|index| (index % 251) as u8).collect();
+        storage.write("d/dropped").unwrap().write_all(&content).unwrap();
+        let mut upload = storage.write("d/kept").unwrap();
+        upload.write_all(&content).unwrap();
+        assert!(storage.list("d").unwrap().is_empty());
+        upload.finish().unwrap();
+        assert_eq!(storage.list("d").unwrap(), ["kept"]);
+        let mut read = Vec::new();
+        storage.read("d/kept").unwrap().read_to_end(&mut read).unwrap();
+        assert!(read == content);
+        assert_eq!(
+            storage.read("d/dropped").err().map(|it| it.kind()),
+            Some(io::ErrorKind::NotFound)
+        );
+    }
+}

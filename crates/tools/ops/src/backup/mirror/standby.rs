@@ -1,0 +1,317 @@
+//! Keeps the target of a mirror up to date. After any error it starts again from the checkpoints.
+
+use super::checkpoints::{self, Checkpoint, Status};
+use super::promote;
+use crate::backup::follow::{Follower, note, now};
+use crate::backup::manifest::Manifest;
+use crate::backup::primaries::{Primaries, Seed};
+use crate::backup::progress::Progress;
+use crate::backup::replay::{Replay, Step};
+use crate::backup::segment::{Entry, Header, Position};
+use crate::backup::{Error, Result, command};
+use crate::doctor::{name, units};
+use crate::transfer::target::Target;
+use client::table::plural;
+use object_storage::SpillBuffer;
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+use wire::slot::{SLOTS, slot};
+
+/// The most bytes of segments that are applied together.
+const BATCH_BYTES: usize = 8 << 20;
+/// How often the checkpoints of idle slots are advanced, so that segments can be deleted.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+const RETRY_DELAY_MS: u64 = 250;
+
+pub(super) struct Standby<'s> {
+    follower: &'s Follower,
+    seed: &'s Seed,
+    /// The target's data may be deleted.
+    may_replace: bool,
+    /// The source's time that the target has reached.
+    reached: &'s AtomicU64,
+    /// A backup whose loading has not been completed.
+    backup: Option<Manifest>,
+    /// A command has failed on the target, so its checkpoints are wrong.
+    has_diverged: bool,
+    has_connected: bool,
+    /// The last error, which is logged once.
+    failure: String,
+}
+
+/// The connections to the target, and the writes that are yet to be sent.
+struct Session {
+    target: Target,
+    keys: Vec<String>,
+    transactions: Vec<Transaction>,
+    /// What all slots have at least.
+    checkpoint: Checkpoint,
+}
+
+/// The writes to the slots of one checkpoint.
+#[derive(Default)]
+struct Transaction {
+    requests: SpillBuffer,
+    count: usize,
+    database: u32,
+    /// The checkpoint when the session began.
+    floor: Position,
+}
+
+fn is_denial(error: &Error) -> bool {
+    ["NOAUTH", "WRONGPASS", "NOPERM"].iter().any(|code| error.to_string().contains(code))
+}
+
+impl<'s> Standby<'s> {
+    pub(super) fn new(
+        follower: &'s Follower,
+        seed: &'s Seed,
+        may_replace: bool,
+        reached: &'s AtomicU64,
+    ) -> Self {
+        let (backup, has_diverged, has_connected, failure) = Default::default();
+        Standby {
+            follower,
+            seed,
+            may_replace,
+            reached,
+            backup,
+            has_diverged,
+            has_connected,
+            failure,
+        }
+    }
+
+    pub(super) fn run(&mut self) -> Result<()> {
+        loop {
+            match self.connect() {
+                Ok(()) => {
+                    note(format_args!("The target has been promoted"));
+                    return Ok(());
+                }
+                Err(error @ Error::Fatal(_)) => return Err(error),
+                Err(error) if !self.has_connected && is_denial(&error) => return Err(error),
+                Err(error) if error.to_string() != self.failure => {
+                    self.failure = error.to_string();
+                    // The other lines advise an operator who has to repeat a restore.
+                    let line = self.failure.lines().next().unwrap_or_default();
+                    note(format_args!("The mirror is interrupted: {line}."));
+                }
+                _ => {}
+            }
+            let due = now() + RETRY_DELAY_MS;
+            self.follower.wait_until(|_| now() >= due)?;
+        }
+    }
+
+    /// Succeeds when the target has been promoted.
+    fn connect(&mut self) -> Result<()> {
+        let primaries = self.seed.primaries()?;
+        if let Some(primary) = primaries.all.iter().find(|it| !it.is_standby()) {
+            if self.has_connected && promote::is_promoted(self.seed) {
+                return Ok(());
+            }
+            return Err(Error::refused(format_args!(
+                "{} is not a standby. Unless it has been promoted, set 'standby yes' on all \
+                 servers of the target",
+                name(&primary.address)
+            ))
+            .fatal());
+        }
+        let target = primaries.open("mirror", &self.seed.access.servers, true)?;
+        self.has_connected = true;
+        let keys = checkpoints::keys(primaries.is_cluster);
+        let checkpoint =
+            Checkpoint { log: self.follower.log, generation: 0, next: Position::default() };
+        let transactions = keys.iter().map(|_| Transaction::default()).collect();
+        let mut session = Session { target, keys, transactions, checkpoint };
+        let result =
+            self.resume(&mut session, &primaries).and_then(|it| self.stream(&mut session, &it));
+        self.has_diverged |= session.target.has_diverged();
+        result.map(|never| match never {})
+    }
+
+    /// Finds the position of each slot, or else loads a new backup.
+    fn resume(&mut self, session: &mut Session, primaries: &Primaries) -> Result<Replay<'static>> {
+        let found = checkpoints::read(&mut session.target, &session.keys)?;
+        self.may_replace |= found.iter().flatten().any(|it| it.log == self.follower.log);
+        if !self.may_replace && !primaries.is_empty() {
+            let text =
+                "the target has data that is not from this mirror. Add --replace to delete it";
+            return Err(Error::refused(text).fatal());
+        }
+        let generation = self.follower.wait_until(|it| it.generation > 0)?.generation;
+        session.checkpoint.generation = generation;
+        let is_current =
+            |it: &Checkpoint| (it.log, it.generation) == (self.follower.log, generation);
+        let found = found.iter().map(|it| Some(it.filter(is_current)?.next));
+        let positions: Option<Vec<Position>> = found.collect();
+        let oldest = positions.iter().flatten().min().copied().filter(|_| !self.has_diverged);
+        let positions = match (positions, oldest) {
+            (Some(all), Some(oldest)) if self.follower.archive.has_log_from(oldest.segment)? => {
+                session.checkpoint.next = oldest;
+                all
+            }
+            _ => {
+                self.load(session, primaries)?;
+                vec![session.checkpoint.next; session.keys.len()]
+            }
+        };
+        session.transactions.iter_mut().zip(&positions).for_each(|(it, floor)| it.floor = *floor);
+        let next = positions.into_iter().cycle().take(SLOTS).collect();
+        Ok(Replay { next, pattern: None, is_cluster: primaries.is_cluster })
+    }
+
+    /// Replaces the target's data with a backup, and the log up to its last snapshot.
+    fn load(&mut self, session: &mut Session, primaries: &Primaries) -> Result<()> {
+        let (archive, generation) = (&self.follower.archive, session.checkpoint.generation);
+        if self.follower.seed.primaries()?.overlaps(primaries) {
+            return Err(Error::refused("the source and the target are one deployment").fatal());
+        }
+        let manifest = match self.backup.take().filter(|it| it.generation == Some(generation)) {
+            Some(manifest) => manifest,
+            None => self.follower.snapshot()?.1,
+        };
+        let manifest = &*self.backup.insert(manifest);
+        let (first, last) = manifest.positions();
+        let state = self
+            .follower
+            .wait_until(|it| it.confirmed >= last.segment || it.generation != generation)?;
+        if state.generation != generation {
+            return Err(Error::refused("the log has a gap"));
+        }
+        note(format_args!("Loading {} into the target.", plural(manifest.keys(), "key")));
+        self.may_replace = true;
+        session.target.clear().map_err(Error::Server)?;
+        session.checkpoint.generation = 0;
+        session.commit(Position::default(), true)?;
+        self.has_diverged = false;
+        let replay = Replay::after(manifest, None, primaries.is_cluster);
+        let progress = Progress::new("Loading", manifest.keys());
+        manifest
+            .shards
+            .iter()
+            .try_for_each(|it| replay.load((archive, it), &mut session.target, &progress))?;
+        for number in first.segment..=last.segment {
+            archive.segment(number)?.for_each(|entry| {
+                replay.steps(entry, |step| match step {
+                    Step::Swap => session.swap(entry, false),
+                    step => replay.apply(&mut session.target, entry, step),
+                })
+            })?;
+        }
+        session.target.flush().map_err(Error::Server)?;
+        session.checkpoint.generation = generation;
+        session.commit(Position { segment: last.segment + 1, index: 0 }, true)?;
+        self.backup = None;
+        archive.delete_backups()
+    }
+
+    fn stream(&mut self, session: &mut Session, replay: &Replay<'_>) -> Result<Infallible> {
+        let (archive, generation) = (&self.follower.archive, session.checkpoint.generation);
+        let (mut swept_at, mut swept) = (Instant::now(), session.checkpoint.next.segment);
+        let (mut number, mut is_announced) = (swept, false);
+        loop {
+            let state = self
+                .follower
+                .wait_until(|it| it.confirmed >= number || it.generation != generation)?;
+            if state.generation != generation {
+                return Err(Error::refused("the log has a gap, so the target needs a new copy"));
+            }
+            let (mut bytes, mut header) = (0, Header::default());
+            while number <= state.confirmed && bytes < BATCH_BYTES {
+                let segment = archive.segment(number).map_err(Error::fatal)?;
+                segment.for_each(|entry| session.add(entry, replay))?;
+                (number, bytes, header) = (number + 1, bytes + segment.len(), segment.header);
+            }
+            let is_sweep = swept_at.elapsed() >= SWEEP_INTERVAL;
+            session.commit(Position { segment: number, index: 0 }, is_sweep)?;
+            session.set(&checkpoints::status_key(), &Status::encode(&header))?;
+            self.reached.store(header.end, Relaxed);
+            if !std::mem::replace(&mut is_announced, true) {
+                self.failure.clear();
+                note(format_args!("The target has the writes up to {}.", units::date(header.end)));
+            }
+            if is_sweep {
+                // The last sweep may still be lost in a failover of the target.
+                archive.delete_log_before(swept)?;
+                (swept_at, swept) = (Instant::now(), number - 1);
+            }
+        }
+    }
+}
+
+impl Session {
+    fn add(&mut self, entry: &Entry<'_>, replay: &Replay<'_>) -> Result<()> {
+        let mut has_failed = false;
+        let added = replay.steps(entry, |step| {
+            let result = match step {
+                Step::Write { key, raw } => {
+                    let index = usize::from(slot(key)) % self.keys.len();
+                    self.transactions[index].add(entry.database).extend_from_slice(raw);
+                    Ok(())
+                }
+                Step::Swap => self.swap(entry, true),
+                // It can be repeated, as long as no later write has been applied.
+                step => self.commit(entry.position, true).and_then(|()| {
+                    replay.apply(&mut self.target, entry, step)?;
+                    self.commit(
+                        Position { index: entry.position.index + 1, ..entry.position },
+                        true,
+                    )
+                }),
+            };
+            result.inspect_err(|_| has_failed = true)
+        });
+        added.map_err(|error| if has_failed { error } else { error.fatal() })
+    }
+
+    /// SWAPDB, which must leave the mirror's own keys behind.
+    fn swap(&mut self, entry: &Entry<'_>, is_streaming: bool) -> Result<()> {
+        let transaction = &mut self.transactions[0];
+        command::put(&["UNLINK", &self.keys[0], &checkpoints::status_key()], transaction.add(0));
+        transaction.add(0).extend_from_slice(entry.raw);
+        if is_streaming { Ok(()) } else { self.commit(Position::default(), true) }
+    }
+
+    /// Applies the collected writes, which are all those before `next`. `is_sweep`: also advances
+    /// the checkpoints without any. A slot gets no second transaction before the first is answered.
+    fn commit(&mut self, next: Position, is_sweep: bool) -> Result<()> {
+        self.checkpoint.next = next;
+        let value = self.checkpoint.encode();
+        for (transaction, key) in self.transactions.iter_mut().zip(&self.keys) {
+            if transaction.count == 0 && (!is_sweep || transaction.floor > next) {
+                continue;
+            }
+            command::put(&["SET", key, &value], transaction.add(0));
+            command::put(&["EXEC"], &mut transaction.requests);
+            let requests = std::mem::take(&mut transaction.requests);
+            let count = std::mem::take(&mut transaction.count) + 2;
+            self.target.write(0, key.as_bytes(), &requests, count).map_err(Error::Server)?;
+        }
+        self.target.flush().map_err(Error::Server)
+    }
+
+    fn set(&mut self, key: &str, value: &str) -> Result<()> {
+        let mut request = SpillBuffer::default();
+        command::put(&["SET", key, value], &mut request);
+        let written = self.target.write(0, key.as_bytes(), &request, 1);
+        written.and_then(|()| self.target.flush()).map_err(Error::Server)
+    }
+}
+
+impl Transaction {
+    /// Returns the buffer to which the caller appends one command.
+    fn add(&mut self, database: u32) -> &mut SpillBuffer {
+        if self.count == 0 {
+            command::put(&["MULTI"], &mut self.requests);
+        }
+        if std::mem::replace(&mut self.database, database) != database {
+            command::put(&["SELECT", &database.to_string()], &mut self.requests);
+            self.count += 1;
+        }
+        self.count += 1;
+        &mut self.requests
+    }
+}

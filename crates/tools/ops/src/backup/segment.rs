@@ -1,0 +1,191 @@
+//! A file of the log, and its format (docs/reference/files.md).
+//!
+//! The log has the writes of all shards in one sequence, in which those to each slot keep their
+//! order. A *generation* is a run of segments without a gap.
+
+use super::command::{self, Malformed};
+use super::manifest::{FORMAT, Invalid, parse_slots};
+use flate2::{Compression, read::GzDecoder, write::GzEncoder};
+use object_storage::SpillBuffer;
+use planner::Slots;
+use serde_json::{Value, json};
+use std::io::{self, Read, Write};
+
+/// The pseudo-command that gives the time, database and slots of the following commands.
+const CONTEXT: &str = "@";
+
+/// The place of a command in the log.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(super) struct Position {
+    pub(super) segment: u64,
+    pub(super) index: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Header {
+    /// Random, and the same in all segments of a location.
+    pub(super) log: u32,
+    pub(super) number: u64,
+    /// The number of the generation's first segment.
+    pub(super) generation: u64,
+    /// The log is complete and valid up to this time, in Unix milliseconds. A later command counts
+    /// only once another segment's `end` covers it.
+    pub(super) end: u64,
+    pub(super) cursors: Vec<Cursor>,
+    pub(super) transfers: Vec<Transfer>,
+}
+
+/// How far a shard's replication stream has been read.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Cursor {
+    pub(super) replid: String,
+    pub(super) offset: u64,
+    pub(super) database: u32,
+    /// The slots that the shard owns at that offset.
+    pub(super) slots: Slots,
+}
+
+/// Slots that one shard has given away in an atomic migration, and no other has taken yet.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Transfer {
+    pub(super) job: String,
+    pub(super) slots: Slots,
+    pub(super) time: u64,
+}
+
+impl Header {
+    fn to_json(&self) -> Value {
+        let cursor = |Cursor { replid, offset, database, slots }: &Cursor| {
+            let slots = slots.runs();
+            json!({ "replid": replid, "offset": offset, "database": database, "slots": slots })
+        };
+        let transfer = |it: &Transfer| {
+            let slots = it.slots.runs();
+            json!({ "job": it.job, "slots": slots, "time": it.time })
+        };
+        json!({
+            "format": FORMAT, "log": self.log, "number": self.number,
+            "generation": self.generation, "end": self.end,
+            "cursors": self.cursors.iter().map(cursor).collect::<Value>(),
+            "transfers": self.transfers.iter().map(transfer).collect::<Value>(),
+        })
+    }
+
+    fn parse(json: &Value) -> Option<Self> {
+        let small = |value: &Value| u32::try_from(value.as_u64()?).ok();
+        let cursor = |it: &Value| {
+            Some(Cursor {
+                replid: it["replid"].as_str()?.into(),
+                offset: it["offset"].as_u64()?,
+                database: small(&it["database"])?,
+                slots: parse_slots(&it["slots"])?,
+            })
+        };
+        let transfer = |it: &Value| {
+            let (job, slots) = (it["job"].as_str()?.into(), parse_slots(&it["slots"])?);
+            Some(Transfer { job, slots, time: it["time"].as_u64()? })
+        };
+        Some(Header {
+            log: small(&json["log"])?,
+            number: json["number"].as_u64()?,
+            generation: json["generation"].as_u64()?,
+            end: json["end"].as_u64()?,
+            cursors: json["cursors"].as_array()?.iter().map(cursor).collect::<Option<_>>()?,
+            transfers: json["transfers"].as_array()?.iter().map(transfer).collect::<Option<_>>()?,
+        })
+    }
+}
+
+/// The commands of a segment that is being filled.
+#[derive(Default)]
+pub(super) struct Body {
+    pub(super) bytes: SpillBuffer,
+    pub(super) count: u64,
+    context: Option<(u64, u32)>,
+}
+
+impl Body {
+    /// A command without keys has the `slots` of its shard.
+    pub(super) fn push(&mut self, time: u64, database: u32, slots: Option<&Slots>, raw: &[u8]) {
+        if self.context.replace((time, database)) != Some((time, database)) || slots.is_some() {
+            let mut words = vec![CONTEXT.into(), time.to_string(), database.to_string()];
+            words.extend(slots.map(|it| json!(it.runs()).to_string()));
+            command::put(&words, &mut self.bytes);
+        }
+        self.bytes.extend_from_slice(raw);
+        self.count += 1;
+    }
+
+    pub(super) fn encode(&self, header: &Header) -> io::Result<SpillBuffer> {
+        let mut file = GzEncoder::new(SpillBuffer::default(), Compression::fast());
+        file.write_all(format!("{}\n", header.to_json()).as_bytes())?;
+        file.write_all(&self.bytes)?;
+        file.finish()
+    }
+}
+
+/// A segment that has been read, and whose checksum is right.
+pub(super) struct Segment {
+    pub(super) header: Header,
+    bytes: SpillBuffer,
+    body_start: usize,
+}
+
+/// One command of the log.
+pub(super) struct Entry<'e> {
+    pub(super) position: Position,
+    pub(super) time: u64,
+    pub(super) database: u32,
+    /// Meaningful only for a command without keys.
+    pub(super) slots: &'e Slots,
+    pub(super) words: &'e [&'e [u8]],
+    pub(super) raw: &'e [u8],
+}
+
+impl Segment {
+    pub(super) fn read(file: impl Read, number: u64) -> io::Result<Self> {
+        let damaged = |why| io::Error::other(Invalid::Damaged(why));
+        let mut bytes = SpillBuffer::default();
+        io::copy(&mut GzDecoder::new(file), &mut bytes).map_err(|error| {
+            io::Error::other(format!("it is damaged or cannot be read: {error}"))
+        })?;
+        let end = bytes.iter().position(|byte| *byte == b'\n').ok_or(damaged("no header"))?;
+        let json: Value = serde_json::from_slice(&bytes[..end]).map_err(|_| damaged("not JSON"))?;
+        if let Some(format) = json["format"].as_u64().filter(|format| *format > FORMAT) {
+            return Err(io::Error::other(Invalid::Newer(format)));
+        }
+        match Header::parse(&json).ok_or(damaged("a field is missing"))? {
+            header if header.number != number => Err(damaged("it has another number")),
+            header => Ok(Segment { header, bytes, body_start: end + 1 }),
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
+    pub(super) fn for_each<E: From<Malformed>>(
+        &self,
+        mut take: impl FnMut(&Entry<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let (mut rest, mut words) = (&self.bytes[self.body_start..], Vec::new());
+        let (mut time, mut database, mut slots) = (0, 0, Slots::default());
+        let mut position = Position { segment: self.header.number, index: 0 };
+        while !rest.is_empty() {
+            let raw;
+            (raw, rest) = rest.split_at(command::parse(rest, &mut words)?.ok_or(Malformed)?);
+            if words[0] != CONTEXT.as_bytes() {
+                take(&Entry { position, time, database, slots: &slots, words: &words, raw })?;
+                position.index += 1;
+                continue;
+            }
+            (time, database) =
+                command::number(&words, 1).zip(command::number(&words, 2)).ok_or(Malformed)?;
+            if let Some(text) = words.get(3) {
+                let json = serde_json::from_slice(text).map_err(|_| Malformed)?;
+                slots = parse_slots(&json).ok_or(Malformed)?;
+            }
+        }
+        Ok(())
+    }
+}
