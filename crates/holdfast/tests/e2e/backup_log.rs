@@ -218,6 +218,7 @@ fn the_log_of_an_idle_server_is_not_taken_over_for_another() {
     assert!(said.contains("another process is writing") && first.exit_status().is_none(), "{said}");
 }
 
+/// The fixture was written by commit 16190de8.
 #[test]
 fn the_first_format_is_restored() {
     let (server, expected) = (Server::start(), Server::start());
