@@ -127,7 +127,7 @@ pub(crate) fn serve(
     clients: u32,
     post: Mailboxes,
     log: LogSink,
-    ready: impl FnMut() + Send + 'static,
+    mut ready: impl FnMut() + Send + 'static,
 ) -> Result<bool, String> {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     // The number of backend connections is unknown, so raise the limit to its maximum.
@@ -143,9 +143,13 @@ pub(crate) fn serve(
         host,
     };
     let relay = StandaloneProxy::new(setup, tls.connects());
+    let supervisor = crate::server::supervisor::Supervisor::new("systemd");
     let options = driver::Options {
         log,
-        ready: Box::new(ready),
+        ready: Box::new(move || {
+            ready();
+            supervisor.ready();
+        }),
         signals: true,
         mailboxes: post.clone(),
         address: RELAY,
@@ -159,7 +163,9 @@ pub(crate) fn serve(
         None => reload_tls_on_sighup(tls),
     };
     reloading.map_err(|error| error.to_string())?;
-    Ok(driver.run().map_err(|error| error.to_string())? == 0)
+    let status = driver.run().map_err(|error| error.to_string())?;
+    supervisor.stopping();
+    Ok(status == 0)
 }
 
 /// Sets the limit on the number of clients of all fronts together, and their use of TLS.

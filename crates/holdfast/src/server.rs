@@ -6,7 +6,7 @@ mod data_files;
 mod lease_keeper;
 mod sentinel;
 mod settings;
-mod supervisor;
+pub(crate) mod supervisor;
 mod syslog;
 mod test_switches;
 mod tls;
@@ -248,12 +248,13 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         .with_certificates(certificates)
         .with_hostname(&rustix::system::uname().nodename().to_string_lossy())
         .with_lease_keeper(lease_keeper::prepare(&post, tls.clone(), log()?));
+    let supervisor = supervisor::Supervisor::new(&logs.process.system.supervised).loading();
     let options = Options {
         keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),
         // The node filters by level itself, because `loglevel` can change at run time.
         log: logs.sink(Level::Debug)?,
         log_style: Some(logs.style.clone()),
-        ready: supervisor::ready_notifier(&logs.process.system.supervised),
+        ready: Box::new(move || supervisor.ready()),
         serve_metrics: metrics_port::on_demand(post.clone(), cluster_bus::NODE),
         mailboxes: post.clone(),
         address: cluster_bus::NODE,
@@ -264,10 +265,10 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         ..Options::default()
     };
     let mut driver = Driver::new(node, options)?;
-    if let Some(setup) = control {
-        cluster_bus::start(setup, post.clone(), tls, log()?)?;
-    }
+    let bus_log = log()?;
+    control.map(|setup| cluster_bus::start(setup, post.clone(), tls, bus_log)).transpose()?;
     let status = driver.run()?;
+    supervisor.stopping();
     data.mark_exiting();
     if proxy == Some(forwarding::FORWARDER) {
         forwarding::close_clients(&post);

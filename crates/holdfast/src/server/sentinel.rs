@@ -61,9 +61,10 @@ pub(crate) fn run(
     let machine =
         Sentinel::new(Setup { settings, server: server_config, seed: u64::from_le_bytes(seed) })
             .with_secret(random_bytes()?);
+    let supervisor = supervisor::Supervisor::new(&config.process.system.supervised);
     let options = Options {
         log,
-        ready: supervisor::ready_notifier(&config.process.system.supervised),
+        ready: Box::new(move || supervisor.ready()),
         mailboxes: post.clone(),
         address: forwarding::SENTINEL,
         memory: Some(driver::allocator::ALLOCATOR),
@@ -73,6 +74,7 @@ pub(crate) fn run(
         ..Options::default()
     };
     let status = Driver::new(machine, options)?.run()?;
+    supervisor.stopping();
     forwarding::close_clients(&post);
     Ok(status)
 }

@@ -1,5 +1,6 @@
-//! Readiness notification (`supervised`): a datagram for systemd, SIGSTOP for upstart.
+//! Status notification (`supervised`): datagrams for systemd, SIGSTOP for upstart.
 
+use rustix::process::{Signal, getpid, kill_process};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -9,27 +10,47 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 /// Environment variable that upstart sets.
 const JOB: &str = "UPSTART_JOB";
 
-/// Returns the readiness callback for a value of `supervised`.
-pub(crate) fn ready_notifier(supervised: &str) -> Box<dyn FnMut() + Send> {
-    let given = |name| std::env::var_os(name).is_some();
-    let (systemd, upstart) = match supervised {
-        "systemd" => (true, false),
-        "upstart" => (false, true),
-        "auto" => (given(SOCKET), given(JOB)),
-        _ => (false, false),
-    };
-    Box::new(move || {
-        if systemd {
+/// The service managers that a value of `supervised` selects.
+#[derive(Clone, Copy)]
+pub(crate) struct Supervisor {
+    systemd: bool,
+    upstart: bool,
+}
+
+impl Supervisor {
+    pub(crate) fn new(supervised: &str) -> Self {
+        let given = |name| supervised == "auto" && std::env::var_os(name).is_some();
+        let systemd = supervised == "systemd" || given(SOCKET);
+        Supervisor { systemd, upstart: supervised == "upstart" || given(JOB) }
+    }
+
+    fn report(self, text: &str) {
+        if self.systemd {
             // A missing supervisor must not stop the server.
-            let _ = notify("STATUS=Ready to accept connections\nREADY=1\n");
+            let _ = notify(text);
         }
-        if upstart {
-            let _ = rustix::process::kill_process(
-                rustix::process::getpid(),
-                rustix::process::Signal::STOP,
-            );
+    }
+
+    pub(crate) fn loading(self) -> Self {
+        self.report("STATUS=Redis is loading...\n");
+        self
+    }
+
+    pub(crate) fn ready(self) {
+        self.report(
+            "STATUS=Ready to accept connections\nREADY=1\n",
+        );
+        if self.upstart {
+            let _ = kill_process(getpid(), Signal::STOP);
         }
-    })
+    }
+
+    /// Only once the shutdown cannot fail any more: systemd kills a process that does not exit then.
+    pub(crate) fn stopping(self) {
+        self.report(
+            "STOPPING=1\n",
+        );
+    }
 }
 
 fn notify(text: &str) -> std::io::Result<()> {

@@ -107,7 +107,7 @@ fn remote_clients_are_denied_in_protected_mode() {
 }
 
 #[test]
-fn a_supervisor_is_notified_when_the_server_is_ready() {
+fn a_supervisor_is_notified_of_loading_readiness_and_shutdown() {
     let dir = TestDir::new();
     let path = dir.path("notify");
     let socket = UnixDatagram::bind(&path).expect("a socket");
@@ -115,10 +115,15 @@ fn a_supervisor_is_notified_when_the_server_is_ready() {
     let variable = format!("NOTIFY_SOCKET={}", path.display());
     let options = ServerOptions::new(Program::Holdfast).wrapper(&["env", &variable]);
     let server = options.args(&["--supervised", "systemd"]).start();
-    let mut bytes = [0; 100];
-    let len = testkit::retry_interrupted(|| socket.recv(&mut bytes)).expect("word from the server");
-    assert_eq!(bytes[..len], *b"STATUS=Ready to accept connections\nREADY=1\n");
-    assert_eq!(server.client().line("PING"), "+PONG");
+    let receive = || {
+        let mut bytes = [0; 100];
+        let len = testkit::retry_interrupted(|| socket.recv(&mut bytes)).expect("a message");
+        String::from_utf8_lossy(&bytes[..len]).into_owned()
+    };
+    assert_eq!(receive(), "STATUS=Redis is loading...\n");
+    assert_eq!(receive(), "STATUS=Ready to accept connections\nREADY=1\n");
+    server.client().send(b"SHUTDOWN\r\n");
+    assert_eq!(receive(), "STOPPING=1\n");
 }
 
 #[test]

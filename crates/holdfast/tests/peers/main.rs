@@ -47,6 +47,7 @@ mod prometheus;
 mod proxy;
 mod proxy_files;
 mod proxy_key_distribution;
+mod redis_8;
 mod redis_cli;
 mod replication;
 mod replies;

@@ -112,7 +112,10 @@ fn missing_commands_and_types_are_blockers() {
     let server = start(Program::Redis88, &[]);
     let mut client = server.client();
     fill(&mut client, 1200);
-    execute(&mut client, &["ARSET a 0 x", "ARSET b 0 x", "ARSET c 0 x", "HOTKEYS GET"]);
+    execute(
+        &mut client,
+        &["ARSET a 0 x", "ARSET b 0 x", "ARSET c 0 x", "CONFIG SET maxmemory-policy allkeys-lrm"],
+    );
     execute(&mut client, &["HSETEX h EX 9000 FIELDS 1 f x", "SELECT 3", "ARSET d 0 x"]);
     client.call(&[&b"VADD"[..], b"v\n\x1b\xff", b"VALUES", b"2", b"1", b"1", b"x"]);
     let report = report(&server, &[], "blocked");
@@ -122,7 +125,7 @@ fn missing_commands_and_types_are_blockers() {
     assert_eq!((&arrays["count"], arrays["examples"].as_array().unwrap().len()), (&json!(4), 3));
     let example = r#"db3 "v\n\x1b\xff""#;
     assert_eq!(finding(&report, "blockers", "vectorset")["examples"], json!([example]));
-    assert_eq!(finding(&report, "warnings", "HOTKEYS GET")["count"], 1);
+    finding(&report, "warnings", "maxmemory-policy");
     assert_eq!(finding(&report, "notes", "hash")["count"], 1);
 
     let (status, text) = run(&[&local(server.port)]);

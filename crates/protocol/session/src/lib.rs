@@ -13,6 +13,7 @@ mod client_tracking;
 mod connection;
 mod deferred;
 pub mod event_log;
+mod fieldsets;
 pub mod gate;
 mod introspect;
 mod patterns;
@@ -32,6 +33,7 @@ pub use connection::{
     Handled, Mode, ServerContext, connection_command, unknown_command, unknown_subcommand,
     wrong_arity,
 };
+pub use fieldsets::Fieldsets;
 pub use introspect::{command, exists};
 pub use pubsub::{Subscribed, Subscriptions, Topic};
 pub use renames::Renames;

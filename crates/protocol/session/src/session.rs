@@ -45,6 +45,8 @@ pub struct Session {
     pub push: PushState,
     /// MULTI and WATCH.
     pub transaction: Transaction,
+    /// HIMPORT PREPARE.
+    pub fieldsets: Option<Box<crate::Fieldsets>>,
     /// What blocks its next request.
     pub waiting: Waiting,
     /// No more requests are read; the connection closes when its output is written.
@@ -362,6 +364,7 @@ impl Session {
             modes: Modes::default(),
             push: PushState::default(),
             transaction: Transaction::default(),
+            fieldsets: None,
             waiting: Waiting::default(),
             closing: false,
         };
@@ -423,7 +426,7 @@ impl Session {
     /// Back to the state of a new connection, as RESET does. The caller has ended its transaction.
     pub fn reset(&mut self, default_user: &Arc<User>) {
         self.protocol = Protocol::Resp2;
-        self.db = 0;
+        (self.db, self.fieldsets) = (0, None);
         self.label.name.clear();
         // A capability belongs to the client library, which RESET does not change.
         self.modes =

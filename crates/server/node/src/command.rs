@@ -9,6 +9,7 @@ mod config;
 mod debug;
 mod deployment;
 mod function;
+mod hot_keys;
 mod info;
 mod latency;
 mod lolwut;
@@ -162,6 +163,10 @@ impl Node {
                     command_log::run(&mut self.command_logs, id, &args[2..], &mut reply);
                 }
                 Some(CommandId::Sentinel) => self.sentinel_command(id, &args[2..], session, cx),
+                Some(CommandId::Hotkeys) => {
+                    let mut reply = Reply::new(cx.buffer, session.protocol);
+                    self.hot_keys_command(id, &args[2..], cx.now, &mut reply);
+                }
                 Some(CommandId::Latency) => self.latency_command(id, session, args, cx),
                 _ => return false,
             },

@@ -103,6 +103,8 @@ pub struct Config {
     pub process: Process,
     /// The non-default values of directives that have no effect.
     pub inactive: BTreeMap<&'static str, Vec<u8>>,
+    /// The modules of Redis 8 that `loadmodule` lines name.
+    pub skipped_modules: Vec<&'static str>,
 }
 
 /// The directives that apply only on a replica.
@@ -462,6 +464,7 @@ impl Default for Config {
             clients: Clients::default(),
             process: Process::default(),
             inactive: BTreeMap::new(),
+            skipped_modules: Vec::new(),
         }
     }
 }

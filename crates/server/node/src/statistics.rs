@@ -3,6 +3,7 @@
 mod command_log;
 mod doctor;
 mod graph;
+mod hot_keys;
 mod info_format;
 mod latency;
 mod rates;
@@ -11,6 +12,7 @@ mod slot_counters;
 pub(crate) use command_log::{CommandLogs, LogType};
 pub(crate) use doctor::latency_doctor;
 pub(crate) use graph::latency_graph;
+pub(crate) use hot_keys::{Cost, HotKeys, Ranking};
 pub(crate) use info_format::{Field, human};
 pub(crate) use slot_counters::{SlotCounters, SlotStats, is_in_shard};
 
@@ -68,14 +70,18 @@ pub(crate) struct Statistics {
     pub expiry: ExpiryStats,
     /// `unexpected_error_replies`: errors between a primary and its replicas.
     pub unexpected: u64,
+    /// What HOTKEYS has collected.
+    pub hot_keys: Option<Box<HotKeys>>,
 }
 
 /// Durations in ticks of the stopwatch.
 #[derive(Clone, Copy)]
 pub(crate) struct Thresholds {
     /// A command that takes this long may enter the slow log or the latency monitor. It is 0 while
-    /// slot statistics need every command.
+    /// slot statistics or HOTKEYS need every command.
     pub notable: u64,
+    /// HOTKEYS is collecting.
+    pub tracks_keys: bool,
     /// The resolution of expiry times.
     pub millisecond: u64,
 }
@@ -123,7 +129,8 @@ impl Statistics {
             commands: vec![CommandStats::new(); command::COUNT],
             errors: BTreeMap::new(),
             ticks_per_second,
-            thresholds: Thresholds { notable: u64::MAX, millisecond: u64::MAX },
+            thresholds: Thresholds { notable: u64::MAX, tracks_keys: false, millisecond: u64::MAX },
+            hot_keys: None,
             processed: 0,
             connections: 0,
             rejected_connections: 0,
@@ -305,6 +312,7 @@ impl Statistics {
     pub(crate) fn reset(&mut self) {
         *self = Statistics {
             thresholds: self.thresholds,
+            hot_keys: self.hot_keys.take(),
             latency: std::mem::take(&mut self.latency),
             memory_peak: self.memory_peak,
             ..Statistics::new(self.ticks_per_second)

@@ -196,7 +196,7 @@ fn change_of(command: &command::Command, request: &[u8]) -> Option<Change> {
     use CommandId::*;
     Some(match command.id {
         Auth | Hello | Select | ClientSetname | ClientSetinfo | ClientCapa | ClientNoEvict
-        | ClientNoTouch | ScriptLoad => {
+        | ClientNoTouch | ScriptLoad | HimportPrepare | HimportDiscard | HimportDiscardall => {
             Change::Setup(command.id, request.iter().take(MAX_SETUP + 1).copied().collect())
         }
         Multi => Change::Multi,

@@ -36,11 +36,12 @@ mod zset;
 
 pub use args::Args;
 pub use block::{Block, WakeCondition};
+pub use hash::import_hash;
 pub use object::encoding_name;
 
 use crate::access::{AccessClock, LfuPolicy};
 use crate::effects::Effects;
-use crate::events::Event;
+use crate::events::{Event, EventClasses};
 use crate::hash::HashRef;
 use crate::keyspace::{DbSlot, Keyspace};
 use crate::string::{STRING_MAX, StringRef};
@@ -134,6 +135,8 @@ pub struct Counters {
     pub in_script: bool,
     /// The user may not read every key, so SORT rejects BY and GET patterns.
     pub denies_patterns: bool,
+    /// `import-mode`: a time that has passed is stored, instead of deleting the key.
+    pub defers_expiry: bool,
     /// PFDEBUG SIMD OFF: HyperLogLog commands use the portable loops.
     pub hll_portable: bool,
 }
@@ -322,6 +325,11 @@ impl Data<'_> {
         Some(edit)
     }
 
+    /// Whether a new expiry deletes its key or field at once. Only a primary expires them.
+    fn has_passed(&self, at: u64) -> bool {
+        at <= self.now && self.expired == Expired::Delete && !self.counters.defers_expiry
+    }
+
     /// Hash fields that expired before this time are treated as missing.
     #[inline]
     fn field_cutoff(&self) -> u64 {
@@ -393,6 +401,11 @@ fn note_expired(
     } else {
         counters.expired_fields += HashRef::of(entry.view(), 0).map_or(0, HashRef::len) as u64;
         effects.notify(Event::HEXPIRED, db_slot.db(), entry.key());
+        let hash =
+            HashRef::of(entry.view(), 0).filter(|_| effects.records_any(EventClasses::FIELDS));
+        if let Some(hash) = hash {
+            hash.each(|field, _| effects.name_fields(Event::HEXPIRED, [field.to_vec()]));
+        }
         effects.notify(Event::DEL, db_slot.db(), entry.key());
     }
 }

@@ -50,6 +50,14 @@ impl Effects {
         }
     }
 
+    /// Names the fields that the last event of this type concerns, if they are recorded.
+    #[inline(always)]
+    pub fn name_fields(&mut self, event: Event, fields: impl IntoIterator<Item: AsRef<[u8]>>) {
+        if self.records_any(EventClasses::FIELDS) {
+            self.key_events.name_fields(event, fields.into_iter().map(|it| it.as_ref().to_vec()));
+        }
+    }
+
     /// Returns the events since the last [`Effects::take_key_events`]. Some, such as a key miss,
     /// are not changes.
     #[inline]

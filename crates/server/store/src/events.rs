@@ -2,7 +2,7 @@
 
 /// Classes of events. Each has a letter in `notify-keyspace-events`.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub struct EventClasses(u16);
+pub struct EventClasses(u32);
 
 impl EventClasses {
     /// No events.
@@ -15,6 +15,8 @@ impl EventClasses {
     pub const DATABASE: EventClasses = EventClasses(1 << Self::LETTERS.len());
     /// Changes to a key that invalidate client-side caches, but have no notification.
     pub const SILENT: EventClasses = EventClasses(2 << Self::LETTERS.len());
+    /// No event has this class. It asks for the fields that the events of hashes concern.
+    pub const FIELDS: EventClasses = EventClasses(4 << Self::LETTERS.len());
 
     /// The first `CHANGING` letters are the classes of changes.
     const LETTERS: [u8; 14] = *b"g$lshzxetdmnoc";
@@ -165,6 +167,8 @@ pub struct KeyEvents {
     list: Vec<KeyEvent>,
     /// All keys, one after the other.
     keys: Vec<u8>,
+    /// Fields of hashes, each with the index of its event, in ascending order of that.
+    fields: Vec<(usize, Vec<u8>)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -184,6 +188,20 @@ impl KeyEvents {
         self.list.push(KeyEvent { event, db, end: self.keys.len() });
     }
 
+    /// Adds fields to the last event of this type.
+    #[cold]
+    pub(crate) fn name_fields(&mut self, event: Event, fields: impl Iterator<Item = Vec<u8>>) {
+        if let Some(index) = self.list.iter().rposition(|it| it.event == event) {
+            self.fields.extend(fields.map(|field| (index, field)));
+        }
+    }
+
+    /// The fields that the event at this index concerns.
+    pub fn fields(&self, index: usize) -> Vec<&[u8]> {
+        let rest = &self.fields[self.fields.partition_point(|it| it.0 < index)..];
+        rest.iter().take_while(|it| it.0 == index).map(|it| &it.1[..]).collect()
+    }
+
     /// Whether there are no events.
     #[inline]
     pub fn is_empty(&self) -> bool {
@@ -194,6 +212,7 @@ impl KeyEvents {
     pub fn clear(&mut self) {
         self.list.clear();
         self.keys.clear();
+        self.fields.clear();
     }
 
     /// Iterates over (event, database, key), oldest first.

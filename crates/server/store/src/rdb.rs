@@ -31,7 +31,7 @@ pub(crate) use cursor::Cursor;
 pub use encoded::{Encoded, Piece};
 pub use encoder::{Encoder, Options, PIECE, Sizes, Usage};
 pub use error::{Error, ErrorKind};
-pub use format::{NEWEST_READABLE, VERSION};
+pub use format::{NEWEST_KNOWN, VERSION, is_future_version};
 pub use load::{LoadError, LoadOptions, Loader};
 pub use reader::{
     Checksum, Item, KeyItem, Limits, Loaded, ReadLocation, ReadPhase, Reader, Settings, is_snapshot,

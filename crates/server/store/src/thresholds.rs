@@ -53,8 +53,27 @@ pub struct ListNodes {
 pub struct RdbSettings {
     /// `rdb-format`.
     pub vendor: Vendor,
+    /// `rdb-version-check`.
+    pub version_check: VersionCheck,
     /// DEBUG SET-SKIP-CHECKSUM-VALIDATION: accept payloads with a wrong checksum.
     pub skip_checksums: bool,
+}
+
+/// What happens to an RDB version that is newer than this release.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum VersionCheck {
+    /// It is read until an unknown type occurs.
+    #[default]
+    Relaxed,
+    /// It is rejected.
+    Strict,
+}
+
+impl RdbSettings {
+    pub(crate) fn accepts(&self, version: u32) -> bool {
+        let is_relaxed = self.version_check == VersionCheck::Relaxed;
+        version > 0 && (is_relaxed || !crate::rdb::is_future_version(version))
+    }
 }
 
 impl Default for Thresholds {

@@ -5,12 +5,14 @@ use client::info::{Info, number};
 use wire::command::{Group, flag, lookup, lookup_sub};
 
 /// Administrative commands that Holdfast's table does not describe.
-const ADMINISTRATIVE: [&str; 3] = ["hotkeys", "module", "trimslots"];
+const ADMINISTRATIVE: [&str; 3] = ["backup", "module", "trimslots"];
 
 pub(crate) fn check(info: &Info, node: &str, report: &mut Report) {
     for (name, statistics) in info.with_prefix("cmdstat_") {
         let calls = number(statistics, "calls");
-        if let Some(finding) = assess(&name.to_ascii_lowercase()).filter(|_| calls > 0) {
+        // The check of modules calls FT._LIST itself.
+        let is_used = calls > 0 && !name.eq_ignore_ascii_case("ft._list");
+        if let Some(finding) = assess(&name.to_ascii_lowercase()).filter(|_| is_used) {
             report.add(node, finding).count += calls;
         }
     }
@@ -55,7 +57,7 @@ mod tests {
             ("json.set", Some(Severity::Blocker)),
             ("xinfo|future", Some(Severity::Blocker)),
             ("cluster|future", Some(Severity::Warning)),
-            ("hotkeys|get", Some(Severity::Warning)),
+            ("backup|start", Some(Severity::Warning)),
         ] {
             assert_eq!(assess(name).map(|finding| finding.severity), severity, "{name}");
         }

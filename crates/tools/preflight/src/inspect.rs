@@ -6,9 +6,12 @@ use crate::{commands, settings, users};
 use client::info::{Database, Info, attribute};
 use client::{Address, Connector, Endpoint, cluster_nodes};
 use std::ops::RangeInclusive;
+use wire::value::Value;
 
 /// Modules that are part of the server. Their commands and keys are still checked.
 const BUILT_IN_MODULES: [&str; 2] = ["lua", "vectorset"];
+/// Redis 8 loads these by default. Only their commands, keys and indexes are blockers.
+const BUNDLED_MODULES: [&str; 4] = ["bf", "ReJSON", "search", "timeseries"];
 
 /// The major and minor versions that migration is tested from.
 const TESTED: [(&str, RangeInclusive<(u32, u32)>); 2] =
@@ -177,8 +180,31 @@ impl<'i> Inspection<'i> {
     fn modules(&mut self, info: &Info) {
         let names = info.with_prefix("module").filter_map(|(_, value)| attribute(value, "name"));
         for name in names.filter(|name| !BUILT_IN_MODULES.contains(name)) {
-            let next_step = "Holdfast cannot load modules. Stop using it, and remove loadmodule.";
-            let finding = Check::Modules.finding(Severity::Blocker, name, "is loaded", next_step);
+            let (severity, next_step) = match BUNDLED_MODULES.contains(&name) {
+                true => (Severity::Note, "Holdfast skips it. Any use of it is listed separately."),
+                false => (
+                    Severity::Blocker,
+                    "Holdfast cannot load modules. Stop using it, and remove loadmodule.",
+                ),
+            };
+            let finding = Check::Modules.finding(severity, name, "is loaded", next_step);
+            self.report.add(&self.name, finding);
+            if name == "search" {
+                self.search_indexes();
+            }
+        }
+    }
+
+    /// An index is not a key, and may not have been queried since the statistics were reset.
+    fn search_indexes(&mut self) {
+        let reply = self.connector.query(self.address, &["FT._LIST"]);
+        let Some(Value::Array(names)) = self.or_report(Check::Modules, "FT._LIST", reply) else {
+            return;
+        };
+        for name in names.iter().filter_map(client::reply::text) {
+            let next_step = "Holdfast has no search. Stop using the index, and drop it.";
+            let finding =
+                Check::Modules.finding(Severity::Blocker, name, "is a search index", next_step);
             self.report.add(&self.name, finding);
         }
     }

@@ -98,7 +98,7 @@ mod tests {
             |name, value| assess(config::find(name).unwrap(), value).map(|it| it.severity);
         assert_eq!(severity("maxmemory-policy", b"allkeys-lrm"), Some(Severity::Warning));
         assert_eq!(severity("maxmemory-policy", b"allkeys-lru"), None);
-        assert_eq!(severity("notify-keyspace-events", b"KEAST"), Some(Severity::Warning));
+        assert_eq!(severity("notify-keyspace-events", b"KEAST"), None);
     }
 
     #[test]

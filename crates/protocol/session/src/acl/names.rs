@@ -12,8 +12,8 @@ const ABSENT_CATEGORIES: &str = "array bloom cms cuckoo json search tdigest time
 /// The commands of Redis 8.8 and Valkey 9.1 that are not in the command table.
 const ABSENT_COMMANDS: &str = "arcount ardel ardelrange arget argetrange argrep arinfo arinsert \
     arlastitems arlen armget armset arnext arop arring arscan arseek arset vadd vcard vdim vemb \
-    vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim hotkeys hotkeys|get \
-    hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop cluster|migration";
+    vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim cluster|migration backup \
+    backup|abort backup|cleanup backup|help backup|list backup|seal backup|start backup|status";
 
 /// What a rule allows or denies.
 pub(super) enum Target<'r> {

@@ -90,6 +90,11 @@ impl Slots {
             (b"importing", [_]) if is_primary && is_mine => {
                 return Err(format!("I'm already the owner of hash slot {slot}"));
             }
+            (b"migrating" | b"importing", [id])
+                if is_primary && NodeId::parse(id) == Some(members.me().id()) =>
+            {
+                return Err("Target node is myself".into());
+            }
             (b"migrating", [id]) => SetSlotAction::Migrating(peer(id, unknown)?),
             (b"importing", [id]) => SetSlotAction::Importing(peer(id, unknown)?),
             (b"stable", []) => SetSlotAction::Stable,

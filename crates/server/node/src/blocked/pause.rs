@@ -65,6 +65,18 @@ impl Pause {
         self.demoted &= self.may_cover_failover();
     }
 
+    /// Valkey's `paused_reason`, `paused_actions` and `paused_timeout_milliseconds`.
+    pub(crate) fn describe(&self, now: Instant) -> (&'static str, &'static str, u64) {
+        let reason = match self.until {
+            Some(_) => "client_pause",
+            None if self.held & hold::SHUTDOWN != 0 => "shutdown_in_progress",
+            None if self.held & (hold::FAILOVER | hold::MANUAL) != 0 => "failover_in_progress",
+            None => return ("none", "none", 0),
+        };
+        let left = self.until.map_or(0, |until| until.since(now).0 / 1_000_000);
+        (reason, if self.all { "all" } else { "write" }, left)
+    }
+
     /// Whether any pause is active.
     pub(crate) fn is_on(&self) -> bool {
         self.until.is_some() || self.held != 0

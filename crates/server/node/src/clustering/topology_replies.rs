@@ -120,6 +120,12 @@ pub(super) fn endpoint<'n>(at: &'n Endpoint, prefer: &str) -> &'n str {
 pub(crate) fn shards(topology: &Topology, prefer: &str, offset: u64, reply: &mut Reply<'_>) {
     let primaries: Vec<&NodeView> =
         topology.nodes.iter().filter(|node| node.primary.is_none() && !node.handshake).collect();
+    // A primary that has been replaced stays in its shard until it returns as a replica.
+    let (replaced, primaries): (Vec<&NodeView>, Vec<&NodeView>) =
+        primaries.iter().partition(|it| {
+            let succeeds = |new: &&NodeView| new.shard == it.shard && !new.fail;
+            it.fail && topology.ranges(it.id).is_empty() && primaries.iter().any(succeeds)
+        });
     reply.array(primaries.len());
     for primary in primaries {
         reply.map(2);
@@ -131,9 +137,12 @@ pub(crate) fn shards(topology: &Topology, prefer: &str, offset: u64, reply: &mut
             reply.integer(i64::from(last));
         }
         reply.bulk(b"nodes");
-        let replicas: Vec<&NodeView> = topology.replicas(primary.id).collect();
-        reply.array(1 + replicas.len());
-        for node in [primary].into_iter().chain(replicas) {
+        let former = replaced.iter().copied().filter(|it| it.shard == primary.shard);
+        let all = [primary].into_iter().chain(former);
+        let nodes: Vec<&NodeView> =
+            all.flat_map(|it| [it].into_iter().chain(topology.replicas(it.id))).collect();
+        reply.array(nodes.len());
+        for node in nodes {
             shard_node(node, prefer, if node.myself { offset } else { node.data.offset }, reply);
         }
     }

@@ -197,6 +197,10 @@ impl Node {
         field("total_watched_keys", &clients.watched);
         field("total_blocking_keys", &self.blocking.keys());
         field("total_blocking_keys_on_nokey", &self.blocking.on_removal().len());
+        let (reason, actions, millis) = self.pause.describe(self.turn_began);
+        field("paused_reason", &reason);
+        field("paused_actions", &actions);
+        field("paused_timeout_milliseconds", &millis);
     }
 
     fn persistence_section(&self, now: Now, field: &mut Field<'_>) {

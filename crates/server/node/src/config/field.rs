@@ -4,6 +4,7 @@ use machine::{LineFormat, TimestampFormat};
 use session::Allowed;
 use store::evict::EvictionOrder;
 use store::rdb::Vendor;
+use store::thresholds::VersionCheck;
 use wire::number;
 
 /// A typed value with a normalised byte form.
@@ -189,6 +190,16 @@ impl Text for Vendor {
 
     fn take(&mut self, text: &str) {
         *self = if text == "valkey" { Vendor::Valkey } else { Vendor::Redis };
+    }
+}
+
+impl Text for VersionCheck {
+    fn show(&self) -> String {
+        String::from(if *self == VersionCheck::Strict { "strict" } else { "relaxed" })
+    }
+
+    fn take(&mut self, text: &str) {
+        *self = if text == "strict" { VersionCheck::Strict } else { VersionCheck::Relaxed };
     }
 }
 

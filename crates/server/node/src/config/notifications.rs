@@ -1,7 +1,7 @@
 //! `notify-keyspace-events`.
 
 use super::field::Text;
-use store::events::EventClasses;
+use store::events::{Event, EventClasses};
 
 /// Which keyspace notifications are published, and on which channels.
 #[derive(Clone, Default, Debug)]
@@ -14,17 +14,20 @@ pub struct KeyspaceEvents {
     pub by_event: bool,
     /// The event classes.
     classes: EventClasses,
+    /// What subkey notifications need, if they are enabled.
+    of_fields: EventClasses,
 }
 
 impl KeyspaceEvents {
-    /// The event classes to publish; empty unless `K` or `E` is set.
+    /// The event classes to publish; empty unless some kind of channel is enabled.
     pub fn classes(&self) -> EventClasses {
-        if self.by_key || self.by_event { self.classes } else { EventClasses::NONE }
+        let classes = if self.by_key || self.by_event { self.classes } else { EventClasses::NONE };
+        classes.and(self.of_fields)
     }
 
-    /// Whether it asks for Redis 8's notifications about the fields of hashes.
-    pub(super) fn has_subkeys(&self) -> bool {
-        self.letters.contains(['S', 'T', 'I', 'V'])
+    /// Whether this letter is set.
+    pub(crate) fn has(&self, letter: char) -> bool {
+        self.letters.contains(letter)
     }
 }
 
@@ -41,6 +44,10 @@ impl Text for KeyspaceEvents {
         self.classes = text.bytes().map(class).fold(EventClasses::NONE, EventClasses::and);
         self.by_key = text.contains('K');
         self.by_event = text.contains('E');
+        let hashes = Event::HSET.class;
+        let has_fields = text.contains(['S', 'T', 'I', 'V']) && self.classes.overlap(hashes);
+        self.of_fields =
+            if has_fields { hashes.and(EventClasses::FIELDS) } else { EventClasses::NONE };
         self.letters = text.into();
     }
 }

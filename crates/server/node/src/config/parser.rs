@@ -136,6 +136,10 @@ impl Reader {
                     self.sentinel.get_or_insert_default().push(foreign);
                 }
                 (name, [_]) if OBSOLETE.contains(&name) => {}
+                ("loadmodule", [path, ..]) if let Some(name) = bundled_module(path) => {
+                    self.config.skipped_modules.push(name);
+                }
+                (name, _) if is_module_setting(name) => {}
                 ("user", [user, rules @ ..]) => {
                     let error_prefix = line.refused("", None);
                     self.users.push(UserLine::new(user, rules, file, error_prefix));
@@ -220,6 +224,20 @@ fn resolve_path(dir: &[u8], path: &[u8]) -> Vec<u8> {
         _ if path.starts_with(b"/") => path.into(),
         dir => [dir, path].join(&b'/'),
     }
+}
+
+/// The modules that Redis 8 comes with are often loaded and not used.
+fn bundled_module(path: &[u8]) -> Option<&'static str> {
+    let file = path.rsplit(|byte| *byte == b'/').next()?;
+    let all = ["redisbloom.so", "redisearch.so", "redistimeseries.so", "rejson.so"];
+    all.into_iter().find(|name| name.as_bytes() == file)
+}
+
+/// A setting of those modules, or of a feature of Redis 8.10 that clients do not see.
+fn is_module_setting(name: &str) -> bool {
+    let prefixes = ["bf-", "cf-", "search-", "ts-", "hash-rdb-load-"];
+    let is_template = name.starts_with("hash-") && name.contains("template");
+    is_template || prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// The error for a Redis directive that is not in the table.

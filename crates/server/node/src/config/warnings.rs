@@ -16,14 +16,12 @@ impl Config {
                  count as well as writes",
                 self.memory.policy.name()
             )),
-            ("notify-keyspace-events", _) if self.clients.keyspace_events.has_subkeys() => {
-                Some(String::from(
-                    "notify-keyspace-events: subkey notifications (S, T, I and V) are not \
-                     implemented, and their channels receive nothing",
-                ))
-            }
             _ => None,
         });
-        warnings.collect()
+        let modules = self.skipped_modules.iter().skip(before.skipped_modules.len());
+        let modules = modules.map(|name| {
+            format!("The module {name} is not loaded: its commands and data types do not exist")
+        });
+        warnings.chain(modules).collect()
     }
 }

@@ -49,7 +49,7 @@ impl Node {
     pub(crate) fn dispatch_key_events(&mut self) {
         let mut key_events = std::mem::take(&mut self.data.key_events);
         self.data.effects.take_key_events(&mut key_events);
-        for (event, db, key) in key_events.iter() {
+        for (index, (event, db, key)) in key_events.iter().enumerate() {
             self.blocking.on_key_event(event, db, key);
             if self.tracking.is_on() {
                 self.queue_invalidations(event, key);
@@ -64,6 +64,9 @@ impl Node {
                 }
             } else {
                 self.notify(event, db, key);
+            }
+            if self.data.effects.records_any(EventClasses::FIELDS) {
+                self.notify_fields(event, db, key, &key_events.fields(index));
             }
         }
         self.data.key_events = key_events;
@@ -122,6 +125,7 @@ impl Node {
         let words = [b"HDEL", key].into_iter().chain(fields.iter().map(Vec::as_slice));
         effects.command(fields.len() as u64, &words.collect::<Vec<_>>());
         effects.notify(Event::HEXPIRED, db, key);
+        effects.name_fields(Event::HEXPIRED, fields.iter());
         if was_emptied {
             effects.notify(Event::DEL, db, key);
         }

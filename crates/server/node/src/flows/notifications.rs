@@ -65,6 +65,25 @@ impl Node {
         }
     }
 
+    /// Publishes Redis 8's subkey notifications for the fields of a hash.
+    pub(super) fn notify_fields(&mut self, event: Event, db: u32, key: &[u8], fields: &[&[u8]]) {
+        let (config, name) = (&self.config.clients.keyspace_events, event.name.as_bytes());
+        let mut emit = |letter, kind: &str, channel: &[&[u8]], message: &[&[u8]]| {
+            if config.has(letter) && !fields.is_empty() {
+                let channel = [format!("__{kind}@{db}__:").into_bytes(), channel.concat()].concat();
+                self.subscriptions.publish(Topic::Channel, &channel, &message.concat(), true);
+            }
+        };
+        let counted = |text: &[u8]| [format!("{}:", text.len()).as_bytes(), text].concat();
+        let list = fields.iter().map(|it| counted(it)).collect::<Vec<_>>().join(&b',');
+        emit('S', "subkeyspace", &[key], &[name, b"|", &list]);
+        emit('T', "subkeyevent", &[name], &[&counted(key), b"|", &list]);
+        for field in fields.iter().filter(|_| !key.contains(&b'\n')) {
+            emit('I', "subkeyspaceitem", &[key, b"\n", field], &[name]);
+        }
+        emit('V', "subkeyspaceevent", &[name, b"|", key], &[&list]);
+    }
+
     /// Queues invalidations for a changed key or a flushed database.
     pub(super) fn queue_invalidations(&mut self, event: Event, key: &[u8]) {
         if event.class == EventClasses::DATABASE {

@@ -98,7 +98,8 @@ impl Node {
         };
         self.statistics.thresholds.millisecond = self.statistics.ticks(1000);
         let notable = slow.min(watched);
-        self.statistics.thresholds.notable = if self.counts_slots() { 0 } else { notable };
+        let needs_all = self.counts_slots() || self.statistics.thresholds.tracks_keys;
+        self.statistics.thresholds.notable = if needs_all { 0 } else { notable };
         let bytes = |log: SizeLog| u64::try_from(log.threshold).unwrap_or(u64::MAX);
         self.command_logs.log(LogType::Slow).threshold = slow;
         self.command_logs.log(LogType::LargeRequest).threshold =

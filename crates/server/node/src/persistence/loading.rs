@@ -16,7 +16,7 @@ use machine::{
 };
 use std::collections::VecDeque;
 use store::keyspace::Keyspace;
-use store::rdb::{LoadOptions, Loader, Read, Settings, is_snapshot};
+use store::rdb::{Item, LoadOptions, Loader, Read, Settings, is_future_version, is_snapshot};
 
 /// How much of a file is read at a time: half a millisecond of work with small values.
 const CHUNK: usize = 128 * 1024;
@@ -309,7 +309,10 @@ impl Loading {
                     self.expired_keys.push((key.db, key.key.to_vec()));
                 }
                 Read::Key(_) => {}
-                Read::Item(item) => self.origin.note(item),
+                Read::Item(item) => {
+                    warn_of(item, &self.part.path, out);
+                    self.origin.note(item);
+                }
             }
         }
         if let Err(error) = self.loader.load_all(&items, keyspace) {
@@ -447,4 +450,19 @@ impl Loading {
 
 fn is_past((expires, before): (u64, u64)) -> bool {
     expires < before
+}
+
+fn warn_of(item: &Item, path: &str, out: &mut Out) {
+    let text = match item {
+        Item::Header { version } if is_future_version(*version) => format!(
+            "has RDB version {version}, which is newer than this release. Loading fails if it has \
+             an unknown type"
+        ),
+        Item::ModuleAux { module } => format!(
+            "has auxiliary data of the module type {module}, such as search index definitions. \
+             It is not loaded"
+        ),
+        _ => return,
+    };
+    out.log(Level::Warning, format_args!("{path} {text}"));
 }

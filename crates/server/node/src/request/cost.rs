@@ -4,11 +4,13 @@
 use crate::clients::redacted_args;
 use crate::clustering::common_slot;
 use crate::node::Node;
+use crate::statistics::Cost;
 use crate::statistics::{LogType, SlotCounters};
 use machine::Now;
 use session::Session;
 use std::ops::Range;
-use wire::command::{Command, flag};
+use wire::command::keys::uses::NOT_KEY;
+use wire::command::{Command, flag, key_positions};
 
 impl Node {
     /// Whether slot statistics need the cost of every command.
@@ -28,9 +30,8 @@ impl Node {
         reply: Range<usize>,
         now: Now,
     ) {
-        let config = &self.config.latency;
         let event = if spec.flags.has(flag::FAST) { "fast-command" } else { "command" };
-        self.statistics.record_latency(event, ticks, config, now.wall.secs());
+        self.statistics.record_latency(event, ticks, &self.config.latency, now.wall.secs());
         let shared = self.data.splices.iter().rev().take_while(|splice| splice.at > reply.start);
         let bytes_out = (reply.len() + shared.map(|it| it.range.len()).sum::<usize>()) as u64;
         let bytes_in = encoded_len(args);
@@ -42,10 +43,13 @@ impl Node {
         {
             self.slot_stats.add(slot, SlotCounters { ticks, bytes_in, bytes_out });
         }
+        if is_direct && self.statistics.thresholds.tracks_keys {
+            self.record_keys(spec, args, Cost { ticks, bytes: bytes_in + bytes_out }, now);
+        }
         if spec.flags.has(flag::SKIP_SLOWLOG) {
             return;
         }
-        let micros = self.statistics.micros(ticks) as u64;
+        let (micros, config) = (self.statistics.micros(ticks) as u64, &self.config.latency);
         let all = [
             (LogType::Slow, ticks, micros, config.log_len),
             (LogType::LargeRequest, bytes_in, bytes_in, config.large_request.len),
@@ -59,6 +63,17 @@ impl Node {
                 log.add(&args, now.wall.secs(), shown, client, len, config.entry);
             }
         }
+    }
+
+    fn record_keys(&mut self, spec: &Command, args: &[&[u8]], cost: Cost, now: Now) {
+        let now = now.wall.millis();
+        let Some(hot_keys) = self.statistics.hot_keys.as_mut().filter(|it| it.is_active(now))
+        else {
+            return self.track_hot_keys(now);
+        };
+        let keys = key_positions(spec, args).into_iter().filter(|it| it.uses & NOT_KEY == 0);
+        let keys: Vec<&[u8]> = keys.filter_map(|it| args.get(it.index).copied()).collect();
+        hot_keys.record(&keys, cost, self.random.number());
     }
 }
 

@@ -45,6 +45,7 @@ fn accesses_data(spec: &Command) -> bool {
     store::command::handler(spec.id).is_some()
         || matches!(spec.id, Id::ClusterCountkeysinslot | Id::ClusterGetkeysinslot)
         || matches!(spec.id, Id::FunctionList | Id::FunctionDump | Id::Fcall | Id::FcallRo)
+        || spec.id == Id::HimportSet
 }
 
 /// The context shared by consecutive requests of one connection.
@@ -528,6 +529,31 @@ impl Node {
         handler(&mut context, request);
     }
 
+    /// HIMPORT. Its SET is a data command, but needs the session's fieldsets.
+    fn himport(
+        &mut self,
+        id: CommandId,
+        session: &mut Session,
+        args: &[&[u8]],
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut fieldsets = session.fieldsets.take().unwrap_or_default();
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        if fieldsets.run(id, args, &mut reply) == Handled::No {
+            match fieldsets.pairs(args[3], &args[4..]) {
+                Ok(pairs) => {
+                    let (key, hash) = (args[2], self.data.keyspace.hash(args[2]));
+                    let args = &[&[b"HSET", key], &pairs[..]].concat();
+                    let place = DbSlot::new(session.db, self.data.slot(key));
+                    let request = Request { args, hash, bodies: &[] };
+                    self.apply(store::command::import_hash, session, place, &request, cx);
+                }
+                Err(error) => reply.error(error),
+            }
+        }
+        session.fieldsets = Some(fieldsets);
+    }
+
     /// Runs a connection or server command.
     #[cold]
     fn run_non_data_command(
@@ -539,6 +565,8 @@ impl Node {
     ) {
         if matches!(id, CommandId::Publish | CommandId::Spublish) {
             return self.publish(id, args, session, cx);
+        } else if command::get(id).parent == Some(CommandId::Himport) {
+            return self.himport(id, session, args, cx);
         } else if let Some(group) = wire::sentinel::expected_id(id, args) {
             return self.answer_expectation(group, session, cx);
         }

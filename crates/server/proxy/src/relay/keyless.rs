@@ -157,7 +157,7 @@ pub(super) fn unsupported_error(spec: &Command) -> Option<String> {
         CommandId::Acl if changes_users(spec.id) => {
             "replicas would keep their users. Send it to each server directly"
         }
-        CommandId::Client => "connections to servers are shared",
+        CommandId::Client | CommandId::Himport => "connections to servers are shared",
         CommandId::Script if spec.id == CommandId::ScriptDebug => {
             "connections to servers are shared"
         }
@@ -173,6 +173,7 @@ pub(super) fn unsupported_error(spec: &Command) -> Option<String> {
         | CommandId::Debug
         | CommandId::Deployment
         | CommandId::Eventlog
+        | CommandId::Hotkeys
         | CommandId::Lossless
         | CommandId::Save
         | CommandId::Bgsave

@@ -1,5 +1,6 @@
 //! Wake-up conditions of blocking commands.
 
+use crate::list::ListRef;
 use crate::stream::{Id, Stream};
 use crate::value::{Kind, View};
 use std::ops::Range;
@@ -21,6 +22,8 @@ pub struct Block {
 pub enum WakeCondition {
     /// A value of this type.
     Elements(Kind),
+    /// A list with at least this many elements.
+    ListOf(usize),
     /// A stream's entry with a greater ID.
     After(Id),
     /// An entry not yet delivered to this group, or deletion of the group.
@@ -57,6 +60,9 @@ impl WakeCondition {
         let stream = value.and_then(Stream::of);
         match self {
             WakeCondition::Elements(kind) => value.is_some_and(|value| value.kind() == *kind),
+            WakeCondition::ListOf(len) => {
+                value.and_then(ListRef::of).is_some_and(|list| list.len() >= *len)
+            }
             WakeCondition::After(id) => stream.is_some_and(|stream| stream.log.has_after(*id)),
             WakeCondition::NewTo(name) | WakeCondition::Claimable(name, _) => {
                 let group = stream.and_then(|it| Some((it.groups().get(&name[..])?, &it.log)));

@@ -1,7 +1,7 @@
 //! DUMP and RESTORE.
 
 use super::args::{is, text};
-use super::{Args, Context, Data, Expired, Handler, Request, finish};
+use super::{Args, Context, Data, Handler, Request, finish};
 use crate::effects::Effects;
 use crate::events::Event;
 use crate::rdb::lzf::Compressor;
@@ -100,7 +100,7 @@ fn try_restore(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), Vec<u8>
         (ttl, false) => Some(data.now.saturating_add(ttl)),
     };
     // Only a primary expires keys.
-    if expires.is_some_and(|at| at <= data.now) && data.expired == Expired::Delete {
+    if expires.is_some_and(|at| data.has_passed(at)) {
         data.delete(hash, key);
         return Ok(());
     }

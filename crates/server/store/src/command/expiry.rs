@@ -3,7 +3,7 @@
 use super::args::{is, text};
 use super::set_options::Unit;
 use super::string::remove_expiry;
-use super::{Context, Expired, Handler, Request};
+use super::{Context, Handler, Request};
 use crate::events::Event;
 use wire::command::CommandId;
 use wire::number;
@@ -81,8 +81,7 @@ fn change(cx: &mut Context<'_>, request: &Request<'_>, unit: Unit, name: &str) {
         None => return cx.reply.error(text::NOT_INTEGER),
     };
     let key = request.arg(1);
-    // Only a primary expires keys.
-    let gone = at <= cx.data.now as i64 && cx.data.expired == Expired::Delete;
+    let gone = cx.data.has_passed(at.max(0) as u64);
     let mut edit = cx.data.edit(request.hash, key);
     let Some(entry) = edit.entry() else { return cx.reply.integer(0) };
     if !conditions.allow(entry.expires(), at) {

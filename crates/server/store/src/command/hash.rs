@@ -14,6 +14,7 @@ use crate::events::Event;
 use crate::hash::{self, HashRef, NewValue, Value};
 use crate::pack::Element;
 use crate::table::EntryRef;
+use smallvec::SmallVec;
 use wire::command::CommandId;
 use wire::number;
 use wire::reply::Reply;
@@ -171,17 +172,42 @@ fn set_pairs(cx: &mut Context<'_>, request: &Request<'_>, name: &str) -> Option<
         cx.reply.error(text::WRONG_TYPE);
         return None;
     }
-    let (mut new, mut expired) = (0, 0);
+    let (mut new, mut expired) = (0, Vec::new());
     for (index, pair) in pairs.chunks_exact(2).enumerate() {
         let value = new_value(request, 3 + index * 2);
-        expired += usize::from(hash::expiry_of(&edit, pair[0]).is_some_and(|at| at < cutoff));
+        if hash::expiry_of(&edit, pair[0]).is_some_and(|at| at < cutoff) {
+            expired.push(pair[0]);
+        }
         new += i64::from(hash::set(&mut edit, (hasher, thresholds), pair[0], value));
     }
     let added = edit.has_added();
     cx.data.effects.verbatim(pairs.len() as u64 / 2);
-    cx.data.note_expired_fields(request.arg(1), expired);
+    cx.data.note_expired_fields(request.arg(1), &expired);
     cx.data.notify_write(Event::HSET, request.arg(1), added);
-    Some(new + expired as i64)
+    cx.data.effects.name_fields(Event::HSET, pairs.iter().step_by(2));
+    Some(new + expired.len() as i64)
+}
+
+/// HIMPORT SET, with the arguments of the HSET that it stands for.
+pub fn import_hash(cx: &mut Context<'_>, request: &Request<'_>) {
+    let key = request.arg(1);
+    let mut edit = cx.data.edit(request.hash, key);
+    if !hash::is_hash_or_none(&edit) {
+        return cx.reply.error(text::WRONG_TYPE);
+    }
+    let (existed, pairs) = (edit.remove(), &request.args[2..]);
+    let limits = (cx.data.keyspace.hasher(), cx.data.thresholds);
+    let mut edit = cx.data.edit(request.hash, key);
+    for pair in pairs.chunks_exact(2) {
+        hash::set(&mut edit, limits, pair[0], pair[1].into());
+    }
+    if existed {
+        cx.data.effects.command(0, &[b"DEL", key]);
+    }
+    cx.data.effects.command(1, request.args);
+    cx.data.notify_write(Event::HSET, key, !existed);
+    cx.data.effects.name_fields(Event::HSET, pairs.iter().step_by(2));
+    cx.reply.ok();
 }
 
 /// Converts an argument to a value, sharing its allocation if it has one.
@@ -202,55 +228,64 @@ fn hsetnx(cx: &mut Context<'_>, request: &Request<'_>) {
             let was_expired = !hash::set(&mut edit, limits, field, new_value(request, 3));
             let new = edit.has_added();
             if was_expired {
-                cx.data.note_expired_fields(key, 1);
+                cx.data.note_expired_fields(key, &[field]);
                 cx.data.effects.command(1, &[b"HSET", key, field, request.arg(3)]);
             } else {
                 cx.data.effects.verbatim(1);
             }
             cx.data.notify_write(Event::HSET, key, new);
+            cx.data.effects.name_fields(Event::HSET, [field]);
             cx.reply.integer(1);
         }
     }
 }
 
-/// The numbers of fields that a command has removed.
+/// The fields that a command has removed.
 #[derive(Default)]
-struct Removed {
-    live: usize,
-    expired: usize,
+struct Removed<'a> {
+    live: SmallVec<[&'a [u8]; 8]>,
+    expired: Vec<&'a [u8]>,
 }
 
-impl Removed {
-    fn any(&self) -> bool {
-        self.live + self.expired > 0
+impl<'a> Removed<'a> {
+    fn add(&mut self, field: &'a [u8], was_live: bool) {
+        if was_live { self.live.push(field) } else { self.expired.push(field) }
+    }
+
+    fn count(&self) -> usize {
+        self.live.len() + self.expired.len()
     }
 
     fn notify(&self, data: &mut Data<'_>, request: &Request<'_>) {
-        if self.live > 0 {
-            data.note_expired_fields(request.arg(1), self.expired);
-            data.notify_removal(Event::HDEL, request.hash, request.arg(1));
+        let (event, fields) = if self.live.is_empty() {
+            data.counters.expired_fields += self.expired.len() as u64;
+            (Event::HEXPIRED, &self.expired[..])
         } else {
-            data.counters.expired_fields += self.expired as u64;
-            data.notify_removal(Event::HEXPIRED, request.hash, request.arg(1));
-        }
+            data.note_expired_fields(request.arg(1), &self.expired);
+            (Event::HDEL, &self.live[..])
+        };
+        data.notify_removal(event, request.hash, request.arg(1));
+        data.effects.name_fields(event, fields);
     }
 }
 
 /// Removes fields, passing the live value of each to `show` first. Expired fields go too, as they
 /// will on a replica.
-fn remove_fields(
+fn remove_fields<'a>(
     data: &mut Data<'_>,
     request: &Request<'_>,
-    fields: &[&[u8]],
+    fields: &[&'a [u8]],
     mut show: impl FnMut(Option<Value<'_>>),
-) -> Result<Removed, &'static str> {
+) -> Result<Removed<'a>, &'static str> {
     let (hasher, cutoff) = (data.keyspace.hasher(), data.field_cutoff());
     let (mut edit, mut removed) = (data.edit(request.hash, request.arg(1)), Removed::default());
     for field in fields {
         let value = as_hash(edit.entry(), cutoff)?.and_then(|hash| hash.get(hasher, field));
-        let count = if value.is_some() { &mut removed.live } else { &mut removed.expired };
+        let was_live = value.is_some();
         show(value);
-        *count += usize::from(hash::remove(&mut edit, hasher, field));
+        if hash::remove(&mut edit, hasher, field) {
+            removed.add(field, was_live);
+        }
     }
     Ok(removed)
 }
@@ -266,14 +301,15 @@ fn hdel(cx: &mut Context<'_>, request: &Request<'_>) {
     let mut removed = Removed::default();
     for field in &request.args[2..] {
         let is_expired = hash::expiry_of(&edit, field).is_some_and(|at| at < cutoff);
-        let count = if is_expired { &mut removed.expired } else { &mut removed.live };
-        *count += usize::from(hash::remove(&mut edit, hasher, field));
+        if hash::remove(&mut edit, hasher, field) {
+            removed.add(field, !is_expired);
+        }
     }
-    if removed.any() {
-        cx.data.effects.verbatim((removed.live + removed.expired) as u64);
+    if removed.count() > 0 {
+        cx.data.effects.verbatim(removed.count() as u64);
         removed.notify(&mut cx.data, request);
     }
-    cx.reply.integer(removed.live as i64);
+    cx.reply.integer(removed.live.len() as i64);
 }
 
 fn hincrby(cx: &mut Context<'_>, request: &Request<'_>) {
@@ -331,8 +367,9 @@ fn increment<T: AsRef<[u8]>>(
     let value = sum.as_ref();
     let is_new = hash::set_with_expiry(&mut edit, limits, field, value.into(), expires);
     let (added, was_expired) = (edit.has_added(), !was_live && !is_new);
-    data.note_expired_fields(key, was_expired.into());
+    data.note_expired_fields(key, was_expired.then_some(field).as_slice());
     data.notify_write(event, key, added);
+    data.effects.name_fields(event, [field]);
     // Replicas get the result if theirs could differ, by rounding or by what has expired.
     if let Some(at) = expires {
         let mut digits = itoa::Buffer::new();

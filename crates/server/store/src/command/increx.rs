@@ -3,7 +3,7 @@
 use super::args::{is, text};
 use super::long_double::LongDouble;
 use super::set_options::{Time, Unit};
-use super::{Context, Expired, Handler, Request, finish};
+use super::{Context, Handler, Request, finish};
 use crate::events::Event;
 use crate::value::{NewEntryValue, View};
 use wire::command::CommandId;
@@ -87,7 +87,7 @@ fn store<N: Number>(
 ) {
     let (data, key) = (&mut cx.data, request.arg(1));
     // Only a primary expires keys.
-    if at.is_some_and(|at| at <= data.now) && data.expired == Expired::Delete {
+    if at.is_some_and(|at| data.has_passed(at)) {
         data.delete(request.hash, key);
         return;
     }

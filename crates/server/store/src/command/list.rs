@@ -6,6 +6,7 @@
 
 mod editor;
 mod lmove;
+mod lmovem;
 mod pop;
 mod read;
 
@@ -24,6 +25,7 @@ use wire::reply::Reply;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Blmove, |cx, request| finish(lmove::blmove(cx, request), cx)),
+    (CommandId::Blmovem, |cx, request| finish(lmovem::blmovem(cx, request), cx)),
     (CommandId::Blmpop, |cx, request| finish(pop::blmpop(cx, request), cx)),
     (CommandId::Blpop, |cx, request| finish(pop::pop_or_wait(cx, request, Side::Left), cx)),
     (CommandId::Brpop, |cx, request| finish(pop::pop_or_wait(cx, request, Side::Right), cx)),
@@ -32,6 +34,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Linsert, linsert),
     (CommandId::Llen, read::llen),
     (CommandId::Lmove, |cx, request| finish(lmove::lmove(cx, request), cx)),
+    (CommandId::Lmovem, |cx, request| finish(lmovem::lmovem(cx, request), cx)),
     (CommandId::Lmpop, |cx, request| finish(pop::lmpop(cx, request), cx)),
     (CommandId::Lpop, |cx, request| finish(pop::pop(cx, request, Side::Left), cx)),
     (CommandId::Lpos, |cx, request| finish(read::lpos(cx, request), cx)),

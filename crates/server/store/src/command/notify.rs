@@ -38,10 +38,11 @@ impl Data<'_> {
 
     /// Records that a write has replaced or removed hash fields that had expired.
     #[inline]
-    pub(super) fn note_expired_fields(&mut self, key: &[u8], count: usize) {
-        if count > 0 {
-            self.counters.expired_fields += count as u64;
+    pub(super) fn note_expired_fields(&mut self, key: &[u8], fields: &[&[u8]]) {
+        if !fields.is_empty() {
+            self.counters.expired_fields += fields.len() as u64;
             self.notify(Event::HEXPIRED, key);
+            self.effects.name_fields(Event::HEXPIRED, fields);
         }
     }
 

@@ -22,10 +22,25 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
 const NOT_A_SCORE: &str = "ERR One or more scores can't be converted into double";
 const BY_DENIED: &str = "ERR BY option of SORT denied due to insufficient ACL permissions.";
 const GET_DENIED: &str = "ERR GET option of SORT denied due to insufficient ACL permissions.";
+const BY_OTHER_SLOT: &str = "ERR BY option of SORT denied in Cluster mode when keys formed by the \
+    pattern may be in different slots.";
+const GET_OTHER_SLOT: &str = "ERR GET option of SORT denied in Cluster mode when keys formed by \
+    the pattern may be in different slots.";
+
+/// The slot of all keys that a pattern forms, if it has a hash tag before its `*`.
+fn slot_of_pattern(pattern: &[u8]) -> Option<u16> {
+    let front = pattern.split(|byte| *byte == b'*').next()?;
+    let tag = &front[front.iter().position(|byte| *byte == b'{')? + 1..];
+    tag.iter()
+        .position(|byte| *byte == b'}')
+        .filter(|len| *len > 0)
+        .map(|_| wire::slot::slot(front))
+}
 
 fn sort(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) -> Result<(), &'static str> {
-    let (slotted, denied) = (cx.data.keyspace.is_slotted(), cx.data.counters.denies_patterns);
-    let options = SortOptions::parse(&request.args[2..], may_store, slotted, denied)?;
+    let slot = cx.data.keyspace.is_slotted().then_some(cx.data.db_slot.slot());
+    let denied = cx.data.counters.denies_patterns;
+    let options = SortOptions::parse(&request.args[2..], may_store, slot, denied)?;
     let elements = elements(&mut cx.data, request, &options)?;
     match options.store {
         Some(key) => store(cx, key, &options, elements),
@@ -59,15 +74,16 @@ enum By<'a> {
 }
 
 impl<'a> SortOptions<'a> {
-    /// Parses the options. Cluster mode rejects BY and GET patterns, whose keys may be in other
-    /// slots, and so does ACL (`denied`) unless the user may read every key.
+    /// Parses the options. A cluster rejects BY and GET patterns whose keys may not be in this
+    /// `slot`, and so does ACL (`denied`) unless the user may read every key.
     fn parse(
         args: &'a [&'a [u8]],
         may_store: bool,
-        slotted: bool,
+        slot: Option<u16>,
         denied: bool,
     ) -> Result<Self, &'static str> {
         let mut options = SortOptions { limit: (0, -1), ..SortOptions::default() };
+        let may_leave = |pattern| slot.is_some_and(|slot| slot_of_pattern(pattern) != Some(slot));
         let mut args = Args::new(args);
         while let Some(word) = args.next() {
             match word {
@@ -86,17 +102,18 @@ impl<'a> SortOptions<'a> {
                 _ if is(word, "by") => {
                     let pattern = args.required();
                     let real = pattern.contains(&b'*');
-                    if real && slotted {
-                        args.fail("ERR BY option of SORT denied in cluster mode.");
+                    if real && may_leave(pattern) {
+                        args.fail(BY_OTHER_SLOT);
                     } else if real && denied {
                         args.fail(BY_DENIED);
                     }
                     options.by = if real { By::Pattern(pattern) } else { By::Nothing };
                 }
                 _ if is(word, "get") => {
-                    options.get.push(args.required());
-                    if slotted {
-                        args.fail("ERR GET option of SORT denied in cluster mode.");
+                    let pattern = args.required();
+                    options.get.push(pattern);
+                    if pattern != b"#" && may_leave(pattern) {
+                        args.fail(GET_OTHER_SLOT);
                     } else if denied {
                         args.fail(GET_DENIED);
                     }
@@ -336,7 +353,16 @@ fn store(cx: &mut Context<'_>, key: &[u8], options: &SortOptions<'_>, elements: 
     }
     let existed = list::store(&mut cx.data, key, &texts);
     let changes = if texts.is_empty() { u64::from(existed) } else { texts.len() as u64 };
-    if changes > 0 {
+    let has_patterns = matches!(options.by, By::Pattern(_)) || !options.get.is_empty();
+    if changes > 0 && has_patterns && cx.data.keyspace.is_slotted() {
+        // The target of a slot migration may not have the keys of the patterns yet.
+        cx.data.effects.command(changes, &[b"DEL", key]);
+        let words: Vec<&[u8]> =
+            [b"RPUSH", key].into_iter().chain(texts.iter().map(|it| &it[..])).collect();
+        if !texts.is_empty() {
+            cx.data.effects.command(0, &words);
+        }
+    } else if changes > 0 {
         cx.data.effects.verbatim(changes);
     }
     cx.data.notify_store(Event::SORTSTORE, key, existed, texts.len());

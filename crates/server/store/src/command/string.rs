@@ -2,7 +2,7 @@
 
 use super::args::text;
 use super::set_options::{ForCommand, Options, Time, Unit};
-use super::{Context, Expired, Handler, Request, finish, reply_string};
+use super::{Context, Handler, Request, finish, reply_string};
 use crate::events::Event;
 use crate::value::{BigString, INLINE_MAX, Kind, NewEntryValue};
 use std::sync::Arc;
@@ -234,8 +234,7 @@ fn getex(cx: &mut Context<'_>, request: &Request<'_>) {
         }
         Ok(at) => {
             // Only a primary expires keys.
-            let gone =
-                time.unit.is_absolute() && at <= cx.data.now && cx.data.expired == Expired::Delete;
+            let gone = time.unit.is_absolute() && cx.data.has_passed(at);
             let mut edit = cx.data.edit(request.hash, key);
             if gone {
                 edit.remove();

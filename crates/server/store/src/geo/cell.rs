@@ -24,6 +24,24 @@ impl Cell {
         Cell { column, row, step }
     }
 
+    /// Returns at most 16 cells that cover a box, of this step or a lower one. The box may wrap
+    /// around in longitude.
+    pub(super) fn covering(low: Point, high: Point, step: u32) -> impl Iterator<Item = Cell> {
+        let cells = 1i64 << step;
+        let index = |at: f64, max: f64| ((at + max) / (2.0 * max) * cells as f64).floor() as i64;
+        let [west, east] = [low, high].map(|it| index(it.longitude, MAX_LONGITUDE));
+        let [south, north] =
+            [low, high].map(|it| index(it.latitude, MAX_LATITUDE).clamp(0, cells - 1));
+        let span = |shift: &u32| {
+            ((east >> shift) - (west >> shift)).max((north >> shift) - (south >> shift))
+        };
+        let shift = (0..step).find(|shift| span(shift) < 4).unwrap_or(step);
+        (west >> shift..=east >> shift).flat_map(move |column| {
+            let (column, step) = (column.rem_euclid(cells >> shift) as u32, step - shift);
+            (south >> shift..=north >> shift).map(move |row| Cell { column, row: row as u32, step })
+        })
+    }
+
     /// Returns the cell of a score.
     #[inline]
     pub(super) fn from_bits(bits: u64) -> Self {

@@ -1,9 +1,15 @@
 //! The area of a search: which scores to scan, and which points are inside.
 
 use super::cell::{Cell, MAX_STEP};
-use super::{EARTH_RADIUS_M, MAX_LATITUDE, Point, degrees, radians};
+use super::{EARTH_RADIUS_M, MAX_LATITUDE, MAX_LONGITUDE, Point, degrees, radians};
 use smallvec::SmallVec;
+use std::f64::consts::FRAC_PI_2;
 use std::ops::Range;
+
+type Ranges = SmallVec<[Range<f64>; 9]>;
+
+/// The scores of the points on the eastern and northern edges, which are outside the grid.
+const EDGE_SCORES: Range<f64> = (1u64 << 52) as f64..(1u64 << 54) as f64;
 
 /// The outline of a search. Lengths are in the unit of the request.
 #[derive(Clone, Debug)]
@@ -79,8 +85,43 @@ impl<'a> Area<'a> {
         }
     }
 
-    /// Returns the disjoint score ranges of up to nine cells that cover the area.
-    pub fn score_ranges(&self) -> SmallVec<[Range<f64>; 9]> {
+    /// Returns disjoint score ranges that cover the area. They begin with those that Redis scans,
+    /// which determine the order of unsorted results.
+    pub fn score_ranges(&self) -> Ranges {
+        let (mut ranges, step) = self.neighbourhood();
+        let (low, high) = self.bounds();
+        let reaches_edge = low.longitude <= -MAX_LONGITUDE
+            || high.longitude >= MAX_LONGITUDE
+            || high.latitude >= MAX_LATITUDE;
+        let cells = Cell::covering(low, high, step).map(Cell::scores);
+        for range in cells.chain(reaches_edge.then_some(EDGE_SCORES)) {
+            add_uncovered(range, &mut ranges);
+        }
+        ranges
+    }
+
+    /// Like [`Area::extent`], but right near the poles too. Longitudes may exceed 180 degrees.
+    fn bounds(&self) -> (Point, Point) {
+        let (low, high, _) = self.extent();
+        let angle = |length: f64| length * self.unit_m / EARTH_RADIUS_M;
+        let edge = low.latitude.abs().max(high.latitude.abs()).min(MAX_LATITUDE);
+        let east = match *self.shape {
+            Shape::Circle { .. } => self.reach.longitude,
+            Shape::Box { width, .. } => {
+                let sine = angle(width / 4.0).min(FRAC_PI_2).sin() / radians(edge).cos();
+                2.0 * degrees(sine.min(1.0).asin())
+            }
+            Shape::Polygon(_) => return (low, high),
+        };
+        let (longitude, east) = (self.centre.longitude, east.min(MAX_LONGITUDE));
+        (
+            Point { longitude: longitude - east, ..low },
+            Point { longitude: longitude + east, ..high },
+        )
+    }
+
+    /// Returns the score ranges of up to nine cells around the centre, and their step.
+    fn neighbourhood(&self) -> (Ranges, u32) {
         let (low, high, radius_m) = self.extent();
         let mut step = step_for(radius_m, self.centre.latitude);
         let mut middle = Cell::containing(self.centre, step, MAX_LATITUDE);
@@ -108,7 +149,7 @@ impl<'a> Area<'a> {
                 }
             }
         }
-        ranges
+        (ranges, step)
     }
 
     /// Returns the corners of the bounding box, and the radius of an enclosing circle in metres.
@@ -144,6 +185,22 @@ impl<'a> Area<'a> {
             [low, high, Point { longitude: west, ..high }, Point { longitude: east, ..low }];
         let distances = corners.map(|corner| self.centre.distance(corner));
         (low, high, distances.into_iter().fold(0.0, f64::max))
+    }
+}
+
+/// Appends the parts of a range that `ranges` lack.
+fn add_uncovered(new: Range<f64>, ranges: &mut Ranges) {
+    let mut start = new.start;
+    while start < new.end {
+        start = match ranges.iter().find(|it| it.contains(&start)) {
+            Some(known) => known.end,
+            None => {
+                let later = ranges.iter().map(|it| it.start).filter(|it| *it > start);
+                let end = later.fold(new.end, f64::min);
+                ranges.push(start..end);
+                end
+            }
+        };
     }
 }
 

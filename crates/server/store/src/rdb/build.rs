@@ -41,6 +41,8 @@ pub enum CollectionError {
     Expiry,
     /// A stream's idempotent IDs or their limits are invalid.
     Idempotency,
+    /// A hash template is invalid, or does not fit the hash.
+    Template,
     /// A stream's length or last ID is not that of its entries.
     Summary,
     /// A group and its consumers do not agree on what is pending.

@@ -1,7 +1,7 @@
 //! RDB decoding errors.
 
 use super::build::CollectionError;
-use super::format::{NEWEST_READABLE, VALKEY};
+use super::format::{NEWEST_KNOWN, VALKEY, is_future_version};
 use std::fmt;
 
 /// An RDB decoding error and its offset.
@@ -57,17 +57,35 @@ pub enum ErrorKind {
     UnsupportedKeyMetadata,
     /// A byte is neither a value type nor an opcode.
     UnknownOpcode(u8),
+    /// The same, in a version that is newer than this release.
+    FutureType {
+        /// The RDB version.
+        version: u32,
+        /// The type or opcode.
+        code: u8,
+    },
     /// Bytes follow where the end should be.
     TrailingBytes,
 }
 
 impl ErrorKind {
+    pub(super) fn unknown(code: u8, version: u32) -> Self {
+        match is_future_version(version) {
+            true => ErrorKind::FutureType { version, code },
+            false => ErrorKind::UnknownOpcode(code),
+        }
+    }
+
     /// Whether the data is valid for another server, as opposed to corrupt.
     pub fn is_unsupported(&self) -> bool {
         use ErrorKind::{UnsupportedFunction, UnsupportedKeyMetadata, UnsupportedType, Version};
         matches!(
             self,
-            Version(_) | UnsupportedType { .. } | UnsupportedFunction | UnsupportedKeyMetadata
+            Version(_)
+                | Self::FutureType { .. }
+                | UnsupportedType { .. }
+                | UnsupportedFunction
+                | UnsupportedKeyMetadata
         )
     }
 }
@@ -80,7 +98,7 @@ impl fmt::Display for ErrorKind {
             ErrorKind::Version(version) => {
                 write!(
                     f,
-                    "unsupported RDB version {version}; supported: 1 to {NEWEST_READABLE} and \
+                    "unsupported RDB version {version}; supported: 1 to {NEWEST_KNOWN} and \
                      Valkey's {VALKEY}"
                 )
             }
@@ -105,6 +123,9 @@ impl fmt::Display for ErrorKind {
             ErrorKind::UnknownOpcode(code) => {
                 write!(f, "unknown RDB type or opcode {code}")
             }
+            ErrorKind::FutureType { version, code } => {
+                write!(f, "RDB version {version} has the type or opcode {code}, which is unknown")
+            }
             ErrorKind::TrailingBytes => write!(f, "unexpected bytes after the value"),
         }
     }
@@ -124,6 +145,7 @@ impl fmt::Display for CollectionError {
                 "the pending entries of a group and its consumers do not match"
             }
             CollectionError::Expiry => "the expiry of a field is out of range",
+            CollectionError::Template => "its template is invalid, missing or of another size",
             CollectionError::Idempotency => "invalid idempotent IDs or limits",
         })
     }

@@ -3,18 +3,35 @@
 /// The version written, in files and in payloads, unless the data needs a newer one.
 pub const VERSION: u32 = 10;
 
-/// The newest version read.
-pub const NEWEST_READABLE: u32 = 14;
+/// Redis's newest version whose types are all known. A later one is read until an unknown type.
+pub const NEWEST_KNOWN: u32 = 15;
 
-/// Valkey 9's version, whose strings are written as in all others. Numbers in between are those of
-/// other programs.
+/// Valkey 9's version. Lower numbers are Redis's, and higher ones Valkey's.
 pub(super) const VALKEY: u32 = 80;
+
+/// Whether a version may have types that this release does not know.
+pub fn is_future_version(version: u32) -> bool {
+    version > NEWEST_KNOWN && version != VALKEY
+}
+
+/// Whether a type or opcode is Redis's alone. Valkey gives these numbers other meanings.
+pub(super) fn is_foreign(code: u8, version: u32) -> bool {
+    match code {
+        code::HASH_TEMPLATE_LISTPACK..=opcode::HASH_TEMPLATE => version >= VALKEY,
+        _ => {
+            version > VALKEY
+                && (code::HASH_EXPIRING_VALKEY + 1..=opcode::HASH_TEMPLATE).contains(&code)
+        }
+    }
+}
 
 /// The first version that ends in a checksum.
 pub(super) const CHECKSUM_SINCE: u32 = 5;
 
 /// Opcodes of key metadata and non-key records.
 pub(super) mod opcode {
+    /// The field names that some hashes share.
+    pub(in crate::rdb) const HASH_TEMPLATE: u8 = 242;
     /// Slots that Valkey was importing: a name, how many ranges, and their ends.
     pub(in crate::rdb) const SLOT_IMPORT: u8 = 243;
     /// In Redis's versions: data that a module has attached to the next key.
@@ -110,6 +127,11 @@ pub(super) mod code {
     pub(in crate::rdb) const STREAM_4: u8 = 26;
     /// Also with released entries.
     pub(in crate::rdb) const STREAM_5: u8 = 27;
+    /// Only read, as are the next three.
+    pub(in crate::rdb) const HASH_TEMPLATE_LISTPACK: u8 = 29;
+    pub(in crate::rdb) const HASH_TEMPLATE_LISTPACK_REF: u8 = 30;
+    pub(in crate::rdb) const HASH_TEMPLATE_ARRAY: u8 = 31;
+    pub(in crate::rdb) const HASH_TEMPLATE_ARRAY_REF: u8 = 32;
 }
 
 /// Container types of quicklist nodes.
@@ -148,6 +170,7 @@ pub(super) fn type_name(number: u8) -> Option<&'static str> {
         26 => "stream (of Redis 8.6)",
         27 => "stream (of Redis 8.8)",
         28 => "array",
+        29..=32 | opcode::HASH_TEMPLATE => "hash (with a template)",
         _ => return None,
     })
 }

@@ -6,7 +6,7 @@ use super::crc64::{self, Crc64};
 use super::encoded::Encoded;
 use super::encoder::{PIECE, SUMMED};
 use super::error::{Error, ErrorKind};
-use super::format::{NEWEST_READABLE, VALKEY, VERSION, code, opcode, type_name};
+use super::format::{VERSION, code, is_foreign, opcode, type_name};
 use super::lzf::Compressor;
 use super::reader::{Fields, Limits, Loaded, Settings, Target, ValueDecoder, module_type};
 use super::text::{put_length, put_text};
@@ -90,6 +90,7 @@ fn seal(mut out: Encoded, version: u32, pause: &mut dyn FnMut()) -> Encoded {
 /// When version, checksum or value are wrong, the type is not supported, or there is no element.
 pub fn decode(payload: &[u8], settings: &Settings) -> Result<Loaded, PayloadError> {
     let body = verified(payload, settings.thresholds.rdb.skip_checksums);
+    let body = body.filter(|(_, version)| settings.thresholds.rdb.accepts(*version));
     let (body, version) = body.ok_or(PayloadError::VersionOrChecksum)?;
     let mut rest = body;
     value(&mut rest, version, settings).map_err(|kind| {
@@ -143,19 +144,21 @@ fn verified(payload: &[u8], skip_checksum: bool) -> Option<(&[u8], u32)> {
     let (body, version) = summed.split_last_chunk::<2>()?;
     debug_assert_eq!(body.len() + FOOTER, payload.len());
     let version = u32::from(u16::from_le_bytes(*version));
-    let known = (1..=NEWEST_READABLE).contains(&version) || version == VALKEY;
     let right = || crc64::checksum(summed) == u64::from_le_bytes(*checksum);
-    (known && (skip_checksum || right())).then_some((body, version))
+    (version > 0 && (skip_checksum || right())).then_some((body, version))
 }
 
 fn value(rest: &mut &[u8], version: u32, settings: &Settings) -> Result<Loaded, ErrorKind> {
     let (&code, tail) = rest.split_first().ok_or(ErrorKind::Truncated)?;
     *rest = tail;
+    if is_foreign(code, version) {
+        return Err(ErrorKind::unknown(code, version));
+    }
     let mut fields = Fields::new(settings.limits);
     let Some(mut value) = ValueDecoder::new(code, version) else {
         let type_name = match code {
             code::MODULE => module_type(fields.number(rest)?.ok_or(ErrorKind::Truncated)?),
-            _ => type_name(code).ok_or(ErrorKind::UnknownOpcode(code))?.into(),
+            _ => type_name(code).ok_or(ErrorKind::unknown(code, version))?.into(),
         };
         return Err(ErrorKind::UnsupportedType { type_name, key: Vec::new() });
     };

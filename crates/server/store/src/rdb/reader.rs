@@ -9,13 +9,14 @@ mod module_data;
 mod oversized;
 mod stream;
 mod string_sink;
+mod template_hash;
 mod value_decoder;
 
 use super::batch::Batch;
 use super::build::CollectionError;
 use super::crc64::Crc64;
 use super::error::{Error, ErrorKind};
-use super::format::{CHECKSUM_SINCE, NEWEST_READABLE, VALKEY, code, opcode, type_name};
+use super::format::{CHECKSUM_SINCE, VALKEY, code, is_foreign, opcode, type_name};
 use crate::keyspace::Keyspace;
 use crate::table::Hasher;
 use crate::thresholds::Thresholds;
@@ -26,6 +27,7 @@ use module_data::ModuleSkipper;
 pub(super) use module_data::module_type;
 use oversized::Oversized;
 pub(super) use string_sink::Target;
+use template_hash::TemplateDecoder;
 pub(super) use value_decoder::ValueDecoder;
 
 /// Input limits of a reader.
@@ -142,7 +144,7 @@ impl Loaded {
 pub enum Item {
     /// The format's version.
     Header {
-        /// From 1 to [`NEWEST_READABLE`], or Valkey's 80.
+        /// Redis's from 1 to 79, or Valkey's from 80.
         version: u32,
     },
     /// An auxiliary field, such as `redis-ver`.
@@ -224,8 +226,7 @@ pub fn is_snapshot(head: &[u8]) -> bool {
     head.starts_with(b"REDIS") || head.starts_with(b"VALKEY")
 }
 
-/// Decodes an RDB file of any version up to [`NEWEST_READABLE`], or Valkey's 80. Input may be split
-/// at any byte.
+/// Decodes an RDB file of Redis or Valkey. Input may be split at any byte.
 ///
 /// Memory use is bounded by the bytes received (twice that for a growing string, a small multiple
 /// for a collection), not by declared lengths.
@@ -272,6 +273,7 @@ enum State {
     ModuleType(Vec<u8>),
     Value(Vec<u8>, ValueDecoder),
     Function,
+    Template(Box<TemplateDecoder>),
     /// This many lengths to skip.
     Lengths(u64),
     /// Valkey's slot import record: a name, a range count, and the ends of the ranges.
@@ -452,7 +454,7 @@ impl Reader {
             },
             State::Opcode => match self.fields.array(input) {
                 None => Ok(self.need_input(state)),
-                Some([opcode::SLOT_IMPORT]) if self.version == VALKEY => {
+                Some([opcode::SLOT_IMPORT]) if self.version >= VALKEY => {
                     Ok(Step::Next(State::Import))
                 }
                 Some([code]) => {
@@ -460,6 +462,10 @@ impl Reader {
                     operation(code, self.version).map(Step::Next)
                 }
             },
+            State::Template(mut it) => Ok(match it.define(&mut self.fields, input)? {
+                true => Step::Next(State::Opcode),
+                false => self.need_input(State::Template(it)),
+            }),
             State::UnsupportedKey(code) => self.foreign(code, input),
             State::ModuleType(key) => match self.fields.number(input)? {
                 None => Ok(self.need_input(State::ModuleType(key))),
@@ -493,12 +499,12 @@ impl Reader {
 
     fn header(&mut self, magic: [u8; 9]) -> Result<Step, ErrorKind> {
         let (redis, valkey) = (magic.strip_prefix(b"REDIS"), magic.strip_prefix(b"VALKEY"));
-        let known = if redis.is_some() { 1..=NEWEST_READABLE } else { VALKEY..=VALKEY };
+        let known = if redis.is_some() { 1..VALKEY } else { VALKEY..u32::MAX };
         let digits = redis.or(valkey);
         let digits = digits.filter(|digits| digits.iter().all(u8::is_ascii_digit));
         let digits = digits.ok_or(ErrorKind::BadMagic)?;
         let version = digits.iter().fold(0, |n, digit| n * 10 + u32::from(digit - b'0'));
-        if !known.contains(&version) {
+        if !known.contains(&version) || !self.settings.thresholds.rdb.accepts(version) {
             return Err(ErrorKind::Version(version));
         }
         self.version = version;
@@ -652,6 +658,8 @@ impl Reader {
 
 fn operation(code: u8, version: u32) -> Result<State, ErrorKind> {
     Ok(match code {
+        _ if is_foreign(code, version) => return Err(ErrorKind::unknown(code, version)),
+        opcode::HASH_TEMPLATE => State::Template(Box::new(TemplateDecoder::new(code))),
         opcode::KEY_METADATA => return Err(ErrorKind::UnsupportedKeyMetadata),
         opcode::SLOT_INFO => State::Lengths(3),
         opcode::FUNCTION => State::Function,
@@ -668,7 +676,7 @@ fn operation(code: u8, version: u32) -> Result<State, ErrorKind> {
         code => match ValueDecoder::new(code, version) {
             Some(value) => State::Key(value),
             None if type_name(code).is_some() => State::UnsupportedKey(code),
-            None => return Err(ErrorKind::UnknownOpcode(code)),
+            None => return Err(ErrorKind::unknown(code, version)),
         },
     })
 }

@@ -5,6 +5,43 @@ use store::geo::{Point, partial_sort};
 use store::random::Random;
 
 #[test]
+fn a_search_misses_nothing_near_the_poles_and_on_the_edges() {
+    let (mut random, mut store, mut model) = (Random::new(2), Store::new(false), Vec::new());
+    let mut point = || {
+        let mut near = |max: f64| {
+            let share = [1.0, 0.999, 0.9, 0.0][random.below(4) as usize];
+            let sign = [1.0, -1.0][random.below(2) as usize];
+            sign * max * (share + (1.0 - share) * random.below(1000) as f64 / 1000.0)
+        };
+        Point { longitude: near(180.0), latitude: near(85.051_128_78) }
+    };
+    for member in 0..600 {
+        let at = point();
+        assert_eq!(
+            store.show(&format!("geoadd k {} {} {member}", at.longitude, at.latitude)),
+            ":1"
+        );
+        model.push(Point::from_score(at.score() as f64));
+    }
+    for round in 0..2000 {
+        let (centre, size) = (point(), 1000.0 * 1.1f64.powi(round % 110));
+        let in_box = |at: &&Point| {
+            let on_axis = Point { longitude: centre.longitude, ..**at };
+            on_axis.distance(centre) <= size / 2.0 && at.distance(on_axis) <= size
+        };
+        let in_circle = model.iter().filter(|at| centre.distance(**at) <= size).count();
+        for (shape, count) in [
+            (format!("byradius {size}"), in_circle),
+            (format!("bybox {} {size}", 2.0 * size), model.iter().filter(in_box).count()),
+        ] {
+            let Point { longitude, latitude } = centre;
+            let line = format!("geosearchstore out k fromlonlat {longitude} {latitude} {shape} m");
+            assert_eq!(store.show(&line), format!(":{count}"), "{line}");
+        }
+    }
+}
+
+#[test]
 fn a_search_finds_the_nearest_members_within_the_radius() {
     let mut random = Random::new(1);
     // Packed and large; in Sicily, across the antimeridian, and far north.

@@ -18,6 +18,7 @@ mod map;
 mod model;
 mod pack;
 mod rdb;
+mod redis_8_10;
 mod set;
 mod snapshot_memory;
 mod sort;

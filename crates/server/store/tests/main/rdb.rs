@@ -2,11 +2,11 @@
 
 mod batches;
 mod collections;
-mod corruption;
+pub(crate) mod corruption;
 mod fixtures;
 mod mutated_payloads;
 mod newer;
-mod old;
+pub(crate) mod old;
 mod streams;
 mod unsupported_types;
 

@@ -4,10 +4,10 @@ use crate::command::Command;
 use crate::command::CommandId as Id;
 use crate::command::builder::{command, key};
 use crate::command::category::IN_HASH;
-use crate::command::flag::{DENYOOM, FAST, READONLY, WRITE};
-use crate::command::keys::uses::{ACCESS, DELETE, INSERT, RO, RW, UPDATE};
+use crate::command::flag::{DENYOOM, FAST, NONE, READONLY, WRITE};
+use crate::command::keys::uses::{ACCESS, DELETE, INSERT, OW, RO, RW, UPDATE};
 
-pub(super) const ROWS: [Command; 28] = [
+pub(super) const ROWS: [Command; 33] = [
     command(Id::Hdel, "hdel", -3, WRITE | FAST, IN_HASH)
         .about("2.0.0", "O(N)", "Removes fields of a hash.")
         .keys(&[key(1, RW | DELETE)]),
@@ -36,6 +36,27 @@ pub(super) const ROWS: [Command; 28] = [
     command(Id::Hgetex, "hgetex", -5, WRITE | FAST, IN_HASH)
         .about("8.0.0", "O(N)", "Reads fields and changes their expiry.")
         .keys(&[key(1, RW | ACCESS | UPDATE)]),
+    command(Id::Himport, "himport", -2, NONE, NONE).about(
+        "8.10.0",
+        "",
+        "Commands that create many hashes.",
+    ),
+    command(Id::HimportDiscard, "discard", 3, NONE, IN_HASH)
+        .about("8.10.0", "O(N)", "Removes a fieldset of the connection.")
+        .within(Id::Himport)
+        .tips(&["request_policy:all_shards"]),
+    command(Id::HimportDiscardall, "discardall", 2, NONE, IN_HASH)
+        .about("8.10.0", "O(N)", "Removes all fieldsets of the connection.")
+        .within(Id::Himport)
+        .tips(&["request_policy:all_shards"]),
+    command(Id::HimportPrepare, "prepare", -4, DENYOOM, IN_HASH)
+        .about("8.10.0", "O(N)", "Declares a list of field names for the connection.")
+        .within(Id::Himport)
+        .tips(&["request_policy:all_shards"]),
+    command(Id::HimportSet, "set", -5, WRITE | DENYOOM, IN_HASH)
+        .about("8.10.0", "O(N)", "Replaces a hash with values for the names of a fieldset.")
+        .keys(&[key(2, OW | UPDATE)])
+        .within(Id::Himport),
     command(Id::Hincrby, "hincrby", 4, WRITE | DENYOOM | FAST, IN_HASH)
         .about("2.0.0", "O(1)", "Adds an amount to an integer field.")
         .keys(&[key(1, RW | ACCESS | UPDATE)]),

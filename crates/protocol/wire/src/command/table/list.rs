@@ -7,9 +7,12 @@ use crate::command::category::IN_LIST;
 use crate::command::flag::{BLOCKING, DENYOOM, FAST, READONLY, WRITE};
 use crate::command::keys::uses::{ACCESS, DELETE, INSERT, RO, RW, UPDATE};
 
-pub(super) const ROWS: [Command; 22] = [
+pub(super) const ROWS: [Command; 24] = [
     command(Id::Blmove, "blmove", 6, WRITE | DENYOOM | BLOCKING, IN_LIST)
         .about("6.2.0", "O(1)", "Moves an element between lists, waiting for one.")
+        .keys(&[key(1, RW | ACCESS | DELETE), key(2, RW | INSERT)]),
+    command(Id::Blmovem, "blmovem", -6, WRITE | DENYOOM | BLOCKING, IN_LIST)
+        .about("8.10.0", "O(N)", "Moves elements between lists, waiting for enough of them.")
         .keys(&[key(1, RW | ACCESS | DELETE), key(2, RW | INSERT)]),
     command(Id::Blmpop, "blmpop", -5, WRITE | BLOCKING, IN_LIST)
         .about("7.0.0", "O(N+M)", "Takes elements from the first nonempty list, waiting for one.")
@@ -39,6 +42,9 @@ pub(super) const ROWS: [Command; 22] = [
         .keys(&[key(1, RO)]),
     command(Id::Lmove, "lmove", 5, WRITE | DENYOOM, IN_LIST)
         .about("6.2.0", "O(1)", "Moves an element between lists.")
+        .keys(&[key(1, RW | ACCESS | DELETE), key(2, RW | INSERT)]),
+    command(Id::Lmovem, "lmovem", -5, WRITE | DENYOOM, IN_LIST)
+        .about("8.10.0", "O(N)", "Moves elements between lists.")
         .keys(&[key(1, RW | ACCESS | DELETE), key(2, RW | INSERT)]),
     command(Id::Lmpop, "lmpop", -4, WRITE, IN_LIST)
         .about("7.0.0", "O(N+M)", "Takes elements from the first nonempty list.")

@@ -10,7 +10,7 @@ use crate::command::flag::{
 };
 use crate::command::keys::uses::{OW, RO, UPDATE};
 
-pub(super) const ROWS: [Command; 93] = [
+pub(super) const ROWS: [Command; 99] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
@@ -184,6 +184,30 @@ pub(super) const ROWS: [Command; 93] = [
     command(Id::Flushdb, "flushdb", -1, WRITE, IN_KEYSPACE | IN_DANGEROUS)
         .about("1.0.0", "O(N)", "Removes all keys of the selected database.")
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"]),
+    command(Id::Hotkeys, "hotkeys", -2, NONE, NONE).about(
+        "8.6.0",
+        "",
+        "Commands that find the busiest keys.",
+    ),
+    command(Id::HotkeysGet, "get", 2, ADMIN | NOSCRIPT, NONE)
+        .about("8.6.0", "O(K)", "Returns the keys with the most CPU time and traffic.")
+        .within(Id::Hotkeys)
+        .tips(&["nondeterministic_output", "request_policy:special", "response_policy:special"]),
+    command(Id::HotkeysHelp, "help", 2, LOADING | STALE, NONE)
+        .about("8.6.1", "O(1)", "Describes the subcommands.")
+        .within(Id::Hotkeys),
+    command(Id::HotkeysReset, "reset", 2, ADMIN | NOSCRIPT, NONE)
+        .about("8.6.0", "O(1)", "Discards the results.")
+        .within(Id::Hotkeys)
+        .tips(&["request_policy:special"]),
+    command(Id::HotkeysStart, "start", -2, ADMIN | NOSCRIPT, NONE)
+        .about("8.6.0", "O(1)", "Begins to track keys.")
+        .within(Id::Hotkeys)
+        .tips(&["request_policy:special"]),
+    command(Id::HotkeysStop, "stop", 2, ADMIN | NOSCRIPT, NONE)
+        .about("8.6.0", "O(1)", "Ends the tracking of keys.")
+        .within(Id::Hotkeys)
+        .tips(&["request_policy:special"]),
     command(Id::Info, "info", -1, LOADING | STALE | SENTINEL, IN_DANGEROUS)
         .about("1.0.0", "O(1)", "Reports figures about the server.")
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),

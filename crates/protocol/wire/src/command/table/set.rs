@@ -7,7 +7,7 @@ use crate::command::category::IN_SET;
 use crate::command::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::keys::uses::{ACCESS, DELETE, INSERT, OW, RO, RW, UPDATE};
 
-pub(super) const ROWS: [Command; 17] = [
+pub(super) const ROWS: [Command; 19] = [
     command(Id::Sadd, "sadd", -3, WRITE | DENYOOM | FAST, IN_SET)
         .about("1.0.0", "O(1)", "Adds members to a set.")
         .keys(&[key(1, RW | INSERT)]),
@@ -18,6 +18,9 @@ pub(super) const ROWS: [Command; 17] = [
         .about("1.0.0", "O(N)", "Subtracts sets from the first.")
         .keys(&[key_range(1, -1, 1, RO | ACCESS)])
         .tips(&["nondeterministic_output_order"]),
+    command(Id::Sdiffcard, "sdiffcard", -3, READONLY, IN_SET)
+        .about("8.10.0", "O(N)", "Counts the difference of sets.")
+        .keys(&[counted_keys(1, RO | ACCESS)]),
     command(Id::Sdiffstore, "sdiffstore", -3, WRITE | DENYOOM, IN_SET)
         .about("1.0.0", "O(N)", "Subtracts sets from the first and keeps the result.")
         .keys(&[key(1, OW | UPDATE), key_range(2, -1, 1, RO | ACCESS)]),
@@ -63,6 +66,9 @@ pub(super) const ROWS: [Command; 17] = [
         .about("1.0.0", "O(N)", "Unites sets.")
         .keys(&[key_range(1, -1, 1, RO | ACCESS)])
         .tips(&["nondeterministic_output_order"]),
+    command(Id::Sunioncard, "sunioncard", -3, READONLY, IN_SET)
+        .about("8.10.0", "O(N)", "Counts the union of sets.")
+        .keys(&[counted_keys(1, RO | ACCESS)]),
     command(Id::Sunionstore, "sunionstore", -3, WRITE | DENYOOM, IN_SET)
         .about("1.0.0", "O(N)", "Unites sets and keeps the result.")
         .keys(&[key(1, OW | UPDATE), key_range(2, -1, 1, RO | ACCESS)]),

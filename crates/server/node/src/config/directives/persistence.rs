@@ -52,6 +52,12 @@ pub(super) const ROWS: &[Directive] = &[
         slot!(memory.thresholds.rdb.vendor),
     ),
     supported(
+        "rdb-version-check",
+        Kind::Enum(&["strict", "relaxed"]),
+        "relaxed",
+        slot!(memory.thresholds.rdb.version_check),
+    ),
+    supported(
         "rdb-key-save-delay",
         Kind::Int(i32::MIN as i64, INT),
         "0",

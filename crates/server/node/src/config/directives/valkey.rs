@@ -90,7 +90,6 @@ pub(super) const ROWS: &[Directive] = &[
     ignored("min-string-size-avoid-copy-reply-threaded", Kind::Int(0, INT), "65536").hidden(),
     ignored("mptcp", Kind::Bool, "no").fixed(),
     ignored("prefetch-batch-max-size", Kind::Int(0, 128), "16"),
-    ignored("rdb-version-check", Kind::Enum(&["strict", "relaxed"]), "strict"),
     rejected("rdma-bind", Kind::Words, "", RDMA),
     ignored("rdma-completion-vector", Kind::Int(-1, 1024), "-1").fixed(),
     rejected("rdma-port", Kind::Int(0, 65535), "0", RDMA),

@@ -10,7 +10,7 @@ use super::{as_hash, new_value, remove_fields, reply_value};
 use crate::command::args::text;
 use crate::command::expiry::Conditions;
 use crate::command::set_options::Unit;
-use crate::command::{Context, Data, Expired, Handler, Request, finish};
+use crate::command::{Context, Data, Handler, Request, finish};
 use crate::events::Event;
 use crate::hash::{self, Value};
 use smallvec::SmallVec;
@@ -55,9 +55,7 @@ enum Change {
 
 impl Change {
     fn expire_at(at: u64, data: &Data<'_>) -> Change {
-        // Only a primary expires fields.
-        let has_passed = at <= data.now && data.expired == Expired::Delete;
-        if has_passed { Change::Delete } else { Change::ExpireAt(at) }
+        if data.has_passed(at) { Change::Delete } else { Change::ExpireAt(at) }
     }
 
     /// Replies with an array, and changes the fields for which `decide` returns true. `decide` gets
@@ -87,7 +85,7 @@ impl Change {
         }
         if !changed.is_empty() {
             self.propagate(&mut cx.data, request.arg(1), &changed);
-            self.notify(&mut cx.data, request, changed.len());
+            self.notify(&mut cx.data, request, &changed);
         }
         Ok(())
     }
@@ -108,15 +106,17 @@ impl Change {
         data.effects.command(fields.len() as u64, &[head, fields].concat());
     }
 
-    fn notify(self, data: &mut Data<'_>, request: &Request<'_>, fields: usize) {
-        match self {
-            Change::Persist => data.notify(Event::HPERSIST, request.arg(1)),
-            Change::ExpireAt(_) => data.notify(Event::HEXPIRE, request.arg(1)),
+    fn notify(self, data: &mut Data<'_>, request: &Request<'_>, fields: &[&[u8]]) {
+        let event = match self {
+            Change::Persist => Event::HPERSIST,
+            Change::ExpireAt(_) => Event::HEXPIRE,
             Change::Delete => {
-                data.counters.expired_fields += fields as u64;
-                data.notify_removal(Event::HEXPIRED, request.hash, request.arg(1));
+                data.counters.expired_fields += fields.len() as u64;
+                Event::HEXPIRED
             }
-        }
+        };
+        data.notify_removal(event, request.hash, request.arg(1));
+        data.effects.name_fields(event, fields);
     }
 }
 
@@ -201,7 +201,7 @@ fn hgetdel(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (start, reply) = (cx.reply.position(), &mut cx.reply);
     let removed = remove_fields(&mut cx.data, request, fields, |value| reply_value(value, reply))?;
     reply.insert(start, |reply| reply.array(fields.len()));
-    if removed.any() {
+    if removed.count() > 0 {
         Change::Delete.propagate(&mut cx.data, request.arg(1), fields);
         removed.notify(&mut cx.data, request);
     }
@@ -256,11 +256,13 @@ fn set(
         hash::set_with_expiry(&mut edit, limits, field, value, own.or(expires));
     }
     let added = edit.has_added();
-    data.note_expired_fields(key, replaced.len());
-    data.notify_write(Event::HSET, key, added);
-    if expires.is_some() {
-        data.notify(Event::HEXPIRE, key);
-    }
+    data.note_expired_fields(key, &replaced);
+    notify_set(
+        data,
+        key,
+        request.args[range.clone()].iter().step_by(2),
+        [added, expires.is_some()],
+    );
     if !data.effects.is_recording() {
         return data.effects.verbatim(count as u64);
     }
@@ -282,18 +284,31 @@ fn set(
     }
 }
 
+fn notify_set<'a>(
+    data: &mut Data<'_>,
+    key: &[u8],
+    fields: impl Iterator<Item = &'a &'a [u8]> + Clone,
+    [is_new, expires]: [bool; 2],
+) {
+    data.notify_write(Event::HSET, key, is_new);
+    data.effects.name_fields(Event::HSET, fields.clone());
+    if expires {
+        data.notify(Event::HEXPIRE, key);
+        data.effects.name_fields(Event::HEXPIRE, fields);
+    }
+}
+
 /// HSETEX with an expiry that has passed: removes the fields in `range`.
 fn set_expired(data: &mut Data<'_>, request: &Request<'_>, range: std::ops::Range<usize>) {
     let (hasher, key) = (data.keyspace.hasher(), request.arg(1));
     let mut fields: Vec<&[u8]> = request.args[range].iter().step_by(2).copied().collect();
-    let count = fields.len();
+    let all = fields.clone();
     let mut edit = data.edit(request.hash, key);
     let is_new = edit.entry().is_none();
     fields.retain(|field| hash::remove(&mut edit, hasher, field));
     if !fields.is_empty() {
         Change::Delete.propagate(data, key, &fields);
     }
-    data.notify_write(Event::HSET, key, is_new);
-    data.notify(Event::HEXPIRE, key);
-    Change::Delete.notify(data, request, count);
+    notify_set(data, key, all.iter(), [is_new, true]);
+    Change::Delete.notify(data, request, &all);
 }

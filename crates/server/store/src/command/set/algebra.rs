@@ -11,11 +11,13 @@ use wire::command::CommandId;
 
 pub(in super::super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Sdiff, |cx, request| reply_result(cx, request, Operation::Difference)),
+    (CommandId::Sdiffcard, |cx, request| finish(count(cx, request, Operation::Difference), cx)),
     (CommandId::Sdiffstore, |cx, request| store_result(cx, request, Operation::Difference)),
     (CommandId::Sinter, |cx, request| reply_result(cx, request, Operation::Intersection)),
-    (CommandId::Sintercard, |cx, request| finish(sintercard(cx, request), cx)),
+    (CommandId::Sintercard, |cx, request| finish(count(cx, request, Operation::Intersection), cx)),
     (CommandId::Sinterstore, |cx, request| store_result(cx, request, Operation::Intersection)),
     (CommandId::Sunion, |cx, request| reply_result(cx, request, Operation::Union)),
+    (CommandId::Sunioncard, |cx, request| finish(count(cx, request, Operation::Union), cx)),
     (CommandId::Sunionstore, |cx, request| store_result(cx, request, Operation::Union)),
 ];
 
@@ -73,21 +75,30 @@ fn store(data: &mut Data<'_>, request: &Request<'_>, members: &[Vec<u8>]) -> boo
     existed
 }
 
-fn sintercard(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+fn count(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+    operation: Operation,
+) -> Result<(), &'static str> {
     let count = positive(request.arg(1)).ok_or("ERR numkeys should be greater than 0")?;
     let split = request.args[2..].split_at_checked(count);
-    let (keys, options) = split.ok_or("ERR Number of keys can't be greater than number of args")?;
+    let (keys, mut options) =
+        split.ok_or("ERR Number of keys can't be greater than number of args")?;
     let mut most = usize::MAX;
-    for option in options.chunks(2) {
-        most = match option {
-            [name, b"0"] if is(name, "limit") => usize::MAX,
-            [name, limit] if is(name, "limit") => {
-                positive(limit).ok_or("ERR LIMIT can't be negative")?
+    while !options.is_empty() {
+        (most, options) = match options {
+            [name, b"0", rest @ ..] if is(name, "limit") => (usize::MAX, rest),
+            [name, limit, rest @ ..] if is(name, "limit") => {
+                (positive(limit).ok_or("ERR LIMIT can't be negative")?, rest)
+            }
+            // The exact number is a valid estimate.
+            [name, rest @ ..] if is(name, "approx") && operation == Operation::Union => {
+                (most, rest)
             }
             _ => return Err(text::SYNTAX),
         };
     }
-    let members = members(cx, keys, Operation::Intersection, most)?;
+    let members = members(cx, keys, operation, most)?;
     cx.reply.integer(members.len() as i64);
     Ok(())
 }
@@ -116,21 +127,23 @@ fn members(
         .collect();
     let hasher = keyspace.hasher();
     Ok(match operation {
-        Operation::Union => union(sets.into_iter().flatten(), hasher),
+        Operation::Union => union(sets.into_iter().flatten(), hasher, most),
         Operation::Intersection => match sets.into_iter().collect::<Option<Vec<_>>>() {
             Some(sets) => intersection(sets, hasher, most),
             None => Vec::new(),
         },
-        Operation::Difference => difference(&sets, hasher),
+        Operation::Difference => difference(&sets, hasher, most),
     })
 }
 
-fn union<'a>(sets: impl Iterator<Item = SetRef<'a>>, hasher: Hasher) -> Vec<Vec<u8>> {
+fn union<'a>(sets: impl Iterator<Item = SetRef<'a>>, hasher: Hasher, most: usize) -> Vec<Vec<u8>> {
     let (mut seen, mut members) = (Map::default(), Vec::new());
     for set in sets {
         set.each(|member| {
             member.with(|member| {
-                if seen.put(hasher, (hasher.hash(member), member), b"", None) {
+                if members.len() < most
+                    && seen.put(hasher, (hasher.hash(member), member), b"", None)
+                {
                     members.push(member.to_vec());
                 }
             });
@@ -154,7 +167,7 @@ fn intersection(mut sets: Vec<SetRef<'_>>, hasher: Hasher, most: usize) -> Vec<V
     members
 }
 
-fn difference(sets: &[Option<SetRef<'_>>], hasher: Hasher) -> Vec<Vec<u8>> {
+fn difference(sets: &[Option<SetRef<'_>>], hasher: Hasher, most: usize) -> Vec<Vec<u8>> {
     let mut members = Vec::new();
     let Some((Some(first), others)) = sets.split_first() else { return members };
     let mut others: Vec<SetRef<'_>> = others.iter().copied().flatten().collect();
@@ -162,7 +175,7 @@ fn difference(sets: &[Option<SetRef<'_>>], hasher: Hasher) -> Vec<Vec<u8>> {
     others.sort_by_key(|set| std::cmp::Reverse(set.len()));
     first.each(|member| {
         member.with(|member| {
-            if !others.iter().any(|set| set.contains(hasher, member)) {
+            if members.len() < most && !others.iter().any(|set| set.contains(hasher, member)) {
                 members.push(member.to_vec());
             }
         });

@@ -82,6 +82,7 @@ pub(super) fn create(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         b"$" => stream.map(|stream| stream.log.last_id).unwrap_or_default(),
         word => arguments::id(word)?,
     };
+    let read = read.map(|it| it.min(stream.map_or(0, |stream| stream.log.added)));
     match stream.map(|stream| stream.groups().get(name)) {
         Some(Some(_)) => return Err("BUSYGROUP Consumer Group name already exists".into()),
         Some(None) => {}
@@ -98,6 +99,7 @@ pub(super) fn set_id(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (_, log) = named(&mut cx.data, request)?;
     let id =
         if request.arg(4) == b"$" { log.last_id } else { arguments::bound(request.arg(4), 0)? };
+    let read = read.map(|it| it.min(log.added));
     let set = |group: &mut Group| (group.last_id, group.read) = (id, read.into());
     edit(&mut cx.data, request, Event::XGROUP_SETID, set);
     cx.reply.ok();

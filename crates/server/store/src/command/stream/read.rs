@@ -7,6 +7,7 @@ use crate::command::args::{is, text};
 use crate::command::{Block, Context, Data, Request, WakeCondition, timeout};
 use crate::stream::{Entry, Id, Log};
 use smallvec::SmallVec;
+use std::cell::Cell;
 use std::ops::Range;
 use wire::reply::{Protocol, Reply};
 
@@ -43,8 +44,10 @@ pub(super) fn range(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) 
 }
 
 /// The options of XREAD or XREADGROUP.
+#[derive(Default)]
 struct XreadOptions<'a> {
     count: usize,
+    budget: Budget,
     block: Option<u64>,
     /// The group and the consumer.
     member: Option<[&'a [u8]; 2]>,
@@ -53,6 +56,46 @@ struct XreadOptions<'a> {
     claim: Option<u64>,
     /// Which arguments are keys; as many IDs follow.
     keys: Range<usize>,
+}
+
+/// MAXCOUNT and MAXSIZE, which limit the reply for all streams together.
+#[derive(Default)]
+struct Budget {
+    entries: Option<usize>,
+    bytes: Option<usize>,
+    /// Where the reply begins.
+    start: usize,
+    /// The entries so far, and the size of the reply after the last.
+    used: Cell<usize>,
+    size: Cell<usize>,
+}
+
+impl Budget {
+    fn parse(word: &[u8], error: &'static str) -> Result<Option<usize>, ErrorReply> {
+        let limit = usize::try_from(arguments::integer(word)?).ok().filter(|it| *it > 0);
+        Ok(Some(limit.ok_or(error)?))
+    }
+
+    fn has_room(&self) -> bool {
+        self.entries.is_none_or(|it| self.used.get() < it)
+            && self.bytes.is_none_or(|it| self.size.get() < it)
+    }
+
+    /// Calls `write` for each item for which there is room, and returns their number.
+    fn spend<T>(
+        &self,
+        reply: &mut Reply<'_>,
+        items: impl Iterator<Item = T>,
+        mut write: impl FnMut(&mut Reply<'_>, T),
+    ) -> usize {
+        let before = self.used.get();
+        for item in items.take_while(|_| self.has_room()) {
+            write(reply, item);
+            self.used.set(self.used.get() + 1);
+            self.size.set(reply.position() - self.start);
+        }
+        self.used.get() - before
+    }
 }
 
 /// What `>` is read as: nothing is pending after it.
@@ -64,20 +107,21 @@ impl<'a> XreadOptions<'a> {
             let why = b" option is only supported by XREADGROUP. You called XREAD instead.";
             if grouped { Ok(()) } else { Err(ErrorReply::of(&[b"ERR The ", option, why])) }
         };
-        let mut options = XreadOptions {
-            count: usize::MAX,
-            block: None,
-            member: None,
-            acknowledges: true,
-            claim: None,
-            keys: 0..0,
-        };
+        let mut options = XreadOptions { count: usize::MAX, acknowledges: true, ..Self::default() };
         let mut rest = &args[1..];
         loop {
             rest = match rest {
                 [name, _, ..] if is(name, "streams") => break,
                 [name, word, rest @ ..] if is(name, "count") => {
                     options.count = arguments::or_all(arguments::count(word)?);
+                    rest
+                }
+                [name, word, rest @ ..] if is(name, "maxcount") => {
+                    options.budget.entries = Budget::parse(word, BAD_MAXCOUNT)?;
+                    rest
+                }
+                [name, word, rest @ ..] if is(name, "maxsize") => {
+                    options.budget.bytes = Budget::parse(word, BAD_MAXSIZE)?;
                     rest
                 }
                 [name, word, rest @ ..] if is(name, "block") => {
@@ -102,14 +146,18 @@ impl<'a> XreadOptions<'a> {
                 _ => return Err(text::SYNTAX.into()),
             };
         }
-        if rest.len().is_multiple_of(2) {
-            return Err(unbalanced(grouped));
-        }
-        if grouped && options.member.is_none() {
-            return Err("ERR Missing GROUP option for XREADGROUP".into());
-        }
         options.keys = args.len() + 1 - rest.len()..args.len() - rest.len() / 2;
-        Ok(options)
+        if rest.len().is_multiple_of(2) { Err(unbalanced(grouped)) } else { options.check(grouped) }
+    }
+
+    fn check(self, grouped: bool) -> Result<Self, ErrorReply> {
+        if grouped && self.member.is_none() {
+            Err("ERR Missing GROUP option for XREADGROUP".into())
+        } else if self.budget.entries.is_some_and(|it| it < self.count && self.count < usize::MAX) {
+            Err("ERR MAXCOUNT must be greater than or equal to COUNT".into())
+        } else {
+            Ok(self)
+        }
     }
 
     /// After which ID a stream is to be read.
@@ -137,6 +185,8 @@ impl<'a> XreadOptions<'a> {
     }
 }
 
+const BAD_MAXCOUNT: &str = "ERR MAXCOUNT must be a positive integer";
+const BAD_MAXSIZE: &str = "ERR MAXSIZE must be a positive integer";
 const ONLY_GROUPED: &str = "ERR The > ID can be specified only when calling XREADGROUP using the \
     GROUP <group> <consumer> option.";
 
@@ -163,7 +213,8 @@ fn least_idle(word: &[u8]) -> Result<u64, &'static str> {
 
 pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) -> Outcome {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
-    let options = XreadOptions::read(request.args, grouped, data.now)?;
+    let mut options = XreadOptions::read(request.args, grouped, data.now)?;
+    options.budget.start = reply.position();
     let mut streams = SmallVec::<[(Key<'_>, Id); 2]>::new();
     for (name, word) in
         request.args[options.keys.clone()].iter().zip(&request.args[options.keys.end..])
@@ -171,36 +222,7 @@ pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) 
         let key = (data.keyspace.hash(name), *name);
         streams.push((key, options.after(data, key, word)?));
     }
-    let (start, mut answered) = (reply.position(), 0);
-    let mut begin = |reply: &mut Reply<'_>, key: Key<'_>| {
-        answered += 1;
-        if reply.protocol() == Protocol::Resp2 {
-            reply.array(2);
-        }
-        reply.bulk(key.1);
-    };
-    for &(key, after) in &streams {
-        if let Some(member) = options.member {
-            delivery::visit(data, key, member, |delivery| {
-                if let Some(from) = after.next() {
-                    begin(reply, key);
-                    deliver_again(delivery, member[1], from, options.count, reply);
-                } else if let Some(least_idle) = options.claim {
-                    claim_and_deliver(delivery, least_idle, &options, reply, |it| begin(it, key));
-                } else if let Some(from) = next(delivery.log, delivery.group.last_id) {
-                    begin(reply, key);
-                    let start = reply.position();
-                    let count = deliver(delivery, from, options.count, &options, reply);
-                    reply.insert(start, |reply| reply.array(count));
-                }
-            });
-        } else if let Some(stream) = read(data, key)?
-            && let Some(from) = next(&stream.log, after)
-        {
-            begin(reply, key);
-            reply_each(reply, stream.log.from(from).take(options.count), reply_entry);
-        }
-    }
+    let (start, answered) = (reply.position(), read_streams(data, &streams, &options, reply)?);
     match (answered, reply.protocol()) {
         (0, _) => reply.null_array(),
         (_, Protocol::Resp2) => reply.insert(start, |reply| reply.array(answered)),
@@ -218,6 +240,51 @@ pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) 
     Ok(())
 }
 
+/// Replies for each stream that has entries, and returns their number.
+fn read_streams(
+    data: &mut Data<'_>,
+    streams: &[(Key<'_>, Id)],
+    options: &XreadOptions<'_>,
+    reply: &mut Reply<'_>,
+) -> Result<usize, ErrorReply> {
+    let mut answered = 0;
+    let mut begin = |reply: &mut Reply<'_>, key: Key<'_>| {
+        answered += 1;
+        if reply.protocol() == Protocol::Resp2 {
+            reply.array(2);
+        }
+        reply.bulk(key.1);
+        reply.position()
+    };
+    let end = |reply: &mut Reply<'_>, start, count| reply.insert(start, |reply| reply.array(count));
+    for &(key, after) in streams {
+        if !options.budget.has_room() {
+            break;
+        } else if let Some(member) = options.member {
+            delivery::visit(data, key, member, |delivery| {
+                if let Some(from) = after.next() {
+                    let start = begin(reply, key);
+                    let count = deliver_again(delivery, member[1], from, options, reply);
+                    end(reply, start, count);
+                } else if let Some(least_idle) = options.claim {
+                    claim_and_deliver(delivery, least_idle, options, reply, |it| begin(it, key));
+                } else if let Some(from) = next(delivery.log, delivery.group.last_id) {
+                    let start = begin(reply, key);
+                    let count = deliver(delivery, from, options.count, options, reply);
+                    end(reply, start, count);
+                }
+            });
+        } else if let Some(stream) = read(data, key)?
+            && let Some(from) = next(&stream.log, after)
+        {
+            let (start, entries) = (begin(reply, key), stream.log.from(from).take(options.count));
+            let count = options.budget.spend(reply, entries, reply_entry);
+            end(reply, start, count);
+        }
+    }
+    Ok(answered)
+}
+
 /// Where the entries after an ID begin, if there are any.
 fn next(log: &Log, after: Id) -> Option<Id> {
     after.next().filter(|_| log.has_after(after))
@@ -231,8 +298,8 @@ fn deliver(
     options: &XreadOptions<'_>,
     reply: &mut Reply<'_>,
 ) -> usize {
-    let (log, mut count) = (delivery.log, 0);
-    for entry in log.from(from).take(most) {
+    let log = delivery.log;
+    options.budget.spend(reply, log.from(from).take(most), |reply, entry| {
         delivery.group.advance(entry.id, log);
         if options.acknowledges {
             delivery.assign(entry.id, delivery.now, 1);
@@ -241,9 +308,7 @@ fn deliver(
             Some(_) => reply_claimed(reply, entry, [0, 0]),
             None => reply_entry(reply, entry),
         }
-        count += 1;
-    }
-    count
+    })
 }
 
 /// Delivers entries that have been idle for long enough, then new ones. Calls `begin` first, unless
@@ -253,7 +318,7 @@ fn claim_and_deliver(
     least_idle: u64,
     options: &XreadOptions<'_>,
     reply: &mut Reply<'_>,
-    begin: impl FnOnce(&mut Reply<'_>),
+    begin: impl FnOnce(&mut Reply<'_>) -> usize,
 ) {
     let (log, now) = (delivery.log, delivery.now);
     delivery.group.prepare_claims();
@@ -263,15 +328,15 @@ fn claim_and_deliver(
     if idle.is_empty() && from.is_none() {
         return;
     }
-    begin(reply);
-    let start = reply.position();
-    for (entry, old) in idle.iter().filter_map(|(id, old)| Some((log.get(*id)?, old))) {
+    let start = begin(reply);
+    let entries = idle.iter().filter_map(|(id, old)| Some((log.get(*id)?, old)));
+    let claimed = options.budget.spend(reply, entries, |reply, (entry, old)| {
         reply_claimed(reply, entry, [now.saturating_sub(old.delivered()), old.count]);
         delivery.assign(entry.id, now, old.next_count());
-    }
-    let most = options.count - idle.len();
+    });
+    let most = options.count - claimed;
     let new = from.map_or(0, |from| deliver(delivery, from, most, options, reply));
-    reply.insert(start, |reply| reply.array(idle.len() + new));
+    reply.insert(start, |reply| reply.array(claimed + new));
 }
 
 /// Writes an entry with its idle time and its previous delivery count.
@@ -286,13 +351,12 @@ fn deliver_again(
     delivery: &mut Delivery<'_>,
     consumer: &[u8],
     from: Id,
-    count: usize,
+    options: &XreadOptions<'_>,
     reply: &mut Reply<'_>,
-) {
-    let own = delivery.group.pending_of(consumer, from).take(count);
+) -> usize {
+    let own = delivery.group.pending_of(consumer, from).take(options.count);
     let own: Vec<_> = own.map(|(id, pending)| (id, pending.clone())).collect();
-    reply.array(own.len());
-    for (id, pending) in own {
+    options.budget.spend(reply, own.into_iter(), |reply, (id, pending)| {
         if let Some(entry) = delivery.log.get(id) {
             reply_entry(reply, entry);
             delivery.repeat(id, &pending);
@@ -301,5 +365,5 @@ fn deliver_again(
             reply.bulk(&id.text());
             reply.null_array();
         }
-    }
+    })
 }

@@ -48,7 +48,7 @@ enum Step {
 impl ExpiringHashDecoder {
     /// Creates a decoder if the type is that of such a hash in this RDB version.
     pub(super) fn new(code: u8, version: u32) -> Option<Self> {
-        let is_valkey = version == VALKEY;
+        let is_valkey = version >= VALKEY;
         let step = match code {
             code::HASH_EXPIRING_VALKEY => Step::Count,
             _ if is_valkey => return None,

@@ -4,6 +4,7 @@ use super::super::error::ErrorKind;
 use super::super::format::{encoding, length};
 use super::super::lzf;
 use super::string_sink::{Sink, Target};
+use super::template_hash::Templates;
 use super::{Limits, Loaded};
 
 /// A length, or in its place the way a string is encoded.
@@ -27,6 +28,7 @@ pub(in crate::rdb) struct Fields {
     packed: Vec<u8>,
     /// Streams whose stored length was not the number of their entries.
     pub(in crate::rdb) miscounted_streams: u64,
+    pub(super) templates: Templates,
 }
 
 /// Decoding state of a string.
@@ -56,6 +58,7 @@ impl Fields {
             text,
             packed: Vec::new(),
             miscounted_streams: 0,
+            templates: Templates::new(),
         }
     }
 

@@ -62,7 +62,8 @@ impl Reader {
         if self.version == 0 {
             return ReadPhase::Start;
         }
-        if matches!(self.state, State::Opcode) || matches!(kind, Some(ErrorKind::UnknownOpcode(_)))
+        if matches!(self.state, State::Opcode)
+            || matches!(kind, Some(ErrorKind::UnknownOpcode(_) | ErrorKind::FutureType { .. }))
         {
             return ReadPhase::Type;
         }

@@ -24,7 +24,8 @@ impl Reader {
 
     /// Keeps the bytes that an incomplete value has consumed, and stops decoding a large one.
     pub(super) fn keep_bytes(&mut self, consumed: &[u8], value: &mut ValueDecoder) {
-        let Some(Oversized { limit, bytes, crc }) = &mut self.oversized else { return };
+        let oversized = self.oversized.as_mut().filter(|_| !value.needs_file());
+        let Some(Oversized { limit, bytes, crc }) = oversized else { return };
         if bytes.is_empty() && crc.is_none() {
             bytes.push(self.code);
         }

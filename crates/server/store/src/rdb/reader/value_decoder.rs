@@ -6,6 +6,7 @@ use super::super::format::{code, node};
 use super::expiring_hash::ExpiringHashDecoder;
 use super::fields::{Fields, append};
 use super::stream::StreamDecoder;
+use super::template_hash::TemplateDecoder;
 use super::{Loaded, Settings, Target};
 use crate::value::Large;
 use wire::number::parse_f64;
@@ -46,6 +47,8 @@ enum Step {
     Stream(Box<StreamDecoder>),
     /// Likewise, a hash with field expiries.
     ExpiringHash(Box<ExpiringHashDecoder>),
+    /// Likewise, a hash with a template.
+    Template(Box<TemplateDecoder>),
 }
 
 /// Lengths that stand for scores without digits.
@@ -78,6 +81,9 @@ impl ValueDecoder {
             code::STREAM | code::STREAM_2 | code::STREAM_3 | code::STREAM_4 | code::STREAM_5 => {
                 Step::Stream(Box::new(StreamDecoder::new(number)))
             }
+            code::HASH_TEMPLATE_LISTPACK..=code::HASH_TEMPLATE_ARRAY_REF => {
+                Step::Template(Box::new(TemplateDecoder::new(number)))
+            }
             _ => Step::ExpiringHash(Box::new(ExpiringHashDecoder::new(number, version)?)),
         };
         Some(ValueDecoder { code: number, left: 0, builder: None, step, is_discarded: false })
@@ -90,6 +96,11 @@ impl ValueDecoder {
             Step::ExpiringHash(hash) => hash.held(),
             _ => self.builder.as_ref().map_or(0, |builder| builder.held()),
         }
+    }
+
+    /// Whether its bytes mean nothing without the rest of the file.
+    pub(super) fn needs_file(&self) -> bool {
+        matches!(self.step, Step::Template(_))
     }
 
     /// Drops the elements, and from now on only looks for the end of the value.
@@ -125,6 +136,7 @@ impl ValueDecoder {
                 }
                 Step::First if self.left == 0 => return self.finish(settings).map(Some),
                 Step::ExpiringHash(hash) => return hash.next(fields, settings, input),
+                Step::Template(hash) => return hash.next(fields, settings, input),
                 Step::Whole => self.whole(fields, settings, input)?,
                 Step::Count => self.count(fields, settings, input)?,
                 Step::First => self.first(fields, settings, input)?,

@@ -12,7 +12,7 @@ use store::rdb::{
 use store::value::View;
 
 /// A file of this version and body, with its end and checksum.
-pub(super) fn file(version: u32, body: &[u8]) -> Vec<u8> {
+pub(crate) fn file(version: u32, body: &[u8]) -> Vec<u8> {
     let mut file = format!("REDIS{version:04}").into_bytes();
     file.extend_from_slice(body);
     file.push(255);
@@ -139,18 +139,15 @@ fn versions() {
         let absent = matches!(items[1], Item::End { checksum: Checksum::Absent });
         assert_eq!(absent, version < 5, "version {version}");
     }
-    assert_eq!(fault(b"REDIS0015\xFF"), ErrorKind::Version(15));
     assert_eq!(fault(b"REDIS0000\xFF"), ErrorKind::Version(0));
-    for (header, version) in
-        [(b"VALKEY081", 81), (b"VALKEY079", 79), (b"VALKEY011", 11), (b"REDIS0080", 80)]
-    {
+    for (header, version) in [(b"VALKEY079", 79), (b"VALKEY011", 11), (b"REDIS0080", 80)] {
         assert_eq!(fault(&[&header[..], b"\xFF"].concat()), ErrorKind::Version(version));
     }
     for bad in [b"redis0010", b"REDIS001x", b"*3\r\n$3\r\nS"] {
         assert_eq!(fault(bad), ErrorKind::BadMagic);
     }
-    let text = outcome(b"VALKEY081").unwrap_err().to_string();
-    let wanted = "unsupported RDB version 81; supported: 1 to 14 and Valkey's 80 (at byte 9)";
+    let text = outcome(b"VALKEY079").unwrap_err().to_string();
+    let wanted = "unsupported RDB version 79; supported: 1 to 15 and Valkey's 80 (at byte 9)";
     assert_eq!(text, wanted);
 }
 

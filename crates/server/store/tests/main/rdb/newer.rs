@@ -39,7 +39,6 @@ fn what_cannot_be_loaded_is_named() {
         let error = items(&file(14, &body), &[3]).expect_err("it is refused");
         assert_eq!(error.kind.to_string(), said);
     }
-    assert_eq!(items(&file(15, &[]), &[9]).expect_err("too new").kind, ErrorKind::Version(15));
 }
 
 /// Valkey 9 writes it while it imports slots.

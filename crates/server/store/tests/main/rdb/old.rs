@@ -47,7 +47,7 @@ fn zipmap(texts: &[&str]) -> Vec<u8> {
     [bytes, vec![0xFF]].concat()
 }
 
-pub(super) fn listpack(texts: &[&str]) -> Vec<u8> {
+pub(crate) fn listpack(texts: &[&str]) -> Vec<u8> {
     let mut pack = vec![];
     texts.iter().for_each(|text| PackMut::new(&mut pack).push_back(text.as_bytes()));
     let mut listpack = vec![];
