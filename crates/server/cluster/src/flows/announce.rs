@@ -174,6 +174,7 @@ impl Cluster {
         let flags = [
             (own_flag::HANDOFF | own_flag::ATOMIC_MIGRATION | own_flag::WITNESS_FAILOVER, true),
             (own_flag::FENCED, announced.primary && me.status.has_fenced),
+            (own_flag::NEW_SHARD, announced.primary && me.status.has_new_shard),
             (own_flag::RECOVERING, self.is_recovering()),
             (own_flag::BUSY, self.health.busy() != Busy::No),
             (own_flag::LOADING, self.data.loading),

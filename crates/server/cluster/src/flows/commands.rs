@@ -315,6 +315,9 @@ impl Cluster {
 
     fn start_new_shard(&mut self, now: Now, out: &mut Out) {
         self.members.me_mut().set_shard(Some(NodeId::random(|| self.rng.next_u64())));
+        let status = &mut self.members.me_mut().status;
+        (status.has_new_shard, status.has_fenced) = (true, false);
+        self.forget_promotion(self.members.my_key());
         self.election.reset();
         self.end_manual(now, out);
         self.revoke_lease(out);

@@ -25,6 +25,9 @@ impl Cluster {
             None => {
                 self.members.on_primary_role(key);
                 self.list_as_primary(key);
+                if header.has_own_flag(own_flag::NEW_SHARD) {
+                    self.forget_promotion(key);
+                }
             }
             Some(primary) if member.is_voter() && self.members.key(primary).is_some() => {
                 self.begin_stepdown(now, key, primary, out);
@@ -41,6 +44,13 @@ impl Cluster {
             self.members.set_predecessor(key, old);
             self.grantor.on_promotion(key, old);
         }
+    }
+
+    /// A primary has replaced no other one. Its slots are imported, and their former owners keep
+    /// running, so it must not wait for their leases to expire.
+    pub(crate) fn forget_promotion(&mut self, key: MemberKey) {
+        self.members.set_predecessor(key, None);
+        self.grantor.forget_promotion(key);
     }
 
     /// A primary with slots has become a replica. It stays their owner until they are claimed.

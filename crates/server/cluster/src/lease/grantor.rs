@@ -152,6 +152,10 @@ impl Grantor {
         self.waits.entry(new).or_default().predecessor = old;
     }
 
+    pub(crate) fn forget_promotion(&mut self, new: MemberKey) {
+        self.waits.remove(&new);
+    }
+
     /// The former owner whose concession `new` is waiting for.
     pub(crate) fn awaited_by(&self, new: MemberKey) -> Option<MemberKey> {
         self.waits.get(&new)?.predecessor

@@ -94,6 +94,8 @@ pub(crate) struct Status {
     pub(crate) lacks_witness_failover: bool,
     /// It is this node, and witnesses have elected it.
     pub(crate) has_fenced: bool,
+    /// It is this node, and has left its shard to be the primary of a new one.
+    pub(crate) has_new_shard: bool,
     /// Its shard is in lossless mode, so no replica gets a vote to replace it.
     pub(crate) is_lossless: bool,
 }
