@@ -37,9 +37,7 @@ impl Supervisor {
     }
 
     pub(crate) fn ready(self) {
-        self.report(
-            "STATUS=Ready to accept connections\nREADY=1\n",
-        );
+        self.report("STATUS=Ready to accept connections\nREADY=1\n");
         if self.upstart {
             let _ = kill_process(getpid(), Signal::STOP);
         }
@@ -47,9 +45,7 @@ impl Supervisor {
 
     /// Only once the shutdown cannot fail any more: systemd kills a process that does not exit then.
     pub(crate) fn stopping(self) {
-        self.report(
-            "STOPPING=1\n",
-        );
+        self.report("STOPPING=1\n");
     }
 }
 

@@ -198,12 +198,13 @@ fn limit_sorts_a_large_input_partially() {
 }
 
 #[test]
-fn key_patterns_are_rejected_in_cluster_mode() {
+fn key_patterns_of_other_slots_are_rejected_in_cluster_mode() {
     let store = &mut filled(true);
+    let reason = "denied in Cluster mode when keys formed by the pattern may be in different slots.";
     store.check(&[
-        ("sort l by w_*", "-ERR BY option of SORT denied in cluster mode."),
-        ("sort l get #", "-ERR GET option of SORT denied in cluster mode."),
+        ("sort l by w_*", &format!("-ERR BY option of SORT {reason}")),
+        ("sort l get {m}*", &format!("-ERR GET option of SORT {reason}")),
         ("sort l by", "-ERR syntax error"),
     ]);
-    sorts(store, &[("sort l", "1 2 3 10"), ("sort l by nosort", "3 10 1 2")]);
+    sorts(store, &[("sort l", "1 2 3 10"), ("sort l by nosort get #", "3 10 1 2")]);
 }

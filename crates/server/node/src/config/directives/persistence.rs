@@ -52,12 +52,6 @@ pub(super) const ROWS: &[Directive] = &[
         slot!(memory.thresholds.rdb.vendor),
     ),
     supported(
-        "rdb-version-check",
-        Kind::Enum(&["strict", "relaxed"]),
-        "relaxed",
-        slot!(memory.thresholds.rdb.version_check),
-    ),
-    supported(
         "rdb-key-save-delay",
         Kind::Int(i32::MIN as i64, INT),
         "0",
@@ -65,6 +59,12 @@ pub(super) const ROWS: &[Directive] = &[
     )
     .hidden(),
     supported("rdb-save-incremental-fsync", Kind::Bool, "yes", slot!(rdb.incremental_fsync)),
+    supported(
+        "rdb-version-check",
+        Kind::Enum(&["strict", "relaxed"]),
+        "relaxed",
+        slot!(memory.thresholds.rdb.version_check),
+    ),
     supported("rdbchecksum", Kind::Bool, "yes", slot!(rdb.checksum)).fixed(),
     supported("rdbcompression", Kind::Bool, "yes", slot!(rdb.compression)),
     ignored("sanitize-dump-payload", Kind::Enum(&["no", "yes", "clients"]), "no"),

@@ -3,7 +3,7 @@
 use super::arguments::{self, ErrorReply};
 use super::{Outcome, change, change_group, find, key_at, make};
 use crate::command::args::is;
-use crate::command::{Context, Data, Request};
+use crate::command::{Context, Data, Expired, Request};
 use crate::events::Event;
 use crate::stream::{Group, Log};
 
@@ -73,6 +73,26 @@ fn propagate_and_notify(data: &mut Data<'_>, request: &Request<'_>, event: Event
     data.notify(event, request.arg(2));
 }
 
+/// Propagates CREATE or SETID, and returns its ENTRIESREAD, which is at most the entries `added`.
+/// A replica takes the primary's counter as it is, because XSETID can leave that higher.
+fn propagate_counter(
+    data: &mut Data<'_>,
+    request: &Request<'_>,
+    read: Option<u64>,
+    added: u64,
+) -> Option<u64> {
+    if read <= Some(added) || data.expired == Expired::Ignore {
+        data.effects.verbatim(1);
+        return read;
+    }
+    let (mut args, text) = (request.args.to_vec(), added.to_string());
+    if let Some(option) = args.iter().rposition(|word| is(word, "entriesread")) {
+        args[option + 1] = text.as_bytes();
+    }
+    data.effects.command(1, &args);
+    Some(added)
+}
+
 pub(super) fn create(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, key, name) = (&mut cx.data, key_at(request, 2), request.arg(3));
     let (makes, read) = options(request.args, true)?;
@@ -82,14 +102,15 @@ pub(super) fn create(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         b"$" => stream.map(|stream| stream.log.last_id).unwrap_or_default(),
         word => arguments::id(word)?,
     };
-    let read = read.map(|it| it.min(stream.map_or(0, |stream| stream.log.added)));
+    let added = stream.map_or(0, |stream| stream.log.added);
     match stream.map(|stream| stream.groups().get(name)) {
         Some(Some(_)) => return Err("BUSYGROUP Consumer Group name already exists".into()),
         Some(None) => {}
         None => make(data, key),
     }
+    let read = propagate_counter(data, request, read, added);
     change(data, key, |stream, _| stream.insert_group(name.into(), Group::new(last_id, read)));
-    propagate_and_notify(data, request, Event::XGROUP_CREATE);
+    data.notify(Event::XGROUP_CREATE, key.1);
     cx.reply.ok();
     Ok(())
 }
@@ -99,9 +120,12 @@ pub(super) fn set_id(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (_, log) = named(&mut cx.data, request)?;
     let id =
         if request.arg(4) == b"$" { log.last_id } else { arguments::bound(request.arg(4), 0)? };
-    let read = read.map(|it| it.min(log.added));
-    let set = |group: &mut Group| (group.last_id, group.read) = (id, read.into());
-    edit(&mut cx.data, request, Event::XGROUP_SETID, set);
+    let (added, key) = (log.added, key_at(request, 2));
+    let read = propagate_counter(&mut cx.data, request, read, added);
+    cx.data.notify(Event::XGROUP_SETID, key.1);
+    change_group(&mut cx.data, key, request.arg(3), |group, _, _| {
+        (group.last_id, group.read) = (id, read.into());
+    });
     cx.reply.ok();
     Ok(())
 }

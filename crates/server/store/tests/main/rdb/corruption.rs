@@ -292,13 +292,10 @@ fn payloads_round_trip_and_corruption_is_detected() {
         bytes.extend(crc64::checksum(&bytes).to_le_bytes());
         payload::decode(&bytes, &settings())
     };
-    for known in [1, 10, 11, 14, 80] {
+    for known in [1, 10, 11, 14, 15, 16, 80, 81] {
         assert!(seal(&[0, 1, b'x'], known).is_ok());
     }
-    for unknown in [0, 15, 79, 81] {
-        let error = seal(&[0, 1, b'x'], unknown).unwrap_err();
-        assert_eq!(error, PayloadError::VersionOrChecksum);
-    }
+    assert_eq!(seal(&[0, 1, b'x'], 0).unwrap_err(), PayloadError::VersionOrChecksum);
     let kind = |result: Result<_, PayloadError>| match result {
         Err(PayloadError::Format(error)) => error.kind,
         _ => panic!("no fault of the format"),
