@@ -43,7 +43,7 @@ impl Supervisor {
         }
     }
 
-    /// Only once the shutdown cannot fail any more: systemd kills a process that does not exit then.
+    /// Only once the shutdown can no longer fail: systemd kills a process that does not exit then.
     pub(crate) fn stopping(self) {
         self.report("STOPPING=1\n");
     }

@@ -148,6 +148,9 @@ fn a_replica_leads_to_its_primary_whose_load_is_shown() {
         let last = state["series"]["ops_per_sec"].as_array().unwrap().last();
         last.and_then(Value::as_u64) > Some(0) && node(state, replica.port)["keys"] == 1
     });
+    let (_, keys) = page.request("POST /api/keys", &json!({}));
+    assert_eq!(keys["largest_keys"][0]["key"], "key", "{keys}");
+    assert_eq!(keys["largest_slots"], json!([]));
     page.act(&json!({"action": "failover", "node": local(replica.port)}));
     page.wait("the roles change", |it| node(it, primary.port)["primary"] == local(replica.port));
 }

@@ -6,6 +6,7 @@ use crate::support::dashboard::{column, doctor, local, node};
 use anyhow::ensure;
 use rustix::process::Signal;
 use serde_json::json;
+use testkit::client::Client;
 use testkit::{
     Outcome, Program, Relay, Server, ServerOptions, TIMEOUT, holdfast_command, ports, retry,
 };
@@ -105,4 +106,31 @@ fn a_node_that_cannot_be_read_is_an_error_with_a_next_step() {
             assert!(error.contains(expected), "{error}");
         }
     }
+}
+
+#[test]
+fn the_hottest_and_largest_keys_of_all_shards_are_ranked() {
+    let up = Up::with(&["--replicas", "0", "--cluster-databases", "2"]);
+    let mut client = Client::connect(up.port + 500);
+    client.lines(&(0..2000).map(|it| format!("SET key{it} x")).collect::<Vec<_>>());
+    client.lines(&["SETRANGE {b}large 300000 x", "SELECT 1", "SETRANGE a 900000 x"]);
+    let keys = std::thread::scope(|scope| {
+        let report = scope.spawn(|| doctor(up.port, &["--keys=600"]).1);
+        while !report.is_finished() {
+            client.lines(&["INCR c", "INCR c", "INCR c", "GET {c}absent"]);
+            client.lines(&vec!["INCR c"; 100]);
+        }
+        report.join().expect("a report")["keys"].take()
+    });
+    let first = |ranking: &str, fields: [&str; 2]| json!(fields.map(|it| &keys[ranking][0][it]));
+    assert_eq!(first("hottest_keys", ["key", "node"]), json!(["c", local(up.port + 1)]), "{keys}");
+    assert_eq!(first("hottest_slots", ["slot", "node"]), json!([7365, local(up.port + 1)]));
+    assert_eq!(first("largest_keys", ["key", "database"]), json!(["a", 1]));
+    assert_eq!(first("largest_slots", ["slot", "node"]), json!([15495, local(up.port + 2)]));
+    assert_eq!(column(&keys["largest_keys"], "key")[1], "{b}large");
+    assert_eq!(keys["omissions"], json!([]));
+
+    let text = Outcome::of(&mut holdfast_command(&["doctor", "--keys=0", &local(up.port)])).stdout;
+    assert!(text.contains(": 0% of the keys were scanned in 0 s."), "{text}");
+    assert_eq!(doctor(up.port, &[]).1.get("keys"), None);
 }

@@ -19,6 +19,7 @@ mod blocked_clients;
 mod check_aof;
 mod clients;
 mod cluster;
+mod cluster_databases;
 mod cluster_tool;
 mod command_line;
 mod config;

@@ -95,7 +95,7 @@ fn a_bucket_holds_a_snapshot_of_several_parts_and_the_log_of_one_writer() {
     });
     run("secret", &["create", &from, "s3://backups/shop"]).assert_code(0);
     let refused = run("wrong", &["restore", "s3://backups/shop", &to]).assert_code(1).stderr;
-    assert!(refused.contains("403"), "{refused}");
+    assert!(refused.contains("SignatureDoesNotMatch"), "{refused}");
     run("secret", &["restore", "s3://backups/shop", &to]).assert_code(0);
     assert_eq!(contents(target.port), contents(source.port));
     assert!(target.client().ask(&["GET", "20"]) == source.client().ask(&["GET", "20"]));

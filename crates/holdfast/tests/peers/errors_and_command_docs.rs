@@ -74,8 +74,8 @@ fn arguments(client: &mut Client, name: &str) -> Option<Value> {
 
 /// Commands that have options of Valkey or Redis 8 in addition to those of Redis 7.0.
 const EXTENDED: &str = "bgsave bitop client|kill client|list cluster|replicate cluster|setslot \
-    geosearch geosearchstore hscan set shutdown xadd xreadgroup xtrim zinter zinterstore zscan \
-    zunion zunionstore";
+    geosearch geosearchstore hscan set shutdown xadd xread xreadgroup xtrim zinter zinterstore \
+    zscan zunion zunionstore";
 
 #[test]
 fn extended_commands_have_the_options_of_redis_and_valkey() {
@@ -89,7 +89,12 @@ fn extended_commands_have_the_options_of_redis_and_valkey() {
         };
         EXTENDED.split(' ').flat_map(of).collect::<BTreeSet<_>>()
     };
-    assert_eq!(tokens(Program::Holdfast), &tokens(Program::Redis88) | &tokens(Program::Valkey));
+    let mut expected = &tokens(Program::Redis88) | &tokens(Program::Valkey);
+    // Redis 8.10 adds these.
+    for name in ["xread", "xreadgroup"] {
+        expected.extend(["MAXCOUNT", "MAXSIZE"].map(|token| format!("{name} {token}")));
+    }
+    assert_eq!(tokens(Program::Holdfast), expected);
 }
 
 #[test]

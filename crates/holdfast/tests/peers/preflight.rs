@@ -242,12 +242,11 @@ fn every_node_of_a_cluster_with_a_password_is_inspected() {
     }
     assert_eq!(subjects(&report(&nodes[0], &[], "incomplete"), "not_checked"), ["node INFO"]);
 
-    let blocked = report(&nodes[0], &["-a", "secret"], "blocked");
-    assert_eq!(subjects(&blocked, "blockers"), ["keys db1", "settings cluster-databases"]);
-    let (keys, other) = (finding(&blocked, "blockers", "db1"), json!([local(nodes[1].port)]));
+    let ready = report(&nodes[0], &["-a", "secret"], "ready");
+    let (keys, other) = (finding(&ready, "notes", "db1"), json!([local(nodes[1].port)]));
     assert_eq!((&keys["count"], &keys["nodes"]), (&json!(2), &other));
-    assert_eq!(blocked["nodes"][1]["keys_scanned"], 3);
-    assert_eq!(subjects(&blocked, "notes"), ["keys hash"]);
+    assert_eq!(ready["nodes"][1]["keys_scanned"], 3);
+    assert_eq!(subjects(&ready, "notes"), ["keys db1", "keys hash"]);
 
     nodes[1].process.kill();
     let incomplete = report(&nodes[0], &["-a", "secret"], "incomplete");

@@ -22,6 +22,43 @@ fn availability_zones_are_reported_and_exchanged_with_valkey() {
     }
 }
 
+#[test]
+fn clients_get_the_addresses_that_are_announced_for_them() {
+    let flags =
+        |ip, port| ["--cluster-announce-client-ipv4", ip, "--cluster-announce-client-port", port];
+    let ours = node(Program::Holdfast, "0 9999", &flags("192.0.2.1", "1"));
+    let theirs = node(Program::Valkey, "10000 16383", &flags("192.0.2.2", "2"));
+    meet(&ours, &theirs);
+    wait_for_reply(&ours, "GET a", "-MOVED 15495 192.0.2.2:2");
+    wait_for_reply(&theirs, "GET b", "-MOVED 3300 192.0.2.1:1");
+    for (server, number) in [&ours, &theirs].into_iter().flat_map(|it| [(it, 1), (it, 2)]) {
+        wait_for_reply(server, "CLUSTER SLOTS", &format!("[192.0.2.{number} :{number} "));
+        wait_for_reply(server, "CLUSTER SHARDS", &format!("port :{number} ip 192.0.2.{number} "));
+        wait_for_reply(server, "CLUSTER NODES", &format!(" 192.0.2.{number}:{number}@"));
+    }
+    let lines = [
+        "CONFIG SET cluster-announce-client-ipv4 ::1",
+        "CONFIG SET cluster-announce-client-ipv6 x",
+    ];
+    assert_eq!(ours.client().lines(&lines), theirs.client().lines(&lines));
+    ours.client().ok("CONFIG SET cluster-announce-client-port 0");
+    wait_for_reply(&theirs, "GET b", &format!("-MOVED 3300 192.0.2.1:{}", ours.port));
+}
+
+#[test]
+fn numbered_databases_reply_as_in_valkey() {
+    let lines = "SELECT 3;SELECT 2;SET a 1;SET b 1;MOVE a 1;MOVE b 3;COPY b {b}c DB 1;\
+        SWAPDB 0 1;DBSIZE;CLUSTER COUNTKEYSINSLOT 3300;SELECT 0;\
+        CLUSTER COUNTKEYSINSLOT 3300;SELECT 1;\
+        CLUSTER GETKEYSINSLOT 3300 9;CLUSTER SLOT-STATS SLOTSRANGE 3300 3300;FLUSHDB;SELECT 2;\
+        KEYS *;SELECT 0;CLUSTER RESET;CLUSTER FLUSHSLOT 3300;SELECT 2;DBSIZE";
+    let [ours, theirs] = [Program::Holdfast, Program::Valkey].map(|program| {
+        let server = whole_cluster(program, &["--cluster-databases", "3"]);
+        server.client().lines(&lines.split(';').collect::<Vec<_>>())
+    });
+    assert_eq!(ours, theirs);
+}
+
 /// A node that serves all slots.
 fn whole_cluster(program: Program, arguments: &[&str]) -> Server {
     let server = node(program, "0 16383", arguments);

@@ -153,7 +153,7 @@ fn select(word: &[u8], session: &mut Session, login: ServerContext<'_>, reply: &
         let text = format!("ERR value is out of range, value must between {least} and {most}");
         return reply.error(&text);
     }
-    if login.mode == Mode::Cluster && db != 0 {
+    if login.mode == Mode::Cluster && login.databases == 1 && db != 0 {
         return reply.error("ERR SELECT is not allowed in cluster mode");
     }
     if db < 0 || db >= i64::from(login.databases) {

@@ -213,6 +213,12 @@ pub enum Extension {
     },
     /// The shard ID.
     Shard(Name),
+    /// Valkey's `cluster-announce-client-ipv4` or `-ipv6`.
+    ClientIp(core::net::IpAddr),
+    /// Valkey's `cluster-announce-client-port`.
+    ClientPort(u16),
+    /// Valkey's `cluster-announce-client-tls-port`.
+    ClientTlsPort(u16),
     /// Valkey's `availability-zone`.
     Zone(String),
     /// An unknown extension: its type and content.
@@ -402,5 +408,10 @@ mod extension {
     pub(super) const HUMAN_NAME: u16 = 1;
     pub(super) const FORGOTTEN: u16 = 2;
     pub(super) const SHARD: u16 = 3;
+    /// Redis 8 sends its internal secret with this number.
+    pub(super) const CLIENT_IPV4: u16 = 4;
+    pub(super) const CLIENT_IPV6: u16 = 5;
+    pub(super) const CLIENT_PORT: u16 = 6;
+    pub(super) const CLIENT_TLS_PORT: u16 = 7;
     pub(super) const ZONE: u16 = 8;
 }

@@ -78,6 +78,8 @@ pub struct Announce {
     pub human_name: String,
     /// Availability zone; may be empty.
     pub zone: String,
+    /// The address for clients.
+    pub client: crate::topology::ClientAddress,
 }
 
 impl Default for Config {

@@ -70,7 +70,30 @@ impl fmt::Debug for NodeId {
     }
 }
 
-/// A node's address, as reported to clients.
+/// `cluster-announce-client-*`: what clients get instead of the address that the nodes use. An
+/// empty address and port 0 replace nothing.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ClientAddress {
+    /// For clients that are connected over IPv4.
+    pub ipv4: String,
+    /// For clients that are connected over IPv6.
+    pub ipv6: String,
+    /// The plaintext port.
+    pub tcp_port: u16,
+    /// The TLS port.
+    pub tls_port: u16,
+}
+
+/// How a client is connected, which selects the addresses that it gets.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ClientLink {
+    /// With TLS.
+    pub tls: bool,
+    /// Over IPv6.
+    pub ipv6: bool,
+}
+
+/// A node's addresses.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Endpoint {
     /// Address; empty while unknown.
@@ -87,12 +110,28 @@ pub struct Endpoint {
     pub tls_port: u16,
     /// Bus port.
     pub bus_port: u16,
+    /// What clients get instead.
+    pub client: ClientAddress,
 }
 
 impl Endpoint {
+    /// The port to which other nodes connect with or without TLS.
+    pub fn node_port(&self, tls: bool) -> u16 {
+        if tls { self.tls_port } else { self.tcp_port }
+    }
+
     /// The port to report to a client that does or does not use TLS.
     pub fn client_port(&self, tls: bool) -> u16 {
-        if tls { self.tls_port } else { self.tcp_port }
+        match if tls { self.client.tls_port } else { self.client.tcp_port } {
+            0 => self.node_port(tls),
+            port => port,
+        }
+    }
+
+    /// The address to report to a client.
+    pub fn client_ip(&self, link: ClientLink) -> &str {
+        let ip = if link.ipv6 { &self.client.ipv6 } else { &self.client.ipv4 };
+        if ip.is_empty() { &self.ip } else { ip }
     }
 }
 

@@ -75,7 +75,7 @@ impl Node {
             CommandId::ModuleUnload => {
                 reply.error("ERR Error unloading module: no such module with that name");
             }
-            CommandId::Clusterscan => self.cluster_scan(args, now, reply),
+            CommandId::Clusterscan => self.cluster_scan(session.db, args, now, reply),
             CommandId::EventlogGet => self.event_log.get(&args[2..], reply),
             CommandId::Role => self.role(reply),
             CommandId::Bgrewriteaof => self.bgrewriteaof(session, now, reply),

@@ -63,6 +63,8 @@ pub struct Config {
     pub tls: Tls,
     /// `databases`.
     pub databases: u32,
+    /// `cluster-databases`, which replaces that in a cluster.
+    pub cluster_databases: u32,
     /// Which clients and requests are accepted.
     pub admission: Admission,
     /// The slow log and latency monitoring.
@@ -440,6 +442,7 @@ impl Default for Config {
             bind: String::from("* -::*"),
             tls: Tls::default(),
             databases: 16,
+            cluster_databases: 1,
             admission: Admission::default(),
             latency: LatencyConfig::default(),
             save: String::from("3600 1 300 100 60 10000"),

@@ -149,7 +149,7 @@ fn seed(run_id: &str) -> u64 {
 
 fn new_store(setup: &Setup, seed: u64) -> Store {
     let clustered = setup.config.cluster.enabled;
-    let databases = if clustered { 1 } else { setup.config.databases };
+    let databases = if clustered { setup.config.cluster_databases } else { setup.config.databases };
     Store::new(Keyspace::new(databases, clustered, setup.secret), LfuPolicy::new(!seed))
 }
 

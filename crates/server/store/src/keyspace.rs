@@ -261,6 +261,11 @@ impl Keyspace {
         self.count(db) + given as u64
     }
 
+    /// The tables of a slot, each with its database.
+    pub fn tables_of(&self, slot: u16) -> impl Iterator<Item = (u32, &Table)> + Clone {
+        (0..self.databases()).filter_map(move |db| Some((db, self.table(DbSlot::new(db, slot))?)))
+    }
+
     /// Whether a slot is hidden.
     pub fn is_hidden(&self, slot: u16) -> bool {
         matches!(&self.databases[0], Database::Slotted(slots) if slots.counts.hidden.contains(slot))
@@ -269,8 +274,9 @@ impl Keyspace {
     /// Hides exactly these slots. Their keys are saved and can be looked up by name, but are not
     /// counted, listed, expired or evicted.
     pub fn hide(&mut self, hidden: SlotSet) {
-        if let Database::Slotted(slots) = &mut self.databases[0] {
-            let before = std::mem::replace(&mut slots.counts.hidden, hidden);
+        for database in &mut self.databases {
+            let Database::Slotted(slots) = database else { return };
+            let before = std::mem::replace(&mut slots.counts.hidden, hidden.clone());
             for slot in before.union(&slots.counts.hidden).iter() {
                 slots.changing(slot);
             }
@@ -295,7 +301,7 @@ impl Keyspace {
             Database::Single(table) => table,
             Database::Slotted(slots) => slots
                 .changing(db_slot.slot())
-                .get_or_insert_with(|| Box::new(Table::new(self.hasher))),
+                .get_or_insert_with(|| Database::new_table(self.hasher, db_slot.db())),
         };
         table.edit(hash, key, &mut self.snapshot)
     }
@@ -750,13 +756,17 @@ pub struct IncompleteSnapshot {
 impl Database {
     fn new(slotted: bool, hasher: Hasher, db: u32) -> Self {
         if slotted {
-            // There is only database 0, which is what a table starts with.
             Database::Slotted(Slotted::new())
         } else {
-            let mut table = Table::new(hasher);
-            table.database = db;
-            Database::Single(Box::new(table))
+            Database::Single(Database::new_table(hasher, db))
         }
+    }
+
+    #[cold]
+    fn new_table(hasher: Hasher, db: u32) -> Box<Table> {
+        let mut table = Box::new(Table::new(hasher));
+        table.database = db;
+        table
     }
 
     fn table_mut(&mut self, slot: u16) -> Option<&mut Table> {

@@ -1,8 +1,8 @@
 //! Copies slots incrementally while they are being written, for atomic slot migration.
 //!
-//! Keys are visited in the order of slot and hash. A write to a key that has been copied must be
-//! forwarded; any other write is part of the later copy. Unlike a snapshot, this needs nothing from
-//! the write path, and can run concurrently with a save.
+//! Keys are visited in the order of slot and hash, in all databases together. A write to a key that
+//! has been copied must be forwarded; any other write is part of the later copy. Unlike a snapshot,
+//! this needs nothing from the write path, and can run concurrently with a save.
 
 use crate::keyspace::{DbSlot, Keyspace};
 use crate::snapshot::Records;
@@ -59,16 +59,7 @@ impl SlotCopy {
         let mut records = Records::default();
         for _ in 0..STEP_BUCKETS {
             let Some(slot) = self.remaining.last() else { break };
-            let from = self.position;
-            self.position = keyspace.table(DbSlot::new(0, *slot)).map_or(0, |table| {
-                table.scan(from, |entry| {
-                    // After the table has shrunk, a bucket also holds keys before the position.
-                    let is_new = from == 0 || keyspace.hash(entry.key()).0 >= from;
-                    if is_new && !self.early.contains(entry.key()) {
-                        records.push(0, entry);
-                    }
-                })
-            });
+            self.position = self.copy_bucket(keyspace, *slot, &mut records);
             if self.position == 0 {
                 self.remaining.pop();
                 self.early.clear();
@@ -80,6 +71,24 @@ impl SlotCopy {
         records
     }
 
+    /// Copies the keys up to the end of the smallest bucket, and returns that; 0 ends the slot.
+    fn copy_bucket(&self, keyspace: &Keyspace, slot: u16, records: &mut Records) -> u64 {
+        let (from, tables) = (self.position, keyspace.tables_of(slot));
+        let ends = tables.clone().map(|(_, table)| table.scan(from, |_| {}).wrapping_sub(1));
+        let last = ends.min().unwrap_or(u64::MAX);
+        for (db, table) in tables {
+            table.scan(from, |entry| {
+                // A larger bucket also holds other keys.
+                let is_due = (from, last) == (0, u64::MAX)
+                    || (from..=last).contains(&keyspace.hash(entry.key()).0);
+                if is_due && !self.early.contains(entry.key()) {
+                    records.push(db, entry);
+                }
+            });
+        }
+        last.wrapping_add(1)
+    }
+
     /// Call this before a command writes several keys. If only some of them are covered, copies the
     /// others, so that the command can be forwarded.
     pub fn gather(&mut self, keyspace: &Keyspace, keys: &[&[u8]]) -> Records {
@@ -89,8 +98,10 @@ impl SlotCopy {
             for key in keys.iter().filter(|key| wire::slot::slot(key) == slot) {
                 if !self.covers(keyspace, key) {
                     self.early.insert(key.to_vec());
-                    let entry = keyspace.get(DbSlot::new(0, slot), keyspace.hash(key), key);
-                    entry.map(|entry| records.push(0, entry));
+                    for db in 0..keyspace.databases() {
+                        let entry = keyspace.get(DbSlot::new(db, slot), keyspace.hash(key), key);
+                        entry.map(|entry| records.push(db, entry));
+                    }
                 }
             }
         }

@@ -23,6 +23,11 @@ export function planAction(action) {
   return request("api/plan", ACTION_TIMEOUT_MS, action);
 }
 
+/** @returns {Promise<import("./types.js").Rankings>} */
+export function measureKeys() {
+  return request("api/keys", ACTION_TIMEOUT_MS, {});
+}
+
 /** @param {number} id */
 export function runPlan(id) {
   return request("api/run", ACTION_TIMEOUT_MS, { id });

@@ -9,6 +9,7 @@ import { plural } from "./format.js";
 import { bannerView, deploymentView, toolbarView } from "./header.js";
 import { hostsView } from "./hosts.js";
 import { renderJob, revealJob } from "./job.js";
+import { renderKeys } from "./keys.js";
 import { losslessView } from "./lossless.js";
 import { nodesView } from "./nodes.js";
 import { risksView } from "./risks.js";
@@ -97,6 +98,7 @@ function renderPage(state, topology) {
   render(byId("slowlog"), slowlogView(state));
   renderTopology(topology);
   renderJob(state.job);
+  renderKeys();
   renderCharts(state);
 }
 

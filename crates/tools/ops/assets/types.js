@@ -105,4 +105,11 @@
 
 /** @typedef {{id: number, title: string, lines: string[]}} Plan */
 
+/**
+ * @typedef {{key?: string, database?: ?number, slot?: number, node: string, us_per_sec?: number,
+ *   bytes?: number}} Ranked
+ * @typedef {{hottest_keys: Ranked[], hottest_slots: Ranked[], largest_keys: Ranked[],
+ *   largest_slots: Ranked[], omissions: string[]}} Rankings
+ */
+
 export {};

@@ -106,8 +106,9 @@ impl Dashboard {
             _ => String::new(),
         };
         let guard = Guard::new(token.as_ref().map(|it| it.0.as_str()), host_names, is_private);
-        let jobs = Arc::new(Jobs::new(access));
-        let app = routes::App { guard, monitor, jobs: Arc::clone(&jobs), actions };
+        let jobs = Arc::new(Jobs::new(access.clone()));
+        let key_access = Mutex::new(access);
+        let app = routes::App { guard, monitor, jobs: Arc::clone(&jobs), actions, key_access };
         let _server = http_server::serve("dashboard", vec![listener], routes::router(app))?;
         Ok(Dashboard { url: format!("http://{shown}/{fragment}"), jobs, _server })
     }

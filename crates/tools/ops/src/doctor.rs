@@ -4,7 +4,7 @@
 //! into a [`Deployment`]. [`risks`] and [`failovers`] are pure functions of it. The dashboard shows
 //! the same three things.
 //!
-//! Nothing here changes a server.
+//! Nothing here changes a server's data or configuration.
 
 mod access_rules;
 mod checks;
@@ -12,6 +12,7 @@ mod deployment;
 #[cfg(test)]
 mod fixtures;
 mod history;
+pub(crate) mod keys;
 mod loss;
 pub mod lossless;
 mod output;
@@ -26,6 +27,7 @@ pub use checks::{Risk, Severity, risks};
 pub use deployment::{Deployment, Kind, Node, OpenSlot, Role, Shard};
 pub use history::{Failover, failovers};
 pub use loss::Loss;
+pub(crate) use output::keys_json;
 pub use output::{
     failover_json, lossless_json, lossless_table, node_json, risk_json, risk_lines, shards_json,
 };
@@ -112,6 +114,9 @@ pub struct Options {
     /// Print the report as JSON
     #[arg(long)]
     json: bool,
+    /// Also find the hottest and largest keys and slots. This scans each primary for at most 10 s
+    #[arg(long, value_name = "SECONDS", require_equals = true)]
+    keys: Option<Option<u64>>,
     #[command(flatten)]
     target: Target,
 }
@@ -127,14 +132,16 @@ pub fn survey(seed: &Address, access: &Access) -> Deployment {
 /// The arguments are invalid, or the given node cannot be read.
 pub fn run(options: &Options) -> Result<bool, Box<dyn Error>> {
     let (seed, access) = options.target.resolve()?;
-    let mut surveyor = Surveyor::new(seed, access);
+    let mut surveyor = Surveyor::new(seed, access.clone());
     surveyor.survey(SURVEY_TIMEOUT);
     std::thread::sleep(RATE_INTERVAL);
     let deployment = surveyor.survey(SURVEY_TIMEOUT);
     let (risks, failovers) = (risks(&deployment), failovers(&deployment));
+    let limit = options.keys.map(|it| Duration::from_secs(it.unwrap_or(keys::SCAN_SECONDS)));
+    let keys = limit.map(|limit| keys::Rankings::measure(&deployment, &access, limit));
     match options.json {
-        true => println!("{:#}", output::json(&deployment, &risks, &failovers)),
-        false => print!("{}", output::text(&deployment, &risks, &failovers)),
+        true => println!("{:#}", output::json(&deployment, &risks, &failovers, keys.as_ref())),
+        false => print!("{}", output::text(&deployment, &risks, &failovers, keys.as_ref())),
     }
     Ok(risks.iter().all(|risk| risk.severity != Severity::Critical))
 }

@@ -212,9 +212,9 @@ impl<'i> Inspection<'i> {
     fn keyspace(&mut self, databases: &[Database], in_cluster: bool) {
         for Database { index, keys, hashes_with_field_ttls } in databases {
             if in_cluster && *index != 0 {
-                let (subject, message) = (format!("db{index}"), "a cluster has only database 0");
-                let next_step = "Move these keys to database 0, or delete them.";
-                let finding = Check::Keys.finding(Severity::Blocker, subject, message, next_step);
+                let (subject, message) = (format!("db{index}"), "has keys in a cluster");
+                let next_step = "Give every Holdfast node the same cluster-databases.";
+                let finding = Check::Keys.finding(Severity::Note, subject, message, next_step);
                 self.report.add(&self.name, finding).count += keys;
             }
             if *hashes_with_field_ttls > 0 {

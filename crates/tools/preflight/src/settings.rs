@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn a_rejected_value_is_a_blocker() {
-        for (name, value) in [("rdma-port", "6380"), ("cluster-databases", "16")] {
+        for (name, value) in [("rdma-port", "6380"), ("cluster-databases", "2000")] {
             let finding = assess(config::find(name).unwrap(), value.as_bytes()).unwrap();
             assert_eq!(finding.severity, Severity::Blocker, "{name}");
         }

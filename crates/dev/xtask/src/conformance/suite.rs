@@ -228,10 +228,7 @@ fn adapt(source: SuiteSource, dir: &Path) -> Result<()> {
         fs::write(&path, change(text)).with_context(|| format!("{}", path.display()))
     };
     if source == SuiteSource::Valkey {
-        // A Holdfast cluster has one database.
-        return change("support/cluster_util.tcl", &|text| {
-            text.replace("cluster-databases 16", "")
-        });
+        return Ok(());
     }
     change("support/test.tcl", &|text| text + ENCODING)?;
     // This line starts the Lua debugger outside any test, which would abort the file.

@@ -227,6 +227,15 @@ fn extension(entry: &[u8]) -> Extension {
             let name = String::from_utf8_lossy(&content[..end]);
             is_human_name(&name).then(|| Extension::HumanName(name.into_owned()))
         }
+        extension::CLIENT_IPV4 | extension::CLIENT_IPV6 => {
+            text(content).ok().and_then(|ip| ip.parse().ok()).map(Extension::ClientIp)
+        }
+        extension::CLIENT_PORT if content.len() == 8 => {
+            Some(Extension::ClientPort(u16_at(content, 0)))
+        }
+        extension::CLIENT_TLS_PORT if content.len() == 8 => {
+            Some(Extension::ClientTlsPort(u16_at(content, 0)))
+        }
         extension::ZONE => content
             .split(|byte| *byte == 0)
             .next()

@@ -142,6 +142,18 @@ fn put_extension(entry: &Extension, out: &mut Vec<u8>) {
             out.push(0);
             extension::HUMAN_NAME
         }
+        Extension::ClientIp(ip) => {
+            out.extend_from_slice(alloc::format!("{ip}\0").as_bytes());
+            if ip.is_ipv4() { extension::CLIENT_IPV4 } else { extension::CLIENT_IPV6 }
+        }
+        Extension::ClientPort(port) => {
+            out.extend_from_slice(&port.to_be_bytes());
+            extension::CLIENT_PORT
+        }
+        Extension::ClientTlsPort(port) => {
+            out.extend_from_slice(&port.to_be_bytes());
+            extension::CLIENT_TLS_PORT
+        }
         Extension::Zone(text) => {
             out.extend_from_slice(text.as_bytes());
             out.push(0);

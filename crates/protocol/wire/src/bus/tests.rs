@@ -129,6 +129,9 @@ fn extensions() -> impl Strategy<Value = Vec<Extension>> {
         "[a-z.]{0,20}".prop_map(Extension::Hostname),
         "[a-z]{0,20}".prop_map(Extension::HumanName),
         "[a-z-]{0,20}".prop_map(Extension::Zone),
+        any::<core::net::IpAddr>().prop_map(Extension::ClientIp),
+        any::<u16>().prop_map(Extension::ClientPort),
+        any::<u16>().prop_map(Extension::ClientTlsPort),
         any::<(u8, u64)>()
             .prop_map(|(digit, seconds)| Extension::Forgotten { name: name(digit), seconds }),
         any::<u8>().prop_map(|digit| Extension::Shard(name(digit))),

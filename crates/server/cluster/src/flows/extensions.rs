@@ -1,5 +1,5 @@
-//! The extensions of PING, PONG and MEET: hostname, human-readable name, availability zone, shard
-//! ID and forgotten nodes.
+//! The extensions of PING, PONG and MEET: hostname, human-readable name, availability zone, client
+//! address, shard ID and forgotten nodes.
 //!
 //! Redis 7.0 knows only the hostname and logs every other extension in every packet, so the others
 //! are sent only to nodes that have shown support for them.
@@ -7,7 +7,10 @@
 use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey, NodeLabels};
+use crate::topology::ClientAddress;
+use alloc::string::ToString;
 use alloc::vec::Vec;
+use core::net::IpAddr;
 use machine::{ConnId, Now, Out};
 use wire::bus::{Extension, Header, packet_flag};
 
@@ -35,6 +38,15 @@ impl Cluster {
         }
         if !label.zone.is_empty() {
             all.push(Extension::Zone(label.zone.clone()));
+        }
+        // Only Valkey announces light packets. Redis 8 would take an address for its secret.
+        if is_holdfast || to.and_then(|key| self.members.get(key)).is_some_and(|it| it.light) {
+            let ClientAddress { ipv4, ipv6, tcp_port, tls_port } = &label.client;
+            all.extend(
+                [ipv4, ipv6].iter().filter_map(|ip| ip.parse().ok()).map(Extension::ClientIp),
+            );
+            all.extend((*tcp_port > 0).then_some(Extension::ClientPort(*tcp_port)));
+            all.extend((*tls_port > 0).then_some(Extension::ClientTlsPort(*tls_port)));
         }
         let bans = self.forgotten.bans(now.mono);
         all.extend(bans.map(|(id, seconds)| Extension::Forgotten { name: id.0, seconds }));
@@ -71,6 +83,10 @@ impl Cluster {
                 Extension::Hostname(name) => label.hostname.clone_from(name),
                 Extension::HumanName(name) => label.human_name.clone_from(name),
                 Extension::Zone(zone) => label.zone.clone_from(zone),
+                Extension::ClientIp(IpAddr::V4(ip)) => label.client.ipv4 = ip.to_string(),
+                Extension::ClientIp(IpAddr::V6(ip)) => label.client.ipv6 = ip.to_string(),
+                Extension::ClientPort(port) => label.client.tcp_port = *port,
+                Extension::ClientTlsPort(port) => label.client.tls_port = *port,
                 Extension::Shard(shard) => label.shard = Some(NodeId(*shard)),
                 Extension::Forgotten { name, seconds } => {
                     forgotten.push((NodeId(*name), *seconds));

@@ -108,6 +108,7 @@ impl Cluster {
                 tcp_port,
                 tls_port,
                 bus_port: member.address().bus_port,
+                client: member.label().client.clone(),
             },
             myself: member.is(flag::MYSELF),
             primary: member.primary(),

@@ -3,6 +3,7 @@
 //! Fields that are saved in nodes.conf or announced to peers change only through setters. These
 //! count changes, so callers need not trigger a save, a topology update or a broadcast.
 
+use crate::topology::ClientAddress;
 use crate::topology::Progress;
 use crate::{Announce, NodeId};
 use alloc::string::String;
@@ -38,6 +39,7 @@ pub(crate) struct NodeLabels {
     pub(crate) hostname: String,
     pub(crate) human_name: String,
     pub(crate) zone: String,
+    pub(crate) client: ClientAddress,
     /// The shard ID, if announced.
     pub(crate) shard: Option<NodeId>,
     /// It supports extensions other than the hostname.
@@ -51,6 +53,7 @@ impl NodeLabels {
             hostname: announce.hostname.clone(),
             human_name: announce.human_name.clone(),
             zone: announce.zone.clone(),
+            client: announce.client.clone(),
             ..NodeLabels::default()
         }
     }

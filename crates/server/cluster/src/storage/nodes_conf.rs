@@ -5,6 +5,7 @@ use crate::epochs::Epochs;
 use crate::markers::Job;
 use crate::members::{LinkState, Member, MemberKey, Members, NodeAddress, NodeLabels};
 use crate::ownership::Slots;
+use crate::topology::ClientAddress;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -46,7 +47,14 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs, tls_bus: 
         let (tcp, tls) = member.address().ports(tls_bus);
         (tls != 0).then(|| format!("{tcp}/{tls}"))
     });
-    for (variable, value) in [("shards", shards), ("names", names), ("ports", ports)] {
+    let zones = named(&|member| Some(escape(&member.label().zone)).filter(|it| !it.is_empty()));
+    let clients = named(&|member| {
+        let client @ ClientAddress { ipv4, ipv6, tcp_port, tls_port } = &member.label().client;
+        (*client != ClientAddress::default())
+            .then(|| format!("{ipv4}/{ipv6}/{tcp_port}/{tls_port}"))
+    });
+    let variables = ["shards", "names", "ports", "zones", "clients"];
+    for (variable, value) in variables.into_iter().zip([shards, names, ports, zones, clients]) {
         if !value.is_empty() {
             // Writing to a String cannot fail.
             let _ = writeln!(text, "vars {variable} {value}");
@@ -64,6 +72,32 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs, tls_bus: 
     }
     let _ = writeln!(text, "vars currentEpoch {current} lastVoteEpoch {last_vote}");
     text
+}
+
+/// A zone is any text, so each byte that could end a field is written as `%XX`.
+fn escape(zone: &str) -> String {
+    let escaped = |byte: u8| match byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {
+        true => char::from(byte).into(),
+        false => format!("%{byte:02X}"),
+    };
+    zone.bytes().map(escaped).collect::<Vec<String>>().concat()
+}
+
+fn unescape(text: &str) -> Option<String> {
+    let mut parts = text.split('%');
+    let mut bytes = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend_from_slice(rest.as_bytes());
+    }
+    String::from_utf8(bytes).ok()
+}
+
+fn read_client_address(text: &str) -> Option<ClientAddress> {
+    let [ipv4, ipv6, tcp, tls] = text.split('/').collect::<Vec<_>>()[..] else { return None };
+    let (tcp_port, tls_port) = (tcp.parse().ok()?, tls.parse().ok()?);
+    Some(ClientAddress { ipv4: ipv4.into(), ipv6: ipv6.into(), tcp_port, tls_port })
 }
 
 /// Parses what follows the address: the hostname, and the `name=value` fields that Redis 7.2 and
@@ -180,7 +214,7 @@ fn vars(words: &[&str], loaded: &mut Loaded, tls_bus: bool) -> Option<()> {
                 loaded.epochs.longest_grant = Some(Span::millis(millis.into()));
             }
             "givenSlots" => loaded.slots.restore_given_job(Job::parse(value)?),
-            "shards" | "names" | "ports" => {
+            "shards" | "names" | "ports" | "zones" | "clients" => {
                 for fact in value.split(',') {
                     let (id, fact) = fact.split_once('=')?;
                     let key = loaded.members.key(NodeId::parse(id.as_bytes())?);
@@ -195,6 +229,8 @@ fn vars(words: &[&str], loaded: &mut Loaded, tls_bus: bool) -> Option<()> {
                             let (tcp, tls) = fact.split_once('/')?;
                             address.set_ports(tls_bus, (tcp.parse().ok()?, tls.parse().ok()?));
                         }
+                        "zones" => label.zone = unescape(fact)?,
+                        "clients" => label.client = read_client_address(fact)?,
                         _ => label.human_name = fact.into(),
                     }
                     member.set_label(label);
@@ -353,6 +389,19 @@ vars currentEpoch 9 lastVoteEpoch 8
         let file = FILE.replace("vars currentEpoch", "vars longestGrant 15000\nvars currentEpoch");
         let loaded = read(&file);
         assert_eq!(loaded.epochs.longest_grant, Some(Span::secs(15)));
+        let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
+        assert_eq!(text, file.replace("1700000000000", "0"));
+    }
+
+    /// Files of `7703b4fe` lack the variables, and that release skips them.
+    #[test]
+    fn zones_and_client_addresses_outlive_the_process() {
+        let id = "1".repeat(40);
+        let lines = format!("vars zones {id}=a%20%2C%C3%BC\nvars clients {id}=/::1/7/0\n");
+        let file = FILE.replace("vars currentEpoch", &(lines + "vars currentEpoch"));
+        let loaded = parse(file.as_bytes(), &new_myself(), false, Instant(5)).unwrap();
+        let NodeLabels { zone, client, .. } = loaded.members.me().label();
+        assert_eq!((&**zone, &*client.ipv6, client.tcp_port), ("a ,ü", "::1", 7));
         let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
         assert_eq!(text, file.replace("1700000000000", "0"));
     }

@@ -33,7 +33,7 @@ impl ProxyFeed {
         topology_replies::slots(
             topology,
             endpoint,
-            tls,
+            cluster::topology::ClientLink { tls, ipv6: topology.me().at.ip.contains(':') },
             &mut Reply::new(&mut map, Protocol::Resp2),
         );
         if map != self.sent {

@@ -2,7 +2,7 @@
 //! CLUSTERDOWN.
 
 use super::ClusterState;
-use super::topology_replies::endpoint;
+use super::topology_replies::{endpoint, link_of};
 use crate::config::cluster::Cluster;
 use crate::data::is_live;
 use crate::migrate::Migrations;
@@ -74,6 +74,7 @@ impl RouteContext<'_> {
 #[derive(Default)]
 struct KeyPresence {
     first: Option<Vec<u8>>,
+    db: Option<u32>,
     /// The request has more than one distinct key.
     several: bool,
     present: bool,
@@ -83,16 +84,29 @@ struct KeyPresence {
 impl KeyPresence {
     /// Looks up the keys of a request.
     #[cold]
-    fn look_for(&mut self, spec: &'static Command, args: &[&[u8]], here: &RouteContext<'_>) {
+    fn look_for(
+        &mut self,
+        spec: &'static Command,
+        args: &[&[u8]],
+        db: u32,
+        here: &RouteContext<'_>,
+    ) {
         if spec.flags.has(flag::PUBSUB) || spec.id == CommandId::Clusterscan {
             // A shard channel or a cursor stays on this node as long as its slot does.
             return;
         }
+        let names_database = spec.id == CommandId::Move
+            || spec.id == CommandId::Copy
+                && args[3..].iter().any(|it| it.eq_ignore_ascii_case(b"db"));
+        if names_database && here.keyspace.databases() > 1 {
+            // The key in the other database may be on either node.
+            (self.several, self.present, self.missing) = (true, true, true);
+        }
         for key in command::key_positions(spec, args) {
             let key = args.get(key.index).copied().unwrap_or_default();
             let first = self.first.get_or_insert_with(|| key.to_vec());
-            self.several |= first != key;
-            let live = is_live(here.keyspace, 0, key, here.now);
+            self.several |= first != key || *self.db.get_or_insert(db) != db;
+            let live = is_live(here.keyspace, db, key, here.now);
             self.present |= live;
             self.missing |= !live;
         }
@@ -125,7 +139,7 @@ impl ClusterState {
         let like = here.counts_as(spec, args);
         if self.is_open(slot) {
             let mut presence = KeyPresence::default();
-            presence.look_for(spec, args, here);
+            presence.look_for(spec, args, session.db, here);
             return self.route_open(like, slot, &presence, session, here);
         }
         self.admit(like, slot, session, here.may_write, here.config)
@@ -140,16 +154,21 @@ impl ClusterState {
         let Some(queue) = &session.transaction.queue else { return Ok(()) };
         let mut common = None;
         let mut presence = KeyPresence::default();
-        let mut open = None;
+        let (mut open, mut db) = (None, session.db);
         for index in 0..queue.requests.len() {
             let (spec, args, _) = queue.requests.get(index);
+            if spec.id == CommandId::Select {
+                let selected = wire::number::parse_usize(args[1]);
+                let selected = selected.filter(|it| *it < here.keyspace.databases() as usize);
+                db = selected.map_or(db, |it| it as u32);
+            }
             let Some(slot) = common_slot(spec, &args)? else { continue };
             if common.is_some_and(|common| common != slot) {
                 return Err(RouteError::CrossSlot);
             }
             common = Some(slot);
             if self.is_open(slot) {
-                presence.look_for(spec, &args, here);
+                presence.look_for(spec, &args, db, here);
                 let spec = here.counts_as(spec, &args);
                 // One write makes the whole transaction a write.
                 if open.is_none() || spec.flags.has(flag::WRITE) {
@@ -329,7 +348,7 @@ fn ask_redirect(slot: u16, to: &NodeView, prefer: &str, session: &Session) -> Ro
     if to.no_address {
         return RouteError::TryAgain;
     }
-    let host = endpoint(&to.at, prefer).to_owned();
+    let host = endpoint(&to.at, prefer, link_of(session)).to_owned();
     RouteError::Ask { slot, host, port: to.at.client_port(session.modes.tls) }
 }
 
@@ -338,6 +357,6 @@ fn moved_redirect(slot: u16, owner: &NodeView, prefer: &str, session: &Session) 
     if owner.no_address {
         return RouteError::NotServed;
     }
-    let host = endpoint(&owner.at, prefer).to_owned();
+    let host = endpoint(&owner.at, prefer, link_of(session)).to_owned();
     RouteError::Moved { slot, host, port: owner.at.client_port(session.modes.tls) }
 }

@@ -1,22 +1,31 @@
 //! Formats the topology for CLUSTER NODES, CLUSTER SLOTS and CLUSTER SHARDS.
 
-use cluster::topology::{Endpoint, UNASSIGNED};
+use cluster::topology::{ClientLink, Endpoint, UNASSIGNED};
 use cluster::{NodeView, Topology};
+use machine::Peer;
+use session::Session;
 use std::fmt::Write;
 use wire::reply::Reply;
 
-/// CLUSTER NODES: one line per node. `tls` selects the client ports, here and below.
-pub(crate) fn nodes(topology: &Topology, tls: bool) -> String {
-    topology.nodes.iter().map(|node| line(topology, node, tls) + "\n").collect()
+/// How a client is connected.
+pub(crate) fn link_of(session: &Session) -> ClientLink {
+    let ipv6 =
+        matches!(session.peer, Peer::Tcp { local, .. } if local.ip().to_canonical().is_ipv6());
+    ClientLink { tls: session.modes.tls, ipv6 }
+}
+
+/// CLUSTER NODES: one line per node. `link` selects the addresses, here and below.
+pub(crate) fn nodes(topology: &Topology, link: ClientLink) -> String {
+    topology.nodes.iter().map(|node| line(topology, node, link) + "\n").collect()
 }
 
 /// One line of CLUSTER NODES.
-pub(crate) fn line(topology: &Topology, node: &NodeView, tls: bool) -> String {
+pub(crate) fn line(topology: &Topology, node: &NodeView, link: ClientLink) -> String {
     let mut text = format!(
         "{} {}:{}@{}{}{} {} {} {} {} {} {}",
         node.id,
-        node.at.ip,
-        node.at.client_port(tls),
+        node.at.client_ip(link),
+        node.at.client_port(link.tls),
         node.at.bus_port,
         if node.at.hostname.is_empty() { "" } else { "," },
         node.at.hostname,
@@ -69,7 +78,7 @@ fn runs(topology: &Topology) -> Vec<(u16, u16, u16)> {
 }
 
 /// CLUSTER SLOTS.
-pub(crate) fn slots(topology: &Topology, prefer: &str, tls: bool, reply: &mut Reply<'_>) {
+pub(crate) fn slots(topology: &Topology, prefer: &str, link: ClientLink, reply: &mut Reply<'_>) {
     let runs = runs(topology);
     reply.array(runs.len());
     for (first, last, owner) in runs {
@@ -82,20 +91,20 @@ pub(crate) fn slots(topology: &Topology, prefer: &str, tls: bool, reply: &mut Re
         reply.integer(i64::from(first));
         reply.integer(i64::from(last));
         for node in [owner].into_iter().chain(replicas) {
-            slot_node(node, prefer, tls, reply);
+            slot_node(node, prefer, link, reply);
         }
     }
 }
 
-fn slot_node(node: &NodeView, prefer: &str, tls: bool, reply: &mut Reply<'_>) {
+fn slot_node(node: &NodeView, prefer: &str, link: ClientLink, reply: &mut Reply<'_>) {
     reply.array(4);
     match prefer {
         "unknown-endpoint" => reply.null(),
-        _ => reply.bulk(endpoint(&node.at, prefer).as_bytes()),
+        _ => reply.bulk(endpoint(&node.at, prefer, link).as_bytes()),
     }
-    reply.integer(i64::from(node.at.client_port(tls)));
+    reply.integer(i64::from(node.at.client_port(link.tls)));
     reply.bulk(node.id.as_str().as_bytes());
-    let Endpoint { ip, hostname, zone, .. } = &node.at;
+    let (ip, hostname, zone) = (node.at.client_ip(link), &*node.at.hostname, &*node.at.zone);
     let others = [("ip", ip), ("hostname", hostname), ("availability-zone", zone)].into_iter();
     let others =
         others.filter(|(name, value)| *name != prefer && (*name == "ip" || !value.is_empty()));
@@ -107,17 +116,23 @@ fn slot_node(node: &NodeView, prefer: &str, tls: bool, reply: &mut Reply<'_>) {
 }
 
 /// Returns the endpoint for clients, according to `cluster-preferred-endpoint-type`.
-pub(super) fn endpoint<'n>(at: &'n Endpoint, prefer: &str) -> &'n str {
+pub(super) fn endpoint<'n>(at: &'n Endpoint, prefer: &str, link: ClientLink) -> &'n str {
     match prefer {
         "hostname" if at.hostname.is_empty() => "?",
         "hostname" => &at.hostname,
         "unknown-endpoint" => "",
-        _ => &at.ip,
+        _ => at.client_ip(link),
     }
 }
 
 /// CLUSTER SHARDS. `offset` is this node's, which is newer than the one in the topology.
-pub(crate) fn shards(topology: &Topology, prefer: &str, offset: u64, reply: &mut Reply<'_>) {
+pub(crate) fn shards(
+    topology: &Topology,
+    prefer: &str,
+    link: ClientLink,
+    offset: u64,
+    reply: &mut Reply<'_>,
+) {
     let primaries: Vec<&NodeView> =
         topology.nodes.iter().filter(|node| node.primary.is_none() && !node.handshake).collect();
     // A primary that has been replaced stays in its shard until it returns as a replica.
@@ -143,12 +158,13 @@ pub(crate) fn shards(topology: &Topology, prefer: &str, offset: u64, reply: &mut
             all.flat_map(|it| [it].into_iter().chain(topology.replicas(it.id))).collect();
         reply.array(nodes.len());
         for node in nodes {
-            shard_node(node, prefer, if node.myself { offset } else { node.data.offset }, reply);
+            let offset = if node.myself { offset } else { node.data.offset };
+            shard_node(node, prefer, link, offset, reply);
         }
     }
 }
 
-fn shard_node(node: &NodeView, prefer: &str, offset: u64, reply: &mut Reply<'_>) {
+fn shard_node(node: &NodeView, prefer: &str, link: ClientLink, offset: u64, reply: &mut Reply<'_>) {
     let role = if node.primary.is_some() { "replica" } else { "master" };
     let health = match (node.fail, node.data.loading) {
         (true, _) => "fail",
@@ -157,7 +173,7 @@ fn shard_node(node: &NodeView, prefer: &str, offset: u64, reply: &mut Reply<'_>)
     };
     let hostname = node.at.hostname.as_str();
     let zone = node.at.zone.as_str();
-    let ports = [("port", node.at.tcp_port), ("tls-port", node.at.tls_port)];
+    let ports = [("port", node.at.client_port(false)), ("tls-port", node.at.client_port(true))];
     let ports = ports.into_iter().filter(|(_, port)| *port > 0);
     reply.map(
         6 + ports.clone().count()
@@ -171,8 +187,8 @@ fn shard_node(node: &NodeView, prefer: &str, offset: u64, reply: &mut Reply<'_>)
         reply.integer(i64::from(port));
     }
     let words = [
-        ("ip", node.at.ip.as_str()),
-        ("endpoint", endpoint(&node.at, prefer)),
+        ("ip", node.at.client_ip(link)),
+        ("endpoint", endpoint(&node.at, prefer, link)),
         ("hostname", hostname),
         ("role", role),
     ];

@@ -6,6 +6,7 @@ use crate::clustering::{
 use crate::node::Node;
 use crate::request::RequestContext;
 use cluster::message::DataPlaneState;
+use cluster::topology::ClientLink;
 use cluster::topology::UNASSIGNED;
 use cluster::{NodeId, Topology};
 use machine::{Now, Out};
@@ -38,16 +39,22 @@ impl Node {
             return reply.error(error);
         }
         let prefer = self.config.cluster.announce.endpoint.as_str();
-        let tls = session.modes.tls;
+        let link = topology_replies::link_of(session);
         match id {
             CommandId::ClusterMyid => reply.bulk(topology.me().id.as_str().as_bytes()),
             CommandId::ClusterMyshardid => reply.bulk(topology.me().shard.as_str().as_bytes()),
             CommandId::ClusterNodes => {
-                reply.verbatim(*b"txt", topology_replies::nodes(&topology, tls).as_bytes());
+                reply.verbatim(*b"txt", topology_replies::nodes(&topology, link).as_bytes());
             }
-            CommandId::ClusterSlots => topology_replies::slots(&topology, prefer, tls, &mut reply),
+            CommandId::ClusterSlots => topology_replies::slots(&topology, prefer, link, &mut reply),
             CommandId::ClusterShards => {
-                topology_replies::shards(&topology, prefer, self.own_offset(&topology), &mut reply);
+                topology_replies::shards(
+                    &topology,
+                    prefer,
+                    link,
+                    self.own_offset(&topology),
+                    &mut reply,
+                );
             }
             CommandId::ClusterInfo => self.cluster_info(&topology, cx.now, &mut reply),
             CommandId::ClusterKeyslot => reply.integer(i64::from(slot(args[2]))),
@@ -60,12 +67,12 @@ impl Node {
             {
                 reply.error("CLUSTERDOWN The cluster is down");
             }
-            CommandId::ClusterCountkeysinslot => self.count_keys(args[2], &mut reply),
-            CommandId::ClusterGetkeysinslot => self.get_keys(args, &mut reply),
+            CommandId::ClusterCountkeysinslot => self.count_keys(session.db, args[2], &mut reply),
+            CommandId::ClusterGetkeysinslot => self.get_keys(session.db, args, &mut reply),
             CommandId::ClusterSlotStats => self.slot_stats(&topology, args, &mut reply),
-            CommandId::ClusterFlushslot => self.flush_slot(args, &mut reply),
+            CommandId::ClusterFlushslot => self.flush_slot(session.db, args, &mut reply),
             CommandId::ClusterReplicas | CommandId::ClusterSlaves => {
-                replicas(&topology, args[2], tls, &mut reply);
+                replicas(&topology, args[2], link, &mut reply);
             }
             CommandId::ClusterGetslotmigrations => self.slot_jobs.describe(&mut reply),
             _ if session.transaction.running.is_some() => {
@@ -125,30 +132,30 @@ impl Node {
         lacks_lease && !self.pause.is_failover()
     }
 
-    fn count_keys(&self, slot: &[u8], reply: &mut Reply<'_>) {
+    fn count_keys(&self, db: u32, slot: &[u8], reply: &mut Reply<'_>) {
         match (number::parse_i64(slot), slot_number(slot)) {
             (None, _) => reply.error(NOT_INTEGER),
-            (_, Some(slot)) => reply.integer(self.keys_in(slot) as i64),
+            (_, Some(slot)) => reply.integer(self.keys_in(db, slot) as i64),
             (_, None) => reply.error("ERR Invalid slot"),
         }
     }
 
     /// CLUSTER FLUSHSLOT. The memory is always freed in the background.
-    fn flush_slot(&mut self, args: &[&[u8]], reply: &mut Reply<'_>) {
+    fn flush_slot(&mut self, db: u32, args: &[&[u8]], reply: &mut Reply<'_>) {
         let is_mode = |word: &[u8]| matches!(&*word.to_ascii_lowercase(), b"sync" | b"async");
         match (parse_slot(args[2]), &args[3..]) {
             (_, [_, _, ..]) => reply.error(&syntax_error(args[1])),
             (Err(error), _) => reply.error(error),
             (_, [mode]) if !is_mode(mode) => reply.error("ERR syntax error"),
             (Ok(slot), _) => {
-                self.delete_slots(&[slot].into_iter().collect());
+                self.delete_slots(&[slot].into_iter().collect(), db);
                 reply.ok();
             }
         }
     }
 
-    fn keys_in(&self, slot: u16) -> usize {
-        self.data.keyspace.visible_table(DbSlot::new(0, slot)).map_or(0, |table| table.len())
+    fn keys_in(&self, db: u32, slot: u16) -> usize {
+        self.data.keyspace.visible_table(DbSlot::new(db, slot)).map_or(0, |table| table.len())
     }
 
     /// Forwards a CLUSTER command to the control plane. The client waits for the reply.
@@ -187,13 +194,15 @@ impl Node {
         }
         DataPlaneState {
             no_keys: self.data.keyspace.is_empty(),
-            keys_in_slot: slot.map_or(0, |slot| self.keys_in(slot) as u64),
+            keys_in_slot: slot.map_or(0, |slot| {
+                (0..self.data.keyspace.databases()).map(|db| self.keys_in(db, slot) as u64).sum()
+            }),
             no_replicas: self.replica_links.replicas().is_empty()
                 && self.clustering.as_ref().is_none_or(|it| it.live_replicas() == 0),
         }
     }
 
-    fn get_keys(&self, args: &[&[u8]], reply: &mut Reply<'_>) {
+    fn get_keys(&self, db: u32, args: &[&[u8]], reply: &mut Reply<'_>) {
         let (Some(_), Some(count)) = (number::parse_i64(args[2]), number::parse_i64(args[3]))
         else {
             return reply.error(NOT_INTEGER);
@@ -201,9 +210,9 @@ impl Node {
         let (Some(slot), Ok(count)) = (slot_number(args[2]), usize::try_from(count)) else {
             return reply.error("ERR Invalid slot or number of keys");
         };
-        let count = count.min(self.keys_in(slot));
+        let count = count.min(self.keys_in(db, slot));
         reply.array(count);
-        let Some(table) = self.data.keyspace.table(DbSlot::new(0, slot)) else { return };
+        let Some(table) = self.data.keyspace.table(DbSlot::new(db, slot)) else { return };
         let (mut position, mut left) = (0, count);
         while left > 0 {
             position = table.scan(position, |entry| {
@@ -243,7 +252,7 @@ fn words(args: &[&[u8]]) -> Vec<Vec<u8>> {
     args[1..].iter().map(|word| word.to_vec()).collect()
 }
 
-fn replicas(topology: &Topology, id: &[u8], tls: bool, reply: &mut Reply<'_>) {
+fn replicas(topology: &Topology, id: &[u8], link: ClientLink, reply: &mut Reply<'_>) {
     let Some(node) = NodeId::parse(id).and_then(|id| topology.node(id)) else {
         let id = String::from_utf8_lossy(id);
         return reply.error(&format!("ERR Unknown node {id}"));
@@ -253,7 +262,7 @@ fn replicas(topology: &Topology, id: &[u8], tls: bool, reply: &mut Reply<'_>) {
     }
     let lines: Vec<String> = topology
         .replicas(node.id)
-        .map(|replica| topology_replies::line(topology, replica, tls))
+        .map(|replica| topology_replies::line(topology, replica, link))
         .collect();
     reply.bulks(lines.iter());
 }

@@ -47,9 +47,9 @@ struct ScanOptions<'a> {
 
 impl Node {
     /// CLUSTERSCAN.
-    pub(super) fn cluster_scan(&self, args: &[&[u8]], now: Now, reply: &mut Reply<'_>) {
+    pub(super) fn cluster_scan(&self, db: u32, args: &[&[u8]], now: Now, reply: &mut Reply<'_>) {
         let mut keys = Vec::new();
-        let cursor = match self.scan_step(args, now, &mut keys) {
+        let cursor = match self.scan_step(db, args, now, &mut keys) {
             Ok(Some(Cursor { slot, position })) => {
                 let fingerprint = if position == 0 { "0" } else { self.scan_fingerprint() };
                 format!("{fingerprint}-{{{}}}-{position}", TAGS[usize::from(slot)])
@@ -65,6 +65,7 @@ impl Node {
     /// Collects the next keys. Returns the next cursor, or `None` at the end.
     fn scan_step(
         &self,
+        db: u32,
         args: &[&[u8]],
         now: Now,
         keys: &mut Vec<Vec<u8>>,
@@ -92,7 +93,7 @@ impl Node {
         let owner = |slot| topology.owner(slot).map(|owner| owner.id);
         let (routed_to, mut budget) = (owner(at.slot), options.count.saturating_mul(10));
         while at.slot <= last && owner(at.slot) == routed_to && budget > 0 {
-            at = self.scan_bucket(at, &options, now, keys, &mut budget);
+            at = self.scan_bucket((db, at), &options, now, keys, &mut budget);
         }
         Ok((at.slot <= last).then_some(at))
     }
@@ -100,14 +101,14 @@ impl Node {
     /// Visits one bucket and returns the cursor after it. It costs 1 of `budget`, or 10 per key.
     fn scan_bucket(
         &self,
-        at: Cursor,
+        (db, at): (u32, Cursor),
         options: &ScanOptions<'_>,
         now: Now,
         keys: &mut Vec<Vec<u8>>,
         budget: &mut usize,
     ) -> Cursor {
         let next_slot = Cursor { slot: at.slot + 1, position: 0 };
-        let Some(table) = self.data.keyspace.visible_table(DbSlot::new(0, at.slot)) else {
+        let Some(table) = self.data.keyspace.visible_table(DbSlot::new(db, at.slot)) else {
             return next_slot;
         };
         let mut visited = 0;

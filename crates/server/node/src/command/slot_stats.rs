@@ -4,7 +4,6 @@ use crate::clustering::parse_slot;
 use crate::node::Node;
 use crate::statistics::is_in_shard;
 use cluster::Topology;
-use store::keyspace::DbSlot;
 use wire::number::parse_i64;
 use wire::reply::Reply;
 use wire::slot::SLOTS;
@@ -73,11 +72,11 @@ impl Node {
     }
 
     fn slot_metric(&self, slot: u16, metric: Metric) -> i64 {
-        let table = self.data.keyspace.table(DbSlot::new(0, slot));
+        let tables = self.data.keyspace.tables_of(slot);
         let counters = self.slot_stats.get(slot);
         match metric {
-            Metric::Keys => table.map_or(0, |table| table.len() as i64),
-            Metric::Memory => table.map_or(0, |table| table.footprint() as i64),
+            Metric::Keys => tables.map(|(_, table)| table.len() as i64).sum(),
+            Metric::Memory => tables.map(|(_, table)| table.footprint() as i64).sum(),
             Metric::Cpu => self.statistics.micros(counters.ticks) as i64,
             Metric::BytesIn => counters.bytes_in as i64,
             Metric::BytesOut => counters.bytes_out as i64,

@@ -2,6 +2,7 @@
 
 use super::kind::one;
 use super::{Config, ConfigError};
+use cluster::topology::ClientAddress;
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Cluster mode.
@@ -72,6 +73,8 @@ pub struct Announce {
     pub human_name: String,
     /// `availability-zone`; may be empty. It is also reported outside a cluster.
     pub zone: String,
+    /// `cluster-announce-client-*`.
+    pub client: ClientAddress,
     /// `cluster-preferred-endpoint-type`.
     pub endpoint: String,
 }
@@ -107,6 +110,7 @@ impl Default for Announce {
             hostname: String::new(),
             human_name: String::new(),
             zone: String::new(),
+            client: ClientAddress::default(),
             endpoint: String::from("ip"),
         }
     }
@@ -156,7 +160,7 @@ pub fn address(word: &str) -> Option<IpAddr> {
 pub fn control(config: &Config) -> cluster::Config {
     let Config { cluster, .. } = config;
     let bind = bound(&config.bind).find_map(|(word, _)| address(word));
-    let Announce { ip, port, bus_port: announced, hostname, human_name, zone, .. } =
+    let Announce { ip, port, bus_port: announced, hostname, human_name, zone, client, .. } =
         cluster.announce.clone();
     cluster::Config {
         bind: bind.unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
@@ -177,6 +181,7 @@ pub fn control(config: &Config) -> cluster::Config {
             hostname,
             human_name,
             zone,
+            client,
         },
         // With a timeout of 0 no node would be reachable; more than a month makes no difference.
         node_timeout: cluster.node_timeout.clamp(1, i32::MAX as u64),
@@ -200,6 +205,16 @@ pub(super) fn announced_ip(_: &str, words: &[&str]) -> Result<String, ConfigErro
     match address.bytes().all(|byte| byte.is_ascii_graphic() && !b",=@\"'\\".contains(&byte)) {
         true => Ok(address.into()),
         false => Err(String::from("cluster-announce-ip contains an invalid character")),
+    }
+}
+
+/// Validates `cluster-announce-client-ipv4` or `-ipv6`.
+pub(super) fn client_ip<const VERSION: u8>(_: &str, words: &[&str]) -> Result<String, ConfigError> {
+    let text = one(words)?;
+    let is_valid = text.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv4() == (VERSION == 4));
+    match is_valid || text.is_empty() {
+        true => Ok(text.into()),
+        false => Err(format!("Invalid IPv{VERSION} address")),
     }
 }
 

@@ -140,7 +140,7 @@ impl Node {
             _ => {
                 let mut reply = std::mem::take(&mut self.data.reply);
                 reply.clear();
-                let applied = self.apply_to_data(spec, args, bodies, now, &mut reply);
+                let applied = self.apply_to_data(spec, db, args, bodies, now, &mut reply);
                 self.data.reply = reply;
                 return applied;
             }
@@ -152,6 +152,7 @@ impl Node {
     pub(super) fn apply_to_data(
         &mut self,
         spec: &'static Command,
+        db: u32,
         args: &[&[u8]],
         bodies: &[Arc<[u8]>],
         now: Now,
@@ -160,7 +161,6 @@ impl Node {
         let spec = args.get(1).and_then(|word| command::lookup_sub(spec, word)).unwrap_or(spec);
         let handler = self.specs[spec.id as usize].handler.filter(|_| spec.accepts(args.len()));
         let handler = handler.ok_or(ApplyError::Unsupported)?;
-        let db = self.stream.applied_db();
         if self.notifies_overwrites() {
             self.data.overwrites.prepare(spec, db, args, &self.data.keyspace);
         }

@@ -35,7 +35,7 @@ impl Node {
                 Some(name) => self.stream.write_renamed(&change, &name),
             }
             if self.slot_export.is_some() {
-                self.forward_to_target(taken, args);
+                self.forward_to_target(db, taken, args);
             }
         }
         if !self.data.effects.key_events().is_empty() {

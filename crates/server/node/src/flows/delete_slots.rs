@@ -3,6 +3,7 @@
 use super::apply::ApplyError;
 use crate::clustering::slot_number;
 use crate::node::Node;
+use store::effects::Effects;
 use store::events::Event;
 use store::keyspace::DbSlot;
 use store::table::Table;
@@ -13,29 +14,46 @@ use wire::number;
 const KEYS_PER_COMMAND: usize = 512;
 
 impl Node {
-    /// Deletes the keys of these slots. That is propagated as UNLINK, which every replica has.
-    pub(crate) fn delete_slots(&mut self, slots: &SlotSet) {
-        let (keyspace, effects) = (&mut self.data.keyspace, &mut self.data.effects);
-        if !keyspace.is_slotted() {
+    /// Deletes the keys of these slots in all databases, for a command that runs in `selected`.
+    pub(crate) fn delete_slots(&mut self, slots: &SlotSet, selected: u32) {
+        if !self.data.keyspace.is_slotted() {
             return self.delete_slots_outside_cluster(slots);
         }
-        for db_slot in slots.iter().map(|slot| DbSlot::new(0, slot)) {
-            let Some(table) = keyspace.table(db_slot) else { continue };
-            if effects.is_recording() || effects.records_any(Event::DEL.class) {
-                for keys in keys_of(table, |_| true).chunks(KEYS_PER_COMMAND) {
-                    keys.iter().for_each(|key| effects.notify(Event::DEL, 0, key));
-                    let mut args = vec![&b"UNLINK"[..]];
-                    args.extend(keys.iter().map(Vec::as_slice));
-                    effects.command(keys.len() as u64, &args);
-                }
-            } else {
-                effects.verbatim(table.len() as u64);
+        let mut current = selected;
+        let mut select = |db: u32, effects: &mut Effects| {
+            if std::mem::replace(&mut current, db) != db {
+                effects.command(0, &[b"SELECT", db.to_string().as_bytes()]);
             }
-            keyspace.clear_slot(db_slot);
+        };
+        for db in 0..self.data.keyspace.databases() {
+            for db_slot in slots.iter().map(|slot| DbSlot::new(db, slot)) {
+                if self.data.keyspace.table(db_slot).is_some_and(|it| !it.is_empty()) {
+                    select(db, &mut self.data.effects);
+                }
+                self.delete_table(db_slot);
+            }
         }
+        select(selected, &mut self.data.effects);
     }
 
-    /// The same on a server that replicates from a cluster node, or loads the AOF of one.
+    /// That is propagated as UNLINK, which every replica has.
+    pub(super) fn delete_table(&mut self, db_slot: DbSlot) {
+        let (keyspace, effects) = (&mut self.data.keyspace, &mut self.data.effects);
+        let Some(table) = keyspace.table(db_slot) else { return };
+        if effects.is_recording() || effects.records_any(Event::DEL.class) {
+            for keys in keys_of(table, |_| true).chunks(KEYS_PER_COMMAND) {
+                keys.iter().for_each(|key| effects.notify(Event::DEL, db_slot.db(), key));
+                let mut args = vec![&b"UNLINK"[..]];
+                args.extend(keys.iter().map(Vec::as_slice));
+                effects.command(keys.len() as u64, &args);
+            }
+        } else {
+            effects.verbatim(table.len() as u64);
+        }
+        keyspace.clear_slot(db_slot);
+    }
+
+    /// For a server that replicates from a cluster node, or loads the AOF of one.
     fn delete_slots_outside_cluster(&mut self, slots: &SlotSet) {
         let keyspace = &mut self.data.keyspace;
         for db_slot in (0..keyspace.databases()).map(|db| DbSlot::new(db, 0)) {
@@ -59,7 +77,7 @@ impl Node {
             }
             _ => None,
         };
-        self.delete_slots(&slots.ok_or(ApplyError::Unsupported)?);
+        self.delete_slots(&slots.ok_or(ApplyError::Unsupported)?, 0);
         self.commit(0, args, &[]);
         Ok(())
     }

@@ -228,7 +228,7 @@ impl Node {
             topology.nodes.iter().zip(has_slots).filter(|(it, _)| !it.myself && !it.handshake);
         let describe = |(node, has_slots): (&cluster::NodeView, bool)| ClusterNode {
             id: node.id.to_string(),
-            address: Address::new(&node.at.ip, node.at.client_port(self.config.tls.replication)),
+            address: Address::new(&node.at.ip, node.at.node_port(self.config.tls.replication)),
             has_slots,
         };
         others.map(describe).collect()

@@ -32,7 +32,8 @@ impl Host for Applier<'_> {
         };
         if self.node.specs[spec.id as usize].handler.is_some() || !spec.subcommands.is_empty() {
             // A script that fails here has failed on the primary, with the same effects.
-            let _ = self.node.apply_to_data(spec, args, &[], self.now, reply);
+            let db = self.node.stream.applied_db();
+            let _ = self.node.apply_to_data(spec, db, args, &[], self.now, reply);
             sort_unordered(spec, reply);
         } else {
             let applied = self.node.apply_spec(spec, args, &[], self.now, self.out);

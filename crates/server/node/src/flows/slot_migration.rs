@@ -265,19 +265,18 @@ impl Node {
         let mut budget = units.min(MAX_PURGE_STEPS) as usize * PURGE_KEYS;
         for slot in slots.iter() {
             loop {
-                let keys = self.data.keyspace.table(DbSlot::new(0, slot)).map_or(0, |it| it.len());
-                if keys == 0 {
-                    break;
-                } else if budget == 0 {
+                let table = self.data.keyspace.tables_of(slot).find(|(_, it)| !it.is_empty());
+                let Some((db, keys)) = table.map(|(db, it)| (db, it.len())) else { break };
+                if budget == 0 {
                     out.more_work(25);
                     return false;
                 } else if keys <= PURGE_KEYS {
                     // The table is freed in the background, with any huge strings.
-                    self.delete_slots(&[slot].into_iter().collect());
+                    self.delete_table(DbSlot::new(db, slot));
                 } else {
-                    self.delete_some_keys(DbSlot::new(0, slot));
+                    self.delete_some_keys(DbSlot::new(db, slot));
                 }
-                self.commit(0, &[], &[]);
+                self.commit(db, &[], &[]);
                 budget = budget.saturating_sub(keys.min(PURGE_KEYS));
             }
         }
@@ -296,7 +295,7 @@ impl Node {
         let mut args = vec![&b"UNLINK"[..]];
         for key in &keys {
             self.data.keyspace.edit(db_slot, self.data.keyspace.hash(key), key).remove();
-            self.data.effects.notify(Event::DEL, 0, key);
+            self.data.effects.notify(Event::DEL, db_slot.db(), key);
             args.push(key);
         }
         if !keys.is_empty() {

@@ -125,11 +125,6 @@ impl From<LoadError> for LoadFailure {
 }
 
 fn database(db: u32, config: &Config) -> String {
-    match config.cluster.enabled {
-        true => String::from(
-            "A cluster has only database 0. Start without 'cluster-enabled yes' to move the keys \
-             there.",
-        ),
-        false => format!("Set 'databases' to {} or more.", u64::from(db) + 1),
-    }
+    let directive = if config.cluster.enabled { "cluster-databases" } else { "databases" };
+    format!("Set '{directive}' to {} or more.", u64::from(db) + 1)
 }

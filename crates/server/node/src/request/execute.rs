@@ -581,7 +581,7 @@ impl Node {
         let previous_protocol = session.protocol;
         let login = ServerContext {
             admission: &self.config.admission,
-            databases: self.config.databases,
+            databases: self.data.keyspace.databases(),
             mode: self.mode(),
             role: if self.role.is_replicating() { "replica" } else { "master" },
             version: crate::REDIS_VERSION,

@@ -73,6 +73,8 @@ pub(crate) struct SlotImport {
     link: Option<Link>,
     began: Instant,
     heard: Instant,
+    /// The database that the link has selected.
+    db: u32,
 }
 
 /// The source's connection.
@@ -91,10 +93,18 @@ struct Link {
 }
 
 impl SlotImport {
+    pub(crate) fn db(&self) -> u32 {
+        self.db
+    }
+
+    pub(crate) fn select(&mut self, db: u32) {
+        self.db = db;
+    }
+
     pub(crate) fn new(offer: Offer, flushes: u64, now: Instant) -> Self {
         let Offer { job, is_given, .. } = offer;
         let stage = Stage::Copying;
-        SlotImport { job, is_given, stage, flushes, link: None, began: now, heard: now }
+        SlotImport { job, is_given, stage, flushes, link: None, began: now, heard: now, db: 0 }
     }
 
     pub(crate) fn age(&self, now: Instant) -> Span {

@@ -219,25 +219,29 @@ impl Sender {
     pub(crate) fn forward(
         &mut self,
         keyspace: &Keyspace,
+        mut db: u32,
         mut effects: &[u8],
         request: Option<&[&[u8]]>,
     ) {
         let mut args = Vec::new();
         while let Some(rest) = split_command(effects, &mut args) {
-            self.forward_command(keyspace, &args);
+            match args[..] {
+                [b"SELECT", number] => db = parse_usize(number).map_or(db, |it| it as u32),
+                _ => self.forward_command(keyspace, db, &args),
+            }
             effects = rest;
         }
-        request.into_iter().for_each(|args| self.forward_command(keyspace, args));
+        request.into_iter().for_each(|args| self.forward_command(keyspace, db, args));
     }
 
-    fn forward_command(&mut self, keyspace: &Keyspace, args: &[&[u8]]) {
+    fn forward_command(&mut self, keyspace: &Keyspace, db: u32, args: &[&[u8]]) {
         let Some(spec) = args.first().and_then(|name| command::lookup(name)) else { return };
         let spec = args.get(1).and_then(|word| command::lookup_sub(spec, word)).unwrap_or(spec);
         if self.stage < Stage::Ended
             && keys_of(spec, args).any(|key| self.copy.covers(keyspace, key))
         {
             let at = self.position_for(keys_of(spec, args).map(|key| keyspace.hash(key)));
-            let len = self.insert(at, args) as i64;
+            let len = self.insert(at, db, args) as i64;
             self.credit = self.credit.map(|credit| (credit - len).max(-MAX_CREDIT));
         }
     }
@@ -255,8 +259,9 @@ impl Sender {
         self.first_keys().unwrap_or(self.queue.len())
     }
 
-    /// Adds a command before position `at` of the queue, and returns its length.
-    fn insert(&mut self, at: usize, args: &[&[u8]]) -> u64 {
+    /// Adds a command before position `at` of the queue, and returns its length. The link is in
+    /// database 0 between any two items, because they can overtake each other.
+    fn insert(&mut self, at: usize, db: u32, args: &[&[u8]]) -> u64 {
         let has_room = |item: &Item| matches!(item, Item::Commands(it) if it.len() < 1 << 20);
         let at = at.checked_sub(1).filter(|at| has_room(&self.queue[*at])).unwrap_or_else(|| {
             self.queue.insert(at, Item::Commands(Vec::new()));
@@ -264,14 +269,21 @@ impl Sender {
         });
         let Item::Commands(bytes) = &mut self.queue[at] else { return 0 };
         let before = bytes.len();
+        let select = |to: u32, bytes: &mut Vec<u8>| {
+            if db != 0 {
+                encode(&["SELECT", &to.to_string()], bytes);
+            }
+        };
+        select(db, bytes);
         encode(args, bytes);
+        select(0, bytes);
         let len = (bytes.len() - before) as u64;
         (self.waiting, self.largest) = (self.waiting + len, self.largest.max(len));
         len
     }
 
     fn push_control(&mut self, words: &[&[u8]]) {
-        self.insert(self.queue.len(), &[&[b"CLUSTER", &b"SYNCSLOTS"[..]], words].concat());
+        self.insert(self.queue.len(), 0, &[&[b"CLUSTER", &b"SYNCSLOTS"[..]], words].concat());
     }
 }
 
@@ -397,7 +409,7 @@ mod tests {
             wait = if sender.throttles(now) { wait + 1 } else { 0 };
             assert!(wait < 10 && sender.backlog() < THROTTLE_BACKLOG + (1 << 20));
             if wait == 0 {
-                sender.forward(&keyspace, b"", Some(&[b"SET", b"k", &value]));
+                sender.forward(&keyspace, 0, b"", Some(&[b"SET", b"k", &value]));
             }
             sender.send(ConnId(0), &mut keyspace, 0, &mut out);
             sender.acknowledge(sender.acknowledged + 100_000, now);
@@ -452,7 +464,7 @@ mod tests {
                 wait = if sender.throttles(now) { wait + 1 } else { 0 };
                 longest = wait.max(longest);
                 if wait == 0 {
-                    sender.forward(&self.keyspace, b"", Some(&[b"APPEND", key, &value]));
+                    sender.forward(&self.keyspace, 0, b"", Some(&[b"APPEND", key, &value]));
                 }
                 assert!(!sender.has_overflowed(), "after {millis} ms");
             }
@@ -479,7 +491,7 @@ mod tests {
             ["SET {k}a 1", "RENAME {k}large {k}b", "DEL {k}c {k}b", "SET {k}c 1", "DEL {k}a"]
         {
             let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            source.sender.forward(&source.keyspace, b"", Some(&args));
+            source.sender.forward(&source.keyspace, 0, b"", Some(&args));
         }
         let words = |parts: Vec<String>| -> Vec<String> {
             let words = parts.iter().flat_map(|part| part.lines());

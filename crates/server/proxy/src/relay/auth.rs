@@ -12,6 +12,7 @@ use machine::{Instant, Now, Out, Span};
 use session::acl::DEFAULT_USER;
 use session::{Handled, Mode, gate};
 use wire::command::CommandId;
+use wire::number::parse_usize;
 use wire::reply::Reply;
 
 /// Credentials that a server is verifying.
@@ -39,8 +40,13 @@ impl Relay {
         let clustered = matches!(self.backends[usize::from(cx.client.front)], Backend::Cluster(_));
         // Later requests use other connections and must not overtake earlier ones.
         let changes_login = matches!(id, CommandId::Auth | CommandId::Hello | CommandId::Reset);
-        if changes_login && !cx.is_answered() {
+        let selected = args.get(1).filter(|_| clustered && id == CommandId::Select);
+        let db = selected.and_then(|it| u32::try_from(parse_usize(it)?).ok());
+        let db = db.filter(|db| *db != cx.session.db);
+        if (changes_login || db.is_some()) && !cx.is_answered() {
             return Some(false);
+        } else if let Some(db) = db {
+            return Some(self.try_database(db, args, cx));
         }
         if clustered
             && matches!(id, CommandId::Auth | CommandId::Hello)
@@ -70,12 +76,7 @@ impl Relay {
             return Some(true);
         }
         if id == CommandId::Reset {
-            self.end_queue(cx);
-            cx.client.watched = None;
-            self.close_dedicated(cx);
-            for stream in std::mem::take(&mut cx.client.pubsub_links) {
-                self.links.remove(stream, cx.out);
-            }
+            self.reset_client(cx);
         }
         let previous_protocol = cx.session.protocol;
         let mut encoded = Vec::new();
@@ -95,6 +96,15 @@ impl Relay {
         Some(true)
     }
 
+    fn reset_client(&mut self, cx: &mut ClientContext<'_>) {
+        self.end_queue(cx);
+        cx.client.watched = None;
+        self.close_dedicated(cx);
+        for stream in std::mem::take(&mut cx.client.pubsub_links) {
+            self.links.remove(stream, cx.out);
+        }
+    }
+
     fn run_connection_command(
         &self,
         id: CommandId,
@@ -105,7 +115,8 @@ impl Relay {
     ) -> Handled {
         let login = session::ServerContext {
             admission: self.admission(front),
-            databases: 1,
+            // A node has to confirm any other database.
+            databases: session.db + 1,
             mode: Mode::Standalone,
             role: "master",
             version: self.setup.version,
@@ -143,7 +154,7 @@ impl Relay {
         let mut reply = Vec::new();
         self.run_connection_command(id, args, cx.session, cx.client.front, &mut reply);
         if !is_error(&reply) {
-            let login = self.logins.acquire(&Login::new(credentials, cx.session.protocol));
+            let login = self.logins.acquire(&Login::new(credentials, cx.session));
             self.release_login(std::mem::replace(&mut cx.client.login, login), cx.now.mono);
         }
         cx.reply(&reply);
@@ -157,14 +168,39 @@ impl Relay {
         args: &[&[u8]],
         cx: &mut ClientContext<'_>,
     ) -> bool {
+        let login = Login::new(credentials.clone(), cx.session);
+        self.verify_login(&login, hello, args, cx, |renames, request| {
+            encode_auth(&credentials, renames, request);
+        })
+    }
+
+    /// Changes the client's database, if one of the servers can select it.
+    fn try_database(&mut self, db: u32, args: &[&[u8]], cx: &mut ClientContext<'_>) -> bool {
+        // If keys were watched, EXEC then fails as if they had changed.
+        self.close_dedicated(cx);
+        let login = Login { db, ..self.logins.get(cx.client.login) };
+        self.verify_login(&login, None, args, cx, |renames, request| {
+            renames.encode(CommandId::Select, &args[1..], request);
+        })
+    }
+
+    /// The client gets this login, unless it or the request that `encode` writes fails.
+    fn verify_login(
+        &mut self,
+        login: &Login,
+        hello: Option<Vec<Vec<u8>>>,
+        args: &[&[u8]],
+        cx: &mut ClientContext<'_>,
+        encode: impl FnOnce(&session::Renames, &mut Vec<u8>),
+    ) -> bool {
         let any = self.any_shard(cx);
         let Some((server, _)) = self.backends[usize::from(cx.client.front)].owner(any) else {
             return self.defer(cx);
         };
         cx.hold(args);
         let mut request = Vec::new();
-        encode_auth(&credentials, self.renames_at(server), &mut request);
-        let login = self.logins.acquire(&Login::new(credentials, cx.session.protocol));
+        encode(self.renames_at(server), &mut request);
+        let login = self.logins.acquire(login);
         self.close_unused_logins(MAX_UNUSED_LOGINS, cx.out);
         cx.client.pending_auth = Some(Box::new(PendingAuth { login, hello }));
         cx.client.waits = true;
@@ -209,10 +245,10 @@ impl Relay {
         let front = client.front;
         let old = std::mem::replace(&mut client.login, trial.login);
         self.release_login(old, now.mono);
-        self.sessions
-            .get_mut(request_id.conn)
-            .into_iter()
-            .for_each(|it| it.closed_gates &= !gate::AUTH);
+        if let Some(session) = self.sessions.get_mut(request_id.conn) {
+            session.closed_gates &= !gate::AUTH;
+            session.db = self.logins.get(trial.login).db;
+        }
         let Some(hello) = trial.hello else { return self.deliver(request_id, reply, now, out) };
         let Some(mut session) = self.sessions.take(request_id.conn) else { return };
         let args: Vec<&[u8]> = hello.iter().map(Vec::as_slice).collect();

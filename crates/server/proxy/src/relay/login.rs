@@ -2,7 +2,7 @@
 
 use crate::pools::Pool;
 use connector::Credentials;
-use session::Renames;
+use session::{Renames, Session};
 use wire::command::CommandId;
 use wire::reply::Protocol;
 
@@ -17,8 +17,9 @@ pub(crate) struct Login {
 }
 
 impl Login {
-    pub(crate) fn new(credentials: Credentials, protocol: Protocol) -> Self {
-        Login { credentials: Some(credentials), protocol, ..Login::default() }
+    pub(crate) fn new(credentials: Credentials, session: &Session) -> Self {
+        let (protocol, db) = (session.protocol, session.db);
+        Login { credentials: Some(credentials), protocol, db, is_probe: false }
     }
 
     /// Returns the login for a pool's servers.

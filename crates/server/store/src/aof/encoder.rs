@@ -62,7 +62,7 @@ impl Encoder {
     /// Encodes about one piece of a batch and returns whether the batch is complete. If not, call
     /// it again with the same batch before any other.
     pub fn records(&mut self, portion: &Records, out: &mut Encoded) -> bool {
-        self.cursor.advance(portion, out, |record, within, out| {
+        let is_complete = self.cursor.advance(portion, out, |record, within, out| {
             if self.db != Some(record.db) {
                 self.db = Some(record.db);
                 encode::<[u8]>(&[b"SELECT", record.db.to_string().as_bytes()], out.tail());
@@ -73,7 +73,12 @@ impl Encoder {
                 encode::<[u8]>(&[b"PEXPIREAT", record.key, expires.as_bytes()], out.tail());
             }
             left
-        })
+        });
+        // Forwarded commands come between the pieces, and expect database 0.
+        if self.adding.is_migration && self.db.replace(0) != Some(0) {
+            encode(&["SELECT", "0"], out.tail());
+        }
+        is_complete
     }
 
     /// Writes the trailing annotations.

@@ -118,7 +118,7 @@ fn is_taken(data: &mut Data<'_>, db_slot: DbSlot, hash: Hash, key: &[u8]) -> boo
 }
 
 fn move_to(data: &mut Data<'_>, request: &Request<'_>) -> Result<bool, &'static str> {
-    if data.keyspace.is_slotted() {
+    if data.keyspace.is_slotted() && data.keyspace.databases() == 1 {
         return Err("ERR MOVE is not allowed in cluster mode");
     }
     let mut args = Args::new(&request.args[2..]);

@@ -293,6 +293,11 @@ impl Group {
 
     /// How many entries it has still to read, if that is known.
     pub fn lag(&self, log: &Log) -> Option<i64> {
+        // The counter does not know of entries that were trimmed before the group read them.
+        let first = log.first_id();
+        if !log.is_empty() && self.last_id < first && !log.has_gaps_from(first) {
+            return Some(log.len() as i64);
+        }
         let counted = self.read.get().filter(|_| log.added > 0 && !log.has_gaps_from(self.last_id));
         let read = counted.or_else(|| log.added_through(self.last_id))?;
         Some(log.added.wrapping_sub(read) as i64)

@@ -200,7 +200,8 @@ fn limit_sorts_a_large_input_partially() {
 #[test]
 fn key_patterns_of_other_slots_are_rejected_in_cluster_mode() {
     let store = &mut filled(true);
-    let reason = "denied in Cluster mode when keys formed by the pattern may be in different slots.";
+    let reason =
+        "denied in Cluster mode when keys formed by the pattern may be in different slots.";
     store.check(&[
         ("sort l by w_*", &format!("-ERR BY option of SORT {reason}")),
         ("sort l get {m}*", &format!("-ERR GET option of SORT {reason}")),

@@ -75,12 +75,6 @@ impl<'r> Replay<'r> {
         }) {
             return Ok(());
         }
-        let names_database = spec.id == CommandId::Move
-            || spec.id == CommandId::Copy
-                && command::number::<u32>(words, 4).is_some_and(|it| it > 0);
-        if self.is_cluster && (entry.database > 0 || names_database) {
-            return Err(refusal(entry, "uses a database that a cluster does not have"));
-        }
         let fits = |key| self.is_wanted(key) && (!self.is_cluster || slot(key) == slot(first));
         // SORT reads keys that its arguments do not name.
         let is_pattern = |word: &&[u8]| spec.id == CommandId::Sort && word.contains(&b'*');
@@ -174,6 +168,19 @@ impl<'r> Replay<'r> {
         })?;
         target.flush().and_then(|()| target.check_evictions()).map_err(Error::Server)
     }
+}
+
+/// The highest database that a command uses.
+pub(super) fn highest_database(entry: &Entry<'_>) -> u32 {
+    let words = entry.words;
+    let is = |index: usize, name: &str| words[index].eq_ignore_ascii_case(name.as_bytes());
+    let indexes = match words.len() {
+        3 if is(0, "move") => 2..3,
+        3 if is(0, "swapdb") => 1..3,
+        len @ 5.. if is(0, "copy") => 4..len,
+        _ => 0..0,
+    };
+    indexes.filter_map(|index| command::number(words, index)).fold(entry.database, u32::max)
 }
 
 fn refusal(entry: &Entry<'_>, why: &str) -> Error {
@@ -280,7 +287,7 @@ mod tests {
             ("EXPIRE a 2", None, false, Some("PEXPIREAT a 2005")),
             ("RESTORE a 2 v REPLACE", None, false, Some("RESTORE a 7 v REPLACE ABSTTL")),
             ("RESTORE a 0 v", None, false, Some("RESTORE a 0 v")),
-            ("MOVE a 1", None, true, None),
+            ("MOVE a 1", None, true, Some("MOVE a 1")),
             ("SWAPDB 0 1", None, true, None),
             ("FUNCTION LOAD code", None, true, Some("FUNCTION LOAD REPLACE code")),
             ("FUNCTION FLUSH", Some("a"), true, Some("")),

@@ -4,7 +4,7 @@ use super::archive::Archive;
 use super::manifest::Manifest;
 use super::primaries::{Primaries, Primary, Seed};
 use super::progress::Progress;
-use super::replay::{Replay, Step};
+use super::replay::{self, Replay, Step};
 use super::segment::Entry;
 use super::snapshot::Record;
 use super::{Deployment, Error, Location, Result, snapshot, timeline};
@@ -161,7 +161,7 @@ impl Restore<'_> {
         let mut sum = Contents::default();
         sum.checked_until = self.steps(|entry, _| {
             sum.writes += 1;
-            sum.highest_database = sum.highest_database.max(entry.database);
+            sum.highest_database = sum.highest_database.max(replay::highest_database(entry));
             Ok(())
         })?;
         let progress = Progress::new("Verifying", self.manifest.keys());

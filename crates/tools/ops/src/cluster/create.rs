@@ -108,8 +108,8 @@ fn plan_json(plan: &Plan) -> Value {
 
 /// Refuses a node that holds data or knows others.
 pub(super) fn must_be_empty(session: &mut Session, node: &Address, member: &Member) -> Result<()> {
-    let keys = session.query_text(node, &["DBSIZE"])?;
-    if member.others.is_empty() && member.node.slots.is_empty() && keys == "0" {
+    let keys = session.keys(node)?;
+    if member.others.is_empty() && member.node.slots.is_empty() && keys == 0 {
         return Ok(());
     }
     Err(Error::Finding(format!(

@@ -65,9 +65,11 @@ impl Executor<'_> {
             Step::MoveKeys { slot, from, to, twice: KeyConflict::Target }
                 if !self.options.transfer.replace =>
             {
-                self.move_stray_keys(*slot, from, to)?;
+                self.in_databases(from, |it| it.move_stray_keys(*slot, from, to))?;
             }
-            Step::MoveKeys { slot, from, to, twice } => self.move_keys(*slot, from, to, *twice)?,
+            Step::MoveKeys { slot, from, to, twice } => {
+                self.in_databases(from, |it| it.move_keys(*slot, from, to, *twice))?;
+            }
         }
         Ok(())
     }
@@ -116,6 +118,21 @@ impl Executor<'_> {
                 result => drop(result?),
             }
             self.count_keys(some.len());
+        }
+        Ok(())
+    }
+
+    /// Runs `work` in each database in which a node has keys.
+    fn in_databases(
+        &mut self,
+        node: &Address,
+        work: impl Fn(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        for database in self.session.databases(node)? {
+            self.session.database = database;
+            let result = work(self);
+            self.session.database = 0;
+            result?;
         }
         Ok(())
     }
@@ -196,8 +213,15 @@ impl Executor<'_> {
         let to = self.session.announced(to);
         let transfer = &self.options.transfer;
         let (port, timeout) = (to.1.to_string(), transfer.timeout_ms.to_string());
-        let mut words: Vec<&[u8]> =
-            vec![b"MIGRATE", to.0.as_bytes(), port.as_bytes(), b"", b"0", timeout.as_bytes()];
+        let db = self.session.database.to_string();
+        let mut words: Vec<&[u8]> = vec![
+            b"MIGRATE",
+            to.0.as_bytes(),
+            port.as_bytes(),
+            b"",
+            db.as_bytes(),
+            timeout.as_bytes(),
+        ];
         if replace {
             words.push(b"REPLACE");
         }

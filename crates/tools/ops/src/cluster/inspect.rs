@@ -63,14 +63,14 @@ pub(super) fn show_unreachable(cx: &Context<'_>, topology: &Topology) {
 pub(super) fn show_primaries(cx: &mut Context<'_>, topology: &Topology) -> Result<()> {
     let (mut all, mut masters) = (0, 0);
     for node in topology.primaries() {
-        let keys = cx.session.query_text(&node.address(), &["DBSIZE"])?;
+        let keys = cx.session.keys(&node.address())?;
         cx.console.line(format!(
             "{node} ({}...) -> {keys} keys | {} slots | {} slaves.",
             &node.id[..8.min(node.id.len())],
             node.slots.len(),
             topology.replicas(&node.id)
         ));
-        all += keys.parse::<u64>().unwrap_or(0);
+        all += keys;
         masters += 1;
     }
     cx.console.line(format!("[OK] {all} keys in {masters} masters."));

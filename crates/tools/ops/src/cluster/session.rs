@@ -1,6 +1,7 @@
 //! Connections to the cluster's nodes, and loading of the topology.
 
 use crate::cluster::error::{Error, Result};
+use client::info::Info;
 use client::reply::{info_field, text};
 use client::{
     Code, Connection, Connector, Credentials, ErrorReply, TlsConnector, retry, wait_until,
@@ -20,10 +21,12 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 /// The pipeline depth, which bounds the replies that a node has to buffer.
 const PIPELINE_DEPTH: usize = 500;
 
-/// One cached connection per node.
+/// One cached connection per node and database.
 pub(super) struct Session {
     connector: Connector,
-    links: BTreeMap<Address, Connection>,
+    links: BTreeMap<(Address, u32), Connection>,
+    /// The database in which requests run.
+    pub(super) database: u32,
     /// The announced address of each seed node, by the address that the operator gave.
     announced: BTreeMap<Address, Address>,
 }
@@ -31,7 +34,7 @@ pub(super) struct Session {
 impl Session {
     pub(super) fn new(given: &Connector) -> Self {
         let connector = connector(given.credentials.clone(), given.tls.clone());
-        Session { connector, links: BTreeMap::new(), announced: BTreeMap::new() }
+        Session { connector, links: BTreeMap::new(), database: 0, announced: BTreeMap::new() }
     }
 
     pub(super) fn connector(&self) -> &Connector {
@@ -50,15 +53,21 @@ impl Session {
         timeout: Duration,
         exchange: impl FnOnce(&mut Connection) -> std::io::Result<T>,
     ) -> Result<T> {
-        let link = match self.links.entry(node.clone()) {
+        let link = match self.links.entry((node.clone(), self.database)) {
             Entry::Occupied(link) => link.into_mut(),
-            Entry::Vacant(entry) => entry.insert(self.connector.connect(node)?),
+            Entry::Vacant(entry) => {
+                let mut link = self.connector.connect(node)?;
+                if self.database != 0 {
+                    link.query(&["SELECT", &self.database.to_string()])?;
+                }
+                entry.insert(link)
+            }
         };
         let result = link.set_timeout(timeout).and_then(|()| exchange(link));
         let result = result.map_err(|error| Error::Request(link.broken(error)));
         if result.is_err() {
             // A late reply would be taken for that of the next request.
-            self.links.remove(node);
+            self.links.remove(&(node.clone(), self.database));
         }
         result
     }
@@ -218,12 +227,38 @@ impl Session {
         topology
     }
 
+    /// Database 0, and the others in which a node has keys.
+    pub(super) fn databases(&mut self, node: &Address) -> Result<Vec<u32>> {
+        let info = Info(self.query_text(node, &["INFO", "keyspace"])?);
+        Ok([0]
+            .into_iter()
+            .chain(info.databases().map(|it| it.index).filter(|it| *it > 0))
+            .collect())
+    }
+
+    /// How many keys a node has in all databases.
+    pub(super) fn keys(&mut self, node: &Address) -> Result<u64> {
+        Ok(self.sums(node, &[vec!["DBSIZE".into()]])?[0])
+    }
+
+    /// Runs commands in each database, and adds their replies.
+    fn sums(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<Vec<u64>> {
+        let mut sums = vec![0; commands.len()];
+        for database in self.databases(node)? {
+            self.database = database;
+            let numbers = self.numbers(node, commands);
+            self.database = 0;
+            sums.iter_mut().zip(numbers?).for_each(|(sum, number)| *sum += number);
+        }
+        Ok(sums)
+    }
+
     /// How many keys a node has in each of these slots.
     pub(super) fn counts(&mut self, node: &Address, slots: &[u16]) -> Result<Vec<u64>> {
         let command = |slot: &u16| {
             ["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()].map(String::from).to_vec()
         };
-        self.numbers(node, &slots.iter().map(command).collect::<Vec<_>>())
+        self.sums(node, &slots.iter().map(command).collect::<Vec<_>>())
     }
 }
 

@@ -19,6 +19,7 @@ const FILES: &[(&str, &str)] = embed![
     "hosts.js",
     "index.html",
     "job.js",
+    "keys.js",
     "lossless.js",
     "main.js",
     "nodes.js",

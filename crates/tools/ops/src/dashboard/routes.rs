@@ -5,6 +5,8 @@ use crate::dashboard::guard::{Guard, Scope};
 use crate::dashboard::job::Jobs;
 use crate::dashboard::monitor::Monitor;
 use crate::dashboard::{assets, state};
+use crate::doctor::keys::{Rankings, SCAN_SECONDS};
+use crate::doctor::{Access, keys_json};
 use http_server::axum::Router;
 use http_server::axum::body::Bytes;
 use http_server::axum::extract::{Request, State};
@@ -15,7 +17,8 @@ use http_server::axum::response::{IntoResponse, Response};
 use http_server::axum::routing::{get, post};
 use serde_json::{Value, json};
 use std::fmt::Display;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; frame-ancestors 'none'; base-uri 'none'";
@@ -32,12 +35,15 @@ pub(crate) struct App {
     pub(crate) monitor: Monitor,
     pub(crate) jobs: Arc<Jobs>,
     pub(crate) actions: bool,
+    /// Locked while keys are measured.
+    pub(crate) key_access: Mutex<Access>,
 }
 
 pub(crate) fn router(app: App) -> Router {
     let app = Arc::new(app);
     Router::new()
         .route("/api/state", get(current_state))
+        .route("/api/keys", post(keys))
         .route("/api/plan", post(plan))
         .route("/api/run", post(run))
         .fallback(get(asset))
@@ -49,6 +55,8 @@ async fn admit(State(app): State<Arc<App>>, request: Request, next: Next) -> Res
     let scope = match *request.method() {
         Method::GET | Method::HEAD if assets::find(request.uri().path()).is_some() => Scope::Asset,
         Method::GET | Method::HEAD => Scope::Read,
+        // It changes nothing, but is a POST so that browsers send the origin.
+        Method::POST if request.uri().path() == "/api/keys" => Scope::Read,
         _ => Scope::Write,
     };
     let mut response = if scope == Scope::Write && !app.actions {
@@ -73,6 +81,21 @@ async fn current_state(State(app): State<Arc<App>>) -> Response {
     http_server::blocking(move || match app.monitor.latest() {
         Ok(survey) => reply(StatusCode::OK, &state::complete(&survey, app.actions, &app.jobs)),
         Err(cause) => error(StatusCode::SERVICE_UNAVAILABLE, cause),
+    })
+    .await
+}
+
+async fn keys(State(app): State<Arc<App>>) -> Response {
+    http_server::blocking(move || match (app.key_access.try_lock(), app.monitor.latest()) {
+        (Ok(access), Ok(survey)) => {
+            let limit = Duration::from_secs(SCAN_SECONDS);
+            reply(
+                StatusCode::OK,
+                &keys_json(&Rankings::measure(&survey.deployment, &access, limit)),
+            )
+        }
+        (Err(_), _) => error(StatusCode::CONFLICT, "Another measurement is running."),
+        (_, Err(cause)) => error(StatusCode::SERVICE_UNAVAILABLE, cause),
     })
     .await
 }

@@ -1,12 +1,15 @@
 //! Formats a report as text or JSON.
 
+mod keys;
 mod lossless;
 
+pub(crate) use keys::keys_json;
 pub use lossless::{lossless_json, lossless_table, shards_json};
 
 use crate::doctor::checks::{Risk, Severity};
 use crate::doctor::deployment::{Deployment, Node, Role};
 use crate::doctor::history::Failover;
+use crate::doctor::keys::Rankings;
 use crate::doctor::units::{date, name, size};
 use client::table::{self, align, plural};
 use serde_json::{Value, json};
@@ -14,14 +17,21 @@ use serde_json::{Value, json};
 /// How many failovers the text shows.
 const SHOWN_FAILOVERS: usize = 10;
 
-pub(crate) fn json(deployment: &Deployment, risks: &[Risk], failovers: &[Failover]) -> Value {
-    json!({
+pub(crate) fn json(
+    deployment: &Deployment,
+    risks: &[Risk],
+    failovers: &[Failover],
+    keys: Option<&Rankings>,
+) -> Value {
+    let mut report = json!({
         "kind": deployment.kind.name(),
         "nodes": Value::from_iter(deployment.nodes.iter().map(|node| node_json(deployment, node))),
         "shards": shards_json(deployment),
         "risks": Value::from_iter(risks.iter().map(risk_json)),
         "failovers": Value::from_iter(failovers.iter().map(failover_json)),
-    })
+    });
+    keys.into_iter().for_each(|keys| report["keys"] = keys_json(keys));
+    report
 }
 
 /// A node of `doctor --json`.
@@ -90,14 +100,20 @@ fn product(node: &Node) -> Option<String> {
     Some(format!("{product} {version}"))
 }
 
-pub(crate) fn text(deployment: &Deployment, risks: &[Risk], failovers: &[Failover]) -> String {
+pub(crate) fn text(
+    deployment: &Deployment,
+    risks: &[Risk],
+    failovers: &[Failover],
+    keys: Option<&Rankings>,
+) -> String {
     let is_lossless = deployment.serving().any(|shard| deployment.lossless(shard).is_some());
-    let sections = [
+    let mut sections = vec![
         ("Nodes", node_table(deployment)),
         ("Lossless mode", if is_lossless { lossless_table(deployment) } else { Vec::new() }),
         ("Recent failovers", failover_lines(deployment, failovers)),
-        ("Risks", risk_lines(risks)),
     ];
+    sections.extend(keys.into_iter().flat_map(keys::key_sections));
+    sections.push(("Risks", risk_lines(risks)));
     let out = table::sections(&sections);
     let count = |severity| risks.iter().filter(|risk| risk.severity == severity).count() as u64;
     out + &match (count(Severity::Critical), count(Severity::Warning)) {

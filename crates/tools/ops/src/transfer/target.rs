@@ -188,6 +188,12 @@ impl Target {
         self.primaries.iter_mut().try_for_each(Primary::flush)
     }
 
+    /// Fails unless all primaries can select this database.
+    pub(crate) fn check_database(&mut self, database: u32) -> Result<(), String> {
+        self.primaries.iter_mut().try_for_each(|it| it.select(database))?;
+        self.flush()
+    }
+
     /// Reads strings in database 0.
     pub(crate) fn get(&mut self, keys: &[String]) -> Result<Vec<Option<Vec<u8>>>, String> {
         self.primaries.iter_mut().try_for_each(|it| it.select(0).and_then(|()| it.flush()))?;

@@ -10,6 +10,7 @@ pub(super) const ROWS: &[Directive] = &[
     ignored("activerehashing", Kind::Bool, "yes"),
     supported("busy-reply-threshold", Kind::Int(0, i64::MAX), "5000", slot!(clients.busy_after))
         .or("lua-time-limit"),
+    supported("cluster-databases", Kind::Int(1, 1024), "1", slot!(cluster_databases)).fixed(),
     supported("databases", Kind::Int(1, INT), "16", slot!(databases)).fixed(),
     ignored("dynamic-hz", Kind::Bool, "yes"),
     supported(

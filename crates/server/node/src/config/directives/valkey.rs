@@ -1,12 +1,10 @@
 //! Directives of Valkey 9.1 that Redis 7.2 lacks.
 
-use super::super::cluster::zone;
+use super::super::cluster::{client_ip, zone};
 use super::super::directive::{Directive, INT, ignored, not_applicable, rejected, supported};
 use super::super::kind::Kind;
 use super::super::validators::slot_metrics;
 
-const ANNOUNCE: &str = "clients and nodes use the same address: use 'cluster-announce-ip' and \
-    'cluster-announce-port'";
 const RDMA: &str = "RDMA is not implemented";
 
 /// Valkey's directives.
@@ -21,14 +19,32 @@ pub(super) const ROWS: &[Directive] = &[
     )
     .fixed()
     .hidden(),
-    rejected("cluster-announce-client-ipv4", Kind::Text, "", ANNOUNCE),
-    rejected("cluster-announce-client-ipv6", Kind::Text, "", ANNOUNCE),
-    rejected("cluster-announce-client-port", Kind::Int(0, 65535), "0", ANNOUNCE),
-    ignored("cluster-announce-client-tls-port", Kind::Int(0, 65535), "0"),
+    supported(
+        "cluster-announce-client-ipv4",
+        Kind::Special(client_ip::<4>),
+        "",
+        slot!(cluster.announce.client.ipv4),
+    ),
+    supported(
+        "cluster-announce-client-ipv6",
+        Kind::Special(client_ip::<6>),
+        "",
+        slot!(cluster.announce.client.ipv6),
+    ),
+    supported(
+        "cluster-announce-client-port",
+        Kind::Int(0, 65535),
+        "0",
+        slot!(cluster.announce.client.tcp_port),
+    ),
+    supported(
+        "cluster-announce-client-tls-port",
+        Kind::Int(0, 65535),
+        "0",
+        slot!(cluster.announce.client.tls_port),
+    ),
     ignored("cluster-blacklist-ttl", Kind::Int(0, i64::MAX), "60"),
     ignored("cluster-config-save-behavior", Kind::Enum(&["sync", "best-effort"]), "sync"),
-    rejected("cluster-databases", Kind::Int(1, INT), "1", "cluster mode has only one database")
-        .fixed(),
     ignored("cluster-manual-failover-timeout", Kind::Int(1, INT), "5000"),
     ignored("cluster-message-gossip-perc", Kind::Int(1, 100), "10").hidden(),
     ignored("cluster-ping-interval", Kind::Int(0, i64::MAX), "0").hidden(),

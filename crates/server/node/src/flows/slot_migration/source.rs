@@ -13,7 +13,6 @@ use cluster::{NodeView, Topology};
 use connector::{Credentials, Target};
 use machine::{Event, Level, Now, Out};
 use store::effects::EffectsSummary;
-use store::keyspace::DbSlot;
 use wire::bus::SlotSet;
 use wire::command::{Command, flag};
 
@@ -287,8 +286,8 @@ impl Node {
         out: &mut Out,
     ) -> ExportLink {
         let (job, keyspace) = (export.job().clone(), &self.data.keyspace);
-        let tables = job.slots.iter().filter_map(|slot| keyspace.table(DbSlot::new(0, slot)));
-        let size = tables.map(|table| (table.footprint() + table.overhead()) as u64).sum();
+        let tables = job.slots.iter().flat_map(|slot| keyspace.tables_of(slot));
+        let size = tables.map(|(_, table)| (table.footprint() + table.overhead()) as u64).sum();
         let (is_lossless, replaces) =
             (self.lossless.is_enrolled(), self.slot_jobs.replaces(job.name));
         let offer = Offer { job, is_given: export.is_given(), size, is_lossless, replaces };
@@ -351,9 +350,19 @@ impl Node {
 impl Node {
     /// Forwards the effects that have just been propagated, as far as the target has their keys.
     #[cold]
-    pub(in crate::flows) fn forward_to_target(&mut self, taken: EffectsSummary, args: &[&[u8]]) {
+    pub(in crate::flows) fn forward_to_target(
+        &mut self,
+        db: u32,
+        taken: EffectsSummary,
+        args: &[&[u8]],
+    ) {
         if let Some(sender) = self.slot_export.as_mut().and_then(|export| export.sender_mut()) {
-            sender.forward(&self.data.keyspace, &self.data.encoded, taken.verbatim.then_some(args));
+            sender.forward(
+                &self.data.keyspace,
+                db,
+                &self.data.encoded,
+                taken.verbatim.then_some(args),
+            );
         }
     }
 

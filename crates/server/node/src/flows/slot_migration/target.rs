@@ -12,7 +12,6 @@ use cluster::markers::{Job, Marker};
 use machine::{ConnId, Level, Now, Out};
 use std::sync::Arc;
 use store::effects::EffectsSummary;
-use store::keyspace::DbSlot;
 use wire::bus::SlotSet;
 use wire::command::{self, CommandId, flag};
 use wire::request::{Batch, encode};
@@ -122,9 +121,8 @@ impl Node {
         if offer.is_lossless && !offer.is_given && !self.config.lossless.on {
             return Err("ERR The source is in lossless mode, and the target node is not".into());
         }
-        let has_keys = |slot: &u16| {
-            self.data.keyspace.table(DbSlot::new(0, *slot)).is_some_and(|it| !it.is_empty())
-        };
+        let has_keys =
+            |slot: &u16| self.data.keyspace.tables_of(*slot).any(|(_, it)| !it.is_empty());
         match job.slots.iter().find(has_keys) {
             // After GIVE they are from an old file, and the source no longer serves the slots.
             Some(_) if offer.is_given || offer.replaces => {
@@ -193,20 +191,26 @@ impl ImportApplier<'_> {
         if spec.id == CommandId::Cluster {
             return self.import.on_control(args.get(2..)?, self.node.stream.end()).then_some(());
         }
+        if spec.id == CommandId::Select {
+            self.reply.extend_from_slice(b"-its cluster-databases is too low");
+            let db = wire::number::parse_usize(args.get(1)?).and_then(|it| u32::try_from(it).ok());
+            self.import.select(db.filter(|db| *db < self.node.data.keyspace.databases())?);
+            return Some(());
+        }
         let keyed = args.get(1).and_then(|word| command::lookup_sub(spec, word)).unwrap_or(spec);
         let slot = common_slot(keyed, args).ok()??;
         let is_write = keyed.flags.has(flag::WRITE) || keyed.flags.has(flag::MAY_REPLICATE);
         (is_write && !self.import.is_complete() && self.import.job().slots.contains(slot))
             .then_some(())?;
-        let node = &mut *self.node;
-        node.apply_to_data(spec, args, bodies, self.now, &mut self.reply).ok()?;
+        let (node, db) = (&mut *self.node, self.import.db());
+        node.apply_to_data(spec, db, args, bodies, self.now, &mut self.reply).ok()?;
         if node.stream.has_backlog() {
             // The replicas apply what this node has applied, not its effects.
             self.raw.clear();
             encode(args, &mut self.raw);
             let taken =
                 EffectsSummary { changes: 1, verbatim: true, commands: 0, independent: false };
-            node.stream.write(&Change { db: 0, taken, effects: &[], args, raw: &self.raw });
+            node.stream.write(&Change { db, taken, effects: &[], args, raw: &self.raw });
         }
         Some(())
     }

@@ -6,7 +6,7 @@ use crate::backup::follow::{Follower, note, now};
 use crate::backup::manifest::Manifest;
 use crate::backup::primaries::{Primaries, Seed};
 use crate::backup::progress::Progress;
-use crate::backup::replay::{Replay, Step};
+use crate::backup::replay::{self, Replay, Step};
 use crate::backup::segment::{Entry, Header, Position};
 use crate::backup::{Error, Result, command};
 use crate::doctor::{name, units};
@@ -47,6 +47,8 @@ struct Session {
     transactions: Vec<Transaction>,
     /// What all slots have at least.
     checkpoint: Checkpoint,
+    /// The target is known to have the databases up to this one.
+    database: u32,
 }
 
 /// The writes to the slots of one checkpoint.
@@ -125,7 +127,7 @@ impl<'s> Standby<'s> {
         let checkpoint =
             Checkpoint { log: self.follower.log, generation: 0, next: Position::default() };
         let transactions = keys.iter().map(|_| Transaction::default()).collect();
-        let mut session = Session { target, keys, transactions, checkpoint };
+        let mut session = Session { target, keys, transactions, checkpoint, database: 0 };
         let result =
             self.resume(&mut session, &primaries).and_then(|it| self.stream(&mut session, &it));
         self.has_diverged |= session.target.has_diverged();
@@ -244,6 +246,12 @@ impl<'s> Standby<'s> {
 
 impl Session {
     fn add(&mut self, entry: &Entry<'_>, replay: &Replay<'_>) -> Result<()> {
+        // A SELECT that fails within a transaction would not stop the writes after it.
+        let database = replay::highest_database(entry);
+        if database > self.database {
+            self.target.check_database(database).map_err(Error::Server)?;
+            self.database = database;
+        }
         let mut has_failed = false;
         let added = replay.steps(entry, |step| {
             let result = match step {

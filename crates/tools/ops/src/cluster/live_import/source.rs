@@ -141,7 +141,7 @@ impl<'p> Source<'p> {
     }
 }
 
-/// Fails if the server has keys that the import would leave behind: a cluster has one database.
+/// Fails if the server has keys that the import would leave behind: a pool has one database.
 fn check_databases(plan: &Plan, server: &mut Peer) -> Result<(), String> {
     let (info, own) = (server.query_text(&["INFO", "keyspace"])?, format!("db{}", plan.db));
     let databases = info.lines().filter_map(|line| Some(line.split_once(":keys=")?.0));

@@ -22,8 +22,12 @@ const PER_SHARD: [&str; 12] = [
     "repl-backlog-size",
     "timeout",
 ];
-const PER_CLUSTER: [&str; 3] =
-    ["cluster-allow-reads-when-down", "cluster-node-timeout", "cluster-require-full-coverage"];
+const PER_CLUSTER: [&str; 4] = [
+    "cluster-allow-reads-when-down",
+    "cluster-databases",
+    "cluster-node-timeout",
+    "cluster-require-full-coverage",
+];
 /// The fields of SENTINEL MASTERS on which Sentinels should agree.
 const PER_GROUP: [&str; 3] = ["down-after-milliseconds", "failover-timeout", "quorum"];
 /// The shortest disconnection that a backlog should bridge, and the recommended one.

@@ -1,0 +1,205 @@
+//! Finds the hottest and the largest keys and slots of a deployment.
+//!
+//! Each primary first measures its keys with HOTKEYS, and is then scanned. In the other order, or
+//! together, the scan would be measured too.
+
+use crate::doctor::deployment::{Deployment, Kind};
+use crate::doctor::probe::{Access, explain};
+use crate::doctor::record::items;
+use crate::doctor::units::name;
+use client::info::Info;
+use client::reply::text;
+use client::{Address, Connection, Result};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use wire::value::Value;
+
+/// The length of each ranking.
+const SHOWN: usize = 10;
+/// How long HOTKEYS measures.
+const MEASUREMENT: Duration = Duration::from_secs(2);
+/// The default limit of the scan, in seconds.
+pub(crate) const SCAN_SECONDS: u64 = 10;
+
+/// A key or a slot, with its weight.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Ranked {
+    /// The key, with escapes, or the slot's number.
+    pub(crate) name: String,
+    /// The database of a key. HOTKEYS does not report it.
+    pub(crate) database: Option<u32>,
+    /// The primary that has it.
+    pub(crate) node: String,
+    /// Microseconds of command execution per second, or bytes of memory.
+    pub(crate) weight: u64,
+}
+
+/// The heaviest keys and slots. There are no slots outside a cluster.
+#[derive(Default, Debug)]
+pub(crate) struct Rankings {
+    pub(crate) hottest_keys: Vec<Ranked>,
+    pub(crate) hottest_slots: Vec<Ranked>,
+    pub(crate) largest_keys: Vec<Ranked>,
+    pub(crate) largest_slots: Vec<Ranked>,
+    /// What is missing from them, and why.
+    pub(crate) omissions: Vec<String>,
+}
+
+impl Rankings {
+    /// Reads all primaries concurrently, and scans each for at most `limit`.
+    pub(crate) fn measure(deployment: &Deployment, access: &Access, limit: Duration) -> Rankings {
+        let mut all = Rankings::default();
+        std::thread::scope(|scope| {
+            let primaries = deployment.serving().map(|it| &deployment.nodes[it.primary].address);
+            let threads: Vec<_> =
+                primaries.map(|it| scope.spawn(move || read_primary(it, access, limit))).collect();
+            for one in threads.into_iter().filter_map(|thread| thread.join().ok()) {
+                merge(&mut all.hottest_keys, one.hottest_keys);
+                merge(&mut all.largest_keys, one.largest_keys);
+                if deployment.kind == Kind::Cluster {
+                    merge(&mut all.hottest_slots, one.hottest_slots);
+                    merge(&mut all.largest_slots, one.largest_slots);
+                }
+                all.omissions.extend(one.omissions);
+            }
+        });
+        all
+    }
+}
+
+fn merge(ranking: &mut Vec<Ranked>, more: impl IntoIterator<Item = Ranked>) {
+    ranking.extend(more);
+    ranking.sort_by_key(|it| Reverse(it.weight));
+    ranking.truncate(SHOWN);
+}
+
+/// Ranks the keys of one primary, and adds up their slots.
+struct Tally {
+    node: String,
+    keys: Vec<Ranked>,
+    slots: BTreeMap<u16, u64>,
+}
+
+impl Tally {
+    fn new(address: &Address) -> Tally {
+        Tally { node: name(address), keys: Vec::new(), slots: BTreeMap::new() }
+    }
+
+    fn add(&mut self, key: &[u8], database: Option<u32>, weight: u64) {
+        *self.slots.entry(wire::slot::slot(key)).or_default() += weight;
+        if self.keys.get(SHOWN - 1).is_some_and(|last| last.weight >= weight) {
+            return;
+        }
+        let name = key.escape_ascii().to_string();
+        // SCAN can return a key twice.
+        self.keys.retain(|it| (&it.name, it.database) != (&name, database));
+        merge(&mut self.keys, [Ranked { name, database, node: self.node.clone(), weight }]);
+    }
+
+    /// The keys, and the slots.
+    fn finish(self) -> (Vec<Ranked>, Vec<Ranked>) {
+        let mut slots = Vec::new();
+        let ranked = |(slot, weight): (u16, u64)| Ranked {
+            name: slot.to_string(),
+            database: None,
+            node: self.node.clone(),
+            weight,
+        };
+        merge(&mut slots, self.slots.into_iter().map(ranked));
+        (self.keys, slots)
+    }
+}
+
+fn read_primary(address: &Address, access: &Access, limit: Duration) -> Rankings {
+    let (mut hot, mut large) = (Tally::new(address), Tally::new(address));
+    let (node, mut omissions) = (name(address), Vec::new());
+    if let Err(error) = access.connect(address).and_then(|mut it| find_hot(&mut it, &mut hot)) {
+        omissions.push(format!("{node} reported no hot keys: {}", explain(&error)));
+    }
+    match access.connect(address).and_then(|mut it| scan(&mut it, limit, &mut large)) {
+        Ok(None) => {}
+        Ok(Some(percent)) => omissions
+            .push(format!("{node}: {percent}% of the keys were scanned in {} s.", limit.as_secs())),
+        Err(error) => omissions.push(format!("{node} was not scanned: {}", explain(&error))),
+    }
+    let ((hottest_keys, hottest_slots), (largest_keys, largest_slots)) =
+        (hot.finish(), large.finish());
+    Rankings { hottest_keys, hottest_slots, largest_keys, largest_slots, omissions }
+}
+
+/// A field of HOTKEYS GET.
+fn result<'r>(reply: &'r Value, field: &str) -> Option<&'r Value> {
+    let mut pairs = items(items(reply).first()?).chunks_exact(2);
+    pairs.find(|pair| pair[0].as_bytes() == Some(field.as_bytes())).map(|pair| &pair[1])
+}
+
+fn number(value: Option<&Value>) -> Option<u64> {
+    text(value?)?.parse().ok()
+}
+
+fn find_hot(connection: &mut Connection, tally: &mut Tally) -> Result<()> {
+    let mut reply = connection.query(&["HOTKEYS", "GET"])?;
+    // Another client's measurement is read, not restarted.
+    if number(result(&reply, "tracking-active")) != Some(1) {
+        let seconds = MEASUREMENT.as_secs().to_string();
+        let start =
+            ["HOTKEYS", "START", "METRICS", "1", "CPU", "COUNT", "64", "DURATION", &seconds];
+        connection.query(&start)?;
+        std::thread::sleep(MEASUREMENT);
+        reply = connection.query(&["HOTKEYS", "GET"])?;
+    }
+    let millis = number(result(&reply, "collection-duration-ms")).unwrap_or(0).max(1);
+    for pair in result(&reply, "by-cpu-time-us").map_or(&[][..], items).chunks_exact(2) {
+        if let (Some(key), Some(micros)) = (pair[0].as_bytes(), number(pair.get(1))) {
+            tally.add(key, None, micros.saturating_mul(1000).div_ceil(millis));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the percentage of the keys that were scanned, if the time ran out.
+fn scan(connection: &mut Connection, limit: Duration, tally: &mut Tally) -> Result<Option<u64>> {
+    let (began, mut scanned) = (Instant::now(), 0);
+    let info = Info(connection.query_text(&["INFO", "keyspace"])?);
+    let total: u64 = info.databases().map(|it| it.keys).sum();
+    for database in info.databases().map(|it| it.index) {
+        if database > 0 {
+            connection.query(&["SELECT", &database.to_string()])?;
+        }
+        let mut cursor = String::from("0");
+        loop {
+            if began.elapsed() >= limit {
+                return Ok(Some((100 * scanned / total.max(1)).min(99)));
+            }
+            let reply = connection.query(&["SCAN", &cursor, "COUNT", "200"])?;
+            let [next, keys] = items(&reply) else { return Err(connection.unexpected(&reply)) };
+            let keys: Vec<&[u8]> = items(keys).iter().filter_map(Value::as_bytes).collect();
+            for (key, size) in keys.iter().zip(sizes(connection, &keys)?) {
+                size.into_iter().for_each(|size| tally.add(key, Some(database), size));
+            }
+            scanned += keys.len() as u64;
+            cursor = text(next).unwrap_or_default();
+            if cursor == "0" {
+                break;
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// The memory of each key, unless it was deleted or migrated since the scan.
+fn sizes(connection: &mut Connection, keys: &[&[u8]]) -> Result<Vec<Option<u64>>> {
+    let requests: Vec<[&[u8]; 3]> =
+        keys.iter().map(|key| [b"MEMORY", &b"USAGE"[..], key]).collect();
+    connection.send_all(requests.iter().map(|it| &it[..])).map_err(|it| connection.broken(it))?;
+    let size = |_| match connection.receive().map_err(|it| connection.broken(it))? {
+        error @ Value::Error(_) if !is_redirect(&error) => Err(connection.unexpected(&error)),
+        reply => Ok(number(Some(&reply))),
+    };
+    keys.iter().map(size).collect()
+}
+
+fn is_redirect(reply: &Value) -> bool {
+    client::reply::ErrorReply::of(reply).is_some_and(|error| error.redirect("").is_some())
+}
