@@ -138,3 +138,44 @@ fn change(port: u16, stop: &AtomicBool) {
         client.lines(&lines);
     }
 }
+
+/// Such a collection is a pack here, and a hash table or skip list in Redis.
+#[test]
+fn a_few_long_elements_have_the_encoding_and_the_rdb_type_of_redis() {
+    let long = "x".repeat(100);
+    let lines = "HSET h a 1;HSET h b LONG;HSET h b short;HDEL h b;SADD s 1;SADD s LONG;\
+        SREM s LONG;SADD t LONG a;ZADD z 1 a 0.1 LONG;ZUNIONSTORE u 1 z;ZREM z LONG;COPY z y;\
+        ZUNIONSTORE v 1 z;SUNIONSTORE w t;DEBUG RELOAD";
+    let debug = ["--enable-debug-command", "yes"];
+    let servers = [Program::Holdfast, Program::Redis72].map(|it| it.start_with(&debug));
+    let mut clients = servers.each_ref().map(Server::client);
+    for line in lines.replace("LONG", &long).split(';') {
+        let [ours, theirs] = clients.each_mut().map(|client| {
+            let mut seen = vec![client.line(line), client.line("DEBUG DIGEST")];
+            for key in ["h", "s", "t", "z", "u", "y", "v", "w"] {
+                seen.push(client.line(&format!("OBJECT ENCODING {key}")));
+            }
+            for key in ["h", "z", "u"] {
+                let payload = client.ask(&["DUMP", key]);
+                seen.push(format!("{:?}", payload.as_bytes().map(|it| it[0])));
+            }
+            seen
+        });
+        assert_eq!(ours, theirs, "{line}");
+    }
+}
+
+#[test]
+fn a_few_long_elements_take_little_more_memory_than_their_bytes() {
+    let (server, long) = (Server::start(), "x".repeat(100));
+    let mut client = server.client();
+    client.lines(&["HSET h f", "SADD s", "ZADD z 1"].map(|it| format!("{it} {long}")));
+    for round in ["written", "restored"] {
+        for key in ["h", "s", "z"] {
+            assert!(client.integer(&format!("MEMORY USAGE {key}")) < 160, "{key}, {round}");
+            let payload = client.ask(&["DUMP", key]);
+            let payload = payload.as_bytes().expect("a payload");
+            client.ask(&[b"RESTORE", key.as_bytes(), b"0", payload, b"REPLACE"]);
+        }
+    }
+}

@@ -7,10 +7,10 @@ pub use expiring::{ExpiringHash, ExpiringMap};
 pub use packed_expiring::PackedExpiring;
 
 use crate::map::{Item, Map};
-use crate::pack::{Element, EntryOffset, Pack, PackMut, size_of_entry};
+use crate::pack::{self, Element, EntryOffset, Pack, PackMut, size_of_entry};
 use crate::table::{Edit, Hasher};
 use crate::thresholds::Thresholds;
-use crate::value::{Kind, Large, NewEntryValue, PACKED_MAX, Packing, View};
+use crate::value::{Kind, Large, NewEntryValue, Packing, View};
 use std::sync::Arc;
 
 /// A read-only view of a hash.
@@ -220,13 +220,14 @@ pub fn set(
     value: NewValue<'_>,
 ) -> bool {
     let view = edit.entry().map(|entry| entry.view());
-    let small = |bytes: &[u8]| bytes.len() as u64 <= thresholds.hash_value;
+    let is_long = field.len().max(value.bytes.len()) as u64 > thresholds.hash_value;
     let pair = size_of_entry(field) + size_of_entry(value.bytes);
-    let small = small(field) && small(value.bytes) && pair < PACKED_MAX;
     match view {
-        None if small && thresholds.hash_entries > 0 => {
+        None if thresholds.hash_entries > 0
+            && pack::can_hold(is_long, 1, pack::EMPTY.len() + pair) =>
+        {
             let mut bytes = Vec::with_capacity(field.len() + value.bytes.len() + 16);
-            PackMut::new(&mut bytes).push_back_pair(field, value.bytes);
+            PackMut::new(&mut bytes).mark_if(is_long).push_back_pair(field, value.bytes);
             edit.put(NewEntryValue::Packed(Packing::Hash, &bytes), None);
             true
         }
@@ -236,13 +237,15 @@ pub fn set(
         }
         Some(View::Packed(Packing::Hash, bytes)) => {
             let pack = Pack::new(bytes);
-            let found = if small { pack.find(field, 1) } else { None };
-            let full = found.is_none() && pack.len() as u64 / 2 >= thresholds.hash_entries;
-            if !small || full || bytes.len() + pair > PACKED_MAX {
+            let found = pack.find(field, 1);
+            let fields = pack.len() / 2 + usize::from(found.is_none());
+            let full = found.is_none() && fields as u64 > thresholds.hash_entries;
+            if full || !pack::can_hold(is_long || pack.is_oversized(), fields, bytes.len() + pair) {
                 let map = unpacked(pack, hasher);
                 edit.put_keeping_expiry(NewEntryValue::Large(Large::Hash(map)));
                 return set_in_map(edit, hasher, field, value);
             }
+            PackMut::new(edit).mark_if(is_long);
             set_in_pack(edit, found, field, value.bytes)
         }
         Some(View::Large(Large::ExpiringHash(_))) => {
@@ -270,6 +273,32 @@ pub fn set_with_expiry(
 /// Sets or removes the expiry of a field that exists.
 pub fn set_expiry(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8], expires: Option<u64>) {
     change_expiring(edit, hasher, |hash| hash.set_expiry(field, expires));
+}
+
+/// Sets the expiry of those fields that `decide` accepts, in one pass. Returns false, without having
+/// called it, unless the hash is a pack with expiries that has all the fields in this order.
+pub fn set_expiries_in_order(
+    edit: &mut Edit<'_, '_>,
+    hasher: Hasher,
+    (fields, expires): (&[&[u8]], u64),
+    mut decide: impl FnMut(usize, Value<'_>) -> bool,
+) -> bool {
+    let Some(View::Large(Large::ExpiringHash(ExpiringHash::Packed(packed)))) =
+        edit.entry().map(|entry| entry.view())
+    else {
+        return false;
+    };
+    let Some(found) = packed.find_in_order(fields) else { return false };
+    let accepted = found.into_iter().enumerate().filter(|(index, it)| decide(*index, it.0));
+    let offsets: Vec<EntryOffset> = accepted.map(|(_, (_, at))| at).collect();
+    if !offsets.is_empty() {
+        change_expiring(edit, hasher, |hash| {
+            if let ExpiringHash::Packed(packed) = hash {
+                packed.set_expiries(&offsets, expires);
+            }
+        });
+    }
+    true
 }
 
 /// Changes a hash or a missing key in the encoding with expiries. Without any expiry left, the hash

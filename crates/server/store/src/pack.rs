@@ -8,6 +8,10 @@
 //! header. They are read in place, from either end. An inline pack is at most 65,535 bytes; a list
 //! chunk may be longer, so positions are plain offsets.
 //!
+//! A hash, set or sorted set with a few elements beyond `*-max-listpack-value` is still a pack,
+//! because an empty map takes more memory than they do. The highest bit of its count marks it as
+//! *oversized*. OBJECT ENCODING and RDB files show it in the large encoding, as Redis would.
+//!
 //! Reading never panics: an invalid entry ends the sequence. [`check`] validates entries in
 //! advance.
 
@@ -19,6 +23,7 @@ pub use edit::{Buffer, PackMut};
 pub use entry::{Element, Entry, Needle, size_of_entry};
 pub use listpack::{LISTPACK_OVERHEAD, Listpack, check, from_listpack, write_listpack};
 
+use crate::value::PACKED_MAX;
 use entry::{decode, end_of, start_of};
 
 /// A pack without entries.
@@ -26,6 +31,21 @@ pub const EMPTY: [u8; HEADER] = [0; HEADER];
 
 /// Bytes of the count.
 const HEADER: usize = 2;
+
+/// The mark in the count. No pack has that many entries: each takes at least two bytes.
+const OVERSIZED: u16 = 1 << 15;
+/// The limits of an oversized pack. Lookups are linear, and a change of size may copy it.
+const OVERSIZED_ITEMS: usize = 32;
+const OVERSIZED_BYTES: usize = 16 << 10;
+
+/// Whether so many members or fields of so many bytes can be a pack.
+#[inline]
+pub fn can_hold(is_oversized: bool, items: usize, bytes: usize) -> bool {
+    match is_oversized {
+        true => items <= OVERSIZED_ITEMS && bytes <= OVERSIZED_BYTES,
+        false => bytes <= PACKED_MAX,
+    }
+}
 
 /// Where an entry begins: an offset from the pack's first byte, valid until the pack changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -55,7 +75,18 @@ impl<'a> Pack<'a> {
     /// How many entries there are.
     #[inline]
     pub fn len(self) -> usize {
-        self.0.first_chunk().map_or(0, |count| u16::from_le_bytes(*count).into())
+        usize::from(self.header() & !OVERSIZED)
+    }
+
+    /// Whether Redis would have converted it to the large encoding.
+    #[inline]
+    pub fn is_oversized(self) -> bool {
+        self.header() & OVERSIZED != 0
+    }
+
+    #[inline]
+    fn header(self) -> u16 {
+        self.0.first_chunk().map_or(0, |count| u16::from_le_bytes(*count))
     }
 
     /// Whether there is none.

@@ -2,7 +2,7 @@
 
 use crate::intset::{self, Intset};
 use crate::map::Map;
-use crate::pack::{Element, Pack, PackMut, size_of_entry};
+use crate::pack::{self, Element, Pack, PackMut, size_of_entry};
 use crate::table::{Edit, Hasher};
 use crate::thresholds::Thresholds;
 use crate::value::{Kind, Large, NewEntryValue, PACKED_MAX, Packing, View};
@@ -106,7 +106,7 @@ pub fn add(
     member: &[u8],
     expected: usize,
 ) -> bool {
-    let packs = member.len() as u64 <= thresholds.set_value;
+    let is_long = member.len() as u64 > thresholds.set_value;
     match edit.entry().map(|entry| entry.view()) {
         None => {
             create(edit, thresholds, member, expected);
@@ -119,7 +119,7 @@ pub fn add(
                 let longest = [set.get(0), set.get(set.len().wrapping_sub(1))];
                 let longest = longest.into_iter().flatten().map(|n| Element::Int(n).len()).max();
                 let fits = longest.unwrap_or(0) as u64 <= thresholds.set_value;
-                let small = packs && fits && len < thresholds.set_entries;
+                let small = fits && len < thresholds.set_entries;
                 match small.then(|| repacked(set)).filter(|members| members.len() <= PACKED_MAX) {
                     Some(members) => {
                         edit.put_keeping_expiry(NewEntryValue::Packed(Packing::Set, &members));
@@ -143,11 +143,12 @@ pub fn add(
                 return false;
             }
             let full = pack.len() as u64 >= thresholds.set_entries;
-            if !packs || full || bytes.len() + size_of_entry(member) > PACKED_MAX {
+            let size = bytes.len() + size_of_entry(member);
+            if full || !pack::can_hold(is_long || pack.is_oversized(), pack.len() + 1, size) {
                 unpack(edit, hasher);
                 return add(edit, (hasher, thresholds), member, expected);
             }
-            PackMut::new(edit).push_back(member);
+            PackMut::new(edit).mark_if(is_long).push_back(member);
             true
         }
         // A no-op must not trigger WATCH or copy-on-write.

@@ -5,9 +5,14 @@ use super::{Config, Support, rows};
 impl Config {
     /// The warnings for the directives whose values differ from those in `before`.
     pub fn warnings(&self, before: &Config) -> Vec<String> {
-        let changed = rows().filter(|directive| self.value(directive) != before.value(directive));
+        // Formatting every value would take most of the time of CONFIG SET.
+        let may_warn = |it: &&super::Directive| {
+            matches!(it.name, "requirepass" | "maxmemory-policy")
+                || matches!(it.support, Support::Ignored) && self.inactive.contains_key(it.name)
+        };
+        let changed = rows().filter(may_warn).filter(|it| self.value(it) != before.value(it));
         let warnings = changed.filter_map(|directive| match (directive.name, directive.support) {
-            (name, Support::Ignored) if self.inactive.contains_key(name) => {
+            (name, Support::Ignored) => {
                 Some(format!("The directive '{name}' is accepted, but has no effect"))
             }
             ("requirepass", _) => self.admission.acl.requirepass_warning().map(String::from),

@@ -2,6 +2,7 @@
 
 use super::args::{is, text};
 use super::{Args, Context, Handler, Request};
+use crate::pack::Pack;
 use crate::table::EntryRef;
 use crate::value::{Large, Packing, View};
 use wire::command::CommandId;
@@ -42,11 +43,12 @@ fn encoding(cx: &mut Context<'_>, request: &Request<'_>) {
 pub fn encoding_name(entry: EntryRef<'_>) -> &'static str {
     match entry.view() {
         View::Int(_) => "int",
-        View::Packed(Packing::Zset, _) => "listpack",
+        View::Packed(Packing::Zset, bytes) if Pack::new(bytes).is_oversized() => "skiplist",
         View::Large(Large::Zset(_)) => "skiplist",
         View::Bytes(bytes) if bytes.len() <= EMBEDDED && !entry.is_raw() => "embstr",
         View::Bytes(_) | View::Big(_) => "raw",
         View::Packed(Packing::Integers, _) => "intset",
+        View::Packed(_, bytes) if Pack::new(bytes).is_oversized() => "hashtable",
         View::Packed(..) => "listpack",
         View::Large(Large::List(_)) => "quicklist",
         View::Large(Large::Stream(_)) => "stream",

@@ -2,7 +2,9 @@
 //! where 0 stands for no expiry.
 
 use super::{Pair, Value};
-use crate::pack::{self, Buffer, Element, EntryOffset, Pack, PackMut, size_of_entry};
+use crate::pack::{
+    self, Buffer, Element, Entry, EntryOffset, Needle, Pack, PackMut, size_of_entry,
+};
 use crate::thresholds::Thresholds;
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use std::sync::Arc;
 /// Lookups are linear, and a change of size copies the pack, so both are limited further than by
 /// `hash-max-listpack-entries`.
 const MAX_FIELDS: usize = 64;
-const MAX_BYTES: usize = 8 << 10;
+const MAX_BYTES: usize = 16 << 10;
 
 /// A small hash with field expiries, shared with clones until it changes.
 #[derive(Clone, Debug)]
@@ -33,6 +35,7 @@ impl PackedExpiring {
         }
         let mut bytes = pack::EMPTY.to_vec();
         let mut triples = PackMut::new(&mut bytes);
+        triples.mark_if(pairs.is_oversized());
         for (index, element) in pairs.iter().enumerate() {
             element.with(|text| triples.push_back(text));
             if index % 2 == 1 {
@@ -46,6 +49,7 @@ impl PackedExpiring {
     pub(crate) fn to_pairs(&self) -> Vec<u8> {
         let mut bytes = pack::EMPTY.to_vec();
         let mut pairs = PackMut::new(&mut bytes);
+        pairs.mark_if(self.pack().is_oversized());
         for (field, value) in self.iter() {
             field.with(|field| value.element.with(|value| pairs.push_back_pair(field, value)));
         }
@@ -95,11 +99,12 @@ impl PackedExpiring {
     ) -> Option<bool> {
         let found = self.find(field);
         let is_full = self.len() as u64 >= thresholds.hash_entries.min(MAX_FIELDS as u64);
-        let is_long = field.len().max(value.len()) as u64 > thresholds.hash_value
-            || self.bytes.len() + size_of_entry(field) + size_of_entry(value) > MAX_BYTES;
-        if is_long || is_full && found.is_none() {
+        let is_long = field.len().max(value.len()) as u64 > thresholds.hash_value;
+        let bytes = self.bytes.len() + size_of_entry(field) + size_of_entry(value);
+        if bytes > MAX_BYTES || is_full && found.is_none() {
             return None;
         }
+        PackMut::new(self).mark_if(is_long);
         if let Some([_, old, at]) = found {
             // The later entry first, so that the offset of the earlier one stays valid.
             self.replace_expiry(at, expires);
@@ -117,6 +122,34 @@ impl PackedExpiring {
         if let Some([_, _, at]) = self.find(field) {
             self.replace_expiry(at, expires);
         }
+    }
+
+    /// Looks fields up in one pass, and returns their values and the offsets of their expiries.
+    /// `None` unless all of them exist, in this order.
+    pub(super) fn find_in_order(&self, fields: &[&[u8]]) -> Option<Vec<(Value<'_>, EntryOffset)>> {
+        let (pack, mut found) = (self.pack(), Vec::with_capacity(fields.len()));
+        let mut from = pack.front();
+        for field in fields {
+            let value = pack.next(pack.find_from(from?, &Needle::new(field), 2)?)?;
+            let at = pack.next(value)?;
+            let expires = expiry(pack.get(at));
+            found.push((Value { element: pack.get(value), shared: None, expires }, at));
+            from = pack.next(at);
+        }
+        Some(found)
+    }
+
+    /// Sets the expiries at ascending offsets, with one copy of the pack.
+    pub(super) fn set_expiries(&mut self, offsets: &[EntryOffset], expires: u64) {
+        let (mut bytes, mut digits) = (self.bytes.to_vec(), itoa::Buffer::new());
+        let entry = Entry::of(digits.format(expires).as_bytes());
+        let mut pack = PackMut::new(&mut bytes);
+        offsets.iter().rev().for_each(|at| pack.replace_entry(*at, &entry));
+        self.splice(0..self.bytes.len(), &bytes);
+        self.next = match offsets.len() == self.len() {
+            true => expires,
+            false => self.iter().filter_map(|(_, value)| value.expires).min().unwrap_or(0),
+        };
     }
 
     fn replace_expiry(&mut self, at: EntryOffset, expires: Option<u64>) {

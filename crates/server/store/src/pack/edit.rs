@@ -1,7 +1,7 @@
 //! In-place modification of a pack.
 
 use super::entry::{Encoded, Entry, Needle, end_of};
-use super::{EMPTY, EntryOffset, HEADER, Pack};
+use super::{EMPTY, EntryOffset, HEADER, OVERSIZED, Pack};
 use std::ops::Range;
 
 /// Bytes that can be changed in place and may move when their length changes.
@@ -36,7 +36,7 @@ impl Buffer for Vec<u8> {
     }
 }
 
-/// A mutable pack. The caller must keep it within 65,535 entries and the buffer's size limit.
+/// A mutable pack. The caller must keep it within 32,767 entries and the buffer's size limit.
 pub struct PackMut<'b, B: Buffer> {
     buffer: &'b mut B,
 }
@@ -56,6 +56,15 @@ impl<'b, B: Buffer> PackMut<'b, B> {
     #[inline]
     pub fn pack(&self) -> Pack<'_> {
         Pack::new(self.buffer.bytes())
+    }
+
+    /// Marks the pack as oversized for good, if `is_long`.
+    #[inline]
+    pub fn mark_if(&mut self, is_long: bool) -> &mut Self {
+        if is_long && !self.pack().is_oversized() {
+            self.buffer.splice(0..HEADER, &(self.pack().header() | OVERSIZED).to_le_bytes());
+        }
+        self
     }
 
     /// Adds an element at the end.
@@ -114,6 +123,12 @@ impl<'b, B: Buffer> PackMut<'b, B> {
         let mut encoded = Encoded::new();
         encoded.add(text);
         self.splice(at.0..end, encoded.bytes());
+    }
+
+    /// The same with an encoded entry.
+    pub fn replace_entry(&mut self, at: EntryOffset, entry: &Entry) {
+        let Some(end) = end_of(self.buffer.bytes(), at.0) else { return };
+        self.splice(at.0..end, entry.bytes());
     }
 
     /// Removes up to `count` elements starting at `at`. Returns the number removed.
@@ -222,7 +237,8 @@ impl<'b, B: Buffer> PackMut<'b, B> {
 
     #[inline]
     fn set_len(&mut self, len: usize) {
-        debug_assert!(len <= usize::from(u16::MAX), "a pack of {len} entries");
-        self.buffer.splice(0..HEADER, &(len as u16).to_le_bytes());
+        debug_assert!(len < usize::from(OVERSIZED), "a pack of {len} entries");
+        let header = self.pack().header() & OVERSIZED | len as u16;
+        self.buffer.splice(0..HEADER, &header.to_le_bytes());
     }
 }

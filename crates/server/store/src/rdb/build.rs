@@ -15,12 +15,14 @@ use super::ziplist::{Ziplist, Zipmap};
 use crate::map::Map;
 use crate::pack::{self, Element, Pack, PackMut};
 use crate::table::Hasher;
-use crate::value::PACKED_MAX;
 use hash::HashBuilder;
 use list::ListBuilder;
 use set::SetBuilder;
 use zset::ZsetBuilder;
 pub(super) use zset::is_before;
+
+/// Leaves room in the count of a pack for an insertion before a list chunk splits.
+const MAX_ENTRIES: u64 = 32_000;
 
 /// Why a collection in RDB data cannot be loaded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -230,7 +232,7 @@ impl<'a> Packed<'a> {
 
     /// Converts to a pack if it fits in `most` elements and `bytes` bytes.
     fn to_pack(self, most: u64, bytes: usize) -> Option<Vec<u8>> {
-        if self.len() as u64 > most.min(u64::from(u16::MAX)) {
+        if self.len() as u64 > most.min(MAX_ENTRIES) {
             return None;
         }
         if let Packed::Listpack { entries, len } = self {
@@ -247,9 +249,9 @@ impl<'a> Packed<'a> {
     }
 }
 
-/// Whether a pack has room for entries of so many bytes.
-fn has_room(pack: &[u8], more: usize) -> bool {
-    pack.len() + more <= PACKED_MAX
+/// Whether a pack of so many members or fields has room for another, of `more` bytes.
+fn has_room(pack: Pack<'_>, items: usize, is_long: bool, more: usize) -> bool {
+    pack::can_hold(is_long || pack.is_oversized(), items + 1, pack.bytes().len() + more)
 }
 
 /// Whether no two elements are the same.

@@ -14,7 +14,7 @@ use crate::map::{Item, Map};
 use crate::pack::{Element, Pack, write_listpack};
 use crate::tree::Chunk;
 use crate::value::{BigString, Kind, Large, Packing, View};
-use crate::zset::Zset;
+use crate::zset::{Zset, ZsetRef};
 use std::sync::Arc;
 
 /// Members of a sorted set that are written at a time.
@@ -36,6 +36,8 @@ pub(super) fn type_of(value: View<'_>, vendor: Vendor) -> u8 {
         View::Packed(Packing::List, _) => code::LIST_QUICKLIST_2,
         View::Packed(Packing::Set, _) => code::SET,
         View::Packed(Packing::Integers, _) => code::SET_INTSET,
+        View::Packed(Packing::Zset, bytes) if Pack::new(bytes).is_oversized() => code::ZSET_2,
+        View::Packed(Packing::Hash, bytes) if Pack::new(bytes).is_oversized() => code::HASH,
         View::Packed(Packing::Zset, _) => code::ZSET_LISTPACK,
         View::Packed(Packing::Hash, _) => code::HASH_LISTPACK,
         View::Large(Large::ExpiringHash(_)) => match vendor {
@@ -106,18 +108,30 @@ impl ValueWriter<'_> {
     }
 
     fn packed(&mut self, packing: Packing, bytes: &[u8], out: &mut Vec<u8>) {
+        let pack = Pack::new(bytes);
         match packing {
             Packing::List => {
                 put_length(1, out);
                 put_length(node::PACKED, out);
                 self.listpack(bytes, out);
             }
+            Packing::Zset if pack.is_oversized() => {
+                let zset = ZsetRef::Small(pack);
+                put_length(zset.len() as u64, out);
+                zset.range(0..zset.len(), true, |member, score| {
+                    self.element(member, out);
+                    out.extend_from_slice(&score.to_le_bytes());
+                });
+            }
+            Packing::Hash if pack.is_oversized() => {
+                put_length(pack.len() as u64 / 2, out);
+                pack.iter().for_each(|element| self.element(element, out));
+            }
             Packing::Zset | Packing::Hash => self.listpack(bytes, out),
             Packing::Integers => {
                 self.whole(|scratch| Intset::new(bytes).write_rdb(scratch), out);
             }
             Packing::Set => {
-                let pack = Pack::new(bytes);
                 put_length(pack.len() as u64, out);
                 pack.iter().for_each(|element| self.element(element, out));
             }

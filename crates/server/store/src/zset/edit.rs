@@ -3,7 +3,7 @@
 use super::{Limits, Zset, ZsetRef, small};
 use crate::pack::{self, Buffer, Element, PackMut};
 use crate::table::{Edit, Hasher};
-use crate::value::{Large, NewEntryValue, PACKED_MAX, Packing};
+use crate::value::{Large, NewEntryValue, Packing};
 use std::ops::Range;
 
 /// Edits a key's sorted set. The first member creates the key and removing the last deletes it. A
@@ -72,11 +72,14 @@ impl<'t, 'k> ZsetEditor<'t, 'k> {
         if let Some(ZsetRef::Small(pack)) = self.sorted() {
             let found = small::find(pack, member);
             // A new score may have a longer text.
-            let room = pack.bytes().len() + small::size(member, score) <= PACKED_MAX;
-            let fits = pack.len() / 2 < self.limits.entries && member.len() <= self.limits.value;
-            if room && (found.is_some() || fits) {
+            let size = pack.bytes().len() + small::size(member, score);
+            let members = pack.len() / 2 + usize::from(found.is_none());
+            let is_long = found.is_none() && member.len() > self.limits.value;
+            let is_few = found.is_some() || members <= self.limits.entries;
+            if is_few && pack::can_hold(is_long || pack.is_oversized(), members, size) {
                 let mut buffer = InEntry(&mut self.edit);
                 let mut pack = PackMut::new(&mut buffer);
+                pack.mark_if(is_long);
                 return match found {
                     Some((at, _)) => small::set_score(&mut pack, at, member, score),
                     None => small::insert(&mut pack, member, score),
@@ -181,18 +184,18 @@ pub fn new(
     hasher: Hasher,
     store: impl FnOnce(NewEntryValue<'_>),
 ) {
-    let fits = elements.len() <= limits.entries
-        && elements.iter().all(|(member, _)| member.len() <= limits.value)
-        && elements.iter().map(|(member, score)| small::size(member, *score)).sum::<usize>()
-            + pack::EMPTY.len()
-            <= PACKED_MAX;
-    if !fits {
+    let is_few = elements.len() <= limits.entries;
+    let is_long = is_few && elements.iter().any(|(member, _)| member.len() > limits.value);
+    let sizes = elements.iter().map(|(member, score)| small::size(member, *score));
+    if !is_few || !pack::can_hold(is_long, elements.len(), pack::EMPTY.len() + sizes.sum::<usize>())
+    {
         let zset = Zset::collect(elements, hasher);
         return store(NewEntryValue::Large(Large::Zset(Box::new(zset))));
     }
     elements.sort_by(|a, b| {
         a.1.partial_cmp(&b.1).unwrap_or(std::cmp::Ordering::Equal).then_with(|| a.0.cmp(&b.0))
     });
-    let bytes = small::pack(elements.iter().map(|(member, score)| (&member[..], *score)));
+    let mut bytes = small::pack(elements.iter().map(|(member, score)| (&member[..], *score)));
+    PackMut::new(&mut bytes).mark_if(is_long);
     store(NewEntryValue::Packed(Packing::Zset, &bytes));
 }

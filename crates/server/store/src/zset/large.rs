@@ -297,7 +297,7 @@ impl Zset {
         members.each(|item| elements.push((score_of(item), item.key, hasher.hash(item.key).0)));
         elements.sort_unstable_by(|a, b| {
             // Scores are numbers, so that they are always comparable.
-            a.0.partial_cmp(&b.0).unwrap_or(std::cmp::Ordering::Equal).then(a.1.cmp(b.1))
+            a.0.partial_cmp(&b.0).unwrap_or(std::cmp::Ordering::Equal).then_with(|| a.1.cmp(b.1))
         });
         let elements: Vec<(f64, u64)> =
             elements.iter().map(|(score, _, hash)| (*score, *hash)).collect();

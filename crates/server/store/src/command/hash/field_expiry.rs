@@ -72,7 +72,18 @@ impl Change {
         as_hash(edit.entry(), cutoff)?;
         cx.reply.array(fields.len());
         let mut changed = SmallVec::<[&[u8]; 8]>::new();
-        for field in fields {
+        for (index, field) in fields.iter().enumerate() {
+            // The first field may have converted the hash.
+            if let (Change::ExpireAt(at), 1, rest @ [_, _, ..]) = (self, index, &fields[index..])
+                && hash::set_expiries_in_order(&mut edit, hasher, (rest, at), |index, value| {
+                    let live = Some(value).filter(|it| !it.is_expired(cutoff));
+                    let is_changed = decide(live, &mut cx.reply);
+                    changed.extend(is_changed.then_some(rest[index]));
+                    is_changed
+                })
+            {
+                break;
+            }
             let value = as_hash(edit.entry(), cutoff)?.and_then(|hash| hash.get(hasher, field));
             if decide(value, &mut cx.reply) {
                 match self {

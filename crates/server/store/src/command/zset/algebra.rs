@@ -4,9 +4,9 @@ use super::super::args::{is, text};
 use super::source::{Propagation, Source, check_types, sources, store};
 use super::{Context, Data, ErrorText, Handler, Pairs, Request};
 use crate::events::Event;
-use crate::map::Map;
 use crate::pack::Element;
 use Operation::{Diff, Inter, Union};
+use hashbrown::hash_table::{Entry, HashTable};
 use wire::command::CommandId;
 use wire::number::{parse_f64, parse_i64};
 
@@ -206,23 +206,29 @@ fn combine(
 
 fn unite(data: &Data<'_>, inputs: &[(Source<'_>, f64)], aggregate: Aggregate) -> Elements {
     let hasher = data.keyspace.hasher();
-    let score_of = |value: &[u8]| value.try_into().map_or(0.0, f64::from_le_bytes);
-    let mut sum = Map::default();
-    let mut text = Vec::new();
+    let largest = inputs.last().map_or(0, |(source, _)| source.len());
+    let mut elements = Elements::with_capacity(largest);
+    // The hash of each element, and its index.
+    let mut indexes = HashTable::<(u64, usize)>::with_capacity(largest);
+    let mut add = |member: &[u8], score| {
+        let hash = hasher.hash(member).0;
+        match indexes.entry(hash, |it| elements[it.1].0 == member, |it| it.0) {
+            Entry::Occupied(entry) => {
+                let sum = &mut elements[entry.get().1].1;
+                *sum = aggregate.of(*sum, score);
+            }
+            Entry::Vacant(entry) => {
+                entry.insert((hash, elements.len()));
+                elements.push((member.to_vec(), score));
+            }
+        }
+    };
     for (source, weight) in inputs {
         source.each(|member, score| {
-            text.clear();
-            member.write_to(&mut text);
-            let hash = hasher.hash(&text);
-            let score = aggregate.weigh(score, *weight);
-            let old = sum.get(hash, &text).map(|item| score_of(item.value));
-            let score = old.map_or(score, |old| aggregate.of(old, score));
-            sum.put(hasher, (hash, &text), &score.to_le_bytes(), None);
+            member.with(|member| add(member, aggregate.weigh(score, *weight)));
             true
         });
     }
-    let mut elements = Vec::with_capacity(sum.len());
-    sum.each(|item| elements.push((item.key.to_vec(), score_of(item.value))));
     elements
 }
 

@@ -6,7 +6,6 @@ use super::super::sampling::{REPEATED_MAX, is_reply_too_large};
 use super::super::scan_keys::Found;
 use super::super::scan_members::{Step, scan_collection};
 use super::{Context, ErrorText, Pairs, Request, finish};
-use crate::pack::Element;
 use crate::random::Random;
 use crate::zset::ZsetRef;
 use std::collections::BTreeSet;
@@ -86,9 +85,9 @@ fn sample(len: usize, count: usize, random: &mut Random) -> BTreeSet<usize> {
 
 pub(super) fn zscan(cx: &mut Context<'_>, request: &Request<'_>) {
     scan_collection(cx, request, |view, options, cursor| {
-        let add = |found: &mut Found, member: Element<'_>, score: f64| {
-            if member.with(|member| options.matches_pattern(member)) {
-                found.add_element(member);
+        let add = |found: &mut Found, member: &[u8], score: f64| {
+            if options.matches_pattern(member) {
+                found.add(member);
                 if !options.names_only {
                     found.add(DoubleBuffer::new().format(score));
                 }
@@ -99,13 +98,21 @@ pub(super) fn zscan(cx: &mut Context<'_>, request: &Request<'_>) {
                 let mut visited = 0;
                 let next = zset.scan(position, |member, score| {
                     visited += 1;
-                    add(found, Element::Bytes(member), score);
+                    add(found, member, score);
                 });
                 (next, visited)
             }),
-            small @ ZsetRef::Small(_) => {
-                let mut step = Step::default();
-                small.each(|member, score| add(&mut step.found, member, score));
+            ZsetRef::Small(pack) => {
+                let (mut step, mut elements) = (Step::default(), pack.iter());
+                // The scores are text already.
+                while let (Some(member), Some(score)) = (elements.next(), elements.next()) {
+                    if member.with(|member| options.matches_pattern(member)) {
+                        step.found.add_element(member);
+                        if !options.names_only {
+                            step.found.add_element(score);
+                        }
+                    }
+                }
                 step
             }
         })

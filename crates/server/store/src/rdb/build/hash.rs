@@ -29,11 +29,11 @@ impl HashBuilder {
         settings: &Settings,
     ) -> Result<(), CollectionError> {
         if let HashBuilder::Small(bytes) = self {
-            let most = settings.thresholds.hash_value;
-            let short = field.len().max(value.len()) as u64 <= most;
-            let few = Pack::new(bytes).len() as u64 / 2 < settings.thresholds.hash_entries;
-            if short && few && has_room(bytes, size_of_entry(field) + size_of_entry(value)) {
-                PackMut::new(bytes).push_back_pair(field, value);
+            let is_long = field.len().max(value.len()) as u64 > settings.thresholds.hash_value;
+            let (pack, size) = (Pack::new(bytes), size_of_entry(field) + size_of_entry(value));
+            let few = pack.len() as u64 / 2 < settings.thresholds.hash_entries;
+            if few && has_room(pack, pack.len() / 2, is_long, size) {
+                PackMut::new(bytes).mark_if(is_long).push_back_pair(field, value);
                 return Ok(());
             }
         }

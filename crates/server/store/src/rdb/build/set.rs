@@ -43,10 +43,11 @@ impl SetBuilder {
             }
         }
         if let SetBuilder::Small(bytes) = self {
-            let few = (Pack::new(bytes).len() as u64) < settings.thresholds.set_entries;
-            let short = text.len() as u64 <= settings.thresholds.set_value;
-            if few && short && has_room(bytes, size_of_entry(text)) {
-                PackMut::new(bytes).push_back(text);
+            let pack = Pack::new(bytes);
+            let few = (pack.len() as u64) < settings.thresholds.set_entries;
+            let is_long = text.len() as u64 > settings.thresholds.set_value;
+            if few && has_room(pack, pack.len(), is_long, size_of_entry(text)) {
+                PackMut::new(bytes).mark_if(is_long).push_back(text);
                 return Ok(());
             }
         }

@@ -41,8 +41,7 @@ impl ZsetBuilder {
     ) -> Result<(), CollectionError> {
         if let ZsetBuilder::Small { elements, bytes } = self {
             let few = (elements.len() as u64) < settings.thresholds.zset_entries;
-            let short = member.len() as u64 <= settings.thresholds.zset_value;
-            if few && short && *bytes + member.len() <= PACKED_MAX {
+            if few && *bytes + member.len() <= PACKED_MAX {
                 *bytes += member.len();
                 elements.push((member.to_vec(), score));
                 return Ok(());
@@ -126,7 +125,7 @@ impl ZsetBuilder {
                 elements
             }
         };
-        let limits = Limits { entries: usize::MAX, value: usize::MAX };
+        let limits = Limits { entries: usize::MAX, ..Limits::from(&settings.thresholds) };
         let mut loaded = Loaded::Empty(Kind::Zset);
         zset::new(elements, limits, settings.hasher, |new| {
             loaded = match new {
