@@ -4,7 +4,7 @@ use crate::support::backup::{at, backup, location};
 use crate::support::cluster::Up;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use testkit::client::Client;
-use testkit::{Outcome, TestDir, holdfast_command};
+use testkit::{Outcome, Program, Server, ServerOptions, TestDir, holdfast_command};
 
 const DATABASES: [usize; 3] = [0, 1, 3];
 const KEYS: usize = 3000;
@@ -87,4 +87,55 @@ fn the_proxy_keeps_a_database_until_another_is_accepted() {
     replies.remove(5);
     let expected = "+OK;-ERR DB index is out of range;1;:1;+OK;1;+RESET;(null)";
     assert_eq!(replies.join(";"), expected);
+}
+
+#[test]
+fn a_client_of_the_proxy_does_not_change_the_database_of_others() {
+    let cluster = cluster();
+    let mut writer = connect(&cluster, 3);
+    for round in 0..12 {
+        // Their SELECT goes to each node in turn.
+        let replies = connect(&cluster, 3).lines(&["SELECT 3", "SELECT 0", "SELECT 1", "SELECT 9"]);
+        assert_eq!(replies, ["+OK", "+OK", "+OK", "-ERR DB index is out of range"]);
+        writer.lines(&["a", "b", "c"].map(|tag| format!("SET {{{tag}}}{round} x")));
+    }
+    assert_eq!([0, 1, 3].map(|db| connect(&cluster, db).integer("DBSIZE")), [0, 0, 36]);
+}
+
+#[test]
+fn a_node_with_fewer_databases_gets_no_key_in_another() {
+    let [large, small] = ["4", "1"].map(|databases| {
+        let options = ServerOptions::new(Program::Holdfast).cluster_node(60_000);
+        options.args(&["--cluster-databases", databases]).start()
+    });
+    let (mut first, mut second) = (large.client(), small.client());
+    first.ok("CLUSTER ADDSLOTSRANGE 0 16382");
+    second.ok("CLUSTER ADDSLOTS 16383");
+    first.ok(&format!("CLUSTER MEET 127.0.0.1 {}", small.port));
+    for client in [&mut first, &mut second] {
+        client.wait_for_text("CLUSTER INFO", "cluster_state:ok");
+    }
+    first.repeat_until("DEL a", ":0");
+    first.lines(&["SELECT 3", "SET {06S}a x"]);
+    let [from, to] = [&mut first, &mut second].map(|it| it.line("CLUSTER MYID"));
+    for mode in [&[][..], &["--key-by-key"]] {
+        let words = ["cluster", "reshard", &at(large.port), "--from", &from, "--to", &to, "--yes"];
+        let outcome = Outcome::of(holdfast_command(&words).args(["--slots", "1"]).args(mode));
+        let Outcome { stdout, stderr, .. } = outcome.assert_code(1);
+        assert!((stdout + &stderr).contains("cluster-databases"), "{mode:?}: {stderr}");
+        assert!(!first.line("CLUSTER NODES").contains("->-"));
+        assert_eq!(first.line("GET {06S}a"), "x");
+    }
+}
+
+#[test]
+fn a_replica_applies_nothing_after_a_select_that_it_cannot_follow() {
+    let primary = Server::with(&["--repl-diskless-sync-delay", "0"]);
+    let port = primary.port.to_string();
+    let replica = Server::with(&["--databases", "2", "--replicaof", "127.0.0.1", &port]);
+    let mut client = replica.client();
+    client.wait_for_info("master_link_status", "up");
+    primary.client().lines(&["SET a zero", "SELECT 9", "SET a nine"]);
+    client.wait_for_info("master_diverged", "1");
+    assert_eq!(client.lines(&["REPLICAOF NO ONE", "GET a"]), ["+OK", "zero"]);
 }

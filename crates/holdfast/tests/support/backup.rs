@@ -15,6 +15,7 @@ pub(crate) fn location(dir: &TestDir) -> String {
 }
 
 /// The files below a directory, in the order of their paths.
+#[allow(dead_code, reason = "only some of the test programs use it")]
 pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut all: Vec<_> =

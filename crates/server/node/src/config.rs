@@ -622,12 +622,13 @@ pub fn matching(pattern: &[u8]) -> impl Iterator<Item = (&'static str, &'static 
     let synonyms =
         SYNONYMS.iter().filter(|(name, _)| glob::matches_ignoring_case(pattern, name.as_bytes()));
     let synonyms = synonyms.filter_map(|(name, canonical)| Some((*name, find(canonical)?)));
+    let is_literal = glob::is_literal(pattern);
     rows()
         .flat_map(|directive| {
             [Some((directive.name, directive)), directive.alias.map(|alias| (alias, directive))]
         })
         .flatten()
-        .filter(move |(name, directive)| match directive.hidden {
+        .filter(move |(name, directive)| match directive.hidden || is_literal {
             true => pattern.eq_ignore_ascii_case(name.as_bytes()),
             false => glob::matches_ignoring_case(pattern, name.as_bytes()),
         })

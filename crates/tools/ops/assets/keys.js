@@ -57,7 +57,7 @@ function tableView(title, unit, ranking) {
 function rowView({ key, slot, database, node, us_per_sec, bytes }) {
   const share = `${((us_per_sec ?? 0) / 10000).toFixed(2)}%`;
   return h("tr", {},
-    h("td", { class: "key" }, h("code", {}, key ?? String(slot)),
+    h("td", { class: "key-name" }, h("code", {}, key ?? String(slot)),
       database ? ` (database ${database})` : null),
     h("td", {}, node),
     h("td", { class: "number" }, bytes === undefined ? share : format.bytes(bytes)));

@@ -40,6 +40,11 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
+        // What follows a failed command may depend on it: after a SELECT, it would change another
+        // database.
+        if self.stream.has_diverged() {
+            return;
+        }
         let spec = args.first().and_then(|name| self.command_in_stream(name));
         if let Some(commands) = translate(spec.map(|spec| spec.id), args) {
             return commands.iter().for_each(|args| self.apply_command(args, &[], now, out));

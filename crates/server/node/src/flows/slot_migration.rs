@@ -55,7 +55,8 @@ impl Node {
         let Some(topology) = topology.filter(|it| it.me().primary.is_none()) else { return 0 };
         let arriving = topology.importing_slots().union(&self.slot_markers.get().taken_slots());
         let is_unowned = |slot| !topology.is_mine(slot) && !arriving.contains(slot);
-        let tables = self.data.keyspace.visible_tables(0);
+        let keyspace = &self.data.keyspace;
+        let tables = (0..keyspace.databases()).flat_map(|db| keyspace.visible_tables(db));
         tables.filter(|(at, _)| is_unowned(at.slot())).map(|(_, table)| table.len()).sum()
     }
 

@@ -40,9 +40,7 @@ impl Relay {
         let clustered = matches!(self.backends[usize::from(cx.client.front)], Backend::Cluster(_));
         // Later requests use other connections and must not overtake earlier ones.
         let changes_login = matches!(id, CommandId::Auth | CommandId::Hello | CommandId::Reset);
-        let selected = args.get(1).filter(|_| clustered && id == CommandId::Select);
-        let db = selected.and_then(|it| u32::try_from(parse_usize(it)?).ok());
-        let db = db.filter(|db| *db != cx.session.db);
+        let db = new_database(id, args, cx).filter(|_| clustered);
         if (changes_login || db.is_some()) && !cx.is_answered() {
             return Some(false);
         } else if let Some(db) = db {
@@ -290,6 +288,12 @@ impl Relay {
         self.links.close_idle(out);
         self.close_unused_logins(0, out);
     }
+}
+
+/// The database that a SELECT would change to.
+pub(super) fn new_database(id: CommandId, args: &[&[u8]], cx: &ClientContext<'_>) -> Option<u32> {
+    let number = parse_usize(args.get(1).filter(|_| id == CommandId::Select)?)?;
+    u32::try_from(number).ok().filter(|db| *db != cx.session.db)
 }
 
 fn user_of(credentials: Option<&Credentials>) -> &[u8] {

@@ -4,6 +4,7 @@
 //! the request as that user, in a form that has no effect, and either replies NOPERM or does not.
 //! If no node answers, the request proceeds: the nodes still check everything that touches data.
 
+use super::auth::new_database;
 use super::backend::Backend;
 use super::dispatch::OutgoingRequest;
 use super::link::{Owner, PendingRequest, Recipient};
@@ -230,7 +231,8 @@ fn check_for(spec: &Command, args: &[&[u8]], cx: &ClientContext<'_>) -> Option<C
         Id::Exec if cx.client.transaction.as_ref().is_some_and(|it| !it.aborted) => return None,
         Id::Watch if cx.client.transaction.is_none() => return None,
         Id::Multi | Id::Watch | Id::Readonly | Id::Asking => Check::Isolated,
-        Id::Select if args[1] != b"0" => Check::Isolated,
+        // A connection of the new database gets it. Here it would change that of other clients.
+        Id::Select if new_database(spec.id, args, cx).is_some() => return None,
         Id::ClientSetname => Check::Arguments(&[b""]),
         Id::ClientSetinfo => Check::Arguments(&[b"LIB-NAME", b""]),
         Id::ClientCapa => Check::Arguments(&[b"none"]),

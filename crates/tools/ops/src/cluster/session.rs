@@ -236,6 +236,22 @@ impl Session {
             .collect())
     }
 
+    /// Fails unless `to` has every database in which `from` has keys.
+    pub(super) fn check_databases(&mut self, from: &Address, to: &Address) -> Result<()> {
+        let highest = self.databases(from)?.into_iter().max().filter(|it| *it > 0);
+        let Some(highest) = highest else { return Ok(()) };
+        self.database = highest;
+        let result = self.query_text(to, &["PING"]);
+        self.database = 0;
+        result.map(drop).map_err(|error| {
+            error.followed_by(format!(
+                "\n[ERR] The source has keys in database {highest}. The target needs \
+                 'cluster-databases {}' or more.",
+                highest + 1
+            ))
+        })
+    }
+
     /// How many keys a node has in all databases.
     pub(super) fn keys(&mut self, node: &Address) -> Result<u64> {
         Ok(self.sums(node, &[vec!["DBSIZE".into()]])?[0])

@@ -92,6 +92,7 @@ impl Mover<'_> {
         moves: &[Move<'_>],
     ) -> Result<()> {
         lossless::check_migration(executor.session, moves[0].1, self.to)?;
+        executor.session.check_databases(&moves[0].1.address(), &self.to.address())?;
         let counts = counts(executor, moves)?;
         let mut rest = moves;
         while !rest.is_empty() {

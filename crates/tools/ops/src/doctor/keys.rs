@@ -9,7 +9,7 @@ use crate::doctor::record::items;
 use crate::doctor::units::name;
 use client::info::Info;
 use client::reply::text;
-use client::{Address, Connection, Result};
+use client::{Address, Code, Connection, Result};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -114,8 +114,12 @@ impl Tally {
 fn read_primary(address: &Address, access: &Access, limit: Duration) -> Rankings {
     let (mut hot, mut large) = (Tally::new(address), Tally::new(address));
     let (node, mut omissions) = (name(address), Vec::new());
-    if let Err(error) = access.connect(address).and_then(|mut it| find_hot(&mut it, &mut hot)) {
-        omissions.push(format!("{node} reported no hot keys: {}", explain(&error)));
+    match access.connect(address).and_then(|mut it| find_hot(&mut it, &mut hot)) {
+        Ok(()) => {}
+        Err(error) if error.is(Code::UnknownCommand) => {
+            omissions.push(format!("{node} lacks HOTKEYS, so its hot keys are unknown."));
+        }
+        Err(error) => omissions.push(format!("{node} reported no hot keys: {}", explain(&error))),
     }
     match access.connect(address).and_then(|mut it| scan(&mut it, limit, &mut large)) {
         Ok(None) => {}
