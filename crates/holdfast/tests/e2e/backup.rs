@@ -1,11 +1,20 @@
 //! `holdfast backup` with directories.
 
-use crate::support::backup::{at, backup, contents, files, location, populate};
+use crate::support::backup::{at, backup, contents, location, populate};
 use crate::support::cluster::Up;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use testkit::client::Client;
 use testkit::{Server, TestDir, tree};
+
+/// The files below a directory, in the order of their paths.
+pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut all: Vec<_> =
+        entries.flat_map(|it| if it.is_dir() { files(&it) } else { vec![it] }).collect();
+    all.sort();
+    all
+}
 
 #[test]
 fn data_goes_from_a_server_to_a_cluster_and_on_to_a_replica_set() {

@@ -1,7 +1,8 @@
 //! `holdfast backup create --follow`, and restores from its log.
 
+use crate::backup::files;
 use crate::support::backup::wait_for_archive;
-use crate::support::backup::{at, backup, contents, files, follow, location, populate};
+use crate::support::backup::{at, backup, contents, follow, location, populate};
 use crate::support::cluster::Up;
 use crate::support::metrics;
 use rustix::process::{Signal, kill_process};

@@ -1,7 +1,5 @@
 //! Fixtures for the tests in the modules named `backup`.
 
-use std::fs;
-use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use testkit::client::Client;
 use testkit::{Outcome, Process, TestDir, holdfast_command, wait_until};
@@ -12,16 +10,6 @@ pub(crate) fn at(port: u16) -> String {
 
 pub(crate) fn location(dir: &TestDir) -> String {
     dir.file("backups").display().to_string()
-}
-
-/// The files below a directory, in the order of their paths.
-#[allow(dead_code, reason = "only some of the test programs use it")]
-pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut all: Vec<_> =
-        entries.flat_map(|it| if it.is_dir() { files(&it) } else { vec![it] }).collect();
-    all.sort();
-    all
 }
 
 /// Starts `backup create --follow`, and waits for its first snapshot.

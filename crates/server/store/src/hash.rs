@@ -275,8 +275,8 @@ pub fn set_expiry(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8], expires
     change_expiring(edit, hasher, |hash| hash.set_expiry(field, expires));
 }
 
-/// Sets the expiry of those fields that `decide` accepts, in one pass. Returns false, without having
-/// called it, unless the hash is a pack with expiries that has all the fields in this order.
+/// Sets the expiry of those fields that `decide` accepts, in one pass. Returns false and does
+/// nothing unless the hash is a pack with expiries that has all the fields in this order.
 pub fn set_expiries_in_order(
     edit: &mut Edit<'_, '_>,
     hasher: Hasher,
