@@ -4,6 +4,7 @@
 //! not. Key digests are combined with XOR, so order is irrelevant. The algorithm matches Redis's,
 //! so the digests are comparable. As in Valkey, the expiry of a hash field does not count.
 
+use crate::hash::ExpiringRef;
 use crate::intset::Intset;
 use crate::keyspace::Keyspace;
 use crate::list::{Item, ListRef, Side};
@@ -61,11 +62,18 @@ impl Digest {
             Packing::Hash => pairs.for_each(|(field, value)| {
                 field.with(|field| value.with(|value| self.join_pair(field, value)));
             }),
+            Packing::ExpiringHash => self.add_expiring(ExpiringRef::packed(bytes)),
             Packing::Zset => pairs.for_each(|(member, score)| {
                 let score = score.with(parse_f64).unwrap_or_default();
                 member.with(|member| self.join_scored(member, score));
             }),
         }
+    }
+
+    fn add_expiring(&mut self, hash: ExpiringRef<'_>) {
+        hash.each(|field, value| {
+            field.with(|field| value.element.with(|value| self.join_pair(field, value)));
+        });
     }
 
     fn add_large(&mut self, large: &Large) {
@@ -79,9 +87,7 @@ impl Digest {
                 zset.range(0..zset.len(), false, |member, score| self.join_scored(member, score));
             }
             Large::Hash(map) => map.each(|item| self.join_pair(item.key, item.value)),
-            Large::ExpiringHash(hash) => hash.each(|field, value| {
-                field.with(|field| value.element.with(|value| self.join_pair(field, value)));
-            }),
+            Large::ExpiringHash(map) => self.add_expiring(ExpiringRef::Map(map)),
             Large::Stream(stream) => stream.log.from(Id::MIN).for_each(|entry| {
                 self.chain(format!("{}.{}", entry.id.ms, entry.id.seq).as_bytes());
                 entry.pairs().flatten().for_each(|word| word.with(|text| self.chain(text)));

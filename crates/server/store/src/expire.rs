@@ -1,8 +1,9 @@
 //! Active expiry: finds and deletes expired keys and hash fields that no client accesses.
 
+use crate::hash::ExpiringRef;
 use crate::keyspace::{DbSlot, Keyspace};
 use crate::table::Table;
-use crate::value::{Large, View};
+use crate::value::Large;
 use wire::slot::SLOTS;
 
 /// Keys looked at in one unit of work.
@@ -130,10 +131,8 @@ impl Keyspace {
             && let Some(entry) = self.visible_table(db_slot).and_then(|table| table.first_due(now))
         {
             let (key, most) = (entry.key().to_vec(), PARTS - removed);
-            let fields = match entry.view() {
-                View::Large(Large::ExpiringHash(hash)) => hash.expired(now, most),
-                _ => Vec::new(),
-            };
+            let hash = ExpiringRef::of(entry.view());
+            let fields = hash.map_or(Vec::new(), |hash| hash.expired(now, most));
             let mut edit = self.edit(db_slot, hasher.hash(&key), &key);
             if fields.is_empty() {
                 // Replicas expire idempotent IDs by themselves.

@@ -1,9 +1,12 @@
 //! Hashes: fields and their values, packed or in a map, with or without field expiries.
 
 mod expiring;
+mod expiring_map;
 mod packed_expiring;
 
-pub use expiring::{ExpiringHash, ExpiringMap};
+pub use expiring::ExpiringRef;
+pub(crate) use expiring::{ExpiringHash, FieldChange};
+pub use expiring_map::ExpiringMap;
 pub use packed_expiring::PackedExpiring;
 
 use crate::map::{Item, Map};
@@ -21,7 +24,7 @@ pub enum HashRef<'a> {
     /// A map.
     Map(&'a Map),
     /// A hash with field expiries. Fields that expired before the given time are hidden.
-    Expiring(&'a ExpiringHash, u64),
+    Expiring(ExpiringRef<'a>, u64),
 }
 
 /// A field and its value.
@@ -81,8 +84,7 @@ impl<'a> HashRef<'a> {
         match view {
             View::Packed(Packing::Hash, bytes) => Some(HashRef::Packed(Pack::new(bytes))),
             View::Large(Large::Hash(map)) => Some(HashRef::Map(map)),
-            View::Large(Large::ExpiringHash(hash)) => Some(HashRef::Expiring(hash, cutoff)),
-            _ => None,
+            _ => ExpiringRef::of(view).map(|hash| HashRef::Expiring(hash, cutoff)),
         }
     }
 
@@ -107,7 +109,7 @@ impl<'a> HashRef<'a> {
 
     /// Whether it has a compact encoding.
     pub fn is_packed(self) -> bool {
-        matches!(self, HashRef::Packed(_) | HashRef::Expiring(ExpiringHash::Packed(_), _))
+        matches!(self, HashRef::Packed(_) | HashRef::Expiring(ExpiringRef::Packed(_), _))
     }
 
     /// Bytes of memory it accounts for.
@@ -205,10 +207,7 @@ pub fn is_hash_or_none(edit: &Edit<'_, '_>) -> bool {
 /// The expiry of a field, whether or not it has passed.
 #[inline]
 pub fn expiry_of(edit: &Edit<'_, '_>, field: &[u8]) -> Option<u64> {
-    match edit.entry()?.view() {
-        View::Large(Large::ExpiringHash(hash)) => hash.get(field)?.expires,
-        _ => None,
-    }
+    ExpiringRef::of(edit.entry()?.view())?.get(field)?.expires
 }
 
 /// Sets a field without an expiry and returns whether it is new. Creates a missing key; leaves a
@@ -248,8 +247,8 @@ pub fn set(
             PackMut::new(edit).mark_if(is_long);
             set_in_pack(edit, found, field, value.bytes)
         }
-        Some(View::Large(Large::ExpiringHash(_))) => {
-            change_expiring(edit, hasher, |hash| hash.put((hasher, thresholds), field, value, None))
+        Some(view) if ExpiringRef::of(view).is_some() => {
+            change_expiring(edit, hasher, field, FieldChange::Put(value, None, thresholds))
         }
         Some(_) => set_in_map(edit, hasher, field, value),
     }
@@ -266,76 +265,74 @@ pub fn set_with_expiry(
 ) -> bool {
     match expires {
         None => set(edit, limits, field, value),
-        Some(_) => change_expiring(edit, limits.0, |hash| hash.put(limits, field, value, expires)),
+        Some(_) => {
+            change_expiring(edit, limits.0, field, FieldChange::Put(value, expires, limits.1))
+        }
     }
 }
 
 /// Sets or removes the expiry of a field that exists.
 pub fn set_expiry(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8], expires: Option<u64>) {
-    change_expiring(edit, hasher, |hash| hash.set_expiry(field, expires));
+    change_expiring(edit, hasher, field, FieldChange::Expire(expires));
 }
 
 /// Sets the expiry of those fields that `decide` accepts, in one pass. Returns false and does
 /// nothing unless the hash is a pack with expiries that has all the fields in this order.
 pub fn set_expiries_in_order(
     edit: &mut Edit<'_, '_>,
-    hasher: Hasher,
     (fields, expires): (&[&[u8]], u64),
     mut decide: impl FnMut(usize, Value<'_>) -> bool,
 ) -> bool {
-    let Some(View::Large(Large::ExpiringHash(ExpiringHash::Packed(packed)))) =
-        edit.entry().map(|entry| entry.view())
-    else {
-        return false;
-    };
+    let hash = edit.entry().and_then(|entry| ExpiringRef::of(entry.view()));
+    let Some(ExpiringRef::Packed(packed)) = hash else { return false };
     let Some(found) = packed.find_in_order(fields) else { return false };
     let accepted = found.into_iter().enumerate().filter(|(index, it)| decide(*index, it.0));
     let offsets: Vec<EntryOffset> = accepted.map(|(_, (_, at))| at).collect();
     if !offsets.is_empty() {
-        change_expiring(edit, hasher, |hash| {
-            if let ExpiringHash::Packed(packed) = hash {
-                packed.set_expiries(&offsets, expires);
-            }
-        });
+        let mut triples = packed.to_triples();
+        triples.set_expiries(&offsets, expires);
+        store(edit, ExpiringHash::Packed(triples));
     }
     true
 }
 
-/// Changes a hash or a missing key in the encoding with expiries. Without any expiry left, the hash
-/// returns to a plain encoding, so that it can be saved as RDB version 10 again.
-fn change_expiring<T: Default>(
+/// Changes a hash or a missing key in the encoding with expiries, and returns whether the field is
+/// new. Without any expiry left, the hash returns to a plain encoding.
+fn change_expiring(
     edit: &mut Edit<'_, '_>,
     hasher: Hasher,
-    change: impl FnOnce(&mut ExpiringHash) -> T,
-) -> T {
-    let converted = match edit.entry().map(|entry| entry.view()) {
-        None => Some(ExpiringHash::new()),
-        Some(View::Packed(Packing::Hash, bytes)) => {
-            Some(ExpiringHash::from_pack(Pack::new(bytes), hasher))
+    field: &[u8],
+    change: FieldChange<'_>,
+) -> bool {
+    let mut hash = match edit.entry().map(|entry| entry.view()) {
+        None => ExpiringHash::default(),
+        Some(View::Packed(Packing::Hash, it)) => ExpiringHash::from_pack(Pack::new(it), hasher),
+        Some(View::Packed(Packing::ExpiringHash, bytes)) => {
+            ExpiringHash::Packed(PackedExpiring::new(bytes).to_triples())
         }
-        Some(_) => None,
+        Some(_) => {
+            return edit.change_large(|it| change_map(it, hasher, field, change)) == Some(true);
+        }
     };
-    if let Some(hash) = converted {
-        edit.put_keeping_expiry(NewEntryValue::Large(Large::ExpiringHash(hash)));
+    let is_new = hash.apply(hasher, field, change);
+    store(edit, hash);
+    is_new
+}
+
+fn change_map(large: &mut Large, hasher: Hasher, field: &[u8], change: FieldChange<'_>) -> bool {
+    if let Large::Hash(map) = large {
+        *large = Large::ExpiringHash(ExpiringMap::new(std::mem::take(map), hasher));
     }
-    let changed = edit.change_large(|large| {
-        if let Large::Hash(map) = large {
-            *large = Large::ExpiringHash(ExpiringHash::from_map(std::mem::take(map), hasher));
-        }
-        let Large::ExpiringHash(hash) = large else { return None };
-        let (result, mut pairs) = (change(hash), None);
-        match (hash.next_expiry(), hash) {
-            (Some(_), _) => {}
-            (None, ExpiringHash::Packed(packed)) => pairs = Some(packed.to_pairs()),
-            (None, ExpiringHash::Map(map)) => *large = Large::Hash(std::mem::take(&mut map.fields)),
-        }
-        Some((result, pairs))
-    });
-    let Some((result, pairs)) = changed.flatten() else { return T::default() };
-    if let Some(pairs) = pairs {
-        edit.put_keeping_expiry(NewEntryValue::Packed(Packing::Hash, &pairs));
+    let Large::ExpiringHash(map) = large else { return false };
+    let is_new = map.apply(field, change);
+    if map.next_expiry().is_none() {
+        *large = Large::Hash(std::mem::take(&mut map.fields));
     }
-    result
+    is_new
+}
+
+fn store(edit: &mut Edit<'_, '_>, hash: ExpiringHash) {
+    hash.finish().as_new().into_iter().for_each(|value| edit.put_keeping_expiry(value));
 }
 
 fn set_in_pack(
@@ -388,17 +385,16 @@ pub fn remove(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8]) -> bool {
             });
             left.unwrap_or(1)
         }
-        Some(View::Large(Large::ExpiringHash(hash))) => {
-            if hash.get(field).is_none() {
-                return false;
-            }
+        Some(view) => {
+            let hash = ExpiringRef::of(view).filter(|hash| hash.get(field).is_some());
+            let Some(hash) = hash else { return false };
             let left = hash.len() - 1;
             if left > 0 {
-                change_expiring(edit, hasher, |hash| hash.remove(field));
+                change_expiring(edit, hasher, field, FieldChange::Remove);
             }
             left
         }
-        _ => return false,
+        None => return false,
     };
     if left == 0 {
         edit.remove();

@@ -143,7 +143,7 @@ impl<'a> EntryRef<'a> {
     #[inline]
     pub fn is_expired(self, now: u64) -> bool {
         self.expires().is_some_and(|at| at < now)
-            || self.entry.is_large_hash() && self.has_only_expired_fields(now)
+            || self.entry.may_have_field_expiries() && self.has_only_expired_fields(now)
     }
     #[inline(never)]
     fn has_only_expired_fields(self, now: u64) -> bool {

@@ -13,6 +13,7 @@ pub use extension::{Extension, Extensions};
 pub use large::{Large, Packing};
 pub use pages::{PAGE, Page, Pages};
 
+use crate::hash::PackedExpiring;
 use std::sync::Arc;
 
 /// Strings up to this length live inside their entry; longer ones in an allocation of their own.
@@ -182,7 +183,14 @@ impl View<'_> {
     /// What the table records about the value, if it has an extension.
     #[inline]
     pub(crate) fn tracking(self) -> Option<Tracking> {
-        if let View::Large(large) = self { large.tracking() } else { None }
+        match self {
+            View::Large(large) => large.tracking(),
+            View::Packed(Packing::ExpiringHash, bytes) => {
+                let due = PackedExpiring::new(bytes).next_expiry();
+                Some(Tracking { extension: Extension::FieldExpiry, due })
+            }
+            _ => None,
+        }
     }
 
     /// Length of the string in bytes. A collection counts as the empty string here.

@@ -24,16 +24,16 @@ const DEPTH: usize = 16;
 const CPU_TARGET: f64 = 0.8;
 /// The same for streams, bit fields, PFADD, GEOSEARCH and HEXPIRE.
 const STRICT_TARGET: f64 = 0.75;
-/// The same for commands that spend their time in vector loops on both servers.
-const VECTOR_TARGET: f64 = 1.0;
+/// The same for commands in which both servers do much the same work, such as vector loops.
+const PARITY: f64 = 1.0;
 /// The maximum memory usage, as a fraction of Valkey's.
 const MEMORY_TARGET: f64 = 0.95;
 /// A collection of many elements.
 const MILLION: u64 = 1_000_000;
 
 /// A command to measure. In its arguments, `#` is a random twelve-digit number below `draw`, and
-/// `@` is a counter. `%` is a random number without leading zeros. Commands separated by `;`
-/// alternate.
+/// `@` is a counter. `%` is a random number without leading zeros, and `PREFIX_N` is the prefix
+/// padded to N bytes. Commands separated by `;` alternate.
 struct Case {
     name: &'static str,
     words: &'static str,
@@ -69,7 +69,7 @@ impl Case {
     }
 }
 
-const CASES: [Case; 32] = [
+const CASES: [Case; 36] = [
     case("lpush", "LPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("rpush", "RPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("lpop", "LPOP l", 1, 300_000).after(&[("DEL l", 1), ("RPUSH l xxx", 320_000)]),
@@ -92,6 +92,17 @@ const CASES: [Case; 32] = [
         100_000,
         50_000,
     ),
+    case("zunionstore", "ZUNIONSTORE u 2 u1 u2", 1, 5000)
+        .after(&[("DEL u1 u2", 1), ("ZADD u1 % a:@ ; ZADD u2 % b:@", 600)])
+        .target(PARITY),
+    case("zscan", "ZSCAN small 0", 1, 30_000)
+        .after(&[("ZADD small 0.% element:@", 100)])
+        .target(PARITY),
+    case("hexpire-50", EXPIRE_50, 10_000, 30_000)
+        .after(&[(SET_50, 10_000)])
+        .target(PARITY)
+        .not_in_redis(),
+    case("config", "CONFIG SET timeout 0 ; CONFIG GET timeout", 1, 50_000).target(PARITY),
     // A script of three commands, known by its digest.
     case(
         "evalsha",
@@ -134,7 +145,7 @@ const CASES: [Case; 32] = [
     case("bitfield", "BITFIELD fields INCRBY u16 % 1", 8 * MILLION, 300_000).target(STRICT_TARGET),
     case("bitcount-1mb", "BITCOUNT count", 1, 4000)
         .after(&[("SETBIT count 8388607 1", 1), ("SETBIT count % 1", 10_000)])
-        .target(VECTOR_TARGET),
+        .target(PARITY),
     case("pfadd-dense", "PFADD dense element:@", 1, 300_000).target(STRICT_TARGET),
     // Each key gets some 300 elements.
     case("pfadd-sparse", "PFADD sparse:# element:@", 1000, 300_000)
@@ -142,7 +153,7 @@ const CASES: [Case; 32] = [
         .target(STRICT_TARGET),
     case("pfmerge", "PFMERGE merged p1 p2 p3", 1, 20_000)
         .after(&[("PFADD p1 a:# ; PFADD p2 b:# ; PFADD p3 c:#", 60_000)])
-        .target(VECTOR_TARGET),
+        .target(PARITY),
     // Some 30 of the 100,000 members are inside.
     case(
         "geosearch",
@@ -157,6 +168,14 @@ const CASES: [Case; 32] = [
         .target(STRICT_TARGET)
         .not_in_redis(),
 ];
+
+const SET_50: &str = "\
+    HSET fields:@ a 1 b 1 c 1 d 1 e 1 f 1 g 1 h 1 i 1 j 1 k 1 l 1 m 1 n 1 o 1 p 1 q \
+    1 r 1 s 1 t 1 u 1 v 1 w 1 x 1 y 1 z 1 A 1 B 1 C 1 D 1 E 1 F 1 G 1 H 1 I 1 J 1 K \
+    1 L 1 M 1 N 1 O 1 P 1 Q 1 R 1 S 1 T 1 U 1 V 1 W 1 X 1";
+const EXPIRE_50: &str = "\
+    HEXPIRE fields:# 9999 FIELDS 50 a b c d e f g h i j k l m n o p q r s t u v w x \
+    y z A B C D E F G H I J K L M N O P Q R S T U V W X";
 
 /// The script has no spaces, because spaces separate arguments.
 const SCRIPT: &str = "SCRIPT LOAD redis.call('get',KEYS[1])redis.call('set',KEYS[1],ARGV[1])\
@@ -196,6 +215,10 @@ impl Links {
             } else if word.contains('@') {
                 self.count += 1;
                 word.replace('@', &format!("{:012}", self.count - 1))
+            } else if let Some((prefix, Ok(len))) =
+                word.split_once('_').map(|it| (it.0, it.1.parse()))
+            {
+                format!("{prefix:x<len$}")
             } else {
                 word.to_string()
             };
@@ -421,12 +444,20 @@ fn sample(case: &Case, server: &Server, links: &mut Links) -> Result<f64> {
     Ok(used.as_secs_f64() * 1e6 / case.requests as f64)
 }
 
+/// The dataset that Redis 7.0 cannot hold.
+const TTLS: &str = "hashes of 5 with TTLs";
+
 /// The datasets of `--memory`: name, command and repeat count.
-const FILLS: [(&str, &str, u64); 8] = [
+const FILLS: [(&str, &str, u64); 13] = [
     ("hashes of 5", "HSET hash:@ name alice age 30 city paris role admin score 17", MILLION),
     ("lists of 10", "RPUSH list:@ a1 b2 c3 d4 e5 f6 g7 h8 i9 j10", MILLION),
     ("zsets of 5", "ZADD zset:@ 1 one 2 two 3 three 4 four 5 five", MILLION),
     ("sets of 5", "SADD set:@ red green blue white black", MILLION),
+    ("long: hashes of 1", "HSET hash:@ a _100", MILLION / 2),
+    ("long: hashes of 5", "HSET hash:@ a _100 b _100 c _100 d _100 e _100", MILLION / 2),
+    ("long: sets of 3", "SADD set:@ a_80 b_80 c_80", MILLION / 2),
+    ("long: zsets of 3", "ZADD zset:@ 1 a_80 2 b_80 3 c_80", MILLION / 2),
+    (TTLS, "HSETEX hash:@ EX 9999 FIELDS 5 a _10 b _10 c _10 d _10 e _10", MILLION / 2),
     ("a hash of 1 M", "HSET hash element:@ value:@", MILLION),
     ("a zset of 1 M", "ZADD zset # element:@", MILLION),
     ("streams of 1", "XADD stream:@ * sensor 1234 value reading:#", MILLION),
@@ -442,7 +473,7 @@ pub(crate) fn memory(options: &Options, programs: &[CommandLine]) -> Result<()> 
     for (name, words, count) in FILLS.into_iter().filter(|fill| fill.0.contains(only)) {
         let servers = measured::start_all(programs)?;
         let mut metrics = Vec::new();
-        for server in &servers {
+        for server in servers.iter().filter(|it| name != TTLS || it.name != "redis") {
             let mut links = Links::connect(server.port, options.shape.connections)?;
             links.run("SET warm up", 1, 1)?;
             let before = used(server)?;

@@ -2,7 +2,7 @@
 //! only format that Redis before version 4 reads.
 
 use crate::functions::Functions;
-use crate::hash::ExpiringHash;
+use crate::hash::ExpiringRef;
 use crate::intset::Intset;
 use crate::list::{Content, List};
 use crate::map::Map;
@@ -140,6 +140,9 @@ impl CommandBuilder {
                     element.with(|text| self.element(&[text], to, out));
                 }
             }
+            Packing::ExpiringHash => {
+                self.expiring_fields(ExpiringRef::packed(bytes), 0, to, out);
+            }
             Packing::Hash | Packing::Zset => {
                 let mut elements = Pack::new(bytes).iter();
                 while let (Some(member), Some(its)) = (elements.next(), elements.next()) {
@@ -167,7 +170,7 @@ impl CommandBuilder {
                 }
                 None => adding.element(&[field, value], to, out),
             }),
-            Large::ExpiringHash(hash) => self.expiring_fields(hash, at, to, out),
+            Large::ExpiringHash(map) => self.expiring_fields(ExpiringRef::Map(map), at, to, out),
             Large::Zset(zset) => self.members(zset, at, to, out),
             Large::Stream(stream) => {
                 let end = out.len() + PIECE;
@@ -211,7 +214,7 @@ impl CommandBuilder {
     /// Fields of a hash, each with an expiry followed by HPEXPIREAT, which both vendors read.
     fn expiring_fields(
         &mut self,
-        hash: &ExpiringHash,
+        hash: ExpiringRef<'_>,
         position: u64,
         to: To<'_>,
         out: &mut Encoded,

@@ -4,10 +4,11 @@ use super::args::{is, text};
 use super::{Args, Context, Data, Handler, Request, finish};
 use crate::effects::Effects;
 use crate::events::Event;
+use crate::hash::ExpiringRef;
 use crate::rdb::lzf::Compressor;
 use crate::rdb::payload::{self, PayloadError};
 use crate::rdb::{Error, ErrorKind, Settings};
-use crate::value::{Large, NewEntryValue, View};
+use crate::value::{NewEntryValue, View};
 use wire::command::CommandId;
 use wire::number;
 
@@ -137,10 +138,7 @@ fn propagate(effects: &mut Effects, request: &Request<'_>, value: View<'_>, expi
     if expires.is_none() && !convert {
         return effects.verbatim(1);
     }
-    let hash = match value {
-        View::Large(Large::ExpiringHash(hash)) if convert => Some(hash),
-        _ => None,
-    };
+    let hash = ExpiringRef::of(value).filter(|_| convert);
     let converted = convert.then(|| match hash {
         Some(hash) => payload::encode_without_expiries(hash).to_vec(),
         None => payload::encode(value, None).to_vec(),

@@ -48,6 +48,7 @@ pub fn encoding_name(entry: EntryRef<'_>) -> &'static str {
         View::Bytes(bytes) if bytes.len() <= EMBEDDED && !entry.is_raw() => "embstr",
         View::Bytes(_) | View::Big(_) => "raw",
         View::Packed(Packing::Integers, _) => "intset",
+        View::Packed(Packing::ExpiringHash, _) => "hashtable",
         View::Packed(_, bytes) if Pack::new(bytes).is_oversized() => "hashtable",
         View::Packed(..) => "listpack",
         View::Large(Large::List(_)) => "quicklist",

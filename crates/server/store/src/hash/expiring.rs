@@ -3,120 +3,89 @@
 //! They have encodings of their own, so that other hashes pay nothing for the feature. Expiries are
 //! Unix milliseconds. An expired field stays until it is removed; [`super::HashRef`] hides it.
 
-use super::packed_expiring::PackedExpiring;
-use super::{NewValue, Value};
-use crate::defrag::{Cursor, DefragCounts};
-use crate::map::{Item, Map};
+use super::expiring_map::ExpiringMap;
+use super::packed_expiring::{PackedExpiring, Triples};
+use super::{NewValue, Pair, Value};
+use crate::map::Map;
 use crate::pack::{Element, Pack};
-use crate::stream::OrderedMap;
-use crate::table::{Hash, Hasher};
+use crate::rdb::Loaded;
+use crate::table::Hasher;
 use crate::thresholds::Thresholds;
+use crate::value::{Large, Packing, View};
 
-/// A hash with field expiries. Cloning is O(1).
-#[derive(Clone, Debug)]
-pub enum ExpiringHash {
-    /// A few short fields.
-    Packed(PackedExpiring),
+/// A read-only view of a hash with field expiries.
+#[derive(Clone, Copy, Debug)]
+pub enum ExpiringRef<'a> {
+    /// A few fields.
+    Packed(PackedExpiring<'a>),
     /// Any number of fields.
-    Map(Box<ExpiringMap>),
+    Map(&'a ExpiringMap),
 }
 
-/// A map with expiries next to it, so that giving a large hash its first expiry takes O(1).
-#[derive(Clone)]
-pub struct ExpiringMap {
-    pub(super) fields: Map,
-    /// The expiry of each field that has one, in eight bytes.
-    expiries: Map,
-    /// The [`order_key`] of each of them.
-    order: OrderedMap<u128, ()>,
-    /// The first expiry in `order`.
-    next: Option<u64>,
-    hasher: Hasher,
-}
-
-impl ExpiringHash {
-    /// Moves one node for defragmentation. Returns where to continue.
-    pub(crate) fn defrag(&mut self, from: Cursor, counts: &mut DefragCounts) -> Option<Cursor> {
-        let next = match (self, from.part) {
-            (ExpiringHash::Packed(packed), _) => {
-                counts.relocate(&mut packed.bytes);
-                return None;
-            }
-            (ExpiringHash::Map(map), 0) => map.fields.defrag(from.at, counts),
-            (ExpiringHash::Map(map), 1) => map.expiries.defrag(from.at, counts),
-            (ExpiringHash::Map(map), _) => map.order.defrag(from.at, counts),
-        };
-        from.after(next, 3)
-    }
-
-    /// An empty hash in the compact encoding.
-    pub fn new() -> Self {
-        ExpiringHash::Packed(PackedExpiring::new())
-    }
-
-    /// Copies a packed hash without expiries.
-    pub(super) fn from_pack(pack: Pack<'_>, hasher: Hasher) -> Self {
-        match PackedExpiring::from_pairs(pack) {
-            Some(packed) => ExpiringHash::Packed(packed),
-            None => ExpiringHash::from_map(super::unpacked(pack, hasher), hasher),
+impl<'a> ExpiringRef<'a> {
+    /// Returns the value, if it is such a hash.
+    #[inline]
+    pub fn of(view: View<'a>) -> Option<Self> {
+        match view {
+            View::Packed(Packing::ExpiringHash, bytes) => Some(Self::packed(bytes)),
+            View::Large(Large::ExpiringHash(map)) => Some(Self::Map(map)),
+            _ => None,
         }
     }
 
-    pub(super) fn from_map(fields: Map, hasher: Hasher) -> Self {
-        let (expiries, order) = Default::default();
-        ExpiringHash::Map(Box::new(ExpiringMap { fields, expiries, order, next: None, hasher }))
+    /// Reads the bytes of a [`Packing::ExpiringHash`].
+    #[inline]
+    pub(crate) fn packed(bytes: &'a [u8]) -> Self {
+        Self::Packed(PackedExpiring::new(bytes))
     }
 
     /// The number of fields, including expired ones.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(self) -> usize {
         match self {
-            ExpiringHash::Packed(packed) => packed.len(),
-            ExpiringHash::Map(map) => map.fields.len(),
+            Self::Packed(packed) => packed.len(),
+            Self::Map(map) => map.fields.len(),
         }
     }
 
-    /// Whether it has no field.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
+    /// Bytes of memory it accounts for, shared or not.
+    pub(crate) fn footprint(self) -> usize {
+        match self {
+            Self::Packed(packed) => packed.footprint(),
+            Self::Map(map) => map.footprint(),
+        }
     }
 
     /// The earliest expiry; `None` if no field has one.
     #[inline]
-    pub fn next_expiry(&self) -> Option<u64> {
+    pub fn next_expiry(self) -> Option<u64> {
         match self {
-            ExpiringHash::Packed(packed) => packed.next_expiry(),
-            ExpiringHash::Map(map) => map.next,
+            Self::Packed(packed) => packed.next_expiry(),
+            Self::Map(map) => map.next_expiry(),
         }
     }
 
     /// Looks up a field, expired or not.
-    pub fn get(&self, field: &[u8]) -> Option<Value<'_>> {
+    pub fn get(self, field: &[u8]) -> Option<Value<'a>> {
         match self {
-            ExpiringHash::Packed(packed) => packed.get(field),
-            ExpiringHash::Map(map) => {
-                let hash = map.hasher.hash(field);
-                map.expiries.prefetch_element(hash);
-                let item = map.fields.get(hash, field)?;
-                Some(Value { expires: map.expiry(hash, field), ..item.into() })
-            }
+            Self::Packed(packed) => packed.get(field),
+            Self::Map(map) => map.get(field),
         }
     }
 
     /// Visits the fields at a position, as [`Map::scan`] does. A packed hash has one position.
-    pub fn scan<'a>(&'a self, position: u64, mut each: impl FnMut(Element<'a>, Value<'a>)) -> u64 {
+    pub fn scan(self, position: u64, mut each: impl FnMut(Element<'a>, Value<'a>)) -> u64 {
+        let mut visit = |(field, value)| each(field, value);
         match self {
-            ExpiringHash::Packed(packed) => {
-                packed.iter().for_each(|(field, value)| each(field, value));
+            Self::Packed(packed) => {
+                packed.iter().for_each(visit);
                 0
             }
-            ExpiringHash::Map(map) => {
-                map.fields.scan(position, |item| each(Element::Bytes(item.key), map.value(item)))
-            }
+            Self::Map(map) => map.fields.scan(position, |item| visit(map.pair(item))),
         }
     }
 
     /// Visits all fields, expired or not.
-    pub fn each<'a>(&'a self, mut each: impl FnMut(Element<'a>, Value<'a>)) {
+    pub fn each(self, mut each: impl FnMut(Element<'a>, Value<'a>)) {
         let mut position = self.scan(0, &mut each);
         while position != 0 {
             position = self.scan(position, &mut each);
@@ -124,185 +93,106 @@ impl ExpiringHash {
     }
 
     /// A uniformly random field, expired or not.
-    pub(super) fn random(&self, random: &mut dyn FnMut() -> u64) -> Option<super::Pair<'_>> {
+    pub(super) fn random(self, random: &mut dyn FnMut() -> u64) -> Option<Pair<'a>> {
         match self {
-            ExpiringHash::Packed(packed) => {
+            Self::Packed(packed) => {
                 packed.iter().nth(((u128::from(random()) * packed.len() as u128) >> 64) as usize)
             }
-            ExpiringHash::Map(map) => {
-                map.fields.random(random).map(|item| (Element::Bytes(item.key), map.value(item)))
-            }
+            Self::Map(map) => map.fields.random(random).map(|item| map.pair(item)),
         }
     }
 
     /// The number of fields that expired before `now`.
-    pub fn count_expired(&self, now: u64) -> usize {
+    pub fn count_expired(self, now: u64) -> usize {
         match self {
             _ if self.next_expiry().is_none_or(|at| at >= now) => 0,
-            ExpiringHash::Packed(packed) => {
-                packed.iter().filter(|(_, value)| value.is_expired(now)).count()
-            }
-            ExpiringHash::Map(map) => map.order.rank(&order_key(now, Hash(0))),
+            Self::Packed(packed) => packed.iter().filter(|it| it.1.is_expired(now)).count(),
+            Self::Map(map) => map.count_expired(now),
         }
     }
 
     /// The names of up to `most` fields that expired before `now`.
-    pub fn expired(&self, now: u64, most: usize) -> Vec<Vec<u8>> {
+    pub fn expired(self, now: u64, most: usize) -> Vec<Vec<u8>> {
         match self {
-            ExpiringHash::Packed(packed) => {
+            Self::Packed(packed) => {
                 let expired = packed.iter().filter(|(_, value)| value.is_expired(now));
                 expired.take(most).map(|(field, _)| field.to_vec()).collect()
             }
-            ExpiringHash::Map(map) => {
-                let expired =
-                    map.order.iter().take_while(|(key, ())| time_of(*key) < now).take(most);
-                let field = |hash| map.expiries.by_hash(Hash(hash), &map.hasher);
-                expired.filter_map(|(key, ())| Some(field(*key as u64)?.key.to_vec())).collect()
-            }
+            Self::Map(map) => map.expired(now, most),
         }
     }
+}
 
-    /// Stores a field with this expiry, and returns whether the field is new.
-    pub fn put(
-        &mut self,
-        (hasher, thresholds): (Hasher, &Thresholds),
-        field: &[u8],
-        value: NewValue<'_>,
-        expires: Option<u64>,
-    ) -> bool {
-        match self {
-            ExpiringHash::Packed(packed) => {
-                if let Some(new) = packed.put(thresholds, field, value.bytes, expires) {
-                    return new;
-                }
-                let mut map = ExpiringHash::from_map(Map::default(), hasher);
-                for (field, old) in packed.iter() {
-                    let bytes = old.element.to_vec();
-                    let limits = (hasher, thresholds);
-                    field.with(|field| map.put(limits, field, bytes[..].into(), old.expires));
-                }
-                *self = map;
-                self.put((hasher, thresholds), field, value, expires)
-            }
-            ExpiringHash::Map(map) => {
-                let hash = hasher.hash(field);
-                map.set_expiry(hash, field, expires);
-                map.fields.put(hasher, (hash, field), value.bytes, value.shared)
-            }
-        }
-    }
-
+/// A change to one field.
+#[derive(Clone, Copy)]
+pub(crate) enum FieldChange<'a> {
+    /// Stores a value with an expiry.
+    Put(NewValue<'a>, Option<u64>, &'a Thresholds),
     /// Sets or removes the expiry of a field that exists.
-    pub(super) fn set_expiry(&mut self, field: &[u8], expires: Option<u64>) {
-        match self {
-            ExpiringHash::Packed(packed) => packed.set_expiry(field, expires),
-            ExpiringHash::Map(map) => map.set_expiry(map.hasher.hash(field), field, expires),
+    Expire(Option<u64>),
+    Remove,
+}
+
+/// A hash with field expiries that is not stored in an entry yet.
+#[derive(Debug)]
+pub(crate) enum ExpiringHash {
+    Packed(Triples),
+    Map(Box<ExpiringMap>),
+}
+
+impl ExpiringHash {
+    /// Copies a packed hash without expiries.
+    pub(super) fn from_pack(pack: Pack<'_>, hasher: Hasher) -> Self {
+        match Triples::from_pairs(pack) {
+            Some(triples) => Self::Packed(triples),
+            None => Self::Map(ExpiringMap::new(super::unpacked(pack, hasher), hasher)),
         }
     }
 
-    pub(super) fn remove(&mut self, field: &[u8]) {
+    pub(crate) fn view(&self) -> ExpiringRef<'_> {
         match self {
-            ExpiringHash::Packed(packed) => packed.remove(field),
-            ExpiringHash::Map(map) => {
-                let hash = map.hasher.hash(field);
-                map.set_expiry(hash, field, None);
-                map.fields.remove(map.hasher, hash, field);
+            Self::Packed(triples) => ExpiringRef::Packed(triples.view()),
+            Self::Map(map) => ExpiringRef::Map(map),
+        }
+    }
+
+    /// Returns whether the field is new.
+    pub(crate) fn apply(&mut self, hasher: Hasher, field: &[u8], change: FieldChange<'_>) -> bool {
+        match (&mut *self, change) {
+            (Self::Map(map), _) => return map.apply(field, change),
+            (Self::Packed(triples), FieldChange::Expire(at)) => triples.set_expiry(field, at),
+            (Self::Packed(triples), FieldChange::Remove) => triples.remove(field),
+            (Self::Packed(triples), FieldChange::Put(value, expires, thresholds)) => {
+                if let Some(is_new) = triples.put(thresholds, field, value.bytes, expires) {
+                    return is_new;
+                }
+                let mut map = ExpiringMap::new(Map::default(), hasher);
+                for (field, old) in triples.view().iter() {
+                    let bytes = old.element.to_vec();
+                    let put = FieldChange::Put(bytes[..].into(), old.expires, thresholds);
+                    field.with(|field| map.apply(field, put));
+                }
+                *self = Self::Map(map);
+                return self.apply(hasher, field, change);
             }
         }
+        false
     }
 
-    /// Bytes of memory it accounts for, shared or not.
-    pub fn footprint(&self) -> usize {
-        match self {
-            ExpiringHash::Packed(packed) => packed.footprint(),
-            ExpiringHash::Map(map) => {
-                let parts = map.fields.footprint() + map.expiries.footprint();
-                size_of::<ExpiringMap>() + parts + map.order.footprint()
-            }
-        }
-    }
-
-    /// Bytes that were copied since the last call because a clone shared them.
-    pub(crate) fn take_copied(&mut self) -> usize {
-        match self {
-            ExpiringHash::Packed(packed) => packed.take_copied(),
-            ExpiringHash::Map(map) => {
-                map.fields.take_copied() + map.expiries.take_copied() + map.order.take_copied()
-            }
-        }
-    }
-
-    /// Drops the hash, calling `pause` periodically. Returns the bytes freed.
-    pub(crate) fn free(self, pause: &mut dyn FnMut()) -> usize {
-        match self {
-            ExpiringHash::Packed(packed) => packed.free(),
-            ExpiringHash::Map(map) => {
-                let maps = map.fields.free(pause) + map.expiries.free(pause);
-                size_of::<ExpiringMap>() + maps + map.order.free(pause)
-            }
-        }
-    }
-
-    /// Prefetches for a field lookup.
-    pub(crate) fn prefetch(&self, field: &[u8]) {
-        if let ExpiringHash::Map(map) = self {
-            let hash = map.hasher.hash(field);
-            map.fields.prefetch(hash);
-            map.expiries.prefetch(hash);
+    /// The value to store. Without any expiry it has a plain encoding, so that it can be saved as
+    /// RDB version 10.
+    pub(crate) fn finish(self) -> Loaded {
+        match (self.view().next_expiry(), self) {
+            (Some(_), Self::Packed(it)) => Loaded::Packed(Packing::ExpiringHash, it.into_bytes()),
+            (None, Self::Packed(it)) => Loaded::Packed(Packing::Hash, it.to_pairs()),
+            (Some(_), Self::Map(map)) => Loaded::Large(Large::ExpiringHash(map)),
+            (None, Self::Map(map)) => Loaded::Large(Large::Hash(map.fields)),
         }
     }
 }
 
 impl Default for ExpiringHash {
     fn default() -> Self {
-        ExpiringHash::new()
-    }
-}
-
-impl ExpiringMap {
-    fn expiry(&self, hash: Hash, field: &[u8]) -> Option<u64> {
-        let bytes = self.expiries.get(hash, field)?.value;
-        bytes.try_into().ok().map(u64::from_le_bytes)
-    }
-
-    fn value<'a>(&self, item: Item<'a>) -> Value<'a> {
-        Value { expires: self.expiry(self.hasher.hash(item.key), item.key), ..item.into() }
-    }
-
-    fn set_expiry(&mut self, hash: Hash, field: &[u8], expires: Option<u64>) {
-        let old = self.expiry(hash, field);
-        if old == expires {
-            return;
-        }
-        // The old position is loaded while the new one is stored.
-        let old_key = old.map(|at| order_key(at, hash)).inspect(|key| self.order.prefetch(key));
-        if let Some(at) = expires {
-            self.order.insert(order_key(at, hash), ());
-            self.expiries.put(self.hasher, (hash, field), &at.to_le_bytes(), None);
-        } else {
-            self.expiries.remove(self.hasher, hash, field);
-        }
-        if let Some(key) = old_key {
-            self.order.remove(&key);
-        }
-        self.next = match old == self.next {
-            true => self.order.first().copied().map(time_of),
-            false => self.next.into_iter().chain(expires).min(),
-        };
-    }
-}
-
-/// An expiry followed by the field's hash. One integer compares faster than a pair.
-fn order_key(at: u64, hash: Hash) -> u128 {
-    u128::from(at) << 64 | u128::from(hash.0)
-}
-
-fn time_of(order_key: u128) -> u64 {
-    (order_key >> 64) as u64
-}
-
-impl std::fmt::Debug for ExpiringMap {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} fields, {} with an expiry", self.fields.len(), self.expiries.len())
+        Self::Packed(Triples::new())
     }
 }

@@ -1,31 +1,106 @@
-//! The compact encoding of a hash with field expiries: a pack of (field, value, expiry) triples,
-//! where 0 stands for no expiry.
+//! The compact encoding of a hash with field expiries, which is stored in the key's entry.
+//!
+//! ```text
+//! pack of (field, value, expiry) triples, earliest expiry u64 LE
+//! ```
+//!
+//! An expiry of 0 stands for none. A change works on a copy, which then replaces the value, so that
+//! the table sees the new earliest expiry.
 
 use super::{Pair, Value};
-use crate::pack::{
-    self, Buffer, Element, Entry, EntryOffset, Needle, Pack, PackMut, size_of_entry,
-};
+use crate::pack::{self, Element, Entry, EntryOffset, Needle, Pack, PackMut, size_of_entry};
 use crate::thresholds::Thresholds;
-use std::ops::Range;
-use std::sync::Arc;
 
-/// Lookups are linear, and a change of size copies the pack, so both are limited further than by
+/// Lookups are linear, and a change copies the pack, so both are limited further than by
 /// `hash-max-listpack-entries`.
-const MAX_FIELDS: usize = 64;
+const MAX_FIELDS: usize = 128;
 const MAX_BYTES: usize = 16 << 10;
 
-/// A small hash with field expiries, shared with clones until it changes.
-#[derive(Clone, Debug)]
-pub struct PackedExpiring {
-    pub(super) bytes: Arc<[u8]>,
+/// A read-only view of a small hash with field expiries.
+#[derive(Clone, Copy, Debug)]
+pub struct PackedExpiring<'a> {
+    pack: Pack<'a>,
     /// The earliest expiry, or 0.
     next: u64,
-    copied: usize,
 }
 
-impl PackedExpiring {
+impl<'a> PackedExpiring<'a> {
+    /// Reads the bytes of an entry.
+    #[inline]
+    pub(crate) fn new(bytes: &'a [u8]) -> Self {
+        let (pack, next) = bytes.split_last_chunk().unwrap_or((&[], &[0; 8]));
+        PackedExpiring { pack: Pack::new(pack), next: u64::from_le_bytes(*next) }
+    }
+
+    pub(super) fn len(self) -> usize {
+        self.pack.len() / 3
+    }
+
+    pub(super) fn footprint(self) -> usize {
+        self.pack.bytes().len() + size_of::<u64>()
+    }
+
+    pub(crate) fn next_expiry(self) -> Option<u64> {
+        Some(self.next).filter(|at| *at != 0)
+    }
+
+    pub(super) fn iter(self) -> impl Iterator<Item = Pair<'a>> {
+        let mut elements = self.pack.iter();
+        std::iter::from_fn(move || {
+            let (field, element) = (elements.next()?, elements.next()?);
+            Some((field, Value { element, shared: None, expires: expiry(elements.next()?) }))
+        })
+    }
+
+    /// The offsets of a field's name, value and expiry, searching from the field at `from`.
+    fn find_from(self, from: Option<EntryOffset>, field: &[u8]) -> Option<[EntryOffset; 3]> {
+        let name = self.pack.find_from(from?, &Needle::new(field), 2)?;
+        let value = self.pack.next(name)?;
+        Some([name, value, self.pack.next(value)?])
+    }
+
+    fn find(self, field: &[u8]) -> Option<[EntryOffset; 3]> {
+        self.find_from(self.pack.front(), field)
+    }
+
+    fn value(self, [_, value, at]: [EntryOffset; 3]) -> Value<'a> {
+        Value { element: self.pack.get(value), shared: None, expires: expiry(self.pack.get(at)) }
+    }
+
+    pub(super) fn get(self, field: &[u8]) -> Option<Value<'a>> {
+        self.find(field).map(|found| self.value(found))
+    }
+
+    /// Looks fields up in one pass, and returns their values and the offsets of their expiries.
+    /// `None` unless all of them exist, in this order.
+    pub(super) fn find_in_order(self, fields: &[&[u8]]) -> Option<Vec<(Value<'a>, EntryOffset)>> {
+        let (mut from, mut all) = (self.pack.front(), Vec::with_capacity(fields.len()));
+        for field in fields {
+            let found = self.find_from(from, field)?;
+            all.push((self.value(found), found[2]));
+            from = self.pack.next(found[2]);
+        }
+        Some(all)
+    }
+
+    /// A copy for changing, with room for a short field.
+    pub(super) fn to_triples(self) -> Triples {
+        let mut bytes = Vec::with_capacity(self.footprint() + 64);
+        bytes.extend_from_slice(self.pack.bytes());
+        Triples { bytes, next: self.next }
+    }
+}
+
+/// A small hash with field expiries that is being built or changed.
+#[derive(Debug)]
+pub(crate) struct Triples {
+    bytes: Vec<u8>,
+    next: u64,
+}
+
+impl Triples {
     pub(super) fn new() -> Self {
-        PackedExpiring { bytes: Arc::from(pack::EMPTY), next: 0, copied: 0 }
+        Triples { bytes: pack::EMPTY.to_vec(), next: 0 }
     }
 
     /// Copies a pack of fields and values, unless it is too large.
@@ -33,7 +108,7 @@ impl PackedExpiring {
         if pairs.len() / 2 > MAX_FIELDS || pairs.bytes().len() > MAX_BYTES {
             return None;
         }
-        let mut bytes = pack::EMPTY.to_vec();
+        let mut bytes = Vec::with_capacity(2 * pairs.bytes().len());
         let mut triples = PackMut::new(&mut bytes);
         triples.mark_if(pairs.is_oversized());
         for (index, element) in pairs.iter().enumerate() {
@@ -42,51 +117,28 @@ impl PackedExpiring {
                 triples.push_back(b"0");
             }
         }
-        Some(PackedExpiring { bytes: bytes.into(), next: 0, copied: 0 })
+        Some(Triples { bytes, next: 0 })
+    }
+
+    pub(super) fn view(&self) -> PackedExpiring<'_> {
+        PackedExpiring { pack: Pack::new(&self.bytes), next: self.next }
+    }
+
+    /// The bytes for an entry.
+    pub(super) fn into_bytes(mut self) -> Vec<u8> {
+        self.bytes.extend_from_slice(&self.next.to_le_bytes());
+        self.bytes
     }
 
     /// A pack of the fields and values alone.
-    pub(crate) fn to_pairs(&self) -> Vec<u8> {
-        let mut bytes = pack::EMPTY.to_vec();
+    pub(super) fn to_pairs(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(self.bytes.len());
         let mut pairs = PackMut::new(&mut bytes);
-        pairs.mark_if(self.pack().is_oversized());
-        for (field, value) in self.iter() {
+        pairs.mark_if(self.view().pack.is_oversized());
+        for (field, value) in self.view().iter() {
             field.with(|field| value.element.with(|value| pairs.push_back_pair(field, value)));
         }
         bytes
-    }
-
-    fn pack(&self) -> Pack<'_> {
-        Pack::new(&self.bytes)
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.pack().len() / 3
-    }
-
-    pub(super) fn next_expiry(&self) -> Option<u64> {
-        Some(self.next).filter(|at| *at != 0)
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = Pair<'_>> {
-        let mut elements = self.pack().iter();
-        std::iter::from_fn(move || {
-            let (field, element) = (elements.next()?, elements.next()?);
-            Some((field, Value { element, shared: None, expires: expiry(elements.next()?) }))
-        })
-    }
-
-    /// The offsets of a field's name, value and expiry.
-    fn find(&self, field: &[u8]) -> Option<[EntryOffset; 3]> {
-        let pack = self.pack();
-        let name = pack.find(field, 2)?;
-        let value = pack.next(name)?;
-        Some([name, value, pack.next(value)?])
-    }
-
-    pub(super) fn get(&self, field: &[u8]) -> Option<Value<'_>> {
-        let ([_, value, at], pack) = (self.find(field)?, self.pack());
-        Some(Value { element: pack.get(value), shared: None, expires: expiry(pack.get(at)) })
     }
 
     /// Stores a field and returns whether it is new; `None` if it does not fit.
@@ -97,114 +149,74 @@ impl PackedExpiring {
         value: &[u8],
         expires: Option<u64>,
     ) -> Option<bool> {
-        let found = self.find(field);
-        let is_full = self.len() as u64 >= thresholds.hash_entries.min(MAX_FIELDS as u64);
+        let (view, found) = (self.view(), self.view().find(field));
+        let is_full = view.len() as u64 >= thresholds.hash_entries.min(MAX_FIELDS as u64);
         let is_long = field.len().max(value.len()) as u64 > thresholds.hash_value;
+        let fields = view.len() + usize::from(found.is_none());
         let bytes = self.bytes.len() + size_of_entry(field) + size_of_entry(value);
-        if bytes > MAX_BYTES || is_full && found.is_none() {
+        let fits = pack::can_hold(is_long || view.pack.is_oversized(), fields, bytes);
+        if !fits || bytes > MAX_BYTES || is_full && found.is_none() {
             return None;
         }
-        PackMut::new(self).mark_if(is_long);
+        PackMut::new(&mut self.bytes).mark_if(is_long);
         if let Some([_, old, at]) = found {
             // The later entry first, so that the offset of the earlier one stays valid.
             self.replace_expiry(at, expires);
-            PackMut::new(self).replace(old, value);
+            PackMut::new(&mut self.bytes).replace(old, value);
         } else {
             let mut digits = itoa::Buffer::new();
             let at = digits.format(expires.unwrap_or(0)).as_bytes();
-            PackMut::new(self).push_back_all(&[field, value, at]);
+            PackMut::new(&mut self.bytes).push_back_all(&[field, value, at]);
             self.update_next(None, expires);
         }
         Some(found.is_none())
     }
 
     pub(super) fn set_expiry(&mut self, field: &[u8], expires: Option<u64>) {
-        if let Some([_, _, at]) = self.find(field) {
+        if let Some([_, _, at]) = self.view().find(field) {
             self.replace_expiry(at, expires);
         }
     }
 
-    /// Looks fields up in one pass, and returns their values and the offsets of their expiries.
-    /// `None` unless all of them exist, in this order.
-    pub(super) fn find_in_order(&self, fields: &[&[u8]]) -> Option<Vec<(Value<'_>, EntryOffset)>> {
-        let (pack, mut found) = (self.pack(), Vec::with_capacity(fields.len()));
-        let mut from = pack.front();
-        for field in fields {
-            let value = pack.next(pack.find_from(from?, &Needle::new(field), 2)?)?;
-            let at = pack.next(value)?;
-            let expires = expiry(pack.get(at));
-            found.push((Value { element: pack.get(value), shared: None, expires }, at));
-            from = pack.next(at);
-        }
-        Some(found)
-    }
-
-    /// Sets the expiries at ascending offsets, with one copy of the pack.
+    /// Sets the expiries at ascending offsets.
     pub(super) fn set_expiries(&mut self, offsets: &[EntryOffset], expires: u64) {
-        let (mut bytes, mut digits) = (self.bytes.to_vec(), itoa::Buffer::new());
-        let entry = Entry::of(digits.format(expires).as_bytes());
-        let mut pack = PackMut::new(&mut bytes);
+        let entry = Entry::of(itoa::Buffer::new().format(expires).as_bytes());
+        let mut pack = PackMut::new(&mut self.bytes);
         offsets.iter().rev().for_each(|at| pack.replace_entry(*at, &entry));
-        self.splice(0..self.bytes.len(), &bytes);
-        self.next = match offsets.len() == self.len() {
-            true => expires,
-            false => self.iter().filter_map(|(_, value)| value.expires).min().unwrap_or(0),
-        };
+        self.next = self.earliest().unwrap_or(0);
     }
 
     fn replace_expiry(&mut self, at: EntryOffset, expires: Option<u64>) {
-        let old = expiry(self.pack().get(at));
+        let old = expiry(self.view().pack.get(at));
         if old != expires {
             let mut digits = itoa::Buffer::new();
-            PackMut::new(self).replace(at, digits.format(expires.unwrap_or(0)).as_bytes());
+            let text = digits.format(expires.unwrap_or(0)).as_bytes();
+            PackMut::new(&mut self.bytes).replace(at, text);
             self.update_next(old, expires);
         }
     }
 
     pub(super) fn remove(&mut self, field: &[u8]) {
-        let Some([name, _, at]) = self.find(field) else { return };
-        let old = expiry(self.pack().get(at));
-        PackMut::new(self).remove(name, 3);
+        let Some(found) = self.view().find(field) else { return };
+        let old = self.view().value(found).expires;
+        PackMut::new(&mut self.bytes).remove(found[0], 3);
         self.update_next(old, None);
+    }
+
+    fn earliest(&self) -> Option<u64> {
+        self.view().iter().filter_map(|(_, value)| value.expires).min()
     }
 
     /// Updates the earliest expiry after one field's has changed.
     fn update_next(&mut self, old: Option<u64>, new: Option<u64>) {
         let next = match old == Some(self.next) {
-            true => self.iter().filter_map(|(_, value)| value.expires).min(),
-            false => self.next_expiry().into_iter().chain(new).min(),
+            true => self.earliest(),
+            false => self.view().next_expiry().into_iter().chain(new).min(),
         };
         self.next = next.unwrap_or(0);
-    }
-
-    pub(super) fn footprint(&self) -> usize {
-        2 * size_of::<usize>() + self.bytes.len()
-    }
-
-    pub(super) fn take_copied(&mut self) -> usize {
-        std::mem::take(&mut self.copied)
-    }
-
-    pub(super) fn free(self) -> usize {
-        if Arc::strong_count(&self.bytes) == 1 { self.footprint() } else { 0 }
     }
 }
 
 fn expiry(element: Element<'_>) -> Option<u64> {
     if let Element::Int(at @ 1..) = element { Some(at as u64) } else { None }
-}
-
-impl Buffer for PackedExpiring {
-    fn bytes(&self) -> &[u8] {
-        &self.bytes
-    }
-
-    fn splice(&mut self, range: Range<usize>, with: &[u8]) {
-        match Arc::get_mut(&mut self.bytes) {
-            Some(bytes) if range.len() == with.len() => return bytes[range].copy_from_slice(with),
-            Some(_) => {}
-            None => self.copied += self.footprint(),
-        }
-        self.bytes = [&self.bytes[..range.start], with, &self.bytes[range.end..]].concat().into();
-    }
 }

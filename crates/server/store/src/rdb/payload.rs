@@ -13,7 +13,7 @@ use super::text::{put_length, put_text};
 use super::vendor::{Format, Vendor};
 use super::write::{ValueWriter, put_value, type_of};
 use crate::functions::Functions;
-use crate::hash::ExpiringHash;
+use crate::hash::ExpiringRef;
 use crate::value::View;
 use std::fmt;
 
@@ -55,7 +55,7 @@ pub fn encode_with_pauses(
 }
 
 /// Makes a version 10 payload of a hash, without the expiries of its fields.
-pub(crate) fn encode_without_expiries(hash: &ExpiringHash) -> Encoded {
+pub(crate) fn encode_without_expiries(hash: ExpiringRef<'_>) -> Encoded {
     let mut out = Encoded::default();
     out.tail().push(code::HASH);
     put_length(hash.len() as u64, out.tail());

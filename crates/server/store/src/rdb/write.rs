@@ -7,7 +7,7 @@ use super::format::{code, node};
 use super::lzf::Compressor;
 use super::text::{put_big, put_int, put_length, put_text};
 use super::vendor::Vendor;
-use crate::hash::ExpiringHash;
+use crate::hash::ExpiringRef;
 use crate::intset::Intset;
 use crate::list::{Content, List};
 use crate::map::{Item, Map};
@@ -40,10 +40,12 @@ pub(super) fn type_of(value: View<'_>, vendor: Vendor) -> u8 {
         View::Packed(Packing::Hash, bytes) if Pack::new(bytes).is_oversized() => code::HASH,
         View::Packed(Packing::Zset, _) => code::ZSET_LISTPACK,
         View::Packed(Packing::Hash, _) => code::HASH_LISTPACK,
-        View::Large(Large::ExpiringHash(_)) => match vendor {
-            Vendor::Redis => code::HASH_EXPIRING,
-            Vendor::Valkey => code::HASH_EXPIRING_VALKEY,
-        },
+        View::Packed(Packing::ExpiringHash, _) | View::Large(Large::ExpiringHash(_)) => {
+            match vendor {
+                Vendor::Redis => code::HASH_EXPIRING,
+                Vendor::Valkey => code::HASH_EXPIRING_VALKEY,
+            }
+        }
         View::Large(Large::Stream(it)) if stream::is_extended(it, vendor) => code::STREAM_5,
         View::Large(large) => match large.kind() {
             Kind::String => code::STRING,
@@ -78,7 +80,7 @@ pub(super) fn put_value(
             return next;
         }
         View::Big(big) => put_big(big, tools.compressor.as_deref_mut(), out),
-        View::Packed(packing, bytes) => tools.packed(packing, bytes, out.tail()),
+        View::Packed(packing, bytes) => tools.packed(packing, bytes, out),
         View::Large(large) => return tools.large(large, from, room, out),
     }
     None
@@ -107,9 +109,15 @@ impl ValueWriter<'_> {
         }
     }
 
-    fn packed(&mut self, packing: Packing, bytes: &[u8], out: &mut Vec<u8>) {
-        let pack = Pack::new(bytes);
+    fn packed(&mut self, packing: Packing, bytes: &[u8], encoded: &mut Encoded) {
+        let (pack, out) = (Pack::new(bytes), encoded.tail());
         match packing {
+            Packing::ExpiringHash => {
+                let hash = ExpiringRef::packed(bytes);
+                self.least_expiry(hash, out);
+                put_length(hash.len() as u64, out);
+                self.expiring_fields(hash, 0, encoded);
+            }
             Packing::List => {
                 put_length(1, out);
                 put_length(node::PACKED, out);
@@ -160,8 +168,8 @@ impl ValueWriter<'_> {
     ) -> Option<u64> {
         let end = out.len().saturating_add(room);
         let mut at = from.unwrap_or_else(|| {
-            if let (Large::ExpiringHash(hash), Vendor::Redis) = (large, self.vendor) {
-                out.tail().extend_from_slice(&least_expiry(hash).to_le_bytes());
+            if let Large::ExpiringHash(map) = large {
+                self.least_expiry(ExpiringRef::Map(map), out.tail());
             }
             put_length(count(large), out.tail());
             0
@@ -183,7 +191,7 @@ impl ValueWriter<'_> {
             Large::Hash(map) => self.leaf(map, at, out, |tools, item, out| {
                 tools.shared(item.value, item.shared, out);
             }),
-            Large::ExpiringHash(hash) => self.expiring_fields(hash, at, out),
+            Large::ExpiringHash(map) => self.expiring_fields(ExpiringRef::Map(map), at, out),
             Large::Zset(zset) => self.members(zset, at, out),
             Large::Stream(stream) => stream.visit_parts(at, |part| {
                 self.part_of_stream(stream, part, out.tail());
@@ -192,8 +200,20 @@ impl ValueWriter<'_> {
         }
     }
 
+    /// Encodes what precedes the number of fields.
+    fn least_expiry(&self, hash: ExpiringRef<'_>, out: &mut Vec<u8>) {
+        if self.vendor == Vendor::Redis {
+            out.extend_from_slice(&least_expiry(hash).to_le_bytes());
+        }
+    }
+
     /// Encodes the fields at one position. The formats are described in `reader::expiring_hash`.
-    fn expiring_fields(&mut self, hash: &ExpiringHash, at: u64, out: &mut Encoded) -> Option<u64> {
+    fn expiring_fields(
+        &mut self,
+        hash: ExpiringRef<'_>,
+        at: u64,
+        out: &mut Encoded,
+    ) -> Option<u64> {
         let least = least_expiry(hash);
         let next = hash.scan(at, |field, value| {
             if self.vendor == Vendor::Redis {
@@ -258,7 +278,7 @@ impl ValueWriter<'_> {
 const REDIS_MAX_EXPIRY: u64 = (1 << 48) - 1;
 
 /// The time that Redis's format stores expiries relative to.
-fn least_expiry(hash: &ExpiringHash) -> u64 {
+fn least_expiry(hash: ExpiringRef<'_>) -> u64 {
     hash.next_expiry().unwrap_or(0).min(REDIS_MAX_EXPIRY)
 }
 
@@ -267,7 +287,7 @@ fn count(large: &Large) -> u64 {
     match large {
         Large::List(list) => list.parts().count() as u64,
         Large::Set(map) | Large::Hash(map) => map.len() as u64,
-        Large::ExpiringHash(hash) => hash.len() as u64,
+        Large::ExpiringHash(map) => ExpiringRef::Map(map).len() as u64,
         Large::Zset(zset) => zset.len() as u64,
         Large::Stream(stream) => stream.log.node_count() as u64,
     }

@@ -38,6 +38,8 @@ const BIG: u8 = 2;
 const RAW: u8 = 3;
 /// A set of integers, packed.
 const INTEGERS: u8 = 4;
+/// A hash with field expiries, packed. One bit tells it from [`BIG`].
+const EXPIRING: u8 = 6;
 /// Where the type stands in the meta byte; the encoding stands above it.
 const KIND: u8 = 0x0F;
 /// Mask of the access bits in the first four bytes.
@@ -51,6 +53,7 @@ fn describe(value: &NewEntryValue<'_>) -> (u8, usize) {
         NewEntryValue::Int(_) => (Kind::String, INT, 8),
         NewEntryValue::Big(_) => (Kind::String, BIG, 8),
         NewEntryValue::Packed(Packing::Integers, bytes) => (Kind::Set, INTEGERS, bytes.len()),
+        NewEntryValue::Packed(Packing::ExpiringHash, bytes) => (Kind::Hash, EXPIRING, bytes.len()),
         NewEntryValue::Packed(packing, bytes) => (packing.kind(), INLINE, bytes.len()),
         NewEntryValue::Large(large) => (large.kind(), BIG, 8),
     };
@@ -179,10 +182,10 @@ impl Entry {
         self.byte(META) & KIND == Kind::String as u8
     }
 
-    /// Whether the value is a hash that is not packed into the entry.
+    /// Whether the value is a hash in an encoding that may have field expiries.
     #[inline]
-    pub(super) fn is_large_hash(self) -> bool {
-        self.meta() == Kind::Hash as u8 | BIG << 4
+    pub(super) fn may_have_field_expiries(self) -> bool {
+        self.meta() | (EXPIRING ^ BIG) << 4 == Kind::Hash as u8 | EXPIRING << 4
     }
 
     /// The bytes of a value that lies within the entry.
@@ -219,6 +222,7 @@ impl Entry {
                 return View::Large(unsafe { &*p.read_unaligned() });
             }
             (INTEGERS, _) => Packing::Integers,
+            (EXPIRING, _) => Packing::ExpiringHash,
             (_, LIST) => Packing::List,
             (_, SET) => Packing::Set,
             (_, ZSET) => Packing::Zset,

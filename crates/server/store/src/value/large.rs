@@ -2,7 +2,7 @@
 
 use super::{Extension, Kind, Tracking};
 use crate::defrag::{Cursor, DefragCounts};
-use crate::hash::ExpiringHash;
+use crate::hash::ExpiringMap;
 use crate::list::List;
 use crate::map::Map;
 use crate::stream::Stream;
@@ -22,12 +22,20 @@ pub enum Packing {
     Zset,
     /// A hash's fields, each followed by its value.
     Hash,
+    /// A hash's fields with their values and expiries.
+    ExpiringHash,
 }
 
 impl Packing {
     /// All of them, by their numbers.
-    const ALL: [Packing; 5] =
-        [Packing::List, Packing::Set, Packing::Integers, Packing::Zset, Packing::Hash];
+    const ALL: [Packing; 6] = [
+        Packing::List,
+        Packing::Set,
+        Packing::Integers,
+        Packing::Zset,
+        Packing::Hash,
+        Packing::ExpiringHash,
+    ];
 
     /// Returns the packing with this discriminant.
     pub(crate) fn numbered(number: u8) -> Option<Packing> {
@@ -40,7 +48,7 @@ impl Packing {
             Packing::List => Kind::List,
             Packing::Set | Packing::Integers => Kind::Set,
             Packing::Zset => Kind::Zset,
-            Packing::Hash => Kind::Hash,
+            Packing::Hash | Packing::ExpiringHash => Kind::Hash,
         }
     }
 }
@@ -58,8 +66,8 @@ pub enum Large {
     Zset(Box<Zset>),
     /// A hash.
     Hash(Map),
-    /// A hash with field expiries, however small.
-    ExpiringHash(ExpiringHash),
+    /// A hash with field expiries.
+    ExpiringHash(Box<ExpiringMap>),
     /// A stream, however short.
     Stream(Box<Stream>),
 }

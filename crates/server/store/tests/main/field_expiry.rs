@@ -12,7 +12,6 @@ use store::command::Expired;
 use store::hash::HashRef;
 use store::keyspace::{Keyspace, Reclaimed};
 use store::rdb::{LoadOptions, Vendor};
-use store::value::Large;
 use testkit::client::show;
 
 /// Values and expiries by key and field.
@@ -211,6 +210,11 @@ fn options_may_follow_the_fields_as_in_redis() {
 }
 
 #[test]
-fn the_encoding_with_expiries_does_not_enlarge_other_collections() {
-    assert!(size_of::<store::hash::ExpiringHash>() < size_of::<Large>());
+fn a_small_hash_pays_only_for_the_expiries_themselves() {
+    let mut store = Store::new(false);
+    store.show("hset a f 1 g 2");
+    let usage = |store: &mut Store| store.show("memory usage a")[1..].parse::<u64>().unwrap();
+    let plain = usage(&mut store);
+    assert_eq!(store.show("hexpire a 50 fields 2 f g"), "[:1 :1]");
+    assert!(usage(&mut store) <= plain + 32);
 }

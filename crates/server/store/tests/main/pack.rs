@@ -172,7 +172,7 @@ proptest! {
             let mut pack = PackMut::new(&mut bytes);
             match index % 4 {
                 0 => drop(pack.remove(at, usize::from(index))),
-                1 if pack.pack().len() < 60_000 => pack.insert(at, &text),
+                1 if pack.pack().len() < 32_000 => pack.insert(at, &text),
                 _ => pack.replace(at, &text),
             }
             intset::insert(&mut bytes.clone(), i64::from(index));

@@ -12,9 +12,8 @@ use super::super::build::{Builder, CollectionError};
 use super::super::error::ErrorKind;
 use super::super::format::{VALKEY, code};
 use super::{Fields, Loaded, Settings, Target};
-use crate::hash::ExpiringHash;
+use crate::hash::{ExpiringHash, FieldChange};
 use crate::pack;
-use crate::value::Large;
 use wire::number::parse_i64;
 
 /// A partially decoded hash.
@@ -62,7 +61,7 @@ impl ExpiringHashDecoder {
 
     /// Bytes of memory held for it.
     pub(super) fn held(&self) -> usize {
-        self.hash.footprint()
+        self.hash.view().footprint()
     }
 
     /// Consumes input until it runs out or the hash is complete.
@@ -129,8 +128,8 @@ impl ExpiringHashDecoder {
 
     fn add_field(&mut self, settings: &Settings) -> Result<Step, CollectionError> {
         let (field, value, expires) = std::mem::take(&mut self.field);
-        let limits = (settings.hasher, &settings.thresholds);
-        if !self.is_discarded && !self.hash.put(limits, &field, value[..].into(), expires) {
+        let put = FieldChange::Put(value[..].into(), expires, &settings.thresholds);
+        if !self.is_discarded && !self.hash.apply(settings.hasher, &field, put) {
             return Err(CollectionError::Duplicate);
         }
         self.left = self.left.saturating_sub(1);
@@ -161,9 +160,10 @@ impl ExpiringHashDecoder {
 
     fn finish(&mut self, settings: &Settings) -> Result<Loaded, CollectionError> {
         let hash = std::mem::take(&mut self.hash);
-        if hash.next_expiry().is_some() {
-            return Ok(Loaded::Large(Large::ExpiringHash(hash)));
+        if hash.view().next_expiry().is_some() {
+            return Ok(hash.finish());
         }
+        let hash = hash.view();
         // Redis keeps the type after the last expiry is gone.
         let builder = Builder::new(code::HASH, hash.len() as u64, settings);
         let (mut builder, mut result) = (builder.ok_or(CollectionError::Encoding)?, Ok(()));
