@@ -138,6 +138,7 @@ fn maxmemory_clients_can_be_a_percentage() {
     client.wait_for_text("CLIENT LIST", "oll=");
     assert_eq!(client.info("evicted_clients"), "0");
     drop(patient);
+    client.wait_for_info("connected_clients", "1");
     client.line("CONFIG SET maxmemory 100mb");
     let _greedy = greedy(&server);
     client.wait_for_info("evicted_clients", "1");

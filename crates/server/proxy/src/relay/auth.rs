@@ -28,6 +28,8 @@ const IDLE_TIMEOUT: Span = Span::secs(10);
 /// often. More would fill the servers' `maxclients`.
 const MAX_UNUSED_LOGINS: usize = 4;
 
+const NO_SUCH_DATABASE: &[u8] = b"-ERR DB index is out of range\r\n";
+
 impl Relay {
     /// Runs a connection command in the proxy. Returns `None` for any other command, and
     /// `Some(false)` if it must wait.
@@ -237,6 +239,11 @@ impl Relay {
         client.held = None;
         if is_error(reply) {
             self.release_login(trial.login, now.mono);
+            // To its clients, the proxy is a standalone server.
+            let reply = match reply {
+                b"-ERR SELECT is not allowed in cluster mode\r\n" => NO_SUCH_DATABASE,
+                other => other,
+            };
             return self.deliver(request_id, reply, now, out);
         }
         let Some(client) = self.client_mut(request_id.conn) else { return };
