@@ -80,7 +80,9 @@ async function refreshKeepsTheUsersState(page) {
 async function actionsNeedTheToken(_, browser) {
   const { page, problems } = await openPage(browser, bareUrl);
   await shows(page.locator("#summary"), "6 / 6");
-  assert.deepEqual(await page.getByRole("button").allInnerTexts(), ["Enter token"]);
+  assert.deepEqual(await page.getByRole("button").allInnerTexts(), ["Enter token", "Measure"]);
+  await button(page, "Measure").click();
+  await shows(page.locator("#keys"), "Largest slots");
   assert.deepEqual(problems, []);
 
   const enter = async (text) => {

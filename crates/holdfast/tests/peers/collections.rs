@@ -144,7 +144,7 @@ fn change(port: u16, stop: &AtomicBool) {
 fn a_few_long_elements_have_the_encoding_and_the_rdb_type_of_redis() {
     let long = "x".repeat(100);
     let lines = "HSET h a 1;HSET h b LONG;HSET h b short;HDEL h b;SADD s 1;SADD s LONG;\
-        SREM s LONG;SADD t LONG a;ZADD z 1 a 0.1 LONG;ZUNIONSTORE u 1 z;ZREM z LONG;COPY z y;\
+        SREM s LONG;SADD t LONG a;ZADD z 1 a 0.5 LONG;ZUNIONSTORE u 1 z;ZREM z LONG;COPY z y;\
         ZUNIONSTORE v 1 z;SUNIONSTORE w t;DEBUG RELOAD";
     let debug = ["--enable-debug-command", "yes"];
     let servers = [Program::Holdfast, Program::Redis72].map(|it| it.start_with(&debug));

@@ -5,19 +5,31 @@ use std::fs;
 use testkit::client::{Client, items, show};
 use testkit::{Outcome, Program, Server, ServerOptions, TestDir, ports};
 
-/// The directives that only Holdfast has.
-const OWN: [&str; 11] = [
+/// The directives that only Holdfast has, and `rdb-version-check`, whose default is not Valkey's.
+const OWN: [&str; 23] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
+    "deployment-host",
+    "deployment-name",
+    "deployment-paused",
+    "deployment-peers",
+    "deployment-replace-after",
+    "deployment-replicas",
+    "deployment-shards",
+    "deployment-witness-only",
     "lossless",
+    "lossless-auto-takeover",
     "lossless-lease",
     "lossless-witness-password",
     "lossless-witness-user",
     "lossless-witnesses",
     "metrics-port",
+    "proxy-port",
     "rdb-format",
+    "rdb-version-check",
     "replica-accept-empty-primary",
+    "standby",
 ];
 
 fn all(server: &Server) -> BTreeMap<String, String> {
@@ -69,7 +81,7 @@ fn values_that_redis_8_added_are_read_and_shown_alike() {
         }
     }
     let mut process = ours.process;
-    for warning in ["allkeys-lrm evicts the least recently used", "subkey", "'lookahead' is acc"] {
+    for warning in ["allkeys-lrm evicts the least recently used", "'lookahead' is acc"] {
         process.wait_for_log(warning).expect("a warning");
     }
 }

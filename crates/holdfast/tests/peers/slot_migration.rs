@@ -217,7 +217,6 @@ const SAID: &str = "
 0 CLUSTER SETSLOT -1 stable
 0 CLUSTER SETSLOT 8200 migrating B
 0 CLUSTER SETSLOT 1 migrating abc
-0 CLUSTER SETSLOT 1 migrating A
 0 CLUSTER SETSLOT 1 importing B
 0 CLUSTER SETSLOT 8200 importing zzz
 0 CLUSTER SETSLOT 8200 importing B
@@ -368,8 +367,10 @@ fn open_slots_survive_a_restart() {
         let arguments = ["--cluster-enabled", "yes", "--save", ""];
         let server = Server::of(programs[0], dir, &arguments);
         let mut client = server.client();
-        let id =
-            until("its name", || Some(client.line("CLUSTER MYID")).filter(|id| id.len() == 40));
+        let peer = Program::Redis.start_with(&arguments);
+        let id = peer.client().line("CLUSTER MYID");
+        client.repeat_until(&format!("CLUSTER MEET 127.0.0.1 {}", peer.port), "+OK");
+        client.wait_for_text("CLUSTER NODES", &id);
         assert_eq!(client.line("CLUSTER ADDSLOTS 1 2"), "+OK");
         assert_eq!(client.line(&format!("CLUSTER SETSLOT 2 MIGRATING {id}")), "+OK");
         assert_eq!(client.line(&format!("CLUSTER SETSLOT 7 IMPORTING {id}")), "+OK");

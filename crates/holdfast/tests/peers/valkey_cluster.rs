@@ -243,3 +243,13 @@ fn a_promoted_replica_drops_the_partial_import_of_its_primary() {
         assert_eq!(replica.client().line("DBSIZE"), ":2");
     }
 }
+
+#[test]
+fn a_node_does_not_migrate_a_slot_to_itself() {
+    let [ours, theirs] = [Program::Holdfast, Program::Valkey].map(|program| {
+        let server = whole_cluster(program, &[]);
+        let id = server.client().line("CLUSTER MYID");
+        server.client().line(&format!("CLUSTER SETSLOT 1 MIGRATING {id}"))
+    });
+    assert_eq!(ours, theirs);
+}

@@ -22,8 +22,8 @@ fn replicas_report_fsynced_offsets_compatibly_with_redis_7_0() {
                 assert_eq!(client.line("WAITAOF 1 1 200"), "[:1 :0]");
             }
             // Redis 7.0 ignores the fsynced offset that Holdfast reports, and rejects only the
-            // handshake's REPLCONF version.
-            _ => assert_eq!(client.info("total_error_replies"), "1"),
+            // handshake's REPLCONF copy and version.
+            _ => assert_eq!(client.info("total_error_replies"), "2"),
         }
         assert_eq!(client.line("WAIT 1 0"), ":1", "{ours:?} and {theirs:?}");
         assert_eq!(replica.client().info("master_link_status"), "up");
