@@ -5,12 +5,11 @@ use arbitrary::Arbitrary;
 use crc::{CRC_64_REDIS, Crc};
 use libfuzzer_sys::fuzz_target;
 use store::digest::Digest;
-use store::hash::ExpiringHash;
+use store::hash;
 use store::keyspace::{DbSlot, Keyspace};
 use store::rdb::{Limits, Settings, Vendor, payload};
-use store::table::Hasher;
 use store::thresholds::Thresholds;
-use store::value::{Large, View};
+use store::value::View;
 
 /// A value that is not bent yet.
 #[derive(Arbitrary, Debug)]
@@ -62,14 +61,17 @@ fn listpack(texts: &[Vec<u8>]) -> Vec<u8> {
 }
 
 fn expiring_hash(is_valkey: bool, fields: &[(Vec<u8>, Vec<u8>, Option<u32>)]) -> Vec<u8> {
-    let (mut hash, hasher) = (ExpiringHash::new(), Hasher::new([1; 16]));
+    let mut keyspace = Keyspace::new(1, false, [1; 16]);
+    let (hasher, key_hash) = (keyspace.hasher(), keyspace.hash(b"key"));
+    let mut edit = keyspace.edit(DbSlot::new(0, 0), key_hash, b"key");
     for (field, value, expires) in fields {
         let expires = expires.map(|at| u64::from(at) + 1);
-        hash.put((hasher, &Thresholds::default()), field, value[..].into(), expires);
+        let limits = (hasher, &Thresholds::default());
+        hash::set_with_expiry(&mut edit, limits, field, value[..].into(), expires);
     }
     let vendor = if is_valkey { Vendor::Valkey } else { Vendor::Redis };
-    let large = Large::ExpiringHash(hash);
-    payload::encode_with_pauses(View::Large(&large), vendor, None, &mut || {}).to_vec()
+    let Some(entry) = edit.entry() else { return Vec::new() };
+    payload::encode_with_pauses(entry.view(), vendor, None, &mut || {}).to_vec()
 }
 
 fn payload_of(value: &Value) -> Vec<u8> {
