@@ -1,4 +1,4 @@
-//! This server as a member of a [deployment](deployment): its node ID, what it may do before it has
+//! This server as a member of a [deployment]: its node ID, what it may do before it has
 //! a shard, and the route of its `proxy-port`.
 
 use cluster::NodeId;
