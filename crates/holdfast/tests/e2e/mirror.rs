@@ -141,6 +141,18 @@ fn a_full_cache_is_mirrored_to_a_target_of_the_same_size() {
 }
 
 #[test]
+fn the_size_of_a_mirrors_transaction_does_not_count_against_maxmemory() {
+    let target = standby();
+    let mut client = target.client();
+    client.ok("CONFIG SET maxmemory 8mb");
+    client.lines(&["REPLAY MIRROR", "MULTI"]);
+    let lines = vec![format!("SET key {:01000}", 1); 100];
+    (0..400).for_each(|_| assert_eq!(client.lines(&lines), ["+QUEUED"; 100]));
+    assert!(client.line("EXEC").starts_with("[+OK"));
+    assert_eq!(client.line("STRLEN key"), ":1000");
+}
+
+#[test]
 fn a_mirror_refuses_its_own_source_and_a_wrong_password() {
     let (source, target, dir) = (source(), standby(), TestDir::new());
     target.client().lines(&["REPLAY MIRROR", "SET kept 1"]);

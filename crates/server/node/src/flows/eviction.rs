@@ -66,7 +66,11 @@ impl Node {
             self.memory.set_exceeded(false, now);
             return true;
         }
-        if session.modes.replays && excess <= REPLAY_MARGIN.max(self.config.memory.limit / 4) {
+        // Its transaction does not count: a mirror would retry the same one for ever.
+        let margin = || {
+            REPLAY_MARGIN.max(self.config.memory.limit / 4) + session.transaction.footprint() as u64
+        };
+        if session.modes.replays && excess <= margin() {
             return true;
         }
         let left = self.memory.take_budget();
