@@ -120,6 +120,7 @@ enum Tool {
 }
 
 fn main() -> ExitCode {
+    driver::allocator::limit_libc_arenas();
     panics::abort_on_panic();
     let words: Vec<OsString> = std::env::args_os().collect();
     let program = words.first().and_then(|word| Path::new(word).file_name()?.to_str());

@@ -140,8 +140,9 @@ fn the_aof_works_with_little_address_space() {
     let server = ServerOptions::new(Program::Holdfast).ulimit("-v 524288").args(&AOF).start();
     let (mut client, value) = (server.client(), "v".repeat(4096));
     for round in 0..100 {
-        client.send(&request(&["SET", &format!("key:{round}"), &value]).repeat(200));
+        let sets = (0..200).map(|i| request(&["SET", &format!("key:{round}:{i}"), &value]));
+        client.send(&sets.collect::<Vec<_>>().concat());
         (0..200).for_each(|_| assert_eq!(client.rest_or_reply(), "+OK"));
     }
-    assert_eq!(restart(server, &AOF).client().line("DBSIZE"), ":100");
+    assert_eq!(restart(server, &AOF).client().line("DBSIZE"), ":20000");
 }

@@ -83,6 +83,16 @@ pub const ALLOCATOR: Allocator = Allocator {
     set_thread_cache,
 };
 
+/// Keeps glibc's `malloc`, which only libraries in C use, to one arena. Otherwise it reserves 64 MB
+/// for each thread, and so nearly all that `ulimit -v` allows. Call it before starting a thread.
+pub fn limit_libc_arenas() {
+    // SAFETY: it takes no pointers. If it is refused, only address space is wasted.
+    #[cfg(target_env = "gnu")]
+    unsafe {
+        libc::mallopt(libc::M_ARENA_MAX, 1)
+    };
+}
+
 /// Allocated, active and resident bytes as of the previous call; zeros if unavailable.
 ///
 /// Collecting them can take a millisecond, so the memory thread does it if there is one.
