@@ -43,12 +43,15 @@ impl Script {
         ])
     }
 
+    /// Redis's searches miss members from or on the edges of the grid, and beyond a pole. So key `e`
+    /// is never searched, and `tests/main/geo.rs` compares such searches with a model.
     pub(super) fn geo(&mut self) -> String {
         self.one_of(&[
             "geoadd a|b nx|xx|ch||| $place $place*",
             "geoadd a $place $place $place",
-            "geopos|geohash $key $member*",
-            "geodist $key $member $member $unit|",
+            "geoadd e $edge $member",
+            "geopos|geohash $key|e $member*",
+            "geodist $key|e $member $member $unit|",
             "georadius|georadius_ro $key $point $length $unit $output*",
             "georadiusbymember|georadiusbymember_ro $key $member $length $unit $output*",
             "georadius a $point $length km $limit* store|storedist c|d",
@@ -129,7 +132,7 @@ impl Script {
         };
         match name {
             "near" => format!("{} {}", between(12.0, 14.0), between(37.0, 39.0)),
-            "anywhere" => format!("{} {}", between(-180.0, 180.0), between(-85.0, 85.0)),
+            "anywhere" => format!("{} {}", between(-180.0, 180.0), between(-40.0, 40.0)),
             "fraction" => between(0.0, 300.0),
             "small" => self.0.below(200).to_string(),
             "negative" => format!("-{}", 1 + self.0.below(200)),
@@ -172,7 +175,8 @@ fn templates(rule: &str) -> &'static [&'static str] {
         }
         "other" => &["set y text|1", "zadd z 1 m", "pfadd|pfcount y|z", "pfmerge a y|z"],
         "place" => &["$point $member"],
-        "point" => &["$near", "$near", "$near", "$anywhere", "$shared", "$edge|$near|$near"],
+        "remote" => &["-180|179.9|0|181 -85.05112878|85|81|0|70|x"],
+        "point" => &["$near", "$near", "$near", "$anywhere", "$shared", "$remote|$near|$near"],
         "shared" => &["13|13.5 38|38.5"],
         "edge" => &["180|-180|179.9|0|0|181 85.05112878|-85.05112878|81|0|70|x"],
         "length" => &["$fraction|$fraction|$fraction|0|5000|20000|1e9|-1"],
