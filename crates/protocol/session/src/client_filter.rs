@@ -21,6 +21,8 @@ pub struct ClientFilter {
     pub includes_caller: bool,
     /// Each condition, and whether it must hold: false after `NOT-`.
     conditions: Vec<(Condition, bool)>,
+    /// The port of ADDR.
+    port: Option<u16>,
 }
 
 #[derive(Clone, Debug)]
@@ -47,7 +49,7 @@ impl ClientFilter {
     /// The filter that matches only the client with this ID.
     pub fn of_id(id: u64) -> Self {
         let conditions = vec![(Condition::Id([id].into()), true)];
-        ClientFilter { ids: Some(vec![id]), includes_caller: true, conditions }
+        ClientFilter { ids: Some(vec![id]), includes_caller: true, conditions, port: None }
     }
 
     /// Parses the arguments of CLIENT LIST.
@@ -98,9 +100,19 @@ impl ClientFilter {
 
     /// Adds a condition. A repeated option replaces the earlier one.
     fn require(&mut self, condition: Condition, wanted: bool) {
+        if let (Condition::Addr(address), true) = (&condition, wanted) {
+            self.port = address.rsplit(':').next().and_then(|port| port.parse().ok());
+        }
         let option = (discriminant(&condition), wanted);
         self.conditions.retain(|(other, wanted)| (discriminant(other), *wanted) != option);
         self.conditions.push((condition, wanted));
+    }
+
+    /// A quick test that most sessions fail if the filter has an address.
+    #[inline]
+    pub fn may_match(&self, session: &Session) -> bool {
+        let Peer::Tcp { remote, .. } = &session.peer else { return true };
+        self.port.is_none_or(|port| port == remote.port())
     }
 
     /// Whether a session matches.

@@ -48,6 +48,7 @@ pub use tls::Tls;
 
 use machine::{Instant, LogFormat, Span};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use store::rdb::Loader;
 use store::thresholds::Thresholds;
 use wire::glob;
@@ -594,9 +595,10 @@ pub fn rows() -> impl Iterator<Item = &'static Directive> {
     GROUPS.iter().flat_map(|(_, rows)| rows.iter())
 }
 
-/// All directive names and aliases.
-fn names() -> impl Iterator<Item = &'static str> {
-    rows().flat_map(|directive| [Some(directive.name), directive.alias].into_iter().flatten())
+/// All directive names and aliases, each with its directive.
+fn names() -> impl Iterator<Item = (&'static str, &'static Directive)> {
+    let named = |it: &'static Directive| [Some(it.name), it.alias].map(|name| Some((name?, it)));
+    rows().flat_map(named).flatten()
 }
 
 /// Valkey's names for Redis directives.
@@ -609,30 +611,31 @@ const SYNONYMS: [(&str, &str); 4] = [
 
 /// Looks up a directive by name or alias, ignoring case.
 pub fn find(name: &str) -> Option<&'static Directive> {
-    let synonym = SYNONYMS.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
-    let name = synonym.map_or(name, |(_, canonical)| canonical);
-    rows().find(|directive| {
-        directive.name.eq_ignore_ascii_case(name)
-            || directive.alias.is_some_and(|alias| alias.eq_ignore_ascii_case(name))
-    })
+    find_spelled(name.as_bytes()).map(|(_, directive)| directive)
+}
+
+/// Like [`find`], and also returns the name in lower case.
+fn find_spelled(name: &[u8]) -> Option<(&'static str, &'static Directive)> {
+    static BY_NAME: LazyLock<Vec<(&str, &Directive)>> = LazyLock::new(|| {
+        let row = |name| rows().find(|directive| directive.name == name);
+        let synonyms = SYNONYMS.iter().filter_map(|(name, of)| Some((*name, row(*of)?)));
+        let mut all: Vec<_> = names().chain(synonyms).collect();
+        all.sort_by_key(|(name, _)| (name.len(), *name));
+        all
+    });
+    let lower = || name.iter().map(u8::to_ascii_lowercase);
+    let order = |it: &str| it.len().cmp(&name.len()).then_with(|| it.bytes().cmp(lower()));
+    BY_NAME.binary_search_by(|(it, _)| order(it)).ok().map(|index| BY_NAME[index])
 }
 
 /// The names that match a pattern, each with its directive.
-pub fn matching(pattern: &[u8]) -> impl Iterator<Item = (&'static str, &'static Directive)> {
-    let synonyms =
-        SYNONYMS.iter().filter(|(name, _)| glob::matches_ignoring_case(pattern, name.as_bytes()));
-    let synonyms = synonyms.filter_map(|(name, canonical)| Some((*name, find(canonical)?)));
-    let is_literal = glob::is_literal(pattern);
-    rows()
-        .flat_map(|directive| {
-            [Some((directive.name, directive)), directive.alias.map(|alias| (alias, directive))]
-        })
-        .flatten()
-        .filter(move |(name, directive)| match directive.hidden || is_literal {
-            true => pattern.eq_ignore_ascii_case(name.as_bytes()),
-            false => glob::matches_ignoring_case(pattern, name.as_bytes()),
-        })
-        .chain(synonyms)
+pub fn matching(pattern: &[u8]) -> Vec<(&'static str, &'static Directive)> {
+    if glob::is_literal(pattern) {
+        return find_spelled(pattern).into_iter().collect();
+    }
+    let synonyms = SYNONYMS.iter().filter_map(|(name, _)| find_spelled(name.as_bytes()));
+    let listed = names().filter(|(_, directive)| !directive.hidden).chain(synonyms);
+    listed.filter(|(name, _)| glob::matches_ignoring_case(pattern, name.as_bytes())).collect()
 }
 
 impl Config {
@@ -710,7 +713,7 @@ mod tests {
             );
             assert_eq!(other.value(directive), directive.default.as_bytes(), "{}", directive.name);
         }
-        assert!(names().all(|name| seen.insert(name)));
+        assert!(names().all(|(name, _)| seen.insert(name)));
         assert!(GROUPS.iter().all(|(_, rows)| rows.is_sorted_by_key(|directive| directive.name)));
     }
 
@@ -772,7 +775,7 @@ mod tests {
     #[test]
     fn names_are_found_by_patterns_under_the_name_that_matches() {
         let names = |pattern: &str| -> Vec<&str> {
-            matching(pattern.as_bytes()).map(|(name, _)| name).collect()
+            matching(pattern.as_bytes()).into_iter().map(|(name, _)| name).collect()
         };
         assert_eq!(names("slave-p*"), ["slave-priority"]);
         assert_eq!(names("REPL*-priority"), ["replica-priority"]);

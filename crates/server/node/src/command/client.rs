@@ -140,7 +140,7 @@ impl Node {
             session.closing = true;
             killed += 1;
         }
-        let takes = |other: &&Session| !other.closing && matches(other);
+        let takes = |other: &&Session| filter.may_match(other) && !other.closing && matches(other);
         let others: Vec<ConnId> = self.sessions.iter().filter(takes).map(|s| s.conn).collect();
         for conn in others {
             killed += 1;

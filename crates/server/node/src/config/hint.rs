@@ -31,13 +31,16 @@ fn hint_of_text(name: &str, words: &[&str]) -> Option<String> {
     }
     let most = (name.len() / 4).clamp(1, 4);
     names()
+        .map(|(known, _)| known)
         .map(|known| (distance(name, known), known))
         .filter(|(far, _)| *far <= most)
         .min_by_key(|(far, _)| *far)
         .map(|(_, known)| String::from(known))
         .or_else(|| {
             // A prefix of a directive.
-            let begun = names().filter(|known| name.len() > 4 && known.starts_with(name));
+            let begun = names()
+                .map(|(known, _)| known)
+                .filter(|known| name.len() > 4 && known.starts_with(name));
             begun.min_by_key(|known| known.len()).map(String::from)
         })
 }

@@ -1,16 +1,13 @@
 //! Warnings about settings that are accepted, but do not do what Redis or Valkey documents.
 
-use super::{Config, Support, rows};
+use super::{Config, Support, find};
 
 impl Config {
     /// The warnings for the directives whose values differ from those in `before`.
     pub fn warnings(&self, before: &Config) -> Vec<String> {
-        // Formatting every value would take most of the time of CONFIG SET.
-        let may_warn = |it: &&super::Directive| {
-            matches!(it.name, "requirepass" | "maxmemory-policy")
-                || matches!(it.support, Support::Ignored) && self.inactive.contains_key(it.name)
-        };
-        let changed = rows().filter(may_warn).filter(|it| self.value(it) != before.value(it));
+        let ignored = self.inactive.keys().copied();
+        let may_warn = ["requirepass", "maxmemory-policy"].into_iter().chain(ignored);
+        let changed = may_warn.filter_map(find).filter(|it| self.value(it) != before.value(it));
         let warnings = changed.filter_map(|directive| match (directive.name, directive.support) {
             (name, Support::Ignored) => {
                 Some(format!("The directive '{name}' is accepted, but has no effect"))
