@@ -99,8 +99,8 @@ pub fn parse_f64(text: &[u8]) -> Option<f64> {
     if value.is_nan() || (value.is_infinite() && !named) {
         return None;
     }
-    let mantissa = unsigned.split(|byte| byte | 0x20 == b'e').next()?;
-    let vanished = value == 0.0 && mantissa.iter().any(|digit| matches!(digit, b'1'..=b'9'));
+    let mut mantissa = unsigned.iter().take_while(|byte| **byte | 0x20 != b'e');
+    let vanished = value == 0.0 && mantissa.any(|digit| matches!(digit, b'1'..=b'9'));
     (!vanished).then_some(value)
 }
 

@@ -1,9 +1,11 @@
 //! Hashes: fields and their values, packed or in a map, with or without field expiries.
 
+mod build;
 mod expiring;
 mod expiring_map;
 mod packed_expiring;
 
+pub use build::set_all;
 pub use expiring::ExpiringRef;
 pub(crate) use expiring::{ExpiringHash, FieldChange};
 pub use expiring_map::ExpiringMap;
@@ -136,6 +138,26 @@ impl<'a> HashRef<'a> {
             }
             HashRef::Map(map) => map.get(hasher.hash(field), field).map(Value::from),
             HashRef::Expiring(hash, cutoff) => hash.get(field).filter(|it| !it.is_expired(cutoff)),
+        }
+    }
+
+    /// Like [`HashRef::get`], for one of several lookups. `from` is `None` for the first, and
+    /// after each change of the hash.
+    #[inline]
+    pub(crate) fn get_next(
+        self,
+        hasher: Hasher,
+        field: &[u8],
+        from: &mut Option<EntryOffset>,
+    ) -> Option<Value<'a>> {
+        match self {
+            HashRef::Packed(pack) => {
+                Some(pack.get(pack.next(pack.find_next(from, field, 1)?)?).into())
+            }
+            HashRef::Expiring(ExpiringRef::Packed(packed), cutoff) => {
+                packed.get_next(field, from).filter(|it| !it.is_expired(cutoff))
+            }
+            _ => self.get(hasher, field),
         }
     }
 

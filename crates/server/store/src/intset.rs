@@ -110,6 +110,16 @@ pub fn from_rdb(bytes: &[u8]) -> Option<Vec<u8>> {
     ascending.then(|| [&[width], ints].concat())
 }
 
+/// Encodes integers that are in ascending order.
+pub(crate) fn from_sorted(values: &[i64]) -> Vec<u8> {
+    let ends = values.first().into_iter().chain(values.last());
+    let width = ends.map(|end| width_of(*end)).fold(2, usize::max);
+    let mut bytes = Vec::with_capacity(HEADER + values.len() * width);
+    bytes.push(width as u8);
+    values.iter().for_each(|value| bytes.extend_from_slice(&value.to_le_bytes()[..width]));
+    bytes
+}
+
 /// Bytes that an integer needs.
 fn width_of(value: i64) -> usize {
     match value {

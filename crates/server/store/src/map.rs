@@ -8,6 +8,7 @@
 //! as in the keyspace's table.
 
 mod batch;
+mod build;
 mod leaf;
 
 pub(crate) use batch::BATCH;

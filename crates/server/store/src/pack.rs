@@ -47,6 +47,17 @@ pub fn can_hold(is_oversized: bool, items: usize, bytes: usize) -> bool {
     }
 }
 
+/// A command with this many elements builds a new value at once, instead of adding them in turn.
+pub(crate) const BUILD_FROM: usize = 4;
+
+/// Whether no text occurs twice.
+pub(crate) fn are_distinct<'a>(texts: impl Iterator<Item = &'a [u8]>) -> bool {
+    // The length and the last byte nearly always decide, without a call to `memcmp`.
+    let mut texts: Vec<_> = texts.map(|text| (text.len(), text.last().copied(), text)).collect();
+    texts.sort_unstable();
+    texts.windows(2).all(|pair| pair[0] != pair[1])
+}
+
 /// Where an entry begins: an offset from the pack's first byte, valid until the pack changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct EntryOffset(usize);
@@ -173,6 +184,23 @@ impl<'a> Pack<'a> {
         skip: usize,
     ) -> Option<EntryOffset> {
         entry::find(self.0, at.0, needle, skip).map(EntryOffset)
+    }
+
+    /// As [`Pack::find`], beginning at `from` and wrapping around. Moves `from` behind the result and
+    /// its `skip` entries, so that lookups in the order of the pack take one pass.
+    #[inline]
+    pub(crate) fn find_next(
+        self,
+        from: &mut Option<EntryOffset>,
+        needle: &[u8],
+        skip: usize,
+    ) -> Option<EntryOffset> {
+        let needle = Needle::new(needle);
+        let later = from.and_then(|at| self.find_from(at, &needle, skip));
+        let earlier = Pack(from.and_then(|at| self.0.get(..at.0)).unwrap_or(self.0));
+        let found = later.or_else(|| earlier.find_from(earlier.front()?, &needle, skip))?;
+        *from = (0..=skip).try_fold(found, |at, _| self.next(at));
+        Some(found)
     }
 
     #[inline]

@@ -165,6 +165,25 @@ pub fn add(
     }
 }
 
+/// Creates a missing key as an intset and returns its size. Returns `None` and does nothing unless
+/// the members fit one.
+pub fn create_integers(
+    edit: &mut Edit<'_, '_>,
+    thresholds: &Thresholds,
+    members: &[&[u8]],
+) -> Option<usize> {
+    let most = thresholds.intset_entries.min(PACKED_MAX as u64 / 16) as usize;
+    if !(pack::BUILD_FROM..=most).contains(&members.len()) || edit.entry().is_some() {
+        return None;
+    }
+    let mut values: Vec<i64> =
+        members.iter().map(|it| number::parse_i64(it)).collect::<Option<_>>()?;
+    values.sort_unstable();
+    values.dedup();
+    edit.put(NewEntryValue::Packed(Packing::Integers, &intset::from_sorted(&values)), None);
+    Some(values.len())
+}
+
 /// Stores an empty set in the form that suits its first member and how many are expected. The
 /// member must be added at once.
 fn create(edit: &mut Edit<'_, '_>, thresholds: &Thresholds, member: &[u8], expected: usize) {

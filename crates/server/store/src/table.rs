@@ -33,6 +33,9 @@ use segment::{Bucket, LANES, MAX_BITS, MAX_PROBE, Segment, home, tag};
 use std::marker::PhantomData;
 use std::num::NonZeroUsize;
 
+/// Buckets by which prefetching is ahead in a pass over all entries.
+const PREFETCH_BUCKETS: usize = 4;
+
 /// Snapshot capture state of a segment, indexed by its first directory slot. Stored outside the
 /// directory because only a running snapshot reads it.
 #[derive(Clone, Copy, Default)]
@@ -359,15 +362,13 @@ impl Table {
 
     /// Visits all entries. Unlike [`Table::scan`], it need not hash their keys.
     pub fn each<'t>(&'t self, mut visit: impl FnMut(EntryRef<'t>)) {
-        /// Buckets by which prefetching is ahead.
-        const AHEAD: usize = 4;
         let mut slot = 0;
         while let Some(&segment) = self.directory.get(slot) {
             slot += 1 << (self.depth - segment.depth());
             let buckets = (0..1 << self.bits).map(|index| self.bucket(segment, index));
             let mut ahead = buckets.clone();
             let fetch = |it: &Bucket| it.occupied().for_each(|lane| prefetch(it.address(lane)));
-            ahead.by_ref().take(AHEAD).for_each(fetch);
+            ahead.by_ref().take(PREFETCH_BUCKETS).for_each(fetch);
             for bucket in buckets {
                 ahead.next().into_iter().for_each(fetch);
                 let entries = bucket.occupied().filter_map(|lane| bucket.entry(lane));
@@ -455,6 +456,14 @@ impl Table {
                 let below = 64 - depth - self.bits;
                 let prefix = if depth == 0 { 0 } else { position >> (64 - depth) << (64 - depth) };
                 return (prefix | (index as u64) << below, 0);
+            }
+            // The first bucket of a segment also fetches those that no earlier one has.
+            let ahead = if index == 0 { 0 } else { index + PREFETCH_BUCKETS };
+            for ahead in ahead..(index + PREFETCH_BUCKETS + 1).min(1 << self.bits) {
+                let bucket = self.bucket(segment, ahead);
+                for entry in bucket.occupied().map(|lane| bucket.address(lane)) {
+                    [entry, entry.wrapping_add(64)].into_iter().for_each(prefetch);
+                }
             }
             self.capture(position, index, snapshot);
             units -= 1;

@@ -81,8 +81,9 @@ fn hmget(cx: &mut Context<'_>, request: &Request<'_>) {
     let hasher = cx.data.keyspace.hasher();
     with_hash(cx, request, |hash, reply| {
         reply.array(request.args.len() - 2);
+        let mut from = None;
         for field in &request.args[2..] {
-            reply_value(hash.and_then(|hash| hash.get(hasher, field)), reply);
+            reply_value(hash.and_then(|hash| hash.get_next(hasher, field, &mut from)), reply);
         }
     });
 }
@@ -173,12 +174,16 @@ fn set_pairs(cx: &mut Context<'_>, request: &Request<'_>, name: &str) -> Option<
         return None;
     }
     let (mut new, mut expired) = (0, Vec::new());
-    for (index, pair) in pairs.chunks_exact(2).enumerate() {
-        let value = new_value(request, 3 + index * 2);
-        if hash::expiry_of(&edit, pair[0]).is_some_and(|at| at < cutoff) {
-            expired.push(pair[0]);
+    let values = new_pairs(request, 2..request.args.len());
+    if hash::set_all(&mut edit, (hasher, thresholds), values.clone(), None) {
+        new = values.len() as i64;
+    } else {
+        for (field, value) in values {
+            if hash::expiry_of(&edit, field).is_some_and(|at| at < cutoff) {
+                expired.push(field);
+            }
+            new += i64::from(hash::set(&mut edit, (hasher, thresholds), field, value));
         }
-        new += i64::from(hash::set(&mut edit, (hasher, thresholds), pair[0], value));
     }
     let added = edit.has_added();
     cx.data.effects.verbatim(pairs.len() as u64 / 2);
@@ -208,6 +213,18 @@ pub fn import_hash(cx: &mut Context<'_>, request: &Request<'_>) {
     cx.data.notify_write(Event::HSET, key, !existed);
     cx.data.effects.name_fields(Event::HSET, pairs.iter().step_by(2));
     cx.reply.ok();
+}
+
+/// The fields and values in a range of the arguments.
+#[inline]
+fn new_pairs<'a>(
+    request: &Request<'a>,
+    range: std::ops::Range<usize>,
+) -> impl ExactSizeIterator<Item = (&'a [u8], NewValue<'a>)> + Clone {
+    let (start, count) = (range.start, range.len() / 2);
+    (0..count)
+        .map(move |pair| start + 2 * pair)
+        .map(|at| (request.arg(at), new_value(request, at + 1)))
 }
 
 /// Converts an argument to a value, sharing its allocation if it has one.

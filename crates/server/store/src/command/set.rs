@@ -56,7 +56,9 @@ fn sadd(cx: &mut Context<'_>, request: &Request<'_>) {
     }
     let members = &request.args[2..];
     let expected = members.len();
-    let added = members.iter().filter(|one| set::add(&mut edit, settings, one, expected)).count();
+    let added = set::create_integers(&mut edit, settings.1, members).unwrap_or_else(|| {
+        members.iter().filter(|one| set::add(&mut edit, settings, one, expected)).count()
+    });
     let new = edit.has_added();
     if added > 0 {
         cx.data.effects.verbatim(added as u64);

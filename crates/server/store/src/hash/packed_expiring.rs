@@ -71,6 +71,25 @@ impl<'a> PackedExpiring<'a> {
         self.find(field).map(|found| self.value(found))
     }
 
+    pub(super) fn get_next(
+        self,
+        field: &[u8],
+        from: &mut Option<EntryOffset>,
+    ) -> Option<Value<'a>> {
+        let name = self.pack.find_next(from, field, 2)?;
+        let value = self.pack.next(name)?;
+        Some(self.value([name, value, self.pack.next(value)?]))
+    }
+
+    /// Whether it has these fields in this order, and no others.
+    pub(super) fn has_only<'f>(self, fields: impl ExactSizeIterator<Item = &'f [u8]>) -> bool {
+        self.len() == fields.len() && self.iter().zip(fields).all(|((own, _), field)| own == *field)
+    }
+
+    pub(super) fn is_oversized(self) -> bool {
+        self.pack.is_oversized()
+    }
+
     /// Looks fields up in one pass, and returns their values and the offsets of their expiries.
     /// `None` unless all of them exist, in this order.
     pub(super) fn find_in_order(self, fields: &[&[u8]]) -> Option<Vec<(Value<'a>, EntryOffset)>> {
@@ -101,6 +120,28 @@ pub(crate) struct Triples {
 impl Triples {
     pub(super) fn new() -> Self {
         Triples { bytes: pack::EMPTY.to_vec(), next: 0 }
+    }
+
+    /// Packs distinct fields that all have this expiry, unless they are too large. The fields and
+    /// values alone would take `size` bytes.
+    pub(super) fn of<'a>(
+        pairs: impl ExactSizeIterator<Item = (&'a [u8], &'a [u8])>,
+        expires: u64,
+        (size, is_long): (usize, bool),
+    ) -> Option<Self> {
+        let entry = Entry::of(itoa::Buffer::new().format(expires).as_bytes());
+        let size = size + pairs.len() * entry.bytes().len();
+        if pairs.len() > MAX_FIELDS || size > MAX_BYTES {
+            return None;
+        }
+        let mut bytes = Vec::with_capacity(size + size_of::<u64>());
+        let mut triples = PackMut::new(&mut bytes);
+        triples.mark_if(is_long);
+        for (field, value) in pairs {
+            triples.push_back_pair(field, value);
+            triples.push_entry(&entry, false);
+        }
+        Some(Triples { bytes, next: expires })
     }
 
     /// Copies a pack of fields and values, unless it is too large.

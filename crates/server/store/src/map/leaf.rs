@@ -51,6 +51,17 @@ pub(super) struct Element<'a> {
     pub(super) shared: Option<&'a Arc<[u8]>>,
 }
 
+impl Element<'_> {
+    fn is_long(self) -> bool {
+        self.key.len() + self.value.len() > LONG_FROM
+    }
+
+    /// The bytes that it takes in a leaf.
+    fn size(self) -> usize {
+        if self.is_long() { 2 } else { size_of_element(self.key.len(), self.value.len()) }
+    }
+}
+
 /// A key and its value, each in an allocation of its own.
 type Long = (Arc<[u8]>, Arc<[u8]>);
 
@@ -114,6 +125,22 @@ impl Leaf {
     fn with_room(header: Header, bytes: usize) -> Leaf {
         let room = size_class(FIXED + DATA + bytes) - FIXED;
         Leaf(ThinArc::from_header_and_iter(header, std::iter::repeat_n(0, room)))
+    }
+
+    /// A leaf of at most [`LANES`] elements with distinct keys.
+    pub(super) fn of<'a>(
+        elements: impl Iterator<Item = Element<'a>> + Clone,
+        of_many: bool,
+    ) -> Leaf {
+        let room = elements.clone().map(Element::size).sum();
+        let mut leaf = Leaf::with_room(Header { of_many, ..Header::default() }, room);
+        leaf.change(&mut 0, |whole| {
+            for (lane, element) in elements.enumerate() {
+                append(whole, lane, element, element.is_long());
+                whole.header_mut().count += 1;
+            }
+        });
+        leaf
     }
 
     fn header(&self) -> &Header {
@@ -225,7 +252,7 @@ impl Leaf {
             None => self.len(),
         };
         let item = found.map(|lane| self.item(lane));
-        let long = element.key.len() + element.value.len() > LONG_FROM;
+        let long = element.is_long();
         if let Some(item) = item
             && item.value.len() == element.value.len()
             && !long
@@ -239,8 +266,7 @@ impl Leaf {
         if let Some(lane) = found {
             self.abandon(lane, copied);
         }
-        let size = if long { 2 } else { size_of_element(element.key.len(), element.value.len()) };
-        self.make_room(size, found, copied);
+        self.make_room(element.size(), found, copied);
         self.change(copied, |whole| {
             append(whole, lane, element, long);
             whole.header_mut().count += u8::from(found.is_none());

@@ -1,8 +1,11 @@
 //! The loops for x86-64 CPUs with AVX2.
 
 use super::{Bitwise, portable};
+use crate::table::prefetch;
 use std::arch::x86_64::*;
 use std::mem::transmute;
+
+const PREFETCH_VECTORS: usize = 64;
 
 /// Harley and Seal's method: carry-save adders reduce 16 vectors to one, whose bits are counted.
 #[target_feature(enable = "avx2,popcnt")]
@@ -10,6 +13,9 @@ pub(super) fn count_ones(bytes: &[u8]) -> u64 {
     let blocks = bytes.as_chunks::<32>().0.as_chunks::<16>().0;
     let [mut ones, mut twos, mut fours, mut eights, mut total] = [_mm256_setzero_si256(); 5];
     for block in blocks {
+        // The CPU's own prefetcher stops at each page boundary.
+        let ahead = block.as_ptr().wrapping_add(PREFETCH_VECTORS);
+        (0..block.len()).step_by(2).for_each(|at| prefetch(ahead.wrapping_add(at)));
         let mut add_four = |at: usize| {
             let a = add_carrying(&mut ones, vector(block[at]), vector(block[at + 1]));
             let b = add_carrying(&mut ones, vector(block[at + 2]), vector(block[at + 3]));

@@ -1,6 +1,6 @@
 //! Modification of a key's sorted set in either encoding.
 
-use super::{Limits, Zset, ZsetRef, small};
+use super::{Limits, Zset, ZsetRef, large, small};
 use crate::pack::{self, Buffer, Element, PackMut};
 use crate::table::{Edit, Hasher};
 use crate::value::{Large, NewEntryValue, Packing};
@@ -91,6 +91,22 @@ impl<'t, 'k> ZsetEditor<'t, 'k> {
         self.change_large(|zset| zset.put(member, score));
     }
 
+    /// Creates a missing key from many distinct members. Otherwise returns false and does nothing.
+    pub(crate) fn create<'a>(
+        &mut self,
+        elements: impl ExactSizeIterator<Item = (&'a [u8], f64)>,
+    ) -> bool {
+        if elements.len() < pack::BUILD_FROM || self.edit.entry().is_some() {
+            return false;
+        }
+        let elements: Vec<_> = elements.collect();
+        let is_distinct = pack::are_distinct(elements.iter().map(|(member, _)| *member));
+        if is_distinct {
+            new(elements, self.limits, self.hasher, |value| self.edit.put(value, None));
+        }
+        is_distinct
+    }
+
     /// Removes a member and returns whether it existed.
     pub fn remove(&mut self, member: &[u8]) -> bool {
         let removed = match self.sorted() {
@@ -178,24 +194,22 @@ impl<'t, 'k> ZsetEditor<'t, 'k> {
 }
 
 /// Builds a sorted set from distinct members and passes it to `store`.
-pub fn new(
-    mut elements: Vec<(Vec<u8>, f64)>,
+pub fn new<M: AsRef<[u8]>>(
+    mut elements: Vec<(M, f64)>,
     limits: Limits,
     hasher: Hasher,
     store: impl FnOnce(NewEntryValue<'_>),
 ) {
-    let is_few = elements.len() <= limits.entries;
-    let is_long = is_few && elements.iter().any(|(member, _)| member.len() > limits.value);
-    let sizes = elements.iter().map(|(member, score)| small::size(member, *score));
-    if !is_few || !pack::can_hold(is_long, elements.len(), pack::EMPTY.len() + sizes.sum::<usize>())
-    {
-        let zset = Zset::collect(elements, hasher);
-        return store(NewEntryValue::Large(Large::Zset(Box::new(zset))));
+    let (count, lengths) = (elements.len(), elements.iter().map(|it| it.0.as_ref().len()));
+    let is_long = count <= limits.entries && lengths.clone().any(|len| len > limits.value);
+    if count <= limits.entries && pack::can_hold(is_long, count, lengths.sum()) {
+        elements.sort_unstable_by(|a, b| large::compare((a.1, a.0.as_ref()), (b.1, b.0.as_ref())));
+        let mut bytes =
+            small::pack(elements.iter().map(|(member, score)| (member.as_ref(), *score)));
+        if pack::can_hold(is_long, count, bytes.len()) {
+            PackMut::new(&mut bytes).mark_if(is_long);
+            return store(NewEntryValue::Packed(Packing::Zset, &bytes));
+        }
     }
-    elements.sort_by(|a, b| {
-        a.1.partial_cmp(&b.1).unwrap_or(std::cmp::Ordering::Equal).then_with(|| a.0.cmp(&b.0))
-    });
-    let mut bytes = small::pack(elements.iter().map(|(member, score)| (&member[..], *score)));
-    PackMut::new(&mut bytes).mark_if(is_long);
-    store(NewEntryValue::Packed(Packing::Zset, &bytes));
+    store(NewEntryValue::Large(Large::Zset(Box::new(Zset::collect(elements, hasher)))));
 }

@@ -6,6 +6,7 @@ use crate::defrag::{Cursor, DefragCounts};
 use crate::map::{BATCH, Item, Map};
 use crate::table::{Hash, Hasher};
 use crate::tree::{Change, Chunk, Tree};
+use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Range;
 
@@ -282,33 +283,26 @@ impl Zset {
         elements: impl IntoIterator<Item = (M, f64)>,
         hasher: Hasher,
     ) -> Self {
-        let mut members = Map::default();
-        for (member, score) in elements {
-            let member = member.as_ref();
-            let score = score.to_bits().to_le_bytes();
-            members.put(hasher, (hasher.hash(member), member), &score, None);
-        }
-        Self::from_map(members, hasher)
-    }
-
-    /// Makes one of a map from members to scores.
-    fn from_map(members: Map, hasher: Hasher) -> Self {
-        let mut elements = Vec::with_capacity(members.len());
-        members.each(|item| elements.push((score_of(item), item.key, hasher.hash(item.key).0)));
-        elements.sort_unstable_by(|a, b| {
-            // Scores are numbers, so that they are always comparable.
-            a.0.partial_cmp(&b.0).unwrap_or(std::cmp::Ordering::Equal).then_with(|| a.1.cmp(b.1))
-        });
-        let elements: Vec<(f64, u64)> =
-            elements.iter().map(|(score, _, hash)| (*score, *hash)).collect();
-        let mut hashes: Vec<u64> = elements.iter().map(|(_, hash)| *hash).collect();
-        hashes.sort_unstable();
-        let doubled = hashes.windows(2).any(|pair| pair[0] == pair[1]);
-        let mut zset = Zset { members, scores: Scores::chunks(&elements).collect(), hasher };
-        if doubled {
-            zset.rehash();
-        }
-        zset
+        let elements: Vec<(M, [u8; 8])> =
+            elements.into_iter().map(|(member, score)| (member, score.to_le_bytes())).collect();
+        let item = |index: usize| {
+            let (key, value) = &elements[index];
+            Item { key: key.as_ref(), value, shared: None }
+        };
+        let entry = |index| (score_of(item(index)), hasher.hash(item(index).key), index);
+        let mut order: Vec<(f64, Hash, usize)> = (0..elements.len()).map(entry).collect();
+        let Some(members) = Map::build(order.iter().map(|(_, hash, index)| (*hash, item(*index))))
+        else {
+            let mut zset = Zset::new(hasher);
+            for item in (0..elements.len()).map(item) {
+                zset.put(item.key, score_of(item));
+            }
+            return zset;
+        };
+        order.sort_unstable_by(|a, b| compare((a.0, item(a.2).key), (b.0, item(b.2).key)));
+        let order: Vec<(f64, u64)> =
+            order.iter().map(|(score, hash, _)| (*score, hash.0)).collect();
+        Zset { members, scores: Scores::chunks(&order).collect(), hasher }
     }
 
     /// Hashes all members under another secret, since two had the same hash.
@@ -377,6 +371,11 @@ impl<'z> Order<'z> {
     fn is_after(self, one: (f64, u64), other: (f64, u64, &[u8])) -> bool {
         one.0 > other.0 || (one.0 == other.0 && one.1 != other.1 && self.member(one.1) > other.2)
     }
+}
+
+/// The order of elements. No score is NaN.
+pub(super) fn compare(one: (f64, &[u8]), other: (f64, &[u8])) -> Ordering {
+    one.0.partial_cmp(&other.0).unwrap_or(Ordering::Equal).then_with(|| one.1.cmp(other.1))
 }
 
 fn score_of(item: Item<'_>) -> f64 {

@@ -14,6 +14,7 @@ mod hyperloglog;
 mod keyspace;
 mod list;
 mod lists;
+mod many_elements;
 mod map;
 mod model;
 mod pack;

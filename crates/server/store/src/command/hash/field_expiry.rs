@@ -6,7 +6,7 @@
 use super::field_options::{
     ExOptions, ExpiryOption, FieldList, WRONG_COUNT, only_fields, parse_time,
 };
-use super::{as_hash, new_value, remove_fields, reply_value};
+use super::{as_hash, new_pairs, remove_fields, reply_value};
 use crate::command::args::text;
 use crate::command::expiry::Conditions;
 use crate::command::set_options::Unit;
@@ -71,7 +71,7 @@ impl Change {
         let mut edit = cx.data.edit(request.hash, request.arg(1));
         as_hash(edit.entry(), cutoff)?;
         cx.reply.array(fields.len());
-        let mut changed = SmallVec::<[&[u8]; 8]>::new();
+        let (mut changed, mut from) = (SmallVec::<[&[u8]; 8]>::new(), None);
         for (index, field) in fields.iter().enumerate() {
             // The first field may have converted the hash.
             if let (Change::ExpireAt(at), 1, rest @ [_, _, ..]) = (self, index, &fields[index..])
@@ -84,8 +84,10 @@ impl Change {
             {
                 break;
             }
-            let value = as_hash(edit.entry(), cutoff)?.and_then(|hash| hash.get(hasher, field));
+            let hash = as_hash(edit.entry(), cutoff)?;
+            let value = hash.and_then(|hash| hash.get_next(hasher, field, &mut from));
             if decide(value, &mut cx.reply) {
+                from = None;
                 match self {
                     Change::Persist => hash::set_expiry(&mut edit, hasher, field, None),
                     Change::ExpireAt(at) => hash::set_expiry(&mut edit, hasher, field, Some(at)),
@@ -167,8 +169,9 @@ fn ttl(cx: &mut Context<'_>, request: &Request<'_>, unit: Unit) -> Outcome {
     let now = cx.data.now;
     let hash = as_hash(cx.data.read(request.hash, request.arg(1)), cutoff)?;
     cx.reply.array(fields.len());
+    let mut from = None;
     for field in fields {
-        cx.reply.integer(match hash.and_then(|hash| hash.get(hasher, field)) {
+        cx.reply.integer(match hash.and_then(|hash| hash.get_next(hasher, field, &mut from)) {
             None => status::NO_FIELD,
             Some(Value { expires: None, .. }) => status::NO_EXPIRY,
             Some(Value { expires: Some(at), .. }) => unit.of_unix(at, now),
@@ -257,8 +260,11 @@ fn set(
     let (key, count) = (request.arg(1), range.len() / 2);
     let mut edit = data.edit(request.hash, key);
     let (mut replaced, mut kept) = (Vec::new(), false);
-    for index in range.clone().step_by(2) {
-        let (field, value) = (request.arg(index), new_value(request, index + 1));
+    let pairs = new_pairs(request, range.clone());
+    let old = edit.entry().and_then(|entry| hash::ExpiringRef::of(entry.view()));
+    let needs_old = old.is_some_and(|old| keeps || old.count_expired(cutoff) > 0);
+    let is_done = !needs_old && hash::set_all(&mut edit, limits, pairs.clone(), expires);
+    for (field, value) in pairs.take(if is_done { 0 } else { count }) {
         let old = hash::expiry_of(&edit, field);
         let is_expired = old.is_some_and(|at| at < cutoff);
         let own = old.filter(|_| keeps && !is_expired);

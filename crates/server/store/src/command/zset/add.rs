@@ -4,6 +4,7 @@ use super::super::args::{is, text};
 use super::{Context, ErrorText, NOT_A_NUMBER, Request};
 use crate::events::Event;
 use crate::zset::ZsetEditor;
+use smallvec::SmallVec;
 use wire::number::parse_f64;
 
 /// The options of ZADD.
@@ -123,16 +124,17 @@ fn add(
     rewritten: bool,
 ) -> Result<(), ErrorText> {
     options.check(pairs.len())?;
-    // All of them are read before anything changes; most commands have one.
-    let first = parse_f64(pairs[0]).ok_or(text::NOT_FLOAT)?;
-    for pair in pairs.chunks_exact(2).skip(1) {
-        parse_f64(pair[0]).ok_or(text::NOT_FLOAT)?;
+    // All of them are read before anything changes.
+    let mut scores = SmallVec::<[f64; 8]>::new();
+    for pair in pairs.chunks_exact(2) {
+        scores.push(parse_f64(pair[0]).ok_or(text::NOT_FLOAT)?);
     }
+    let elements = || pairs.chunks_exact(2).map(|pair| pair[1]).zip(scores.iter().copied());
     let mut zset = cx.data.change(request.hash, request.arg(1))?;
-    let (mut added, mut changed, mut last) = (0, 0, None);
-    for (index, pair) in pairs.chunks_exact(2).enumerate() {
-        let score = if index == 0 { first } else { parse_f64(pair[0]).unwrap_or(0.0) };
-        last = match options.apply(&mut zset, pair[1], score)? {
+    let created = if !options.only_old && zset.create(elements()) { scores.len() } else { 0 };
+    let (mut added, mut changed, mut last) = (created as u64, 0, None);
+    for (member, score) in elements().skip(created) {
+        last = match options.apply(&mut zset, member, score)? {
             Done::Added(score) => {
                 added += 1;
                 Some(score)
