@@ -5,7 +5,6 @@
 
 mod backup;
 mod batch;
-mod chart;
 mod cluster;
 mod collections;
 mod cpu;

@@ -69,7 +69,7 @@ impl Case {
     }
 }
 
-const CASES: [Case; 36] = [
+const CASES: [Case; 44] = [
     case("lpush", "LPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("rpush", "RPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("lpop", "LPOP l", 1, 300_000).after(&[("DEL l", 1), ("RPUSH l xxx", 320_000)]),
@@ -103,6 +103,27 @@ const CASES: [Case; 36] = [
         .target(PARITY)
         .not_in_redis(),
     case("config", "CONFIG SET timeout 0 ; CONFIG GET timeout", 1, 50_000).target(PARITY),
+    case(
+        "hsetex-8",
+        "HSETEX ttl:# EX 9999 FIELDS 8 a 1 b 1 c 1 d 1 e 1 f 1 g 1 h 1",
+        100_000,
+        100_000,
+    )
+    .not_in_redis(),
+    case("httl-8", "HTTL ttl:# FIELDS 8 a b c d e f g h", 100_000, 100_000).not_in_redis(),
+    case("hset-new", "HSET new a v_100 b v_100 c v_100 d v_100 e v_100 ; DEL new", 1, 100_000),
+    case("sadd-new", "SADD new % % % % % % % % % % % % % % % % ; DEL new", MILLION, 100_000),
+    case(
+        "zadd-new",
+        "ZADD new 0.% a 0.% b 0.% c 0.% d 0.% e 0.% f 0.% g ; DEL new",
+        MILLION,
+        100_000,
+    ),
+    case("zrangestore", "ZRANGESTORE u Z 0 1000", 1, 2000),
+    case("zincrby-ties", "ZINCRBY ties 1 element:#", 100_000, 200_000)
+        .after(&[("ZADD ties 0 element:@", 100_000)])
+        .target(PARITY),
+    case("client-kill", "CLIENT KILL ADDR 192.0.2.1:1", 1, 50_000).target(PARITY),
     // A script of three commands, known by its digest.
     case(
         "evalsha",

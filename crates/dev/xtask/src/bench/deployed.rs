@@ -2,7 +2,7 @@
 
 use super::measure::{self, Metrics};
 use super::options::{Case, Operation, Options, Shape};
-use super::{chart, cluster, peers, replicas, report, tail_latency};
+use super::{cluster, peers, replicas, report, tail_latency};
 use anyhow::{Result, ensure};
 use testkit::measured::{self, CommandLine};
 use testkit::{Program, try_until};
@@ -44,9 +44,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         table.push([row.name.clone(), row.unit.into()].into_iter().chain(numbers).collect());
     }
     report::table(&table);
-    if let Some(path) = &options.instead.chart {
-        std::fs::write(path, chart::svg(&rows))?;
-    }
     Ok(())
 }
 

@@ -64,9 +64,6 @@ pub(crate) struct Instead {
     /// Compare typical production settings with Valkey and Redis 8.8 instead
     #[arg(long)]
     pub(crate) deployed: bool,
-    /// Also write the results of --deployed to this file, as an SVG chart
-    #[arg(long, value_name = "FILE", requires = "deployed")]
-    pub(crate) chart: Option<PathBuf>,
     /// Compare atomic slot migration under load with Valkey's instead
     #[arg(long)]
     pub(crate) migration: bool,
