@@ -55,6 +55,10 @@ impl Process {
                 self.deliver_after(200_000, Incoming::Resolved(token, found), core);
             }
             Action::Close { conn, flush } => self.close(conn, flush, core),
+            Action::Transfer { conn, to, listener } => {
+                let from = (self.id, self.incarnation, conn);
+                core.schedule(core.time, SimEvent::Transfer { from, to, listener });
+            }
             Action::HalfClose { conn } => self.half_close(conn, core),
             Action::PauseReads { conn } => {
                 if let Some(conn) = self.conn(conn) {

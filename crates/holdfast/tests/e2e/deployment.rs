@@ -163,6 +163,27 @@ fn sigterm_hands_over_and_replicaof_is_refused() {
 }
 
 #[test]
+fn a_primary_serves_its_proxy_port_itself_until_it_is_replaced() {
+    let set = Deployment::start(3, "lossless-lease 3000");
+    let old = set.primary();
+    let [mut own, mut other] = [old, old + 1].map(|index| {
+        expect(set.proxy(index), "SET a 1", "OK");
+        let mut connection = Connection::open(set.proxy(index)).unwrap();
+        connection.ask(&format!("AUTH {PASSWORD}")).unwrap();
+        connection
+    });
+    let laddr = |port| format!("laddr=127.0.0.1:{port} ");
+    assert!(own.show("CLIENT INFO").unwrap().contains(&laddr(set.proxy(old))));
+    assert!(other.show("CLIENT INFO").unwrap().contains(&laddr(set.servers[old].port)));
+    // Subscribers of this channel outlive a failover, but not at a proxy port.
+    own.ask("SUBSCRIBE +switch-master").unwrap();
+    expect(set.servers[old].port, "FAILOVER", "OK");
+    wait_until("the disconnect", TIMEOUT, || own.ask("PING").is_err());
+    expect(set.proxy(old), "INCR a", "");
+    expect(set.proxy(old), "ROLE", "master");
+}
+
+#[test]
 fn two_servers_and_a_witness_survive_the_loss_of_the_primary() {
     let mut set = Deployment::declare(3, "deployment-replicas 1");
     ["deployment-witness-only yes", "", ""].into_iter().for_each(|more| set.add(more));

@@ -3,6 +3,7 @@
 use crate::Target;
 use alloc::string::String;
 use alloc::vec::Vec;
+use machine::Token;
 
 /// Tells the proxy where to forward the connections to a port.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -13,6 +14,9 @@ pub struct Route {
     pub port: u16,
     /// The server. Port 0 means that none is known, so that clients wait for one.
     pub target: Target,
+    /// If the sender of the route is that server: its listener, which gets the sockets of new
+    /// clients. It then has to close them when the route changes.
+    pub listener: Option<Token>,
 }
 
 /// Tells the proxy that the server of the named route is about to be replaced, without any loss.

@@ -313,6 +313,17 @@ pub enum Action {
         /// Whether to write what is queued first.
         flush: bool,
     },
+    /// Passes an accepted TCP connection, whose reads have been paused since, to another state
+    /// machine of this process. The sender gets [`Event::Closed`], and the recipient
+    /// [`Event::Accepted`]. If the listener is gone, the connection is closed.
+    Transfer {
+        /// The connection.
+        conn: ConnId,
+        /// Recipient.
+        to: Address,
+        /// The recipient's listener, which also decides whether the connection uses TLS.
+        listener: Token,
+    },
     /// Closes the sending side of a connection that has no queued output. Input still arrives.
     HalfClose {
         /// The connection.

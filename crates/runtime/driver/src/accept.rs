@@ -4,8 +4,12 @@ use crate::conn::{Conn, Direction, Link};
 use crate::executor::{DeferredEvent, Executor, LISTENERS};
 use crate::handshakes::Side;
 use crate::net;
+use crate::notifications::Notification;
 use crate::stream::{AnyStream, Socket, Stream};
-use machine::{Event, Instant, Level, ListenOn, Machine, NetError, Peer, Span, TURN_CONNS, Token};
+use machine::{
+    Address, CloseReason, ConnId, Event, Instant, Level, ListenOn, Machine, NetError, Peer, Span,
+    TURN_CONNS, Token,
+};
 use mio::Interest;
 use mio::unix::SourceFd;
 use rustix::fd::{AsRawFd, OwnedFd};
@@ -149,6 +153,29 @@ impl<M: Machine> Executor<M> {
         }
     }
 
+    /// Passes a connection to the driver at `to`.
+    pub(crate) fn transfer(&mut self, id: ConnId, to: Address, listener: Token) {
+        let Some(conn) = self.conns.get(id) else { return };
+        if !matches!(conn.link, Link::Local(AnyStream::Socket(_))) {
+            return self.drop_conn(id);
+        }
+        if let Some(Link::Local(mut stream)) = self.conns.remove(id).map(|conn| conn.link) {
+            stream.deregister(&self.sockets.registry);
+            if let AnyStream::Socket(Socket(fd)) = stream {
+                self.services.mailboxes.notify(to, Notification::Transfer(listener, fd), true);
+            }
+        }
+        self.out.set_socket(id, None);
+        self.pending.later.push_back(DeferredEvent::Closed(id, CloseReason::Local));
+    }
+
+    pub(crate) fn accept_transferred(&mut self, token: Token, fd: OwnedFd) {
+        let has_token = |it: &Option<Listener>| it.as_ref().is_some_and(|it| it.token == token);
+        if let Some(index) = self.sockets.listeners.iter().position(has_token) {
+            self.accepted(index, fd);
+        }
+    }
+
     fn accepted(&mut self, index: usize, fd: OwnedFd) {
         let Some(Some(listener)) = self.sockets.listeners.get(index) else { return };
         let token = listener.token;
@@ -171,7 +198,7 @@ impl<M: Machine> Executor<M> {
     }
 
     /// Assigns a connection its ID, and registers it with the poller or passes it to an I/O thread.
-    pub(crate) fn adopt(&mut self, mut conn: Conn) -> Option<machine::ConnId> {
+    pub(crate) fn adopt(&mut self, mut conn: Conn) -> Option<ConnId> {
         let id = self.conns.next();
         let thread = self.thread_for(id, conn.direction);
         if let (Link::Local(stream), None) = (&mut conn.link, thread) {

@@ -390,6 +390,7 @@ impl<M: Machine> Executor<M> {
                     answer(&status, &self.metrics);
                     self.after_call();
                 }
+                Notification::Transfer(listener, fd) => self.accept_transferred(listener, fd),
                 Notification::Handshake(outcome) => self.sockets.tls.finished.push_back(*outcome),
             }
         }

@@ -7,6 +7,7 @@ use mio::Waker;
 use std::collections::VecDeque;
 use std::io;
 use std::net::IpAddr;
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -20,6 +21,8 @@ pub(crate) enum Notification {
     Message(Address, AnyMessage),
     Status(Detail, StatusCallback),
     Handshake(Box<Outcome>),
+    /// A connection that another driver has accepted for this listener.
+    Transfer(Token, OwnedFd),
 }
 
 /// The end that other threads hold.

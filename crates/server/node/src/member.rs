@@ -4,7 +4,7 @@
 use cluster::NodeId;
 use connector::{HoldRoute, Route, Target};
 use lossless::Address;
-use machine::{Instant, Out, Rng, Span};
+use machine::{Instant, Out, Rng, Span, Token};
 
 /// How long a primary that is about to be replaced waits for the other members to hear of that.
 const NOTICE_TIMEOUT: Span = Span::millis(20);
@@ -120,13 +120,13 @@ impl Member {
     /// Routes `proxy-port` to the primary. Returns the previous primary if that was another.
     pub(crate) fn set_primary(
         &mut self,
-        primary: Option<Address>,
+        (primary, listener): (Option<Address>, Option<Token>),
         (name, port): (&str, u16),
         out: &mut Out,
     ) -> Option<Address> {
         let target =
             primary.as_ref().map_or(Target { host: String::new(), port: 0 }, Address::target);
-        let route = Route { name: name.into(), port, target };
+        let route = Route { name: name.into(), port, target, listener };
         if let Some(forwarder) = self.forwarder.filter(|_| self.route.as_ref() != Some(&route)) {
             out.send_message(forwarder, Box::new(route.clone()));
         }
@@ -138,6 +138,11 @@ impl Member {
     /// Whether the primary that [`Member::primary`] names is known to be there.
     pub(crate) fn has_route(&self) -> bool {
         self.route.as_ref().is_some_and(|route| route.target.port != 0)
+    }
+
+    /// Whether the proxy passes its clients to this server.
+    pub(crate) fn is_own_route(&self) -> bool {
+        self.route.as_ref().is_some_and(|route| route.listener.is_some())
     }
 
     /// Closes `proxy-port`.

@@ -146,7 +146,7 @@ impl PrimaryDiscovery {
         self.current = Some(target.clone());
         out.send_message(
             self.config.forwarder,
-            Box::new(Route { name, port: self.config.port, target }),
+            Box::new(Route { name, port: self.config.port, target, listener: None }),
         );
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! When the primary changes, its clients are disconnected. If the change was announced, their
 //! requests wait instead, and those that [can be moved](ClientState) continue on the new primary.
+//! A primary in the same process gets the sockets of new clients, so that nothing is copied.
 
 use crate::client_state::{ClientState, Disconnect};
 use crate::pairs::{Client, End, Pairs};
@@ -9,7 +10,8 @@ use crate::ports::Ports;
 use connector::{ConnectAttempt, HoldRoute, Route, Target};
 use core::net::IpAddr;
 use machine::{
-    Action, ConnId, Detail, Event, Instant, Level, Machine, Now, Out, Peer, Span, Status, Token,
+    Action, Address, ConnId, Detail, Event, Instant, Level, Machine, Now, Out, Peer, Span, Status,
+    Token,
 };
 use session::admission::TOO_MANY_CLIENTS;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +42,8 @@ struct WaitingClient {
     reach: Option<ConnectAttempt>,
     /// The server's name has turned out to be a loopback address.
     over_loopback: bool,
+    /// Nothing has been read from it.
+    is_new: bool,
 }
 
 /// State machine that forwards each client connection to the target of its port's route.
@@ -48,6 +52,8 @@ pub struct Forwarder {
     source: Option<IpAddr>,
     max_clients: usize,
     moves_clients: bool,
+    /// The sender of the routes.
+    owner: Address,
     /// The routes whose requests wait for a new target, and until when.
     holds: BTreeMap<String, Instant>,
     waiting: BTreeMap<ConnId, WaitingClient>,
@@ -79,6 +85,17 @@ fn is_loopback(ip: IpAddr) -> bool {
 }
 
 impl WaitingClient {
+    fn new(client: Box<Client>, since: Instant) -> Self {
+        WaitingClient {
+            client,
+            since,
+            next: since,
+            reach: None,
+            over_loopback: false,
+            is_new: false,
+        }
+    }
+
     /// The address to connect from. A server applies protected mode and its `local` restrictions by
     /// the source address, so a remote client must not reach it from a loopback address.
     fn source(&self, target: &Target, configured: Option<IpAddr>) -> Option<IpAddr> {
@@ -95,6 +112,7 @@ impl Forwarder {
             source: setup.source,
             max_clients: setup.clients,
             moves_clients: setup.moves_clients,
+            owner: Address(0),
             holds: BTreeMap::new(),
             waiting: BTreeMap::new(),
             due: BTreeSet::new(),
@@ -144,14 +162,13 @@ impl Forwarder {
     fn detach(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
         let client = self.pairs.remove(conn).filter(|end| !end.finished).and_then(|end| end.client);
         match client.filter(|it| self.holds.contains_key(&it.route) && it.state.can_move()) {
-            Some(client) => self.wait(conn, client, now, out),
+            Some(client) => self.wait(conn, WaitingClient::new(client, now), out),
             None => out.close_after_flush(conn),
         }
     }
 
-    fn wait(&mut self, conn: ConnId, client: Box<Client>, now: Instant, out: &mut Out) {
-        let waiting =
-            WaitingClient { client, since: now, next: now, reach: None, over_loopback: false };
+    fn wait(&mut self, conn: ConnId, waiting: WaitingClient, out: &mut Out) {
+        let now = waiting.since;
         self.waiting.insert(conn, waiting);
         self.connect(conn, now, out);
     }
@@ -176,7 +193,9 @@ impl Forwarder {
             _ => None,
         };
         let state = ClientState::new(!self.moves_clients);
-        self.wait(conn, Box::new(Client { route, entry, state }), now, out);
+        let waiting = WaitingClient::new(Box::new(Client { route, entry, state }), now);
+        out.act(Action::PauseReads { conn });
+        self.wait(conn, WaitingClient { is_new: true, ..waiting }, out);
     }
 
     /// Reschedules a waiting client.
@@ -203,7 +222,7 @@ impl Forwarder {
         }
         let late = waiting.since + CONNECT_TIMEOUT;
         let route = self.ports.route(&waiting.client.route).filter(|_| now < late);
-        let Some(Route { target, .. }) = route else {
+        let Some(Route { target, listener, .. }) = route else {
             let text =
                 format!("-MASTERDOWN The primary of '{}' is not there\r\n", waiting.client.route);
             self.forget(conn);
@@ -215,6 +234,10 @@ impl Forwarder {
         }
         if target.port == 0 {
             return self.reschedule(conn, late);
+        }
+        if let Some(listener) = listener.filter(|_| waiting.is_new) {
+            self.forget(conn);
+            return out.act(Action::Transfer { conn, to: self.owner, listener });
         }
         self.count += 1;
         let token = Token(self.count);
@@ -383,12 +406,13 @@ impl Machine for Forwarder {
             Event::ConnectFailed { token, .. } => self.failed(token, mono),
             Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
             Event::Closed { conn, .. } => self.closed(conn, mono, out),
-            Event::Message { message, .. } => {
+            Event::Message { from, message } => {
                 if let Some(HoldRoute(name)) = message.downcast_ref() {
                     self.holds.insert(name.clone(), mono + HOLD_TIME);
                 } else if message.is::<CloseClients>() {
                     self.close_clients(mono, out);
                 } else if let Ok(route) = message.downcast::<Route>() {
+                    self.owner = from;
                     self.change(*route, mono, out);
                 }
             }

@@ -46,7 +46,7 @@ impl Bench {
 
     fn route(&mut self, port: u16, to: u16) {
         let target = Target { host: "10.0.0.1".into(), port: to };
-        let message = Box::new(Route { name: "db".into(), port, target });
+        let message = Box::new(Route { name: "db".into(), port, target, listener: None });
         self.call(Event::Message { from: Address(0), message });
     }
 
@@ -217,7 +217,7 @@ fn a_port_that_forwards_to_itself_is_closed() {
 fn a_remote_client_never_reaches_its_server_from_a_loopback_address() {
     let mut bench = Bench::new();
     let target = Target { host: "127.0.0.1".into(), port: 1 };
-    let message = Box::new(Route { name: "db".into(), port: 6380, target });
+    let message = Box::new(Route { name: "db".into(), port: 6380, target, listener: None });
     bench.call(Event::Message { from: Address(0), message });
     let (listener, local) = (bench.listener(), SocketAddr::from(([10, 0, 0, 1], 6380)));
     let peer = Peer::Tcp { local, remote: SocketAddr::from(([10, 0, 0, 7], 9)) };

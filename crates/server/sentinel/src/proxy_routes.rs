@@ -17,7 +17,7 @@ fn route(group: &Group) -> Route {
     // By IP address: the port keeps working when the primary's name stops resolving.
     let address = group.address();
     let target = Target { host: address.announced_host(false).into(), port: address.port };
-    Route { name: group.name.clone(), port: group.settings.proxy_port, target }
+    Route { name: group.name.clone(), port: group.settings.proxy_port, target, listener: None }
 }
 
 impl Sentinel {

@@ -93,6 +93,7 @@ impl Node {
             self.lossless.wake();
         } else {
             self.manager.stop(out);
+            self.disconnect_proxy_clients(out);
             self.member.close_route(out);
         }
     }

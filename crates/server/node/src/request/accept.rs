@@ -13,6 +13,11 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
+        // The route has changed while the proxy was passing it on.
+        if self.config.is_replica_set() && self.is_proxy_client(peer) && !self.member.is_own_route()
+        {
+            return out.close(conn);
+        }
         let admission = &self.config.admission;
         match admission.accept(&mut self.sessions, usize::MAX, conn, peer, now.mono, out) {
             true => self.statistics.connections += 1,

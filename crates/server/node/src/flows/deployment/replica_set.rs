@@ -3,7 +3,7 @@
 use crate::node::Node;
 use cluster::NodeId;
 use lossless::Address;
-use machine::{ConnId, Instant, Level, Now, Out};
+use machine::{ConnId, Instant, Level, Now, Out, Peer};
 use replication::Target;
 use session::{Session, Topic};
 
@@ -107,12 +107,34 @@ impl Node {
             Some(target) => Address::new(&target.host, target.port),
             None => self.identity().map(|identity| identity.address),
         };
-        let (name, port) = (&self.config.deployment.name, self.config.cluster.ports.proxy);
-        let old = self.member.set_primary(primary, (name, port), out);
+        let port = self.config.cluster.ports.proxy;
+        let is_own = port != 0
+            && !self.role.is_replica()
+            && self.identity().is_some_and(|it| Some(&it.address) == primary.as_ref());
+        let uses_tls = self.config.replication_port() != self.config.port;
+        let listener = self.listeners.for_clients(uses_tls).filter(|_| is_own);
+        if listener.is_none() {
+            self.disconnect_proxy_clients(out);
+        }
+        let name = &self.config.deployment.name;
+        let old = self.member.set_primary((primary, listener), (name, port), out);
         if let Some((old, new)) = old.zip(self.member.primary()) {
             let text =
                 format!("{name} {} {} {} {}", old.host(), old.port(), new.host(), new.port());
             self.subscriptions.publish(Topic::Channel, SWITCH_CHANNEL, text.as_bytes(), false);
+        }
+    }
+
+    /// Whether a client has connected to `proxy-port`, and been passed to this server.
+    pub(crate) fn is_proxy_client(&self, peer: &Peer) -> bool {
+        matches!(peer, Peer::Tcp { local, .. } if local.port() == self.config.cluster.ports.proxy)
+    }
+
+    /// Disconnects those clients before the route leads elsewhere, as the proxy does with its own.
+    pub(super) fn disconnect_proxy_clients(&mut self, out: &mut Out) {
+        if self.member.is_own_route() {
+            let clients = self.sessions.iter().filter(|it| self.is_proxy_client(&it.peer));
+            self.disconnect_all(clients.map(|session| session.conn).collect(), out);
         }
     }
 
@@ -149,7 +171,11 @@ impl Node {
         };
         let is_waiting = |it: &&Session| it.waiting.is_for(session::Awaited::Save);
         let clients = self.sessions.iter().filter(|it| !stays(it) && !is_waiting(it));
-        for conn in clients.map(|session| session.conn).collect::<Vec<ConnId>>() {
+        self.disconnect_all(clients.map(|session| session.conn).collect(), out);
+    }
+
+    fn disconnect_all(&mut self, clients: Vec<ConnId>, out: &mut Out) {
+        for conn in clients {
             // The replies that it has been sent are final, unless they wait for a commit.
             self.sessions.get_mut(conn).into_iter().for_each(|session| session.closing = true);
             match out.awaits_commit(conn) {
