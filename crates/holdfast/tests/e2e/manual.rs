@@ -81,13 +81,14 @@ fn the_proxy_setup_works() {
 
 #[test]
 fn the_chinese_readme_shows_the_same_blocks() {
-    let pages = ["README.md", "docs/deploy/sentinel.md", "docs/deploy/cluster.md"];
-    let english: Vec<Block> = pages.into_iter().flat_map(blocks).collect();
-    let chinese = blocks("README.zh-CN.md");
-    assert!(!chinese.is_empty());
-    for block in chinese {
-        assert!(english.iter().any(|other| other.text == block.text), "{}", block.text);
-    }
+    let texts = |page| blocks(page).into_iter().map(|block| block.text).collect::<Vec<_>>();
+    assert_eq!(texts("README.zh-CN.md"), texts("README.md"));
+}
+
+#[test]
+fn the_readme_shows_the_setup_that_is_tested() {
+    let setup = blocks("docs/deploy/deployment.md").remove(0);
+    assert!(blocks("README.md").iter().any(|block| block.text == setup.text));
 }
 
 /// A fenced block, and the words of the marker before it.

@@ -151,7 +151,7 @@ fn unit<'b>(bytes: &'b [u8], words: &mut Vec<&'b [u8]>) -> Result<Option<usize>,
     Ok(None)
 }
 
-/// The job and the slots of a marker of this kind (docs/reference/files.md#slot-markers).
+/// The job and the slots of a marker of this kind (docs/internals/formats.md#slot-markers).
 fn marker(words: &[&[u8]], kind: &str) -> Option<(String, Slots)> {
     let [_, text] = words else { return None };
     let job = str::from_utf8(text.strip_prefix(b"migration ")?).ok()?.strip_prefix(kind)?;
