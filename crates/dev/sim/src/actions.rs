@@ -61,17 +61,9 @@ impl Process {
             }
             Action::HalfClose { conn } => self.half_close(conn, core),
             Action::PauseReads { conn } => {
-                if let Some(conn) = self.conn(conn) {
-                    conn.paused = true;
-                }
+                self.conn(conn).into_iter().for_each(|it| it.paused = true)
             }
-            Action::ResumeReads { conn: id } => {
-                if let Some(conn) = self.conn(id) {
-                    (conn.paused, conn.at_eof) = (false, false);
-                    conn.offer = true;
-                    self.ready(id, core);
-                }
-            }
+            Action::ResumeReads { conn } => self.resume_reads(conn, core),
             Action::File { ticket, op } => self.file(ticket, op, core),
             Action::Offload { ticket, job } => {
                 let result = job.run(&mut || {});
@@ -182,6 +174,14 @@ impl Process {
         }
         core.transmit(stream, 0, Packet::Syn);
         core.schedule(core.time + CONNECT_TIMEOUT, SimEvent::ConnectTimeout(stream));
+    }
+
+    fn resume_reads(&mut self, id: ConnId, core: &mut Core) {
+        if let Some(conn) = self.conn(id) {
+            (conn.paused, conn.at_eof) = (false, false);
+            conn.offer = true;
+            self.ready(id, core);
+        }
     }
 
     fn half_close(&mut self, id: ConnId, core: &mut Core) {

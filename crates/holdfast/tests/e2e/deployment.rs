@@ -178,7 +178,7 @@ fn a_primary_serves_its_proxy_port_itself_until_it_is_replaced() {
     // Subscribers of this channel outlive a failover, but not at a proxy port.
     own.ask("SUBSCRIBE +switch-master").unwrap();
     expect(set.servers[old].port, "FAILOVER", "OK");
-    wait_until("the disconnect", TIMEOUT, || own.ask("PING").is_err());
+    wait_until("the disconnect", || own.ask("PING").is_err());
     expect(set.proxy(old), "INCR a", "");
     expect(set.proxy(old), "ROLE", "master");
 }

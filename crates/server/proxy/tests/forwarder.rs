@@ -105,6 +105,24 @@ impl Bench {
 }
 
 #[test]
+fn a_server_in_the_same_process_gets_the_sockets_of_new_clients_only() {
+    let mut bench = Bench::new();
+    bench.accept(CLIENT);
+    bench.connect(SERVER);
+    bench.call(Event::Message { from: Address(7), message: Box::new(HoldRoute("db".into())) });
+    bench.accept(ConnId(3));
+    let target = Target { host: "10.0.0.1".into(), port: 2 };
+    let route = Route { name: "db".into(), port: 6380, target, listener: Some(Token(9)) };
+    bench.call(Event::Message { from: Address(7), message: Box::new(route) });
+    let transfers = bench.actions.iter().filter_map(|action| match action {
+        Action::Transfer { conn, to, listener } => Some((*conn, *to, *listener)),
+        _ => None,
+    });
+    assert_eq!(transfers.collect::<Vec<_>>(), [(ConnId(3), Address(7), Token(9))]);
+    assert_eq!(bench.attempt().1, 2, "the older client is moved, with its state");
+}
+
+#[test]
 fn bytes_are_forwarded_both_ways_once_the_server_is_connected() {
     let mut bench = Bench::new();
     bench.accept(CLIENT);

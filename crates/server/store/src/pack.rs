@@ -186,8 +186,8 @@ impl<'a> Pack<'a> {
         entry::find(self.0, at.0, needle, skip).map(EntryOffset)
     }
 
-    /// As [`Pack::find`], beginning at `from` and wrapping around. Moves `from` behind the result and
-    /// its `skip` entries, so that lookups in the order of the pack take one pass.
+    /// As [`Pack::find`], beginning at `from` and wrapping around. Moves `from` behind the result
+    /// and its `skip` entries, so that lookups in the order of the pack take one pass.
     #[inline]
     pub(crate) fn find_next(
         self,

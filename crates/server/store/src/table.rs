@@ -462,7 +462,8 @@ impl Table {
             for ahead in ahead..(index + PREFETCH_BUCKETS + 1).min(1 << self.bits) {
                 let bucket = self.bucket(segment, ahead);
                 for entry in bucket.occupied().map(|lane| bucket.address(lane)) {
-                    [entry, entry.wrapping_add(64)].into_iter().for_each(prefetch);
+                    prefetch(entry);
+                    prefetch(entry.wrapping_add(64));
                 }
             }
             self.capture(position, index, snapshot);

@@ -43,8 +43,8 @@ impl Script {
         ])
     }
 
-    /// Redis's searches miss members from or on the edges of the grid, and beyond a pole. So key `e`
-    /// is never searched, and `tests/main/geo.rs` compares such searches with a model.
+    /// Redis's searches miss members from or on the edges of the grid, and beyond a pole. So key
+    /// `e` is never searched, and `tests/main/geo.rs` compares such searches with a model.
     pub(super) fn geo(&mut self) -> String {
         self.one_of(&[
             "geoadd a|b nx|xx|ch||| $place $place*",
