@@ -181,6 +181,9 @@ fn a_primary_serves_its_proxy_port_itself_until_it_is_replaced() {
     wait_until("the disconnect", || own.ask("PING").is_err());
     expect(set.proxy(old), "INCR a", "");
     expect(set.proxy(old), "ROLE", "master");
+    let address = format!("127.0.0.1:{}", set.proxy(old));
+    let check = Outcome::of(&mut tool(&["check", "--duration", "1", &address]));
+    assert!(check.stdout.contains("acknowledged and lost:  0"), "{}", check.text());
 }
 
 #[test]

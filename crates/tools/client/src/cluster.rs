@@ -109,7 +109,8 @@ impl ClusterClient {
 
     fn refresh_from(&mut self, address: &Address) -> Result<()> {
         let nodes = match cluster_nodes(&mut self.connector.connect(address)?) {
-            Err(error) if error.is(Code::NotThroughProxy) => {
+            // A proxy or a server outside a cluster has all keys.
+            Err(error) if error.is(Code::NotThroughProxy) || error.is(Code::ClusterDisabled) => {
                 self.owners = vec![Some(Rc::new(address.clone())); SLOTS];
                 return Ok(());
             }

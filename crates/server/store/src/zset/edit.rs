@@ -100,11 +100,14 @@ impl<'t, 'k> ZsetEditor<'t, 'k> {
             return false;
         }
         let elements: Vec<_> = elements.collect();
-        let is_distinct = pack::are_distinct(elements.iter().map(|(member, _)| *member));
-        if is_distinct {
+        // Whether a zero keeps its sign depends on the encoding at the time when it is added.
+        let is_possible =
+            !elements.iter().any(|(_, score)| *score == 0.0 && score.is_sign_negative())
+                && pack::are_distinct(elements.iter().map(|(member, _)| *member));
+        if is_possible {
             new(elements, self.limits, self.hasher, |value| self.edit.put(value, None));
         }
-        is_distinct
+        is_possible
     }
 
     /// Removes a member and returns whether it existed.

@@ -14,7 +14,12 @@ pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
     let Some(replica) = running.max_by_key(offset).map(|it| deployment.nodes[it].name()) else {
         return without_replica(deployment);
     };
+    let is_monitored =
+        |it: usize| deployment.nodes[it].reading().is_some_and(|it| it.has_sentinels);
     match deployment.kind {
+        Kind::Replication if shard.servers().any(is_monitored) => {
+            String::from("Sentinels monitor these servers: run doctor with the address of one.")
+        }
         Kind::Cluster if has_majority(deployment) => {
             format!(
                 "To end the outage now, send CLUSTER FAILOVER FORCE to {replica}. {ASYNCHRONOUS}."

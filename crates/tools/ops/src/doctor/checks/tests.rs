@@ -296,6 +296,11 @@ fn an_outage_has_a_command_that_ends_it() {
         (good_cluster().down("a:1").down("b:2"), "b:1", "All keys of the shard are lost"),
         (group(&["a:9", "b:9", "c:9"], 2).down("a:1"), "a:9", "SENTINEL FAILOVER db"),
         (group(&[], 0).down("a:1"), "b:1", "REPLICAOF NO ONE to b:1"),
+        (
+            group(&[], 0).down("a:1").change("b:1", |it| it.has_sentinels = true),
+            "b:1",
+            "run doctor",
+        ),
     ];
     for (fixture, seed, command) in cases {
         let risks = risks(&fixture.assemble(seed));
