@@ -1,4 +1,4 @@
-//! The build script of `driver`: compiles jemalloc with size classes eight bytes apart.
+//! The build script of `driver`: compiles jemalloc with fine size classes.
 //!
 //! The source is that of the `tikv-jemalloc-sys` crate. Cargo must not build that crate: its script
 //! takes the spacing only from an environment variable, which a manifest cannot set, and it
@@ -24,6 +24,9 @@ const OPTIONS: &[&str] = &[
 /// and generating this header takes a compilation of the whole library.
 const PRIVATE_NAMESPACE: &str = "include/jemalloc/internal/private_namespace.h";
 
+/// Defines the number of size classes in each doubling, for which `configure` has no option.
+const SIZE_CLASSES: &str = "include/jemalloc/internal/sc.h";
+
 fn main() {
     // The manifest pins the version of the source.
     println!("cargo::rerun-if-changed=Cargo.toml");
@@ -36,6 +39,7 @@ fn main() {
     }
     fs::create_dir(&directory).expect("cannot create the build directory");
     configure(&directory);
+    refine_size_classes(&directory);
     make(&directory);
     println!("cargo::rustc-link-search=native={}/lib", directory.display());
     println!("cargo::rustc-link-lib=static=jemalloc_pic");
@@ -50,11 +54,40 @@ fn configure(directory: &Path) {
     let with_wrapper = Some(compiler.cc_env()).filter(|command| !command.is_empty());
     let mut command = Command::new("sh");
     command.args(["crate/configure/configure", "--srcdir=crate/jemalloc"]).args(OPTIONS);
+    command.arg(format!("--with-malloc-conf=slab_sizes:{}", slab_sizes()));
     command.arg(format!("--with-version={version}"));
     command.arg(format!("--host={}", variable("TARGET")));
     command.arg(format!("--build={}", variable("HOST")));
     command.env("CC", with_wrapper.unwrap_or_else(|| compiler.path().into()));
     run(command.env("CFLAGS", compiler.cflags_env()).current_dir(directory));
+}
+
+/// Writes a header with 16 classes in each doubling instead of four. The compiler looks in the build
+/// directory first.
+fn refine_size_classes(directory: &Path) {
+    let source = directory.join("crate/jemalloc").join(SIZE_CLASSES);
+    let header = fs::read_to_string(source).expect("cannot read a header");
+    let refined = header.replace("#define SC_LG_NGROUP 2\n", "#define SC_LG_NGROUP 4\n");
+    assert!(refined != header, "{SIZE_CLASSES} no longer defines SC_LG_NGROUP as 2");
+    fs::write(directory.join(SIZE_CLASSES), refined).expect("cannot write a header");
+}
+
+/// The pages of a slab for each size class: the fewest that waste at most 2%, including the slab's
+/// metadata, and at least four where that is only a few allocations. jemalloc's own choice leaves no
+/// remainder, but with fine classes it takes many pages, which one allocation can keep in use.
+fn slab_sizes() -> String {
+    const PAGE: usize = 4096;
+    const METADATA: usize = 128;
+    let next = |size: &usize| Some(size + ((size + 1).next_power_of_two() / 32).max(8));
+    let classes = std::iter::successors(Some(8), next).take_while(|size| *size < 16 * PAGE);
+    let setting = |size| {
+        let fits = |bytes: usize| (bytes % size + METADATA) * 50 <= bytes;
+        let least = if size > 512 { 4 } else { 1 };
+        let pages =
+            (least..).find(|pages| fits(pages * PAGE)).expect("a multiple of the size fits");
+        format!("{size}-{size}:{pages}")
+    };
+    classes.map(setting).collect::<Vec<_>>().join("|")
 }
 
 fn make(directory: &Path) {

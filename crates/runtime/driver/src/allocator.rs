@@ -1,8 +1,8 @@
 //! jemalloc as the global allocator of every program that uses this driver.
 //!
-//! As in Redis, size classes are eight bytes apart (`LG_QUANTUM` 3), so a 56-byte entry takes 56
-//! bytes, not 64. This build aligns to eight bytes by default, so larger alignments are requested
-//! explicitly.
+//! Size classes are eight bytes apart up to 256 bytes, and then 16 to each doubling where Redis has
+//! four: a key shares one allocation with its value, so rounding is most of its overhead. This build
+//! aligns to eight bytes by default, so larger alignments are requested explicitly.
 //!
 //! The event-loop thread's data uses transparent huge pages: nothing forks, so they cause no
 //! copying, and with millions of keys they halve address translation time. Other threads avoid
@@ -150,12 +150,13 @@ fn purge() {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn size_classes_are_eight_bytes_apart() {
+    fn an_allocation_is_rounded_up_by_eight_bytes_or_a_sixteenth() {
         let counters = super::counters::Counters::of_this_thread().unwrap();
-        for size in (8..=64).step_by(8) {
+        for size in (1..1usize << 20).filter(|size| *size < 5000 || size % 1024 < 2) {
+            let step = (size.next_power_of_two() / 32).clamp(8, 4096);
             let before = counters.held();
-            let block = std::hint::black_box(Vec::<u8>::with_capacity(size));
-            assert_eq!(counters.held() - before, block.capacity() as i64);
+            let _block = std::hint::black_box(Vec::<u8>::with_capacity(size));
+            assert_eq!(counters.held() - before, size.next_multiple_of(step) as i64);
         }
     }
 

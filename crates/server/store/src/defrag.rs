@@ -5,11 +5,9 @@
 //! the addresses that have just been freed.
 
 use crate::keyspace::{DbSlot, Keyspace};
+use crate::size_class::MAX_SMALL;
 use std::sync::Arc;
 use wire::slot::SLOTS;
-
-/// Larger allocations have pages of their own.
-pub(crate) const MAX_SMALL: usize = 14 * 1024;
 
 /// The progress of one pass over the keyspace.
 #[derive(Default)]

@@ -59,7 +59,7 @@ impl<'a> From<Element<'a>> for Value<'a> {
 
 impl<'a> From<Item<'a>> for Value<'a> {
     fn from(item: Item<'a>) -> Self {
-        Value { element: Element::Bytes(item.value), shared: item.shared, expires: None }
+        Value { element: Element::Bytes(item.value), shared: item.shared, expires: item.expires }
     }
 }
 

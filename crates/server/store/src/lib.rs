@@ -30,6 +30,7 @@ pub mod random;
 pub mod rdb;
 pub mod set;
 pub mod simd;
+mod size_class;
 pub mod slot_copy;
 pub mod snapshot;
 pub mod stream;

@@ -132,11 +132,18 @@ impl List {
         }
     }
 
+    /// The bytes that a chunk at an end may hold in reserve. A long list can afford rare resizing.
+    #[inline]
+    fn spare(&self) -> usize {
+        self.footprint() / 128
+    }
+
     /// Adds an element at an end.
     #[inline]
     pub fn push(&mut self, side: Side, text: NewElement<'_>, limit: ChunkLimit) {
+        let spare = self.spare();
         let push = |part: &mut ListChunk| {
-            let change = part.push(side, text, limit);
+            let change = part.push(side, text, (limit, spare));
             (!matches!(change, Change::Kept), change)
         };
         let has_split = match side {
@@ -153,9 +160,10 @@ impl List {
     /// Removes the element at an end, if there is one.
     #[inline]
     pub fn pop(&mut self, side: Side) {
+        let spare = self.spare();
         match side {
-            Side::Left => self.tree.edit_first(|part| (part.pop(side), Change::Kept)),
-            Side::Right => self.tree.edit_last(|part| (part.pop(side), Change::Kept)),
+            Side::Left => self.tree.edit_first(|part| (part.pop(side, spare), Change::Kept)),
+            Side::Right => self.tree.edit_last(|part| (part.pop(side, spare), Change::Kept)),
         };
     }
 

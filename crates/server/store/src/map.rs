@@ -4,18 +4,22 @@
 //! in extendible hashing, a leaf may span several slots of a level, so a full leaf splits in two
 //! and growth never stalls. Cloning is O(1); a later write copies one small node per level.
 //!
-//! An element's position is a prefix of its hash, so a prefix cursor misses no element that stays,
-//! as in the keyspace's table.
+//! An element's leaf depends on a prefix of its [`position`], so a prefix cursor misses no element
+//! that stays, as in the keyspace's table.
 
 mod batch;
 mod build;
+mod expiries;
+mod growth;
 mod leaf;
 
 pub(crate) use batch::BATCH;
+pub(crate) use expiries::Summary;
 pub use leaf::Item;
 
 use crate::defrag::DefragCounts;
 use crate::table::{Hash, Hasher};
+use growth::Growth;
 use leaf::{Element, LANES, Leaf, Put};
 use std::sync::Arc as Shared;
 use triomphe::{Arc, UniqueArc};
@@ -55,22 +59,35 @@ impl Default for Node {
 struct Inner {
     index: [u8; FANOUT],
     children: Vec<Node>,
+    /// The [expiries] below each child.
+    summaries: Box<[Summary]>,
 }
 
 /// The hasher and memory accounting of one modification.
 struct EditContext {
     hasher: Hasher,
+    growth: Growth,
     /// Bytes that were copied because they were shared.
     copied: usize,
     /// Bytes that the map has become larger by.
     grown: isize,
 }
 
-/// Returns the slot of a hash on a level.
+/// Maps uniform hashes to positions that are twice as dense at the start as at the end.
+///
+/// Otherwise all leaves would grow and split together, and leave each size class that they outgrow
+/// with sparsely used pages. This way, a map always has leaves of every size.
 #[inline]
-fn child_slot(hash: u64, level: u32) -> usize {
+fn position(hash: u64) -> u64 {
+    let high = hash >> 32;
+    hash - high * ((1 << 32) - high) / 3
+}
+
+/// Returns the slot of a position on a level.
+#[inline]
+fn child_slot(position: u64, level: u32) -> usize {
     // Eleven levels use all bits up; more would take 65 keys with the same 64 bits of a keyed hash.
-    ((hash << (BITS * level)) >> (64 - BITS)) as usize
+    ((position << (BITS * level)) >> (64 - BITS)) as usize
 }
 
 impl Map {
@@ -108,7 +125,7 @@ impl Map {
         std::mem::take(&mut self.copied)
     }
 
-    /// Moves the leaf at a hash prefix, and the levels that begin with it, to new allocations.
+    /// Moves the leaf at a position, and the levels that begin with it, to new allocations.
     /// Returns the position of the next leaf.
     pub(crate) fn defrag(&mut self, position: u64, counts: &mut DefragCounts) -> Option<u64> {
         let mut footprint = self.footprint();
@@ -134,16 +151,16 @@ impl Map {
         position.checked_shr(below).map(|prefix| (prefix + 1) << below).filter(|next| *next != 0)
     }
 
-    /// The leaf of a hash, and the number of leading bits that its elements share.
+    /// The leaf at a position, and the number of leading bits that its elements share.
     #[inline]
-    fn leaf(&self, hash: u64) -> (&Leaf, u32) {
+    fn leaf(&self, position: u64) -> (&Leaf, u32) {
         let (mut node, mut level) = (&self.root, 0);
         let mut depth = 0;
         loop {
             match node {
                 Node::Leaf(leaf) => return (leaf, depth),
                 Node::Inner(inner) => {
-                    let child = inner.index[child_slot(hash, level)];
+                    let child = inner.index[child_slot(position, level)];
                     node = &inner.children[usize::from(child)];
                     if matches!(node, Node::Leaf(_)) {
                         depth = level * BITS + BITS - inner.span(child).trailing_zeros();
@@ -164,13 +181,12 @@ impl Map {
     /// The leaf of a hash.
     #[inline]
     fn leaf_of(&self, hash: u64) -> &Leaf {
-        let mut node = &self.root;
-        let mut level = 0;
+        let (mut node, mut level, position) = (&self.root, 0, position(hash));
         loop {
             match node {
                 Node::Leaf(leaf) => return leaf,
                 Node::Inner(inner) => {
-                    node = &inner.children[usize::from(inner.index[child_slot(hash, level)])];
+                    node = &inner.children[usize::from(inner.index[child_slot(position, level)])];
                     level += 1;
                 }
             }
@@ -181,13 +197,6 @@ impl Map {
     #[inline]
     pub fn prefetch(&self, hash: Hash) {
         self.leaf_of(hash.0).prefetch_tags();
-    }
-
-    /// Prefetches the element of a hash. This reads what [`Map::prefetch`] loads.
-    #[inline]
-    pub fn prefetch_element(&self, hash: Hash) {
-        let leaf = self.leaf_of(hash.0);
-        leaf.matches(hash.0).each().for_each(|lane| crate::table::prefetch(leaf.start(lane)));
     }
 
     /// The element whose key has this hash.
@@ -256,7 +265,7 @@ impl Map {
         find: impl FnOnce(&Leaf) -> Option<usize>,
     ) -> bool {
         let mut work = self.work(hasher);
-        let removed = remove(&mut self.root, 0, hash.0, find, &mut work);
+        let removed = remove(&mut self.root, 0, position(hash.0), find, &mut work);
         if removed {
             collapse(&mut self.root, &mut work);
             self.len -= 1;
@@ -267,7 +276,7 @@ impl Map {
 
     fn work(&mut self, hasher: Hasher) -> EditContext {
         self.footprint = self.footprint();
-        EditContext { hasher, copied: 0, grown: 0 }
+        EditContext { hasher, growth: Growth::of(self.len), copied: 0, grown: 0 }
     }
 
     fn note(&mut self, work: &EditContext) {
@@ -275,7 +284,7 @@ impl Map {
         self.footprint = self.footprint.saturating_add_signed(work.grown);
     }
 
-    /// The elements that share the longest prefix of their hashes with `position`; returns the
+    /// The elements that share the longest prefix with `position`; returns the
     /// position of the next ones, 0 at the end.
     pub fn scan<'m>(&'m self, position: u64, mut each: impl FnMut(Item<'m>)) -> u64 {
         let (leaf, depth) = self.leaf(position);
@@ -285,7 +294,7 @@ impl Map {
         if below == 64 { 0 } else { ((position >> below) + 1) << below }
     }
 
-    /// All elements, in the order of their hashes' prefixes.
+    /// All elements, in the order of their leaves.
     pub fn each<'m>(&'m self, mut each: impl FnMut(Item<'m>)) {
         let mut position = 0;
         loop {
@@ -305,7 +314,7 @@ impl Map {
         }
         // Shallow leaves cover more of the hash space and are hit more often, so reject them
         // proportionally.
-        let typical = (self.len / JOINED + 1).ilog2() + 1;
+        let typical = (self.len * 3 / 2 / JOINED + 1).ilog2() + 1;
         for _ in 0..MAX_SAMPLE_ATTEMPTS {
             let number = random();
             let (leaf, depth) = self.leaf(number);
@@ -359,14 +368,15 @@ impl Node {
 }
 
 impl Inner {
-    /// A level with one child.
-    fn of(child: Node) -> Arc<Inner> {
-        Arc::new(Inner { index: [0; FANOUT], children: vec![child] })
+    /// A level whose slots all belong to the first child.
+    fn of(children: Vec<Node>) -> Inner {
+        Inner { index: [0; FANOUT], children, summaries: Box::default() }
     }
 
     /// Bytes of the level itself.
     fn footprint(&self) -> usize {
-        size_of::<Inner>() + size_of::<usize>() + self.children.capacity() * size_of::<Node>()
+        let lists = self.children.capacity() * size_of::<Node>() + size_of_val(&*self.summaries);
+        size_of::<Inner>() + size_of::<usize>() + lists
     }
 
     /// Returns the number of slots of a child, a power of two.
@@ -386,8 +396,9 @@ impl Inner {
         }
         let Node::Leaf(leaf) = &self.children[usize::from(child)] else { return };
         let half = span / 2;
-        let [first, second] =
-            leaf.split(|key| child_slot(work.hasher.hash(key).0, level) & half != 0);
+        let [first, second] = leaf.split(work.growth, |key| {
+            child_slot(position(work.hasher.hash(key).0), level) & half != 0
+        });
         let before = leaf.footprint() + self.footprint();
         self.index[start + half..start + span].fill(self.children.len() as u8);
         self.children.push(Node::Leaf(second));
@@ -410,7 +421,7 @@ impl Inner {
             return;
         }
         let before = one.footprint() + other.footprint() + self.footprint();
-        self.children[usize::from(child)] = Node::Leaf(one.joined(other));
+        self.children[usize::from(child)] = Node::Leaf(one.joined(other, work.growth));
         let left = start & !span;
         self.index[left..left + span * 2].fill(child);
         self.children.swap_remove(usize::from(neighbour));
@@ -438,7 +449,7 @@ fn own<'n>(inner: &'n mut Arc<Inner>, work: &mut EditContext) -> &'n mut Inner {
 /// Puts a leaf into a level of its own, where it can split.
 fn deepen(node: &mut Node, work: &mut EditContext) {
     let leaf = std::mem::take(node);
-    let inner = Inner::of(leaf);
+    let inner = Arc::new(Inner::of(vec![leaf]));
     work.grown += inner.footprint() as isize;
     *node = Node::Inner(inner);
 }
@@ -457,14 +468,14 @@ fn put(node: &mut Node, level: u32, element: Element<'_>, work: &mut EditContext
     match node {
         Node::Leaf(leaf) => {
             let before = leaf.footprint();
-            let put = leaf.put(element, &mut work.copied);
+            let put = leaf.put(element, work.growth, &mut work.copied);
             work.grown += leaf.footprint() as isize - before as isize;
             put
         }
         Node::Inner(inner) => {
             let inner = own(inner, work);
             loop {
-                let child = inner.index[child_slot(element.hash, level)];
+                let child = inner.index[child_slot(position(element.hash), level)];
                 match put(&mut inner.children[usize::from(child)], level + 1, element, work) {
                     Put::Full => inner.split(child, level, work),
                     put => return put,
@@ -477,7 +488,7 @@ fn put(node: &mut Node, level: u32, element: Element<'_>, work: &mut EditContext
 fn remove(
     node: &mut Node,
     level: u32,
-    hash: u64,
+    position: u64,
     find: impl FnOnce(&Leaf) -> Option<usize>,
     work: &mut EditContext,
 ) -> bool {
@@ -485,15 +496,15 @@ fn remove(
         Node::Leaf(leaf) => {
             let Some(lane) = find(leaf) else { return false };
             let before = leaf.footprint();
-            leaf.remove(lane, &mut work.copied);
+            leaf.remove(lane, work.growth, &mut work.copied);
             work.grown += leaf.footprint() as isize - before as isize;
             true
         }
         Node::Inner(inner) => {
-            let index = inner.index[child_slot(hash, level)];
+            let index = inner.index[child_slot(position, level)];
             let inner = own(inner, work);
             let child = &mut inner.children[usize::from(index)];
-            if !remove(child, level + 1, hash, find, work) {
+            if !remove(child, level + 1, position, find, work) {
                 return false;
             }
             collapse(child, work);

@@ -150,7 +150,7 @@ impl<'a> EntryRef<'a> {
     }
     #[inline(never)]
     fn has_only_expired_fields(self, now: u64) -> bool {
-        crate::hash::HashRef::of(self.view(), now).is_some_and(|hash| hash.live_len() == 0)
+        crate::hash::ExpiringRef::of(self.view()).is_some_and(|hash| hash.is_expired(now))
     }
     /// The 24 bits of LRU clock or LFU counter.
     #[inline]

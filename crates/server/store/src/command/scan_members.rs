@@ -63,20 +63,21 @@ impl ScanOptions<'_> {
     /// Scans from the cursor until COUNT elements or ten times as many positions were visited.
     /// `visit` returns the next position and its element count.
     ///
-    /// A cursor is the 48 leading bits of a position, so that any client can represent it.
+    /// A cursor is a position with its bits reversed. As in Redis, that makes it a small number,
+    /// which any client can represent.
     pub(super) fn from(
         &self,
         cursor: u64,
         mut visit: impl FnMut(u64, &mut Found) -> (u64, usize),
     ) -> Step {
         let mut step = Step::default();
-        let (mut position, mut left) = (cursor << 16, self.count.saturating_mul(10));
+        let (mut position, mut left) = (cursor.reverse_bits(), self.count.saturating_mul(10));
         let mut visited = 0;
         loop {
             let (next, more) = visit(position, &mut step.found);
             (position, visited, left) = (next, visited + more, left - 1);
             if position == 0 || visited >= self.count || left == 0 {
-                step.next = position >> 16;
+                step.next = position.reverse_bits();
                 return step;
             }
         }

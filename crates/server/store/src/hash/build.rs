@@ -10,15 +10,24 @@ use crate::value::{Large, NewEntryValue, Packing};
 
 /// Sets distinct fields in a missing key. With an expiry, it also replaces a small hash with
 /// expiries that has just these fields, in this order. Otherwise returns false and does nothing.
+#[inline]
 pub fn set_all<'a>(
+    edit: &mut Edit<'_, '_>,
+    limits: (Hasher, &Thresholds),
+    pairs: impl ExactSizeIterator<Item = (&'a [u8], NewValue<'a>)> + Clone,
+    expires: Option<u64>,
+) -> bool {
+    pairs.len() >= pack::BUILD_FROM && set_many(edit, limits, pairs, expires)
+}
+
+/// Not inlined, so that a command with a single field does not pay for its stack frame.
+#[inline(never)]
+fn set_many<'a>(
     edit: &mut Edit<'_, '_>,
     (hasher, thresholds): (Hasher, &Thresholds),
     pairs: impl ExactSizeIterator<Item = (&'a [u8], NewValue<'a>)> + Clone,
     expires: Option<u64>,
 ) -> bool {
-    if pairs.len() < pack::BUILD_FROM {
-        return false;
-    }
     let fields = || pairs.clone().map(|(field, _)| field);
     let was_long = match edit.entry().map(|entry| ExpiringRef::of(entry.view())) {
         None if pack::are_distinct(fields()) => false,
@@ -46,7 +55,7 @@ pub fn set_all<'a>(
         return true;
     }
     let item = |(key, NewValue { bytes, shared }): (&'a [u8], NewValue<'a>)| {
-        (hasher.hash(key), Item { key, value: bytes, shared })
+        (hasher.hash(key), Item { key, value: bytes, shared, expires })
     };
     let Some(map) = Map::build(pairs.clone().map(item)) else { return false };
     if expires.is_none() {

@@ -6,7 +6,7 @@
 use super::expiring_map::ExpiringMap;
 use super::packed_expiring::{PackedExpiring, Triples};
 use super::{NewValue, Pair, Value};
-use crate::map::Map;
+use crate::map::{Item, Map};
 use crate::pack::{Element, Pack};
 use crate::rdb::Loaded;
 use crate::table::Hasher;
@@ -80,7 +80,7 @@ impl<'a> ExpiringRef<'a> {
                 packed.iter().for_each(visit);
                 0
             }
-            Self::Map(map) => map.fields.scan(position, |item| visit(map.pair(item))),
+            Self::Map(map) => map.fields.scan(position, |item| visit(pair(item))),
         }
     }
 
@@ -98,7 +98,15 @@ impl<'a> ExpiringRef<'a> {
             Self::Packed(packed) => {
                 packed.iter().nth(((u128::from(random()) * packed.len() as u128) >> 64) as usize)
             }
-            Self::Map(map) => map.fields.random(random).map(|item| map.pair(item)),
+            Self::Map(map) => map.fields.random(random).map(pair),
+        }
+    }
+
+    /// Whether all fields expired before `now`.
+    pub(crate) fn is_expired(self, now: u64) -> bool {
+        match self {
+            Self::Packed(packed) => self.count_expired(now) == packed.len(),
+            Self::Map(map) => map.is_expired(now),
         }
     }
 
@@ -107,7 +115,7 @@ impl<'a> ExpiringRef<'a> {
         match self {
             _ if self.next_expiry().is_none_or(|at| at >= now) => 0,
             Self::Packed(packed) => packed.iter().filter(|it| it.1.is_expired(now)).count(),
-            Self::Map(map) => map.count_expired(now),
+            Self::Map(map) => map.fields.count_expired(now),
         }
     }
 
@@ -118,9 +126,15 @@ impl<'a> ExpiringRef<'a> {
                 let expired = packed.iter().filter(|(_, value)| value.is_expired(now));
                 expired.take(most).map(|(field, _)| field.to_vec()).collect()
             }
-            Self::Map(map) => map.expired(now, most),
+            Self::Map(map) => {
+                map.fields.expired(now, most).iter().map(|it| it.key.to_vec()).collect()
+            }
         }
     }
+}
+
+fn pair(item: Item<'_>) -> Pair<'_> {
+    (Element::Bytes(item.key), item.into())
 }
 
 /// A change to one field.

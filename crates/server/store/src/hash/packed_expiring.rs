@@ -1,11 +1,12 @@
 //! The compact encoding of a hash with field expiries, which is stored in the key's entry.
 //!
 //! ```text
-//! pack of (field, value, expiry) triples, earliest expiry u64 LE
+//! pack of (field, value, expiry) triples, base u64 LE, earliest expiry u64 LE
 //! ```
 //!
-//! An expiry of 0 stands for none. A change works on a copy, which then replaces the value, so that
-//! the table sees the new earliest expiry.
+//! An expiry is stored as its distance from the base, which is the first one that was set, so that
+//! it takes few bytes. A change works on a copy, which then replaces the value, so that the table
+//! sees the new earliest expiry.
 
 use super::{Pair, Value};
 use crate::pack::{self, Element, Entry, EntryOffset, Needle, Pack, PackMut, size_of_entry};
@@ -16,10 +17,36 @@ use crate::thresholds::Thresholds;
 const MAX_FIELDS: usize = 128;
 const MAX_BYTES: usize = 16 << 10;
 
+/// The bytes behind the pack.
+const TRAILER: usize = 2 * size_of::<u64>();
+
+/// The time to which the expiries of a pack are relative.
+#[derive(Clone, Copy, Debug)]
+struct Base(u64);
+
+impl Base {
+    /// 0 stands for no expiry, and 1 for the base itself.
+    fn encode(self, expires: Option<u64>) -> i64 {
+        let distance = expires.map(|at| at.wrapping_sub(self.0) as i64);
+        distance.map_or(0, |distance| distance + i64::from(distance >= 0))
+    }
+
+    #[inline]
+    fn decode(self, element: Element<'_>) -> Option<u64> {
+        let Element::Int(stored) = element else { return None };
+        (stored != 0).then(|| self.0.wrapping_add_signed(stored - i64::from(stored > 0)))
+    }
+
+    fn entry(self, expires: Option<u64>) -> Entry {
+        Entry::of(itoa::Buffer::new().format(self.encode(expires)).as_bytes())
+    }
+}
+
 /// A read-only view of a small hash with field expiries.
 #[derive(Clone, Copy, Debug)]
 pub struct PackedExpiring<'a> {
     pack: Pack<'a>,
+    base: Base,
     /// The earliest expiry, or 0.
     next: u64,
 }
@@ -28,8 +55,10 @@ impl<'a> PackedExpiring<'a> {
     /// Reads the bytes of an entry.
     #[inline]
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
-        let (pack, next) = bytes.split_last_chunk().unwrap_or((&[], &[0; 8]));
-        PackedExpiring { pack: Pack::new(pack), next: u64::from_le_bytes(*next) }
+        let (bytes, next) = bytes.split_last_chunk().unwrap_or((&[], &[0; 8]));
+        let (pack, base) = bytes.split_last_chunk().unwrap_or((&[], &[0; 8]));
+        let [base, next] = [*base, *next].map(u64::from_le_bytes);
+        PackedExpiring { pack: Pack::new(pack), base: Base(base), next }
     }
 
     pub(super) fn len(self) -> usize {
@@ -37,7 +66,7 @@ impl<'a> PackedExpiring<'a> {
     }
 
     pub(super) fn footprint(self) -> usize {
-        self.pack.bytes().len() + size_of::<u64>()
+        self.pack.bytes().len() + TRAILER
     }
 
     pub(crate) fn next_expiry(self) -> Option<u64> {
@@ -48,7 +77,8 @@ impl<'a> PackedExpiring<'a> {
         let mut elements = self.pack.iter();
         std::iter::from_fn(move || {
             let (field, element) = (elements.next()?, elements.next()?);
-            Some((field, Value { element, shared: None, expires: expiry(elements.next()?) }))
+            let expires = self.base.decode(elements.next()?);
+            Some((field, Value { element, shared: None, expires }))
         })
     }
 
@@ -64,7 +94,8 @@ impl<'a> PackedExpiring<'a> {
     }
 
     fn value(self, [_, value, at]: [EntryOffset; 3]) -> Value<'a> {
-        Value { element: self.pack.get(value), shared: None, expires: expiry(self.pack.get(at)) }
+        let expires = self.base.decode(self.pack.get(at));
+        Value { element: self.pack.get(value), shared: None, expires }
     }
 
     pub(super) fn get(self, field: &[u8]) -> Option<Value<'a>> {
@@ -106,7 +137,7 @@ impl<'a> PackedExpiring<'a> {
     pub(super) fn to_triples(self) -> Triples {
         let mut bytes = Vec::with_capacity(self.footprint() + 64);
         bytes.extend_from_slice(self.pack.bytes());
-        Triples { bytes, next: self.next }
+        Triples { bytes, base: self.base, next: self.next }
     }
 }
 
@@ -114,12 +145,13 @@ impl<'a> PackedExpiring<'a> {
 #[derive(Debug)]
 pub(crate) struct Triples {
     bytes: Vec<u8>,
+    base: Base,
     next: u64,
 }
 
 impl Triples {
     pub(super) fn new() -> Self {
-        Triples { bytes: pack::EMPTY.to_vec(), next: 0 }
+        Triples { bytes: pack::EMPTY.to_vec(), base: Base(0), next: 0 }
     }
 
     /// Packs distinct fields that all have this expiry, unless they are too large. The fields and
@@ -129,19 +161,19 @@ impl Triples {
         expires: u64,
         (size, is_long): (usize, bool),
     ) -> Option<Self> {
-        let entry = Entry::of(itoa::Buffer::new().format(expires).as_bytes());
+        let entry = Base(expires).entry(Some(expires));
         let size = size + pairs.len() * entry.bytes().len();
         if pairs.len() > MAX_FIELDS || size > MAX_BYTES {
             return None;
         }
-        let mut bytes = Vec::with_capacity(size + size_of::<u64>());
+        let mut bytes = Vec::with_capacity(size + TRAILER);
         let mut triples = PackMut::new(&mut bytes);
         triples.mark_if(is_long);
         for (field, value) in pairs {
             triples.push_back_pair(field, value);
             triples.push_entry(&entry, false);
         }
-        Some(Triples { bytes, next: expires })
+        Some(Triples { bytes, base: Base(expires), next: expires })
     }
 
     /// Copies a pack of fields and values, unless it is too large.
@@ -158,16 +190,16 @@ impl Triples {
                 triples.push_back(b"0");
             }
         }
-        Some(Triples { bytes, next: 0 })
+        Some(Triples { bytes, base: Base(0), next: 0 })
     }
 
     pub(super) fn view(&self) -> PackedExpiring<'_> {
-        PackedExpiring { pack: Pack::new(&self.bytes), next: self.next }
+        PackedExpiring { pack: Pack::new(&self.bytes), base: self.base, next: self.next }
     }
 
     /// The bytes for an entry.
     pub(super) fn into_bytes(mut self) -> Vec<u8> {
-        self.bytes.extend_from_slice(&self.next.to_le_bytes());
+        self.bytes.extend_from_slice([self.base.0, self.next].map(u64::to_le_bytes).as_flattened());
         self.bytes
     }
 
@@ -206,7 +238,7 @@ impl Triples {
             PackMut::new(&mut self.bytes).replace(old, value);
         } else {
             let mut digits = itoa::Buffer::new();
-            let at = digits.format(expires.unwrap_or(0)).as_bytes();
+            let at = digits.format(self.base_for(expires).encode(expires)).as_bytes();
             PackMut::new(&mut self.bytes).push_back_all(&[field, value, at]);
             self.update_next(None, expires);
         }
@@ -221,18 +253,28 @@ impl Triples {
 
     /// Sets the expiries at ascending offsets.
     pub(super) fn set_expiries(&mut self, offsets: &[EntryOffset], expires: u64) {
-        let entry = Entry::of(itoa::Buffer::new().format(expires).as_bytes());
+        if offsets.len() == self.view().len() {
+            self.base = Base(expires);
+        }
+        let entry = self.base_for(Some(expires)).entry(Some(expires));
         let mut pack = PackMut::new(&mut self.bytes);
         offsets.iter().rev().for_each(|at| pack.replace_entry(*at, &entry));
         self.next = self.earliest().unwrap_or(0);
     }
 
+    /// The base for an expiry that is about to be stored.
+    fn base_for(&mut self, expires: Option<u64>) -> Base {
+        if self.next == 0 {
+            self.base = Base(expires.unwrap_or(0));
+        }
+        self.base
+    }
+
     fn replace_expiry(&mut self, at: EntryOffset, expires: Option<u64>) {
-        let old = expiry(self.view().pack.get(at));
+        let old = self.base.decode(self.view().pack.get(at));
         if old != expires {
-            let mut digits = itoa::Buffer::new();
-            let text = digits.format(expires.unwrap_or(0)).as_bytes();
-            PackMut::new(&mut self.bytes).replace(at, text);
+            let entry = self.base_for(expires).entry(expires);
+            PackMut::new(&mut self.bytes).replace_entry(at, &entry);
             self.update_next(old, expires);
         }
     }
@@ -256,8 +298,4 @@ impl Triples {
         };
         self.next = next.unwrap_or(0);
     }
-}
-
-fn expiry(element: Element<'_>) -> Option<u64> {
-    if let Element::Int(at @ 1..) = element { Some(at as u64) } else { None }
 }

@@ -68,22 +68,27 @@ impl ListChunk {
         ListChunk::Pack(bytes.into())
     }
 
-    /// Adds an element at one end, splitting off a new chunk if it does not fit.
+    /// Adds an element at one end, splitting off a new chunk if it does not fit. The chunk may keep
+    /// `spare` bytes for more.
     #[inline]
     pub(super) fn push(
         &mut self,
         side: Side,
         text: NewElement<'_>,
-        limit: ChunkLimit,
+        (limit, spare): (ChunkLimit, usize),
     ) -> Change<Self> {
         if let ListChunk::Pack(bytes) = self.decompressed()
             && !limit.is_plain(text.bytes)
         {
             let entry = Entry::of(text.bytes);
             if limit.has_room(Pack::new(bytes), entry.bytes().len()) {
+                bytes.reserve(entry.bytes().len(), side == Side::Left, spare);
                 PackMut::new(bytes).push_entry(&entry, side == Side::Left);
                 return Change::Kept;
             }
+        }
+        if let ListChunk::Pack(bytes) = self {
+            bytes.shrink_to_fit();
         }
         let new = ListChunk::of(text, limit);
         Change::Split(match side {
@@ -166,7 +171,7 @@ impl ListChunk {
         match self {
             ListChunk::Pack(bytes) => {
                 let removed = PackMut::new(bytes).remove_matches(needle, from, most, backwards);
-                bytes.shrink_if_sparse();
+                bytes.shrink(0);
                 removed
             }
             // It is the only one, so that it lies on the side that is asked for.
@@ -178,8 +183,8 @@ impl ListChunk {
         }
     }
 
-    /// Removes the element at an end.
-    pub(super) fn pop(&mut self, side: Side) {
+    /// Removes the element at an end. The chunk may keep `spare` bytes for more.
+    pub(super) fn pop(&mut self, side: Side, spare: usize) {
         match self.decompressed() {
             ListChunk::Pack(bytes) => {
                 let mut pack = PackMut::new(bytes);
@@ -190,7 +195,7 @@ impl ListChunk {
                 if let Some(at) = at {
                     pack.remove(at, 1);
                 }
-                bytes.shrink_if_sparse();
+                bytes.shrink(spare);
             }
             _ => *self = ListChunk::Pack(EMPTY.to_vec().into()),
         }
@@ -222,7 +227,7 @@ impl ListChunk {
             return None;
         }
         let right = PackMut::new(bytes).split_off(index);
-        bytes.shrink_if_sparse();
+        bytes.shrink(0);
         Some(ListChunk::Pack(right.into()))
     }
 }
@@ -233,7 +238,7 @@ fn remove(bytes: &mut GapBuffer, range: Range<usize>) {
     if let Some(at) = pack.pack().nth(range.start as i64) {
         pack.remove(at, range.len());
     }
-    bytes.shrink_if_sparse();
+    bytes.shrink(0);
 }
 
 impl Chunk for ListChunk {

@@ -4,13 +4,11 @@
 //! stay in place.
 
 use crate::pack::Buffer;
+use crate::size_class::size_class;
 use std::ops::{Deref, Range};
 
 /// Default chunk capacity in bytes.
 const USUAL: usize = 8192;
-
-/// The buffer shrinks when less than 1/`IDLE` of it is used.
-const IDLE: usize = 4;
 
 /// A byte buffer with spare capacity at both ends.
 #[derive(Debug, Default)]
@@ -27,30 +25,37 @@ impl GapBuffer {
         self.room.capacity()
     }
 
-    /// Releases capacity if most of it is unused.
+    /// Releases capacity if far more than `spare` bytes are unused.
     #[inline]
-    pub(super) fn shrink_if_sparse(&mut self) {
-        if self.len() < self.capacity() / IDLE {
-            self.rearrange(self.len() * 2, 0);
+    pub(super) fn shrink(&mut self, spare: usize) {
+        if self.capacity() - self.len() > 2 * spare + self.len() / 8 + 64 {
+            self.rearrange(size_class(self.len() + spare), 0);
         }
     }
 
-    /// Reserves `more` bytes at the front or back.
+    /// Releases all unused capacity.
+    pub(super) fn shrink_to_fit(&mut self) {
+        if size_class(self.len()) < self.capacity() {
+            self.rearrange(size_class(self.len()), 0);
+        }
+    }
+
+    /// Reserves `more` bytes at the front or back. If it has to grow, it takes up to `spare` more.
     #[inline]
-    fn make_room(&mut self, more: usize, front: bool) {
+    pub(super) fn reserve(&mut self, more: usize, front: bool, spare: usize) {
         let room = if front { self.gap } else { self.capacity() - self.room.len() };
         if room < more {
-            self.gain_room(more, front);
+            self.gain_room(more, front, spare);
         }
     }
 
-    /// Doubles up to the default capacity and grows exactly beyond it, since a copied or full chunk
-    /// rarely grows much. Moves spare capacity to the growing end, keeping a quarter for the other.
-    fn gain_room(&mut self, more: usize, front: bool) {
+    /// At most doubles, and has no spare room beyond the default capacity, since such a chunk rarely
+    /// grows much. Moves spare capacity to the growing end, keeping a quarter for the other.
+    fn gain_room(&mut self, more: usize, front: bool, spare: usize) {
         let need = self.len() + more;
         let capacity = match self.capacity() {
             enough if enough >= need => enough,
-            _ => need.next_power_of_two().clamp(64, USUAL).max(need),
+            _ => size_class((need + spare).min(need.next_power_of_two()).min(USUAL).max(need)),
         };
         let free = capacity - self.len();
         let gap = match front {
@@ -113,7 +118,7 @@ impl Buffer for GapBuffer {
         let (old, new, after) = (range.len(), with.len(), self.len() - range.end);
         let front = range.start < after;
         if new > old {
-            self.make_room(new - old, front);
+            self.reserve(new - old, front, self.len() / 16);
         }
         let start = self.gap + range.start;
         if old == new {
@@ -153,9 +158,9 @@ mod tests {
                 let with = vec![index as u8; added];
                 strip.splice(range.clone(), &with);
                 model.splice(range, with);
-                strip.shrink_if_sparse();
+                strip.shrink(0);
                 prop_assert!(*strip == *model && *strip.clone() == *model);
-                prop_assert!(strip.capacity() <= (model.len() * 4).max(64) + 4);
+                prop_assert!(strip.capacity() <= model.len() * 9 / 8 + 64);
             }
         }
     }
@@ -184,6 +189,7 @@ mod tests {
     fn pushes_and_pops_at_an_end_move_few_bytes() {
         let mut strip = GapBuffer::from(b"ab".to_vec());
         let moved = moves(&mut strip, 1600, |strip, _| {
+            strip.reserve(5, true, USUAL);
             strip.splice(0..0, b"12345");
             true
         });

@@ -3,13 +3,14 @@
 //! ```text
 //! 0         64           192
 //! tag u8 .. offset u16 .. elements
-//! element: [key length] [value length] key value    lengths of one or two bytes
-//!          0xFF index                               if that would be too long: `Header::long`
+//! element: [key length] [value length] key value
+//! length:  one or two bytes; or 0xFF and an index in `Header::long`, which then has the bytes
 //! ```
 //!
 //! Tags and offsets belong to lanes, which are filled from the front; elements lie in the order in
 //! which they came, with gaps where some have gone.
 
+use super::growth::Growth;
 use crate::defrag::DefragCounts;
 use crate::table::equal_bytes;
 use std::sync::Arc;
@@ -19,14 +20,13 @@ use triomphe::{HeaderSliceWithLengthProtected, ThinArc};
 pub(super) const LANES: usize = 64;
 /// Where the elements begin.
 const DATA: usize = LANES + LANES * 2;
-/// A key and a value of more bytes than this together have allocations of their own.
+/// If a key and a value have more bytes than this together, each with more than half of it has an
+/// allocation of its own.
 const LONG_FROM: usize = 512;
-/// Up to this size, a well-filled leaf of a large map uses one of two capacities; see [`room`].
-const COARSE: usize = 6144;
-/// With fewer elements it is nearly empty.
-const FEW: usize = LANES * 3 / 8;
-/// Marker in place of the key length for an element stored out of line.
+/// Marker in place of the length of a key or value with an allocation of its own.
 const LONG: u8 = 0xFF;
+/// In place of the expiry of an element that has none.
+pub(super) const NEVER: u64 = u64::MAX;
 /// An allocation's counts and the header.
 const FIXED: usize = 2 * size_of::<usize>() + size_of::<Header>();
 
@@ -39,6 +39,8 @@ pub struct Item<'a> {
     pub value: &'a [u8],
     /// The value's own allocation, if it has one.
     pub shared: Option<&'a Arc<[u8]>>,
+    /// The element's expiry, if it has been given one.
+    pub expires: Option<u64>,
 }
 
 /// An element to insert.
@@ -52,30 +54,73 @@ pub(super) struct Element<'a> {
 }
 
 impl Element<'_> {
-    fn is_long(self) -> bool {
-        self.key.len() + self.value.len() > LONG_FROM
+    /// Whether the key and the value get allocations of their own.
+    fn are_long(self) -> [bool; 2] {
+        let lengths = [self.key.len(), self.value.len()];
+        lengths.map(|len| len > LONG_FROM / 2 && lengths[0] + lengths[1] > LONG_FROM)
     }
 
     /// The bytes that it takes in a leaf.
     fn size(self) -> usize {
-        if self.is_long() { 2 } else { size_of_element(self.key.len(), self.value.len()) }
+        let size = |len, is_long| if is_long { 2 } else { 1 + usize::from(len >= 0x80) + len };
+        let [key, value] = self.are_long();
+        size(self.key.len(), key) + size(self.value.len(), value)
     }
 }
 
-/// A key and its value, each in an allocation of its own.
-type Long = (Arc<[u8]>, Arc<[u8]>);
+/// Where a key or a value is.
+#[derive(Clone, Copy)]
+enum Part {
+    /// In the leaf, with this length.
+    Inline(usize),
+    /// At this index of `Header::long`.
+    Long(usize),
+}
 
 #[derive(Clone, Default, Debug)]
 pub(super) struct Header {
     count: u8,
-    /// There are other leaves.
-    of_many: bool,
     /// Where the elements end, from [`DATA`] on.
     end: u16,
     /// Bytes among them that belong to no element any more.
     dead: u16,
-    /// Elements with allocations of their own.
-    long: Vec<Option<Long>>,
+    /// Keys and values with allocations of their own.
+    long: Vec<Option<Arc<[u8]>>>,
+    /// The expiries of the first lanes. The other lanes have none.
+    expiries: Box<[u64]>,
+}
+
+impl Header {
+    fn live(&self) -> usize {
+        usize::from(self.end - self.dead)
+    }
+
+    #[inline]
+    fn expiry(&self, lane: usize) -> Option<u64> {
+        self.expiries.get(lane).copied().filter(|at| *at != NEVER)
+    }
+
+    fn set_expiry(&mut self, lane: usize, expires: Option<u64>) {
+        if lane >= self.expiries.len() && expires.is_some() {
+            let len = usize::from(self.count).max(lane + 1).next_multiple_of(4);
+            let padded = self.expiries.iter().copied().chain(std::iter::repeat(NEVER));
+            self.expiries = padded.take(len).collect();
+        }
+        if let Some(at) = self.expiries.get_mut(lane) {
+            *at = expires.unwrap_or(NEVER);
+        }
+    }
+
+    /// Stores a long key or value, and returns its index.
+    fn add_long(&mut self, bytes: Arc<[u8]>) -> u8 {
+        let index = self.long.iter().position(Option::is_none).unwrap_or(self.long.len());
+        if index == self.long.len() {
+            self.long.reserve_exact(if index == self.long.capacity() { 4 } else { 0 });
+            self.long.push(None);
+        }
+        self.long[index] = Some(bytes);
+        index as u8
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -116,30 +161,22 @@ impl Lanes {
 
 impl Default for Leaf {
     fn default() -> Self {
-        Leaf::with_room(Header::default(), 0)
+        Leaf::with_room(Header::default(), 0, Growth::Fine)
     }
 }
 
 impl Leaf {
-    /// Allocates a leaf for `bytes` of elements, rounded up to an allocator size class.
-    fn with_room(header: Header, bytes: usize) -> Leaf {
-        let room = size_class(FIXED + DATA + bytes) - FIXED;
+    /// Allocates a leaf for at least `bytes` of elements.
+    fn with_room(header: Header, bytes: usize, growth: Growth) -> Leaf {
+        let room = growth.allocation(FIXED + DATA + bytes) - FIXED;
         Leaf(ThinArc::from_header_and_iter(header, std::iter::repeat_n(0, room)))
     }
 
     /// A leaf of at most [`LANES`] elements with distinct keys.
-    pub(super) fn of<'a>(
-        elements: impl Iterator<Item = Element<'a>> + Clone,
-        of_many: bool,
-    ) -> Leaf {
+    pub(super) fn of<'a>(elements: impl Iterator<Item = Element<'a>> + Clone) -> Leaf {
         let room = elements.clone().map(Element::size).sum();
-        let mut leaf = Leaf::with_room(Header { of_many, ..Header::default() }, room);
-        leaf.change(&mut 0, |whole| {
-            for (lane, element) in elements.enumerate() {
-                append(whole, lane, element, element.is_long());
-                whole.header_mut().count += 1;
-            }
-        });
+        let mut leaf = Leaf::with_room(Header::default(), room, Growth::Fine);
+        leaf.change(&mut 0, |whole| elements.for_each(|element| append(whole, element)));
         leaf
     }
 
@@ -153,9 +190,9 @@ impl Leaf {
     }
 
     pub(super) fn footprint(&self) -> usize {
-        let long = self.header().long.iter().flatten();
-        let long: usize = long.map(|(key, value)| key.len() + value.len() + 32).sum();
-        FIXED + self.0.slice.len() + long + self.header().long.capacity() * 32
+        let Header { long, expiries, .. } = self.header();
+        let bytes: usize = long.iter().flatten().map(|bytes| bytes.len() + 16).sum();
+        FIXED + self.0.slice.len() + bytes + long.capacity() * 16 + size_of_val(&**expiries)
     }
 
     /// Drops the leaf and returns the bytes freed.
@@ -172,18 +209,35 @@ impl Leaf {
     /// The element of a lane below [`Leaf::len`].
     #[inline]
     pub(super) fn item(&self, lane: usize) -> Item<'_> {
-        let bytes = &self.0.slice[self.offset(lane)..];
-        if bytes[0] == LONG {
-            let long = self.header().long.get(usize::from(bytes[1])).and_then(Option::as_ref);
-            return match long {
-                Some((key, value)) => Item { key, value, shared: Some(value) },
-                None => Item { key: &[], value: &[], shared: None },
-            };
+        let (bytes, expires) = (&self.0.slice[self.offset(lane)..], self.header().expiry(lane));
+        if let [key @ ..0x80, value @ ..0x80, bytes @ ..] = bytes {
+            let (key, bytes) = bytes.split_at(usize::from(*key));
+            return Item { key, value: &bytes[..usize::from(*value)], shared: None, expires };
         }
-        let (key, bytes) = split_length(bytes);
-        let (value, bytes) = split_length(bytes);
-        let (key, bytes) = bytes.split_at(key);
-        Item { key, value: &bytes[..value], shared: None }
+        Item { expires, ..self.wide_item(bytes) }
+    }
+
+    /// The element at the start of `bytes`, whatever its lengths.
+    fn wide_item<'a>(&'a self, bytes: &'a [u8]) -> Item<'a> {
+        let (parts, head) = parts(bytes);
+        let mut rest = &bytes[head..];
+        let [(key, _), (value, shared)] = parts.map(|part| match part {
+            Part::Inline(len) => (rest.split_off(..len).unwrap_or_default(), None),
+            Part::Long(index) => {
+                let long = self.header().long[index].as_ref();
+                (long.map_or(&[][..], |bytes| &bytes[..]), long)
+            }
+        });
+        Item { key, value, shared, expires: None }
+    }
+
+    /// The expiries of the first lanes, with [`NEVER`] for none.
+    pub(super) fn expiries(&self) -> &[u64] {
+        &self.header().expiries
+    }
+
+    pub(super) fn set_expiry(&mut self, lane: usize, expires: Option<u64>, copied: &mut usize) {
+        self.change(copied, |whole| whole.header_mut().set_expiry(lane, expires));
     }
 
     /// Where the tags and offsets are: two lines of memory and a half.
@@ -199,11 +253,7 @@ impl Leaf {
 
     /// Bytes that the lane's element takes.
     fn size(&self, lane: usize) -> usize {
-        if self.0.slice[self.offset(lane)] == LONG {
-            return 2;
-        }
-        let item = self.item(lane);
-        size_of_element(item.key.len(), item.value.len())
+        size_at(&self.0.slice[self.offset(lane)..])
     }
 
     /// The lanes whose tags are those of the hash.
@@ -242,104 +292,81 @@ impl Leaf {
         lanes.each().find(|lane| of(self.item(*lane).key) == hash)
     }
 
-    /// Stores an element in place of any with the same key. `copied` grows by what had to be copied
-    /// because it was shared.
-    pub(super) fn put(&mut self, element: Element<'_>, copied: &mut usize) -> Put {
+    /// Stores an element in place of any with the same key, whose expiry it may or may not keep.
+    /// `copied` grows by what had to be copied because it was shared.
+    pub(super) fn put(&mut self, element: Element<'_>, growth: Growth, copied: &mut usize) -> Put {
         let found = self.find(element.hash, element.key);
-        let lane = match found {
-            Some(lane) => lane,
-            None if self.len() == LANES => return Put::Full,
-            None => self.len(),
-        };
-        let item = found.map(|lane| self.item(lane));
-        let long = element.is_long();
-        if let Some(item) = item
-            && item.value.len() == element.value.len()
-            && !long
-        {
-            let at = item.value.as_ptr().addr() - self.0.slice.as_ptr().addr();
-            self.change(copied, |whole| {
-                whole.slice_mut()[at..at + element.value.len()].copy_from_slice(element.value);
-            });
-            return Put::Replaced;
-        }
         if let Some(lane) = found {
-            self.abandon(lane, copied);
+            let old = self.item(lane);
+            if old.value.len() == element.value.len() && old.shared.is_none() {
+                let at = old.value.as_ptr().addr() - self.0.slice.as_ptr().addr();
+                let range = at..at + element.value.len();
+                self.change(copied, |it| it.slice_mut()[range].copy_from_slice(element.value));
+                return Put::Replaced;
+            }
+            self.change(copied, |whole| detach(whole, lane));
+        } else if self.len() == LANES {
+            return Put::Full;
         }
-        self.make_room(element.size(), found, copied);
-        self.change(copied, |whole| {
-            append(whole, lane, element, long);
-            whole.header_mut().count += u8::from(found.is_none());
-        });
+        let (header, size) = (self.header(), element.size());
+        if DATA + usize::from(header.end) + size > self.0.slice.len() {
+            let live = header.live() + size;
+            self.resize(live + (live / 16).max(64), growth, copied);
+        }
+        self.change(copied, |whole| append(whole, element));
         if found.is_some() { Put::Replaced } else { Put::Added }
     }
 
-    /// Marks the bytes of a lane's element as dead.
-    fn abandon(&mut self, lane: usize, copied: &mut usize) {
-        let size = self.size(lane);
-        self.change(copied, |whole| abandon(whole, lane, size));
+    /// Moves the elements, without gaps, to an allocation with room for so many bytes.
+    fn resize(&mut self, room: usize, growth: Growth, copied: &mut usize) {
+        let header = self.change(copied, |whole| std::mem::take(whole.header_mut()));
+        let (live, count, has_gaps) = (header.live(), usize::from(header.count), header.dead > 0);
+        let mut new = Leaf::with_room(Header { end: live as u16, dead: 0, ..header }, room, growth);
+        new.change(copied, |whole| {
+            let (old, bytes) = (&self.0.slice, whole.slice_mut());
+            if !has_gaps {
+                return bytes[..DATA + live].copy_from_slice(&old[..DATA + live]);
+            }
+            let mut end = 0;
+            for lane in 0..count {
+                let element = &old[start(old, lane)..];
+                let size = size_at(element);
+                bytes[DATA + end..][..size].copy_from_slice(&element[..size]);
+                set_lane(bytes, lane, old[lane], end as u16);
+                end += size;
+            }
+        });
+        *self = new;
     }
 
-    /// Ensures capacity for `size` more bytes. May compact the elements, skipping lane `without`.
-    fn make_room(&mut self, size: usize, without: Option<usize>, copied: &mut usize) {
-        let header = self.header();
-        if DATA + usize::from(header.end) + size <= self.0.slice.len() {
-            return;
-        }
-        if ThinArc::strong_count(&self.0) > 1 {
-            *copied += self.0.slice.len();
-        }
-        let live = usize::from(header.end - header.dead) + size;
-        let count = self.len() + usize::from(without.is_none());
-        let room = if header.of_many { room(live, count) } else { live };
-        *self = self.rebuilt((0..self.len()).filter(|lane| Some(*lane) != without), room);
-        if let Some(lane) = without {
-            // Compaction closed the lane's gap; reopen it.
-            self.change(copied, |whole| {
-                let count = usize::from(whole.header().count);
-                let bytes = whole.slice_mut();
-                bytes.copy_within(lane..count, lane + 1);
-                bytes.copy_within(LANES + lane * 2..LANES + count * 2, LANES + lane * 2 + 2);
-                whole.header_mut().count += 1;
-            });
-        }
-    }
-
-    /// A leaf of some of its lanes, with room for elements of so many bytes.
-    fn rebuilt(&self, lanes: impl Iterator<Item = usize>, room: usize) -> Leaf {
-        let header = Header { of_many: self.header().of_many, ..Header::default() };
-        let mut new = Leaf::with_room(header, room);
-        new.take_over(self, lanes);
-        new
-    }
-
-    /// Appends elements of another leaf. There must be room.
-    fn take_over(&mut self, other: &Leaf, lanes: impl Iterator<Item = usize>) {
-        // Only called on leaves just made: nothing is copied.
+    /// Appends elements of another leaf to one just made, which must have room.
+    fn take_over(&mut self, other: &Leaf, lanes: impl Iterator<Item = usize> + Clone) {
         self.change(&mut 0, |whole| {
-            for from in lanes {
-                let lane = usize::from(whole.header().count);
-                let (at, size) = (other.offset(from), other.size(from));
-                if other.0.slice[at] == LONG {
-                    let item = other.item(from);
-                    let hash = u64::from(other.0.slice[from]);
-                    let element =
-                        Element { hash, key: item.key, value: item.value, shared: item.shared };
-                    append(whole, lane, element, true);
-                } else {
-                    let offset = whole.header().end;
-                    let (end, bytes) = (DATA + usize::from(offset), whole.slice_mut());
-                    bytes[end..end + size].copy_from_slice(&other.0.slice[at..at + size]);
-                    set_lane(bytes, lane, other.0.slice[from], offset);
-                    whole.header_mut().end += size as u16;
+            let first = usize::from(whole.header().count);
+            whole.header_mut().count += lanes.clone().count() as u8;
+            for (from, lane) in lanes.zip(first..) {
+                let element = &other.0.slice[other.offset(from)..][..other.size(from)];
+                let offset = whole.header().end;
+                let mut at = DATA + usize::from(offset);
+                whole.slice_mut()[at..][..element.len()].copy_from_slice(element);
+                set_lane(whole.slice_mut(), lane, other.0.slice[from], offset);
+                for part in parts(element).0 {
+                    if let Part::Long(index) = part
+                        && let Some(bytes) = other.header().long[index].clone()
+                    {
+                        let index = whole.header_mut().add_long(bytes);
+                        whole.slice_mut()[at + 1] = index;
+                    }
+                    at += if matches!(part, Part::Inline(..0x80)) { 1 } else { 2 };
                 }
-                whole.header_mut().count += 1;
+                whole.header_mut().end += element.len() as u16;
+                whole.header_mut().set_expiry(lane, other.header().expiry(from));
             }
         });
     }
 
     /// Splits the leaf by the predicate `second`.
-    pub(super) fn split(&self, second: impl Fn(&[u8]) -> bool) -> [Leaf; 2] {
+    pub(super) fn split(&self, growth: Growth, second: impl Fn(&[u8]) -> bool) -> [Leaf; 2] {
         let mut wanted = 0u64;
         let mut sizes = [0; 2];
         for lane in 0..self.len() {
@@ -349,37 +376,25 @@ impl Leaf {
         }
         [false, true].map(|to| {
             let lanes = (0..self.len()).filter(|lane| (wanted >> lane & 1 == 1) == to);
-            let room = room(sizes[usize::from(to)], lanes.clone().count());
-            let mut half = Leaf::with_room(Header { of_many: true, ..Header::default() }, room);
+            let mut half = Leaf::with_room(Header::default(), sizes[usize::from(to)], growth);
             half.take_over(self, lanes);
             half
         })
     }
 
     /// One leaf of the elements of two.
-    pub(super) fn joined(&self, other: &Leaf) -> Leaf {
-        let live = |leaf: &Leaf| usize::from(leaf.header().end - leaf.header().dead);
-        let mut new = self.rebuilt(0..self.len(), live(self) + live(other));
-        new.take_over(other, 0..other.len());
+    pub(super) fn joined(&self, other: &Leaf, growth: Growth) -> Leaf {
+        let room = self.header().live() + other.header().live();
+        let mut new = Leaf::with_room(Header::default(), room, growth);
+        [self, other].into_iter().for_each(|leaf| new.take_over(leaf, 0..leaf.len()));
         new
     }
 
-    pub(super) fn remove(&mut self, lane: usize, copied: &mut usize) {
-        let size = self.size(lane);
-        self.change(copied, |whole| {
-            abandon(whole, lane, size);
-            whole.header_mut().count -= 1;
-            let last = usize::from(whole.header().count);
-            let bytes = whole.slice_mut();
-            bytes[lane] = bytes[last];
-            bytes.copy_within(LANES + last * 2..LANES + last * 2 + 2, LANES + lane * 2);
-        });
-        let header = self.header();
-        let live = usize::from(header.end - header.dead);
-        // Shrink when under half full, or under a third if the leaf was over-allocated.
-        let idle = if header.of_many { 3 } else { 2 };
-        if (DATA + live) * idle + FIXED < self.0.slice.len() {
-            *self = self.rebuilt(0..self.len(), live);
+    pub(super) fn remove(&mut self, lane: usize, growth: Growth, copied: &mut usize) {
+        self.change(copied, |whole| detach(whole, lane));
+        let live = self.header().live();
+        if growth.is_sparse(FIXED + DATA + live, self.0.slice.len()) {
+            self.resize(live, growth, copied);
         }
     }
 
@@ -388,9 +403,7 @@ impl Leaf {
         if counts.count(ThinArc::strong_count(&self.0) == 1) {
             self.0 = ThinArc::from_header_and_slice(self.header().clone(), &self.0.slice);
             self.change(&mut 0, |whole| {
-                for (key, value) in whole.header_mut().long.iter_mut().flatten() {
-                    [key, value].into_iter().for_each(|bytes| counts.relocate(bytes));
-                }
+                whole.header_mut().long.iter_mut().flatten().for_each(|it| counts.relocate(it));
             });
         }
     }
@@ -398,7 +411,7 @@ impl Leaf {
     /// Changes what it holds, in a copy of its own if it is shared.
     fn change<T>(&mut self, copied: &mut usize, change: impl FnOnce(&mut LeafData) -> T) -> T {
         if ThinArc::strong_count(&self.0) > 1 {
-            *copied += FIXED + self.0.slice.len();
+            *copied += FIXED + self.0.slice.len() + size_of_val(self.expiries());
             self.0 = ThinArc::from_header_and_slice(self.header().clone(), &self.0.slice);
         }
         self.0.with_arc_mut(|arc| {
@@ -407,65 +420,50 @@ impl Leaf {
     }
 }
 
-/// Returns the element capacity in bytes for a leaf of a large map: enough for 7/8 of the lanes, or
-/// for all.
-///
-/// Hashes are uniform, so all leaves grow together. If each went through every allocator size
-/// class, the outgrown classes would leave sparsely used pages behind, about 50% overhead.
-fn room(live: usize, count: usize) -> usize {
-    if count < FEW {
-        return live;
-    }
-    let all = live * LANES / count;
-    match all * 7 / 8 {
-        _ if all > COARSE => live,
-        most if live <= most => most,
-        _ => all,
-    }
-}
-
-/// Marks the `size` bytes of a lane's element as dead.
-fn abandon(whole: &mut LeafData, lane: usize, size: usize) {
-    let at = start(whole.slice(), lane);
-    let (first, index) = (whole.slice()[at], whole.slice()[at + 1]);
+/// Takes a lane's element out, and leaves a gap. The last lane takes its place.
+fn detach(whole: &mut LeafData, lane: usize) {
+    let element = &whole.slice()[start(whole.slice(), lane)..];
+    let (size, (parts, _)) = (size_at(element), parts(element));
     let header = whole.header_mut();
-    if first == LONG
-        && let Some(long) = header.long.get_mut(usize::from(index))
-    {
-        *long = None;
+    for part in parts {
+        if let Part::Long(index) = part {
+            header.long[index] = None;
+        }
     }
     header.dead += size as u16;
+    header.count -= 1;
+    let last = usize::from(header.count);
+    if !header.expiries.is_empty() {
+        header.set_expiry(lane, header.expiry(last));
+        header.set_expiry(last, None);
+    }
+    let bytes = whole.slice_mut();
+    bytes[lane] = bytes[last];
+    bytes.copy_within(LANES + last * 2..LANES + last * 2 + 2, LANES + lane * 2);
 }
 
-/// Appends an element, which has room, as that of a lane.
-fn append(whole: &mut LeafData, lane: usize, element: Element<'_>, long: bool) {
-    let offset = whole.header().end;
-    set_lane(whole.slice_mut(), lane, tag(element.hash), offset);
-    let start = DATA + usize::from(offset);
-    let mut at = start;
-    if long {
-        let value = element.shared.map_or_else(|| Arc::from(element.value), Arc::clone);
-        let pair = Some((Arc::from(element.key), value));
-        let header = whole.header_mut();
-        let index = header.long.iter().position(Option::is_none).unwrap_or_else(|| {
-            header.long.push(None);
-            header.long.len() - 1
-        });
-        header.long[index] = pair;
-        let bytes = whole.slice_mut();
-        bytes[at] = LONG;
-        bytes[at + 1] = index as u8;
-        at += 2;
-    } else {
-        let bytes = whole.slice_mut();
-        at = put_length(bytes, at, element.key.len());
-        at = put_length(bytes, at, element.value.len());
-        for part in [element.key, element.value] {
+/// Adds an element, which has room, in the next lane.
+fn append(whole: &mut LeafData, element: Element<'_>) {
+    let (header, [is_key_long, is_value_long]) = (whole.header_mut(), element.are_long());
+    let value = || element.shared.map_or_else(|| Arc::from(element.value), Arc::clone);
+    let parts = [
+        (element.key, is_key_long.then(|| header.add_long(Arc::from(element.key)))),
+        (element.value, is_value_long.then(|| header.add_long(value()))),
+    ];
+    let (lane, offset) = (usize::from(header.count), header.end);
+    let (bytes, mut at) = (whole.slice_mut(), DATA + usize::from(offset));
+    set_lane(bytes, lane, tag(element.hash), offset);
+    for (part, index) in parts {
+        at = put_length(bytes, at, part.len(), index);
+    }
+    for (part, index) in parts {
+        if index.is_none() {
             bytes[at..at + part.len()].copy_from_slice(part);
             at += part.len();
         }
     }
-    whole.header_mut().end += (at - start) as u16;
+    let header = whole.header_mut();
+    (header.count, header.end) = (header.count + 1, (at - DATA) as u16);
 }
 
 /// Where the lane's element begins.
@@ -486,31 +484,40 @@ fn tag(hash: u64) -> u8 {
     hash as u8
 }
 
-/// Lengths below 128 take one byte, others two.
-fn size_of_element(key: usize, value: usize) -> usize {
-    2 + usize::from(key >= 0x80) + usize::from(value >= 0x80) + key + value
-}
-
-fn put_length(bytes: &mut [u8], at: usize, len: usize) -> usize {
-    if len < 0x80 {
-        bytes[at] = len as u8;
-        return at + 1;
-    }
-    bytes[at] = 0x80 | (len >> 8) as u8;
-    bytes[at + 1] = len as u8;
+/// Writes the length of a key or value, or its index if it is long. Returns where that ends.
+#[inline]
+fn put_length(bytes: &mut [u8], at: usize, len: usize, index: Option<u8>) -> usize {
+    let wide = match index {
+        None if len < 0x80 => {
+            bytes[at] = len as u8;
+            return at + 1;
+        }
+        None => [0x80 | (len >> 8) as u8, len as u8],
+        Some(index) => [LONG, index],
+    };
+    bytes[at..at + 2].copy_from_slice(&wide);
     at + 2
 }
 
+/// Reads the lengths at the start of an element, and returns where they end.
 #[inline]
-fn split_length(bytes: &[u8]) -> (usize, &[u8]) {
-    if bytes[0] < 0x80 {
-        return (usize::from(bytes[0]), &bytes[1..]);
-    }
-    (usize::from(bytes[0] & 0x7F) << 8 | usize::from(bytes[1]), &bytes[2..])
+fn parts(element: &[u8]) -> ([Part; 2], usize) {
+    let read = |at: usize| match element[at] {
+        len @ ..0x80 => (Part::Inline(usize::from(len)), at + 1),
+        LONG => (Part::Long(usize::from(element[at + 1])), at + 2),
+        high => {
+            (Part::Inline(usize::from(high & 0x7F) << 8 | usize::from(element[at + 1])), at + 2)
+        }
+    };
+    let (key, at) = read(0);
+    let (value, at) = read(at);
+    ([key, value], at)
 }
 
-/// The allocator's next size: there are four to each doubling.
-fn size_class(bytes: usize) -> usize {
-    let step = (bytes.next_power_of_two() / 8).max(8);
-    bytes.next_multiple_of(step)
+/// The size of the element at the start of `bytes`.
+#[inline]
+fn size_at(bytes: &[u8]) -> usize {
+    let ([key, value], head) = parts(bytes);
+    let inline = |part| if let Part::Inline(len) = part { len } else { 0 };
+    head + inline(key) + inline(value)
 }

@@ -1,7 +1,5 @@
 //! A persistent ordered map whose values may contain nested maps.
 
-use crate::defrag::DefragCounts;
-use crate::table::prefetch;
 use crate::tree::{Change, Chunk, Tree, Walk};
 use std::borrow::Borrow;
 use std::ops::Range;
@@ -26,8 +24,6 @@ pub trait HeapSize: Clone {
         0
     }
 }
-
-impl HeapSize for u128 {}
 
 /// A copy-on-write ordered map with memory accounting. Many groups and consumers never have a
 /// pending entry, so a map takes one word until its first insertion.
@@ -74,23 +70,9 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
         Some(&pairs.0[pairs.search(key).ok()?].1)
     }
 
-    /// Prefetches the chunk of a key. A binary search would wait for its cache lines one by one.
-    pub fn prefetch(&self, key: &K) {
-        let Some(pairs) = self.tree().and_then(|tree| tree.find(|mark| mark <= key)) else {
-            return;
-        };
-        pairs.0.iter().step_by(64usize.div_ceil(size_of::<(K, V)>())).for_each(|it| prefetch(it));
-    }
-
     /// The least key.
     pub fn first(&self) -> Option<&K> {
         self.tree()?.first()?.0.first().map(|(key, _)| key)
-    }
-
-    /// The number of keys that are less than `key`.
-    pub fn rank(&self, key: &K) -> usize {
-        let found = self.tree().and_then(|tree| tree.descend(|mark| mark <= key));
-        found.map_or(0, |(ahead, pairs)| ahead + pairs.0.partition_point(|(other, _)| other < key))
     }
 
     /// The greatest key.
@@ -175,11 +157,6 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
 
     pub(crate) fn take_copied(&mut self) -> usize {
         self.0.as_mut().map_or(0, |it| it.tree.take_copied())
-    }
-
-    /// Moves one chunk for defragmentation. Returns the rank at which to continue.
-    pub(crate) fn defrag(&mut self, rank: u64, counts: &mut DefragCounts) -> Option<u64> {
-        self.0.as_mut()?.tree.defrag(rank, counts)
     }
 
     pub(crate) fn free(self, pause: &mut dyn FnMut()) -> usize {

@@ -13,8 +13,9 @@
 //! Invariant of this module: an [`Entry`] points to a live allocation made by [`Entry::new`], laid
 //! out as its own header says. The table that holds it owns it and frees it once.
 
-use crate::defrag::{DefragCounts, MAX_SMALL};
+use crate::defrag::DefragCounts;
 use crate::lazy_free::LazyFreeQueue;
+use crate::size_class::{MAX_SMALL, size_class};
 use crate::value::{BigString, Kind, Large, NewEntryValue, PACKED_MAX, Packing, View};
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error, realloc};
 use std::ops::Range;
@@ -527,9 +528,10 @@ impl Entry {
     }
 }
 
-/// Sizes are rounded so that a value may change its length a little without moving.
+/// Sizes are rounded as the allocator would, so that a value may use the rest without moving.
+#[inline]
 fn layout(size: usize) -> Layout {
-    Layout::from_size_align(size.next_multiple_of(8), 8).expect("an entry is far below isize::MAX")
+    Layout::from_size_align(size_class(size), 8).expect("an entry is far below isize::MAX")
 }
 
 /// # Safety

@@ -119,7 +119,7 @@ impl Large {
         match self {
             Large::List(list) => list.free(pause),
             Large::Set(map) | Large::Hash(map) => map.free(pause),
-            Large::ExpiringHash(hash) => hash.free(pause),
+            Large::ExpiringHash(hash) => size_of_val(&*hash) + hash.fields.free(pause),
             Large::Zset(zset) => zset.free(pause),
             Large::Stream(stream) => stream.free(pause),
         }
@@ -134,7 +134,7 @@ impl Large {
         match self {
             Large::List(list) => from.after(list.defrag(from.at, counts), 1),
             Large::Set(map) | Large::Hash(map) => from.after(map.defrag(from.at, counts), 1),
-            Large::ExpiringHash(hash) => hash.defrag(from, counts),
+            Large::ExpiringHash(hash) => from.after(hash.fields.defrag(from.at, counts), 1),
             Large::Zset(zset) => zset.defrag(from, counts),
             Large::Stream(stream) => from.after(stream.log.defrag(from.at, counts), 1),
         }
@@ -144,7 +144,7 @@ impl Large {
     pub(crate) fn prefetch(&self, hasher: Hasher, member: &[u8]) {
         match self {
             Large::Set(map) | Large::Hash(map) => map.prefetch(hasher.hash(member)),
-            Large::ExpiringHash(hash) => hash.prefetch(member),
+            Large::ExpiringHash(hash) => hash.fields.prefetch(hasher.hash(member)),
             Large::Zset(zset) => zset.prefetch(member),
             Large::List(_) | Large::Stream(_) => {}
         }
@@ -155,7 +155,7 @@ impl Large {
         match self {
             Large::List(list) => list.take_copied(),
             Large::Set(map) | Large::Hash(map) => map.take_copied(),
-            Large::ExpiringHash(hash) => hash.take_copied(),
+            Large::ExpiringHash(hash) => hash.fields.take_copied(),
             Large::Zset(zset) => zset.take_copied(),
             Large::Stream(stream) => stream.take_copied(),
         }

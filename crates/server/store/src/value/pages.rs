@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 /// Page size of long strings that are modified in place.
 ///
-/// With its reference counts a page exactly fills an allocator size class; one more byte would cost
-/// 25% more.
+/// With its reference counts a page exactly fills an allocator size class.
 pub const PAGE: usize = 64 * 1024 - COUNTS;
 
 /// Size of the reference counts of an `Arc`.

@@ -287,7 +287,7 @@ impl Zset {
             elements.into_iter().map(|(member, score)| (member, score.to_le_bytes())).collect();
         let item = |index: usize| {
             let (key, value) = &elements[index];
-            Item { key: key.as_ref(), value, shared: None }
+            Item { key: key.as_ref(), value, shared: None, expires: None }
         };
         let entry = |index| (score_of(item(index)), hasher.hash(item(index).key), index);
         let mut order: Vec<(f64, Hash, usize)> = (0..elements.len()).map(entry).collect();

@@ -170,3 +170,14 @@ fn an_emptied_map_gives_its_memory_back() {
     assert_eq!(map.len(), 5);
     assert!(map.footprint() < 1000, "{}", map.footprint());
 }
+
+#[test]
+fn the_leaves_of_a_growing_map_do_not_split_together() {
+    for count in (20_000..40_000).step_by(2500) {
+        let (map, mut leaves, mut position) = (numbers(count, b""), 1, 0);
+        while let next @ 1.. = map.scan(position, |_| {}) {
+            (leaves, position) = (leaves + 1, next);
+        }
+        assert!((42..=47).contains(&(count / leaves)), "{count} elements in {leaves} leaves");
+    }
+}

@@ -262,7 +262,7 @@ fn set(
     let (mut replaced, mut kept) = (Vec::new(), false);
     let pairs = new_pairs(request, range.clone());
     let old = edit.entry().and_then(|entry| hash::ExpiringRef::of(entry.view()));
-    let needs_old = old.is_some_and(|old| keeps || old.count_expired(cutoff) > 0);
+    let needs_old = old.is_some_and(|old| keeps || old.next_expiry().is_some_and(|at| at < cutoff));
     let is_done = !needs_old && hash::set_all(&mut edit, limits, pairs.clone(), expires);
     for (field, value) in pairs.take(if is_done { 0 } else { count }) {
         let old = hash::expiry_of(&edit, field);
