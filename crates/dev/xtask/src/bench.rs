@@ -22,6 +22,7 @@ mod proxies;
 mod redirected_writer;
 mod replicas;
 mod report;
+mod sweep;
 mod tail_latency;
 mod threads;
 mod transport;
@@ -59,18 +60,18 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     cores::check()?;
     let _turn = lock_benchmark()?;
     warn_if_busy()?;
-    if options.instead.workloads {
-        return workloads::run(options);
+    match &options.instead {
+        instead if instead.workloads => workloads::run(options),
+        instead if instead.sweep => sweep::run(options),
+        instead if instead.deployed => deployed::run(options),
+        instead if instead.migration => migration::run(options),
+        instead if instead.backup => backup::run(options),
+        _ => run_cases(options),
     }
-    if options.instead.deployed {
-        return deployed::run(options);
-    }
-    if options.instead.migration {
-        return migration::run(options);
-    }
-    if options.instead.backup {
-        return backup::run(options);
-    }
+}
+
+/// Runs a variant that sends requests in the shape of the options.
+fn run_cases(options: &Options) -> Result<()> {
     let cases = options.cases();
     if cases.is_empty() && !options.collections {
         bail!("--only matches no case; the cases are: {}", options.case_names());

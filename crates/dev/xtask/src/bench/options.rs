@@ -61,6 +61,9 @@ pub(crate) struct Instead {
     /// Measure defragmentation, list compression, large streams, KEYS and an idle cluster instead
     #[arg(long)]
     pub(crate) workloads: bool,
+    /// Compare the memory of each type and size with Valkey and Redis 8.8 instead
+    #[arg(long)]
+    pub(crate) sweep: bool,
     /// Compare typical production settings with Valkey and Redis 8.8 instead
     #[arg(long)]
     pub(crate) deployed: bool,
