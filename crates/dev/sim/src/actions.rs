@@ -45,8 +45,8 @@ impl Process {
                 let loaded = Box::new(TlsLoaded::Ok(TlsInfo::default()));
                 self.deliver_after(1_000_000, Incoming::JobDone(ticket, loaded), core);
             }
-            // Unix sockets are not simulated.
-            Action::ConnectLocal { token, .. } => {
+            // Unix sockets and pipes are not simulated.
+            Action::ConnectLocal { token, .. } | Action::ConnectInProcess { token, .. } => {
                 self.deliver_after(0, Incoming::ConnectFailed(token, NetError::NotFound), core);
             }
             Action::Resolve { token, host } => {

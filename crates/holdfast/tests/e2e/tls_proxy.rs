@@ -55,6 +55,29 @@ fn a_cluster_proxy_does_not_lend_its_certificate_to_clients() {
 }
 
 #[test]
+fn a_proxy_port_reaches_its_own_node_without_the_network() {
+    for threads in ["1", "3"] {
+        let own = ports::reserve();
+        let arguments = ["--cluster-proxy-port", &own.to_string(), "--io-threads", threads];
+        let node = node(tls_server(), &arguments);
+        let (mut admin, value) = (node.client(), "v".repeat(3000));
+        until("it serves", || ask_tls(own, "GET a").filter(|reply| reply == "1"));
+        assert!(admin.line("CLIENT LIST").contains(" addr=127.0.0.1:0 "));
+        assert_ne!(admin.line("CLIENT KILL ADDR 127.0.0.1:0"), ":0");
+        until("it reconnects", || ask_tls(own, "GET a").filter(|reply| reply == "1"));
+        // While the node waits, the requests exceed what the connection holds.
+        assert_eq!(admin.line("CLIENT PAUSE 200"), "+OK");
+        let mut client = Connection::open_tls(own, &Certificates::shared()).unwrap();
+        let sets: Vec<_> = (0..300).map(|n| format!("SET {n} {n}{value}")).collect();
+        let gets: Vec<_> = (0..300).map(|n| format!("GET {n}")).collect();
+        let replies = client.pipeline(&[sets, gets].concat()).unwrap();
+        for (n, reply) in replies[300..].iter().enumerate() {
+            assert_eq!(reply.as_bytes(), Some(format!("{n}{value}").as_bytes()));
+        }
+    }
+}
+
+#[test]
 fn a_running_node_and_its_proxy_port_change_to_tls() {
     let (certificates, own, tls) = (Certificates::shared(), ports::reserve(), ports::reserve());
     let options = ServerOptions::new(Program::Holdfast).config("");

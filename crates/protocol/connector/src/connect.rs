@@ -2,7 +2,7 @@
 
 use alloc::{string::String, vec::Vec};
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
-use machine::{Action, NetError, Out, Token};
+use machine::{Action, Address, NetError, Out, Token};
 
 /// The address of a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,6 +53,18 @@ impl ConnectAttempt {
             out.act(Action::Resolve { token, host: target.host.clone() });
         }
         reach
+    }
+
+    /// Starts an attempt to connect to a server in this process.
+    pub fn in_process(to: Address, address: SocketAddr, token: Token, out: &mut Out) -> Self {
+        out.act(Action::ConnectInProcess { token, to, address });
+        ConnectAttempt {
+            token,
+            port: address.port(),
+            source: None,
+            resolving: false,
+            tls_host: None,
+        }
     }
 
     /// Starts an attempt with addresses that the caller has resolved, and with TLS if `tls_host`

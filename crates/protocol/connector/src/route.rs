@@ -3,6 +3,7 @@
 use crate::Target;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::net::IpAddr;
 use machine::Token;
 
 /// Tells the proxy where to forward the connections to a port.
@@ -36,4 +37,11 @@ pub struct ProxyTransport {
 
 /// A node's slot map as its reply to CLUSTER SLOTS: a message to the proxy in the same process.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SlotMap(pub Vec<u8>);
+pub struct SlotMap {
+    /// The reply.
+    pub reply: Vec<u8>,
+    /// The node's own endpoint in it; `None` if another node has the same.
+    pub own: Option<Target>,
+    /// The node's IP address, which it learns from other nodes.
+    pub ip: Option<IpAddr>,
+}

@@ -29,6 +29,11 @@ impl Ticket {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Token(pub u64);
 
+impl Token {
+    /// In place of the listener, for a connection from [`Action::ConnectInProcess`].
+    pub const IN_PROCESS: Token = Token(u64::MAX);
+}
+
 /// Identifies an open file; chosen by the state machine, reusable after [`FileOp::Close`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct FileId(pub u32);
@@ -298,6 +303,16 @@ pub enum Action {
         token: Token,
         /// File system path.
         path: String,
+    },
+    /// Connects to another state machine of this process, without the network and without TLS;
+    /// answered as [`Action::Connect`] is.
+    ConnectInProcess {
+        /// Identifies the attempt.
+        token: Token,
+        /// The server.
+        to: Address,
+        /// The server's address in the network. It sees a TCP client from there, with port 0.
+        address: SocketAddr,
     },
     /// Resolves a host name; answered by [`Event::Resolved`].
     Resolve {

@@ -45,6 +45,9 @@ impl<M: Machine> Executor<M> {
             Action::ConnectLocal { token, path } => {
                 self.begin_to_connect(token, net::connecting_local(&path));
             }
+            Action::ConnectInProcess { token, to, address } => {
+                self.connect_in_process(token, to, address)
+            }
             Action::ConnectAny { token, to, from } => self.begin_race(token, to, from, None),
             Action::ConnectTls { token, to, from, server_name } => {
                 self.begin_race(token, to, from, Some(Side::Client(token, server_name)));
@@ -55,13 +58,7 @@ impl<M: Machine> Executor<M> {
             Action::HalfClose { conn } => self.half_close(conn),
             Action::Close { conn, flush } => self.close(conn, flush),
             Action::PauseReads { conn } => self.pause_reads(conn),
-            Action::ResumeReads { conn } => {
-                if let Some(c) = self.conns.get(conn) {
-                    c.reads = Reads::On;
-                    c.offer = c.rest.len() > 0;
-                    self.read_again(conn);
-                }
-            }
+            Action::ResumeReads { conn } => self.resume_reads(conn),
             Action::SetNagle { conn, on } => self.set_nagle(conn, on),
             Action::SetIoThreads { count } => self.threads.request(count),
             Action::File { ticket, op } => {
@@ -93,6 +90,14 @@ impl<M: Machine> Executor<M> {
             Action::Stall { span } => std::thread::sleep(Duration::from_nanos(span.0)),
             Action::Crash { how } => crash::trigger(how),
             Action::Exit { status } => self.exit = Some(status),
+        }
+    }
+
+    fn resume_reads(&mut self, id: ConnId) {
+        if let Some(conn) = self.conns.get(id) {
+            conn.reads = Reads::On;
+            conn.offer = conn.rest.len() > 0;
+            self.read_again(id);
         }
     }
 

@@ -131,6 +131,11 @@ impl Body {
         Ok((n, asked))
     }
 
+    /// The length that it will have.
+    pub(crate) fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Whether every byte has come.
     pub(crate) fn is_complete(&self) -> bool {
         self.filled == self.bytes.len()

@@ -44,6 +44,8 @@ pub(crate) struct Conn {
     pub(crate) rest: Unconsumed,
     /// A requested body that is still arriving.
     pub(crate) body: Option<Body>,
+    /// The last input was a large body, so another may follow.
+    pub(crate) expects_body: bool,
     pub(crate) reads: Reads,
     /// Deliver the unconsumed bytes again even without new input.
     pub(crate) offer: bool,
@@ -74,6 +76,7 @@ impl Conn {
             direction,
             rest: Unconsumed::default(),
             body: None,
+            expects_body: false,
             reads: Reads::On,
             offer: false,
             ready: false,

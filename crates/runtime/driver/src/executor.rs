@@ -16,7 +16,7 @@ use crate::work_budget::WorkBudget;
 use crate::{Mailboxes, crash, memory_keeper, net, process_metrics, sys, title};
 use machine::{
     Action, Address, CloseReason, ConnId, Event, HostSettings, Instant, Machine, NetError, Now,
-    Out, ProcessMetrics, Span, TURN_CONNS, Ticket, Token, io_thread_files,
+    Out, Peer, ProcessMetrics, Span, TURN_CONNS, Ticket, Token, io_thread_files,
 };
 use mio::{Events, Registry, Waker};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -42,6 +42,7 @@ pub(crate) enum DeferredEvent {
     Finished(ConnId),
     Listening(Token, Option<SocketAddr>),
     ListenFailed(Token, NetError),
+    Connected(ConnId, Token, Peer),
     ConnectFailed(Token, NetError),
 }
 
@@ -54,6 +55,8 @@ pub(crate) struct Sockets {
     pub(crate) also_at: Vec<(IpAddr, bool)>,
     pub(crate) races: BTreeMap<Token, Race>,
     pub(crate) tls: TlsConns,
+    /// The buffers of the pipes that this driver has opened.
+    pub(crate) pipes: Vec<crate::pipe::Buffers>,
     /// The HTTP servers of the metrics port, by listener.
     pub(crate) metrics_servers: BTreeMap<Token, Box<dyn Send>>,
 }
@@ -138,6 +141,8 @@ pub(crate) struct Executor<M: Machine> {
     pub(crate) callbacks: Callbacks,
     pub(crate) metrics: ProcessMetrics,
     pub(crate) sockets: Sockets,
+    /// The settings that were applied last.
+    host: Option<HostSettings>,
     pub(crate) exit: Option<i32>,
 }
 
@@ -189,9 +194,11 @@ impl<M: Machine> Executor<M> {
                 keepalive: options.keepalive,
                 also_at: options.extra_bind,
                 races: BTreeMap::new(),
+                pipes: Vec::new(),
                 metrics_servers: BTreeMap::new(),
                 tls: TlsConns::new(options.tls, notifier),
             },
+            host: None,
             exit: None,
         })
     }
@@ -391,6 +398,7 @@ impl<M: Machine> Executor<M> {
                     self.after_call();
                 }
                 Notification::Transfer(listener, fd) => self.accept_transferred(listener, fd),
+                Notification::Pipe(pipe, peer) => self.accept_pipe(pipe, &peer),
                 Notification::Handshake(outcome) => self.sockets.tls.finished.push_back(*outcome),
             }
         }
@@ -490,6 +498,13 @@ impl<M: Machine> Executor<M> {
                 DeferredEvent::ListenFailed(token, why) => {
                     self.call(Event::ListenFailed { token, why })
                 }
+                DeferredEvent::Connected(conn, token, peer) => {
+                    if let Some(open) = self.conns.get(conn) {
+                        open.reads = Reads::On;
+                        self.read_again(conn);
+                        self.call(Event::Connected { conn, token, peer: &peer });
+                    }
+                }
                 DeferredEvent::ConnectFailed(token, why) => {
                     self.call(Event::ConnectFailed { token, why })
                 }
@@ -531,6 +546,9 @@ impl<M: Machine> Executor<M> {
 
     /// Applies the state machine's process settings, as far as the OS allows.
     pub(crate) fn apply_host_settings(&mut self, settings: HostSettings) {
+        if self.host.replace(settings.clone()).as_ref() == Some(&settings) {
+            return;
+        }
         self.sockets.keepalive = settings.keepalive.map(|idle| Duration::from_nanos(idle.0));
         self.sockets.tls.max_connections = settings.connections as usize;
         self.callbacks.log_style.iter().for_each(|style| style.set_format(settings.log_format));

@@ -35,6 +35,7 @@ mod net;
 mod notifications;
 mod offload;
 mod options;
+mod pipe;
 mod process_metrics;
 mod read_batch;
 mod reading;

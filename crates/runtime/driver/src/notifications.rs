@@ -2,7 +2,10 @@
 
 use crate::handshakes::Outcome;
 use crate::mailbox::StatusCallback;
-use machine::{Address, AnyMessage, ChildStatus, Detail, FileError, FileOutput, Ticket, Token};
+use crate::pipe::Pipe;
+use machine::{
+    Address, AnyMessage, ChildStatus, Detail, FileError, FileOutput, Peer, Ticket, Token,
+};
 use mio::Waker;
 use std::collections::VecDeque;
 use std::io;
@@ -23,6 +26,8 @@ pub(crate) enum Notification {
     Handshake(Box<Outcome>),
     /// A connection that another driver has accepted for this listener.
     Transfer(Token, OwnedFd),
+    /// A connection from another driver.
+    Pipe(Pipe, Peer),
 }
 
 /// The end that other threads hold.

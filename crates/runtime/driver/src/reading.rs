@@ -10,6 +10,13 @@ use std::io;
 use std::mem;
 use std::sync::Arc;
 
+/// Maximum bytes of a body that are read per connection and iteration. They are only copied.
+const TURN_BODY: usize = 1 << 20;
+/// After a body of this size, only [`HEAD`] bytes are read at first: as much of the next body as is
+/// read with its header has to be copied.
+const LARGE_BODY: usize = 32 << 10;
+const HEAD: usize = 1024;
+
 impl<M: Machine> Executor<M> {
     /// Queues a connection for reading, even without a new readiness event.
     #[inline]
@@ -36,6 +43,7 @@ impl<M: Machine> Executor<M> {
         match conn.is_read_alone() {
             _ if conn.is_threaded() => self.read_threaded(id),
             true => self.read_alone(id),
+            false if mem::take(&mut conn.expects_body) => self.take_in(id, HEAD),
             false => self.take_in(id, TURN_INPUT),
         }
     }
@@ -174,9 +182,10 @@ impl<M: Machine> Executor<M> {
             let Some(mut body) = conn.body.take() else { return Some(most) };
             if !body.is_complete() {
                 // A body requested during the previous delivery may already be complete.
-                match body.fill(most, stream) {
+                match body.fill(TURN_BODY, stream) {
                     Ok((n, asked)) if n > 0 => {
-                        most -= n;
+                        conn.expects_body = body.len() >= LARGE_BODY;
+                        most = if conn.expects_body { HEAD } else { most.saturating_sub(n) };
                         self.metrics.net_input += n as u64;
                         let drained = n < asked && !conn.ending;
                         if !body.is_complete() {

@@ -1,6 +1,7 @@
 //! An abstraction over the transports of a connection.
 
 use crate::net;
+use crate::pipe::Pipe;
 use machine::{ConnId, Peer};
 use mio::unix::SourceFd;
 use mio::{Interest, Registry};
@@ -123,6 +124,8 @@ pub(crate) enum AnyStream {
     Socket(Socket),
     /// A socket with TLS.
     Tls(Box<TlsSocket>),
+    /// A connection within the process.
+    Pipe(Pipe),
 }
 
 impl AnyStream {
@@ -165,6 +168,7 @@ impl Stream for AnyStream {
         match self {
             AnyStream::Socket(socket) => socket.read(into),
             AnyStream::Tls(tls) => tls.read(into),
+            AnyStream::Pipe(pipe) => pipe.read(into),
         }
     }
 
@@ -173,6 +177,7 @@ impl Stream for AnyStream {
         match self {
             AnyStream::Socket(socket) => socket.write(bytes),
             AnyStream::Tls(tls) => tls.write(&[IoSlice::new(bytes)]),
+            AnyStream::Pipe(pipe) => pipe.write(&[IoSlice::new(bytes)]),
         }
     }
 
@@ -180,6 +185,7 @@ impl Stream for AnyStream {
         match self {
             AnyStream::Socket(socket) => socket.write_pieces(pieces),
             AnyStream::Tls(tls) => tls.write(pieces),
+            AnyStream::Pipe(pipe) => pipe.write(pieces),
         }
     }
 
@@ -187,6 +193,7 @@ impl Stream for AnyStream {
         match self {
             AnyStream::Socket(socket) => socket.fd(),
             AnyStream::Tls(tls) => tls.socket.fd(),
+            AnyStream::Pipe(pipe) => pipe.signals.fd(),
         }
     }
 }

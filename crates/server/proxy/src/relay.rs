@@ -281,9 +281,10 @@ impl Relay {
             self.setup.frontends[0].admission = admission.for_proxy();
         } else if let Some(transport) = message.downcast_ref() {
             self.set_transport(*transport, out);
-        } else if let Some(SlotMap(map)) = message.downcast_ref() {
+        } else if let Some(map) = message.downcast_ref::<SlotMap>() {
             if let Backend::Cluster(cluster) = &mut self.backends[0] {
-                cluster.own_map = Some(map.clone());
+                cluster.own_map = Some(map.reply.clone());
+                self.links.own_node = links::OwnNode::of(map, &cluster.seeds.nodes, from);
             }
             self.refresh_slots(0, now, out);
         } else {

@@ -5,19 +5,20 @@
 use super::topology_replies;
 use crate::config::Config;
 use cluster::Topology;
-use connector::SlotMap;
+use cluster::topology::{ClientLink, NodeView};
+use connector::{SlotMap, Target};
 use machine::{Address, Out};
 use wire::reply::{Protocol, Reply};
 
 pub(crate) struct ProxyFeed {
     address: Address,
     /// The slot map that was sent last.
-    sent: Vec<u8>,
+    sent: Option<SlotMap>,
 }
 
 impl ProxyFeed {
     pub(super) fn new(address: Address) -> Self {
-        ProxyFeed { address, sent: Vec::new() }
+        ProxyFeed { address, sent: None }
     }
 
     pub(crate) fn send_settings(&self, config: &Config, out: &mut Out) {
@@ -28,17 +29,28 @@ impl ProxyFeed {
 
     /// Sends the slot map if it has changed.
     pub(crate) fn send_slots(&mut self, topology: &Topology, config: &Config, out: &mut Out) {
-        let (mut map, endpoint) = (Vec::new(), &config.cluster.announce.endpoint);
-        let tls = config.proxy_transport().connects_with_tls;
+        let (mut reply, prefer) = (Vec::new(), &config.cluster.announce.endpoint);
+        let (me, tls) = (topology.me(), config.proxy_transport().connects_with_tls);
+        let link = ClientLink { tls, ipv6: me.at.ip.contains(':') };
         topology_replies::slots(
             topology,
-            endpoint,
-            cluster::topology::ClientLink { tls, ipv6: topology.me().at.ip.contains(':') },
-            &mut Reply::new(&mut map, Protocol::Resp2),
+            prefer,
+            link,
+            &mut Reply::new(&mut reply, Protocol::Resp2),
         );
-        if map != self.sent {
-            self.sent.clone_from(&map);
-            out.send_message(self.address, Box::new(SlotMap(map)));
+        let own = Target {
+            host: topology_replies::endpoint(&me.at, prefer, link).into(),
+            port: me.at.client_port(tls),
+        };
+        let is_own = |node: &&NodeView| {
+            node.at.client_port(tls) == own.port
+                && topology_replies::endpoint(&node.at, prefer, link) == own.host
+        };
+        let is_unique = topology.nodes.iter().filter(is_own).count() == 1;
+        let map = SlotMap { reply, own: is_unique.then_some(own), ip: me.at.ip.parse().ok() };
+        if self.sent.as_ref() != Some(&map) {
+            self.sent = Some(map.clone());
+            out.send_message(self.address, Box::new(map));
         }
     }
 }

@@ -26,7 +26,8 @@ impl Node {
         if let Some(session) = self.sessions.get_mut(conn) {
             // A client of the Unix socket needs ports that the other nodes have.
             session.modes.tls = self.listeners.uses_tls(listener)
-                || self.config.port == 0 && self.config.tls.port > 0;
+                || self.config.port == 0 && self.config.tls.port > 0
+                || listener == Token::IN_PROCESS && self.config.proxy_transport().connects_with_tls;
         }
     }
 }

@@ -180,9 +180,7 @@ impl Relay {
         }
         let link = self.links.shared(server, login).unwrap_or_else(|| {
             let target = &self.servers[server as usize].0;
-            let link = self.links.open(server, target, login, out);
-            self.links.share(server, login, link);
-            link
+            self.links.open_shared(server, target, login, out)
         });
         self.links.push(link, expected, request);
     }

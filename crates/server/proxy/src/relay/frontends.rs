@@ -103,8 +103,7 @@ impl Relay {
         for first in members.first.clone() {
             if self.links.shared(first, login).is_none() {
                 let target = &self.servers[first as usize].0;
-                let link = self.links.open(first, target, login, out);
-                self.links.share(first, login, link);
+                self.links.open_shared(first, target, login, out);
             }
         }
     }

@@ -3,8 +3,9 @@
 use super::link::{Link, LinkState, PendingRequest, Skipped, Traffic};
 use super::login::LoginId;
 use super::status::ServerTotals;
-use connector::{ConnectAttempt, Target};
-use machine::{ConnId, Instant, Out, Token};
+use connector::{ConnectAttempt, SlotMap, Target};
+use core::net::IpAddr;
+use machine::{Address, ConnId, Instant, Out, Token};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use wire::reply_scanner::ReplyScanner;
 
@@ -17,6 +18,25 @@ const MAX_UNANSWERED_BYTES: usize = 64 << 20;
 pub(crate) struct LinkId {
     at: u32,
     generation: u64,
+}
+
+/// The node that embeds this proxy.
+pub(crate) struct OwnNode {
+    /// Its endpoint in the slot map.
+    target: Target,
+    ip: IpAddr,
+    machine: Address,
+}
+
+impl OwnNode {
+    /// The sender of a slot map. Where that has no host, the seed's applies.
+    pub(crate) fn of(map: &SlotMap, seeds: &[Target], machine: Address) -> Option<Self> {
+        let (mut target, seed) = (map.own.clone()?, &seeds.first()?.host);
+        if target.host.is_empty() {
+            target.host.clone_from(seed);
+        }
+        Some(OwnNode { target, ip: map.ip.or(seed.parse().ok())?, machine })
+    }
 }
 
 /// All server connections: shared, dedicated and idle.
@@ -37,6 +57,7 @@ pub(crate) struct Links {
     pub(crate) closed: BTreeMap<u32, ServerTotals>,
     /// Whether new connections use TLS.
     pub(crate) tls: bool,
+    pub(crate) own_node: Option<OwnNode>,
     /// Cluster nodes that have lost a connection and not answered since. A dying process may still
     /// accept the next one, and a write sent over it would be in doubt too.
     pub(crate) suspect: BTreeSet<u32>,
@@ -65,7 +86,7 @@ impl Links {
     }
 
     /// Registers a connection as the shared one for this server and login.
-    pub(crate) fn share(&mut self, server: u32, login: LoginId, id: LinkId) {
+    fn share(&mut self, server: u32, login: LoginId, id: LinkId) {
         let (login, server) = (login.0 as usize, server as usize);
         if self.shared.len() <= login {
             self.shared.resize_with(login + 1, Vec::new);
@@ -106,13 +127,37 @@ impl Links {
         out: &mut Out,
     ) -> LinkId {
         self.count += 1;
-        let token = Token(self.count);
+        let attempt = ConnectAttempt::begin_with(target, None, self.tls, Token(self.count), out);
+        self.add(server, login, attempt)
+    }
+
+    /// Begins to connect, and registers the connection as the shared one. To the proxy's own node it
+    /// bypasses the network. Dedicated connections do not: they can be many, and mostly wait.
+    pub(crate) fn open_shared(
+        &mut self,
+        server: u32,
+        target: &Target,
+        login: LoginId,
+        out: &mut Out,
+    ) -> LinkId {
+        let id = match self.own_node.as_ref().filter(|own| own.target == *target) {
+            Some(&OwnNode { ip, machine, .. }) => {
+                self.count += 1;
+                let (address, token) = ((ip, target.port).into(), Token(self.count));
+                self.add(server, login, ConnectAttempt::in_process(machine, address, token, out))
+            }
+            None => self.open(server, target, login, out),
+        };
+        self.share(server, login, id);
+        id
+    }
+
+    fn add(&mut self, server: u32, login: LoginId, attempt: ConnectAttempt) -> LinkId {
+        let token = attempt.token();
         let link = Link {
             server,
             login,
-            stage: LinkState::Connecting(ConnectAttempt::begin_with(
-                target, None, self.tls, token, out,
-            )),
+            stage: LinkState::Connecting(attempt),
             extent: ReplyScanner::default(),
             pending: VecDeque::new(),
             resend_buffer: super::resend_buffer::ResendBuffer::default(),
