@@ -62,7 +62,7 @@ pub(super) fn read((base, listpack): (Id, &[u8]), log: &mut Log, stores: bool) -
             found += 1;
             if stores {
                 let new = || Node::new(id, fields.iter().copied()).with_room(listpack.len());
-                node.get_or_insert_with(new).push_body(id, &words, usual);
+                node.get_or_insert_with(new).push_body(id, &words, usual, 0);
             }
         }
     }

@@ -202,9 +202,11 @@ impl Log {
     pub fn push(&mut self, id: Id, words: &[&[u8]], limits: NodeLimits) {
         (self.last_id, self.added) = (id, self.added.wrapping_add(1));
         let bytes = words.iter().map(|word| word.len()).sum();
+        // Most streams stay short: they get little more than they need.
+        let spare = self.nodes.footprint() / 32;
         match self.nodes.last() {
             Some(node) if !node.is_full(bytes, limits) => {
-                self.nodes.edit_last(|node| (node.push(id, words), Change::Kept));
+                self.nodes.edit_last(|node| (node.push(id, words, spare), Change::Kept));
                 return;
             }
             Some(node) if node.spare() > 0 => {
@@ -213,7 +215,7 @@ impl Log {
             _ => {}
         }
         let mut node = Node::new(id, words.iter().step_by(2).map(|field| Element::of(field)));
-        node.push(id, words);
+        node.push(id, words, 0);
         self.push_node(node);
     }
 

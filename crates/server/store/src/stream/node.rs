@@ -13,6 +13,7 @@
 use super::varint::{self, Elements};
 use super::{Id, NodeLimits};
 use crate::pack::{Element, LISTPACK_OVERHEAD};
+use crate::size_class::size_class;
 use crate::tree::Chunk;
 use smallvec::SmallVec;
 use std::ops::Range;
@@ -92,24 +93,25 @@ impl Node {
         (self.weight + bytes) as u64 >= limits.bytes || u64::from(self.added) >= limits.entries
     }
 
-    /// Appends an entry; `words` alternates fields and values.
-    pub(super) fn push(&mut self, id: Id, words: &[&[u8]]) {
+    /// Appends an entry; `words` alternates fields and values. To grow, the node may take `spare`
+    /// bytes more than it needs.
+    pub(super) fn push(&mut self, id: Id, words: &[&[u8]], spare: usize) {
         let usual = self.has_fields_of(words);
         let body = words[usize::from(usual)..].iter().step_by(1 + usize::from(usual));
         let body: SmallVec<[_; 8]> = body.map(|word| Element::of(word)).collect();
-        self.push_body(id, &body, usual);
+        self.push_body(id, &body, usual, spare);
     }
 
     /// Appends an entry. With `usual`, it has the master fields and `body` holds only values.
-    pub fn push_body(&mut self, id: Id, body: &[Element<'_>], usual: bool) {
+    pub fn push_body(&mut self, id: Id, body: &[Element<'_>], usual: bool, spare: usize) {
         let body = body.iter().copied();
         let len: usize = body.clone().map(varint::size_of_element).sum();
         let (ms, seq) = self.offset(id);
         let head = [len as u64 * 2 + u64::from(!usual), ms, if ms == 0 { seq } else { id.seq }];
         let more = head.into_iter().map(varint::size).sum::<usize>() + len;
         if self.spare() < more {
-            // Most streams stay short: they get little more than they need.
-            self.bytes.reserve_exact(more.max(self.bytes.len() / 2));
+            let len = self.bytes.len();
+            self.bytes.reserve_exact(size_class(len + more.max(spare.min(len / 2))) - len);
         }
         head.into_iter().for_each(|number| varint::put(number, &mut self.bytes));
         body.clone().for_each(|element| varint::put_element(element, &mut self.bytes));
