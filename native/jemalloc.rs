@@ -24,8 +24,25 @@ const OPTIONS: &[&str] = &[
 /// and generating this header takes a compilation of the whole library.
 const PRIVATE_NAMESPACE: &str = "include/jemalloc/internal/private_namespace.h";
 
-/// Defines the number of size classes in each doubling, for which `configure` has no option.
-const SIZE_CLASSES: &str = "include/jemalloc/internal/sc.h";
+/// Settings for which `configure` has no option: a header, its text, and the replacement.
+const PATCHES: [[&str; 3]; 2] = [
+    // 16 size classes in each doubling instead of four.
+    [
+        "sc.h",
+        "#define SC_LG_NGROUP 2
+",
+        "#define SC_LG_NGROUP 4
+",
+    ],
+    // Only slabs have bitmaps. One with a bit for each size class would double their metadata.
+    [
+        "bitmap.h",
+        "#if SC_LG_SLAB_MAXREGS > LG_CEIL(SC_NSIZES)
+",
+        "#if 1
+",
+    ],
+];
 
 fn main() {
     // The manifest pins the version of the source.
@@ -39,7 +56,7 @@ fn main() {
     }
     fs::create_dir(&directory).expect("cannot create the build directory");
     configure(&directory);
-    refine_size_classes(&directory);
+    patch_headers(&directory);
     make(&directory);
     println!("cargo::rustc-link-search=native={}/lib", directory.display());
     println!("cargo::rustc-link-lib=static=jemalloc_pic");
@@ -62,14 +79,15 @@ fn configure(directory: &Path) {
     run(command.env("CFLAGS", compiler.cflags_env()).current_dir(directory));
 }
 
-/// Writes a header with 16 classes in each doubling instead of four. The compiler looks in the build
-/// directory first.
-fn refine_size_classes(directory: &Path) {
-    let source = directory.join("crate/jemalloc").join(SIZE_CLASSES);
-    let header = fs::read_to_string(source).expect("cannot read a header");
-    let refined = header.replace("#define SC_LG_NGROUP 2\n", "#define SC_LG_NGROUP 4\n");
-    assert!(refined != header, "{SIZE_CLASSES} no longer defines SC_LG_NGROUP as 2");
-    fs::write(directory.join(SIZE_CLASSES), refined).expect("cannot write a header");
+/// Writes the changed headers to the build directory, where the compiler looks first.
+fn patch_headers(directory: &Path) {
+    for [name, old, new] in PATCHES {
+        let header = Path::new("include/jemalloc/internal").join(name);
+        let source = directory.join("crate/jemalloc").join(&header);
+        let text = fs::read_to_string(source).expect("cannot read a header");
+        assert!(text.contains(old), "{name} no longer has the line {old}");
+        fs::write(directory.join(header), text.replace(old, new)).expect("cannot write a header");
+    }
 }
 
 /// The pages of a slab for each size class: the fewest that waste at most 2%, including the slab's
@@ -82,6 +100,7 @@ fn slab_sizes() -> String {
     let classes = std::iter::successors(Some(8), next).take_while(|size| *size < 16 * PAGE);
     let setting = |size| {
         let fits = |bytes: usize| (bytes % size + METADATA) * 50 <= bytes;
+        // jemalloc reduces this to 512 allocations.
         let least = if size > 512 { 4 } else { 1 };
         let pages =
             (least..).find(|pages| fits(pages * PAGE)).expect("a multiple of the size fits");
