@@ -313,15 +313,16 @@ impl Map {
             return None;
         }
         // Shallow leaves cover more of the hash space and are hit more often, so reject them
-        // proportionally.
-        let typical = (self.len * 3 / 2 / JOINED + 1).ilog2() + 1;
+        // proportionally. No leaf is deeper: at the densest positions, it would have split with 40
+        // elements on average.
+        let deepest = (self.len * 3 / 2 / 40 + 1).ilog2() + 1;
         for _ in 0..MAX_SAMPLE_ATTEMPTS {
             let number = random();
             let (leaf, depth) = self.leaf(number);
-            let rest = random();
-            let lane = (rest % LANES as u64) as usize;
-            let passed = (1u64 << typical.saturating_sub(depth).min(32)) - 1;
-            if lane < leaf.len() && (rest >> 32) & passed == 0 {
+            // The leaf depends on the leading bits only.
+            let (lane, rest) = (number as usize % LANES, number / LANES as u64);
+            let passed = (1u64 << deepest.saturating_sub(depth).min(24)) - 1;
+            if lane < leaf.len() && rest & passed == 0 {
                 return Some(leaf.item(lane));
             }
         }
