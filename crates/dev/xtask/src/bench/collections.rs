@@ -469,11 +469,12 @@ fn sample(case: &Case, server: &Server, links: &mut Links) -> Result<f64> {
 const TTLS: &str = "hashes of 5 with TTLs";
 
 /// The datasets of `--memory`: name, command and repeat count.
-const FILLS: [(&str, &str, u64); 13] = [
+const FILLS: [(&str, &str, u64); 14] = [
     ("hashes of 5", "HSET hash:@ name alice age 30 city paris role admin score 17", MILLION),
     ("lists of 10", "RPUSH list:@ a1 b2 c3 d4 e5 f6 g7 h8 i9 j10", MILLION),
     ("zsets of 5", "ZADD zset:@ 1 one 2 two 3 three 4 four 5 five", MILLION),
     ("sets of 5", "SADD set:@ red green blue white black", MILLION),
+    ("long: strings with a TTL", "SET string:@ _100 EX 9999", MILLION / 2),
     ("long: hashes of 1", "HSET hash:@ a _100", MILLION / 2),
     ("long: hashes of 5", "HSET hash:@ a _100 b _100 c _100 d _100 e _100", MILLION / 2),
     ("long: sets of 3", "SADD set:@ a_80 b_80 c_80", MILLION / 2),
