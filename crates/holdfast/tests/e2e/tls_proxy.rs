@@ -78,6 +78,18 @@ fn a_proxy_port_reaches_its_own_node_without_the_network() {
 }
 
 #[test]
+fn closed_connections_of_a_proxy_port_do_not_count_as_used_memory() {
+    let own = ports::reserve();
+    let node = node(tls_server(), &["--cluster-proxy-port", &own.to_string()]);
+    until("it serves", || ask_tls(own, "GET a").filter(|reply| reply == "1"));
+    let mut admin = Connection::open_tls(node.port, &Certificates::shared()).unwrap();
+    let mut used = || admin.info("used_memory").unwrap().parse::<u64>().unwrap();
+    let before = used();
+    (0..500).for_each(|_| assert_eq!(ask_tls(own, "GET a").unwrap(), "1"));
+    until("it is as low as before", || (used() < before + 1_000_000).then_some(()));
+}
+
+#[test]
 fn a_running_node_and_its_proxy_port_change_to_tls() {
     let (certificates, own, tls) = (Certificates::shared(), ports::reserve(), ports::reserve());
     let options = ServerOptions::new(Program::Holdfast).config("");

@@ -13,11 +13,14 @@
 //! used to allocate.
 
 mod counters;
+mod exclusion;
 mod ffi;
 mod prefault;
 
-pub use prefault::{counted, excluded, start_prefaulting};
+pub use exclusion::excluded;
+pub use prefault::{counted, start_prefaulting};
 
+pub(crate) use exclusion::is_excluded;
 pub(crate) use prefault::purge as purge_soon;
 
 use crate::options::Allocator;
@@ -109,7 +112,8 @@ fn measure() -> [u64; 3] {
     let read = || {
         // Thread caches would otherwise count as allocated.
         let cached = stat(c"stats.arenas.4096.tcache_bytes")?;
-        let allocated = stat(c"stats.allocated")?.saturating_sub(cached);
+        let excluded = exclusion::excluded_bytes().unwrap_or(0);
+        let allocated = stat(c"stats.allocated")?.saturating_sub(cached + excluded);
         Some([allocated, stat(c"stats.active")?, stat(c"stats.resident")?])
     };
     read().unwrap_or_default()
@@ -122,7 +126,7 @@ fn set_thread_cache(mut is_on: bool) {
 }
 
 /// One of jemalloc's arenas.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Arena(c_uint);
 
 impl Arena {
@@ -132,11 +136,16 @@ impl Arena {
 
     /// Makes the calling thread one that runs the state machine. All of those use one arena, so
     /// that each can reuse what the others have freed.
-    pub(crate) fn join(mut self) {
+    pub(crate) fn join(self) {
+        self.enter();
+        prefault::IS_IO_THREAD.set(true);
+    }
+
+    /// Makes the calling thread allocate from this arena.
+    fn enter(mut self) {
         let (name, new) = (c"thread.arena", (&raw mut self.0).cast());
         // SAFETY: the name is terminated, and the new value is an `unsigned`, as it asks for.
         unsafe { mallctl(name.as_ptr(), null_mut(), null_mut(), new, size_of::<c_uint>()) };
-        prefault::IS_IO_THREAD.set(true);
     }
 }
 

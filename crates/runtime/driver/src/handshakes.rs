@@ -5,7 +5,7 @@
 //! dropped, so stalled peers cannot keep others out.
 
 use crate::affinity::{self, Group};
-use crate::allocator::counted;
+use crate::allocator::{counted, excluded, is_excluded};
 use crate::clock::monotonic;
 use crate::notifications::{Notification, Notifier};
 use crate::offload::AbortOnPanic;
@@ -76,11 +76,14 @@ impl Handshakes {
             last_id: 0,
             buffered: 0,
         };
+        // The driver frees the sessions that this thread allocates.
+        let is_excluded = is_excluded();
         thread::Builder::new().name("tls-handshakes".into()).spawn(move || {
             let _guard = AbortOnPanic;
             affinity::join(Group::Background);
             reduce_timer_slack();
-            counted(move || worker.run(&receiver));
+            let work = move || worker.run(&receiver);
+            if is_excluded { excluded(work) } else { counted(work) }
         })?;
         Ok(Handshakes { requests: Some(requests), waker })
     }

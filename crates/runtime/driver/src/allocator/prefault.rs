@@ -59,8 +59,6 @@ static JOINED: AtomicBool = AtomicBool::new(false);
 static PURGE: AtomicBool = AtomicBool::new(false);
 /// Counters of the event-loop thread, then of the other long-lived threads that allocate.
 static COUNTERS: CounterList = CounterList::new();
-/// Counters of the thread that is excluded from `used_memory`.
-static EXCLUDED: OnceLock<Counters> = OnceLock::new();
 
 /// What the counted threads have allocated and not freed.
 #[inline]
@@ -72,7 +70,7 @@ fn held() -> i64 {
 pub(super) fn allocated() -> u64 {
     match BASE.load(Relaxed) {
         NEVER => 0,
-        base => (base + held() - EXCLUDED.get().map_or(0, Counters::held)).max(1) as u64,
+        base => (base + held()).max(1) as u64,
     }
 }
 
@@ -146,16 +144,6 @@ pub fn counted<T>(work: impl FnOnce() -> T) -> T {
         }
     }
     done
-}
-
-/// As [`counted`], for the one thread whose memory must not count towards `maxmemory`.
-pub fn excluded<T>(work: impl FnOnce() -> T) -> T {
-    counted(|| {
-        if let Some(own) = COUNTERS.iter().next().and_then(|_| Counters::of_this_thread()) {
-            EXCLUDED.get_or_init(|| own);
-        }
-        work()
-    })
 }
 
 /// An estimate of the allocated memory that no thread counter covers.
