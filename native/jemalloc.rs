@@ -91,8 +91,8 @@ fn patch_headers(directory: &Path) {
 }
 
 /// The pages of a slab for each size class: the fewest that waste at most 2%, including the slab's
-/// metadata, and at least four where that is only a few allocations. jemalloc's own choice leaves no
-/// remainder, but with fine classes it takes many pages, which one allocation can keep in use.
+/// metadata, and at least four where that is only a few allocations. jemalloc's own choice leaves
+/// no remainder, but with fine classes it takes many pages, which one allocation can keep in use.
 fn slab_sizes() -> String {
     const PAGE: usize = 4096;
     const METADATA: usize = 128;

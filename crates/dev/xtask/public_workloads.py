@@ -90,7 +90,8 @@ def start(stack: ExitStack, program: Words, port: int, dataset: dict[str, Any], 
             raise Unmeasured(f"{program[0]} did not start")
         time.sleep(0.01)
     server = Server(process.pid, port, client)
-    commands = [it if isinstance(it, list) else shlex.split(it) for it in dataset.get("init_commands") or []]
+    lines = dataset.get("init_commands") or []
+    commands = [it if isinstance(it, list) else shlex.split(it) for it in ([lines] if isinstance(lines, str) else lines)]
     commands += [["EVAL", dataset["init_lua"], "0"]] if "init_lua" in dataset else []
     is_first = "MKSTREAM" in str(commands)
     for command in commands if is_first else []:
@@ -117,10 +118,14 @@ def counters(server: Server) -> tuple[int, int, int]:
     return int(fields["total_commands_processed"]), int(fields["total_error_replies"]), cpu
 
 
+def client_configs(workload: dict[str, Any]) -> list[dict[str, str]]:
+    return list(workload.get("clientconfigs") or [workload["clientconfig"]])
+
+
 def measure(programs: list[Words], port: int, workload: dict[str, Any]) -> float:
     """The first program's CPU time per command, divided by the best of the others that has no more errors."""
     dataset = workload["dbconfig"]
-    clients = [split(it["arguments"]) for it in workload.get("clientconfigs") or [workload["clientconfig"]]]
+    clients = [split(it["arguments"]) for it in client_configs(workload)]
     preload, clients = scaled(split(dataset.get("preload_tool", {}).get("arguments", "")), clients)
     with ExitStack() as stack:
         servers = [start(stack, program, port + index, dataset, preload) for index, program in enumerate(programs)]
@@ -183,10 +188,12 @@ def main() -> None:
         try:
             if "dataset" in workload["dbconfig"]:
                 raise Unmeasured("its dataset is a download")
+            if any(it["tool"] != "memtier_benchmark" for it in client_configs(workload)):
+                raise Unmeasured("it needs another load generator")
             results[name] = statistics.median(measure(programs, options.port, workload) for _ in range(options.rounds))
             options.results.write_text(json.dumps(results, indent=1))
             print(f"{results[name]:5.2f}  {name}", flush=True)
-        except (Unmeasured, redis.RedisError, subprocess.TimeoutExpired) as error:
+        except (Unmeasured, ValueError, redis.RedisError, subprocess.TimeoutExpired) as error:
             print(f"    -  {name}: {error}", flush=True)
     print(f"{statistics.geometric_mean(results.values()):5.2f}  the geometric mean of {len(results)} workloads")
     if options.chart:

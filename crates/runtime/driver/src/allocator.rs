@@ -1,8 +1,8 @@
 //! jemalloc as the global allocator of every program that uses this driver.
 //!
 //! Size classes are eight bytes apart up to 256 bytes, and then 16 to each doubling where Redis has
-//! four: a key shares one allocation with its value, so rounding is most of its overhead. This build
-//! aligns to eight bytes by default, so larger alignments are requested explicitly.
+//! four: a key shares one allocation with its value, so rounding is most of its overhead. This
+//! build aligns to eight bytes by default, so larger alignments are requested explicitly.
 //!
 //! The event-loop thread's data uses transparent huge pages: nothing forks, so they cause no
 //! copying, and with millions of keys they halve address translation time. Other threads avoid

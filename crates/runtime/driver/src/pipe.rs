@@ -1,8 +1,8 @@
 //! Connections between two drivers of one process, whose data stays in memory.
 //!
-//! A pair of Unix sockets carries only signals, so a pipe is polled, half-closed and closed like any
-//! connection. A byte in the socket tells the reader to look at the buffer. A writer whose buffer is
-//! full fills the socket too, and the poller then reports when the reader has emptied it.
+//! A pair of Unix sockets carries only signals, so a pipe is polled, half-closed and closed like
+//! any connection. A byte in the socket tells the reader to look at the buffer. A writer whose
+//! buffer is full fills the socket too, and the poller then reports when the reader has emptied it.
 
 use crate::conn::{Conn, Direction, Reads};
 use crate::executor::{DeferredEvent, Executor};

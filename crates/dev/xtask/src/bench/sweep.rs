@@ -1,7 +1,7 @@
 //! `--sweep`: the memory of each type over many sizes, compared with Valkey 9.1 and Redis 8.8.
 //!
-//! The measure is the growth of `allocator_resident` after MEMORY PURGE. Unlike the RSS, it does not
-//! move in steps of huge pages, so small datasets suffice. It includes fragmentation.
+//! The measure is the growth of `allocator_resident` after MEMORY PURGE. Unlike the RSS, it does
+//! not move in steps of huge pages, so small datasets suffice. It includes fragmentation.
 
 use super::options::Options;
 use super::peers;

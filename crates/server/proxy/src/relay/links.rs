@@ -131,8 +131,8 @@ impl Links {
         self.add(server, login, attempt)
     }
 
-    /// Begins to connect, and registers the connection as the shared one. To the proxy's own node it
-    /// bypasses the network. Dedicated connections do not: they can be many, and mostly wait.
+    /// Begins to connect, and registers the connection as the shared one. To the proxy's own node
+    /// it bypasses the network. Dedicated connections do not: they can be many, and mostly wait.
     pub(crate) fn open_shared(
         &mut self,
         server: u32,

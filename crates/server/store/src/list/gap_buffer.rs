@@ -49,8 +49,8 @@ impl GapBuffer {
         }
     }
 
-    /// At most doubles, and has no spare room beyond the default capacity, since such a chunk rarely
-    /// grows much. Moves spare capacity to the growing end, keeping a quarter for the other.
+    /// At most doubles, and has no spare room beyond the default capacity, since such a chunk
+    /// rarely grows much. Moves spare capacity to the growing end, keeping a quarter for the other.
     fn gain_room(&mut self, more: usize, front: bool, spare: usize) {
         let need = self.len() + more;
         let capacity = match self.capacity() {
