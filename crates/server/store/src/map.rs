@@ -4,7 +4,7 @@
 //! in extendible hashing, a leaf may span several slots of a level, so a full leaf splits in two
 //! and growth never stalls. Cloning is O(1); a later write copies one small node per level.
 //!
-//! An element's leaf depends on a prefix of its [`position`], so a prefix cursor misses no element
+//! An element's leaf depends on a prefix of its `position`, so a prefix cursor misses no element
 //! that stays, as in the keyspace's table.
 
 mod batch;
