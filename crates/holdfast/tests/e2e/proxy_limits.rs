@@ -58,6 +58,15 @@ fn a_request_that_is_too_large_for_the_server_fails_alone() {
 }
 
 #[test]
+fn a_reply_that_exceeds_the_output_limit_of_the_node_is_an_error_that_names_the_limit() {
+    let (_node, port) = node_with_proxy(&["--client-output-buffer-limit", "normal 1mb 0 0"]);
+    let mut client = Client::connect(port);
+    assert_eq!(client.line("SETRANGE large 19999999 x"), ":20000000");
+    assert!(client.line("GET large").contains("client-output-buffer-limit"));
+    assert_eq!(client.line("STRLEN large"), ":20000000");
+}
+
+#[test]
 fn a_transaction_may_select_the_database_that_it_uses() {
     let (_node, port) = node_with_proxy(&[]);
     let mut client = Client::connect(port);

@@ -173,7 +173,7 @@ impl Relay {
     ) {
         if expected.words.is_some()
             || expected.held_back > 0
-            || expected.is_large() && self.has_files()
+            || (expected.is_large() || expected.is_suspect()) && self.has_files()
         {
             let link = self.borrow_link(server, login, out);
             return self.links.push(link, expected, request);

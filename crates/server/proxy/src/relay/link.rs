@@ -52,6 +52,8 @@ pub(crate) struct PendingRequest {
     pub(crate) blocks: bool,
     /// Number of retries so far.
     pub(crate) tries: u8,
+    /// How many connections a server has closed instead of answering it.
+    pub(crate) closes: u8,
     /// Number of replies to skip before the final one.
     pub(crate) skip_replies: u32,
     /// For a transaction, [`Framing::before_exec`] and [`Framing::held_back`]; otherwise 0.
@@ -81,6 +83,8 @@ pub(crate) type Words = Arc<Vec<Arc<[u8]>>>;
 
 /// Number of MOVED redirects that are followed without delay.
 const IMMEDIATE_REDIRECTS: u8 = 4;
+/// After this many closed connections, a request may be their cause.
+const SUSPICIOUS_CLOSES: u8 = 2;
 /// A request that has been at a server this long counts as accepted.
 const ACCEPTED_AFTER: Span = Span::secs(1);
 
@@ -95,6 +99,7 @@ impl PendingRequest {
             dedicated: false,
             blocks: false,
             tries: 0,
+            closes: 0,
             skip_replies: 0,
             before_exec: 0,
             held_back: 0,
@@ -119,6 +124,13 @@ impl PendingRequest {
     #[inline]
     pub(crate) fn is_large(&self) -> bool {
         self.len > LARGE || self.words.is_some()
+    }
+
+    /// Whether it is retried on a connection of its own, and fails if that is closed too. A server
+    /// closes the connection of a reply that exceeds `client-output-buffer-limit`.
+    #[inline]
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.closes >= SUSPICIOUS_CLOSES
     }
 
     /// Whether it follows a MOVED without a pause.

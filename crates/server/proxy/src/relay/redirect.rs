@@ -19,6 +19,9 @@ use wire::request::encode;
 const OUTCOME_UNKNOWN: &[u8] =
     b"-ERR The server was lost before it answered: the command may have been \
     executed\r\n";
+const CLOSED_REPEATEDLY: &[u8] =
+    b"-ERR The server closes the connection instead of answering this request: its reply may \
+    exceed client-output-buffer-limit or maxmemory-clients\r\n";
 
 impl Relay {
     /// Handles an error reply to a connection's oldest request. Returns true if it was a redirect
@@ -293,12 +296,18 @@ impl Relay {
             }
             let has_left = sent > 0 || ready && sent_words && expected.words.is_some();
             let in_doubt = expected.writes && has_left;
+            let is_closed = has_left && why != Some(NetError::TimedOut);
+            let is_cause = is_closed && expected.is_suspect();
+            expected.closes += u8::from(is_closed);
             sent = sent.saturating_sub(expected.len);
             match expected.recipient {
                 Recipient::Client(request_id)
                     if expected.dedicated && !in_doubt && self.is_transaction(front, &bytes) =>
                 {
                     self.abort_exec(request_id, now, out);
+                }
+                Recipient::Client(request_id) if is_cause && !in_doubt => {
+                    self.deliver(request_id, CLOSED_REPEATEDLY, now, out);
                 }
                 Recipient::Client(request_id) if clustered && !in_doubt => {
                     self.retry_lost(request_id, Retry { front, login, expected, bytes }, now, out);

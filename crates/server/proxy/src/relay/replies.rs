@@ -197,7 +197,7 @@ impl Relay {
     pub(super) fn finish_request(&mut self, id: LinkId, now: Instant) {
         let Some(link) = self.links.get_mut(id) else { return };
         let (server, login) = (link.server, link.login);
-        let borrows = |request: &PendingRequest| request.is_large() || request.held_back > 0;
+        let borrows = |it: &PendingRequest| it.is_large() || it.is_suspect() || it.held_back > 0;
         let is_borrowed = link.owner.is_none() && link.pending.front().is_some_and(borrows);
         link.pop_request();
         if is_borrowed && self.links.shared(server, login) != Some(id) {

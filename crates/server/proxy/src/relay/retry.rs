@@ -235,6 +235,8 @@ impl Relay {
         let is_verified = |entry: &&Entry| !matches!(entry.cause, Cause::Unverified(_));
         let ready = queue.entries.iter().take_while(is_verified).count();
         let all = std::mem::take(&mut queue.is_released) || !expired.is_empty();
+        // Requests on different connections could overtake each other.
+        let all = all && !queue.entries.iter().any(|entry| entry.retry.expected.is_suspect());
         let sent: Vec<Entry> =
             queue.entries.drain(..if all { ready } else { ready.min(1) }).collect();
         queue.in_flight = sent.last().map(|entry| entry.place);

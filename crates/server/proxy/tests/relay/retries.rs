@@ -1,6 +1,7 @@
 //! Requests that a node rejects or redirects, and errors that only look like that.
 
-use crate::rig::{Client, Rig};
+use crate::rig::{CLOSE, Client, Rig};
+use sim::local_client::request;
 
 const LOADING: &str = "-LOADING Redis is loading the dataset in memory";
 
@@ -94,6 +95,18 @@ fn clients_beyond_the_file_descriptors_are_refused_and_others_are_served() {
     let replies: Vec<_> = clients.iter().map(|it| rig.ask(it, "GET a; BLPOP a 0")).collect();
     assert_eq!(replies[0], "1");
     assert_eq!(replies[11], "1; -ERR max number of clients reached");
+}
+
+#[test]
+fn a_read_for_which_the_node_closes_the_connection_fails_alone() {
+    let mut rig = Rig::cluster();
+    let [first, second] = [rig.client(), rig.client()];
+    rig.answers(1, "GET large", CLOSE);
+    first.borrow_mut().outgoing.extend(["GET large", "GET a"].map(request));
+    assert_eq!(rig.ask(&second, "GET b; GET c"), "1; 1");
+    let replies = rig.after(0, &first);
+    assert!(replies.ends_with("client-output-buffer-limit or maxmemory-clients; 1"), "{replies}");
+    assert_eq!(rig.heard(1, "GET large"), 3);
 }
 
 /// Server 1 leaves one write unanswered, and another client then sends a second one.

@@ -13,6 +13,8 @@ use std::rc::Rc;
 use wire::value::Value;
 
 const ENTRY: u16 = 6379;
+/// In place of an answer: the server closes the connection.
+pub(crate) const CLOSE: &str = "close";
 
 /// What a server and the test share.
 #[derive(Default)]
@@ -45,11 +47,12 @@ impl Machine for Server {
                 for line in requests.iter().map(words) {
                     let known = script.answers.iter().rfind(|(head, _)| line.starts_with(*head));
                     let answer = known.map_or(format!("+{}", self.port), |(_, said)| said.clone());
-                    match answer.is_empty() {
-                        true => script.waiting = Some(conn),
-                        false => out.queue(conn, format!("{answer}\r\n").as_bytes()),
-                    }
                     script.heard.push(line);
+                    match answer.as_str() {
+                        "" => script.waiting = Some(conn),
+                        CLOSE => return out.close(conn),
+                        _ => out.queue(conn, format!("{answer}\r\n").as_bytes()),
+                    }
                 }
             }
             Event::Wake => {
