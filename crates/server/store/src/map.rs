@@ -12,6 +12,7 @@ mod build;
 mod expiries;
 mod growth;
 mod leaf;
+mod leaf_expiries;
 
 pub(crate) use batch::BATCH;
 pub(crate) use expiries::Summary;

@@ -3,7 +3,6 @@
 //! A leaf stores them by lane, and a level has a [`Summary`] of each child, so the expired elements
 //! are found without an index. A level without summaries has no expiry below it.
 
-use super::leaf::NEVER;
 use super::{EditContext, Item, Map, Node, child_slot, own, position};
 use crate::table::{Hash, Hasher};
 
@@ -12,19 +11,23 @@ use crate::table::{Hash, Hasher};
 pub(crate) struct Summary {
     /// How many of the elements have one.
     pub(crate) count: usize,
-    earliest: u64,
+    pub(super) earliest: u64,
     /// 0 if there is none.
     pub(crate) latest: u64,
 }
 
 impl Summary {
-    pub(crate) const NONE: Summary = Summary { count: 0, earliest: NEVER, latest: 0 };
+    pub(crate) const NONE: Summary = Summary { count: 0, earliest: u64::MAX, latest: 0 };
+
+    pub(super) fn of(at: u64) -> Summary {
+        Summary { count: 1, earliest: at, latest: at }
+    }
 
     pub(crate) fn earliest(self) -> Option<u64> {
         (self.count > 0).then_some(self.earliest)
     }
 
-    fn and(self, other: Summary) -> Summary {
+    pub(super) fn and(self, other: Summary) -> Summary {
         Summary {
             count: self.count + other.count,
             earliest: self.earliest.min(other.earliest),
@@ -66,11 +69,7 @@ impl Map {
 impl Node {
     fn summary(&self) -> Summary {
         match self {
-            Node::Leaf(leaf) => {
-                let expiries = leaf.expiries().iter().filter(|at| **at != NEVER);
-                let each = expiries.map(|at| Summary { count: 1, earliest: *at, latest: *at });
-                each.fold(Summary::NONE, Summary::and)
-            }
+            Node::Leaf(leaf) => leaf.expiries().summary(),
             Node::Inner(inner) => inner.summaries.iter().copied().fold(Summary::NONE, Summary::and),
         }
     }
@@ -82,7 +81,7 @@ impl Node {
             _ => 0,
         };
         match self {
-            Node::Leaf(leaf) => leaf.expiries().iter().filter(|at| **at < now).count(),
+            Node::Leaf(leaf) => leaf.expiries().iter().filter(|(_, at)| *at < now).count(),
             Node::Inner(inner) => inner.children.iter().zip(&inner.summaries).map(below).sum(),
         }
     }
@@ -90,7 +89,7 @@ impl Node {
     fn find_expired<'m>(&'m self, now: u64, most: usize, found: &mut Vec<Item<'m>>) {
         match self {
             Node::Leaf(leaf) => {
-                let lanes = leaf.expiries().iter().enumerate().filter(|(_, at)| **at < now);
+                let lanes = leaf.expiries().iter().filter(|(_, at)| *at < now);
                 found.extend(lanes.take(most - found.len()).map(|(lane, _)| leaf.item(lane)));
             }
             Node::Inner(inner) => {

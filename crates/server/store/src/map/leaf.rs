@@ -11,6 +11,7 @@
 //! which they came, with gaps where some have gone.
 
 use super::growth::Growth;
+use super::leaf_expiries::LeafExpiries;
 use crate::defrag::DefragCounts;
 use crate::table::equal_bytes;
 use std::sync::Arc;
@@ -25,8 +26,6 @@ const DATA: usize = LANES + LANES * 2;
 const LONG_FROM: usize = 512;
 /// Marker in place of the length of a key or value with an allocation of its own.
 const LONG: u8 = 0xFF;
-/// In place of the expiry of an element that has none.
-pub(super) const NEVER: u64 = u64::MAX;
 /// An allocation's counts and the header.
 const FIXED: usize = 2 * size_of::<usize>() + size_of::<Header>();
 
@@ -86,8 +85,7 @@ pub(super) struct Header {
     dead: u16,
     /// Keys and values with allocations of their own.
     long: Vec<Option<Arc<[u8]>>>,
-    /// The expiries of the first lanes. The other lanes have none.
-    expiries: Box<[u64]>,
+    expiries: LeafExpiries,
 }
 
 impl Header {
@@ -95,20 +93,8 @@ impl Header {
         usize::from(self.end - self.dead)
     }
 
-    #[inline]
-    fn expiry(&self, lane: usize) -> Option<u64> {
-        self.expiries.get(lane).copied().filter(|at| *at != NEVER)
-    }
-
     fn set_expiry(&mut self, lane: usize, expires: Option<u64>) {
-        if lane >= self.expiries.len() && expires.is_some() {
-            let len = usize::from(self.count).max(lane + 1).next_multiple_of(4);
-            let padded = self.expiries.iter().copied().chain(std::iter::repeat(NEVER));
-            self.expiries = padded.take(len).collect();
-        }
-        if let Some(at) = self.expiries.get_mut(lane) {
-            *at = expires.unwrap_or(NEVER);
-        }
+        self.expiries.set(lane, usize::from(self.count), expires);
     }
 
     /// Stores a long key or value, and returns its index.
@@ -192,7 +178,7 @@ impl Leaf {
     pub(super) fn footprint(&self) -> usize {
         let Header { long, expiries, .. } = self.header();
         let bytes: usize = long.iter().flatten().map(|bytes| bytes.len() + 16).sum();
-        FIXED + self.0.slice.len() + bytes + long.capacity() * 16 + size_of_val(&**expiries)
+        FIXED + self.0.slice.len() + bytes + long.capacity() * 16 + expiries.bytes()
     }
 
     /// Drops the leaf and returns the bytes freed.
@@ -209,7 +195,7 @@ impl Leaf {
     /// The element of a lane below [`Leaf::len`].
     #[inline]
     pub(super) fn item(&self, lane: usize) -> Item<'_> {
-        let (bytes, expires) = (&self.0.slice[self.offset(lane)..], self.header().expiry(lane));
+        let (bytes, expires) = (&self.0.slice[self.offset(lane)..], self.expiries().get(lane));
         if let [key @ ..0x80, value @ ..0x80, bytes @ ..] = bytes {
             let (key, bytes) = bytes.split_at(usize::from(*key));
             return Item { key, value: &bytes[..usize::from(*value)], shared: None, expires };
@@ -231,8 +217,8 @@ impl Leaf {
         Item { key, value, shared, expires: None }
     }
 
-    /// The expiries of the first lanes, with [`NEVER`] for none.
-    pub(super) fn expiries(&self) -> &[u64] {
+    #[inline]
+    pub(super) fn expiries(&self) -> &LeafExpiries {
         &self.header().expiries
     }
 
@@ -360,7 +346,7 @@ impl Leaf {
                     at += if matches!(part, Part::Inline(..0x80)) { 1 } else { 2 };
                 }
                 whole.header_mut().end += element.len() as u16;
-                whole.header_mut().set_expiry(lane, other.header().expiry(from));
+                whole.header_mut().set_expiry(lane, other.expiries().get(from));
             }
         });
     }
@@ -411,7 +397,7 @@ impl Leaf {
     /// Changes what it holds, in a copy of its own if it is shared.
     fn change<T>(&mut self, copied: &mut usize, change: impl FnOnce(&mut LeafData) -> T) -> T {
         if ThinArc::strong_count(&self.0) > 1 {
-            *copied += FIXED + self.0.slice.len() + size_of_val(self.expiries());
+            *copied += FIXED + self.0.slice.len() + self.expiries().bytes();
             self.0 = ThinArc::from_header_and_slice(self.header().clone(), &self.0.slice);
         }
         self.0.with_arc_mut(|arc| {
@@ -433,8 +419,8 @@ fn detach(whole: &mut LeafData, lane: usize) {
     header.dead += size as u16;
     header.count -= 1;
     let last = usize::from(header.count);
-    if !header.expiries.is_empty() {
-        header.set_expiry(lane, header.expiry(last));
+    if header.expiries.bytes() > 0 {
+        header.set_expiry(lane, header.expiries.get(last));
         header.set_expiry(last, None);
     }
     let bytes = whole.slice_mut();
