@@ -23,6 +23,8 @@ pub use edit::{Buffer, PackMut};
 pub use entry::{Element, Entry, Needle, size_of_entry};
 pub use listpack::{LISTPACK_OVERHEAD, Listpack, check, from_listpack, write_listpack};
 
+pub(crate) use listpack::ListpackReader;
+
 use crate::value::PACKED_MAX;
 use entry::{decode, end_of, start_of};
 

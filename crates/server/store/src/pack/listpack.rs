@@ -31,14 +31,47 @@ pub fn check(entries: &[u8]) -> Option<usize> {
 
 /// The entries of a listpack, checked, and how many they are.
 pub fn from_listpack(bytes: &[u8]) -> Option<(&[u8], usize)> {
-    let (&[a, b, c, d, e, f], rest) = bytes.split_first_chunk::<HEADER>()?;
-    let (&end, entries) = rest.split_last()?;
-    let count = check(entries)?;
-    let declared_len = u16::from_le_bytes([e, f]);
-    let right = u32::from_le_bytes([a, b, c, d]) as usize == bytes.len()
-        && (declared_len == UNKNOWN || usize::from(declared_len) == count)
-        && end == END;
-    right.then_some((entries, count))
+    let mut reader = ListpackReader::new(bytes)?;
+    (reader.count, reader.at) = (check(reader.entries)?, reader.entries.len());
+    reader.is_complete().then_some((reader.entries, reader.count))
+}
+
+/// Checks and decodes the entries of a listpack in one pass. It ends at an invalid entry.
+pub(crate) struct ListpackReader<'a> {
+    entries: &'a [u8],
+    at: usize,
+    count: usize,
+    declared_count: u16,
+}
+
+impl<'a> ListpackReader<'a> {
+    pub(crate) fn new(bytes: &'a [u8]) -> Option<Self> {
+        let (&[a, b, c, d, e, f], rest) = bytes.split_first_chunk::<HEADER>()?;
+        let (entries, declared_count) = (rest.strip_suffix(&[END])?, u16::from_le_bytes([e, f]));
+        let is_whole = u32::from_le_bytes([a, b, c, d]) as usize == bytes.len();
+        is_whole.then_some(ListpackReader { entries, at: 0, count: 0, declared_count })
+    }
+
+    /// Whether all entries have been read, and are as many as the header declares.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.at == self.entries.len()
+            && (self.declared_count == UNKNOWN || usize::from(self.declared_count) == self.count)
+    }
+}
+
+impl<'a> Iterator for ListpackReader<'a> {
+    type Item = Element<'a>;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Element<'a>> {
+        let (element, end) = entry::decode(self.entries, self.at)?;
+        let size = end - 1 - self.at;
+        if size >= 0x80 || self.entries.get(end - 1) != Some(&(size as u8)) {
+            entry::check(self.entries, self.at)?;
+        }
+        (self.at, self.count) = (end, self.count + 1);
+        Some(element)
+    }
 }
 
 /// Appends a pack as a listpack. Its length must fit in four bytes, as that of any pack does.

@@ -118,6 +118,25 @@ fn a_redis_listpack_round_trips() {
 }
 
 #[test]
+fn a_listpack_is_valid_in_one_pass_exactly_if_it_is_in_two() {
+    let mut listpack = Vec::new();
+    let mut writer = Listpack::begin(&mut listpack);
+    writer.extend([1, 300, 1 << 20, 1 << 40].map(Element::Int));
+    writer.extend([0, 5, 70, 125, 126, 200].map(|len| Element::Bytes(&[b'x'; 200][..len])));
+    writer.end();
+    for (at, bit) in (0..listpack.len()).flat_map(|at| (0..9).map(move |bit| (at, bit))) {
+        let mut other = listpack.clone();
+        other[at] ^= (1u16 << bit) as u8;
+        let count = ListpackReader::new(&other).and_then(|mut reader| {
+            let count = reader.by_ref().count();
+            reader.is_complete().then_some(count)
+        });
+        assert_eq!(count, from_listpack(&other).map(|(_, count)| count), "bit {bit} at {at}");
+        assert!(bit < 8 || count == Some(10));
+    }
+}
+
+#[test]
 fn a_backlen_has_one_encoding() {
     // 99 with a needless byte of zeros before it leads back to the same place.
     let mut bytes = encode(&[b'x'; 98]);

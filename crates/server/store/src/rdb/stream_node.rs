@@ -6,7 +6,7 @@
 //! body:  value * n with the flag USUAL; else m, (field value) * m
 //! ```
 
-use crate::pack::{self, Element, Iter, Listpack};
+use crate::pack::{Element, Listpack, ListpackReader};
 use crate::stream::{Id, Log, Node};
 use crate::tree::Chunk;
 
@@ -38,8 +38,7 @@ pub(super) fn write(node: &Node, out: &mut Vec<u8>) {
 /// Checks the entries of a listpack, and with `stores` adds the live ones to a log. Returns their
 /// number, or `None` if anything is wrong with them.
 pub(super) fn read((base, listpack): (Id, &[u8]), log: &mut Log, stores: bool) -> Option<usize> {
-    let (elements, _) = pack::from_listpack(listpack)?;
-    let elements = &mut pack::iter_entries(elements);
+    let elements = &mut ListpackReader::new(listpack)?;
     let (live, deleted, width) = (count(elements)?, count(elements)?, count(elements)?);
     let fields: Vec<Element<'_>> = elements.take(width).collect();
     integer(elements).filter(|end| *end == 0 && width > 0)?;
@@ -66,13 +65,13 @@ pub(super) fn read((base, listpack): (Id, &[u8]), log: &mut Log, stores: bool) -
             }
         }
     }
-    let is_valid = elements.next().is_none() && found == live;
+    let is_valid = elements.is_complete() && found == live;
     node.into_iter().filter(|_| is_valid).for_each(|node| log.push_node(node));
     is_valid.then_some(live)
 }
 
 #[inline(always)]
-fn integer(elements: &mut Iter<'_>) -> Option<i64> {
+fn integer(elements: &mut ListpackReader<'_>) -> Option<i64> {
     match elements.next()? {
         Element::Int(n) => Some(n),
         Element::Bytes(text) => wire::number::parse_i64(text),
@@ -80,6 +79,6 @@ fn integer(elements: &mut Iter<'_>) -> Option<i64> {
 }
 
 #[inline(always)]
-fn count(elements: &mut Iter<'_>) -> Option<usize> {
+fn count(elements: &mut ListpackReader<'_>) -> Option<usize> {
     usize::try_from(integer(elements)?).ok()
 }
