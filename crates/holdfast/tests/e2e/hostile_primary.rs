@@ -28,6 +28,8 @@ fn snapshot() -> Vec<u8> {
 
 /// An empty snapshot whose replication stream is in a database that does not exist.
 const ELSEWHERE: &[u8] = b"REDIS0010\xfa\x0erepl-stream-db\x0599999\xff\0\0\0\0\0\0\0\0";
+/// A snapshot without a checksum, whose only value is not the listpack that it claims to be.
+const BAD_VALUE: &[u8] = b"REDIS0010\x10\x03key\x02no\xff\0\0\0\0\0\0\0\0";
 
 fn manners(rdb: &[u8]) -> Vec<Manner> {
     let rdb = rdb.to_vec();
@@ -61,6 +63,7 @@ fn manners(rdb: &[u8]) -> Vec<Manner> {
         answer("a truncated snapshot", counted(rdb.len(), &rdb[..rdb.len() / 2])),
         answer("a snapshot cut short by its length", counted(rdb.len() / 2, &rdb)),
         answer("a wrong checksum", counted(flipped.len(), &flipped)),
+        answer("an invalid value", mock::full_resync(BAD_VALUE)),
         answer("another mark", mark),
         answer("no snapshot", counted(10, b"0123456789")),
         answer("a database that there is not", elsewhere),
@@ -132,6 +135,18 @@ fn survives(rdb: &[u8], load: &str) {
     wait_until("no temporary file is left", || {
         replica.dir.file_names().iter().all(|name| expected.contains(name))
     });
+}
+
+#[test]
+fn an_empty_replica_reports_an_invalid_value_that_it_finds_while_loading() {
+    let port = mock::primary(BAD_VALUE, b"").to_string();
+    let replica = Server::with(&["--replicaof", "127.0.0.1", &port]);
+    let mut client = replica.client();
+    wait_until("INFO has the cause", || {
+        client.line("INFO replication").contains("master_sync_error")
+    });
+    assert!(replica.dir.log().contains("Failed trying to load the MASTER synchronization DB"));
+    assert_eq!(client.info("master_link_status"), "down");
 }
 
 /// Counts the `REPLCONF ACK`s that a replica sends between a full sync, followed by `stream`, and

@@ -62,6 +62,8 @@ impl Node {
             let file = self.file_ids.next();
             let when = format!("{}.{}.", now.wall.secs(), file.0);
             let path = self.config.temporary_dump(&when, self.metrics.pid);
+            // Without data to protect, it suffices that loading the file finds an invalid value.
+            let settings = Settings { skips_values: self.data.keyspace.is_empty(), ..settings };
             IncomingRdb::to_file(offer, settings, file, path, out)
         };
         self.primary_link.receive(incoming);

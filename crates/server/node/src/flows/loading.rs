@@ -228,7 +228,9 @@ impl Node {
             loading.close(out);
             self.data.clear();
             self.notify_dataset_replaced();
-            return self.drop_link(now, out);
+            self.drop_link(now, out);
+            // The next snapshot is likely to be the same.
+            return self.primary_link.back_off_unreadable(why.to_string(), now.mono, out);
         }
         if let LoadSource::Aof { .. } = loading.source() {
             let advice = fault.advice_for_part(path, &self.config);

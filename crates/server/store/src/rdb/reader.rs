@@ -61,6 +61,8 @@ pub struct Settings {
     pub thresholds: Thresholds,
     /// The values are dropped, so the entries of a stream are checked but not stored.
     pub is_validation: bool,
+    /// Large values are not decoded. Only the file's structure and checksum are verified.
+    pub skips_values: bool,
 }
 
 impl Settings {
@@ -71,6 +73,7 @@ impl Settings {
             hasher: keyspace.hasher(),
             thresholds: thresholds.clone(),
             is_validation: false,
+            skips_values: false,
         }
     }
 
@@ -571,10 +574,13 @@ impl Reader {
         })
     }
 
-    fn key(&mut self, value: ValueDecoder, input: &mut &[u8]) -> Result<Step, ErrorKind> {
+    fn key(&mut self, mut value: ValueDecoder, input: &mut &[u8]) -> Result<Step, ErrorKind> {
         let Some(key) = self.fields.text(Target::Bytes, input)? else {
             return Ok(self.need_input(State::Key(value)));
         };
+        if self.settings.skips_values {
+            value.discard();
+        }
         self.value(key.into_bytes(), value, input)
     }
 

@@ -130,7 +130,9 @@ impl StreamDecoder {
                         id.map(|id| self.numbers.extend([id.ms, id.seq]))
                     }
                     Field::Text => {
-                        let text = fields.text(Target::Bytes, input)?.map(Loaded::into_bytes);
+                        let is_skipped = self.is_discarded && matches!(self.record, Record::Node);
+                        let target = if is_skipped { Target::Nothing } else { Target::Bytes };
+                        let text = fields.text(target, input)?.map(Loaded::into_bytes);
                         text.map(|text| self.texts.push(text))
                     }
                 };

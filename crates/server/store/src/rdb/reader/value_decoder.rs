@@ -113,6 +113,10 @@ impl ValueDecoder {
         }
     }
 
+    fn target(&self, otherwise: Target) -> Target {
+        if self.is_discarded { Target::Nothing } else { otherwise }
+    }
+
     /// Returns the bytes buffered of an incomplete text score.
     pub(super) fn begun(&self) -> usize {
         if let Step::Score { text, .. } = &self.step { text.len() } else { 0 }
@@ -126,7 +130,7 @@ impl ValueDecoder {
         input: &mut &[u8],
     ) -> Result<Option<Loaded>, ErrorKind> {
         if self.code == code::STRING {
-            return fields.text(Target::Value, input);
+            return fields.text(self.target(Target::Value), input);
         }
         loop {
             let step = match &mut self.step {
@@ -155,7 +159,7 @@ impl ValueDecoder {
         settings: &Settings,
         input: &mut &[u8],
     ) -> Result<Option<Step>, ErrorKind> {
-        let Some(text) = fields.text(Target::Bytes, input)? else { return Ok(None) };
+        let Some(text) = fields.text(self.target(Target::Bytes), input)? else { return Ok(None) };
         let bytes = text.into_bytes();
         self.build(0, settings, |builder, code| builder.take(code, &bytes, settings))?;
         Ok(Some(Step::First))
@@ -191,7 +195,7 @@ impl ValueDecoder {
                 Some(_) => Err(self.fault(CollectionError::Node)),
             };
         }
-        let Some(text) = fields.text(Target::Bytes, input)? else { return Ok(None) };
+        let Some(text) = fields.text(self.target(Target::Bytes), input)? else { return Ok(None) };
         let text = text.into_bytes();
         if matches!(self.code, code::HASH | code::ZSET | code::ZSET_2) {
             return Ok(Some(Step::Second(text)));
@@ -222,7 +226,9 @@ impl ValueDecoder {
                 }
             }
             _ => {
-                let Some(value) = fields.text(Target::Bytes, input)? else { return Ok(None) };
+                let Some(value) = fields.text(self.target(Target::Bytes), input)? else {
+                    return Ok(None);
+                };
                 let (field, value) = (self.taken(), value.into_bytes());
                 self.element(settings, |builder| builder.add_pair(&field, &value, settings))
             }
@@ -277,7 +283,7 @@ impl ValueDecoder {
         settings: &Settings,
         input: &mut &[u8],
     ) -> Result<Option<Step>, ErrorKind> {
-        let Some(text) = fields.text(Target::Bytes, input)? else { return Ok(None) };
+        let Some(text) = fields.text(self.target(Target::Bytes), input)? else { return Ok(None) };
         let (text, code) = (text.into_bytes(), self.code);
         let plain = matches!(self.step, Step::Node { plain: true });
         self.element(settings, |builder| match plain {

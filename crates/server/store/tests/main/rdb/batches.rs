@@ -101,6 +101,31 @@ fn batched_reads_find_the_same_errors() {
     assert!(faults > 5000, "{faults} faults");
 }
 
+#[test]
+fn a_reader_that_skips_values_finds_every_key_and_a_wrong_checksum() {
+    let count = |file: &[u8], cut, skips_values| {
+        let (mut reader, mut keys) = (Reader::new(Settings { skips_values, ..settings() }), 0);
+        for mut input in file.chunks(cut) {
+            while let Some(item) = reader.next(&mut input).ok()? {
+                keys += usize::from(matches!(item, Item::Key(_)));
+            }
+        }
+        reader.finish().ok().map(|()| keys)
+    };
+    let files = bodies().into_iter().map(|(_, body)| around(&body));
+    for mut file in files.chain([12, 14, 80].map(fixture)) {
+        let keys = count(&file, usize::MAX, false).expect("a valid file");
+        assert_eq!([1, 7, usize::MAX].map(|cut| count(&file, cut, true)), [Some(keys); 3]);
+        *file.last_mut().unwrap() ^= 1;
+        assert_eq!(count(&file, usize::MAX, true), None);
+    }
+}
+
+fn fixture(version: u32) -> Vec<u8> {
+    let path = format!("{}/tests/fixtures/fd2ae208/{version}.rdb", env!("CARGO_MANIFEST_DIR"));
+    std::fs::read(path).unwrap()
+}
+
 /// The payloads that a bounded reader passes on, and the number of keys that it decodes.
 fn oversized(file: &[u8], limit: usize) -> (Vec<Vec<u8>>, usize) {
     let mut reader = Reader::bounded(settings(), limit);
@@ -136,8 +161,7 @@ fn a_value_above_any_limit_becomes_its_payload() {
         assert_eq!(oversized(&file, 1 << 20), (Vec::new(), 3), "{line}");
     }
     for version in [12, 14, 80] {
-        let path = format!("{}/tests/fixtures/fd2ae208/{version}.rdb", env!("CARGO_MANIFEST_DIR"));
-        let file = std::fs::read(path).unwrap();
+        let file = fixture(version);
         let (payloads, decoded) = oversized(&file, 0);
         assert_eq!((payloads.len(), decoded), (oversized(&file, 1 << 20).1, 0));
         assert!(payloads.iter().all(|it| payload::decode(it, &settings()).is_ok()), "{version}");
