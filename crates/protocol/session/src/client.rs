@@ -140,6 +140,7 @@ pub fn client_info(session: &Session, stats: &ClientStats, now: Instant, line: &
     line.push(b'\n');
 }
 
+#[inline(always)]
 fn number(line: &mut Vec<u8>, name: &str, value: u64) {
     text(line, name);
     number::write_u64(value, line);

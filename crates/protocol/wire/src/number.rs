@@ -75,7 +75,10 @@ pub fn write_i64(value: i64, out: &mut Vec<u8>) {
 
 /// Appends an unsigned decimal integer.
 pub fn write_u64(value: u64, out: &mut Vec<u8>) {
-    out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
+    match value {
+        0..10 => out.push(b'0' + value as u8),
+        _ => out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes()),
+    }
 }
 
 /// Appends a floating-point number in Redis's spelling; see [`DoubleBuffer`].

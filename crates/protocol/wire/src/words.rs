@@ -143,7 +143,9 @@ fn hex(digit: u8) -> u8 {
 
 /// A text with its control characters escaped, so that it stays one line of a log or of INFO.
 pub fn one_line(text: &str) -> alloc::borrow::Cow<'_, str> {
-    if !text.contains(char::is_control) {
+    // INFO passes every line through here, and bytes are faster to check than characters.
+    let is_plain = text.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
+    if is_plain || !text.contains(char::is_control) {
         return text.into();
     }
     let mut line = alloc::string::String::new();
