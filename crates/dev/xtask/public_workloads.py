@@ -34,6 +34,13 @@ class Server(NamedTuple):
     client: redis.Redis
 
 
+class Counters(NamedTuple):
+    nanoseconds: int
+    commands: int
+    errors: int
+    connections: int
+
+
 class Unmeasured(Exception):
     """A workload could not be run."""
 
@@ -110,12 +117,22 @@ def is_up(client: redis.Redis) -> bool:
         return False
 
 
-def counters(server: Server) -> tuple[int, int, int]:
-    """Commands, errors, and nanoseconds of CPU time."""
+def counters(server: Server) -> Counters:
     fields = dict(re.findall(r"(\w+):(\d+)", server.client.execute_command("INFO", "stats").decode()))
     threads = Path(f"/proc/{server.pid}/task").glob("*/schedstat")
     cpu = sum(int(thread.read_text().split()[0]) for thread in threads)
-    return int(fields["total_commands_processed"]), int(fields["total_error_replies"]), cpu
+    names = "total_commands_processed", "total_error_replies", "total_connections_received"
+    return Counters(cpu, *(int(fields[name]) for name in names))
+
+
+def warm_up(servers: list[Server]) -> None:
+    """Waits until all clients are connected and sending."""
+    idle = last = list(map(counters, servers))
+    for _ in range(60):
+        time.sleep(0.1)
+        previous, last = last, list(map(counters, servers))
+        if all(c.commands > a.commands + 70 and c.connections == b.connections for a, b, c in zip(idle, previous, last)):
+            return
 
 
 def client_configs(workload: dict[str, Any]) -> list[dict[str, str]]:
@@ -129,20 +146,24 @@ def measure(programs: list[Words], port: int, workload: dict[str, Any]) -> float
     preload, clients = scaled(split(dataset.get("preload_tool", {}).get("arguments", "")), clients)
     with ExitStack() as stack:
         servers = [start(stack, program, port + index, dataset, preload) for index, program in enumerate(programs)]
-        idle = before = list(map(counters, servers))
+        before = list(map(counters, servers))
         running = [memtier(stack, server, words) for server in servers for words in clients]
-        for _ in range(40 if all(option(words, "--test-time") for words in clients) else 0):
-            time.sleep(0.1)
+        if all(option(words, "--test-time") for words in clients):
+            warm_up(servers)
             before = list(map(counters, servers))
-            if all(now[0] > first[0] + 60 for first, now in zip(idle, before)):
+        # Rate limits send bursts once a second.
+        seconds = 5 if any(option(words, "--rate-limiting") for words in clients) else SECONDS
+        # Slow commands take several periods. The counts include one INFO for each.
+        for period in range(1, 20):
+            end = time.monotonic() + seconds
+            while time.monotonic() < end and all(client.poll() is None for client in running):
+                time.sleep(0.03)
+            deltas = [Counters(*(b - a for a, b in zip(first, counters(it)))) for first, it in zip(before, servers)]
+            if is_enough := all(it.commands - period >= 10 for it in deltas):
                 break
-        end = time.monotonic() + SECONDS
-        while time.monotonic() < end and all(client.poll() is None for client in running):
-            time.sleep(0.03)
-        deltas = [[b - a for a, b in zip(first, counters(server))] for first, server in zip(before, servers)]
-        if any(client.poll() for client in running) or any(commands <= 10 for commands, _, _ in deltas):
+        if any(client.poll() for client in running) or not is_enough:
             raise Unmeasured("memtier_benchmark failed, or ran too few commands")
-    (cpu, errors), *peers = [(cpu / commands, errors / commands) for commands, errors, cpu in deltas]
+    (cpu, errors), *peers = [(it.nanoseconds / (it.commands - period), it.errors / it.commands) for it in deltas]
     comparable = [other for other, failed in peers if abs(failed - errors) < 0.01]
     if not comparable:
         raise Unmeasured("the servers return different errors")

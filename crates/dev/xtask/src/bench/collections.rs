@@ -69,7 +69,7 @@ impl Case {
     }
 }
 
-const CASES: [Case; 44] = [
+const CASES: [Case; 45] = [
     case("lpush", "LPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("rpush", "RPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("lpop", "LPOP l", 1, 300_000).after(&[("DEL l", 1), ("RPUSH l xxx", 320_000)]),
@@ -123,6 +123,7 @@ const CASES: [Case; 44] = [
     case("zincrby-ties", "ZINCRBY ties 1 element:#", 100_000, 200_000)
         .after(&[("ZADD ties 0 element:@", 100_000)])
         .target(PARITY),
+    case("info", "INFO everything", 1, 10_000).target(PARITY),
     case("client-kill", "CLIENT KILL ADDR 192.0.2.1:1", 1, 50_000).target(PARITY),
     // A script of three commands, known by its digest.
     case(

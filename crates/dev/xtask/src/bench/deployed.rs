@@ -102,9 +102,10 @@ fn cache(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
 /// Values from 16 bytes to 1 MB, in at most 256 MB of data.
 fn sizes(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
     // The name, the size, the depth, and the share of the usual number of requests.
-    const SIZES: [(&str, usize, usize, f64); 4] = [
+    const SIZES: [(&str, usize, usize, f64); 5] = [
         ("16 B", 16, 16, 1.0),
         ("4 KB", 4 << 10, 16, 0.2),
+        ("20 KB", 20_000, 1, 0.2),
         ("64 KB", 64 << 10, 1, 0.1),
         ("1 MB", 1 << 20, 1, 0.008),
     ];
