@@ -327,6 +327,19 @@ mod tests {
     }
 
     #[test]
+    fn directives_of_redis_8_10_load_unless_they_enable_a_missing_feature() {
+        let defaults = b"backupdirname backupdir\nbackup-sealed-ttl 0\npreload-file ''\n\
+                         tls-expected-peer-name ''\nhash-min-template-entries 0";
+        assert_eq!(settings(defaults).err(), None);
+        for (line, reason) in [
+            ("preload-file rdb:/tmp/dump.rdb", "put the files into 'dir'"),
+            ("tls-expected-peer-name redis.internal", "the names of peers are not checked"),
+        ] {
+            assert!(settings(line.as_bytes()).unwrap_err().contains(reason), "{line}");
+        }
+    }
+
+    #[test]
     fn names_that_redis_ignores_are_ignored() {
         for name in OBSOLETE {
             assert!(settings(format!("{name} 5").as_bytes()).is_ok(), "{name}");

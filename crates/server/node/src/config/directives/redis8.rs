@@ -1,9 +1,12 @@
-//! Directives of Redis 8.8 that Redis 7.2 and Valkey lack.
+//! Directives of Redis 8.10 that Redis 7.2 and Valkey lack.
 
-use super::super::directive::{Directive, INT, MEMORY, ignored, not_applicable, supported};
+use super::super::directive::{
+    Directive, INT, MEMORY, ignored, not_applicable, rejected, supported,
+};
 use super::super::kind::Kind;
 
 const ARRAYS: &str = "arrays are not implemented";
+const BACKUP: &str = "use 'holdfast backup' instead of BACKUP";
 const MIGRATION: &str = "Holdfast has CLUSTER MIGRATESLOTS, which needs no tuning";
 const SYNC: &str = "a full sync uses one connection, and the primary buffers the writes";
 
@@ -13,6 +16,8 @@ pub(super) const ROWS: &[Directive] = &[
     not_applicable("array-slice-size", Kind::Int(256, 65536), "4096", ARRAYS),
     not_applicable("array-sparse-kmax", Kind::Int(0, 256), "10", ARRAYS),
     not_applicable("array-sparse-kmin", Kind::Int(0, 256), "5", ARRAYS),
+    not_applicable("backup-sealed-ttl", Kind::Int(0, i64::MAX), "0", BACKUP).hidden(),
+    not_applicable("backupdirname", Kind::Text, "backupdir", BACKUP).fixed().hidden(),
     ignored("cluster-compatibility-sample-ratio", Kind::Int(0, 100), "0"),
     not_applicable(
         "cluster-slot-migration-handoff-max-lag-bytes",
@@ -38,6 +43,7 @@ pub(super) const ROWS: &[Directive] = &[
     ignored("key-memory-histograms", Kind::Bool, "no"),
     ignored("lazyexpire-nested-arbitrary-keys", Kind::Bool, "yes").hidden(),
     ignored("lookahead", Kind::Int(1, INT), "16"),
+    rejected("preload-file", Kind::Text, "", "put the files into 'dir' instead").fixed().hidden(),
     not_applicable("repl-rdb-channel", Kind::Bool, "yes", SYNC).hidden(),
     not_applicable("replica-full-sync-buffer-limit", Kind::Memory(0, MEMORY), "0", SYNC),
     supported("slowlog-entry-max-argc", Kind::Int(2, INT), "32", slot!(latency.entry.args)),
@@ -47,6 +53,8 @@ pub(super) const ROWS: &[Directive] = &[
         "128",
         slot!(latency.entry.arg_bytes),
     ),
+    rejected("tls-expected-peer-name", Kind::Text, "", "the names of peers are not checked")
+        .hidden(),
     not_applicable(
         "vset-force-single-threaded-execution",
         Kind::Bool,
