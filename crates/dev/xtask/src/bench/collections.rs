@@ -69,7 +69,7 @@ impl Case {
     }
 }
 
-const CASES: [Case; 45] = [
+const CASES: [Case; 46] = [
     case("lpush", "LPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("rpush", "RPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("lpop", "LPOP l", 1, 300_000).after(&[("DEL l", 1), ("RPUSH l xxx", 320_000)]),
@@ -174,6 +174,9 @@ const CASES: [Case; 45] = [
         .after(&[("DEL sparse:@", 1000)])
         .target(STRICT_TARGET),
     case("pfmerge", "PFMERGE merged p1 p2 p3", 1, 20_000)
+        .after(&[("PFADD p1 a:# ; PFADD p2 b:# ; PFADD p3 c:#", 60_000)])
+        .target(PARITY),
+    case("pfcount", "PFCOUNT p1 p2 p3", 1, 20_000)
         .after(&[("PFADD p1 a:# ; PFADD p2 b:# ; PFADD p3 c:#", 60_000)])
         .target(PARITY),
     // Some 30 of the 100,000 members are inside.

@@ -9,14 +9,27 @@ const RANK_BITS: usize = 64 - INDEX_BITS as usize;
 
 /// Estimates the number of distinct elements from the registers.
 pub fn estimate(registers: &Registers) -> u64 {
-    // Neighbouring registers are often equal: separate counters keep the increments independent.
-    let mut counters = [[0; 4]; 64];
-    for four in registers.as_chunks::<4>().0 {
-        for (lane, value) in four.iter().enumerate() {
-            counters[usize::from(value & 63)][lane] += 1;
+    from_histogram(&histogram(registers))
+}
+
+/// Counts the registers with each value. A block has about a dozen values, so a vectorised pass
+/// for each is faster than an increment for each register.
+fn histogram(registers: &Registers) -> [u32; 64] {
+    let mut histogram = [0; 64];
+    for block in registers.as_chunks::<1024>().0 {
+        let range = |(least, most): (u8, u8), value: &u8| (least.min(*value), most.max(*value));
+        let (least, most) = block.iter().fold((u8::MAX, 0), range);
+        for (value, count) in (least..=most).zip(histogram.iter_mut().skip(least.into())) {
+            let mut lanes = [0u8; 64];
+            for row in block.as_chunks::<64>().0 {
+                for (lane, register) in lanes.iter_mut().zip(row) {
+                    *lane = lane.wrapping_add(u8::from(*register == value));
+                }
+            }
+            *count += lanes.into_iter().map(u32::from).sum::<u32>();
         }
     }
-    from_histogram(&counters.map(|lanes| lanes.iter().sum()))
+    histogram
 }
 
 /// Estimates from the number of registers with each value.
@@ -59,5 +72,21 @@ fn tau(mut x: f64) -> f64 {
             return sum / 3.0;
         }
         (sum, weight) = (next, weight * 0.5);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use machine::Rng;
+
+    #[test]
+    fn the_histogram_counts_every_register_once() {
+        let mut rng = Rng::new(1);
+        for (least, values) in [(0, 1), (63, 1), (0, 64), (5, 2), (40, 24)] {
+            let registers: Registers = std::array::from_fn(|_| least + rng.below(values) as u8);
+            let count = |value| registers.iter().filter(|it| usize::from(**it) == value).count();
+            assert_eq!(histogram(&registers), std::array::from_fn(|value| count(value) as u32));
+        }
     }
 }
