@@ -53,6 +53,22 @@ fn assert_enforced(port: u16, admin: &mut Client) {
 }
 
 #[test]
+fn a_cluster_proxy_does_not_answer_for_a_deleted_user() {
+    let port = ports::reserve();
+    let (_node, mut admin) = cluster_node(&["--cluster-proxy-port", &port.to_string()]);
+    admin.ok("ACL SETUSER a on >pw ~* +@all");
+    let mut client = log_in(port, "a");
+    client.ok("SET key 1");
+    admin.ok("ACL SETUSER a resetpass >new");
+    let replies = ["PING", "MULTI", "INCR key", "DISCARD", "GET key"].map(|line| client.line(line));
+    assert_eq!(replies, ["+PONG", "+OK", "+QUEUED", "+OK", "1"]);
+    assert_eq!(admin.line("ACL DELUSER a"), ":1");
+    for line in ["GET key", "PING", "ECHO x", "CLIENT SETNAME x", "MSET a 1 b 2"] {
+        assert!(client.line(line).starts_with("-WRONGPASS"), "{line}");
+    }
+}
+
+#[test]
 fn at_a_cluster_proxy_port() {
     let port = ports::reserve();
     let (_node, mut admin) = cluster_node(&["--cluster-proxy-port", &port.to_string()]);

@@ -109,7 +109,10 @@ impl Relay {
         let Some(client) = self.client_awaiting(request_id) else { return };
         client.end_check();
         client.checks.repeats = 0;
-        client.checks.verdict = Some(match is_denial(reply) {
+        // After a password change, only new connections fail. If MULTI failed for that reason, its
+        // commands would run on the shared connection, outside the transaction.
+        let is_logged_out = client.checks.link.is_none() && reply.starts_with(b"-WRONGPASS ");
+        client.checks.verdict = Some(match is_denial(reply) || is_logged_out {
             true => Err(String::from_utf8_lossy(reply[1..].trim_ascii_end()).into_owned()),
             false => Ok(()),
         });
