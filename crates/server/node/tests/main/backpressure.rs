@@ -107,3 +107,24 @@ fn writers_wait_for_a_slow_disk_and_no_key_is_evicted() {
         d.assert_equal(1, 0);
     }
 }
+
+#[test]
+fn aof_current_size_counts_only_what_is_in_the_files() {
+    let mut d = Deployment::with(10, 1, |config| config.aof.on = true);
+    d.world.run_for(Span::secs(1));
+    assert_eq!(d.ask(0, "CONFIG SET auto-aof-rewrite-percentage 0"), "OK");
+    // As in Redis, the base file of a first start is not counted.
+    let path = "appendonlydir/appendonly.aof.1.incr.aof";
+    let stored = |d: &Deployment| d.world.file(d.hosts[0], path).unwrap().len() as u64;
+    d.world.slow_disk(d.hosts[0], 400);
+    let writer = d.client(0);
+    write_all(&writer, b'a');
+    let mut has_buffered = false;
+    while written(&writer) < KEYS {
+        d.world.run_for(Span::millis(500));
+        has_buffered |= d.count(0, "aof_buffer_length") > 0;
+        assert!(d.count(0, "aof_current_size") <= stored(&d));
+    }
+    assert!(has_buffered);
+    assert_eq!(d.count(0, "aof_current_size"), stored(&d));
+}

@@ -1,6 +1,6 @@
 //! The AOF fields of INFO.
 
-use super::{Aof, RewriteStatus};
+use super::{Aof, AofWriter, RewriteStatus};
 use crate::statistics::Field;
 use machine::Instant;
 
@@ -29,8 +29,10 @@ impl Aof {
             return;
         }
         let syncing = self.writer.as_ref().is_some_and(|writer| !writer.is_synced());
-        field("aof_current_size", &self.size());
-        field("aof_base_size", &self.size_after_rewrite);
+        // As in Redis, the sizes count only what a crash of the process leaves in the files.
+        let size = self.size().saturating_sub(self.writer.as_ref().map_or(0, AofWriter::unwritten));
+        field("aof_current_size", &size);
+        field("aof_base_size", &self.size_after_rewrite.min(size));
         field("aof_pending_rewrite", &u8::from(progress == RewriteStatus::Scheduled));
         field("aof_buffer_length", &self.buffered());
         field("aof_pending_bio_fsync", &u8::from(syncing));

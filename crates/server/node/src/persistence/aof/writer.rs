@@ -176,6 +176,11 @@ impl AofWriter {
         self.buffer.bytes + self.buffer.local.len()
     }
 
+    /// The part of [`AofWriter::size`] that the kernel does not have yet.
+    pub(super) fn unwritten(&self) -> u64 {
+        self.buffer.bytes as u64
+    }
+
     /// Whether the running sync has taken two seconds; true once for each such sync.
     pub(super) fn sync_is_late(&mut self, now: Instant) -> bool {
         let is_late = now.since(self.since) >= Span::secs(2);
