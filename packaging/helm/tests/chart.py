@@ -129,6 +129,14 @@ def rotation() -> None:
                 go_through(release, [certificate, ("new password", PLANNED, events.rotate_password)])
 
 
+def celery_state(release: Release, missing: list[str]) -> str:
+    """Tells a stalled worker, and a job that Celery has popped but not recorded, from a lost write."""
+    client = release.connect()
+    aof = b"".join(path.read_bytes() for path in release.volumes[0].glob("appendonlydir/*.incr.aof"))
+    stored = [number for number in missing if f'"argsrepr": "({number},)"'.encode() in aof]
+    return f"Celery has {client.llen('celery')} waiting and {client.hlen('unacked')} unacknowledged; in the AOF: {stored}"
+
+
 def job_queues() -> None:
     here = Path(__file__).parent
     programs = [
@@ -156,7 +164,11 @@ def job_queues() -> None:
         for process in processes:
             process.stdin.close()
         for name in "BullMQ", "Celery":
-            wait(f"every {name} job is done", lambda it=name: jobs(it, "queued") <= jobs(it, "done"))
+            try:
+                wait(f"every {name} job is done", lambda it=name: jobs(it, "queued") <= jobs(it, "done"))
+            except AssertionError as error:
+                missing = sorted(jobs(name, "queued") - jobs(name, "done"), key=int)
+                raise AssertionError(f"{error}; missing: {missing}; {celery_state(release, missing)}") from None
             print(f"{release.name:<14} {name}: all {len(jobs(name, 'queued'))} jobs are done")
         for process in processes:
             process.terminate()
