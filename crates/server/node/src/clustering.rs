@@ -4,9 +4,11 @@
 //! - [`redirect`] decides between executing a request and MOVED, ASK or CLUSTERDOWN.
 //! - [`pending_commands`] forwards CLUSTER commands to the control plane.
 //! - [`slot_notes`] replicates slot migration state.
+//! - [`late_keys`] rejects delayed keys of an abandoned MIGRATE.
 //! - [`topology_replies`] formats CLUSTER NODES, SLOTS and SHARDS.
 
 mod args;
+mod late_keys;
 mod pending_commands;
 mod proxy;
 mod pubsub;
@@ -18,6 +20,7 @@ pub(crate) mod topology_replies;
 pub(crate) use args::{
     assigned_slot, continues_setslot_run, is_change, parse_slot, slot_number, without_timeout,
 };
+pub(crate) use late_keys::LATE_KEY;
 pub(crate) use redirect::{RouteContext, RouteError, common_slot};
 pub(crate) use slot_notes::ReplicationContext;
 pub(crate) use takeover::takeover_request;
@@ -65,6 +68,7 @@ pub(crate) struct ClusterState {
     commits: Commits,
     /// The commit that covers the last deletion by MIGRATE.
     last_migrated: u64,
+    last_imports: BTreeMap<u16, late_keys::LastImport>,
     is_report_due: bool,
     /// The offset, link, loading state and standing in the last replication status report.
     last_report: Option<(u64, bool, bool, Lossless)>,
@@ -95,6 +99,7 @@ impl ClusterState {
             notes: Vec::new(),
             commits: Commits::default(),
             last_migrated: 0,
+            last_imports: BTreeMap::new(),
             is_report_due: false,
             last_report: None,
             frozen: false,

@@ -1,8 +1,9 @@
 //! Executes one command: admission, the handler, propagation and statistics.
 
 use super::admit::{self, AOF_WRITE_ERROR, CommandRejection, GateError};
-use crate::clustering::RouteContext;
+use crate::clustering::{LATE_KEY, RouteContext};
 use crate::command::is_subscription;
+use crate::data::is_live;
 use crate::node::Node;
 use authority::access::{Operation, Verdict};
 use machine::{Level, Now, Out};
@@ -139,6 +140,7 @@ impl Node {
                 clustering.note_writer(session.conn);
                 if spec.id == CommandId::RestoreAsking {
                     session.written.commit = clustering.request_commit();
+                    clustering.note_import(call.slot, session.id, self.sessions.last_id());
                 }
             }
         } else {
@@ -228,11 +230,31 @@ impl Node {
             {
                 clustering.route(spec, args, call.slot, session, &self.routing_context(cx.now))?;
             }
+            if spec.id == CommandId::RestoreAsking {
+                self.check_late_key(session, call, cx.now)?;
+            }
         }
         if shut {
             self.check_gates(spec, session, demands)?;
         }
         Ok(spec)
+    }
+
+    /// Rejects a delayed RESTORE-ASKING, and closes the connection so that a retry opens a new one.
+    #[cold]
+    fn check_late_key(
+        &self,
+        session: &mut Session,
+        call: &Call<'_>,
+        now: Now,
+    ) -> Result<(), CommandRejection> {
+        let exists = is_live(&self.data.keyspace, session.db, call.request.args[1], now);
+        if !self.clustering.as_ref().is_some_and(|it| it.is_late_key(call.slot, session.id, exists))
+        {
+            return Ok(());
+        }
+        session.closing = true;
+        Err(CommandRejection::Error(LATE_KEY.into()))
     }
 
     /// Returns the local state that cluster routing needs in addition to the topology.

@@ -166,3 +166,32 @@ fn a_replica_that_has_missed_a_migration_takes_over_the_migrated_slot() {
         assert_eq!(d.writer(SLOT), Some(4), "{earlier_slots} earlier, restarts: {restarts}");
     }
 }
+
+#[test]
+fn a_key_that_the_network_has_delayed_does_not_replace_a_newer_value() {
+    for is_finished in [false, true] {
+        let mut d = opened();
+        // The source keeps the connection of this MIGRATE.
+        assert_eq!(reply(&mut d, 0, &format!("{} COPY", migrate())).as_deref(), Some("OK"));
+        d.partition(&[d.servers[0].host]);
+        let replace = format!("{} REPLACE", migrate());
+        let _tool = client(&mut d, 0, &replace);
+        d.run(Span::secs(8)).expect("the invariants hold");
+        d.expect_ok(3, "SET bar 2").expect("the successor serves");
+        d.expect_ok(3, &replace).expect("the key moves");
+        let finish = |d: &mut Deployment| {
+            let command = format!("CLUSTER SETSLOT {SLOT} NODE {}", id(d, 1));
+            d.expect_ok(1, &command).expect("it is accepted");
+        };
+        if is_finished {
+            finish(&mut d);
+        }
+        d.world.heal_all();
+        d.run(Span::secs(4)).expect("the invariants hold");
+        finish(&mut d);
+        assert_eq!(reply(&mut d, 1, "GET bar").as_deref(), Some("2"), "finished: {is_finished}");
+        let statistics = reply(&mut d, 1, "INFO commandstats").expect("it replies");
+        let restores = statistics.split("cmdstat_").find(|it| it.starts_with("restore-asking"));
+        assert!(restores.is_some_and(|it| it.contains("rejected_calls=1")), "{statistics}");
+    }
+}

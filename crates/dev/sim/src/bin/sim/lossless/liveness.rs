@@ -86,7 +86,14 @@ impl Liveness {
             self.awaited = None;
         } else if late > MARGIN {
             let late = late.as_millis();
-            return Err(format!("server {primary} has no successor {late} ms after its lease"));
+            let copies = servers.reporting().filter(|(_, report)| report.shard() == Some(shard));
+            let copies = Vec::from_iter(copies.map(|(server, report)| {
+                let state = report.field("lossless_reason").unwrap_or("ok");
+                format!("server {server}: {state}, write lease: {}", has_write_lease(server))
+            }));
+            return Err(format!(
+                "server {primary} has no successor {late} ms after its lease {copies:?}"
+            ));
         }
         Ok(())
     }
