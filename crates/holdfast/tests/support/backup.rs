@@ -22,8 +22,14 @@ pub(crate) fn follow(port: u16, dir: &TestDir, more: &[&str]) -> Process {
     process
 }
 
-/// Waits until the log has all earlier writes.
+/// Waits until a restore has all earlier writes. The log dates a write by its arrival, which may be
+/// after the first time that it confirms, but not after that confirmation can be read.
 pub(crate) fn wait_for_archive(dir: &TestDir) {
+    wait_for_present(dir);
+    wait_for_present(dir);
+}
+
+fn wait_for_present(dir: &TestDir) {
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_millis() as u64;
     wait_until("the log", || {
         let list =
