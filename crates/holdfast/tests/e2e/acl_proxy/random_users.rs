@@ -174,7 +174,12 @@ fn cases(seed: u64, rng: &mut Rng) -> Vec<Case> {
 
 /// The shortest request. `1` is valid as a key, a channel, a number of keys and most values.
 fn request_for(spec: &Command) -> String {
-    let name = spec.full_name().to_string().replace('|', " ");
+    use CommandId::{Expire, Pexpire, Psetex, Setex};
+    let mut name = spec.full_name().to_string().replace('|', " ");
+    if matches!(spec.id, Expire | Pexpire | Psetex | Setex) {
+        // The key must not expire before the digest is taken.
+        name += " 1 3600000";
+    }
     let given = name.split(' ').count();
     name + &" 1".repeat(usize::from(spec.arity.unsigned_abs()).saturating_sub(given))
 }
