@@ -4,13 +4,17 @@
 //! each witness the request that [`Requester::next_request`] returns. Requests are derived from the
 //! state, so none has to be repeated by the caller when a connection is lost.
 
+mod requests;
+mod standing;
+#[cfg(test)]
+mod tests;
+
 use crate::address::Address;
 use crate::election::{Election, Failure, Motive, Progress};
 use crate::facts::{Facts, Role};
 use crate::id::{CopyId, ShardId, Term};
 use crate::keeper::Renewal;
-use crate::links::Requester;
-use crate::message::{LEASE, Reply, Request};
+use crate::message::LEASE;
 use crate::record::{Member, Record, WitnessRef};
 use crate::rule::Rule;
 use crate::tenure::Tenure;
@@ -27,11 +31,6 @@ const MAX_AGE: Span = Span::secs(2);
 const ELECTION_TIME: Span = Span::millis(1500);
 /// The delay between the replicas that stand by themselves, in the order of the record.
 const RANK_DELAY: Span = Span::millis(200);
-/// The time that a cluster or Sentinels get to replace a primary whose process has exited.
-const HEAD_START: Span = Span::millis(400);
-/// How many addresses are searched for a missing witness at a time, and for how long.
-const SEARCH_WIDTH: usize = 16;
-const SEARCH_TIME: Span = Span::secs(1);
 /// How many forgotten shards are remembered.
 const MAX_FORGOTTEN: usize = 8;
 
@@ -99,6 +98,8 @@ pub struct Protocol {
     led: Option<(CopyId, Term)>,
     /// The term of an automatic election that was outbid while it stored its record.
     interrupted: Option<Term>,
+    /// Until then, a higher promise is taken for that of a rival in the last automatic election.
+    rivals_until: Instant,
 }
 
 #[derive(Clone, Debug)]
@@ -131,6 +132,7 @@ impl Protocol {
             has_met_other_shard: false,
             led: None,
             interrupted: None,
+            rivals_until: Instant(0),
         }
     }
 
@@ -439,6 +441,7 @@ impl Protocol {
         let led = self.led_with(facts.copy);
         let Activity::Electing(election) = &mut self.activity else { return None };
         let motive = election.motive;
+        let is_automatic = matches!(motive, Motive::Lapse | Motive::PrimaryFailed);
         (election.led, election.lease) = (led, self.lease);
         match election.advance(&self.views, facts, &mut self.rng, now) {
             Progress::Waiting => None,
@@ -453,13 +456,13 @@ impl Protocol {
             Progress::Won { record, .. } if !record.is_enabled => Some(self.end_shard(false)),
             Progress::Won { record, resumed } => {
                 self.led = Some((facts.copy, record.term));
+                self.rivals_until = if is_automatic { now + ELECTION_TIME } else { now };
                 self.record = Some(record.clone());
                 self.activity =
                     Activity::Leading(Box::new(Tenure::new(record, resumed, self.lease, now)));
                 Some(Event::Elected(motive))
             }
             Progress::Failed(failure) => {
-                let is_automatic = matches!(motive, Motive::Lapse | Motive::PrimaryFailed);
                 self.interrupted = election.storing().filter(|_| is_automatic).map(|it| it.term);
                 self.step_down();
                 self.has_met_other_shard = failure == Failure::OtherShard;
@@ -495,8 +498,11 @@ impl Protocol {
             || !is_primary && !tenure.is_disabling()
             || tenure.awaits_old_witnesses(&self.views);
         self.contested_since = is_contested.then(|| self.contested_since.unwrap_or(now));
+        // A rival gives up when it sees this term's record, and its promise would block the shard.
+        let has_rival = |since| is_outbid && is_primary && since < self.rivals_until;
+        let patience = |since| if has_rival(since) { RANK_DELAY } else { ELECTION_TIME };
         if self.views.records().any(|record| record.term > term)
-            || self.contested_since.is_some_and(|since| now.since(since) >= ELECTION_TIME)
+            || self.contested_since.is_some_and(|since| now.since(since) >= patience(since))
         {
             self.step_down();
             return None;
@@ -504,316 +510,5 @@ impl Protocol {
         let may_change = is_primary || tenure.is_disabling();
         let failure = may_change.then(|| tenure.propose(&self.views, facts, now).err());
         failure.flatten().map(Event::WitnessesUnchanged)
-    }
-
-    /// Follows the record, and stands for election when the shard needs this copy.
-    fn watch(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
-        if self.record.is_none() {
-            if facts.needs_shard && now >= self.quiet_until {
-                self.stand(Motive::Vacancy, now);
-            }
-            return None;
-        }
-        let is_fresh = |answer: &Answer| now.since(answer.asked) <= MAX_AGE;
-        let Some(record) = self.views.newest(facts.copy, is_fresh).cloned() else {
-            (self.vacant_since, self.lapsed_since) = (None, None);
-            let is_void = self.views.records().next().is_none();
-            if is_void && self.record.as_ref().is_some_and(|own| self.was_never_founded(own)) {
-                self.forget();
-            }
-            return None;
-        };
-        if !record.is_enabled && record.has_quorum(|it| self.views.has_stored(it, &record)) {
-            return Some(self.end_shard(record.members.iter().any(|it| it.copy == facts.copy)));
-        }
-        let primary = record.primary();
-        let is_own = facts.identity.map(|me| me.name() == primary.identity.name());
-        if is_own == Some(true) && self.was_never_founded(&record) {
-            self.forget();
-            return None;
-        }
-        let has_no_lease = |answer: &Answer| is_fresh(answer) && answer.reply.lease_left == Span(0);
-        let is_vacant = self.views.has_quorum(&record, has_no_lease);
-        self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or(now));
-        let has_lapsed = self.views.has_quorum(&record, |it| is_fresh(it) && it.has_lapsed)
-            || !Rule::Lapse.applies()
-                && matches!(facts.role, Role::Replica { is_linked: false, .. });
-        self.lapsed_since = has_lapsed.then(|| self.lapsed_since.unwrap_or(now));
-        if record.is_enabled {
-            self.adopt(&record);
-        }
-        let is_primary = matches!(facts.role, Role::Primary);
-        if is_primary && !is_vacant && is_own == Some(false) && primary.copy != facts.copy {
-            return Some(Event::Replaced(primary.clone()));
-        }
-        if let Some(motive) = self.motive_to_stand(&record, facts, now) {
-            self.stand(motive, now);
-        }
-        None
-    }
-
-    fn motive_to_stand(&self, record: &Record, facts: &Facts<'_>, now: Instant) -> Option<Motive> {
-        // The other candidate gives up when it sees this record, so no one else would complete it.
-        let is_unfinished = self.interrupted == Some(record.term)
-            && self.vacant_since.is_some_and(|since| now.since(since) >= RANK_DELAY);
-        if facts.leaves_role_to_others() {
-            None
-        } else if is_unfinished && self.watches_lease && record.primary().copy == facts.copy {
-            Some(Motive::Lapse)
-        } else if now < self.quiet_until {
-            None
-        } else if self.should_stand(record, facts, now) {
-            Some(Motive::Vacancy)
-        } else {
-            self.takeover_time(record, facts).filter(|at| *at <= now).map(|_| Motive::Lapse)
-        }
-    }
-
-    /// Whether this is a first record that did not reach all witnesses, so that no write was
-    /// acknowledged under it. Any witness could have a later record, with which the shard lives on.
-    fn was_never_founded(&self, record: &Record) -> bool {
-        self.views.is_incomplete(record)
-            && record.all_witnesses().all(|witness| self.views.at(&witness.address).is_some())
-            && self.views.records().all(|held| held.version == 0)
-    }
-
-    fn should_stand(&self, record: &Record, facts: &Facts<'_>, now: Instant) -> bool {
-        let is_vacant_for = |span| self.vacant_since.is_some_and(|since| now.since(since) >= span);
-        let rank = record.members.iter().position(|member| member.copy == facts.copy);
-        match (rank, facts.role) {
-            _ if facts.acknowledged.is_none() => false,
-            // An interrupted disabling is completed by any copy.
-            _ if !record.is_enabled => is_vacant_for(ELECTION_TIME),
-            // No failover selects the reserve, which may never have replicated from its successor.
-            (None, _) => {
-                record.admits(facts.copy, self.led_with(facts.copy)) && is_vacant_for(ELECTION_TIME)
-            }
-            (Some(0), Role::Primary) => true,
-            (Some(0), Role::Replica { .. }) | (Some(_), Role::Primary) => {
-                is_vacant_for(ELECTION_TIME)
-            }
-            (Some(rank), Role::Replica { .. }) => {
-                // A cluster's own failover ranks the replicas differently, and goes first.
-                let delay = rank_delay(rank, if facts.is_clustered { HEAD_START } else { Span(0) });
-                is_vacant_for(delay) && self.invited_since.is_some_and(|it| now.since(it) >= delay)
-            }
-        }
-    }
-
-    /// When this replica replaces a primary whose lease has lapsed.
-    fn takeover_time(&self, record: &Record, facts: &Facts<'_>) -> Option<Instant> {
-        let Role::Replica { watches_lease: true, is_linked, is_invited: false, .. } = facts.role
-        else {
-            return None;
-        };
-        let is_ready =
-            |rank: &usize| *rank > 0 && record.is_enabled && facts.acknowledged.is_some();
-        let rank = record.members.iter().position(|it| it.copy == facts.copy).filter(is_ready)?;
-        // A promise ends the lease too, and another candidate is then about to be elected.
-        let head_start = match self.views.answers().any(|it| it.reply.promised > record.term) {
-            true => ELECTION_TIME,
-            false if is_linked || facts.is_managed && !facts.is_clustered => Span(0),
-            false => HEAD_START,
-        };
-        Some(self.lapsed_since? + rank_delay(rank, head_start))
-    }
-}
-
-/// The delay of the replica at this position in the record.
-fn rank_delay(rank: usize, head_start: Span) -> Span {
-    Span(head_start.0 + RANK_DELAY.0 * (rank as u64 - 1))
-}
-
-/// Communication with the witnesses.
-impl Protocol {
-    /// The addresses that the records, the operator or the configuration name.
-    fn named_addresses(&self) -> Vec<&Address> {
-        let mut named: Vec<&Address> = match &self.activity {
-            Activity::Leading(tenure) => tenure.witnesses().collect(),
-            _ => self.known_witnesses().map(|it| &it.address).collect(),
-        };
-        named.extend(self.election().iter().flat_map(|election| election.witnesses()));
-        named
-    }
-
-    fn update_contacts(&mut self, now: Instant) {
-        let mut needed = self.named_addresses();
-        let moved = self.known_witnesses().filter(|witness| {
-            self.views.at(&witness.address).is_none_or(|it| it.reply.witness != witness.id)
-        });
-        needed.extend(moved.flat_map(|it| self.views.find(it.id)).map(|(address, _)| address));
-        if self.missing_witnesses().next().is_some() {
-            let mut batches = self.candidates.chunks(SEARCH_WIDTH);
-            let turn = (now.0 / SEARCH_TIME.0) as usize % batches.len().max(1);
-            needed.extend(batches.nth(turn).unwrap_or_default());
-        }
-        needed.sort_unstable();
-        needed.dedup();
-        if !needed.iter().copied().eq(self.contacts()) {
-            self.views.set_contacts(needed.into_iter().cloned().collect());
-        }
-    }
-
-    /// The shard that requests are about.
-    fn shard(&self) -> Option<ShardId> {
-        let founding = self.election().and_then(Election::storing);
-        self.record.as_ref().or(founding).map(|record| record.shard)
-    }
-}
-
-impl Requester for Protocol {
-    fn contacts(&self) -> impl Iterator<Item = &Address> {
-        self.views.0.keys()
-    }
-
-    fn is_named(&self, address: &Address) -> bool {
-        self.named_addresses().contains(&address)
-    }
-
-    fn next_request(&mut self, address: &Address, now: Instant) -> Option<Request> {
-        let view = self.views.0.get(address).filter(|view| view.pending.is_none())?;
-        let request = match (&self.activity, self.shard()) {
-            (_, Some(shard)) if view.needs_release => Request::Release(shard),
-            // Only a witness of the shard may be asked to store anything about it.
-            (Activity::Electing(_), Some(shard))
-                if !self.known_witnesses().any(|it| Some(it.id) == view.witness()) =>
-            {
-                Request::Get(Some(shard).filter(|_| view.is_due(FAST_POLL, now))?)
-            }
-            (Activity::Electing(election), _) => election.request(view, now)?,
-            (Activity::Leading(tenure), _) => tenure.request(address, view, now)?,
-            (Activity::Watching, shard) => {
-                let has_ended = self.watched_end(view).is_some_and(|end| end <= now);
-                Request::Get(shard.filter(|_| has_ended || view.is_due(self.poll, now))?)
-            }
-        };
-        Some(self.views.0.get_mut(address)?.send(request, now))
-    }
-
-    fn on_reply(&mut self, address: &Address, reply: Reply, now: Instant) {
-        let shard = self.shard();
-        let term =
-            self.tenure().map(Tenure::record).or(self.election().and_then(Election::storing));
-        let term = term.map(|record| record.term);
-        let Some(view) = self.views.0.get_mut(address) else { return };
-        if let Some(request) = view.pending.take().filter(|request| request.shard() == shard) {
-            view.record_reply(&request, reply, now);
-            if view.grant.is_some_and(|grant| Some(grant.term) != term) {
-                view.give_up_grant();
-            }
-        }
-    }
-
-    fn on_disconnect(&mut self, address: &Address) {
-        self.views.0.get_mut(address).into_iter().for_each(|view| *view = View::default());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::facts::Identity;
-    use crate::id::WitnessId;
-
-    const WITNESSES: &str = "1@w:1,2@w:2,3@w:3";
-
-    fn record(position: &str, members: &str) -> Record {
-        Record::parse(&format!("a {position} on {members} {WITNESSES} -")).unwrap()
-    }
-
-    /// Advances copy 2, a replica at `h:2`.
-    fn advance(protocol: &mut Protocol) -> Option<Event> {
-        let identity = Identity::new(Address::parse("h:2").unwrap(), None);
-        let facts = Facts {
-            identity: identity.as_ref(),
-            copy: CopyId(2),
-            final_term: None,
-            data_term: None,
-            is_clustered: false,
-            is_managed: false,
-            role: Role::Replica {
-                primary: "h:1",
-                is_linked: false,
-                is_invited: false,
-                watches_lease: false,
-            },
-            acknowledged: Some(0),
-            end: 0,
-            replicas: &[],
-            min_replicas: 0,
-            has_held_replies: false,
-            needs_shard: false,
-            may_found: false,
-            is_enabling: false,
-            is_paused: false,
-            is_disk_stalled: false,
-        };
-        protocol.advance(&facts, Instant(1))
-    }
-
-    fn answer(protocol: &mut Protocol, witness: u16, record: Record) {
-        let address = Address::new("w", witness).unwrap();
-        assert!(protocol.next_request(&address, Instant(1)).is_some());
-        let reply = Reply {
-            witness: WitnessId(witness.into()),
-            is_accepted: true,
-            promised: record.term,
-            lease_left: Span::secs(1),
-            record: Some(record),
-        };
-        protocol.on_reply(&address, reply, Instant(1));
-    }
-
-    #[test]
-    fn a_replica_finds_its_shard_although_the_fastest_witness_has_only_the_first_record() {
-        let mut protocol = Protocol::new(None, Vec::new(), 1);
-        protocol.configure((1..=3).filter_map(|port| Address::new("w", port)).collect());
-        protocol.stand(Motive::PrimaryFailed, Instant(1));
-        for (witness, held) in [(1, record("1.1 0", "1@h:1")), (2, record("1.1 1", "1@h:1,2@h:2"))]
-        {
-            assert_eq!(advance(&mut protocol), None);
-            answer(&mut protocol, witness, held);
-        }
-        assert_eq!(advance(&mut protocol), None);
-        assert!(protocol.is_listed(CopyId(2)));
-    }
-
-    #[test]
-    fn an_empty_shard_is_not_taken_from_a_successor() {
-        let (own, successors) = (record("1.1 1", "9@h:2,1@h:1"), record("2.1 1", "1@h:1"));
-        let mut protocol = Protocol::new(Some(own), Vec::new(), 1);
-        protocol.stand(Motive::Empty, Instant(1));
-        advance(&mut protocol);
-        (1..=3).for_each(|witness| answer(&mut protocol, witness, successors.clone()));
-        let refusal = Event::NotElected(Motive::Empty, Failure::NotInSync);
-        assert_eq!(advance(&mut protocol), Some(refusal));
-    }
-
-    #[test]
-    fn only_a_founder_can_know_that_its_shard_is_empty() {
-        for (former, is_founder) in [("-", true), ("h:2", true), ("h:2,h:3", false)] {
-            let former = former.split(',').filter(|it| *it != "-").map(String::from).collect();
-            let own = Record { former, ..record("2.1 1", "9@h:2,1@h:1") };
-            let mut protocol = Protocol::new(Some(own.clone()), Vec::new(), 1);
-            protocol.stand(Motive::Empty, Instant(1));
-            advance(&mut protocol);
-            (1..=3).for_each(|witness| answer(&mut protocol, witness, own.clone()));
-            // An eligible copy gets as far as the lease that these witnesses report.
-            let failure = if is_founder { Failure::Superseded } else { Failure::NotInSync };
-            assert_eq!(advance(&mut protocol), Some(Event::NotElected(Motive::Empty, failure)));
-        }
-    }
-
-    #[test]
-    fn a_record_from_the_primary_overrules_earlier_answers() {
-        let (old, new) = (record("1.1 1", "2@h:2,1@h:1"), record("2.1 1", "1@h:1"));
-        let mut protocol = Protocol::new(Some(old.clone()), Vec::new(), 1);
-        advance(&mut protocol);
-        for (witness, held) in [(1, &old), (2, &old), (3, &new)] {
-            answer(&mut protocol, witness, held.clone());
-        }
-        assert!(protocol.is_listed(CopyId(2)));
-        protocol.learn(new);
-        assert!(!protocol.is_listed(CopyId(2)));
     }
 }
