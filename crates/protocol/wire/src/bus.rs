@@ -115,7 +115,7 @@ pub mod own_flag {
     pub const WITNESS_FAILOVER: u32 = 1 << 16;
     /// The sender was elected by witnesses, so its predecessor can no longer serve.
     pub const FENCED: u32 = 1 << 17;
-    /// The sender became a primary by leaving its shard, so it has replaced no other primary.
+    /// The sender is a primary that has left its shard, so it replaces no other primary.
     pub const NEW_SHARD: u32 = 1 << 18;
 }
 

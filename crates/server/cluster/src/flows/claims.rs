@@ -45,6 +45,8 @@ impl Cluster {
                 detection::clear_fail(self.members.known_mut(key), "it has taken slots over.", out);
             }
             self.correct_stale_claim(claim, out);
+        } else if !is_recovering {
+            self.leave_split_shard(now, key, out);
         }
         if !is_recovering {
             self.follow_giving(now, key, header.has_own_flag(own_flag::GIVING), out);
@@ -93,6 +95,28 @@ impl Cluster {
             None => self.leave_sub_replica(now, out),
         }
         outcome.losers().next().is_some()
+    }
+
+    /// The rule *one primary per shard ID*. After a takeover, a primary that is still serving keeps
+    /// the slots that its replica did not know of. Their data then differs, so the first to notice
+    /// takes a new shard ID. The new epoch and flag tell peers that neither replaces the other.
+    fn leave_split_shard(&mut self, now: Now, sender: MemberKey, out: &mut Out) {
+        let (me, other) = (self.members.me(), self.members.known(sender));
+        // With equal epochs, the takeover is still provisional.
+        let is_split = self.members.share_shard(self.members.my_key(), sender)
+            && me.is_voter()
+            && other.is_voter()
+            && me.config_epoch() != other.config_epoch();
+        // The source of an atomic import finds its target by the shard ID.
+        if is_split && self.is_leased(now) && !self.slots.has_atomic_import() {
+            let (id, shard) = (other.id(), NodeId::random(|| self.rng.next_u64()));
+            let text = "serves other slots under the same shard ID. New shard ID is";
+            out.log(Level::Warning, format_args!("Primary {id} {text} {shard}"));
+            self.members.me_mut().set_shard(Some(shard));
+            self.members.me_mut().status.has_new_shard = true;
+            self.forget_promotion(self.members.my_key());
+            self.epochs.bump(&mut self.members, out);
+        }
     }
 
     /// Handles a primary's [`GIVING`](own_flag::GIVING) flag.

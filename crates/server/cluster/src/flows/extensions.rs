@@ -94,6 +94,13 @@ impl Cluster {
                 Extension::Other(..) => {}
             }
         }
+        // A primary that changes its shard ID while it serves slots keeps its data.
+        if let Some(followed) = self.view.followed.as_mut().filter(|it| it.id == member.id())
+            && header.primary.is_none()
+            && !header.slots.is_empty()
+        {
+            followed.shard = label.shard;
+        }
         if *member.label() != label {
             member.set_label(label);
         }

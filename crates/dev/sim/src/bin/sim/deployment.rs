@@ -92,6 +92,8 @@ pub(crate) struct Deployment {
     pub(crate) formed: u64,
     /// How many servers have joined the cluster.
     members: usize,
+    /// A fault has sent CLUSTER FAILOVER TAKEOVER.
+    pub(crate) has_had_takeover: bool,
 }
 
 /// The schedule and result of the invariant checks.
@@ -133,6 +135,7 @@ impl Deployment {
             checks: Checks { told, looked: 0, asking: None, next_watch: 0, verdict: Ok(()) },
             formed: 0,
             members: count,
+            has_had_takeover: false,
             world,
             shape,
         };
@@ -502,6 +505,7 @@ impl Deployment {
             self.shards().into_iter().map(|slot| self.writer(slot)).collect();
         let Some(mut writers) = writers else { return false };
         writers.extend(self.added_primary());
+        writers.extend(self.split_primaries());
         let ids: BTreeSet<_> =
             writers.iter().map(|n| self.servers[*n].view.borrow().id()).collect();
         let placed = |(number, server): (usize, &Server)| {
@@ -511,6 +515,23 @@ impl Deployment {
         };
         let members = || self.servers[..self.members].iter().enumerate();
         members().all(ok) && members().all(placed)
+    }
+
+    /// After CLUSTER FAILOVER TAKEOVER, the writers that share their shard ID with no other. The old
+    /// primary remains one if it has slots that the replica did not know of.
+    fn split_primaries(&self) -> Vec<usize> {
+        if !self.has_had_takeover {
+            return Vec::new();
+        }
+        let shard = |server: &Server| {
+            let view = server.view.borrow();
+            let slot = view.topology.as_ref()?.shard_slots().iter().next()?;
+            let shard = view.topology.as_ref()?.me().shard;
+            server.writes(slot, self.world.time()).then_some(shard)
+        };
+        let shards = Vec::from_iter(self.servers.iter().map(shard));
+        let is_alone = |own| shards.iter().filter(|it| **it == own).count() == 1;
+        (0..shards.len()).filter(|n| shards[*n].is_some() && is_alone(shards[*n])).collect()
     }
 
     /// The primary of the shard that was added, if that shard exists and has a lease. It need not

@@ -258,7 +258,10 @@ impl Run {
                 let words = if force { "CLUSTER FAILOVER FORCE" } else { "CLUSTER FAILOVER" };
                 send_to_replica(d, server, words);
             }
-            FaultKind::Takeover => send_to_replica(d, server, "CLUSTER FAILOVER TAKEOVER"),
+            FaultKind::Takeover => {
+                d.has_had_takeover = true;
+                send_to_replica(d, server, "CLUSTER FAILOVER TAKEOVER");
+            }
             FaultKind::Restart => {
                 d.terminate(server)?;
                 d.kill(server);
