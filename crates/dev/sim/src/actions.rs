@@ -5,8 +5,8 @@ use crate::network::{End, Holder, Packet, Stream};
 use crate::process::{Incoming, Process};
 use crate::world::HostId;
 use machine::{
-    Action, Address, AnyMessage, ChildStatus, CloseReason, ConnId, ListenOn, NetError, TlsInfo,
-    TlsLoaded, Token,
+    Action, Address, AnyMessage, ChildStatus, CloseReason, ConnId, ListenOn, NetError,
+    SocketOption, TlsInfo, TlsLoaded, Token,
 };
 use std::collections::btree_map::Entry;
 use std::net::{IpAddr, SocketAddr};
@@ -84,7 +84,10 @@ impl Process {
             // There is no allocator of its own.
             Action::PurgeMemory | Action::SetIoThreads { .. } => {}
             // A packet here is as large as what is written at once.
-            Action::SetNagle { .. } => {}
+            Action::SetSocketOption { option: SocketOption::Nagle, .. } => {}
+            Action::SetSocketOption { option: SocketOption::ResetOnClose, conn } => {
+                self.reset_on_close(conn, core);
+            }
             Action::Ready | Action::LogAs { .. } => {}
             Action::Stall { span } => self.stall(span.0, core),
             Action::Crash { .. } => self.end.exit = Some(128 + 11),
@@ -181,6 +184,14 @@ impl Process {
             (conn.paused, conn.at_eof) = (false, false);
             conn.offer = true;
             self.ready(id, core);
+        }
+    }
+
+    fn reset_on_close(&mut self, id: ConnId, core: &mut Core) {
+        if let Some(conn) = self.conn(id)
+            && let Some(stream) = core.network.streams.get_mut(&conn.stream)
+        {
+            stream.ends[conn.side].resets_on_close = true;
         }
     }
 

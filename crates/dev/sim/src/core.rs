@@ -152,8 +152,13 @@ impl Core {
         end.holder = Holder::Closed;
         // As real kernels do: unread input makes the end a reset.
         let unread = !std::mem::take(&mut end.received).is_empty();
+        let last = match unread {
+            _ if end.resets_on_close => Packet::Unknown,
+            true => Packet::Reset,
+            false => Packet::Fin,
+        };
         if end.failed.is_none() {
-            self.transmit(stream, side, if unread { Packet::Reset } else { Packet::Fin });
+            self.transmit(stream, side, last);
         }
         self.network.sweep(stream);
     }

@@ -83,6 +83,8 @@ pub(crate) struct End {
     last_arrival: u64,
     /// A packet to here found the host down.
     pub(crate) lost: bool,
+    /// After a close, the kernel forgets the connection and retransmits nothing.
+    pub(crate) resets_on_close: bool,
 }
 
 pub(crate) struct Stream {
@@ -109,6 +111,7 @@ impl End {
             early: BTreeMap::new(),
             last_arrival: 0,
             lost: false,
+            resets_on_close: false,
         }
     }
 
@@ -177,6 +180,14 @@ impl Network {
     pub(crate) fn route(&self, stream: StreamId, from: usize) -> Option<(HostId, HostId)> {
         let ends = &self.streams.get(&stream)?.ends;
         Some((ends[from].host, ends[1 - from].host))
+    }
+
+    /// Whether a packet that a cut has stopped is lost for good. A reset is not, because the next
+    /// keepalive probe of the peer would cause another.
+    pub(crate) fn is_abandoned(&self, flight: &InFlight) -> bool {
+        let sender = self.streams.get(&flight.stream).map(|it| &it.ends[flight.from]);
+        sender.is_some_and(|end| end.resets_on_close && end.holder == Holder::Closed)
+            && !matches!(flight.packet, Packet::Unknown)
     }
 
     /// A port for one end of a connection.

@@ -422,6 +422,9 @@ impl World {
 
     fn retransmit(&mut self) {
         for flight in std::mem::take(&mut self.core.network.stalled) {
+            if self.core.network.is_abandoned(&flight) {
+                continue;
+            }
             let at = self.core.time + self.core.rng.between(1_000_000, RETRANSMIT);
             self.core.schedule(at, crate::core::SimEvent::Packet(flight));
         }

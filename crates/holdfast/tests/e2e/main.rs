@@ -38,6 +38,7 @@ mod install;
 mod introspection;
 mod io_threads;
 mod large_values;
+mod late_keys;
 mod local;
 mod lossless_tools;
 mod manual;

@@ -116,6 +116,16 @@ pub enum ListenOn {
     },
 }
 
+/// An option of a TCP connection. Each is off by default.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SocketOption {
+    /// The kernel may delay small writes.
+    Nagle,
+    /// A close, also by the exit of the process, resets the connection and discards what the kernel
+    /// has not delivered (`SO_LINGER` 0).
+    ResetOnClose,
+}
+
 /// How to open a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OpenMode {
@@ -356,12 +366,12 @@ pub enum Action {
         /// The connection.
         conn: ConnId,
     },
-    /// Enables or disables Nagle's algorithm on a connection. It is off by default.
-    SetNagle {
+    /// Turns on an option of a TCP connection.
+    SetSocketOption {
         /// The connection.
         conn: ConnId,
-        /// Whether the kernel may delay small writes.
-        on: bool,
+        /// The option.
+        option: SocketOption,
     },
     /// A file operation; answered by [`Event::FileDone`].
     File {

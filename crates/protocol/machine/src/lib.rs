@@ -62,8 +62,8 @@ mod tls;
 use alloc::boxed::Box;
 
 pub use action::{
-    Action, Address, AnyMessage, Crash, FileId, FileOp, Job, Level, ListenOn, OpenMode, Ticket,
-    Token,
+    Action, Address, AnyMessage, Crash, FileId, FileOp, Job, Level, ListenOn, OpenMode,
+    SocketOption, Ticket, Token,
 };
 pub use event::{
     Capacity, ChildStatus, CloseReason, ConnId, CpuTime, Event, FileError, FileErrorKind,

@@ -11,7 +11,7 @@ use crate::notifications::{Notification, Notifier};
 use crate::offload::AbortOnPanic;
 use crate::scheduling::{Throttle, reduce_timer_slack};
 use crate::stream::{Socket, TlsSocket};
-use machine::{Instant, Peer, Span, Token};
+use machine::{Instant, Peer, SocketOption, Span, Token};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Waker};
 use rustix::fd::AsRawFd;
@@ -236,8 +236,8 @@ impl Worker {
         // This fails only if the registration did.
         let _ = self.poll.registry().deregister(&mut SourceFd(&socket.0.as_raw_fd()));
         if result.as_ref().is_err_and(tls::is_plaintext) {
-            // Like Redis, reset the connection. If this fails, it is closed normally.
-            let _ = rustix::net::sockopt::set_socket_linger(&socket.0, Some(Duration::ZERO));
+            // Like Redis, reset the connection.
+            crate::net::set_option(&socket.0, SocketOption::ResetOnClose);
         }
         let is_incoming = matches!(side, Side::Server(_));
         let result = result.map(|()| {

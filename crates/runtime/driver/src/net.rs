@@ -1,6 +1,6 @@
 //! Socket creation and options, and conversion of OS errors to `NetError`.
 
-use machine::{ListenOn, NetError, Peer};
+use machine::{ListenOn, NetError, Peer, SocketOption};
 use rustix::fd::{AsFd, OwnedFd};
 use rustix::io::Errno;
 use rustix::net::{
@@ -110,10 +110,13 @@ pub(crate) fn tune(fd: impl AsFd, keepalive: Option<Duration>) {
     }
 }
 
-/// Enables or disables Nagle's algorithm.
-pub(crate) fn set_nagle(fd: impl AsFd, on: bool) {
+/// Turns on a socket option.
+pub(crate) fn set_option(fd: impl AsFd, option: SocketOption) {
     // This fails harmlessly on a Unix socket or one that was just closed.
-    let _ = sockopt::set_tcp_nodelay(fd, !on);
+    let _ = match option {
+        SocketOption::Nagle => sockopt::set_tcp_nodelay(fd, false),
+        SocketOption::ResetOnClose => sockopt::set_socket_linger(fd, Some(Duration::ZERO)),
+    };
 }
 
 /// Closes the sending side.

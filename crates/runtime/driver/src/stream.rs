@@ -2,7 +2,7 @@
 
 use crate::net;
 use crate::pipe::Pipe;
-use machine::{ConnId, Peer};
+use machine::{ConnId, Peer, SocketOption};
 use mio::unix::SourceFd;
 use mio::{Interest, Registry};
 use rustix::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -149,8 +149,8 @@ impl AnyStream {
         let _ = crate::buffer::fill(&mut Vec::new(), 64 * 1024, self);
     }
 
-    pub(crate) fn set_nagle(&self, on: bool) {
-        net::set_nagle(self.fd(), on);
+    pub(crate) fn set_option(&self, option: SocketOption) {
+        net::set_option(self.fd(), option);
     }
 
     /// Closes the sending side.

@@ -69,6 +69,8 @@ pub(crate) struct ClusterState {
     /// The commit that covers the last deletion by MIGRATE.
     last_migrated: u64,
     last_imports: BTreeMap<u16, late_keys::LastImport>,
+    /// The highest client ID at the time when a failover replaced the source of each slot.
+    replaced_sources: BTreeMap<u16, u64>,
     is_report_due: bool,
     /// The offset, link, loading state and standing in the last replication status report.
     last_report: Option<(u64, bool, bool, Lossless)>,
@@ -100,6 +102,7 @@ impl ClusterState {
             commits: Commits::default(),
             last_migrated: 0,
             last_imports: BTreeMap::new(),
+            replaced_sources: BTreeMap::new(),
             is_report_due: false,
             last_report: None,
             frozen: false,
@@ -178,7 +181,11 @@ impl ClusterState {
 
     /// Installs a new topology. Returns whether this node served slots before, and whether it does
     /// now.
-    pub(crate) fn set_topology(&mut self, topology: Arc<Topology>) -> (bool, bool) {
+    pub(crate) fn set_topology(
+        &mut self,
+        topology: Arc<Topology>,
+        last_client: u64,
+    ) -> (bool, bool) {
         let before = self.serves;
         let same = |old: &Arc<Topology>| {
             Arc::ptr_eq(&old.owners, &topology.owners)
@@ -186,6 +193,7 @@ impl ClusterState {
                 && old.me().primary == topology.me().primary
         };
         if !self.topology.as_ref().is_some_and(same) {
+            self.note_replaced_sources(&topology, last_client);
             self.fast_slots = topology.stable_slots();
             let imports = topology.moving.as_ref().is_some_and(|it| !it.from.is_empty());
             self.has_slots = imports || topology.owners.contains(&0);

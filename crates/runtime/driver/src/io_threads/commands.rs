@@ -3,7 +3,7 @@
 use super::batch::Batch;
 use super::clients::Clients;
 use crate::stream::AnyStream;
-use machine::ConnId;
+use machine::{ConnId, SocketOption};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -27,8 +27,8 @@ pub(super) enum Command {
     Flush(ConnId),
     /// Closes the sending side.
     HalfClose(ConnId),
-    /// Turns Nagle's algorithm on or off.
-    SetNagle(ConnId, bool),
+    /// Turns on a socket option.
+    SetOption(ConnId, SocketOption),
     /// Closes the connection, and discards output that the kernel has not accepted.
     Close(ConnId),
     /// Gives the connection back to the executor.

@@ -5,7 +5,7 @@ use super::execution::WINDOW;
 use crate::conn::{Direction, Link};
 use crate::executor::Executor;
 use crate::stream::AnyStream;
-use machine::{CloseReason, ConnId, Machine};
+use machine::{CloseReason, ConnId, Machine, SocketOption};
 use std::io;
 
 /// The most connections that one iteration moves after the number of threads has changed.
@@ -128,10 +128,12 @@ impl<M: Machine> Executor<M> {
         }
     }
 
-    pub(crate) fn set_nagle(&mut self, id: ConnId, on: bool) {
+    pub(crate) fn set_option(&mut self, id: ConnId, option: SocketOption) {
         match self.conns.get(id).map(|conn| &mut conn.link) {
-            Some(Link::Local(stream)) => stream.set_nagle(on),
-            Some(Link::Threaded(it)) => self.threads.command(it.thread, Command::SetNagle(id, on)),
+            Some(Link::Local(stream)) => stream.set_option(option),
+            Some(Link::Threaded(it)) => {
+                self.threads.command(it.thread, Command::SetOption(id, option))
+            }
             None => {}
         }
     }

@@ -212,8 +212,8 @@ impl<M: Machine> Worker<M> {
             Command::HalfClose(id) => {
                 clients.get(id).into_iter().for_each(|client| client.stream.half_close());
             }
-            Command::SetNagle(id, on) => {
-                clients.get(id).into_iter().for_each(|client| client.stream.set_nagle(on));
+            Command::SetOption(id, option) => {
+                clients.get(id).into_iter().for_each(|client| client.stream.set_option(option));
             }
             Command::Close(id) => clients.close(id),
             Command::Recall(id) => clients.recall(id, registry),

@@ -1,13 +1,14 @@
-//! The rule *late keys*: a connection does not replace what a later attempt has imported.
+//! The rule *late keys*: a delayed connection does not undo what has happened to a key since.
 //!
-//! A source closes its connection when MIGRATE times out or its lease ends, but its kernel delivers
-//! what was sent whenever the network returns. By then a retry or the source's successor may have
-//! migrated the key, and clients may have changed it here.
+//! The kernel of a source that is paused, or is not Holdfast, delivers what MIGRATE has sent
+//! whenever the network returns. By then a retry or the source's successor may have migrated the
+//! key, and clients may have changed or deleted it.
 
 use super::ClusterState;
+use cluster::Topology;
 
 pub(crate) const LATE_KEY: &str =
-    "ERR Another connection has imported keys of this slot since this one was opened. Try again";
+    "ERR The migration of this slot has continued without this connection. Try again";
 
 /// The last import of a key into a slot.
 pub(super) struct LastImport {
@@ -35,9 +36,21 @@ impl ClusterState {
         }
     }
 
+    /// Notes the open slots whose source has been replaced by a failover.
+    pub(super) fn note_replaced_sources(&mut self, new: &Topology, last_client: u64) {
+        let Some(old) = self.topology.as_ref().and_then(|it| it.moving.as_ref()) else { return };
+        let shard = |id| new.node(id).map(|node| node.shard);
+        for (slot, &source) in new.moving.iter().flat_map(|it| &it.from) {
+            if old.from.get(slot).is_some_and(|&it| it != source && shard(it) == shard(source)) {
+                self.replaced_sources.insert(*slot, last_client);
+            }
+        }
+    }
+
     /// Whether RESTORE-ASKING must be rejected. A superseded client may still add keys to an open
     /// slot, because sources cache their connections and may use several at once.
     pub(crate) fn is_late_key(&self, slot: u16, client: u64, exists: bool) -> bool {
-        self.is_superseded(slot, client) && (exists || !self.is_importing(slot))
+        self.replaced_sources.get(&slot).is_some_and(|last_client| client <= *last_client)
+            || self.is_superseded(slot, client) && (exists || !self.is_importing(slot))
     }
 }

@@ -7,7 +7,7 @@ use crate::recovery::REFUSAL_HINT;
 use crate::request::RequestContext;
 use cluster::message::FailoverCause;
 use lossless::Motive;
-use machine::{Action, Level, Now};
+use machine::{Action, Level, Now, SocketOption};
 use replication::{Link, PsyncDecision, ReplconfReply, ReplicationId, Target};
 use session::{Awaited, Requests, Session};
 use std::fmt::{Display, Write};
@@ -334,7 +334,7 @@ impl Node {
         session.set_gates();
         cx.out.set_first(session.conn, true);
         if self.config.repl.disable_nodelay {
-            cx.out.act(Action::SetNagle { conn: session.conn, on: true });
+            cx.out.act(Action::SetSocketOption { conn: session.conn, option: SocketOption::Nagle });
         }
         cx.out.hold_writes(true);
         if self.lossless.is_enrolled() {

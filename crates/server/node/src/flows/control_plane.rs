@@ -143,7 +143,7 @@ impl Node {
         if before.as_ref().is_some_and(|before| !Arc::ptr_eq(&before.owners, &topology.owners)) {
             self.slot_stats.reset_foreign(&topology);
         }
-        let (served, serves) = clustering.set_topology(topology);
+        let (served, serves) = clustering.set_topology(topology, self.sessions.last_id());
         if before.as_ref().is_none_or(|before| before.generation != generation) {
             clustering.send_to_control_plane(ToCluster::Applied { generation }, out);
         }

@@ -5,7 +5,9 @@ use super::options::MigrateOptions;
 use super::{MAX_IDLE, Migrations};
 use connector::{ConnectAttempt, LineTooLong, Target, line};
 use core::net::IpAddr;
-use machine::{AnyMessage, ConnId, Instant, NetError, Now, Out, Ticket, Token};
+use machine::{
+    Action, AnyMessage, ConnId, Instant, NetError, Now, Out, SocketOption, Ticket, Token,
+};
 use store::keyspace::Keyspace;
 
 /// The length limit of a reply line.
@@ -78,6 +80,8 @@ impl Migrations {
         out: &mut Out,
     ) {
         let Some(job) = self.job_for(token) else { return out.close(conn) };
+        // Otherwise the kernel could deliver a key long after this node has given up or exited.
+        out.act(Action::SetSocketOption { conn, option: SocketOption::ResetOnClose });
         job.reset_timeout(now.mono);
         job.start_session(conn, None, out);
         job.send(keyspace, now.wall.millis(), out);

@@ -168,30 +168,74 @@ fn a_replica_that_has_missed_a_migration_takes_over_the_migrated_slot() {
 }
 
 #[test]
-fn a_key_that_the_network_has_delayed_does_not_replace_a_newer_value() {
-    for is_finished in [false, true] {
-        let mut d = opened();
-        // The source keeps the connection of this MIGRATE.
-        assert_eq!(reply(&mut d, 0, &format!("{} COPY", migrate())).as_deref(), Some("OK"));
-        d.partition(&[d.servers[0].host]);
-        let replace = format!("{} REPLACE", migrate());
-        let _tool = client(&mut d, 0, &replace);
-        d.run(Span::secs(8)).expect("the invariants hold");
-        d.expect_ok(3, "SET bar 2").expect("the successor serves");
-        d.expect_ok(3, &replace).expect("the key moves");
-        let finish = |d: &mut Deployment| {
-            let command = format!("CLUSTER SETSLOT {SLOT} NODE {}", id(d, 1));
-            d.expect_ok(1, &command).expect("it is accepted");
-        };
-        if is_finished {
-            finish(&mut d);
+fn a_takeover_that_leaves_slots_behind_gives_two_shard_ids() {
+    let mut d = formed();
+    migrate_slot(&mut d, SLOT);
+    d.run(Span::millis(500)).expect("the invariants hold");
+    d.partition(&[d.servers[4].host]);
+    migrate_slot(&mut d, SLOT + 1);
+    d.run(Span::millis(300)).expect("the invariants hold");
+    d.expect_ok(4, "CLUSTER FAILOVER TAKEOVER").expect("it is accepted");
+    d.world.heal_all();
+    d.run(Span::secs(5)).expect("the invariants hold");
+    assert_eq!([d.writer(SLOT), d.writer(SLOT + 1)], [Some(4), Some(1)]);
+    let [old, new] = [1, 4].map(|server| reply(&mut d, server, "CLUSTER MYSHARDID"));
+    assert_ne!(old, new);
+    let nodes = reply(&mut d, 4, "CLUSTER NODES").expect("it replies");
+    assert!(nodes.contains(&format!("connected {}\n", SLOT + 1)), "{nodes}");
+}
+
+/// Partitions the source during a MIGRATE, lets its successor run `commands`, and heals the
+/// partition. Returns the value at the target, and how often that has rejected a key.
+fn after_delayed_key(is_paused: bool, commands: &[&str], is_finished: bool) -> (String, usize) {
+    let mut d = opened();
+    // The source keeps the connection of this MIGRATE.
+    d.expect_ok(0, &format!("{} COPY", migrate())).expect("it is copied");
+    d.expect_ok(1, "ASKING").expect("it is accepted");
+    assert_eq!(reply(&mut d, 1, "DEL bar").as_deref(), Some("1"));
+    d.partition(&[d.servers[0].host]);
+    let _tool = client(&mut d, 0, &format!("{} REPLACE", migrate()));
+    d.run(Span::millis(100)).expect("the invariants hold");
+    if is_paused {
+        d.pause(0);
+    }
+    d.run(Span::secs(8)).expect("the invariants hold");
+    for command in commands {
+        d.expect_reply(3, command).expect("the successor serves");
+    }
+    let finish = format!("CLUSTER SETSLOT {SLOT} NODE {}", id(&d, 1));
+    if is_finished {
+        d.expect_ok(1, &finish).expect("it is accepted");
+    }
+    d.world.heal_all();
+    d.run(Span::secs(4)).expect("the invariants hold");
+    d.expect_ok(1, &finish).expect("it is accepted");
+    let statistics = reply(&mut d, 1, "INFO commandstats").expect("it replies");
+    let restores = statistics.split("cmdstat_").filter(|it| it.starts_with("restore-asking"));
+    let rejected = restores.filter(|it| !it.contains("rejected_calls=0")).count();
+    (reply(&mut d, 1, "GET bar").expect("it replies"), rejected)
+}
+
+#[test]
+fn a_connection_does_not_replace_a_key_that_a_later_one_has_imported() {
+    let mut d = opened();
+    d.expect_ok(0, &format!("{} COPY", migrate())).expect("it is copied");
+    // The operator's connection to the target is older than the source's.
+    let late = reply(&mut d, 1, "RESTORE-ASKING bar 0 payload REPLACE");
+    assert!(late.as_ref().is_some_and(|it| it.contains("without this connection")), "{late:?}");
+}
+
+#[test]
+fn a_key_that_the_network_has_delayed_does_not_undo_a_later_write() {
+    let migrate = migrate();
+    let cases = [(&["SET bar 2", &migrate][..], "2"), (&["DEL bar"][..], "(null)")];
+    for (commands, value) in cases {
+        for (is_paused, is_finished) in [(false, false), (false, true), (true, false), (true, true)]
+        {
+            // A running source resets its connection, so that the key never arrives.
+            let expected = (value.into(), usize::from(is_paused));
+            let found = after_delayed_key(is_paused, commands, is_finished);
+            assert_eq!(found, expected, "paused: {is_paused}, finished: {is_finished}");
         }
-        d.world.heal_all();
-        d.run(Span::secs(4)).expect("the invariants hold");
-        finish(&mut d);
-        assert_eq!(reply(&mut d, 1, "GET bar").as_deref(), Some("2"), "finished: {is_finished}");
-        let statistics = reply(&mut d, 1, "INFO commandstats").expect("it replies");
-        let restores = statistics.split("cmdstat_").find(|it| it.starts_with("restore-asking"));
-        assert!(restores.is_some_and(|it| it.contains("rejected_calls=1")), "{statistics}");
     }
 }
