@@ -517,8 +517,8 @@ impl Deployment {
         members().all(ok) && members().all(placed)
     }
 
-    /// After CLUSTER FAILOVER TAKEOVER, the writers that share their shard ID with no other. The old
-    /// primary remains one if it has slots that the replica did not know of.
+    /// After CLUSTER FAILOVER TAKEOVER, the writers that share their shard ID with no other. The
+    /// old primary remains one if it has slots that the replica did not know of.
     fn split_primaries(&self) -> Vec<usize> {
         if !self.has_had_takeover {
             return Vec::new();
