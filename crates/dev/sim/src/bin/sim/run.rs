@@ -258,10 +258,7 @@ impl Run {
                 let words = if force { "CLUSTER FAILOVER FORCE" } else { "CLUSTER FAILOVER" };
                 send_to_replica(d, server, words);
             }
-            FaultKind::Takeover => {
-                d.has_had_takeover = true;
-                send_to_replica(d, server, "CLUSTER FAILOVER TAKEOVER");
-            }
+            FaultKind::Takeover => take_over(d, server),
             FaultKind::Restart => {
                 d.terminate(server)?;
                 d.kill(server);
@@ -400,6 +397,11 @@ fn send_to_replica(d: &mut Deployment, primary: usize, command: &str) {
     if let Some(replica) = d.replicas(primary).first().copied() {
         d.send(replica, command);
     }
+}
+
+fn take_over(d: &mut Deployment, primary: usize) {
+    d.has_had_takeover = true;
+    send_to_replica(d, primary, "CLUSTER FAILOVER TAKEOVER");
 }
 
 /// All pairs of hosts of which one is on this side, both directions.
