@@ -3,6 +3,8 @@
 //! The caller passes [`Facts`] to [`Protocol::advance`] and acts on the [`Event`]s. It then sends
 //! each witness the request that [`Requester::next_request`] returns. Requests are derived from the
 //! state, so none has to be repeated by the caller when a connection is lost.
+//!
+//! [`Requester::next_request`]: crate::Requester::next_request
 
 mod requests;
 mod standing;
