@@ -67,10 +67,11 @@ fn a_bucket_holds_a_snapshot_of_several_parts_and_the_log_of_one_writer() {
     let (store, source, target) = (seaweedfs(), Server::start(), Server::start());
     populate(source.port);
     // Random bytes do not compress.
-    let fill = "for i = 1, 20 do local t = {} for j = 1, 1e6 do \
-                t[j] = string.char(math.random(0, 255)) end \
-                redis.call('SET', i, table.concat(t)) end";
-    assert_eq!(source.client().call(&["EVAL", fill, "0"]), "(null)");
+    let mut rng = machine::Rng::new(1);
+    for key in 1..=20 {
+        let value = Vec::from_iter((0..125_000).flat_map(|_| rng.next_u64().to_le_bytes()));
+        assert_eq!(source.client().call(&[b"SET", key.to_string().as_bytes(), &value]), "+OK");
+    }
     let command = |secret: &str, words: &[&str]| {
         let mut command = holdfast_command(&["backup"]);
         command.env_clear().env("AWS_ENDPOINT", format!("http://127.0.0.1:{}", store.port));
