@@ -232,8 +232,9 @@ impl Slots {
                 self.record_inherited_migration(request, members);
             } else if let Some(slot) = note.split(' ').next().and_then(|it| it.parse().ok()) {
                 // An old note, as in the AOF, may name a node that is no longer a primary. It still
-                // shows that an earlier import is over.
+                // shows that an earlier import is over, and that the slot may have returned.
                 self.open.imported.remove(slot);
+                self.atomic.on_setslot(slot);
             }
         }
     }

@@ -239,3 +239,31 @@ fn a_key_that_the_network_has_delayed_does_not_undo_a_later_write() {
         }
     }
 }
+
+/// The AOF has the marker that gave the slot away, and notes that name former primaries.
+#[test]
+fn a_restarted_replica_takes_over_a_slot_that_had_left_its_shard_and_returned() {
+    let (seed, shape) = deployment("deployment appendfsync=always").expect("it is valid");
+    let mut d = Deployment::new(seed, shape);
+    d.form().expect("it forms");
+    let (home, away) = (id(&d, 0), id(&d, 1));
+    let steps = [
+        (0, format!("MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {away}")),
+        (0, format!("SETSLOT {SLOT} IMPORTING {away}")),
+        (1, format!("SETSLOT {SLOT} MIGRATING {home}")),
+        (0, format!("SETSLOT {SLOT} NODE {home}")),
+        (3, "FAILOVER".into()),
+        (4, "FAILOVER".into()),
+    ];
+    for (server, step) in steps {
+        d.expect_ok(server, &format!("CLUSTER {step}")).expect("it is accepted");
+        d.run(Span::secs(5)).expect("the invariants hold");
+    }
+    d.expect_ok(3, "SET bar 1").expect("it is served");
+    d.kill(0);
+    d.restart(0);
+    d.run(Span::secs(3)).expect("the invariants hold");
+    d.crash(3);
+    d.run(Span::secs(8)).expect("the invariants hold");
+    assert_eq!(reply(&mut d, 0, "GET bar").as_deref(), Some("1"));
+}
