@@ -502,9 +502,9 @@ impl Protocol {
         self.contested_since = is_contested.then(|| self.contested_since.unwrap_or(now));
         // A rival gives up when it sees this term's record, and its promise would block the shard.
         let has_rival = |since| is_outbid && is_primary && since < self.rivals_until;
-        let patience = |since| if has_rival(since) { RANK_DELAY } else { ELECTION_TIME };
+        let timeout = |since| if has_rival(since) { RANK_DELAY } else { ELECTION_TIME };
         if self.views.records().any(|record| record.term > term)
-            || self.contested_since.is_some_and(|since| now.since(since) >= patience(since))
+            || self.contested_since.is_some_and(|since| now.since(since) >= timeout(since))
         {
             self.step_down();
             return None;
