@@ -231,11 +231,22 @@ impl Slots {
             } else if let Ok(request) = self.parse_setslot(&words, members) {
                 self.record_inherited_migration(request, members);
             } else if let Some(slot) = note.split(' ').next().and_then(|it| it.parse().ok()) {
-                // An old note, as in the AOF, may name a node that is no longer a primary. It still
-                // shows that an earlier import is over, and that the slot may have returned.
-                self.open.imported.remove(slot);
-                self.atomic.on_setslot(slot);
+                self.record_outdated_note(slot, note, members);
             }
+        }
+    }
+
+    /// An old note, as in the AOF, may name a node that is no longer a primary. It still shows that
+    /// an earlier import is over, and that the slot may have returned.
+    fn record_outdated_note(&mut self, slot: u16, note: &str, members: &Members) {
+        self.open.imported.remove(slot);
+        self.atomic.on_setslot(slot);
+        let assignee = note.split_once(" node ").and_then(|(_, id)| NodeId::parse(id.as_bytes()));
+        let assignee = assignee.and_then(|id| members.key(id));
+        // A former primary of this shard has kept the slot. A node of another shard may have been
+        // promoted just now, and then the redirection has to last until it claims the slot.
+        if assignee.is_some_and(|key| members.known(key).primary() == members.me().primary()) {
+            self.open.migrating.remove(slot);
         }
     }
 

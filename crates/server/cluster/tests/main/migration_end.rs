@@ -377,3 +377,18 @@ fn a_replica_that_missed_the_first_slot_of_its_shard_takes_it_over() {
     rig.world.heal_all();
     rig.wait("a failover", Span::secs(10), |rig| rig.writer(7) == Some(5));
 }
+
+/// A restarted replica replays notes from the time when it was the primary itself. Server 4 is in
+/// the target's shard.
+#[test]
+fn a_note_that_names_a_replica_ends_a_migration_only_if_the_slot_has_stayed() {
+    for (assignee, open) in [(3, ""), (4, " [7->-1]")] {
+        let mut rig = Rig::formed(1);
+        let text = format!("7 migrating {},7 node {}", rig.id(1), rig.id(assignee));
+        rig.send(3, ToCluster::Note { text });
+        rig.run(SECOND);
+        rig.kill(0);
+        rig.wait("a failover", SECOND, |rig| has_lease(rig, 3));
+        assert_eq!(rig.open(3), open);
+    }
+}
