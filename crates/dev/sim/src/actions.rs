@@ -201,7 +201,7 @@ impl Process {
         }
     }
 
-    fn close(&mut self, id: ConnId, flush: bool, core: &mut Core) {
+    pub(crate) fn close(&mut self, id: ConnId, flush: bool, core: &mut Core) {
         let queued = self.out.queued(id) > 0;
         let Some(conn) = self.conn(id) else { return };
         if flush {

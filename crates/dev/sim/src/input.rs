@@ -151,6 +151,11 @@ impl Process {
                     self.inbox.push_back(Incoming::Finished(id));
                     return 0;
                 }
+                None if end.finished && self.out.output_of(id).0.is_gated() => {
+                    self.conn(id).into_iter().for_each(|conn| conn.is_closed_by_peer = true);
+                    self.close(id, true, core);
+                    return 0;
+                }
                 None if end.finished => CloseReason::Remote,
                 None => return 0,
             };

@@ -62,6 +62,8 @@ pub(crate) struct Conn {
     pub(crate) tell_drained: bool,
     pub(crate) gated: bool,
     pub(crate) closing: bool,
+    /// The peer's EOF has made it `closing`, and not the state machine.
+    pub(crate) is_closed_by_peer: bool,
 }
 
 /// How a process ends, other than by a kill between event-loop iterations.
@@ -274,6 +276,7 @@ impl Process {
             tell_drained: false,
             gated: false,
             closing: false,
+            is_closed_by_peer: false,
         });
         id
     }
@@ -289,6 +292,7 @@ impl Process {
         }
         core.close_end(conn.stream, conn.side);
         let why = if conn.closing { CloseReason::Local } else { why };
+        let why = if conn.is_closed_by_peer { CloseReason::Remote } else { why };
         self.inbox.push_back(Incoming::Closed(id, why));
     }
 

@@ -140,6 +140,19 @@ fn a_client_that_half_closes_gets_as_much_as_without_threads() {
 }
 
 #[test]
+fn a_client_that_half_closes_gets_the_replies_that_wait_for_the_aof() {
+    for (threads, fsync) in [("1", "everysec"), ("1", "always"), ("2", "always")] {
+        let server =
+            Server::with(&["--io-threads", threads, "--appendonly", "yes", "--appendfsync", fsync]);
+        for _ in 0..20 {
+            let replies = server.client().exchange(&requests(["SET a 1", "GET a", "BLPOP q 0"]));
+            assert_eq!(replies, r"+OK\r\n$1\r\n1\r\n", "{threads} threads, {fsync}");
+        }
+        server.client().wait_for_info("blocked_clients", "0");
+    }
+}
+
+#[test]
 fn threads_do_not_take_the_file_descriptors_of_clients() {
     // In its own user namespace, the server cannot raise the hard limit.
     let options = ServerOptions::new(Program::Holdfast).wrapper(&["unshare", "--map-root-user"]);

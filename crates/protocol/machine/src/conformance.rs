@@ -69,6 +69,7 @@ pub const CASES: &[Case] = &[
     Case { name: "marked connections are written first", make: output::first },
     Case { name: "gates hold back what follows", make: output::gates },
     Case { name: "a failed operation keeps its gate closed", make: output::failed_gate },
+    Case { name: "held output outlasts a half-close", make: output::gate_at_eof },
     Case { name: "drained is reported once all is sent", make: output::drained },
     Case { name: "file operations end in order", make: files::order },
     Case { name: "a log is appended to under whatever name", make: files::logs },

@@ -180,7 +180,8 @@ impl Out {
         self.touched.push(conn);
     }
 
-    /// Holds back whatever is queued for `conn` after this, until `gate` opens.
+    /// Holds back whatever is queued for `conn` after this, until `gate` opens. The peer's EOF
+    /// then closes the connection as [`Out::close_after_flush`] does: the peer may still read.
     pub fn gate(&mut self, conn: ConnId, gate: OutputBarrier) {
         self.output(conn).gate(gate);
     }

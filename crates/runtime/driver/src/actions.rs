@@ -107,7 +107,7 @@ impl<M: Machine> Executor<M> {
         }
     }
 
-    fn close(&mut self, id: ConnId, flush: bool) {
+    pub(crate) fn close(&mut self, id: ConnId, flush: bool) {
         let Some(conn) = self.conns.get(id) else { return };
         if flush && conn.broken.is_none() {
             let until = self.now.mono + LINGER;

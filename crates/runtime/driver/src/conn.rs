@@ -63,6 +63,8 @@ pub(crate) struct Conn {
     pub(crate) broken: Option<NetError>,
     /// The state machine closed it; queued output may be written until this deadline.
     pub(crate) closing: Option<Instant>,
+    /// The peer's EOF has made it `closing`, and not the state machine.
+    pub(crate) is_closed_by_peer: bool,
     /// To be closed without further output once an iteration's close limit allows.
     pub(crate) dropped: bool,
     /// In the queue of deferred closes.
@@ -86,6 +88,7 @@ impl Conn {
             notify_drained: false,
             broken: None,
             closing: None,
+            is_closed_by_peer: false,
             dropped: false,
             close_deferred: false,
         }

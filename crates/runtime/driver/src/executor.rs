@@ -576,6 +576,7 @@ impl<M: Machine> Executor<M> {
             Link::Threaded(link) => self.close_threaded(id, link),
         }
         let why = if local { CloseReason::Local } else { why };
+        let why = if conn.is_closed_by_peer { CloseReason::Remote } else { why };
         self.pending.later.push_back(DeferredEvent::Closed(id, why));
     }
 }

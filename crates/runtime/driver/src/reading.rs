@@ -234,6 +234,10 @@ impl<M: Machine> Executor<M> {
                 conn.reads = Reads::AtEof;
                 return self.pending.later.push_back(DeferredEvent::Finished(id));
             }
+            (Ok(_), None) if conn.closing.is_none() && self.out.output_of(id).0.is_gated() => {
+                conn.is_closed_by_peer = true;
+                return self.close(id, true);
+            }
             (Ok(_), None) => CloseReason::Remote,
             (Err(e), None) => CloseReason::Error(net::net_error(net::errno(&e))),
         };

@@ -2,7 +2,7 @@
 
 use super::Machines;
 use super::probe::{Cx, client, say, server, word};
-use crate::{Event, FileOp, Machine, Out, OutputBarrier, Span};
+use crate::{Action, CloseReason, Event, FileOp, Machine, Out, OutputBarrier, Span};
 use alloc::{boxed::Box, vec::Vec};
 use core::net::IpAddr;
 
@@ -120,6 +120,36 @@ pub(super) fn gates(ips: &[IpAddr]) -> Machines {
         _ => {}
     };
     alloc::vec![server(ips[0], script), echo_until(b"abc")]
+}
+
+pub(super) fn gate_at_eof(ips: &[IpAddr]) -> Machines {
+    let host = server(ips[0], move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+        Event::Accepted { conn, .. } => {
+            out.gate(conn, OutputBarrier::Offset(1));
+            out.queue(conn, b"held");
+            cx.wake_in(Span::millis(100));
+        }
+        Event::Wake => out.acknowledged(1),
+        Event::Closed { why, .. } => {
+            cx.check(why == CloseReason::Remote, "the peer has closed it");
+            cx.pass();
+        }
+        _ => {}
+    });
+    let mut got = 0;
+    let requester = client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+        Event::Connected { conn, .. } => out.act(Action::HalfClose { conn }),
+        Event::Received { bytes, .. } => {
+            got += bytes.len();
+            out.consumed(bytes.len());
+        }
+        Event::Closed { .. } => {
+            cx.check(got == 4, "the held output was lost");
+            cx.pass();
+        }
+        _ => {}
+    });
+    alloc::vec![host, requester]
 }
 
 pub(super) fn failed_gate(ips: &[IpAddr]) -> Machines {
