@@ -240,7 +240,7 @@ fn run_sentinel_proxy(options: &Options, tls: ProxyTls, post: Mailboxes) -> Resu
     let options = driver::Options {
         log: log(),
         signals: true,
-        mailboxes: post,
+        mailboxes: post.clone(),
         address: SENTINEL,
         tls: tls.context.clone(),
         ..driver::Options::default()
@@ -249,6 +249,7 @@ fn run_sentinel_proxy(options: &Options, tls: ProxyTls, post: Mailboxes) -> Resu
         reload_tls_on_sighup(tls)?;
         driver.run()
     });
+    forwarding::close_clients(FORWARDER, &post);
     status.map_err(|error| error.to_string())
 }
 

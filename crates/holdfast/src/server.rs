@@ -270,8 +270,8 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let status = driver.run()?;
     supervisor.stopping();
     data.mark_exiting();
-    if proxy == Some(forwarding::FORWARDER) {
-        forwarding::close_clients(&post);
+    if let Some(proxy) = proxy {
+        forwarding::close_clients(proxy, &post);
     }
     driver::shutdown_sockets();
     Ok(status)

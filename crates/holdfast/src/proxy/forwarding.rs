@@ -3,7 +3,7 @@
 
 use driver::{Driver, LogSink, Mailboxes, Options, SPARE_FILES};
 use machine::{Address, Detail};
-use proxy::{CloseClients, Forwarder, Setup};
+use proxy::{CLOSE_TIMEOUT, CloseClients, Forwarder, Setup};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -15,8 +15,6 @@ pub(crate) const FORWARDER: Address = Address(1);
 
 /// Descriptors that are kept free for links to other servers and Sentinels.
 const LINK_FILES: u64 = 96;
-/// How long an exit waits for the replies to forwarded requests.
-const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// How many clients the Sentinel's port and the proxy ports may each have while both are in use.
 /// A Sentinel client takes one descriptor and a proxied client two.
@@ -53,13 +51,13 @@ pub(crate) fn start(
     Ok(())
 }
 
-/// Before an exit, waits until the forwarder's clients have their replies.
-pub(crate) fn close_clients(post: &Mailboxes) {
-    post.send(FORWARDER, FORWARDER, Box::new(CloseClients));
+/// Before an exit, waits until the clients of a proxy on another thread have their replies.
+pub(crate) fn close_clients(proxy: Address, post: &Mailboxes) {
+    post.send(proxy, proxy, Box::new(CloseClients));
     let began = Instant::now();
-    while let Some(left) = CLOSE_TIMEOUT.checked_sub(began.elapsed()) {
+    while let Some(left) = Duration::from_nanos(CLOSE_TIMEOUT.0).checked_sub(began.elapsed()) {
         let (sender, has_clients) = mpsc::channel();
-        post.request_status(FORWARDER, Detail::Statistics, move |status, _| {
+        post.request_status(proxy, Detail::Statistics, move |status, _| {
             // The receiver may have timed out.
             let _ = sender.send(!status.fields.lines().any(|line| line == "proxy_clients:0"));
         });

@@ -75,7 +75,7 @@ pub(crate) fn run(
     };
     let status = Driver::new(machine, options)?.run()?;
     supervisor.stopping();
-    forwarding::close_clients(&post);
+    forwarding::close_clients(forwarding::FORWARDER, &post);
     Ok(status)
 }
 

@@ -30,9 +30,12 @@ pub struct Setup {
     pub moves_clients: bool,
 }
 
-/// Tells the forwarder that its process is about to exit. It then closes its ports, and each client
+/// Tells a proxy that its process is about to exit. It then closes its ports, and each client
 /// once that has its replies: a reply that is cut off may be the only copy of a popped element.
 pub struct CloseClients;
+
+/// How long an exit waits for those replies.
+pub const CLOSE_TIMEOUT: Span = Span::millis(200);
 
 /// A client whose server has not been reached yet.
 struct WaitingClient {

@@ -19,6 +19,6 @@ mod ports;
 mod relay;
 
 pub use discovery::{DiscoveryConfig, PrimaryDiscovery};
-pub use forwarder::{CloseClients, Forwarder, Setup};
+pub use forwarder::{CLOSE_TIMEOUT, CloseClients, Forwarder, Setup};
 pub use migration_markers::MigrationMarkers;
 pub use relay::{BackendConfig, Frontend, Relay, Seeds, Setup as RelaySetup};

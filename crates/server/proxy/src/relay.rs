@@ -26,6 +26,7 @@ mod reply_writer;
 mod requests;
 mod resend_buffer;
 mod retry;
+mod shutdown;
 mod split;
 mod statistics;
 mod status;
@@ -141,6 +142,7 @@ pub struct Relay {
     last_timeout_check: Instant,
     reply_writer: ReplyWriter,
     counters: ProcessCounters,
+    shutdown: Option<shutdown::Shutdown>,
 }
 
 /// The proxy's per-client state, in addition to the [`Session`].
@@ -245,6 +247,7 @@ impl Relay {
             last_timeout_check: Instant(0),
             reply_writer: ReplyWriter::default(),
             counters: ProcessCounters::default(),
+            shutdown: None,
             setup,
         }
     }
@@ -344,14 +347,21 @@ impl Machine for Relay {
                 None => self.client_closed(conn, why, mono, out),
             },
             Event::HalfClosed { conn } => self.finished(conn, out),
+            Event::Drained { conn } if self.links.at(conn).is_some() => {
+                out.act(machine::Action::HalfClose { conn });
+            }
             Event::Drained { conn } => self.drained(conn, out),
             Event::ListenFailed { token, why } => self.listen_failed(token, why, out),
+            Event::Message { message, .. } if message.is::<crate::CloseClients>() => {
+                self.close_clients(now, out);
+            }
             Event::Message { from, message } => self.on_message(from, message, mono, out),
-            Event::Signal(_) => out.act(machine::Action::Exit { status: 0 }),
+            Event::Signal(_) => self.exit_soon(now, out),
             Event::Wake => self.wake(now, out),
             Event::TurnEnd { .. } => {
                 self.advance_migrations(now, out);
                 self.links.send(out);
+                self.advance_shutdown(mono, out);
             }
             _ => {}
         }
@@ -371,6 +381,7 @@ impl Machine for Relay {
             self.deferred.next(),
             self.links.sweep,
             self.next_timeout_check(),
+            self.shutdown.as_ref().and_then(|shutdown| shutdown.exit_by),
         ];
         questions
             .chain(self.migrations.values().filter_map(Migration::deadline))

@@ -87,7 +87,7 @@ impl Relay {
         }
     }
 
-    fn unlisten(&mut self, number: u16, out: &mut Out) {
+    pub(super) fn unlisten(&mut self, number: u16, out: &mut Out) {
         for (token, _) in self.listeners.extract_if(.., |_, listener| listener.front == number) {
             out.act(Action::Unlisten { token });
         }

@@ -190,6 +190,8 @@ pub(crate) struct Link {
     pub(crate) proven: bool,
     /// Its handshake is a PING, for which any reply is accepted.
     pub(crate) is_probing: bool,
+    /// It is half-closed once its requests are sent, because the process is about to exit.
+    pub(crate) is_half_closing: bool,
     /// The replies skipped so far for the oldest request.
     pub(crate) skipped: Skipped,
     /// Counters for the stats port.

@@ -166,6 +166,7 @@ impl Links {
             is_stalled: false,
             proven: false,
             is_probing: false,
+            is_half_closing: false,
             skipped: Skipped::default(),
             traffic: Traffic::default(),
             owner: None,

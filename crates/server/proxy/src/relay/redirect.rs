@@ -272,8 +272,8 @@ impl Relay {
             if link.is_pubsub && !ready {
                 return self.defer_held(owner.conn, now, out);
             }
-            if link.is_pubsub {
-                // The subscriber may have missed messages, so it must reconnect and resubscribe.
+            if link.is_pubsub || link.is_half_closing {
+                // A subscriber may have missed messages, so it must reconnect and resubscribe.
                 return out.close_after_flush(owner.conn);
             }
         }

@@ -5,3 +5,4 @@ mod pools;
 mod requests;
 mod retries;
 mod rig;
+mod shutdown;

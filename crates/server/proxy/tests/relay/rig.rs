@@ -15,6 +15,8 @@ use wire::value::Value;
 const ENTRY: u16 = 6379;
 /// In place of an answer: the server closes the connection.
 pub(crate) const CLOSE: &str = "close";
+/// In place of a request: the end of a connection's input.
+pub(crate) const EOF: &str = "eof";
 
 /// What a server and the test share.
 #[derive(Default)]
@@ -40,6 +42,13 @@ impl Machine for Server {
             Event::Started => {
                 let on = ListenOn::Tcp(at(self.port));
                 out.act(Action::Listen { token: Token(1), on, backlog: 9 });
+                out.keep_half_open();
+            }
+            Event::HalfClosed { conn } => {
+                if let Some(answer) = script.answers.get(EOF) {
+                    out.queue(conn, format!("{answer}\r\n").as_bytes());
+                }
+                out.close_after_flush(conn);
             }
             Event::Received { conn, bytes } => {
                 let (requests, len) = take(bytes).expect("requests");
