@@ -129,12 +129,9 @@ def rotation() -> None:
                 go_through(release, [certificate, ("new password", PLANNED, events.rotate_password)])
 
 
-def celery_state(release: Release, missing: list[str]) -> str:
-    """Tells a stalled worker, and a job that Celery has popped but not recorded, from a lost write."""
-    client = release.connect()
+def is_in_aof(release: Release, job: str) -> bool:
     aof = b"".join(path.read_bytes() for path in release.volumes[0].glob("appendonlydir/*.incr.aof"))
-    stored = [number for number in missing if f'"argsrepr": "({number},)"'.encode() in aof]
-    return f"Celery has {client.llen('celery')} waiting and {client.hlen('unacked')} unacknowledged; in the AOF: {stored}"
+    return f'"argsrepr": "({job},)"'.encode() in aof
 
 
 def job_queues() -> None:
@@ -161,15 +158,13 @@ def job_queues() -> None:
             for name in "BullMQ", "Celery":
                 count = len(jobs(name, "done"))
                 wait(f"{name} works", lambda it=name, count=count: len(jobs(it, "done")) > count + 20)
-        for process in processes:
-            process.stdin.close()
-        for name in "BullMQ", "Celery":
-            try:
-                wait(f"every {name} job is done", lambda it=name: jobs(it, "queued") <= jobs(it, "done"))
-            except AssertionError as error:
-                missing = sorted(jobs(name, "queued") - jobs(name, "done"), key=int)
-                raise AssertionError(f"{error}; missing: {missing}; {celery_state(release, missing)}") from None
-            print(f"{release.name:<14} {name}: all {len(jobs(name, 'queued'))} jobs are done")
+                # Celery pops a job and then records it. A crash in between loses that job, as on Redis.
+                in_doubt = int(name == "Celery" and event is events.force_delete_primary)
+                queued = jobs(name, "queued")
+                wait(f"{name}'s jobs are done", lambda it=name, n=in_doubt, due=queued: len(due - jobs(it, "done")) <= n)
+                missing = queued - jobs(name, "done")
+                assert all(is_in_aof(release, job) for job in missing), f"the write of job {missing} is lost"
+                print(f"{release.name:<14} {name}: {len(queued - missing)} of {len(queued)} jobs are done")
         for process in processes:
             process.terminate()
 
