@@ -153,6 +153,22 @@ fn a_client_that_half_closes_gets_the_replies_that_wait_for_the_aof() {
 }
 
 #[test]
+fn a_request_to_a_closing_connection_does_not_cut_off_its_replies() {
+    for threads in ["1", "2"] {
+        let server = Server::with(&["--io-threads", threads]);
+        let (mut admin, mut client) = (server.client(), server.client());
+        // More than the client's socket takes, and less than the server's.
+        assert_eq!(admin.line("SETRANGE big 999999 x"), ":1000000");
+        client.send(&requests(["GET big", "SET done 1", "QUIT"]));
+        admin.repeat_until("GET done", "1");
+        client.send(&requests(["PING"]));
+        assert_eq!(client.read_raw().len(), 1_000_012);
+        assert_eq!(client.replies(2), ["+OK", "+OK"]);
+        admin.wait_for_info("connected_clients", "1");
+    }
+}
+
+#[test]
 fn threads_do_not_take_the_file_descriptors_of_clients() {
     // In its own user namespace, the server cannot raise the hard limit.
     let options = ServerOptions::new(Program::Holdfast).wrapper(&["unshare", "--map-root-user"]);

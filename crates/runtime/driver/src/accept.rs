@@ -5,7 +5,7 @@ use crate::executor::{DeferredEvent, Executor, LISTENERS};
 use crate::handshakes::Side;
 use crate::net;
 use crate::notifications::Notification;
-use crate::stream::{AnyStream, Socket, Stream};
+use crate::stream::{AnyStream, Socket};
 use machine::{
     Address, CloseReason, ConnId, Event, Instant, Level, ListenOn, Machine, NetError, Peer, Span,
     TURN_CONNS, Token,
@@ -204,9 +204,7 @@ impl<M: Machine> Executor<M> {
         if let (Link::Local(stream), None) = (&mut conn.link, thread) {
             stream.register(&self.sockets.registry, id).ok()?;
         }
-        if let Link::Local(stream) = &conn.link {
-            self.out.set_socket(id, Some(stream.fd().as_raw_fd()));
-        }
+        self.out.set_socket(id, Some(conn.fd));
         self.conns.insert(conn);
         thread.into_iter().for_each(|thread| self.hand_over(id, thread));
         Some(id)

@@ -6,11 +6,8 @@ use crate::executor::Executor;
 use crate::handshakes::Side;
 use crate::net;
 use crate::notifications::Notification;
-use machine::{Action, CloseReason, ConnId, Level, Machine, Span};
+use machine::{Action, ConnId, Machine};
 use std::time::Duration;
-
-/// How long a connection that is being closed may take to write what is queued.
-const LINGER: Span = Span::secs(10);
 
 impl<M: Machine> Executor<M> {
     /// Performs the actions of the last call, in order. Resulting events are deferred to later in
@@ -104,57 +101,6 @@ impl<M: Machine> Executor<M> {
     fn pause_reads(&mut self, id: ConnId) {
         if let Some(conn) = self.conns.get(id).filter(|conn| conn.reads == Reads::On) {
             conn.reads = Reads::Paused;
-        }
-    }
-
-    pub(crate) fn close(&mut self, id: ConnId, flush: bool) {
-        let Some(conn) = self.conns.get(id) else { return };
-        if flush && conn.broken.is_none() {
-            let until = self.now.mono + LINGER;
-            conn.closing.get_or_insert(until);
-            conn.rest.clear();
-            conn.body = None;
-            self.pending.closing = true;
-            if conn.is_threaded() {
-                // Its thread may still have output.
-                return self.pending.touched.push(id);
-            }
-            if self.out.queued(id) > 0 {
-                return;
-            }
-        }
-        self.drop_conn(id);
-    }
-
-    /// Closes a connection for the state machine, in this iteration or a later one, without further
-    /// I/O.
-    pub(crate) fn drop_conn(&mut self, id: ConnId) {
-        if self.conns.may_end() {
-            return self.end(id, CloseReason::Local);
-        }
-        let Some(conn) = self.conns.get(id) else { return };
-        conn.dropped = true;
-        conn.closing.get_or_insert(self.now.mono);
-        conn.rest.clear();
-        conn.body = None;
-        let (output, pool) = self.out.output_of(id);
-        output.clear(pool);
-        self.conns.defer_close(id);
-    }
-
-    /// Closes the connections that did not flush their output within the linger time.
-    #[cold]
-    pub(crate) fn end_lingering(&mut self) {
-        let now = self.now.mono;
-        let ids: Vec<ConnId> = self.conns.ids().collect();
-        self.pending.closing = false;
-        for id in ids {
-            let closing = self.conns.get(id).filter(|c| !c.dropped).and_then(|c| c.closing);
-            self.pending.closing |= closing.is_some_and(|until| until > now);
-            if closing.is_some_and(|until| until <= now) {
-                (self.callbacks.log)(Level::Verbose, "Closed a connection with unsent output");
-                self.drop_conn(id);
-            }
         }
     }
 }

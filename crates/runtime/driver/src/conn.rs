@@ -2,9 +2,10 @@
 
 use crate::buffer::{Body, Unconsumed};
 use crate::io_threads::Threaded;
-use crate::stream::AnyStream;
+use crate::stream::{AnyStream, Stream};
 use machine::{ConnId, Instant, NetError, TURN_CONNS, Token};
 use std::collections::VecDeque;
+use std::os::fd::{AsRawFd, RawFd};
 
 /// Up to this many unconsumed bytes are copied into the batch buffer ahead of new input; more stay
 /// in the connection's own buffer.
@@ -39,6 +40,8 @@ pub(crate) enum Direction {
 /// One connection.
 pub(crate) struct Conn {
     pub(crate) link: Link,
+    /// The socket, wherever it is.
+    pub(crate) fd: RawFd,
     pub(crate) direction: Direction,
     /// Received and not consumed.
     pub(crate) rest: Unconsumed,
@@ -65,6 +68,8 @@ pub(crate) struct Conn {
     pub(crate) closing: Option<Instant>,
     /// The peer's EOF has made it `closing`, and not the state machine.
     pub(crate) is_closed_by_peer: bool,
+    /// It is `closing`, and all of its output is in the kernel.
+    pub(crate) awaits_send: bool,
     /// To be closed without further output once an iteration's close limit allows.
     pub(crate) dropped: bool,
     /// In the queue of deferred closes.
@@ -74,6 +79,7 @@ pub(crate) struct Conn {
 impl Conn {
     pub(crate) fn new(stream: AnyStream, direction: Direction) -> Self {
         Conn {
+            fd: stream.fd().as_raw_fd(),
             link: Link::Local(stream),
             direction,
             rest: Unconsumed::default(),
@@ -89,6 +95,7 @@ impl Conn {
             broken: None,
             closing: None,
             is_closed_by_peer: false,
+            awaits_send: false,
             dropped: false,
             close_deferred: false,
         }

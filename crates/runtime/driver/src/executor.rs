@@ -83,8 +83,8 @@ pub(crate) struct Pending {
     pub(crate) gated: Vec<ConnId>,
     /// Waiting for `Event::Drained`.
     pub(crate) awaiting_drain: Vec<ConnId>,
-    /// Whether any connection is being closed after its output.
-    pub(crate) closing: bool,
+    /// When the connections that are being closed after their output are checked, if there are any.
+    pub(crate) linger_check: Option<Instant>,
     /// Events for the state machine.
     pub(crate) later: VecDeque<DeferredEvent>,
     /// Actions of the state machine.
@@ -290,10 +290,7 @@ impl<M: Machine> Executor<M> {
         if let Some(deadline) = self.machine.deadline().filter(|_| !self.threads.is_syncing()) {
             until = until.min(deadline);
         }
-        if self.pending.closing {
-            // Linger deadlines need only coarse precision.
-            until = until.min(self.now.mono + Span::millis(100));
-        }
+        until = self.pending.linger_check.map_or(until, |at| until.min(at));
         for listener in self.sockets.listeners.iter().flatten() {
             until = listener.retry.map_or(until, |at| until.min(at));
         }
@@ -429,7 +426,7 @@ impl<M: Machine> Executor<M> {
         if !self.sockets.races.is_empty() {
             self.advance_races();
         }
-        if self.pending.closing {
+        if self.pending.linger_check.is_some_and(|at| at <= self.now.mono) {
             self.end_lingering();
         }
         if self.conns.has_deferred_closes() {

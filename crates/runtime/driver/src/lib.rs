@@ -20,6 +20,7 @@ mod aof_writer;
 mod buffer;
 mod children;
 mod clock;
+mod closing;
 mod conn;
 mod connect;
 pub mod crash;

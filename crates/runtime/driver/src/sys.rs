@@ -168,6 +168,17 @@ pub(crate) fn is_closed_by_peer(fd: RawFd) -> bool {
     unsafe { libc::poll(&mut libc::pollfd { fd, events, revents: 0 }, 1, 0) > 0 }
 }
 
+/// Whether this is a TCP socket with output that the kernel has not transmitted yet.
+pub(crate) fn has_unsent_output(fd: RawFd) -> bool {
+    /// From Linux's `sockios.h`.
+    const SIOCOUTQNSD: u16 = 0x894B;
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: on Linux, this request writes one int, and the pointer is to a live one.
+    cfg!(target_os = "linux")
+        && unsafe { libc::ioctl(fd, SIOCOUTQNSD.into(), &raw mut bytes) } == 0
+        && bytes > 0
+}
+
 /// File descriptors reserved for uses other than clients, as in Redis.
 pub const SPARE_FILES: u64 = 32;
 

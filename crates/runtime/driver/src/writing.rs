@@ -172,7 +172,7 @@ impl<M: Machine> Executor<M> {
             self.pending.later.push_back(DeferredEvent::Drained(id));
         }
         if conn.closing.is_some() {
-            self.drop_conn(id);
+            self.close_written(id);
         }
     }
 }

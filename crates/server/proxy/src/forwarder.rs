@@ -63,6 +63,8 @@ pub struct Forwarder {
     /// The waiting clients, ordered by their next retry or timeout.
     due: BTreeSet<(Instant, ConnId)>,
     pairs: Pairs,
+    /// The clients that are closed once they have their last replies.
+    closing: BTreeSet<ConnId>,
     /// The client of each connection attempt.
     attempts: BTreeMap<Token, ConnId>,
     count: u64,
@@ -120,6 +122,7 @@ impl Forwarder {
             waiting: BTreeMap::new(),
             due: BTreeSet::new(),
             pairs: Pairs::default(),
+            closing: BTreeSet::new(),
             attempts: BTreeMap::new(),
             count: 0,
         }
@@ -163,10 +166,14 @@ impl Forwarder {
 
     /// Takes a client from its server. It waits for the next one if it can be moved there.
     fn detach(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
+        let is_client = self.pairs.client_mut(conn).is_some();
         let client = self.pairs.remove(conn).filter(|end| !end.finished).and_then(|end| end.client);
         match client.filter(|it| self.holds.contains_key(&it.route) && it.state.can_move()) {
             Some(client) => self.wait(conn, WaitingClient::new(client, now), out),
-            None => out.close_after_flush(conn),
+            None => {
+                self.closing.extend(is_client.then_some(conn));
+                out.close_after_flush(conn);
+            }
         }
     }
 
@@ -369,6 +376,7 @@ impl Forwarder {
     }
 
     fn closed(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
+        self.closing.remove(&conn);
         if let Some(other) = self.pairs.other(conn) {
             return self.detach(other, now, out);
         }
@@ -433,7 +441,7 @@ impl Machine for Forwarder {
         let is_closed = self.ports.open_routes().next().is_none();
         let not_ready = is_closed.then_some("no primary known, or port in use");
         let mut status = Status { not_ready, ..Status::default() };
-        status.field("proxy_clients", self.pairs.count() + self.waiting.len());
+        status.field("proxy_clients", self.pairs.count() + self.waiting.len() + self.closing.len());
         status.field("proxy_waiting_clients", self.waiting.len());
         for Route { name, target: Target { host, port }, .. } in self.ports.open_routes() {
             status.field("route", name);

@@ -2,7 +2,7 @@
 
 use connector::{HoldRoute, Route, Target};
 use machine::{
-    Action, Address, CloseReason, ConnId, Event, Machine, NetError, Now, Out, Peer, Span,
+    Action, Address, CloseReason, ConnId, Detail, Event, Machine, NetError, Now, Out, Peer, Span,
     Stopwatch, Token,
 };
 use proxy::{CloseClients, Forwarder, Setup};
@@ -358,6 +358,12 @@ fn before_an_exit_a_client_gets_its_replies_and_sends_no_further_request() {
             assert_eq!(bench.pass_on(SERVER, CLIENT, ":1\r\n"), ":1\r\n");
             bench.call(Event::Closed { conn: SERVER, why: CloseReason::Remote });
             assert!(bench.closes(CLIENT));
+        }
+        // The exit waits for this count.
+        for count in ["proxy_clients:1", "proxy_clients:0"] {
+            let status = bench.forwarder.status(bench.now, Detail::Statistics, &mut bench.out);
+            assert!(status.fields.contains(count), "{}", status.fields);
+            bench.call(Event::Closed { conn: CLIENT, why: CloseReason::Local });
         }
     }
 }
