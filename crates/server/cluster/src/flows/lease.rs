@@ -71,9 +71,12 @@ impl Cluster {
     /// The same for the witnesses of a lossless shard, who wait for neither the write lease nor the
     /// node timeout.
     pub(crate) fn may_be_deposed(&self, now: Now) -> bool {
+        // A replica that has been elected is a primary with the same shard ID.
+        let is_in_shard = |(key, _)| self.members.share_shard(self.members.my_key(), key);
         self.data.lossless != Lossless::Off
-            && self.members.my_replicas().next().is_some()
             && self.data.witnessed_until <= now.mono
+            && (self.members.my_replicas().next().is_some()
+                || self.members.others().any(is_in_shard))
             && self.rules.applies(Rule::WitnessLease)
     }
 
