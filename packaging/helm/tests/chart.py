@@ -134,6 +134,18 @@ def is_in_aof(release: Release, job: str) -> bool:
     return f'"argsrepr": "({job},)"'.encode() in aof
 
 
+@contextmanager
+def log_directory() -> Iterator[str]:
+    """After a failure, prints what its programs have logged besides their jobs."""
+    with tempfile.TemporaryDirectory() as directory:
+        try:
+            yield directory
+        except AssertionError:
+            for path in Path(directory).iterdir():
+                print(re.sub(r"(queued|done) \d+\n", "", path.read_text(encoding="utf-8")))
+            raise
+
+
 def job_queues() -> None:
     here = Path(__file__).parent
     programs = [
@@ -141,7 +153,7 @@ def job_queues() -> None:
         ("Celery", f"{sys.executable} {here}/jobs.py"),
         ("Celery", f"{sys.executable} -m celery --app jobs --quiet worker --concurrency 2"),
     ]
-    with installed(Release("jobs", "shards=1")) as release, tempfile.TemporaryDirectory() as directory:
+    with installed(Release("jobs", "shards=1")) as release, log_directory() as directory:
         host = f"{release.full_name}.default.svc.cluster.local"
         environment = os.environ | {"HOST": host, "REDISCLI_AUTH": release.options["password"]}
         processes = []

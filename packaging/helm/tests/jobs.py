@@ -13,6 +13,8 @@ from kombu.exceptions import OperationalError
 app = Celery("jobs", broker=f"redis://:{quote(os.environ['REDISCLI_AUTH'])}@{os.environ['HOST']}")
 app.conf.update(
     task_acks_late=True,
+    # kombu 5.5's own retry raises AttributeError if the new connection is closed too.
+    task_publish_retry=False,
     worker_redirect_stdouts=False,
     broker_transport_options={"visibility_timeout": 5, "socket_timeout": 3, "socket_connect_timeout": 0.5},
 )
