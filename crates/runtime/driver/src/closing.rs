@@ -1,23 +1,27 @@
 //! Closes connections, at once or after their output.
 
-use crate::conn::Direction;
+use crate::conn::{Conn, Direction};
 use crate::executor::Executor;
 use crate::sys;
 use machine::{CloseReason, ConnId, Level, Machine, Span};
 
-/// How long a connection that is being closed may take to send its output.
-const LINGER: Span = Span::secs(10);
+/// How long a connection that is being closed may go without sending output. That may be the end of
+/// a snapshot, so this is the default `repl-timeout`.
+const LINGER: Span = Span::secs(60);
 /// The same after the peer's EOF. That peer has often reconnected, and counts twice meanwhile.
 const LINGER_AFTER_EOF: Span = Span::secs(2);
 /// How often these connections are checked.
 const CHECK_PERIOD: Span = Span::millis(100);
 
+fn linger(conn: &Conn) -> Span {
+    if conn.is_closed_by_peer { LINGER_AFTER_EOF } else { LINGER }
+}
+
 impl<M: Machine> Executor<M> {
     pub(crate) fn close(&mut self, id: ConnId, flush: bool) {
         let Some(conn) = self.conns.get(id) else { return };
         if flush && conn.broken.is_none() {
-            let linger = if conn.is_closed_by_peer { LINGER_AFTER_EOF } else { LINGER };
-            conn.closing.get_or_insert(self.now.mono + linger);
+            conn.closing.get_or_insert(self.now.mono + linger(conn));
             conn.rest.clear();
             conn.body = None;
             self.pending.linger_check.get_or_insert(self.now.mono + CHECK_PERIOD);
@@ -69,7 +73,11 @@ impl<M: Machine> Executor<M> {
         self.pending.linger_check = None;
         for id in ids {
             let Some(conn) = self.conns.get(id).filter(|conn| !conn.dropped) else { continue };
-            let Some(until) = conn.closing else { continue };
+            let Some(mut until) = conn.closing else { continue };
+            if std::mem::replace(&mut conn.sent_at_check, self.out.sent(id)) < self.out.sent(id) {
+                until = now + linger(conn);
+                conn.closing = Some(until);
+            }
             self.pending.linger_check = Some(now + CHECK_PERIOD);
             if until <= now {
                 (self.callbacks.log)(Level::Verbose, "Closed a connection with unsent output");

@@ -68,6 +68,8 @@ pub(crate) struct Conn {
     pub(crate) closing: Option<Instant>,
     /// The peer's EOF has made it `closing`, and not the state machine.
     pub(crate) is_closed_by_peer: bool,
+    /// The bytes that it had sent when it was last checked while `closing`.
+    pub(crate) sent_at_check: u64,
     /// It is `closing`, and all of its output is in the kernel.
     pub(crate) awaits_send: bool,
     /// To be closed without further output once an iteration's close limit allows.
@@ -95,6 +97,7 @@ impl Conn {
             broken: None,
             closing: None,
             is_closed_by_peer: false,
+            sent_at_check: 0,
             awaits_send: false,
             dropped: false,
             close_deferred: false,
