@@ -174,8 +174,9 @@ def job_queues() -> None:
                 in_doubt = int(name == "Celery" and event is events.force_delete_primary)
                 queued = jobs(name, "queued")
                 wait(f"{name}'s jobs are done", lambda it=name, n=in_doubt, due=queued: len(due - jobs(it, "done")) <= n)
+                # The remaining job may still be on its way to the worker, and to the AOF of that server.
+                wait("its write", lambda it=name, due=queued: all(is_in_aof(release, job) for job in due - jobs(it, "done")))
                 missing = queued - jobs(name, "done")
-                assert all(is_in_aof(release, job) for job in missing), f"the write of job {missing} is lost"
                 print(f"{release.name:<14} {name}: {len(queued - missing)} of {len(queued)} jobs are done")
         for process in processes:
             process.terminate()
