@@ -7,7 +7,7 @@ use crate::soak::{
 use crate::soak::{
     deployments, full_sync, layouts, lossless, many_clients, mixed, new_seeds, primary_restart,
 };
-use crate::soak::{proxy_load, replication_chains, sentinels, twemproxy, upgrade};
+use crate::soak::{proxy_load, replication_chains, sentinels, slow_backup, twemproxy, upgrade};
 use crate::tutorials;
 use anyhow::{Result, bail};
 
@@ -58,6 +58,8 @@ const LONG_RUNS: &[Row] = &[
         "replica sets and clusters repair themselves after random events (needs root, 15 min)"),
     ("durability/backup", 100, backups::run,
         "restores and a mirror equal a model through kills and resharding (15 min)"),
+    ("durability/slow-backup", 1, slow_backup::run,
+        "a client that stops reading for 45 s gets its whole snapshot"),
     ("failover/cluster", 3, mixed::failovers,
         "downtime when a cluster loses primaries or a host"),
     ("failover/lossless", 50, lossless::downtime::run,

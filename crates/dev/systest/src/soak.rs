@@ -24,6 +24,7 @@ pub(crate) mod replication_chains;
 mod rng;
 pub(crate) mod sentinels;
 mod servers;
+pub(crate) mod slow_backup;
 pub(crate) mod twemproxy;
 pub(crate) mod upgrade;
 mod writer;

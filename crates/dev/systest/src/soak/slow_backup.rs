@@ -1,0 +1,39 @@
+//! `cargo systest durability/slow-backup`: a client asks for a snapshot and stops reading, like a
+//! backup whose storage stalls. The server has closed the connection by then, and must still
+//! deliver the whole snapshot.
+
+use super::{Options, TIMEOUT};
+use anyhow::{Context, Result, ensure};
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
+use std::thread;
+use std::time::Duration;
+use testkit::Server;
+
+/// Three quarters of the time for which a closed connection may make no progress.
+const STALL: Duration = Duration::from_secs(45);
+/// More than the kernel buffers, and less than the server queues at once.
+const VALUE_SIZE: usize = 6_000_000;
+/// The length of the mark that precedes and follows a diskless snapshot.
+const MARK_SIZE: usize = 40;
+
+pub(crate) fn run(_: &Options) -> Result<()> {
+    let server = Server::with(&["--rdbcompression", "no", "--repl-diskless-sync-delay", "0"]);
+    server.connect()?.query(&format!("SETRANGE big {} x", VALUE_SIZE - 1))?;
+    let mut reader = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?;
+    reader.set_read_timeout(Some(TIMEOUT))?;
+    // SYNC is refused while a reply is pending.
+    reader.write_all(b"REPLCONF capa eof rdb-only 1\r\n")?;
+    reader.read_exact(&mut [0; b"+OK\r\n".len()])?;
+    reader.write_all(b"SYNC\r\n")?;
+    thread::sleep(STALL);
+
+    let mut bytes = Vec::new();
+    reader.read_to_end(&mut bytes)?;
+    let prefix = b"$EOF:";
+    let start = bytes.windows(prefix.len()).position(|window| window == prefix);
+    let mark = &bytes[start.context("no snapshot arrived")? + prefix.len()..][..MARK_SIZE];
+    let size = bytes.len();
+    ensure!(size > VALUE_SIZE && bytes.ends_with(mark), "the snapshot ended after {size} bytes");
+    Ok(())
+}
