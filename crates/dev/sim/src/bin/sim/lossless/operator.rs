@@ -209,7 +209,8 @@ impl Operator {
     }
 
     /// Does what Sentinels would, for servers that are not in a lossless shard, and for replicas
-    /// whose primary the operator has replaced.
+    /// whose primary the operator has replaced. Until all servers have had the mode, a replica may
+    /// also have restarted with an outdated `replicaof`, which only the operator can correct.
     fn assign_roles(&mut self, world: &mut World, servers: &Servers) {
         if only_primary(servers).is_some() || servers.reporting().count() < servers.count() {
             self.roles_agreed_at = world.time();
@@ -226,9 +227,10 @@ impl Operator {
             return;
         }
         let (host, port) = (ip(primary).to_string(), PORT.to_string());
+        let owns_roles = self.has_moved_role || self.was_needed || !self.is_enabled;
         for (server, report) in servers.reporting() {
             let wanted = (server != primary).then_some(primary);
-            let is_chained = report.primary().is_some() && (self.has_moved_role || self.was_needed);
+            let is_chained = report.primary().is_some() && owns_roles;
             if (report.shard().is_none() || is_chained) && report.primary() != wanted {
                 let [host, port] = if server == primary { ["NO", "ONE"] } else { [&*host, &port] };
                 self.send(world, servers, server, &["REPLICAOF", host, port]);
