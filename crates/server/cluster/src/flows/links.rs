@@ -12,8 +12,8 @@ use machine::{
     Action, CloseReason, ConnId, Instant, Level, ListenOn, NetError, Now, Out, Peer, Span, Token,
 };
 use wire::bus::{
-    Body, BusError, HeartbeatKind, Packet, decode, encode, flag, frame, is_light, packet_flag,
-    packet_type,
+    Body, BusError, Header, HeartbeatKind, Packet, decode, encode, flag, frame, is_light,
+    packet_flag, packet_type,
 };
 
 const BACKLOG: u32 = 511;
@@ -79,7 +79,15 @@ impl Cluster {
     /// Records the peer of an inbound link. On a PING, closes that peer's older inbound links: they
     /// are left over from a host crash, and would hide that its links have ended. A MEET may arrive
     /// on a second link, which its sender closes.
-    pub(crate) fn set_peer_id(&mut self, conn: ConnId, id: NodeId, body: &Body, out: &mut Out) {
+    pub(crate) fn set_peer_id(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        header: &Header,
+        body: &Body,
+        out: &mut Out,
+    ) {
+        let id = NodeId(header.sender);
         let ping = matches!(body, Body::Touch { touch: HeartbeatKind::Ping, .. });
         if !self.links.set_peer_id(conn, id) || !ping {
             return;
@@ -91,9 +99,30 @@ impl Cluster {
             of_it.map(|(conn, link)| (link.established, conn)).collect();
         of_it.sort();
         of_it.pop();
-        for (_, conn) in of_it {
-            self.links.open.remove(&conn);
-            out.close(conn);
+        for (_, conn) in &of_it {
+            self.links.open.remove(conn);
+            out.close(*conn);
+        }
+        self.check_link_after_restart(now, header, !of_it.is_empty(), out);
+    }
+
+    /// Pings a member that has restarted, as its boot ID or a leftover link shows. After a host
+    /// crash the link to it is left over too, and only a packet draws the reset. That must not be a
+    /// vote or a message, and gossip can postpone the regular PING indefinitely.
+    fn check_link_after_restart(
+        &mut self,
+        now: Now,
+        header: &Header,
+        had_leftover: bool,
+        out: &mut Out,
+    ) {
+        let key = self.members.key(NodeId(header.sender));
+        let Some(member) = key.and_then(|key| self.members.get(key)) else { return };
+        let boot = header.holdfast.map(|own| own.boot_id);
+        if (had_leftover || member.boot.is_some() && member.boot != boot)
+            && let (Some(conn), None) = (member.conn(), member.times.ping_sent)
+        {
+            self.send_heartbeat(now, conn, HeartbeatKind::Ping, 0, out);
         }
     }
 

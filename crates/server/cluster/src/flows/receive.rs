@@ -33,7 +33,7 @@ impl Cluster {
         if let Some(link) = self.links.open.get_mut(&conn) {
             link.is_holdfast = header.holdfast.is_some();
         }
-        self.set_peer_id(conn, NodeId(header.sender), &body, out);
+        self.set_peer_id(now, conn, &header, &body, out);
         if let Some(key) = sender {
             self.process_header(now, conn, key, &header, out);
             self.pause_seen(now, key, &header, out);

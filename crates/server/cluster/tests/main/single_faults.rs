@@ -2,7 +2,7 @@
 
 use crate::rig::{BOUND, Rig, TIMEOUT};
 use cluster::Config;
-use cluster::message::{PacketFilter, ToCluster};
+use cluster::message::{Message, PacketFilter, ToCluster};
 use machine::Span;
 
 #[test]
@@ -199,6 +199,23 @@ pub(crate) fn no_vote_is_given_twice_in_an_epoch() {
         rig.wait("the cluster settles", Span::secs(30), Rig::is_settled);
         let again = format!("for epoch {epoch}");
         assert_eq!(rig.logged(1, &format!("{granted} {} {again}", rig.id(3))), 1);
+    }
+}
+
+/// Nothing has closed the peers' links to it, and with this timeout no PING is due.
+#[test]
+fn a_node_gets_the_first_messages_after_its_host_has_rebooted() {
+    for seed in 1..=5 {
+        let mut rig = Rig::formed_with(seed, |config| config.node_timeout = 60_000);
+        rig.run(Span::secs(1));
+        rig.crash(5);
+        rig.run(Span::millis(500));
+        for index in 0..5 {
+            let message = Message { sharded: false, channel: b"news".into(), message: vec![] };
+            rig.send(index, ToCluster::Messages(vec![message]));
+        }
+        rig.run(Span::millis(200));
+        assert_eq!(rig.servers[5].seen.borrow().messages.len(), 5, "seed {seed}");
     }
 }
 
