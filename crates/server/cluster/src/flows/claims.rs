@@ -61,7 +61,7 @@ impl Cluster {
         let outcome = self.slots.apply_claim(claim, has_lease, &mut self.members, &self.rules);
         let mut is_failover = false;
         for owner in outcome.losers() {
-            if self.grantor.is_takeover(sender, owner, outcome.is_first, &self.members) {
+            if self.grantor.is_takeover(sender, owner, outcome.is_first, &self.members, now.mono) {
                 is_failover = true;
                 if let Some(old) = owner {
                     self.grantor.on_takeover(sender, old, &self.members, now.mono, &self.rules);

@@ -54,7 +54,7 @@ impl Cluster {
     /// may have claimed the same import. The voters make it wait once they see its first claim.
     /// Called when that claim is made, and again when it is announced.
     pub(crate) fn drop_unchecked_lease(&mut self, now: Now, out: &mut Out) {
-        if self.grantor.awaited_by(self.members.my_key()).is_some() {
+        if self.grantor.is_contested(self.members.my_key()) {
             self.rules.mark(Mark::FirstClaim);
             self.lease.reset(now.mono, &self.rules);
             self.revoke_lease(out);

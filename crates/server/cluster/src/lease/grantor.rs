@@ -7,6 +7,7 @@ use crate::config::vote_validity;
 use crate::members::{Member, MemberKey, Members};
 use crate::rule::{Mark, Rule, Rules};
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use machine::{Instant, Span};
 use wire::bus::{Header, own_flag};
 
@@ -51,12 +52,13 @@ pub(crate) struct LeaseRequest {
 }
 
 /// Why a promoted node may have to wait for its lease.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 struct Wait {
-    /// The former owner, whose concession ends the wait.
+    /// The primary whose replica it was, until that has conceded.
     predecessor: Option<MemberKey>,
-    /// When this node's grants to that owner expire. Known once the successor has claimed a slot.
-    until: Option<Instant>,
+    /// By former owner of its slots: when this node's grants to that owner expire. A concession
+    /// ends the wait for that owner only.
+    until: BTreeMap<MemberKey, Instant>,
 }
 
 /// What this node has promised to other primaries and to their replicas.
@@ -112,7 +114,8 @@ impl Grantor {
         now: Instant,
         rules: &Rules,
     ) -> bool {
-        let waits = self.current_wait(primary, now).is_some() && rules.applies(Rule::Predecessor);
+        let waits = self.awaited_by(primary, now).next().is_some();
+        let waits = waits && rules.applies(Rule::Predecessor);
         !(waits || self.may_be_replaced(primary, now) && rules.applies(Rule::PendingVote))
     }
 
@@ -140,8 +143,14 @@ impl Grantor {
         })
     }
 
-    fn current_wait(&self, new: MemberKey, now: Instant) -> Option<Wait> {
-        self.waits.get(&new).copied().filter(|wait| wait.until.is_some_and(|until| now < until))
+    /// The former owners that `new` is waiting for, and until when.
+    fn awaited_by(
+        &self,
+        new: MemberKey,
+        now: Instant,
+    ) -> impl Iterator<Item = (MemberKey, Instant)> {
+        let all = self.waits.get(&new).into_iter().flat_map(|wait| &wait.until);
+        all.map(|(old, until)| (*old, *until)).filter(move |(_, until)| now < *until)
     }
 }
 
@@ -156,14 +165,14 @@ impl Grantor {
         self.waits.remove(&new);
     }
 
-    /// The former owner whose concession `new` is waiting for.
-    pub(crate) fn awaited_by(&self, new: MemberKey) -> Option<MemberKey> {
-        self.waits.get(&new)?.predecessor
+    /// Whether `new` was promoted, and a node that it has replaced has not conceded.
+    pub(crate) fn is_contested(&self, new: MemberKey) -> bool {
+        self.waits.get(&new).is_some_and(|it| it.predecessor.is_some() || !it.until.is_empty())
     }
 
     /// The former owners whose concession would let this node grant a lease now.
     pub(crate) fn awaited(&self, now: Instant) -> impl Iterator<Item = MemberKey> {
-        self.waits.keys().filter_map(move |new| self.current_wait(*new, now)?.predecessor)
+        self.waits.keys().flat_map(move |new| self.awaited_by(*new, now)).map(|(old, _)| old)
     }
 
     /// Whether `new` gets a slot of `owner` by a failover. What a promoted replica claims from
@@ -174,10 +183,14 @@ impl Grantor {
         owner: Option<MemberKey>,
         is_first_claim: bool,
         members: &Members,
+        now: Instant,
     ) -> bool {
-        let Some(awaited) = self.awaited_by(new) else { return false };
+        let Some(wait) = self.waits.get(&new).filter(|_| self.is_contested(new)) else {
+            return false;
+        };
         let is_of_its_shard = |owner| {
-            owner == awaited
+            wait.predecessor == Some(owner)
+                || wait.until.get(&owner).is_some_and(|until| now < *until)
                 || members.predecessor(new) == Some(owner)
                 || members.share_shard(new, owner)
         };
@@ -202,28 +215,28 @@ impl Grantor {
             let may_win = rival.is_some_and(|it| it.primary() == Some(owner.id()));
             !(may_win && self.may_be_replaced(old, now)) || self.may_be_replaced(new, now)
         });
-        let wait = match self.current_wait(old, now) {
-            // While the old owner waited for its own predecessor, this node granted it nothing.
-            Some(inherited) => {
-                rules.mark(Mark::InheritedWait);
-                inherited
-            }
-            None if owner.has_exited() || members.is_stepping_down(old) => return,
-            None => {
-                let inherited = self.inherited.filter(|_| rules.applies(Rule::InheritedGrant));
-                let until = Some(self.grants_expire(owner, rules)).max(inherited);
-                rules.assert(Rule::InheritedGrant, || self.inherited <= until);
-                Wait { predecessor: Some(old), until }
-            }
-        };
-        let covers =
-            |until: Option<Instant>| self.outstanding.get(&old).copied() <= until.max(Some(now));
-        rules.assert(Rule::LongestGrant, || covers(Some(self.grants_expire(owner, rules))));
-        rules.assert(Rule::Predecessor, || covers(wait.until));
-        let earlier = self.waits.get(&new).and_then(|earlier| earlier.until);
-        if wait.until > earlier.max(Some(now)) {
-            self.waits.insert(new, wait);
+        // The owner's own predecessors may still serve the slot, too.
+        let mut owners: Vec<_> = self.awaited_by(old, now).collect();
+        if !owners.is_empty() {
+            rules.mark(Mark::InheritedWait);
         }
+        let may_serve = !owner.has_exited() && !members.is_stepping_down(old);
+        let granted = self.outstanding.get(&old).copied().filter(|it| may_serve && now < *it);
+        if may_serve {
+            let own = self.grants_expire(owner, rules);
+            let inherited = self.inherited.filter(|_| rules.applies(Rule::InheritedGrant));
+            let until = inherited.map_or(own, |it| it.max(own));
+            rules.assert(Rule::InheritedGrant, || self.inherited <= Some(until));
+            rules.assert(Rule::LongestGrant, || granted <= Some(own));
+            owners.push((old, until));
+        }
+        for (owner, until) in owners.into_iter().filter(|(_, until)| now < *until) {
+            let wait = self.waits.entry(new).or_default().until.entry(owner).or_insert(until);
+            *wait = until.max(*wait);
+        }
+        rules.assert(Rule::Predecessor, || {
+            granted <= self.waits.get(&new).and_then(|wait| wait.until.get(&old)).copied()
+        });
     }
 
     /// This node has replaced `voter`, which may have granted leases for as long as it was running.
@@ -235,7 +248,7 @@ impl Grantor {
     /// Witnesses have elected `new`. Its predecessor needs their lease to serve, which has ended,
     /// so this node's grants to it no longer matter.
     pub(crate) fn on_fenced(&mut self, new: MemberKey) {
-        self.waits.entry(new).and_modify(|wait| wait.until = None);
+        self.waits.entry(new).and_modify(|wait| wait.until.clear());
     }
 
     /// A primary without slots has taken its first ones, most of them from `source`.
@@ -248,7 +261,10 @@ impl Grantor {
 
     /// A former primary has exited or given up its lease: its successors no longer wait for it.
     pub(crate) fn on_conceded(&mut self, old: MemberKey) {
-        self.waits.retain(|_, wait| wait.predecessor != Some(old));
+        for wait in self.waits.values_mut() {
+            wait.predecessor.take_if(|it| *it == old);
+            wait.until.remove(&old);
+        }
         self.outstanding.remove(&old);
     }
 
@@ -305,5 +321,68 @@ impl Grantor {
 
     pub(crate) fn votes_mut(&mut self) -> &mut Votes {
         &mut self.votes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wire::bus::flag;
+
+    const TIMEOUT: Span = Span::secs(1);
+
+    /// A voter, and three primaries that it last heard from at these milliseconds.
+    fn voter(heard: [u64; 3]) -> (Grantor, Members, [MemberKey; 3]) {
+        let primary = |name| Member::new(NodeId([name; 40]), flag::PRIMARY, Instant(0));
+        let mut members = Members::new(primary(b'v'));
+        let keys = [0, 1, 2].map(|index| {
+            let mut member = primary(b'a' + index as u8);
+            member.times.last_received = Some(at(heard[index]));
+            members.add(member)
+        });
+        (Grantor::new(Instant(0), TIMEOUT, None, Instant(0)), members, keys)
+    }
+
+    fn at(millis: u64) -> Instant {
+        Instant(0) + Span::millis(millis)
+    }
+
+    fn grants(grantor: &Grantor, key: MemberKey, millis: u64) -> bool {
+        grantor.has_no_promise_against(key, at(millis), &Rules::default())
+    }
+
+    #[test]
+    fn a_concession_ends_the_wait_for_that_owner_only() {
+        let (mut grantor, members, [silent, conceding, new]) = voter([100, 200, 300]);
+        grantor.on_promotion(new, Some(silent));
+        for old in [silent, conceding] {
+            grantor.on_takeover(new, old, &members, at(300), &Rules::default());
+        }
+        grantor.on_conceded(conceding);
+        assert_eq!([1099, 1100].map(|now| grants(&grantor, new, now)), [false, true]);
+    }
+
+    #[test]
+    fn a_successor_waits_for_a_predecessor_that_is_waiting_itself() {
+        let (mut grantor, members, [first, second, third]) = voter([100, 200, 300]);
+        for (new, old) in [(second, first), (third, second)] {
+            grantor.on_promotion(new, Some(old));
+            grantor.on_takeover(new, old, &members, at(300), &Rules::default());
+        }
+        assert_eq!([1199, 1200].map(|now| grants(&grantor, third, now)), [false, true]);
+        grantor.on_conceded(second);
+        assert_eq!([1099, 1100].map(|now| grants(&grantor, third, now)), [false, true]);
+    }
+
+    /// The voter has learnt of a failover and of an import from one claim.
+    #[test]
+    fn a_later_import_from_the_same_source_is_no_takeover() {
+        let (mut grantor, members, [old, source, new]) = voter([100, 200, 300]);
+        grantor.on_promotion(new, Some(old));
+        for owner in [old, source] {
+            grantor.on_takeover(new, owner, &members, at(300), &Rules::default());
+        }
+        assert!(grantor.is_takeover(new, Some(old), false, &members, at(1200)));
+        assert!(!grantor.is_takeover(new, Some(source), false, &members, at(1200)));
     }
 }
