@@ -1,6 +1,7 @@
 //! Open slots: those that are migrating or importing, and the peer of each.
 
 use super::Slots;
+use crate::NodeId;
 use crate::members::{MemberKey, Members};
 use crate::topology::SlotMigrations;
 use alloc::boxed::Box;
@@ -61,6 +62,9 @@ pub(super) struct OpenSlots {
     pub(super) imported: SlotPeers,
     /// Slots that this node has released, each with its target, until the target claims them.
     pub(super) released: SlotPeers,
+    /// On a replica: the slots that its primary has opened with a node that it cannot place yet.
+    /// `true`: the slot is migrating.
+    pub(super) unresolved: BTreeMap<u16, (NodeId, bool)>,
     /// When the released slots are announced next.
     pub(super) announce_at: Instant,
 }
@@ -101,6 +105,7 @@ impl OpenSlots {
     /// Closes all open slots.
     pub(super) fn clear(&mut self) {
         self.all_maps().into_iter().for_each(|ends| ends.retain(|_, _| false));
+        self.unresolved.clear();
     }
 
     /// Records that this node has released a slot, to be announced to `target`.
@@ -121,7 +126,7 @@ impl Slots {
         !self.open.importing.is_empty() || !self.open.imported.is_empty()
     }
 
-    /// Opens a slot that is open in nodes.conf.
+    /// Opens a slot that is open in nodes.conf or on the primary.
     pub(crate) fn reopen(&mut self, slot: u16, peer: MemberKey, is_migrating: bool) {
         let side = if is_migrating { &mut self.open.migrating } else { &mut self.open.importing };
         side.insert(slot, peer);
@@ -141,8 +146,22 @@ impl Slots {
         (!moving.to.is_empty() || !moving.from.is_empty()).then(|| Box::new(moving))
     }
 
+    /// Opens the unresolved slots whose peer is known to be in another shard. It may be listed as a
+    /// replica: the news of its promotion can reach this node's primary first.
+    pub(super) fn resolve_open_slots(&mut self, members: &Members) {
+        let own = members.me().primary();
+        for (slot, (id, is_migrating)) in core::mem::take(&mut self.open.unresolved) {
+            let is_foreign = |key: &MemberKey| members.known(*key).primary().or(Some(id)) != own;
+            match members.key(id).filter(is_foreign) {
+                Some(peer) => self.reopen(slot, peer, is_migrating),
+                None => drop(self.open.unresolved.insert(slot, (id, is_migrating))),
+            }
+        }
+    }
+
     /// Redirects open slots to the successors of peers that have been replaced.
     pub(crate) fn retarget_open_slots(&mut self, members: &Members) {
+        self.resolve_open_slots(members);
         for ends in self.open.all_maps() {
             // If this node is now both ends, the migration is over.
             ends.update(|_, end| match current_successor(end, members) {

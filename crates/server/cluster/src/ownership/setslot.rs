@@ -234,15 +234,25 @@ impl Slots {
                 self.record_outdated_note(slot, note, members);
             }
         }
+        self.resolve_open_slots(members);
     }
 
-    /// An old note, as in the AOF, may name a node that is no longer a primary. It still shows that
-    /// an earlier import is over, and that the slot may have returned.
+    /// A note may name a node that is no longer a primary, as in the AOF, or that this replica does
+    /// not know as one yet. It still shows that an earlier import is over, that the slot is open,
+    /// or that it may have returned.
     fn record_outdated_note(&mut self, slot: u16, note: &str, members: &Members) {
         self.open.imported.remove(slot);
         self.atomic.on_setslot(slot);
-        let assignee = note.split_once(" node ").and_then(|(_, id)| NodeId::parse(id.as_bytes()));
-        let assignee = assignee.and_then(|id| members.key(id));
+        self.open.unresolved.remove(&slot);
+        let named = |action| note.split_once(action).and_then(|it| NodeId::parse(it.1.as_bytes()));
+        for (action, is_migrating) in [(" migrating ", true), (" importing ", false)] {
+            if let Some(id) = named(action) {
+                self.open.migrating.remove(slot);
+                self.open.importing.remove(slot);
+                self.open.unresolved.insert(slot, (id, is_migrating));
+            }
+        }
+        let assignee = named(" node ").and_then(|id| members.key(id));
         // A former primary of this shard has kept the slot. A node of another shard may have been
         // promoted just now, and then the redirection has to last until it claims the slot.
         if assignee.is_some_and(|key| members.known(key).primary() == members.me().primary()) {
@@ -258,6 +268,7 @@ impl Slots {
         let from = open.importing.remove(slot);
         open.migrating.remove(slot);
         open.imported.remove(slot);
+        open.unresolved.remove(&slot);
         match action {
             SetSlotAction::Migrating(to) => open.migrating.insert(slot, to),
             SetSlotAction::Importing(from) => open.importing.insert(slot, from),
@@ -270,5 +281,55 @@ impl Slots {
             // Until the new owner claims the slot, redirect requests for missing keys to it.
             SetSlotAction::Node(key) => open.migrating.insert(slot, key),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::Member;
+    use crate::topology::SlotMigrations;
+    use machine::Instant;
+    use wire::bus::flag;
+
+    const PRIMARY: NodeId = NodeId([b'a'; 40]);
+    const OTHER: NodeId = NodeId([b'b'; 40]);
+    const PEER: NodeId = NodeId([b'c'; 40]);
+
+    fn member(id: NodeId, primary: Option<NodeId>) -> Member {
+        let mut member = Member::new(id, flag::PRIMARY, Instant(0));
+        primary.into_iter().for_each(|primary| member.become_replica(Some(primary)));
+        member
+    }
+
+    /// A replica that has received notes about slots 1 to 3, of which 3 is closed again.
+    fn replica(known: Option<Member>) -> (Slots, Members) {
+        let mut members = Members::new(member(NodeId([b'd'; 40]), Some(PRIMARY)));
+        for member in [member(PRIMARY, None), member(OTHER, None)].into_iter().chain(known) {
+            members.add(member);
+        }
+        let mut slots = Slots::new();
+        let notes = format!("1 migrating {PEER},2 importing {PEER},3 migrating {PEER},3 stable");
+        slots.apply_note(&notes, &members);
+        (slots, members)
+    }
+
+    fn assert_open(slots: &Slots, members: &Members) {
+        let expected = SlotMigrations { to: [(1, PEER)].into(), from: [(2, PEER)].into() };
+        assert_eq!(slots.migrations(members).as_deref(), Some(&expected));
+    }
+
+    #[test]
+    fn a_replica_that_has_missed_the_peers_promotion_opens_the_slots() {
+        let (slots, members) = replica(Some(member(PEER, Some(OTHER))));
+        assert_open(&slots, &members);
+    }
+
+    #[test]
+    fn a_replica_opens_the_slots_once_it_has_met_the_peer() {
+        let (mut slots, mut members) = replica(None);
+        members.add(member(PEER, None));
+        slots.retarget_open_slots(&members);
+        assert_open(&slots, &members);
     }
 }
