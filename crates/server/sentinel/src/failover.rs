@@ -139,7 +139,9 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
     let replicas = refreshed.map(|server| server.info.link_down.0).filter(|down| *down != u64::MAX);
     let before =
         if group.primary.link.was_ever_connected() { 0 } else { replicas.min().unwrap_or(0) };
-    let known = down.map_or(0, |since| now.since(since).0);
+    // A primary that has become a replica has been out since then, long before it counts as down.
+    let demoted = (group.primary.role == Role::Replica).then_some(group.primary.role_since);
+    let known = down.map_or(0, |since| now.since(demoted.map_or(since, |at| at.min(since))).0);
     let cut_off = Span(known + before + group.settings.down_after.0 * 10);
     let fresh = if down.is_some() { periods.ping.0 * 5 } else { periods.info.0 * 3 };
     let is_good = |server: &Server| {

@@ -148,3 +148,17 @@ fn a_primary_that_restarts_as_a_replica_is_replaced_without_the_long_wait() {
     world.pass(3000);
     assert_eq!(world.primary(), REPLICA);
 }
+
+/// It counts as down only after 23 s, and the replica may have been disconnected for 30 s before.
+#[test]
+fn the_outage_of_a_primary_that_has_become_a_replica_begins_with_its_role_change() {
+    for (says, primary) in [
+        ("slave_repl_offset:100\r\nmaster_link_down_since_seconds:50\r\n", REPLICA),
+        ("slave_repl_offset:100\r\nmaster_link_down_since_seconds:70\r\n", PRIMARY),
+    ] {
+        let mut world = World::new("");
+        (world.server(PRIMARY).follows, world.server(REPLICA).says) = (REPLICA, says);
+        world.pass(35_000);
+        assert_eq!(world.primary(), primary, "{says}");
+    }
+}
