@@ -247,9 +247,10 @@ impl Slots {
         let named = |action| note.split_once(action).and_then(|it| NodeId::parse(it.1.as_bytes()));
         for (action, is_migrating) in [(" migrating ", true), (" importing ", false)] {
             if let Some(id) = named(action) {
-                self.open.migrating.remove(slot);
-                self.open.importing.remove(slot);
-                self.open.unresolved.insert(slot, (id, is_migrating));
+                // An earlier peer in the same direction is better than a closed slot.
+                let open = &mut self.open;
+                if is_migrating { &mut open.importing } else { &mut open.migrating }.remove(slot);
+                open.unresolved.insert(slot, (id, is_migrating));
             }
         }
         let assignee = named(" node ").and_then(|id| members.key(id));
@@ -322,6 +323,14 @@ mod tests {
     #[test]
     fn a_replica_that_has_missed_the_peers_promotion_opens_the_slots() {
         let (slots, members) = replica(Some(member(PEER, Some(OTHER))));
+        assert_open(&slots, &members);
+    }
+
+    #[test]
+    fn a_note_with_an_unknown_peer_closes_no_slot() {
+        let (mut slots, members) = replica(Some(member(PEER, None)));
+        let unknown = NodeId([b'e'; 40]);
+        slots.apply_note(&format!("1 migrating {unknown},2 importing {unknown}"), &members);
         assert_open(&slots, &members);
     }
 
