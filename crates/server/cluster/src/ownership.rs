@@ -11,6 +11,7 @@ mod inheritance;
 mod next_primary;
 mod open_slots;
 mod setslot;
+mod unknown_peers;
 
 pub(crate) use claims::Claim;
 pub(crate) use handoff::{Handoffs, MAY_BE_REPLACED, Readiness, Release, Verdict, Waiting};

@@ -102,6 +102,8 @@ impl Slots {
         if let Some((primary, _)) = members.my_primary() {
             self.open.imported.retain(|slot, _| !passed_on.contains(slot));
             self.open.importing.retain(|slot, _| !taken.contains(slot));
+            // In the AOF, no claim follows the notes of the migration by which a slot had left.
+            self.open.migrating.retain(|slot, _| !taken.contains(slot));
             let stale = self.of(primary).intersection(passed_on);
             self.atomic.passed_on = self.atomic.passed_on.union(&stale).without(taken);
         }

@@ -27,7 +27,6 @@ impl Slots {
         let mine = self.of(me);
         self.open.migrating.retain(|slot, _| mine.contains(slot));
         self.open.importing.retain(|slot, _| !mine.contains(slot));
-        self.open.unresolved.clear();
     }
 
     /// A peer says that this replica's primary has these slots in the config epoch that is known.

@@ -1,6 +1,7 @@
 //! Open slots: those that are migrating or importing, and the peer of each.
 
 use super::Slots;
+use super::unknown_peers::UnknownPeers;
 use crate::NodeId;
 use crate::members::{MemberKey, Members};
 use crate::topology::SlotMigrations;
@@ -62,9 +63,8 @@ pub(super) struct OpenSlots {
     pub(super) imported: SlotPeers,
     /// Slots that this node has released, each with its target, until the target claims them.
     pub(super) released: SlotPeers,
-    /// On a replica: the slots that its primary has opened with a node that it cannot place yet.
-    /// `true`: the slot is migrating.
-    pub(super) unresolved: BTreeMap<u16, (NodeId, bool)>,
+    /// The peers in these maps that are not members.
+    unknown: UnknownPeers,
     /// When the released slots are announced next.
     pub(super) announce_at: Instant,
 }
@@ -102,10 +102,15 @@ impl OpenSlots {
         self.migrating.get(&slot) == Some(&to)
     }
 
+    /// The node ID of a peer.
+    pub(super) fn peer_id(&self, peer: MemberKey, members: &Members) -> NodeId {
+        self.unknown.id(peer).unwrap_or_else(|| members.known(peer).id())
+    }
+
     /// Closes all open slots.
     pub(super) fn clear(&mut self) {
         self.all_maps().into_iter().for_each(|ends| ends.retain(|_, _| false));
-        self.unresolved.clear();
+        self.unknown = UnknownPeers::default();
     }
 
     /// Records that this node has released a slot, to be announced to `target`.
@@ -126,8 +131,10 @@ impl Slots {
         !self.open.importing.is_empty() || !self.open.imported.is_empty()
     }
 
-    /// Opens a slot that is open in nodes.conf or on the primary.
-    pub(crate) fn reopen(&mut self, slot: u16, peer: MemberKey, is_migrating: bool) {
+    /// Opens a slot that is open in nodes.conf or on the primary. Its peer is provisional until
+    /// [`Slots::resolve_open_slots`] finds it.
+    pub(crate) fn reopen(&mut self, slot: u16, peer: NodeId, is_migrating: bool) {
+        let peer = self.open.unknown.key(peer);
         let side = if is_migrating { &mut self.open.migrating } else { &mut self.open.importing };
         side.insert(slot, peer);
     }
@@ -138,24 +145,19 @@ impl Slots {
 
     /// The open slots as the data plane sees them; `None` if there are none.
     pub(crate) fn migrations(&self, members: &Members) -> Option<Box<SlotMigrations>> {
-        let name = |(slot, key): (&u16, &MemberKey)| Some((*slot, members.get(*key)?.id()));
+        let name = |(slot, key): (&u16, &MemberKey)| (*slot, self.open.peer_id(*key, members));
         let moving = SlotMigrations {
-            to: self.open.migrating.iter().filter_map(name).collect(),
-            from: self.open.importing.iter().filter_map(name).collect(),
+            to: self.open.migrating.iter().map(name).collect(),
+            from: self.open.importing.iter().map(name).collect(),
         };
         (!moving.to.is_empty() || !moving.from.is_empty()).then(|| Box::new(moving))
     }
 
-    /// Opens the unresolved slots whose peer is known to be in another shard. It may be listed as a
-    /// replica: the news of its promotion can reach this node's primary first.
-    pub(super) fn resolve_open_slots(&mut self, members: &Members) {
-        let own = members.me().primary();
-        for (slot, (id, is_migrating)) in core::mem::take(&mut self.open.unresolved) {
-            let is_foreign = |key: &MemberKey| members.known(*key).primary().or(Some(id)) != own;
-            match members.key(id).filter(is_foreign) {
-                Some(peer) => self.reopen(slot, peer, is_migrating),
-                None => drop(self.open.unresolved.insert(slot, (id, is_migrating))),
-            }
+    /// Replaces the provisional peers that have become known.
+    pub(crate) fn resolve_open_slots(&mut self, members: &Members) {
+        let OpenSlots { migrating, importing, imported, unknown, .. } = &mut self.open;
+        for ends in [migrating, importing, imported].into_iter().filter(|_| !unknown.is_empty()) {
+            ends.update(|_, peer| unknown.resolve(peer, members).or(Some(peer)));
         }
     }
 

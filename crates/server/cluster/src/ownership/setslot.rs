@@ -209,7 +209,7 @@ impl Slots {
 
     /// The note for the current state of a slot.
     pub(crate) fn note(&self, slot: u16, members: &Members) -> String {
-        let id = |key: &MemberKey| members.known(*key).id();
+        let id = |key: &MemberKey| self.open.peer_id(*key, members);
         match (self.open.migrating.get(&slot), self.open.importing.get(&slot)) {
             (Some(to), _) => format!("{slot} migrating {}", id(to)),
             (_, Some(from)) => format!("{slot} importing {}", id(from)),
@@ -230,7 +230,7 @@ impl Slots {
                 self.open.clear();
             } else if let Ok(request) = self.parse_setslot(&words, members) {
                 self.record_inherited_migration(request, members);
-            } else if let Some(slot) = note.split(' ').next().and_then(|it| it.parse().ok()) {
+            } else if let Some(slot) = words.first().and_then(|it| slot_number(it).ok()) {
                 self.record_outdated_note(slot, note, members);
             }
         }
@@ -241,16 +241,14 @@ impl Slots {
     /// not know as one yet. It still shows that an earlier import is over, that the slot is open,
     /// or that it may have returned.
     fn record_outdated_note(&mut self, slot: u16, note: &str, members: &Members) {
+        self.open.importing.remove(slot);
         self.open.imported.remove(slot);
         self.atomic.on_setslot(slot);
-        self.open.unresolved.remove(&slot);
         let named = |action| note.split_once(action).and_then(|it| NodeId::parse(it.1.as_bytes()));
         for (action, is_migrating) in [(" migrating ", true), (" importing ", false)] {
             if let Some(id) = named(action) {
-                // An earlier peer in the same direction is better than a closed slot.
-                let open = &mut self.open;
-                if is_migrating { &mut open.importing } else { &mut open.migrating }.remove(slot);
-                open.unresolved.insert(slot, (id, is_migrating));
+                self.open.migrating.remove(slot);
+                self.reopen(slot, id, is_migrating);
             }
         }
         let assignee = named(" node ").and_then(|id| members.key(id));
@@ -269,7 +267,6 @@ impl Slots {
         let from = open.importing.remove(slot);
         open.migrating.remove(slot);
         open.imported.remove(slot);
-        open.unresolved.remove(&slot);
         match action {
             SetSlotAction::Migrating(to) => open.migrating.insert(slot, to),
             SetSlotAction::Importing(from) => open.importing.insert(slot, from),
@@ -291,7 +288,7 @@ mod tests {
     use crate::members::Member;
     use crate::topology::SlotMigrations;
     use machine::Instant;
-    use wire::bus::flag;
+    use wire::bus::{SlotSet, flag};
 
     const PRIMARY: NodeId = NodeId([b'a'; 40]);
     const OTHER: NodeId = NodeId([b'b'; 40]);
@@ -327,18 +324,36 @@ mod tests {
     }
 
     #[test]
-    fn a_note_with_an_unknown_peer_closes_no_slot() {
-        let (mut slots, members) = replica(Some(member(PEER, None)));
-        let unknown = NodeId([b'e'; 40]);
-        slots.apply_note(&format!("1 migrating {unknown},2 importing {unknown}"), &members);
-        assert_open(&slots, &members);
+    fn a_promoted_replica_keeps_slots_open_whose_peer_is_unknown_or_listed_as_its_sibling() {
+        for known in [None, Some(member(PEER, Some(PRIMARY)))] {
+            let (mut slots, mut members) = replica(known);
+            let old = members.shard_primary();
+            slots.set(1, Some(old), &mut members);
+            slots.retarget_open_slots(&members);
+            members.known_mut(old).set(flag::FAIL, true);
+            members.me_mut().become_primary();
+            members.set_predecessor(members.my_key(), Some(old));
+            slots.inherit(old, &mut members);
+            slots.retarget_open_slots(&members);
+            assert_open(&slots, &members);
+            assert_eq!(slots.note(1, &members), format!("1 migrating {PEER}"));
+        }
     }
 
     #[test]
-    fn a_replica_opens_the_slots_once_it_has_met_the_peer() {
+    fn finished_migrations_with_forgotten_nodes_leave_no_slot_open() {
+        let (mut slots, members) = replica(None);
+        let former_primary = NodeId([b'e'; 40]);
+        slots.apply_note(&format!("1 node {PEER},2 node {former_primary}"), &members);
+        slots.follow_stream(&SlotSet::default(), &[1].into_iter().collect(), &members);
+        assert_eq!(slots.migrations(&members), None);
+    }
+
+    #[test]
+    fn a_replica_recognizes_the_peer_once_it_has_met_it() {
         let (mut slots, mut members) = replica(None);
-        members.add(member(PEER, None));
+        let peer = members.add(member(PEER, None));
         slots.retarget_open_slots(&members);
-        assert_open(&slots, &members);
+        assert!(slots.open.is_migrating_to(1, peer) && slots.imports_from(2, peer));
     }
 }

@@ -197,6 +197,7 @@ pub(crate) fn parse(
     for (line, words) in variables {
         vars(&words[1..], &mut loaded, tls_bus).ok_or(line)?;
     }
+    loaded.slots.resolve_open_slots(&loaded.members);
     let newest = loaded.members.max_epoch();
     loaded.epochs.current = loaded.epochs.current.max(newest);
     Ok(loaded)
@@ -287,7 +288,7 @@ fn node(words: &[&str], loaded: &mut Loaded, tls_bus: bool, now: Instant) -> Opt
     let mut owned = SlotSet::default();
     for range in ranges {
         if let Some(open) = range.strip_prefix('[') {
-            reopen(open, mine, loaded, now)?;
+            reopen(open, mine, loaded)?;
             continue;
         }
         let (first, last) = range.split_once('-').unwrap_or((range, range));
@@ -305,7 +306,7 @@ fn node(words: &[&str], loaded: &mut Loaded, tls_bus: bool, now: Instant) -> Opt
 }
 
 /// Parses an open slot: `slot->-id]` or `slot-<-id]`.
-fn reopen(text: &str, mine: bool, loaded: &mut Loaded, now: Instant) -> Option<()> {
+fn reopen(text: &str, mine: bool, loaded: &mut Loaded) -> Option<()> {
     let (slot, rest) = text.strip_suffix(']')?.split_once('-')?;
     let slot: u16 = slot.parse().ok().filter(|slot| usize::from(*slot) < SLOTS)?;
     let (giving, id) = match rest.split_once('-')? {
@@ -313,10 +314,10 @@ fn reopen(text: &str, mine: bool, loaded: &mut Loaded, now: Instant) -> Option<(
         ("<", id) => (false, id),
         _ => return None,
     };
-    let key = lookup(NodeId::parse(id.as_bytes())?, &mut loaded.members, now);
+    let peer = NodeId::parse(id.as_bytes())?;
     // Only this node's own migrations are tracked.
     if mine {
-        loaded.slots.reopen(slot, key, giving);
+        loaded.slots.reopen(slot, peer, giving);
     }
     Some(())
 }
@@ -416,6 +417,11 @@ vars currentEpoch 9 lastVoteEpoch 8
         let loaded = read(&file).expect("it is valid");
         let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
         assert_eq!(text, file.replace("1700000000000", "0"));
+        // A peer without a line of its own does not become a member.
+        let unknown = file.replace("->-2", "->-f");
+        let loaded = read(&unknown).expect("it is valid");
+        let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
+        assert_eq!(text, unknown.replace("1700000000000", "0"));
         let theirs = FILE.replace("3 disconnected", &format!("3 disconnected{open}"));
         let loaded = read(&theirs).expect("it is valid");
         assert!(loaded.slots.migrations(&loaded.members).is_none());

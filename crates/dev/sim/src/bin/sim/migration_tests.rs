@@ -1,10 +1,11 @@
 //! Key-by-key slot migration when one end is partitioned from its replica and then replaced.
 
-use crate::deployment::Deployment;
+use crate::deployment::{Deployment, DeploymentSpec};
 use crate::scenario::deployment;
 use crate::server::{PORT, ip};
 use cluster::NodeId;
 use machine::Span;
+use sim::InboundPolicy;
 use sim::local_client::{ClientQueue, LocalClient, request, show};
 use std::cell::RefCell;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -266,4 +267,39 @@ fn a_restarted_replica_takes_over_a_slot_that_had_left_its_shard_and_returned() 
     d.crash(3);
     d.run(Span::secs(8)).expect("the invariants hold");
     assert_eq!(reply(&mut d, 0, "GET bar").as_deref(), Some("1"));
+}
+
+#[test]
+fn a_replica_that_is_promoted_before_it_has_met_the_target_keeps_the_slot_open() {
+    let (seed, shape) = deployment("deployment node-timeout=15000").expect("it is valid");
+    let mut d = Deployment::new(seed, DeploymentSpec { joiners: 1, ..shape });
+    d.form().expect("it forms");
+    // The replica gets the replication stream, but no gossip.
+    let (host, bus) = (d.servers[3].host, d.servers[3].bus);
+    d.world.pause(bus);
+    d.world.set_inbound_policy(host, InboundPolicy::Shut);
+    for other in [0, 1, 2, 4, 5] {
+        d.world.reset(host, d.servers[other].host);
+    }
+    d.expect_ok(0, &format!("CLUSTER MEET {} {PORT}", ip(6))).expect("it is accepted");
+    d.run(Span::secs(5)).expect("the invariants hold");
+    let (source, target) = (id(&d, 0), id(&d, 6));
+    for (server, command) in [
+        (0, "SET bar 1".into()),
+        (6, format!("CLUSTER SETSLOT {SLOT} IMPORTING {source}")),
+        (0, format!("CLUSTER SETSLOT {SLOT} MIGRATING {target}")),
+        (0, format!("MIGRATE {} {PORT} bar 0 4000", ip(6))),
+    ] {
+        d.expect_ok(server, &command).expect("it is accepted");
+    }
+    d.crash(0);
+    d.partition(&[host]);
+    d.world.resume(bus);
+    d.expect_ok(3, "CLUSTER FAILOVER TAKEOVER").expect("it is accepted");
+    let nodes = reply(&mut d, 3, "CLUSTER NODES").expect("it replies");
+    assert!(!nodes.contains(&format!("{target} ")), "it has met the target: {nodes}");
+    d.world.set_inbound_policy(host, InboundPolicy::Open);
+    d.world.heal_all();
+    d.run(Span::secs(30)).expect("the invariants hold");
+    assert_eq!(reply(&mut d, 3, "GET bar"), Some(format!("-ASK {SLOT} {}:{PORT}", ip(6))));
 }
