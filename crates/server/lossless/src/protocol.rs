@@ -242,8 +242,8 @@ impl Protocol {
 
     /// Whether the copy is in the in-sync set, as far as this server knows.
     pub fn is_listed(&self, copy: CopyId) -> bool {
-        let read = self.views.newest(copy, |it| !it.is_outdated);
-        let read = read.filter(|_| self.tenure().is_none());
+        let newest = || self.views.newest(copy, |it| !it.is_outdated);
+        let read = self.tenure().is_none().then(newest).flatten();
         // An answer that was on its way may be older than the record from the replication stream.
         let is_current = |read: &&Record| {
             self.record.as_ref().is_some_and(|own| {

@@ -131,7 +131,7 @@ impl Views {
         self.find(witness.id).filter_map(|(_, it)| it.answer.as_ref()).max_by_key(|it| it.asked)
     }
 
-    pub(crate) fn answers(&self) -> impl Iterator<Item = &Answer> + Clone {
+    pub(crate) fn answers(&self) -> impl DoubleEndedIterator<Item = &Answer> + Clone {
         self.0.values().filter_map(|view| view.answer.as_ref())
     }
 
@@ -146,13 +146,18 @@ impl Views {
         let answers = self.answers().filter(|answer| counts(answer));
         let records = answers.filter_map(|answer| answer.reply.record.as_ref());
         let highest = records.clone().map(Record::position).max();
-        let is_newest_of_majority = |record: &&Record| {
+        let is_newest_of_majority = |record: &Record| {
             let position = Some(record.position());
             let is_older = |it: &Answer| it.reply.record.as_ref().map(Record::position) <= position;
             (Rule::Spare.applies() || position == highest)
                 && self.has_quorum(record, |answer| counts(answer) && is_older(answer))
         };
-        records.filter(is_newest_of_majority).max_by_key(|it| (it.lists(copy), it.position()))
+        // The records are usually equal, and then only one needs a count of its majority.
+        let rank = |record: &Record| (record.lists(copy), record.position());
+        records.rfold(None, |best, record| {
+            let is_better = best.map(rank) < Some(rank(record)) && is_newest_of_majority(record);
+            if is_better { Some(record) } else { best }
+        })
     }
 
     /// Whether a majority of each of the record's witness sets has given such an answer.
@@ -178,8 +183,12 @@ impl Views {
             let grants = self.find(witness.id).filter_map(|(_, view)| view.grant);
             grants.filter(|grant| grant.term == record.term).map(time).max()
         };
-        let is_majority = |at: &Instant| record.has_quorum(|it| granted(it) >= Some(*at));
-        record.all_witnesses().filter_map(granted).filter(is_majority).max()
+        let of_majority = |set: &Vec<WitnessRef>| {
+            let mut times: Vec<_> = set.iter().map(granted).collect();
+            times.sort_unstable();
+            times.into_iter().nth_back(set.len() / 2)?
+        };
+        record.witness_sets.iter().map(of_majority).min()?
     }
 
     /// Makes these addresses the contacts.
