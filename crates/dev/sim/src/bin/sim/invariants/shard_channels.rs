@@ -4,14 +4,17 @@
 use crate::counter_client::{TAGS, slot_of};
 use crate::deployment::{Outcome, Server};
 use crate::pubsub::{Channel, PubSubRecord, PushKind, ReceivedPush};
-use cluster::NodeId;
+use cluster::{NodeId, Topology};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Each server's view of slot owners, and the start time of each subscription.
 #[derive(Default)]
 pub(crate) struct ShardChannels {
     /// By server and tag: the owner, and since when.
     owners: BTreeMap<(usize, usize), (Option<NodeId>, u64)>,
+    /// By server: the topology that `owners` reflects.
+    topologies: BTreeMap<usize, Arc<Topology>>,
     /// By subscriber and channel: the connection, and when the subscription was confirmed.
     begun: BTreeMap<(usize, Channel), (u64, u64)>,
 }
@@ -22,6 +25,10 @@ impl ShardChannels {
         for (number, server) in servers.iter().enumerate() {
             let view = server.view.borrow();
             let Some(topology) = &view.topology else { continue };
+            if self.topologies.get(&number).is_some_and(|known| Arc::ptr_eq(known, topology)) {
+                continue;
+            }
+            self.topologies.insert(number, Arc::clone(topology));
             for tag in 0..TAGS {
                 let owner = topology.owner(slot_of(tag)).map(|owner| owner.id);
                 let known = self.owners.entry((number, tag)).or_insert((owner, 0));

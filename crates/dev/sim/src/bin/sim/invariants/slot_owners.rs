@@ -30,6 +30,9 @@ impl SlotOwners {
             let owned = |slot: &u16| view.owns(*slot) && !view.is_migrating(*slot);
             for slot in (0..TAGS).map(slot_of).filter(owned) {
                 let owner = *self.claims.entry((slot, epoch)).or_insert(id);
+                if owner == id {
+                    continue;
+                }
                 let replaces = |new, old| self.followed.get(new) == Some(old);
                 // A node that is migrating the slot, or has done so, no longer claims it in any
                 // epoch.
@@ -39,7 +42,7 @@ impl SlotOwners {
                 });
                 if gave_up {
                     self.claims.insert((slot, epoch), id);
-                } else if owner != id && !replaces(&id, &owner) && !replaces(&owner, &id) {
+                } else if !replaces(&id, &owner) && !replaces(&owner, &id) {
                     return Err(format!(
                         "slot {slot} has two owners in epoch {epoch}: {owner}, {id}"
                     ));
