@@ -59,7 +59,7 @@ const LONG_RUNS: &[Row] = &[
     ("durability/backup", 100, backups::run,
         "restores and a mirror equal a model through kills and resharding (15 min)"),
     ("durability/slow-backup", 1, slow_backup::run,
-        "a client that stops reading for 45 s gets its whole snapshot"),
+        "a client that stops reading for 75 s gets its whole snapshot"),
     ("failover/cluster", 3, mixed::failovers,
         "downtime when a cluster loses primaries or a host"),
     ("failover/lossless", 50, lossless::downtime::run,

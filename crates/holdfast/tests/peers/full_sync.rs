@@ -3,9 +3,10 @@
 use crate::replication::{PAIRS, assert_equal, under_writes};
 use crate::support::full_sync::sync;
 use crate::support::replication::{count, replicate_from, start};
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
+use std::net::TcpStream;
 use std::process::Command;
-use testkit::{Outcome, Program, Server, TestDir};
+use testkit::{Client, Outcome, Program, Server, TestDir};
 
 #[test]
 fn full_sync_works_with_every_send_and_load_mode() {
@@ -101,5 +102,37 @@ fn a_sync_that_filters_out_keys_gets_none() {
         let long = format!("REPLCONF ip-address {}", "a".repeat(300));
         let reply = "-ERR REPLCONF ip-address provided by replica instance is too long: 300 bytes";
         assert_eq!(client.line(&long), reply, "{program:?}");
+    }
+}
+
+#[test]
+fn writes_do_not_fill_the_output_buffer_of_a_client_that_reads_only_a_snapshot() {
+    const SIZE: usize = 30_000_000;
+    for program in [Program::Holdfast, Program::Redis] {
+        let options = ["--rdbcompression", "no", "--repl-diskless-sync-delay", "0"];
+        let server = program.start_with(&options);
+        let mut client = server.client();
+        let limit = ["CONFIG", "SET", "client-output-buffer-limit", "replica 1mb 0 0"];
+        assert_eq!(client.call(&limit), "+OK");
+        client.ok("CONFIG SET repl-backlog-size 1mb");
+        client.integer(&format!("SETRANGE big {SIZE} x"));
+
+        let stream = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
+        let mut tool = Client::from_stream(stream.try_clone().expect("a second handle"));
+        tool.ok("REPLCONF capa eof rdb-only 1");
+        tool.send(b"SYNC\r\n");
+        let mut reader = BufReader::new(stream);
+        let mut lines = reader.by_ref().lines().map_while(Result::ok);
+        let header = lines.find(|line| !line.is_empty()).expect("a header");
+        let mark = header.strip_prefix("$EOF:").expect("a diskless snapshot");
+
+        for _ in 0..50 {
+            assert_eq!(client.call(&["SET", "small", &"x".repeat(100_000)]), "+OK");
+        }
+        // The limits are checked periodically.
+        assert_eq!(client.line("BLPOP missing 1"), "(null)");
+        let mut snapshot = Vec::new();
+        reader.read_to_end(&mut snapshot).expect("the snapshot");
+        assert!(snapshot.len() > SIZE && snapshot.ends_with(mark.as_bytes()), "{program:?}");
     }
 }

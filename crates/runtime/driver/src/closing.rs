@@ -5,8 +5,7 @@ use crate::executor::Executor;
 use crate::sys;
 use machine::{CloseReason, ConnId, Level, Machine, Span};
 
-/// How long a connection that is being closed may go without sending output. That may be the end of
-/// a snapshot, so this is the default `repl-timeout`.
+/// How long a connection that is being closed may go without sending output.
 const LINGER: Span = Span::secs(60);
 /// The same after the peer's EOF. That peer has often reconnected, and counts twice meanwhile.
 const LINGER_AFTER_EOF: Span = Span::secs(2);

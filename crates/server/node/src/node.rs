@@ -642,7 +642,10 @@ impl Machine for Node {
                 self.primary_link.resolved(token, addresses, now.mono, out);
             }
             // Other output that waited for buffer space resumes at the end of the iteration.
-            Event::Drained { conn } => self.migrations.drained(conn, &self.data.keyspace, now, out),
+            Event::Drained { conn } => {
+                self.replica_links.drained(conn, out);
+                self.migrations.drained(conn, &self.data.keyspace, now, out);
+            }
             Event::Message { message, .. } => self.on_control_message(message, now, out),
             // Both are sent only on request, and the node never requests them.
             Event::HalfClosed { .. } | Event::Program { .. } => {}

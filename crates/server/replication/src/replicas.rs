@@ -56,6 +56,20 @@ pub struct Replica {
 }
 
 impl Replica {
+    /// Whether the replication stream from its offset on is kept for it.
+    pub fn needs_stream(&self) -> bool {
+        match self.stage {
+            ReplicaState::Handshake | ReplicaState::WaitBgsaveStart => false,
+            ReplicaState::Online => true,
+            _ => !self.snapshot_only,
+        }
+    }
+
+    /// Whether it has asked only for a snapshot, and all of that is queued.
+    pub fn is_finishing(&self) -> bool {
+        self.snapshot_only && self.stage == ReplicaState::Loading
+    }
+
     /// Whether it is a Valkey server. Tools announce no port.
     pub fn is_valkey(&self) -> bool {
         self.handshake.has_version && self.handshake.port != 0 && !self.holdfast
@@ -206,6 +220,8 @@ impl Replicas {
                 }
             },
             b"rdb-only" => match number::parse_i64(value).ok_or(NUMBER)? {
+                // The replication stream that follows its snapshot may have been discarded.
+                0..=1 if replica.stage != ReplicaState::Handshake => {}
                 flag @ 0..=1 => replica.snapshot_only = flag == 1,
                 _ => return Err("ERR value is out of range, value must between 0 and 1".into()),
             },
@@ -248,7 +264,7 @@ impl Replicas {
             }
             _ => None,
         };
-        if replica.stage == ReplicaState::Loading {
+        if replica.stage == ReplicaState::Loading && !replica.snapshot_only {
             replica.stage = ReplicaState::Online;
             self.joined |= replica.holdfast;
         }
@@ -346,9 +362,10 @@ impl Replicas {
     /// mark (`marked`), the stream starts only after the replica's first ACK.
     pub fn snapshot_sent(&mut self, conn: ConnId, marked: bool, now: Instant) {
         if let Some(replica) = self.by_conn.get_mut(&conn) {
-            replica.stage = if marked { ReplicaState::Loading } else { ReplicaState::Online };
+            let is_online = !marked && !replica.snapshot_only;
+            replica.stage = if is_online { ReplicaState::Online } else { ReplicaState::Loading };
             replica.last_seen = now;
-            self.joined |= !marked && replica.holdfast;
+            self.joined |= is_online && replica.holdfast;
         }
     }
 
@@ -382,9 +399,7 @@ impl Replicas {
 
     /// Returns the lowest offset that any replica still needs.
     pub fn min_needed_offset(&self) -> Option<u64> {
-        let needs =
-            |stage| !matches!(stage, ReplicaState::Handshake | ReplicaState::WaitBgsaveStart);
-        self.by_conn.values().filter(|r| needs(r.stage)).map(|r| r.offset).min()
+        self.by_conn.values().filter(|r| r.needs_stream()).map(|r| r.offset).min()
     }
 
     /// Counts the replicas that have acknowledged the offset.
@@ -402,8 +417,9 @@ impl Replicas {
     /// old. As in Redis, that includes one that is loading the snapshot it has just been sent.
     pub fn count_good(&self, lag: u64, now: Instant) -> usize {
         let seconds = |replica: &Replica| now.since(replica.last_seen).as_millis() / 1000;
-        let is_online =
-            |it: &&Replica| matches!(it.stage, ReplicaState::Loading | ReplicaState::Online);
+        let is_online = |it: &&Replica| {
+            matches!(it.stage, ReplicaState::Loading | ReplicaState::Online) && !it.is_finishing()
+        };
         self.iter().map(|(_, it)| it).filter(is_online).filter(|it| seconds(it) <= lag).count()
     }
 
@@ -417,7 +433,7 @@ impl Replicas {
         for (conn, replica) in &mut self.by_conn {
             let queued = out.queued(*conn);
             let sent = matches!(replica.stage, ReplicaState::SendDiskless | ReplicaState::SendFile);
-            if sent && (queued == 0 || queued != replica.queued) {
+            if (sent || replica.is_finishing()) && (queued == 0 || queued != replica.queued) {
                 replica.queued = queued;
                 replica.last_seen = now;
             }
@@ -486,6 +502,48 @@ impl Replica {
             pre_psync: false,
             ahead: false,
             queued: 0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use machine::Stopwatch;
+
+    const CONN: ConnId = ConnId(1);
+
+    /// One client like `redis-cli --rdb`, whose whole snapshot is queued.
+    fn snapshot_reader(is_diskless: bool) -> Replicas {
+        let mut replicas = Replicas::default();
+        replicas.replconf(CONN, &[b"rdb-only", b"1"], Instant(0));
+        replicas.sync(CONN, Instant(0));
+        replicas.snapshot_began(CONN, 7, !is_diskless);
+        replicas.snapshot_sent(CONN, is_diskless, Instant(0));
+        replicas
+    }
+
+    #[test]
+    fn a_snapshot_reader_never_becomes_a_replica() {
+        for mut replicas in [false, true].map(snapshot_reader) {
+            replicas.replconf(CONN, &[b"rdb-only", b"0", b"ack", b"7"], Instant(0));
+            assert_eq!(replicas.min_needed_offset(), None);
+            assert_eq!((replicas.count_good(10, Instant(0)), replicas.count_acked(0)), (0, 0));
+        }
+    }
+
+    #[test]
+    fn a_snapshot_reader_times_out_only_without_progress() {
+        let (timeout, at) = (Span::secs(60), |seconds| Instant(0) + Span::secs(seconds));
+        for mut replicas in [false, true].map(snapshot_reader) {
+            let mut out = Out::new(Stopwatch::Virtual(0));
+            out.queue(CONN, b"the end of the snapshot");
+            for seconds in [50, 100, 150] {
+                let (output, pool) = out.output_of(CONN);
+                output.advance(1, pool);
+                assert_eq!(replicas.timed_out(timeout, at(seconds), &out), []);
+            }
+            assert_eq!(replicas.timed_out(timeout, at(211), &out), [CONN]);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! `cargo systest durability/slow-backup`: a client asks for a snapshot and stops reading, like a
-//! backup whose storage stalls. The server has closed the connection by then, and must still
-//! deliver the whole snapshot.
+//! backup whose storage stalls. The server has queued the whole snapshot by then, and must deliver
+//! it unless `repl-timeout` passes.
 
 use super::{Options, TIMEOUT};
 use anyhow::{Context, Result, ensure};
@@ -10,8 +10,8 @@ use std::thread;
 use std::time::Duration;
 use testkit::Server;
 
-/// Three quarters of the time for which a closed connection may make no progress.
-const STALL: Duration = Duration::from_secs(45);
+/// Longer than the default `repl-timeout`, and than the limit for a closing connection.
+const STALL: Duration = Duration::from_secs(75);
 /// More than the kernel buffers, and less than the server queues at once.
 const VALUE_SIZE: usize = 6_000_000;
 /// The length of the mark that precedes and follows a diskless snapshot.
@@ -19,6 +19,7 @@ const MARK_SIZE: usize = 40;
 
 pub(crate) fn run(_: &Options) -> Result<()> {
     let server = Server::with(&["--rdbcompression", "no", "--repl-diskless-sync-delay", "0"]);
+    server.connect()?.query("CONFIG SET repl-timeout 120")?;
     server.connect()?.query(&format!("SETRANGE big {} x", VALUE_SIZE - 1))?;
     let mut reader = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?;
     reader.set_read_timeout(Some(TIMEOUT))?;

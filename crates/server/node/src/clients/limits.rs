@@ -82,8 +82,8 @@ impl LimitContext<'_> {
         match self.replica_links.replicas().get(conn) {
             Some(replica) if kind == ClientType::Replica => match replica.stage {
                 ReplicaState::Online => queued + self.end.saturating_sub(replica.offset),
-                ReplicaState::WaitBgsaveStart | ReplicaState::Handshake => 0,
-                _ => self.end.saturating_sub(replica.offset),
+                _ if replica.needs_stream() => self.end.saturating_sub(replica.offset),
+                _ => 0,
             },
             _ => counted(queued),
         }

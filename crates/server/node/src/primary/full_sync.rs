@@ -126,12 +126,23 @@ impl ReplicaLinks {
         }
     }
 
+    /// Closes a connection that wanted only the snapshot, once that has been sent. Until then,
+    /// `repl-timeout` applies to it.
+    pub(crate) fn drained(&self, conn: ConnId, out: &mut Out) {
+        if self.replica(conn).is_some_and(|it| it.is_finishing()) {
+            match out.queued(conn) {
+                0 => out.close_after_flush(conn),
+                _ => out.notify_when_drained(conn),
+            }
+        }
+    }
+
     /// Records that the whole snapshot is queued on these connections.
     pub(crate) fn sent(&mut self, conns: &[ConnId], marked: bool, now: Instant, out: &mut Out) {
         for conn in conns {
             self.replicas.snapshot_sent(*conn, marked, now);
             if self.replica(*conn).is_some_and(|replica| replica.snapshot_only) {
-                out.close_after_flush(*conn);
+                out.notify_when_drained(*conn);
             }
         }
         let count = conns.len();
