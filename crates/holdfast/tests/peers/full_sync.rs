@@ -6,7 +6,8 @@ use crate::support::replication::{count, replicate_from, start};
 use std::io::{BufRead, BufReader, Read};
 use std::net::TcpStream;
 use std::process::Command;
-use testkit::{Client, Outcome, Program, Server, TestDir};
+use testkit::client::Client;
+use testkit::{Outcome, Program, Server, TestDir};
 
 #[test]
 fn full_sync_works_with_every_send_and_load_mode() {

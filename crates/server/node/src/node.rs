@@ -420,6 +420,11 @@ impl Node {
         self.client_closed(conn, why, now, out);
     }
 
+    fn drained(&mut self, conn: ConnId, now: Now, out: &mut Out) {
+        self.replica_links.drained(conn, out);
+        self.migrations.drained(conn, &self.data.keyspace, now, out);
+    }
+
     /// Recomputes the active admission checks from the node's state, so code that changes the state
     /// need not update them. Runs after every event except client input, after every server
     /// command, and before a postponed request.
@@ -642,10 +647,7 @@ impl Machine for Node {
                 self.primary_link.resolved(token, addresses, now.mono, out);
             }
             // Other output that waited for buffer space resumes at the end of the iteration.
-            Event::Drained { conn } => {
-                self.replica_links.drained(conn, out);
-                self.migrations.drained(conn, &self.data.keyspace, now, out);
-            }
+            Event::Drained { conn } => self.drained(conn, now, out),
             Event::Message { message, .. } => self.on_control_message(message, now, out),
             // Both are sent only on request, and the node never requests them.
             Event::HalfClosed { .. } | Event::Program { .. } => {}
