@@ -24,6 +24,9 @@ pub(super) struct AtomicMigrations {
     /// On a replica: slots that the table assigns to its primary, although the replication stream
     /// says that another shard has them. Old packets can make them look claimed.
     passed_on: SlotSet,
+    /// On a replica: the slots that are unclaimed only because of a GIVE. That marker may be from
+    /// the backlog, and older than the primary's last packet.
+    presumed_unclaimed: SlotSet,
 }
 
 impl AtomicMigrations {
@@ -41,6 +44,7 @@ impl AtomicMigrations {
     pub(super) fn on_assigned(&mut self, first: u16, last: u16) {
         self.withdrawn.set_run(first, last, false);
         self.passed_on.set_run(first, last, false);
+        self.presumed_unclaimed.set_run(first, last, false);
     }
 
     /// The primary has run SETSLOT for this slot.
@@ -86,7 +90,9 @@ impl Slots {
         if let Some((primary, _)) = members.my_primary() {
             // The packet in which the primary withdraws its claim may never arrive.
             let marked = before.union(&given);
-            self.unclaim(&self.of(primary).intersection(&marked));
+            let presumed = self.claimed(primary).intersection(&marked);
+            self.unclaim(&presumed);
+            self.atomic.presumed_unclaimed = self.atomic.presumed_unclaimed.union(&presumed);
             self.atomic.withdrawn = self.atomic.withdrawn.without(&marked);
         }
         !given.without(&before).is_empty()
@@ -106,7 +112,15 @@ impl Slots {
             self.open.migrating.retain(|slot, _| !taken.contains(slot));
             let stale = self.of(primary).intersection(passed_on);
             self.atomic.passed_on = self.atomic.passed_on.union(&stale).without(taken);
+            self.restore_claim(taken);
         }
+    }
+
+    /// The replication stream shows that these slots have returned to the shard.
+    pub(super) fn restore_claim(&mut self, returned: &SlotSet) {
+        let presumed = &mut self.atomic.presumed_unclaimed;
+        self.unclaimed = self.unclaimed.without(&presumed.intersection(returned));
+        *presumed = presumed.without(returned);
     }
 
     /// The slots of a committed TAKE marker that have had no other owner since the job's GIVE. An
@@ -162,6 +176,7 @@ impl Slots {
 
     /// Records the slots that this replica's primary no longer claims.
     pub(super) fn note_withdrawn(&mut self, claim: Claim<'_>, members: &Members) {
+        self.atomic.presumed_unclaimed = SlotSet::default();
         if !members.known(claim.sender).status.lacks_atomic_migration {
             let omitted = self.claimed(claim.sender).without(claim.slots);
             self.atomic.withdrawn = self.atomic.withdrawn.union(&omitted);

@@ -16,6 +16,7 @@ use crate::members::{MemberKey, Members};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use wire::bus::SlotSet;
 
 /// The arguments of a SETSLOT.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -256,6 +257,7 @@ impl Slots {
         // promoted just now, and then the redirection has to last until it claims the slot.
         if assignee.is_some_and(|key| members.known(key).primary() == members.me().primary()) {
             self.open.migrating.remove(slot);
+            self.restore_claim(&SlotSet::from_iter([slot]));
         }
     }
 
@@ -273,6 +275,7 @@ impl Slots {
             SetSlotAction::Stable => {}
             SetSlotAction::Node(key) if members.is_my_primary(key) => {
                 open.imported.insert(slot, from.or(owner).unwrap_or(key));
+                self.restore_claim(&SlotSet::from_iter([slot]));
             }
             // The new owner has claimed it already.
             SetSlotAction::Node(key) if owner == Some(key) => {}
@@ -285,10 +288,12 @@ impl Slots {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::markers::Job;
     use crate::members::Member;
+    use crate::message::MigrationReport;
     use crate::topology::SlotMigrations;
     use machine::Instant;
-    use wire::bus::{SlotSet, flag};
+    use wire::bus::flag;
 
     const PRIMARY: NodeId = NodeId([b'a'; 40]);
     const OTHER: NodeId = NodeId([b'b'; 40]);
@@ -347,6 +352,28 @@ mod tests {
         slots.apply_note(&format!("1 node {PEER},2 node {former_primary}"), &members);
         slots.follow_stream(&SlotSet::default(), &[1].into_iter().collect(), &members);
         assert_eq!(slots.migrations(&members), None);
+    }
+
+    #[test]
+    fn a_slot_that_leaves_and_returns_in_the_backlog_is_inherited() {
+        for returns_atomically in [false, true] {
+            let (mut slots, mut members) = replica(None);
+            let (old, none, both) =
+                (members.shard_primary(), SlotSet::default(), SlotSet::from_iter([7, 8]));
+            slots.set_all(&both, Some(old), &mut members);
+            let given = Job::parse(&format!("{PEER},{PRIMARY},{OTHER},{OTHER},1,7-8"));
+            let given = Some(given.expect("it is valid"));
+            slots.apply_report(MigrationReport { given, ..Default::default() }, &members);
+            slots.follow_stream(&both, &none, &members);
+            slots.apply_report(MigrationReport::default(), &members);
+            match returns_atomically {
+                true => slots.follow_stream(&none, &SlotSet::from_iter([7]), &members),
+                false => slots.apply_note(&format!("7 node {PRIMARY}"), &members),
+            }
+            slots.apply_note("none", &members);
+            slots.inherit(old, &mut members);
+            assert_eq!([7, 8].map(|slot| slots.is_mine(slot, &members)), [true, false]);
+        }
     }
 
     #[test]

@@ -31,7 +31,7 @@ impl UnknownPeers {
     }
 
     /// The member that replaces a provisional key. It may be listed as a replica, if this node has
-    /// missed its promotion, but not as a sibling: this node has then missed that it left the shard.
+    /// missed its promotion, but not as a sibling: this node has then missed its departure.
     pub(super) fn resolve(&self, key: MemberKey, members: &Members) -> Option<MemberKey> {
         let (peer, me) = (members.key(self.id(key)?)?, members.my_key());
         let predecessor = || Some(members.get(members.predecessor(me)?)?.id());
