@@ -93,6 +93,11 @@ impl StateFile {
         self.file.is_busy()
     }
 
+    /// Ends the pause after a failed write.
+    pub fn end_pause(&mut self) {
+        self.file.end_pause();
+    }
+
     /// Why the last write failed.
     pub fn error(&self) -> Option<&str> {
         self.file.error()

@@ -60,6 +60,11 @@ impl TextFile {
         self.failure.as_ref().map(|(why, _)| why.as_str())
     }
 
+    /// Ends the pause after a failed write.
+    pub(crate) fn end_pause(&mut self) {
+        self.failure.iter_mut().for_each(|(_, retry)| *retry = Instant(0));
+    }
+
     /// Writes `content` unless this generation is on disk, or the file is busy.
     pub(crate) fn save(
         &mut self,

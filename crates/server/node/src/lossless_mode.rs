@@ -508,6 +508,11 @@ impl LosslessMode {
         }
     }
 
+    /// Lets the next save of the state file begin at once, even if the last one has just failed.
+    pub(crate) fn end_save_pause(&mut self) {
+        self.file.iter_mut().for_each(StateFile::end_pause);
+    }
+
     /// Whether the last write of the state file has failed.
     pub(crate) fn cannot_save(&self) -> bool {
         self.file.as_ref().is_some_and(|file| file.error().is_some())

@@ -236,6 +236,8 @@ impl Node {
             self.stream.end_of_data(),
             aof_sync,
         );
+        // The disk may have room again, and there will be no later attempt.
+        self.lossless.end_save_pause();
         self.lossless.shut_down(self.aof_ids(), now.mono, out);
         self.update_record(now, out);
         self.announce_shutdown(out);
