@@ -108,6 +108,8 @@ pub(crate) struct Election {
     since: Instant,
     /// The copy was also the primary of the record that it has read.
     was_primary: bool,
+    /// The previous record lists this copy as a replica.
+    pub(crate) was_in_sync_replica: bool,
     /// The primary of the record that it has decided to succeed.
     predecessor: Option<CopyId>,
     /// The terms of the records that it had seen before it began. Reading may ignore one of them as
@@ -164,6 +166,7 @@ impl Election {
             stage,
             since: now,
             was_primary,
+            was_in_sync_replica: false,
             predecessor,
             known_terms,
             led: None,
@@ -434,6 +437,7 @@ impl Election {
             return Ok(None);
         }
         self.was_primary = old.primary().copy == facts.copy;
+        self.was_in_sync_replica = old.members[1..].iter().any(|it| it.copy == facts.copy);
         let me = Member { copy: facts.copy, identity: me.clone() };
         let mut record = self.first_record(old, term, me);
         record.reserve = self.keeps_reserve(old, &record, facts).then_some(old.term);

@@ -455,7 +455,10 @@ impl Protocol {
                 }
                 None
             }
-            Progress::Won { record, .. } if !record.is_enabled => Some(self.end_shard(false)),
+            Progress::Won { record, .. } if !record.is_enabled => {
+                let was_in_sync = election.was_in_sync_replica;
+                Some(self.end_shard(was_in_sync))
+            }
             Progress::Won { record, resumed } => {
                 self.led = Some((facts.copy, record.term));
                 self.rivals_until = if is_automatic { now + ELECTION_TIME } else { now };

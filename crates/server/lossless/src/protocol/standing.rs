@@ -49,7 +49,9 @@ impl Protocol {
             self.adopt(&record);
         }
         let is_primary = matches!(facts.role, Role::Primary);
-        if is_primary && !is_vacant && is_own == Some(false) && primary.copy != facts.copy {
+        // A copy that only completes the disabling of a shard is not promoted.
+        let has_primary = record.is_enabled && !is_vacant;
+        if is_primary && has_primary && is_own == Some(false) && primary.copy != facts.copy {
             return Some(Event::Replaced(primary.clone()));
         }
         if let Some(motive) = self.motive_to_stand(&record, facts, now) {

@@ -112,9 +112,9 @@ impl Node {
             self.track_inviters();
             self.advance_roll_call(now);
             self.lossless.check_origin(self.primary_link.is_up(), now.mono, out);
-            let event = self.lossless.advance(&self.situation(now), now.mono);
-            if let Some(event) = event {
-                self.on_lossless_event(event, now, out);
+            let was_leading = self.lossless.tenure().is_some();
+            if let Some(event) = self.lossless.advance(&self.situation(now), now.mono) {
+                self.on_lossless_event(event, was_leading, now, out);
                 self.advance_roll_call(now);
             }
             self.check_requests(now, out);
@@ -352,7 +352,7 @@ impl Node {
     }
 
     /// The source address of the witness connections, unless the node does not listen on it.
-    fn reachable_ip(&self, source: IpAddr) -> String {
+    pub(super) fn reachable_ip(&self, source: IpAddr) -> String {
         let bound = self.config.bind.split_whitespace().map(|word| word.trim_start_matches('-'));
         let covers = |word: &str| {
             word.ends_with('*')

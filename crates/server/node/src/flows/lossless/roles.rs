@@ -15,7 +15,13 @@ const RETURN_TIMEOUT_MS: &[u8] = b"2000";
 
 /// Events of the protocol.
 impl Node {
-    pub(super) fn on_lossless_event(&mut self, event: Event, now: Now, out: &mut Out) {
+    pub(super) fn on_lossless_event(
+        &mut self,
+        event: Event,
+        was_leading: bool,
+        now: Now,
+        out: &mut Out,
+    ) {
         match event {
             Event::Elected(Motive::Vacancy) if self.has_abandoned_shard() => {
                 self.lossless.upstream_mut().begin_departure();
@@ -29,6 +35,10 @@ impl Node {
             }
             Event::Replaced(primary) => self.on_replaced(&primary, now, out),
             Event::Disabled { was_in_sync } => {
+                if !(was_leading && was_in_sync) {
+                    // A successor may have served in between, so the held replies may be stale.
+                    self.disconnect_held("another node may have been the primary since", out);
+                }
                 let is_unlinked = self.role.is_replica() && !self.primary_link.is_up();
                 self.lossless.upstream_mut().on_disabled(is_unlinked && !was_in_sync);
                 // The successor of a replaced primary also ends the shard if it gives away the last
