@@ -148,6 +148,16 @@ impl Node {
         }
     }
 
+    /// Whether Sentinels know this server by that address.
+    fn is_own_address(&self, address: &replication::Target) -> bool {
+        let repl = &self.config.repl;
+        let port = Some(repl.announce_port).filter(|port| *port != 0);
+        let mut sources = self.recovery.role_check().sources().iter();
+        address.port == port.unwrap_or(self.config.replication_port())
+            && (address.host == repl.announce_ip
+                || sources.any(|source| self.reachable_ip(*source) == address.host))
+    }
+
     #[inline]
     pub(crate) fn advance_role_check(&mut self, now: Now, out: &mut Out) {
         if !self.recovery.role_check().is_on() {
@@ -156,6 +166,8 @@ impl Node {
         let Some(successor) = self.recovery.role_check_mut().finish(now.mono, out) else { return };
         self.pause.hold(hold::ROLE, false);
         let is_primary = !self.role.is_replica() && self.lossless.tenure().is_none();
+        // The Sentinels may have the run ID of a process that could not save its restart record.
+        let successor = successor.filter(|address| !self.is_own_address(address));
         if let Some(primary) = successor.filter(|_| is_primary && !self.recovery.is_closing()) {
             let text = format_args!(
                 "This server is configured as a primary, but its Sentinels have made {}:{} the \

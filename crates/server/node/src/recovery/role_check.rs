@@ -7,8 +7,9 @@ use super::Recovery;
 use super::group::Watch;
 use connector::ConnectAttempt;
 use lossless::LinkOptions;
-use machine::{ConnId, Event, Instant, Out, Span, Token};
+use machine::{ConnId, Event, Instant, Out, Peer, Span, Token};
 use replication::Target;
+use std::net::IpAddr;
 use wire::request::encode;
 use wire::value::{Value, decode};
 
@@ -24,6 +25,8 @@ pub(crate) struct RoleCheck {
     check: Option<Check>,
     /// When a Sentinel last published a hello message on this server.
     last_hello: Instant,
+    /// The source addresses of the connections to the Sentinels.
+    sources: Vec<IpAddr>,
 }
 
 struct Check {
@@ -95,6 +98,10 @@ impl RoleCheck {
         self.check.as_ref().map(|check| check.deadline)
     }
 
+    pub(crate) fn sources(&self) -> &[IpAddr] {
+        &self.sources
+    }
+
     pub(crate) fn on_hello(&mut self, now: Instant) {
         self.last_hello = now;
     }
@@ -119,6 +126,9 @@ impl RoleCheck {
     }
 
     pub(crate) fn handle(&mut self, event: &Event<'_>, own_run_id: &str, out: &mut Out) {
+        if let Event::Connected { peer: Peer::Tcp { local, .. }, .. } = event {
+            self.sources.push(local.ip());
+        }
         match (&mut self.check, event) {
             (Some(check), _) => check.handle(event, own_run_id, out),
             (None, Event::Connected { conn, .. }) => out.close(*conn),
