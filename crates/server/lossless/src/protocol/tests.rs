@@ -110,6 +110,35 @@ fn a_record_from_the_primary_overrules_earlier_answers() {
     assert!(!protocol.is_listed(CopyId(2)));
 }
 
+/// Lets the witnesses answer the requests that are due.
+fn exchange(protocol: &mut Protocol, witnesses: &mut [Witness], now: Instant) {
+    for (witness, port) in witnesses.iter_mut().zip(1..) {
+        let address = Address::new("w", port).unwrap();
+        if let Some(request) = protocol.next_request(&address, now) {
+            let (reply, _) = witness.handle(ConnId(2), &request, now).unwrap();
+            protocol.on_reply(&address, reply, now);
+        }
+    }
+}
+
+#[test]
+fn a_replica_that_completes_a_disabling_knows_whether_it_was_in_sync() {
+    for (members, was_in_sync) in [("1@h:1,2@h:2", true), ("1@h:1", false)] {
+        let last = Record { is_enabled: false, ..record("1.1 2", members) };
+        let mut witnesses = [1, 2, 3].map(|id| Witness::new(WitnessId(id)));
+        for witness in &mut witnesses {
+            witness.handle(ConnId(1), &Request::Store(last.clone(), Span(0)), Instant(1));
+        }
+        let mut protocol = Protocol::new(Some(record("1.1 1", members)), Vec::new(), 1);
+        protocol.stand(Motive::PrimaryFailed, Instant(1));
+        let event = (0..4000).map(|millis| Instant(1) + Span::millis(millis)).find_map(|now| {
+            exchange(&mut protocol, &mut witnesses, now);
+            advance_as(&mut protocol, REPLICA, now)
+        });
+        assert_eq!(event, Some(Event::Disabled { was_in_sync }));
+    }
+}
+
 /// Runs against real witnesses, a millisecond at a time, until the copy is elected.
 fn await_election(
     protocol: &mut Protocol,
@@ -119,13 +148,7 @@ fn await_election(
 ) -> Instant {
     let mut times = (0..4000).map(|millis| from + Span::millis(millis));
     let elected = times.find(|&now| {
-        for (witness, port) in witnesses.iter_mut().zip(1..) {
-            let address = Address::new("w", port).unwrap();
-            if let Some(request) = protocol.next_request(&address, now) {
-                let (reply, _) = witness.handle(ConnId(2), &request, now).unwrap();
-                protocol.on_reply(&address, reply, now);
-            }
-        }
+        exchange(protocol, witnesses, now);
         matches!(advance_as(protocol, role, now), Some(Event::Elected(_)))
     });
     elected.expect("it is elected")
