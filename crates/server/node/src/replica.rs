@@ -407,9 +407,8 @@ pub(crate) fn link_options(
     copy: Option<CopyReport>,
 ) -> LinkOptions {
     let some = |bytes: &Vec<u8>| (!bytes.is_empty()).then(|| bytes.clone());
-    let announced = config.repl.announce_port;
     LinkOptions {
-        port: if announced == 0 { config.replication_port() } else { announced },
+        port: config.announced_replication_port(),
         tls: config.tls.replication,
         source: config.repl.source.parse().ok(),
         announce_ip: Some(config.repl.announce_ip.clone()).filter(|ip| !ip.is_empty()),

@@ -50,6 +50,11 @@ impl Config {
         if self.tls.replication && self.tls.port > 0 { self.tls.port } else { self.port }
     }
 
+    /// That port as this server announces it, which `replica-announce-port` overrides.
+    pub(crate) fn announced_replication_port(&self) -> u16 {
+        if self.repl.announce_port == 0 { self.replication_port() } else { self.repl.announce_port }
+    }
+
     /// The client ports that are open, each with whether it uses TLS.
     pub fn client_ports(&self) -> impl Iterator<Item = (u16, bool)> + use<> {
         [(self.port, false), (self.tls.port, true)].into_iter().filter(|(port, _)| *port > 0)

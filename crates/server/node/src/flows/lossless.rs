@@ -345,8 +345,7 @@ impl Node {
         ];
         let host = announced.into_iter().flatten().find(|host| !host.is_empty()).cloned();
         let host = host.or_else(|| Some(self.reachable_ip(self.lossless.local_ip()?)))?;
-        let port = Some(self.config.repl.announce_port).filter(|port| *port != 0);
-        let address = Address::new(&host, port.unwrap_or(self.config.replication_port()))?;
+        let address = Address::new(&host, self.config.announced_replication_port())?;
         let member = self.lossless.membership().map(|it| it.node.as_str());
         Identity::new(address, me.map(|me| me.id.as_str()).or(member))
     }

@@ -150,11 +150,9 @@ impl Node {
 
     /// Whether Sentinels know this server by that address.
     fn is_own_address(&self, address: &replication::Target) -> bool {
-        let repl = &self.config.repl;
-        let port = Some(repl.announce_port).filter(|port| *port != 0);
         let mut sources = self.recovery.role_check().sources().iter();
-        address.port == port.unwrap_or(self.config.replication_port())
-            && (address.host == repl.announce_ip
+        address.port == self.config.announced_replication_port()
+            && (address.host == self.config.repl.announce_ip
                 || sources.any(|source| self.reachable_ip(*source) == address.host))
     }
 
