@@ -216,6 +216,8 @@ pub struct Topology {
     pub owners: Arc<[u16]>,
     /// The migrating and importing slots; `None` if no slot is open.
     pub moving: Option<Box<SlotMigrations>>,
+    /// The slots that this node has released, each with its target, until that claims them.
+    pub released: Vec<(u16, NodeId)>,
     /// `cluster_state:ok`.
     pub ok: bool,
     /// This node is a restarted primary whose data may be stale, so no replica may sync from it.

@@ -16,7 +16,7 @@ impl Cluster {
     /// Whether a new topology has to be published.
     pub(crate) fn view_is_stale(&self) -> bool {
         let ClusterView { dirty, as_of, moves, .. } = self.view;
-        dirty || as_of != self.version() || moves != self.slots.open_version()
+        dirty || as_of != self.version() || moves != self.slots.migration_version()
     }
 
     /// The generation that will show the present state.
@@ -28,7 +28,7 @@ impl Cluster {
     pub(crate) fn publish_topology(&mut self, out: &mut Out) {
         self.view.dirty = false;
         self.view.as_of = self.version();
-        self.view.moves = self.slots.open_version();
+        self.view.moves = self.slots.migration_version();
         self.view.generation += 1;
         let topology = Arc::new(self.topology());
         self.send_to_data_plane(ToNode::Topology(topology), out);
@@ -80,6 +80,7 @@ impl Cluster {
             nodes: order.into_iter().map(|(_, member)| self.view(member)).collect(),
             owners,
             moving: self.slots.migrations(&self.members),
+            released: self.slots.released(&self.members),
             ok: self.health.is_ok(),
             recovering: self.is_recovering(),
             has_foreign_voters: self

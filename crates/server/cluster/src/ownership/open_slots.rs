@@ -7,6 +7,7 @@ use crate::members::{MemberKey, Members};
 use crate::topology::SlotMigrations;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::ops::Deref;
 use machine::Instant;
 use wire::bus::SlotSet;
@@ -126,6 +127,11 @@ impl Slots {
         self.open.version()
     }
 
+    /// A counter that also rises when the released slots change.
+    pub(crate) fn migration_version(&self) -> u64 {
+        self.open.version() + self.open.released.changes
+    }
+
     /// Whether any slot is being imported by SETSLOT, or has just been.
     pub(crate) fn has_imported_keys(&self) -> bool {
         !self.open.importing.is_empty() || !self.open.imported.is_empty()
@@ -151,6 +157,12 @@ impl Slots {
             from: self.open.importing.iter().map(name).collect(),
         };
         (!moving.to.is_empty() || !moving.from.is_empty()).then(|| Box::new(moving))
+    }
+
+    /// The slots that their targets have yet to claim, unless ADDSLOTS has taken them back.
+    pub(crate) fn released(&self, members: &Members) -> Vec<(u16, NodeId)> {
+        let pending = self.open.released.iter().filter(|(slot, _)| !self.is_mine(**slot, members));
+        pending.map(|(slot, target)| (*slot, self.open.peer_id(*target, members))).collect()
     }
 
     /// Replaces the provisional peers that have become known.

@@ -145,9 +145,11 @@ impl ClusterState {
         out.replicated(commit);
     }
 
-    /// Returns one note that lists all migrating and importing slots.
+    /// Returns one note that lists all released, migrating and importing slots.
     fn open_slots(&self) -> String {
         let mut text = String::from("none");
+        let released = self.topology.iter().flat_map(|topology| &topology.released);
+        text.extend(released.map(|(slot, id)| format!(",{slot} node {id}")));
         if let Some(moving) = self.moving() {
             let to = moving.to.iter().map(|(slot, id)| format!(",{slot} migrating {id}"));
             let from = moving.from.iter().map(|(slot, id)| format!(",{slot} importing {id}"));

@@ -5,8 +5,8 @@ use crate::scenario::deployment;
 use crate::server::{PORT, ip};
 use cluster::NodeId;
 use machine::Span;
-use sim::InboundPolicy;
 use sim::local_client::{ClientQueue, LocalClient, request, show};
+use sim::{HostId, InboundPolicy, World};
 use std::cell::RefCell;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
@@ -43,16 +43,22 @@ fn isolate(d: &mut Deployment, server: usize, but: usize) {
     d.world.heal(host, other);
 }
 
-/// Sends a request from the server's own host, without waiting for the reply.
 fn client(d: &mut Deployment, server: usize, words: &str) -> Rc<RefCell<ClientQueue>> {
+    send_locally(&mut d.world, d.servers[server].host, words)
+}
+
+/// Sends a request from the server's own host, without waiting for the reply.
+pub(crate) fn send_locally(
+    world: &mut World,
+    host: HostId,
+    words: &str,
+) -> Rc<RefCell<ClientQueue>> {
     let desk = Rc::new(RefCell::new(ClientQueue {
         outgoing: [request(words)].into(),
         ..ClientQueue::default()
     }));
     let (shared, target) = (Rc::clone(&desk), SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT));
-    d.world.start(d.servers[server].host, move |_| {
-        Box::new(LocalClient::new(target, Rc::clone(&shared)))
-    });
+    world.start(host, move |_| Box::new(LocalClient::new(target, Rc::clone(&shared))));
     desk
 }
 
@@ -269,18 +275,23 @@ fn a_restarted_replica_takes_over_a_slot_that_had_left_its_shard_and_returned() 
     assert_eq!(reply(&mut d, 0, "GET bar").as_deref(), Some("1"));
 }
 
+/// From now on the replica gets the replication stream, but no bus packets.
+fn stop_gossip(d: &mut Deployment, replica: usize) {
+    let host = d.servers[replica].host;
+    d.world.pause(d.servers[replica].bus);
+    d.world.set_inbound_policy(host, InboundPolicy::Shut);
+    for other in (0..6).filter(|other| *other != replica) {
+        d.world.reset(host, d.servers[other].host);
+    }
+}
+
 #[test]
 fn a_replica_that_is_promoted_before_it_has_met_the_target_keeps_the_slot_open() {
     let (seed, shape) = deployment("deployment node-timeout=15000").expect("it is valid");
     let mut d = Deployment::new(seed, DeploymentSpec { joiners: 1, ..shape });
     d.form().expect("it forms");
-    // The replica gets the replication stream, but no gossip.
     let (host, bus) = (d.servers[3].host, d.servers[3].bus);
-    d.world.pause(bus);
-    d.world.set_inbound_policy(host, InboundPolicy::Shut);
-    for other in [0, 1, 2, 4, 5] {
-        d.world.reset(host, d.servers[other].host);
-    }
+    stop_gossip(&mut d, 3);
     d.expect_ok(0, &format!("CLUSTER MEET {} {PORT}", ip(6))).expect("it is accepted");
     d.run(Span::secs(5)).expect("the invariants hold");
     let (source, target) = (id(&d, 0), id(&d, 6));
@@ -302,4 +313,24 @@ fn a_replica_that_is_promoted_before_it_has_met_the_target_keeps_the_slot_open()
     d.world.heal_all();
     d.run(Span::secs(30)).expect("the invariants hold");
     assert_eq!(reply(&mut d, 3, "GET bar"), Some(format!("-ASK {SLOT} {}:{PORT}", ip(6))));
+}
+
+/// A replica that connects makes the primary replace all notes with a list of its migrations.
+#[test]
+fn a_successor_inherits_a_released_slot_that_the_target_has_not_claimed() {
+    for reconnects in [false, true] {
+        let mut d = opened();
+        d.expect_ok(0, &migrate()).expect("it is migrated");
+        d.world.cut(d.servers[0].host, d.servers[1].host);
+        let finish = format!("CLUSTER SETSLOT {SLOT} NODE {}", id(&d, 1));
+        d.expect_ok(0, &finish).expect("it is accepted");
+        if reconnects {
+            assert_eq!(reply(&mut d, 3, "CLIENT KILL TYPE master").as_deref(), Some("1"));
+        }
+        d.run(Span::millis(1500)).expect("the invariants hold");
+        d.crash(0);
+        d.run(Span::secs(10)).expect("the invariants hold");
+        let expected = format!("-ASK {SLOT} {}:{PORT}", ip(1));
+        assert_eq!(reply(&mut d, 3, "GET bar"), Some(expected), "reconnects: {reconnects}");
+    }
 }
