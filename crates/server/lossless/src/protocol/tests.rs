@@ -139,6 +139,19 @@ fn a_replica_that_completes_a_disabling_knows_whether_it_was_in_sync() {
     }
 }
 
+#[test]
+fn a_primary_is_not_replaced_by_a_copy_that_only_disables_the_shard() {
+    for is_enabled in [true, false] {
+        let own = record("1.1 1", "2@h:2,1@h:1");
+        let mut protocol = Protocol::new(Some(own.clone()), Vec::new(), 1);
+        advance_as(&mut protocol, Role::Primary, Instant(1));
+        answer(&mut protocol, 1, own);
+        answer(&mut protocol, 2, Record { is_enabled, ..record("2.1 1", "1@h:1") });
+        let event = advance_as(&mut protocol, Role::Primary, Instant(1));
+        assert_eq!(matches!(event, Some(Event::Replaced(_))), is_enabled, "{event:?}");
+    }
+}
+
 /// Runs against real witnesses, a millisecond at a time, until the copy is elected.
 fn await_election(
     protocol: &mut Protocol,

@@ -12,6 +12,8 @@ mod operations;
 mod partitions;
 mod plan;
 mod programs;
+#[cfg(test)]
+mod restart_tests;
 mod run;
 mod wait_client;
 

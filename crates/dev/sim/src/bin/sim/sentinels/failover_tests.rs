@@ -13,14 +13,14 @@ use wire::value::Value;
 /// The lease, and the time to elect and announce a successor.
 const BOUND: Span = Span::millis(1100);
 /// Enough to discover each other, or to rejoin the in-sync set.
-const SETTLING: Span = Span::secs(15);
+pub(super) const SETTLING: Span = Span::secs(15);
 
 /// Three hosts, each with a server and a witness, which is a Sentinel unless `is_plain`.
-fn three_hosts(seed: u64, is_plain: bool) -> Deployment {
+pub(super) fn three_hosts(seed: u64, is_plain: bool) -> Deployment {
     start(seed, &lossless_shape(seed, is_plain))
 }
 
-fn lossless_shape(seed: u64, is_plain: bool) -> DeploymentSpec {
+pub(super) fn lossless_shape(seed: u64, is_plain: bool) -> DeploymentSpec {
     let mut shape = DeploymentSpec {
         servers: 3,
         sentinels: 3,
@@ -39,14 +39,18 @@ fn lossless_shape(seed: u64, is_plain: bool) -> DeploymentSpec {
     shape
 }
 
-fn start(seed: u64, shape: &DeploymentSpec) -> Deployment {
+pub(super) fn start(seed: u64, shape: &DeploymentSpec) -> Deployment {
     let mut site = Deployment::new(seed, shape);
     site.run(Span(SETTLING.0 + seed * 17_000_000)).unwrap();
     site
 }
 
 /// Applies a fault to the primary. Returns the successor that the other hosts' Sentinels announce.
-fn fail(site: &mut Deployment, primary: usize, fault: fn(&mut Deployment, usize)) -> usize {
+pub(super) fn fail(
+    site: &mut Deployment,
+    primary: usize,
+    fault: fn(&mut Deployment, usize),
+) -> usize {
     let from = site.world.transcript().len();
     fault(site, primary);
     site.run(BOUND).unwrap();
@@ -64,7 +68,7 @@ fn lose_power(site: &mut Deployment, server: usize) {
     site.crash(site.programs[server].host);
 }
 
-fn partition(site: &mut Deployment, server: usize) {
+pub(super) fn partition(site: &mut Deployment, server: usize) {
     let host = site.programs[server].host;
     site.hosts().into_iter().filter(|it| *it != host).for_each(|it| site.world.cut(host, it));
 }

@@ -1,0 +1,54 @@
+//! Servers that return from a restart or a partition with incomplete knowledge of their shard.
+
+use super::failover_tests::{SETTLING, fail, lossless_shape, partition, start, three_hosts};
+use super::plan::DeploymentSpec;
+use crate::migration_tests::send_locally;
+use machine::Span;
+use sim::local_client::show;
+
+#[test]
+fn a_replaced_primary_does_not_acknowledge_a_write_when_it_finds_its_shard_disabled() {
+    let mut site = three_hosts(1, false);
+    partition(&mut site, 0);
+    let writer = send_locally(&mut site.world, site.programs[0].host, "SET k lost");
+    let successor = fail(&mut site, 0, partition);
+    assert_eq!(show(&site.request(successor, "CONFIG SET lossless no").unwrap()), "OK");
+    site.world.heal_all();
+    site.world.run_for(SETTLING);
+    assert_eq!(show(&site.request(successor, "GET k").unwrap()), "(null)");
+    assert_eq!(writer.borrow().replies, []);
+}
+
+#[test]
+fn a_server_whose_last_run_id_was_not_saved_does_not_replicate_from_itself() {
+    let shape = DeploymentSpec { lossless: None, files: false, ..lossless_shape(1, false) };
+    let mut site = start(1, &DeploymentSpec { servers: 2, colocated: false, ..shape });
+    let (host, path) = (site.programs[1].host, "replicas-7000.conf");
+    let old_record = site.world.file(host, path).unwrap().to_vec();
+    site.kill(1);
+    site.restart(1);
+    site.run(SETTLING).unwrap();
+    site.kill(0);
+    site.run(SETTLING).unwrap();
+    assert_eq!(site.programs[2].reported_primary(), Some(1));
+    site.kill(1);
+    site.world.write_file(host, path, &old_record);
+    site.restart_as(1, None);
+    site.run(SETTLING).unwrap();
+    assert_eq!(site.programs[1].field("role"), Some("master"));
+}
+
+#[test]
+fn the_only_copy_stays_in_sync_across_a_shutdown_just_after_a_full_disk() {
+    let mut site = three_hosts(1, true);
+    let host = site.programs[0].host;
+    site.request(0, "SET k v").unwrap();
+    site.world.fill_disk(host, true);
+    [1, 2].into_iter().for_each(|replica| site.kill(replica));
+    site.run(Span::secs(5)).unwrap();
+    site.world.fill_disk(host, false);
+    site.shut_down(0, "SAVE").unwrap();
+    site.restart(0);
+    site.run(SETTLING).unwrap();
+    assert_eq!(show(&site.request(0, "GET k").unwrap()), "v");
+}
