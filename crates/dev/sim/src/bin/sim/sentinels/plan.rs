@@ -11,6 +11,8 @@ use std::fmt;
 const SERVERS: usize = 3;
 /// How many clients write. The first one is never cut off alone.
 pub(super) const CLIENTS: usize = 3;
+/// The only save point that a run reaches.
+pub(super) const FREQUENT_SAVES: &str = "2 1";
 
 /// The deployment and faults for one seed.
 #[derive(Clone, Debug)]
@@ -160,7 +162,7 @@ fn shape(rng: &mut SimRng) -> DeploymentSpec {
         quorum: if rng.one_in(4) { rng.between(1, 4) as usize } else { 2 }.min(majority),
         colocated: rng.one_in(2),
         files: !rng.one_in(4),
-        save: pick(rng, &["", "2 1", "3600 1"]),
+        save: pick(rng, &["", FREQUENT_SAVES, "3600 1"]),
         down_after: Span::millis(pick(rng, &[1000, 2000, 3000])),
         failover_timeout: Span::millis(pick(rng, &[3000, 3000, 5000])),
         latency: pick(rng, &[Span::micros(200), Span::millis(2), Span::millis(20)]),
