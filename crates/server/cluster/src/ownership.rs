@@ -156,16 +156,18 @@ impl Slots {
         }
     }
 
-    /// CLUSTER ADDSLOTS and DELSLOTS.
+    /// CLUSTER ADDSLOTS and DELSLOTS. Returns whether it takes back a released slot, which the
+    /// replicas would otherwise still redirect to its target.
     pub(crate) fn assign_by_hand(
         &mut self,
         slot: u16,
         owner: Option<MemberKey>,
         members: &mut Members,
-    ) {
+    ) -> bool {
         self.open.importing.remove(slot);
         self.open.imported.remove(slot);
         self.set(slot, owner, members);
+        owner.is_some() && self.open.released.contains_key(&slot)
     }
 
     /// Takes its slots from a member that is being removed, and ends the migrations with it.

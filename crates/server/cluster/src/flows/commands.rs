@@ -91,10 +91,10 @@ impl Cluster {
         match (name.as_slice(), arguments) {
             (b"meet", [ip, port]) => self.meet(now, ip, port, None),
             (b"meet", [ip, port, bus_port]) => self.meet(now, ip, port, Some(bus_port)),
-            (b"addslots", [_, ..]) => self.change_slots(arguments, false, false),
-            (b"delslots", [_, ..]) => self.change_slots(arguments, false, true),
-            (b"addslotsrange", [_, _, ..]) => self.change_slots(arguments, true, false),
-            (b"delslotsrange", [_, _, ..]) => self.change_slots(arguments, true, true),
+            (b"addslots", [_, ..]) => self.change_slots(arguments, false, false, out),
+            (b"delslots", [_, ..]) => self.change_slots(arguments, false, true, out),
+            (b"addslotsrange", [_, _, ..]) => self.change_slots(arguments, true, false, out),
+            (b"delslotsrange", [_, _, ..]) => self.change_slots(arguments, true, true, out),
             (b"flushslots", []) if !empty => {
                 Err("DB must be empty to perform CLUSTER FLUSHSLOTS.".into())
             }
@@ -171,7 +171,13 @@ impl Cluster {
         ok()
     }
 
-    fn change_slots(&mut self, words: &[Vec<u8>], ranges: bool, free: bool) -> CommandResult {
+    fn change_slots(
+        &mut self,
+        words: &[Vec<u8>],
+        ranges: bool,
+        free: bool,
+        out: &mut Out,
+    ) -> CommandResult {
         let slot = |word: &Vec<u8>| slot_number(word);
         let mut spans: Vec<(u16, u16)> = Vec::new();
         if ranges && !words.len().is_multiple_of(2) {
@@ -201,7 +207,9 @@ impl Cluster {
         }
         let owner = (!free).then_some(self.members.my_key());
         for slot in wanted {
-            self.slots.assign_by_hand(slot, owner, &mut self.members);
+            if self.slots.assign_by_hand(slot, owner, &mut self.members) {
+                self.note_state(slot, out);
+            }
         }
         ok()
     }

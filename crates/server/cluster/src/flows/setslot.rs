@@ -188,12 +188,16 @@ impl Cluster {
         }
     }
 
-    /// Replicates the current migration state of a slot.
     fn note_slot(&mut self, word: &[u8], out: &mut Out) {
         if let Ok(slot) = slot_number(word) {
-            let text = self.slots.note(slot, &self.members);
-            self.send_to_data_plane(ToNode::Note { number: 0, text }, out);
+            self.note_state(slot, out);
         }
+    }
+
+    /// Replicates the current migration state of a slot.
+    pub(crate) fn note_state(&mut self, slot: u16, out: &mut Out) {
+        let text = self.slots.note(slot, &self.members);
+        self.send_to_data_plane(ToNode::Note { number: 0, text }, out);
     }
 }
 
