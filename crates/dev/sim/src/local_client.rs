@@ -1,9 +1,10 @@
 //! A scripted client on the server's own host: sends queued requests and collects the replies.
 
+use crate::{HostId, World};
 use machine::{Action, ConnId, Event, Instant, Machine, Now, Out, Span, Token};
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use wire::value::{Value, decode};
 
@@ -148,4 +149,18 @@ pub fn show(value: &Value) -> String {
         Value::Null => String::from("(null)"),
         other => String::from_utf8_lossy(other.as_bytes().unwrap_or_default()).into_owned(),
     }
+}
+
+/// Starts a client that sends one request to a port of its own host, and returns its queue.
+pub fn send_locally(
+    world: &mut World,
+    host: HostId,
+    port: u16,
+    words: &str,
+) -> Rc<RefCell<ClientQueue>> {
+    let queue = ClientQueue { outgoing: [request(words)].into(), ..ClientQueue::default() };
+    let queue = Rc::new(RefCell::new(queue));
+    let (shared, target) = (Rc::clone(&queue), SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port));
+    world.start(host, move |_| Box::new(LocalClient::new(target, Rc::clone(&shared))));
+    queue
 }

@@ -5,10 +5,9 @@ use crate::scenario::deployment;
 use crate::server::{PORT, ip};
 use cluster::NodeId;
 use machine::Span;
-use sim::local_client::{ClientQueue, LocalClient, request, show};
-use sim::{HostId, InboundPolicy, World};
+use sim::InboundPolicy;
+use sim::local_client::{ClientQueue, send_locally, show};
 use std::cell::RefCell;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
 /// The key `bar` is in this slot, which server 0 owns.
@@ -44,22 +43,7 @@ fn isolate(d: &mut Deployment, server: usize, but: usize) {
 }
 
 fn client(d: &mut Deployment, server: usize, words: &str) -> Rc<RefCell<ClientQueue>> {
-    send_locally(&mut d.world, d.servers[server].host, words)
-}
-
-/// Sends a request from the server's own host, without waiting for the reply.
-pub(crate) fn send_locally(
-    world: &mut World,
-    host: HostId,
-    words: &str,
-) -> Rc<RefCell<ClientQueue>> {
-    let desk = Rc::new(RefCell::new(ClientQueue {
-        outgoing: [request(words)].into(),
-        ..ClientQueue::default()
-    }));
-    let (shared, target) = (Rc::clone(&desk), SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT));
-    world.start(host, move |_| Box::new(LocalClient::new(target, Rc::clone(&shared))));
-    desk
+    send_locally(&mut d.world, d.servers[server].host, PORT, words)
 }
 
 fn migrate() -> String {
@@ -309,6 +293,9 @@ fn a_replica_that_is_promoted_before_it_has_met_the_target_keeps_the_slot_open()
     d.expect_ok(3, "CLUSTER FAILOVER TAKEOVER").expect("it is accepted");
     let nodes = reply(&mut d, 3, "CLUSTER NODES").expect("it replies");
     assert!(!nodes.contains(&format!("{target} ")), "it has met the target: {nodes}");
+    d.expect_ok(3, "CONFIG SET cluster-allow-reads-when-down yes").expect("it is accepted");
+    let moved = reply(&mut d, 3, "GET bar").expect("it replies");
+    assert!(moved.starts_with("-TRYAGAIN"), "{moved}");
     d.world.set_inbound_policy(host, InboundPolicy::Open);
     d.world.heal_all();
     d.run(Span::secs(30)).expect("the invariants hold");
@@ -332,5 +319,28 @@ fn a_successor_inherits_a_released_slot_that_the_target_has_not_claimed() {
         d.run(Span::secs(10)).expect("the invariants hold");
         let expected = format!("-ASK {SLOT} {}:{PORT}", ip(1));
         assert_eq!(reply(&mut d, 3, "GET bar"), Some(expected), "reconnects: {reconnects}");
+    }
+}
+
+#[test]
+fn a_successor_serves_a_released_slot_that_addslots_has_taken_back() {
+    for reconnects in [true, false] {
+        let mut d = opened();
+        d.expect_ok(0, &migrate()).expect("it is migrated");
+        d.world.cut(d.servers[0].host, d.servers[1].host);
+        for command in [
+            format!("CLUSTER SETSLOT {SLOT} NODE {}", id(&d, 1)),
+            format!("CLUSTER DELSLOTS {SLOT}"),
+            format!("CLUSTER ADDSLOTS {SLOT}"),
+        ] {
+            d.expect_ok(0, &command).expect("it is accepted");
+        }
+        if reconnects {
+            assert_eq!(reply(&mut d, 3, "CLIENT KILL TYPE master").as_deref(), Some("1"));
+        }
+        d.run(Span::millis(1500)).expect("the invariants hold");
+        d.crash(0);
+        d.run(Span::secs(10)).expect("the invariants hold");
+        assert_eq!(reply(&mut d, 3, "SET bar 2").as_deref(), Some("OK"), "{reconnects}");
     }
 }

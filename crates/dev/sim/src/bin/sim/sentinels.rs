@@ -6,6 +6,8 @@ mod deployment;
 #[cfg(test)]
 mod failover_tests;
 mod faults;
+#[cfg(test)]
+mod fixtures;
 mod invariants;
 mod lossless;
 mod operations;

@@ -1,16 +1,16 @@
 //! Servers that return from a restart or a partition with incomplete knowledge of their shard.
 
-use super::failover_tests::{SETTLING, fail, lossless_shape, partition, start, three_hosts};
+use super::fixtures::{SETTLING, fail, lossless_shape, partition, start, three_hosts};
 use super::plan::DeploymentSpec;
-use crate::migration_tests::send_locally;
+use crate::server::PORT;
 use machine::Span;
-use sim::local_client::show;
+use sim::local_client::{send_locally, show};
 
 #[test]
 fn a_replaced_primary_does_not_acknowledge_a_write_when_it_finds_its_shard_disabled() {
     let mut site = three_hosts(1, false);
     partition(&mut site, 0);
-    let writer = send_locally(&mut site.world, site.programs[0].host, "SET k lost");
+    let writer = send_locally(&mut site.world, site.programs[0].host, PORT, "SET k lost");
     let successor = fail(&mut site, 0, partition);
     assert_eq!(show(&site.request(successor, "CONFIG SET lossless no").unwrap()), "OK");
     site.world.heal_all();

@@ -1,0 +1,66 @@
+//! Deployments and faults that the scripted tests share.
+
+use super::deployment::Deployment;
+use super::plan::{DeploymentSpec, Plan};
+use super::programs;
+use crate::server::{PORT, ip};
+use machine::Span;
+
+/// The lease, and the time to elect and announce a successor.
+pub(super) const BOUND: Span = Span::millis(1100);
+/// Enough to discover each other, or to rejoin the in-sync set.
+pub(super) const SETTLING: Span = Span::secs(15);
+
+/// Three hosts, each with a server and a witness, which is a Sentinel unless `is_plain`.
+pub(super) fn three_hosts(seed: u64, is_plain: bool) -> Deployment {
+    start(seed, &lossless_shape(seed, is_plain))
+}
+
+pub(super) fn lossless_shape(seed: u64, is_plain: bool) -> DeploymentSpec {
+    let mut shape = DeploymentSpec {
+        servers: 3,
+        sentinels: 3,
+        quorum: 2,
+        colocated: true,
+        files: true,
+        down_after: Span::secs(30),
+        failover_timeout: Span::secs(180),
+        latency: Span::micros(500),
+        ..Plan::new(seed).with_lossless(is_plain).shape
+    };
+    let witnesses = [3, 4, 5].map(|it| programs::address(&shape, it).to_string()).join(" ");
+    let spec = shape.lossless.as_mut().unwrap();
+    (spec.witnesses, spec.leases_ms) = (vec![witnesses; 3], vec![0; 3]);
+    (spec.from_start, spec.min_replicas) = (true, 0);
+    shape
+}
+
+pub(super) fn start(seed: u64, shape: &DeploymentSpec) -> Deployment {
+    let mut site = Deployment::new(seed, shape);
+    site.run(Span(SETTLING.0 + seed * 17_000_000)).unwrap();
+    site
+}
+
+/// Applies a fault to the primary. Returns the successor that the other hosts' Sentinels announce.
+pub(super) fn fail(
+    site: &mut Deployment,
+    primary: usize,
+    fault: fn(&mut Deployment, usize),
+) -> usize {
+    let from = site.world.transcript().len();
+    fault(site, primary);
+    site.run(BOUND).unwrap();
+    let others = || (0..3).filter(|host| *host != primary);
+    let is_announced = |successor: &usize| {
+        let event = format!("+switch-master g {} {PORT} {} {PORT}", ip(primary), ip(*successor));
+        let lines = &site.world.transcript()[from..];
+        others()
+            .all(|it| lines.iter().any(|l| l.host == format!("s{it}") && l.text.contains(&event)))
+    };
+    others().find(is_announced).expect("both Sentinels announce a successor in time")
+}
+
+pub(super) fn partition(site: &mut Deployment, server: usize) {
+    let host = site.programs[server].host;
+    site.hosts().into_iter().filter(|it| *it != host).for_each(|it| site.world.cut(host, it));
+}
