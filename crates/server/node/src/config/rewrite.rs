@@ -83,6 +83,8 @@ fn lines(config: &Config, directive: &Directive) -> Vec<Vec<u8>> {
         (_, _) if value.is_empty() && matches!(directive.name, "replicaof" | "tls-protocols") => {
             Vec::new()
         }
+        // The mode is off only until the server joins, and the line would keep it from starting.
+        ("lossless", _) if config.is_declared() && !config.lossless.on => Vec::new(),
         _ if value.is_empty() => vec![line(&[b""])],
         ("replicaof", _) => {
             let (host, port) = words.split_at(words.len() - 1);
