@@ -10,6 +10,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Deref;
 
+const IS_FOREIGN: &str = "has data or cluster state that is not this deployment's. If that is not \
+                          needed, restart it in an empty directory";
+/// As after `lossless recover --witnesses-lost`, when servers that were given up have returned.
+const HAS_LEFT: &str = "has left the replica set, and may have later writes. To keep its data, \
+                        stop all members, and restart them in empty directories. To keep theirs, \
+                        restart it in an empty directory";
+
 /// The input of the planner.
 pub(crate) struct Observation<'o> {
     pub(crate) declaration: &'o Declaration,
@@ -214,9 +221,9 @@ impl<'o> Observation<'o> {
                 true => node.neighbour.as_ref().is_some_and(is_known) && !has_stray_keys,
                 false => all.iter().filter(is_ours).any(|member| node.is_copy_of(member)),
             };
-            let why = "has data or cluster state that is not this deployment's. If that is not \
-                       needed, restart it in an empty directory";
-            (!is_related).then(|| why.into())
+            let mut shards = all.iter().filter(is_ours).filter_map(|member| member.shard);
+            let has_left = !node.shape.is_cluster && shards.any(|it| node.forgotten.contains(&it));
+            (!is_related).then(|| if has_left { HAS_LEFT } else { IS_FOREIGN }.into())
         }
     }
 

@@ -172,6 +172,8 @@ report! {
     offset: u64,
     /// Its lossless shard.
     shard: Option<ShardId>,
+    /// The shards that it has left.
+    forgotten: Vec<ShardId>,
     /// The term of its record.
     term: u64,
     /// The term of its data; 0 if it has none from this shard.

@@ -38,9 +38,12 @@ impl Node {
     }
 
     /// Whether clients may be led to this server's data before it has joined. Of several primaries
-    /// with data, all but one will be emptied.
+    /// with data, all but one will be emptied. Those of a shard that it has left were given up.
     fn serves_until_adopted(&self) -> bool {
-        let is_primary = |it: &&Report| it.has_data && !it.is_replica && it.slots.is_empty();
+        let forgotten = self.lossless.protocol().forgotten();
+        let is_given_up = |it: &Report| it.shard.is_some_and(|shard| forgotten.contains(&shard));
+        let is_primary =
+            |it: &&Report| it.has_data && !it.is_replica && it.slots.is_empty() && !is_given_up(it);
         let reports = self.manager.reports().map(|(_, report)| report);
         let mut primaries =
             reports.filter(|it| it.name == self.config.deployment.name).filter(is_primary);

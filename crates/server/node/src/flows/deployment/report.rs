@@ -50,6 +50,7 @@ impl Node {
                 .map(|it| it.to_string())
                 .collect(),
             offset: self.stream.confirmed(),
+            forgotten: self.lossless.protocol().forgotten().to_vec(),
             may_take_over: config.lossless.auto_takeover,
             witness: self.witness.id(),
             has_records: self.witness.has_replicated_shard(),
