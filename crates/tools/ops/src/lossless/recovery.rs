@@ -103,7 +103,12 @@ impl Recovery<'_> {
         loop {
             let statuses =
                 nodes[read..].iter().filter_map(Node::lossless).filter(|it| !it.is_serving);
-            wanted.extend(statuses.flat_map(|it| it.copies.into_iter().chain(it.former)));
+            for status in statuses {
+                // The witnesses of a replica set are its servers, even those that have left it.
+                let witnesses = deployment.is_declared().then(|| status.witness_addresses());
+                wanted.extend(witnesses.into_iter().flatten());
+                wanted.extend(status.copies.into_iter().chain(status.former));
+            }
             read = nodes.len();
             let Some(address) = wanted.pop() else { return nodes };
             if !nodes.iter().any(|node| node.is_at(&address)) {

@@ -67,13 +67,17 @@ fn relation(deployment: &Deployment, node: &Node) -> (Role, Option<usize>) {
     // In a replica set, a server that is down has been replaced, whatever it was before.
     let is_replaced =
         node.error.is_some() && !node.latest.as_deref().is_some_and(Reading::is_spare);
-    if let Some(primary) = deployment.nodes.iter().position(is_elected).filter(|_| is_replaced) {
-        return (Role::Replica, Some(primary));
+    let elected = deployment.nodes.iter().position(is_elected);
+    if elected.is_some() && is_replaced {
+        return (Role::Replica, elected);
     }
+    let is_spare = |it: usize| deployment.nodes[it].reading().is_some_and(Reading::is_spare);
     match node.latest.as_deref() {
         Some(reading) if reading.is_sentinel() => (Role::Sentinel, None),
-        Some(reading) => match reading.primary() {
-            Some(primary) => (Role::Replica, deployment.find(&primary)),
+        Some(reading) => match reading.primary().map(|primary| deployment.find(&primary)) {
+            // An empty server has taken the address of a member's primary.
+            Some(Some(it)) if reading.is_member() && is_spare(it) => (Role::Replica, elected),
+            Some(primary) => (Role::Replica, primary),
             None => (Role::Primary, None),
         },
         None => {

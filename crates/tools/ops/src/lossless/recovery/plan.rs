@@ -22,19 +22,21 @@ pub(super) struct Plan {
     pub(super) chosen: usize,
     /// The shard's servers that cannot be read, and whether each was in the last in-sync set.
     pub(super) unreachable: Vec<(String, bool)>,
+    /// The running servers that have left the shard, or have replaced one of its servers.
+    pub(super) outsiders: Vec<ServerCopy>,
     /// The view of the server with the newest record.
     pub(super) status: Status,
     pub(super) action: Action,
 }
 
-/// A running server of the shard.
+/// A running server.
 pub(super) struct ServerCopy {
     pub(super) node: Node,
     pub(super) status: Status,
     pub(super) offset: u64,
     pub(super) keys: u64,
     pub(super) is_primary: bool,
-    /// The newest record lists it, so it has every acknowledged write.
+    /// The newest known record lists it. Only a majority of the witnesses rules out a later one.
     pub(super) is_in_sync: bool,
 }
 
@@ -59,11 +61,12 @@ pub(super) fn plans(
 ) -> Vec<Plan> {
     // Servers that all restart as primaries look like different shards to a survey.
     let mut shards: BTreeMap<String, Vec<ServerCopy>> = BTreeMap::new();
-    for copy in nodes.iter().filter_map(ServerCopy::read) {
+    for copy in nodes.iter().filter_map(ServerCopy::read).filter(|it| it.status.is_on()) {
         let id = copy.status.shard.clone().unwrap_or_else(|| copy.node.name());
         shards.entry(id).or_default().push(copy);
     }
-    let plans = shards.into_values().filter_map(|copies| Plan::new(deployment, copies, options));
+    let plans =
+        shards.into_values().filter_map(|copies| Plan::new(deployment, nodes, copies, options));
     let mut plans: Vec<Plan> = plans.collect();
     plans.sort_by_key(|plan| deployment.shards.iter().position(|it| it.name == plan.name));
     plans
@@ -71,7 +74,7 @@ pub(super) fn plans(
 
 impl ServerCopy {
     fn read(node: &Node) -> Option<ServerCopy> {
-        let (info, status) = (&node.reading()?.info, node.lossless().filter(Status::is_on)?);
+        let (info, status) = (&node.reading()?.info, node.lossless()?);
         Some(ServerCopy {
             node: node.clone(),
             offset: info.number("master_repl_offset").unwrap_or(0),
@@ -96,6 +99,7 @@ impl ServerCopy {
 impl Plan {
     fn new(
         deployment: &Deployment,
+        nodes: &[Node],
         mut copies: Vec<ServerCopy>,
         options: &RecoverOptions,
     ) -> Option<Plan> {
@@ -119,7 +123,8 @@ impl Plan {
             None if deployment.kind == Kind::Cluster => return None,
             None => copies[0].node.name(),
         };
-        let is_running = |address: &Address| copies.iter().any(|it| it.node.is_at(address));
+        let outsiders = outsiders(deployment, nodes, &status);
+        let is_running = |at: &Address| copies.iter().chain(&outsiders).any(|it| it.node.is_at(at));
         let listed = status
             .copies
             .iter()
@@ -131,19 +136,12 @@ impl Plan {
         let mut unreachable: Vec<_> = listed.chain(others.map(|it| (it.name(), false))).collect();
         unreachable.sort();
         unreachable.dedup();
-        let action = match action(&status, &copies, kept) {
+        let action = match action(&status, &copies, &outsiders, kept) {
             Action::Forget if !options.witnesses_lost => Action::None(NO_WITNESSES.into()),
             action => action,
         };
-        Some(Plan {
-            kind: deployment.kind,
-            name,
-            copies,
-            chosen: kept.unwrap_or(0),
-            unreachable,
-            status,
-            action,
-        })
+        let (kind, chosen) = (deployment.kind, kept.unwrap_or(0));
+        Some(Plan { kind, name, copies, chosen, unreachable, outsiders, status, action })
     }
 
     /// Whether a confirmation of `other` also holds for this plan.
@@ -155,16 +153,31 @@ impl Plan {
     }
 }
 
+/// In a cluster, slots and not addresses say which shard a server belongs to.
+fn outsiders(deployment: &Deployment, nodes: &[Node], status: &Status) -> Vec<ServerCopy> {
+    let is_related = |it: &ServerCopy| {
+        status.copies.iter().any(|copy| it.node.is_at(copy)) || it.has("deployment_role", "none")
+    };
+    let servers = nodes.iter().filter_map(ServerCopy::read).filter(is_related);
+    servers.filter(|it| !it.status.is_on() && deployment.kind != Kind::Cluster).collect()
+}
+
 /// `kept` is the copy that the operator has chosen.
-fn action(status: &Status, copies: &[ServerCopy], kept: Option<usize>) -> Action {
+fn action(
+    status: &Status,
+    copies: &[ServerCopy],
+    outsiders: &[ServerCopy],
+    kept: Option<usize>,
+) -> Action {
     let chosen = &copies[kept.unwrap_or(0)];
     let reason = || status.reason.clone().unwrap_or_default();
     let is_loading = |it: &&ServerCopy| it.has("loading", "1") || it.has("async_loading", "1");
     let is_restored =
         |it: &&ServerCopy| it.is_primary && !it.is_in_sync && it.has("startup_data", "restored");
+    let may_be_newer = |it: &&ServerCopy| it.is_primary && it.keys > 0;
     if status.is_serving || status.shard.is_none() {
         Action::None(reason())
-    } else if let Some(copy) = copies.iter().find(is_loading) {
+    } else if let Some(copy) = copies.iter().chain(outsiders).find(is_loading) {
         Action::None(format!(
             "{} is loading its data. Wait until it can be compared",
             copy.node.name()
@@ -172,6 +185,13 @@ fn action(status: &Status, copies: &[ServerCopy], kept: Option<usize>) -> Action
     } else if let Some(copy) = copies.iter().find(is_restored).filter(|_| kept.is_none()) {
         let name = copy.node.name();
         Action::None(format!("{name} has started from restored files. Choose the copy with --keep"))
+    } else if let Some(copy) = outsiders.iter().find(may_be_newer).filter(|_| kept.is_none()) {
+        Action::None(format!(
+            "{} is a primary outside the shard, and may have later writes. To keep its data, stop \
+             the shard's servers, and replace them with empty ones. Otherwise choose a copy with \
+             --keep",
+            copy.node.name()
+        ))
     } else if !status.has_witness_majority() {
         Action::Forget
     } else if !chosen.is_in_sync {

@@ -10,7 +10,11 @@ const NO_TERM: &str = "It has the highest offset. No file records a term, so a r
 /// The plan for an operator.
 pub(super) fn lines(plan: &Plan) -> Vec<String> {
     let mut rows = vec![["server", "role", "in sync", "term", "offset", "keys"].map(String::from)];
-    rows.extend(plan.copies.iter().map(row));
+    rows.extend(plan.copies.iter().map(|copy| row(plan, copy)));
+    for outsider in &plan.outsiders {
+        let (name, keys) = (outsider.node.name(), outsider.keys.to_string());
+        rows.push([&name, "not in the shard", "no", "-", "-", &keys].map(String::from));
+    }
     for (name, is_listed) in &plan.unreachable {
         let in_sync = if *is_listed { "last known" } else { "no" };
         rows.push([name, "unreachable", in_sync, "-", "-", "-"].map(String::from));
@@ -26,12 +30,13 @@ pub(super) fn lines(plan: &Plan) -> Vec<String> {
     lines
 }
 
-fn row(copy: &ServerCopy) -> [String; 6] {
+fn row(plan: &Plan, copy: &ServerCopy) -> [String; 6] {
     let term = copy.status.data_term;
+    let in_sync = if plan.status.has_witness_majority() { "yes" } else { "last known" };
     [
         copy.node.name(),
         role(copy).into(),
-        if copy.is_in_sync { "yes" } else { "no" }.into(),
+        if copy.is_in_sync { in_sync } else { "no" }.into(),
         if term == 0 { "-".into() } else { term.to_string() },
         copy.offset.to_string(),
         copy.keys.to_string(),
@@ -78,7 +83,7 @@ fn reason(plan: &Plan) -> String {
             format!("--keep names it, although {} is better.", plan.copies[0].node.name())
         }
         _ if plan.chosen > 0 => "--keep names it.".into(),
-        _ if chosen.is_in_sync => "It is in the in-sync set.".into(),
+        _ if chosen.is_in_sync => "It is in the last known in-sync set.".into(),
         _ if plan.copies.len() == 1 => "It is the only one that is running.".into(),
         _ if chosen.offset == 0 => "No server has any data of the shard.".into(),
         _ if term == 0 => NO_TERM.into(),
@@ -97,6 +102,11 @@ fn missing(plan: &Plan) -> String {
     let (term, last) = (chosen.status.data_term, plan.status.term.unwrap_or(0));
     let mut text = match plan.action {
         Action::Promote => return "nothing.".into(),
+        _ if chosen.is_in_sync && !chosen.is_primary => format!(
+            "the writes after offset {}. If this replica was disconnected first, its primary may \
+             have continued without it.",
+            chosen.offset
+        ),
         _ if chosen.is_in_sync => {
             "nothing, unless another primary has been elected that no running server knows of."
                 .into()
@@ -113,7 +123,7 @@ fn missing(plan: &Plan) -> String {
     };
     let listed = plan.unreachable.iter().filter(|(_, is_listed)| *is_listed);
     let listed: Vec<&str> = listed.map(|(name, _)| name.as_str()).collect();
-    if !listed.is_empty() && !chosen.is_in_sync {
+    if !listed.is_empty() {
         text += &format!(" If {} can be started, do that first.", listed.join(" or "));
     }
     text
