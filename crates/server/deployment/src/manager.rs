@@ -334,7 +334,14 @@ impl Manager {
         }
         let ready = if self.is_managing { plan::ready(&seen) } else { Vec::new() };
         self.is_confirmed |= ready.contains(&it.own.run);
-        let next = plan::next(&seen);
+        let has_leader = self.is_managing || seen.nodes.iter().any(|node| node.is_leader);
+        let next = match (plan::next(&seen), seen.absent.first()) {
+            // No server takes the step, because a manager without a lease needs that peer's vote.
+            (Some(Next::Step(_)), Some(peer)) if !has_leader => {
+                Some(Next::Problem(peer.why.clone()))
+            }
+            (next, _) => next,
+        };
         if ready.iter().any(|run| !self.ready.contains(run)) {
             self.changed_at = now;
         }

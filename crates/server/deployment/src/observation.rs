@@ -10,13 +10,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Deref;
 
-const IS_FOREIGN: &str = "has data or cluster state that is not this deployment's. If that is not \
-                          needed, restart it in an empty directory";
-/// As after `lossless recover --witnesses-lost`, when servers that were given up have returned.
-const HAS_LEFT: &str = "has left the replica set, and may have later writes. To keep its data, \
-                        stop all members, and restart them in empty directories. To keep theirs, \
-                        restart it in an empty directory";
-
 /// The input of the planner.
 pub(crate) struct Observation<'o> {
     pub(crate) declaration: &'o Declaration,
@@ -212,19 +205,36 @@ impl<'o> Observation<'o> {
             // Beside members that have no shard, its data may be all that there is.
             None
         } else {
-            let is_known = |id: &String| {
-                self.cluster.iter().any(|(it, _)| it.id == *id)
-                    || all.iter().filter(is_ours).any(|member| member.node == *id)
-            };
-            let has_stray_keys = node.has_data && !node.is_replica && node.slots.is_empty();
-            let is_related = match node.shape.is_cluster {
-                true => node.neighbour.as_ref().is_some_and(is_known) && !has_stray_keys,
-                false => all.iter().filter(is_ours).any(|member| node.is_copy_of(member)),
-            };
-            let mut shards = all.iter().filter(is_ours).filter_map(|member| member.shard);
-            let has_left = !node.shape.is_cluster && shards.any(|it| node.forgotten.contains(&it));
-            (!is_related).then(|| if has_left { HAS_LEFT } else { IS_FOREIGN }.into())
+            self.data_objection(node, &all.iter().filter(is_ours).copied().collect::<Vec<_>>())
         }
+    }
+
+    /// Why a server cannot join these members with the data or cluster state that it has.
+    fn data_objection(&self, node: &Node<'o>, members: &[Node<'o>]) -> Option<String> {
+        let is_member = |id: &String| members.iter().any(|member| member.node == *id);
+        let is_copy = members.iter().any(|member| node.is_copy_of(member));
+        let is_given_up = |it: &Node<'o>| it.shard.is_some_and(|it| node.forgotten.contains(&it));
+        // As after `lossless recover --witnesses-lost`, when the lost servers have returned.
+        if node.has_data && node.shard.is_none() && !is_copy && members.iter().any(is_given_up) {
+            let names: Vec<String> = members.iter().map(Node::to_string).collect();
+            return Some(format!(
+                "has left the deployment, and either side may have writes that the other lacks. To \
+                 keep its data, stop {}, and then restart those in empty directories. Otherwise \
+                 restart it in one",
+                names.join(", ")
+            ));
+        }
+        let is_known = |id: &String| {
+            *id == self.own.node || is_member(id) || self.cluster.iter().any(|it| it.0.id == *id)
+        };
+        let has_stray_keys = node.has_data && !node.is_replica && node.slots.is_empty();
+        let is_related = match node.shape.is_cluster {
+            true => node.neighbour.as_ref().is_some_and(is_known) && !has_stray_keys,
+            false => is_copy,
+        };
+        let why = "has data or cluster state that is not this deployment's. If that is not needed, \
+                   restart it in an empty directory";
+        (!is_related).then(|| why.into())
     }
 
     pub(crate) fn members(&self) -> impl Iterator<Item = Node<'o>> + Clone {

@@ -112,6 +112,8 @@ fn check_cluster(seen: &Observation<'_>, founder: Node<'_>, shards: usize) -> Pl
     let missing =
         seen.cluster.iter().find(|(it, _)| !seen.declared().any(|node| node.node == it.id));
     let declared = seen.own.shape.shards;
+    // The survivors of an outage may lack whole shards, which the manager adds again.
+    let is_remnant = shards < declared && !founder.forgotten.is_empty();
     Err(Next::Problem(match (seen.nodes.iter().find(is_foreign), missing) {
         _ if !founder.shape.is_cluster => return Ok(()),
         (Some(node), _) => format!(
@@ -123,7 +125,7 @@ fn check_cluster(seen: &Observation<'_>, founder: Node<'_>, shards: usize) -> Pl
              FORGET",
             node.id
         ),
-        _ if shards != 0 && shards != declared => format!(
+        _ if shards != 0 && shards != declared && !is_remnant => format!(
             "The existing cluster has {shards} shards, and deployment-shards is {declared}. Set it \
              to {shards} until the cluster is adopted"
         ),
