@@ -1,5 +1,7 @@
 //! The `deployment-*` directives: founding, repair, scaling, adoption and bad input.
 
+mod lost_majority;
+
 use crate::support::cluster::{Up, stop_check};
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
@@ -12,7 +14,6 @@ use testkit::{holdfast_command, ports, retry, wait_until};
 /// From a client port to its `proxy-port`.
 const PROXY: u16 = 500;
 const PASSWORD: &str = "secret";
-const RECOVER: &str = "lossless recover --witnesses-lost --yes";
 
 /// Servers on consecutive ports that have the same directives.
 struct Deployment {
@@ -102,32 +103,6 @@ impl Deployment {
 
     fn proxy(&self, index: usize) -> u16 {
         self.servers[index % self.servers.len()].port + PROXY
-    }
-
-    /// Kills two of three servers so that neither reacts to the other's end, and returns them.
-    fn kill_all_but(&mut self, survivor: usize) -> [usize; 2] {
-        let others = [1, 2].map(|offset| (survivor + offset) % 3);
-        others.iter().for_each(|index| self.servers[*index].process.signal(Signal::STOP));
-        others.iter().for_each(|index| self.servers[*index].process.kill());
-        others
-    }
-
-    /// Starts empty servers on the ports of these.
-    fn replace(&mut self, indexes: [usize; 2]) {
-        for index in indexes {
-            self.servers[index] = self.options(self.servers[index].port, "").start();
-        }
-    }
-
-    /// Runs a tool on a server until its output, which is returned, has this text.
-    #[track_caller]
-    fn expect_tool(&self, line: &str, index: usize, text: &str) -> String {
-        let line = format!("{line} 127.0.0.1:{}", self.servers[index].port);
-        retry(&format!("'{text}' in the output of {line}"), TIMEOUT, || {
-            let output = Outcome::of(&mut tool(&Vec::from_iter(line.split(' ')))).text();
-            ensure!(output.contains(text), "{output}");
-            Ok(output)
-        })
     }
 
     /// Sends CONFIG SET with these names and values to every server.
@@ -239,49 +214,6 @@ fn after_all_servers_crash_only_auto_takeover_accepts_their_files() {
     set.configure(&["lossless-auto-takeover", "yes"]);
     set.settle();
     expect(set.proxy(0), "GET a", "1");
-}
-
-#[test]
-fn the_only_survivor_is_adopted_beside_empty_replacements() {
-    for (role, missing) in [("primary", "nothing, unless"), ("replica", "the writes after")] {
-        let mut set = Deployment::start(3, "");
-        expect(set.proxy(0), "SET a 1", "OK");
-        let survivor = set.with_role(role)[0];
-        let others = set.kill_all_but(survivor);
-        set.replace(others);
-        wait_until("they have joined", || set.with_role("spare").len() == 2);
-        set.expect_tool("lossless status", survivor, "blocked");
-        set.expect_tool("doctor", survivor, "--witnesses-lost");
-        let plan = set.expect_tool(RECOVER, survivor, "is served by");
-        assert!(plan.contains(missing) && plan.contains("not in the shard"), "{plan}");
-        set.settle();
-        set.servers.iter().for_each(|server| expect(server.port, "GET a", "1"));
-    }
-}
-
-#[test]
-fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
-    let mut set = Deployment::start(3, "appendonly yes");
-    expect(set.proxy(0), "SET a old", "OK");
-    let (old, survivor) = (set.primary(), set.with_role("replica")[0]);
-    let port = set.servers[survivor].port;
-    expect(port, "CONFIG REWRITE", "OK");
-    let others = set.kill_all_but(survivor);
-    set.expect_tool(RECOVER, survivor, "is served by");
-    expect(set.proxy(survivor), "SET a new", "OK");
-    set.servers[survivor].process.signal(Signal::TERM);
-    assert!(set.servers[survivor].process.wait().success());
-    set.servers.iter_mut().for_each(Server::restart);
-
-    for server in &set.servers {
-        expect(server.port, "INFO deployment", &format!("{port} has left the replica set"));
-    }
-    set.expect_tool("lossless recover --yes", old, "is a primary outside the shard");
-    expect(set.proxy(survivor), "GET a", "new");
-    set.kill_all_but(survivor);
-    set.replace(others);
-    set.settle();
-    set.servers.iter().for_each(|server| expect(server.port, "GET a", "new"));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use super::{Context, SETTLE_TIMEOUT, inspect};
 use crate::cluster::error::{Error, Result};
+use client::reply::info_field;
 use planner::{Address, Slots, Step, Topology, fix, json};
 use std::collections::BTreeMap;
 
@@ -144,6 +145,7 @@ fn coverage(cx: &mut Context<'_>, topology: &Topology) -> Result<bool> {
     guard(cx, topology, "slots coverage", &keys)?;
     cx.console.line(">>> Fixing slots coverage...");
     let found = fix::uncovered(topology, &keys);
+    let eligible = without_spares(cx, topology);
     let mut changed = false;
     for (slots, which, question) in [
         (
@@ -168,12 +170,26 @@ fn coverage(cx: &mut Context<'_>, topology: &Topology) -> Result<bool> {
         cx.console.line(which);
         cx.console.line(slots.to_string());
         if cx.options.output.dry_run || cx.console.accept(question)? {
-            let steps = fix::cover(topology, slots, &keys).map_err(Error::Finding)?;
+            let steps = fix::cover(&eligible, slots, &keys).map_err(Error::Finding)?;
             execute(cx, &steps)?;
             changed = true;
         }
     }
     Ok(changed)
+}
+
+/// Leaves out the empty spares of a self-managing cluster, whose manager may make them replicas.
+fn without_spares(cx: &mut Context<'_>, topology: &Topology) -> Topology {
+    let mut is_spare = |node: &Address| {
+        let info = cx.session.query_text(node, &["INFO", "deployment"]);
+        info.is_ok_and(|it| info_field(&it, "deployment_role") == Some("spare"))
+            && cx.session.keys(node).is_ok_and(|keys| keys == 0)
+    };
+    let mut eligible = topology.clone();
+    if !topology.covered().is_empty() {
+        eligible.members.retain(|it| !is_spare(&it.node.address()));
+    }
+    eligible
 }
 
 fn owners(cx: &mut Context<'_>, topology: &Topology) -> Result<bool> {

@@ -2,6 +2,7 @@
 //! carries it out on confirmation.
 
 mod execute;
+mod lost_nodes;
 mod plan;
 mod report;
 
@@ -52,29 +53,42 @@ impl Recovery<'_> {
     /// Recovers the shards that `survey` finds to be down. Returns whether all shards serve, or in
     /// a dry run, whether all can be recovered.
     pub(crate) fn run(&self, survey: impl Fn() -> Result<Deployment>) -> Result<bool> {
-        let plans = self.plan(&survey()?)?;
+        let deployment = survey()?;
+        let plans = self.plan(&deployment)?;
         plans.iter().flat_map(report::lines).for_each(|line| (self.report)(&line));
+        let gone = lost_nodes::shards_without_servers(&deployment);
+        gone.iter().for_each(|line| (self.report)(line));
+        let lost = lost_nodes::to_forget(&deployment, &plans);
+        if !lost.is_empty() {
+            let names = Vec::from_iter(lost.iter().map(|node| node.name())).join(", ");
+            (self.report)(&format!("Plan: the cluster forgets {names} for good."));
+        }
         let is_possible = |plan: &&Plan| !matches!(plan.action, Action::None(_));
         let possible: Vec<&Plan> = plans.iter().filter(is_possible).collect();
         let is_applied = !possible.is_empty() && !self.options.dry_run;
         if is_applied {
             self.confirm()?;
             // The operator may have taken minutes, in which a better copy may have returned.
-            let current = self.plan(&survey()?)?;
-            if !possible.iter().all(|plan| current.iter().any(|other| other.is_same(plan))) {
+            let latest = survey()?;
+            let current = self.plan(&latest)?;
+            let is_back = |it: &Node| !it.is_down() && lost.iter().any(|lost| lost.id == it.id);
+            if latest.nodes.iter().any(is_back)
+                || !possible.iter().all(|plan| current.iter().any(|other| other.is_same(plan)))
+            {
                 let text = "Nothing was changed, because the deployment has changed since the \
                             plan was made. Run the command again.";
                 return Err(Error::Refused(text.into()));
             }
             possible.iter().try_for_each(|plan| self.execute(plan))?;
-        } else if plans.is_empty() {
+            self.forget(&latest, &lost)?;
+        } else if plans.is_empty() && gone.is_empty() {
             (self.report)("No lossless shard is down.");
         }
         if self.is_json {
             let shards = Value::from_iter(plans.iter().map(report::json));
             println!("{:#}", json!({"applied": is_applied, "shards": shards}));
         }
-        Ok(possible.len() == plans.len())
+        Ok(possible.len() == plans.len() && gone.is_empty())
     }
 
     fn plan(&self, deployment: &Deployment) -> Result<Vec<Plan>> {

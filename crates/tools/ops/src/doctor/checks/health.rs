@@ -248,6 +248,10 @@ fn unreachable(report: &mut Report<'_>) {
             _ if node.address.1 == 0 => "If it was replaced, run holdfast cluster del-node.",
             _ if serves => "Restart it, or repair the network.",
             Kind::Cluster => "Restart it. If it is gone for good, run holdfast cluster del-node.",
+            // Sentinels learn of the replicas from the primary.
+            Kind::Sentinel if deployment.serving().any(|it| !deployment.is_served(it)) => {
+                "Restart it, or repair the network."
+            }
             Kind::Sentinel => {
                 "Restart it. If it is gone for good, run SENTINEL RESET on each Sentinel."
             }

@@ -1,0 +1,133 @@
+//! The runbook for a deployment that has lost most of its servers.
+
+use super::{Deployment, expect, tool};
+use anyhow::ensure;
+use rustix::process::Signal;
+use testkit::{Outcome, Server, TIMEOUT, retry, wait_until};
+
+const RECOVER: &str = "lossless recover --witnesses-lost --yes";
+const CLUSTER: &str = "cluster-enabled yes\ncluster-node-timeout 2000\ndeployment-shards 3\n\
+                       deployment-replicas 1\nappendonly yes\nappendfsync always";
+
+impl Deployment {
+    /// Kills the other servers so that none reacts to the end of another, and returns them.
+    fn kill_all_but(&mut self, survivors: &[usize]) -> Vec<usize> {
+        let others = Vec::from_iter((0..self.servers.len()).filter(|it| !survivors.contains(it)));
+        others.iter().for_each(|index| self.servers[*index].process.signal(Signal::STOP));
+        others.iter().for_each(|index| self.servers[*index].process.kill());
+        others
+    }
+
+    /// Starts empty servers on the ports of these.
+    fn replace(&mut self, indexes: &[usize]) {
+        for &index in indexes {
+            self.servers[index] = self.options(self.servers[index].port, "").start();
+        }
+    }
+
+    /// Runs a tool on a server until its output, which is returned, has this text.
+    #[track_caller]
+    fn expect_tool(&self, line: &str, index: usize, text: &str) -> String {
+        let line = format!("{line} 127.0.0.1:{}", self.servers[index].port);
+        retry(&format!("'{text}' in the output of {line}"), TIMEOUT, || {
+            let output = Outcome::of(&mut tool(&Vec::from_iter(line.split(' ')))).text();
+            ensure!(output.contains(text), "{output}");
+            Ok(output)
+        })
+    }
+
+    /// A cluster with a key in each shard, of which two replicas are left. Returns these, and the
+    /// lost servers.
+    fn cluster_remnant() -> (Self, Vec<usize>, Vec<usize>) {
+        let mut cluster = Deployment::start(6, CLUSTER);
+        expect(cluster.proxy(0), "MSET a old b old c old", "OK");
+        let survivors = cluster.with_role("replica")[1..].to_vec();
+        let lost = cluster.kill_all_but(&survivors);
+        for index in &survivors {
+            expect(cluster.servers[*index].port, "INFO", "No majority of the witnesses");
+        }
+        (cluster, survivors, lost)
+    }
+
+    fn recover_cluster(&self, survivor: usize) {
+        let plan = self.expect_tool(RECOVER, survivor, "is served by");
+        assert!(plan.contains("has no running server"), "{plan}");
+        self.expect_tool("cluster fix --yes", survivor, "Covering slot");
+        expect(self.proxy(survivor), "EXISTS a b c", ":2");
+        expect(self.proxy(survivor), "MSET a new b new c new", "OK");
+    }
+}
+
+#[test]
+fn the_only_survivor_is_adopted_beside_empty_replacements() {
+    for (role, missing) in [("primary", "nothing, unless"), ("replica", "the writes after")] {
+        let mut set = Deployment::start(3, "");
+        expect(set.proxy(0), "SET a 1", "OK");
+        let survivor = set.with_role(role)[0];
+        let others = set.kill_all_but(&[survivor]);
+        set.replace(&others);
+        wait_until("they have joined", || set.with_role("spare").len() == 2);
+        set.expect_tool("lossless status", survivor, "blocked");
+        set.expect_tool("doctor", survivor, "--witnesses-lost");
+        let plan = set.expect_tool(RECOVER, survivor, "is served by");
+        assert!(plan.contains(missing) && plan.contains("not in the shard"), "{plan}");
+        set.settle();
+        set.servers.iter().for_each(|server| expect(server.port, "GET a", "1"));
+    }
+}
+
+#[test]
+fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
+    let mut set = Deployment::start(3, "appendonly yes");
+    expect(set.proxy(0), "SET a old", "OK");
+    let (old, survivor) = (set.primary(), set.with_role("replica")[0]);
+    let port = set.servers[survivor].port;
+    expect(port, "CONFIG REWRITE", "OK");
+    let others = set.kill_all_but(&[survivor]);
+    set.expect_tool(RECOVER, survivor, "is served by");
+    expect(set.proxy(survivor), "SET a new", "OK");
+    set.servers[survivor].process.signal(Signal::TERM);
+    assert!(set.servers[survivor].process.wait().success());
+    set.servers.iter_mut().for_each(Server::restart);
+
+    for server in &set.servers {
+        expect(server.port, "INFO deployment", &format!("{port} has left the deployment"));
+    }
+    set.expect_tool("lossless recover --yes", old, "is a primary outside the shard");
+    expect(set.proxy(survivor), "GET a", "new");
+    // An empty server that waits to be admitted does not hide the cause.
+    let third = 3 - old - survivor;
+    set.servers[third].process.kill();
+    set.replace(&[third]);
+    expect(set.servers[third].port, "INFO deployment", "has left the deployment");
+    set.kill_all_but(&[survivor]);
+    set.replace(&others);
+    set.settle();
+    set.servers.iter().for_each(|server| expect(server.port, "GET a", "new"));
+}
+
+#[test]
+fn a_cluster_that_has_lost_a_shard_forms_again_beside_empty_replacements() {
+    let (mut cluster, survivors, lost) = Deployment::cluster_remnant();
+    cluster.replace(&lost);
+    wait_until("they have joined", || cluster.with_role("spare") == lost);
+    cluster.recover_cluster(survivors[0]);
+    cluster.settle();
+    expect(cluster.first, "CLUSTER INFO", "cluster_size:3");
+    expect(cluster.proxy(0), "MGET a b c", "[new new new]");
+}
+
+#[test]
+fn a_recovered_cluster_keeps_its_writes_when_the_lost_servers_return() {
+    let (mut cluster, survivors, lost) = Deployment::cluster_remnant();
+    cluster.recover_cluster(survivors[0]);
+    lost.iter().for_each(|index| cluster.servers[*index].restart());
+    let port = cluster.servers[survivors[0]].port;
+    expect(port, "INFO deployment", "has left the deployment");
+    expect(port, "CLUSTER INFO", "cluster_known_nodes:2");
+    cluster.kill_all_but(&survivors);
+    cluster.replace(&lost);
+    cluster.settle();
+    expect(cluster.first, "CLUSTER INFO", "cluster_size:3");
+    expect(cluster.proxy(0), "MGET a b c", "[new new new]");
+}
