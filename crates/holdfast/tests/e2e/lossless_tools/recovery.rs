@@ -140,6 +140,7 @@ fn a_cluster_whose_witnesses_are_silent_leaves_the_mode() {
         survivors.iter().filter(|it| nodes.nodes[**it].client().info("role") == "master");
     assert_eq!(nodes.keys(&Vec::from_iter(primaries.map(|it| *it as u16))), 200);
     until("it serves", || nodes.query(0, "CLUSTER INFO").contains("state:ok").then_some(()));
+    assert!(nodes.query(0, "CLUSTER INFO").contains("cluster_known_nodes:4"));
 }
 
 #[test]

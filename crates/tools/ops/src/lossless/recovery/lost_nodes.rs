@@ -19,8 +19,8 @@ pub(super) fn shards_without_servers(deployment: &Deployment) -> Vec<String> {
     gone.map(|shard| sentence(&shard.name)).collect()
 }
 
-/// The nodes that a self-managing cluster gives up with its witnesses. They would keep it from
-/// forming again, and could take their slots back if they returned.
+/// The nodes that a cluster gives up with its witnesses. They could take their slots back if they
+/// returned, and would keep a self-managing cluster from forming again.
 pub(super) fn to_forget<'d>(deployment: &'d Deployment, plans: &[Plan]) -> Vec<&'d Node> {
     let leaves = !plans.is_empty() && plans.iter().all(|plan| plan.action == Action::Forget);
     let is_down = |node: &usize| deployment.nodes[*node].is_down();
@@ -28,7 +28,7 @@ pub(super) fn to_forget<'d>(deployment: &'d Deployment, plans: &[Plan]) -> Vec<&
         plans.iter().any(|plan| plan.name == shard.name) || shard.servers().all(|it| is_down(&it))
     });
     let lost = shards.flat_map(|shard| shard.servers()).filter(is_down);
-    match leaves && deployment.kind == Kind::Cluster && deployment.is_declared() {
+    match leaves && deployment.kind == Kind::Cluster {
         true => lost.map(|node| &deployment.nodes[node]).collect(),
         false => Vec::new(),
     }
