@@ -145,7 +145,7 @@ fn coverage(cx: &mut Context<'_>, topology: &Topology) -> Result<bool> {
     guard(cx, topology, "slots coverage", &keys)?;
     cx.console.line(">>> Fixing slots coverage...");
     let found = fix::uncovered(topology, &keys);
-    let eligible = without_spares(cx, topology);
+    let eligible = without_spares(cx, topology, &keys);
     let mut changed = false;
     for (slots, which, question) in [
         (
@@ -179,16 +179,20 @@ fn coverage(cx: &mut Context<'_>, topology: &Topology) -> Result<bool> {
 }
 
 /// Leaves out the empty spares of a self-managing cluster, whose manager may make them replicas.
-fn without_spares(cx: &mut Context<'_>, topology: &Topology) -> Topology {
-    let mut is_spare = |node: &Address| {
-        let info = cx.session.query_text(node, &["INFO", "deployment"]);
-        info.is_ok_and(|it| info_field(&it, "deployment_role") == Some("spare"))
-            && cx.session.keys(node).is_ok_and(|keys| keys == 0)
-    };
+fn without_spares(
+    cx: &mut Context<'_>,
+    topology: &Topology,
+    keys: &BTreeMap<u16, fix::KeyCounts>,
+) -> Topology {
+    let is_declared = topology.nodes().find(|it| !it.slots.is_empty()).is_some_and(|owner| {
+        let info = cx.session.query_text(&owner.address(), &["INFO", "deployment"]);
+        info.is_ok_and(|it| info_field(&it, "deployment_name").is_some())
+    });
+    let has_keys = |id: &str| keys.values().any(|it| it.get(id).is_some_and(|count| *count > 0));
     let mut eligible = topology.clone();
-    if !topology.covered().is_empty() {
-        eligible.members.retain(|it| !is_spare(&it.node.address()));
-    }
+    eligible
+        .members
+        .retain(|it| !is_declared || !it.node.slots.is_empty() || has_keys(&it.node.id));
     eligible
 }
 
