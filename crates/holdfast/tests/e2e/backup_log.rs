@@ -91,14 +91,18 @@ fn the_log_continues_through_migrations_failovers_and_restarts() {
         Outcome::of(holdfast_command(&words).args(["--slots", slots])).assert_code(0);
         write(round as u32);
     }
+    // The source's servers join the target's shard, and their backlogs begin at that resync.
+    wait_until("they are in sync", || cluster.query(2, &["info"]).contains("lossless_copies:4"));
+    wait_for_archive(&dir);
+    write(2);
     kill_process(cluster.pid(2), Signal::KILL).expect("a process");
     let serves = |it: &u16| cluster.query(*it, &["info"]).contains("lossless_serving:1");
     wait_until("the failover", || [0, 1, 3, 4, 5].into_iter().filter(serves).count() == 2);
-    write(2);
+    write(3);
     wait_for_archive(&dir);
     assert!(!follower.log().contains("gap"), "{}", follower.log());
     follower.kill();
-    write(3);
+    write(4);
     let _follower = dir.spawn(holdfast_command(&[
         "backup",
         "create",
