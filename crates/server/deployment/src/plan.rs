@@ -117,9 +117,14 @@ pub(crate) fn ready(seen: &Observation<'_>) -> Vec<String> {
     let is_settled = witnesses::repair(seen, &layout, machine::Span(0)).is_ok()
         && !seen.members().any(|node| node.is_changing_witnesses);
     let is_needed = copies::repair(&layout).is_err();
+    // A server that returns as a spare may have been replaced by one that has no copy yet.
+    let is_refilling = layout.shards.iter().any(|shard| {
+        let copies = shard.nodes().filter(|node| shard.is_in_sync(*node)).count();
+        copies <= layout.shape.replicas && shard.syncing().is_some()
+    });
     let has_place = |node: &Node<'_>| match layout.shard_of(*node) {
         Some(shard) => shard.is_in_sync(*node),
-        None => layout.is_whole && !(is_needed && layout.keeps(*node)),
+        None => layout.is_whole && !is_refilling && !(is_needed && layout.keeps(*node)),
     };
     let ready = seen.members().filter(|node| is_settled && !node.is_starting && has_place(node));
     ready.filter(|node| !witnesses::may_need(seen, *node)).map(|node| node.run.clone()).collect()

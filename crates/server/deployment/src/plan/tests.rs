@@ -1,6 +1,6 @@
 //! The next step for invented reports. The simulator tests whole sequences of steps.
 
-use super::{Next, next};
+use super::{Next, next, ready};
 use crate::declaration::{Declaration, Shape};
 use crate::observation::{Absent, Node, Observation};
 use crate::report::Report;
@@ -74,9 +74,7 @@ impl World {
         self
     }
 
-    /// Checks the start of the next step's sentence, after its kind.
-    #[track_caller]
-    fn expect(&self, expected: &str) {
+    fn observe<T>(&self, plan: impl FnOnce(&Observation<'_>) -> T) -> T {
         let declaration = Declaration { replace_after: Span::secs(60), ..Declaration::default() };
         let answers = |(index, _): &(usize, _)| self.silent.iter().all(|it| it.0 != *index);
         let nodes = self.reports.iter().enumerate().filter(answers).map(|(index, report)| Node {
@@ -90,7 +88,7 @@ impl World {
             why: format!("h{entry} is silent"),
             duration: Span::secs(seconds),
         });
-        let seen = Observation {
+        plan(&Observation {
             declaration: &declaration,
             own: &self.reports[0],
             deployment: self.reports[0].deployment,
@@ -99,8 +97,13 @@ impl World {
             cluster: Vec::new(),
             is_calm: self.is_calm,
             new_id: DeploymentId(2),
-        };
-        let found = match next(&seen) {
+        })
+    }
+
+    /// Checks the start of the next step's sentence, after its kind.
+    #[track_caller]
+    fn expect(&self, expected: &str) {
+        let found = match self.observe(next) {
             None => String::from("nothing"),
             Some(Next::Step(step)) => format!("step: {}", step.text),
             Some(Next::Wait(text)) => format!("wait: {text}"),
@@ -115,6 +118,13 @@ fn a_deployment_that_is_as_declared_needs_nothing() {
     World::formed(3, 1, 2).expect("nothing");
     World::formed(4, 1, 2).expect("nothing");
     World::formed(4, 2, 1).expect("nothing");
+}
+
+#[test]
+fn a_spare_is_not_ready_until_the_server_in_its_place_is_in_sync() {
+    let cluster = World::formed(5, 2, 1);
+    assert_eq!(cluster.observe(ready), ["0", "1", "2", "3", "4"]);
+    assert_eq!(cluster.with(3, |it| it.is_in_sync = false).observe(ready), ["0", "1", "2"]);
 }
 
 #[test]
