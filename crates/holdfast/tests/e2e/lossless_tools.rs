@@ -213,6 +213,32 @@ fn a_cluster_stays_lossless_while_nodes_come_and_go() {
 }
 
 #[test]
+fn a_replica_that_the_cluster_has_forgotten_is_not_elected() {
+    let mut nodes = Nodes::start(Program::Holdfast, 5);
+    let (forgotten, other, primaries) = (3, 4, [0, 1, 2].map(|it| nodes.at(it)).join(" "));
+    nodes.expect(0, &format!("create --yes --lossless {primaries}"), "All 16384 slots covered");
+    assert_eq!(nodes.query(0, "CONFIG SET lossless-lease 3000"), "+OK");
+    let info = |node: u16, name| Client::connect(nodes.port + node).info(name);
+    for (node, copies) in [(forgotten, "2"), (other, "3")] {
+        let line =
+            format!("add-node {} {} --master-id {}", nodes.at(node), nodes.at(0), nodes.id(0));
+        nodes.expect(0, &line, "New node added correctly");
+        wait_until("the replica is in sync", || info(0, "lossless_copies") == copies);
+    }
+    let forget = format!("CLUSTER FORGET {}", nodes.id(forgotten));
+    for node in [0, 1, 2, other] {
+        nodes.query(node, &forget);
+    }
+    wait_until("it has left the set", || info(forgotten, "lossless_in_sync") == "0");
+    // As in Redis, it goes on replicating.
+    wait_until("a write", || nodes.query(0, "SET b 1") == "+OK");
+    wait_until("it has the write", || nodes.query(forgotten, "DBSIZE") == ":1");
+    wait_until("the other one is in sync", || info(other, "lossless_in_sync") == "1");
+    nodes.nodes[0].process.kill();
+    wait_until("the other one serves", || nodes.query(other, "GET b") == "1");
+}
+
+#[test]
 fn a_busy_primary_is_kept_and_a_suspended_one_is_replaced_until_a_rebalance() {
     let port = ports::reserve_range(4);
     let start = |(port, zone)| {

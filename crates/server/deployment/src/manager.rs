@@ -12,7 +12,7 @@ use crate::report::Report;
 use crate::vote::{self, Vote};
 use history::History;
 use lossless::{Address, DeploymentId, LinkOptions};
-use machine::{ConnId, Event, Instant, Level, Out, Span, Token};
+use machine::{ConnId, Event, Instant, Level, Out, Rng, Span, Token};
 use std::net::IpAddr;
 
 /// The interval between polls while something is happening, and otherwise.
@@ -32,7 +32,8 @@ pub struct Situation<'s> {
     pub cluster: &'s [ClusterNode],
     /// Further addresses at which members may be.
     pub others: &'s [Address],
-    /// It has lost contact with its witnesses or its cluster, which may have moved.
+    /// It has lost contact with its witnesses or its cluster, which may have moved. Or it has a
+    /// replica of which gossip has not told it yet.
     pub is_isolated: bool,
 }
 
@@ -151,6 +152,13 @@ impl Manager {
     /// Has [`Manager::advance`] called at once.
     pub fn wake(&mut self) {
         self.due = Instant(0);
+    }
+
+    /// This server has left its deployment. One that it founds later must not have the same ID.
+    pub fn leave(&mut self) {
+        self.new_id = DeploymentId(Rng::new(self.new_id.0).next_u64());
+        self.announcement = None;
+        self.wake();
     }
 
     /// Closes all connections, because the directives have been removed.

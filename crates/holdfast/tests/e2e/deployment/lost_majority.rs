@@ -1,6 +1,6 @@
 //! The runbook for a deployment that has lost most of its servers.
 
-use super::{Deployment, expect, tool};
+use super::{Deployment, expect, query, tool};
 use anyhow::ensure;
 use rustix::process::Signal;
 use testkit::{Outcome, Server, TIMEOUT, retry, wait_until};
@@ -36,17 +36,23 @@ impl Deployment {
         })
     }
 
-    /// A cluster with a key in each shard, of which two replicas are left. Returns these, and the
-    /// lost servers.
-    fn cluster_remnant() -> (Self, Vec<usize>, Vec<usize>) {
-        let mut cluster = Deployment::start(6, CLUSTER);
+    /// A cluster with a key in each shard, of which two replicas and the spares are left. Returns
+    /// the replicas, and the lost servers.
+    fn cluster_remnant(spares: u16) -> (Self, Vec<usize>, Vec<usize>) {
+        let mut cluster = Deployment::start(6 + spares, CLUSTER);
         expect(cluster.proxy(0), "MSET a old b old c old", "OK");
         let survivors = cluster.with_role("replica")[1..].to_vec();
-        let lost = cluster.kill_all_but(&survivors);
+        let lost = cluster.kill_all_but(&[survivors.clone(), cluster.with_role("spare")].concat());
         for index in &survivors {
             expect(cluster.servers[*index].port, "INFO", "No majority of the witnesses");
         }
         (cluster, survivors, lost)
+    }
+
+    /// The line of INFO with the ID of a server's deployment.
+    fn id(&self, index: usize) -> String {
+        let info = query(self.servers[index].port, "INFO deployment").unwrap();
+        info.lines().find(|line| line.starts_with("deployment_id:")).expect(&info).into()
     }
 
     fn recover_cluster(&self, survivor: usize) {
@@ -64,7 +70,7 @@ fn the_only_survivor_is_adopted_beside_empty_replacements() {
         let mut set = Deployment::start(3, "");
         expect(set.proxy(0), "SET a 1", "OK");
         let survivor = set.with_role(role)[0];
-        let others = set.kill_all_but(&[survivor]);
+        let (id, others) = (set.id(survivor), set.kill_all_but(&[survivor]));
         set.replace(&others);
         wait_until("they have joined", || set.with_role("spare").len() == 2);
         set.expect_tool("lossless status", survivor, "blocked");
@@ -73,6 +79,7 @@ fn the_only_survivor_is_adopted_beside_empty_replacements() {
         assert!(plan.contains(missing) && plan.contains("not in the shard"), "{plan}");
         set.settle();
         set.servers.iter().for_each(|server| expect(server.port, "GET a", "1"));
+        assert_ne!(set.id(survivor), id, "the lost servers could return as members");
     }
 }
 
@@ -108,18 +115,20 @@ fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
 
 #[test]
 fn a_cluster_that_has_lost_a_shard_forms_again_beside_empty_replacements() {
-    let (mut cluster, survivors, lost) = Deployment::cluster_remnant();
+    let (mut cluster, survivors, lost) = Deployment::cluster_remnant(0);
     cluster.replace(&lost);
     wait_until("they have joined", || cluster.with_role("spare") == lost);
+    let id = cluster.id(survivors[0]);
     cluster.recover_cluster(survivors[0]);
     cluster.settle();
+    assert_ne!(cluster.id(survivors[0]), id, "the lost servers could return as members");
     expect(cluster.first, "CLUSTER INFO", "cluster_size:3");
     expect(cluster.proxy(0), "MGET a b c", "[new new new]");
 }
 
 #[test]
 fn a_recovered_cluster_keeps_its_writes_when_the_lost_servers_return() {
-    let (mut cluster, survivors, lost) = Deployment::cluster_remnant();
+    let (mut cluster, survivors, lost) = Deployment::cluster_remnant(0);
     cluster.recover_cluster(survivors[0]);
     lost.iter().for_each(|index| cluster.servers[*index].restart());
     let port = cluster.servers[survivors[0]].port;
@@ -130,4 +139,46 @@ fn a_recovered_cluster_keeps_its_writes_when_the_lost_servers_return() {
     cluster.settle();
     expect(cluster.first, "CLUSTER INFO", "cluster_size:3");
     expect(cluster.proxy(0), "MGET a b c", "[new new new]");
+}
+
+#[test]
+fn a_lost_spare_that_returns_does_not_take_the_survivor_back() {
+    let mut set = Deployment::start(3, "deployment-replicas 1");
+    expect(set.proxy(0), "SET a 1", "OK");
+    let (survivor, spare) = (set.primary(), set.with_role("spare")[0]);
+    let id = set.id(survivor);
+    set.kill_all_but(&[survivor]);
+    set.expect_tool(RECOVER, survivor, "is served by");
+    set.servers[spare].restart();
+    set.replace(&[3 - survivor - spare]);
+    expect(set.servers[spare].port, "INFO deployment", "To form a new one");
+    expect(set.servers[spare].port, "LOSSLESS FORGET", "OK");
+    set.settle();
+    assert_ne!(set.id(survivor), id);
+    expect(set.proxy(spare), "GET a", "1");
+}
+
+#[test]
+fn a_surviving_spare_does_not_join_the_lost_servers_when_they_return() {
+    let (mut cluster, survivors, lost) = Deployment::cluster_remnant(1);
+    cluster.expect_tool(RECOVER, survivors[0], "is served by");
+    lost.iter().for_each(|index| cluster.servers[*index].restart());
+    expect(cluster.first, "INFO deployment", "in a cluster that has none of the members");
+    expect(cluster.servers[6].port, "CLUSTER INFO", "cluster_known_nodes:3");
+}
+
+#[test]
+fn a_user_who_cannot_complete_the_recovery_changes_nothing() {
+    let (cluster, survivors, _) = Deployment::cluster_remnant(0);
+    let ports = Vec::from_iter(survivors.iter().map(|index| cluster.servers[*index].port));
+    let permit = |rules: &str| {
+        ports.iter().for_each(|it| expect(*it, &format!("ACL SETUSER default {rules}"), "OK"));
+    };
+    for command in ["cluster|forget", "cluster|failover", "client|kill"] {
+        permit(&format!("+@all -{command}"));
+        let output = cluster.expect_tool(RECOVER, survivors[0], command);
+        assert!(output.contains("Nothing was changed"), "{output}");
+    }
+    permit("+@all");
+    cluster.recover_cluster(survivors[0]);
 }

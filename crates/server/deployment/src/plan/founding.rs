@@ -52,6 +52,14 @@ pub(super) fn found(seen: &Observation<'_>) -> Planned {
         )));
     }
     let founder = founder(seen)?;
+    // Under the same ID, the servers that it has given up could return as members.
+    let has_left = !founder.is_member() && founder.has_data && !founder.forgotten.is_empty();
+    if let Some(node) = seen.members().next().filter(|_| has_left) {
+        return Err(Next::Problem(format!(
+            "{founder} has left the deployment. To form a new one with its data, send LOSSLESS \
+             FORGET to {node}"
+        )));
+    }
     let shards = seen.nodes.iter().filter(|node| !node.slots.is_empty()).count();
     if founder.run == seen.own.run {
         check_cluster(seen, founder, shards)?;

@@ -140,6 +140,9 @@ impl Node {
             None if is_on_its_own && !is_founder && !self.data.keyspace.is_empty() => {
                 return Err("ERR This server has data");
             }
+            None if !is_founder && self.is_in_other_cluster(membership.deployment) => {
+                return Err("ERR This server is in a cluster that has none of the members");
+            }
             None => {
                 let Membership { name, deployment, .. } = &membership;
                 out.log(

@@ -10,7 +10,7 @@ use crate::node::Node;
 use cluster::NodeId;
 use cluster::message::ToCluster;
 use deployment::{ClusterNode, Manager, Report, Situation};
-use lossless::{Address, Membership};
+use lossless::{Address, DeploymentId, Membership};
 use machine::{Action, Event, Instant, Level, Now, Out};
 use session::event_log::Entry;
 
@@ -129,7 +129,19 @@ impl Node {
         if self.is_member() {
             self.lossless.set_membership(None);
             self.member.set_standing(Standing::InUse);
+            self.manager.leave();
         }
+    }
+
+    /// Whether this node is in a cluster that has no member of a deployment. Joining that would
+    /// merge two clusters, and one would lose its slots and keys.
+    pub(crate) fn is_in_other_cluster(&self, deployment: DeploymentId) -> bool {
+        let nodes = self.cluster_nodes();
+        let is_known_member = |peer: &Report| {
+            peer.deployment == Some(deployment) && nodes.iter().any(|node| node.id == peer.node)
+        };
+        (!nodes.is_empty() || self.clustering.as_ref().is_some_and(ClusterState::holds_slots))
+            && !self.manager.reports().any(|(_, peer)| is_known_member(peer))
     }
 
     /// Decides whether a server that has not joined goes on serving what it has.
@@ -176,7 +188,9 @@ impl Node {
     /// The lossless protocol has taken a step.
     pub(crate) fn on_shard_change(&mut self, now: Now, out: &mut Out) {
         let term = self.lossless.protocol().record().map_or(0, |record| record.term.number);
-        if self.member.note_role((self.lossless.is_serving(), self.role.is_replica(), term)) {
+        if self.member.note_role((self.lossless.is_serving(), self.role.is_replica(), term))
+            || self.lossless.has_unknown_replica()
+        {
             self.manager.wake();
         }
         if self.config.is_replica_set() {
@@ -206,7 +220,8 @@ impl Node {
         let others: Vec<Address> = others.chain(announced).collect();
         let is_isolated = own.shard.is_some()
             && !self.lossless.protocol().has_witness_majority(now.mono)
-            || self.clustering.as_ref().and_then(ClusterState::topology).is_some_and(|it| !it.ok);
+            || self.clustering.as_ref().and_then(ClusterState::topology).is_some_and(|it| !it.ok)
+            || self.lossless.has_unknown_replica();
         let situation = Situation { own: &own, cluster: &cluster, others: &others, is_isolated };
         if let Some(step) = self.manager.advance(situation, now.mono, out) {
             out.log(Level::Notice, format_args!("Deployment '{}': {step}", own.name));

@@ -101,7 +101,12 @@ impl Node {
     fn run_protocol(&mut self, now: Now, out: &mut Out) {
         self.lossless.set_identity(self.identity());
         self.lossless.allow_takeover(self.has_witness_failover() && !self.is_exiting());
-        self.lossless.list_replicas(&self.replica_links, &self.sessions);
+        let cluster = self.clustering.as_ref().and_then(ClusterState::topology);
+        self.lossless.list_replicas(
+            &self.replica_links,
+            &self.sessions,
+            cluster.map(AsRef::as_ref),
+        );
         self.lossless.search_at(self.witness_candidates());
         // A yielded script must end under the role with which it began.
         if self.scripting.paused().is_some() && self.lossless.tenure().is_none() {

@@ -3,6 +3,7 @@
 use super::{LosslessMode, RollCall};
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
+use cluster::{NodeId, Topology};
 use lossless::{Address, CopyId, DataTerm, Identity, Record, ReplicaProgress, ShardId, Term};
 use machine::{ConnId, Instant, Span};
 use replication::{ReplicaState, Replicas};
@@ -18,6 +19,8 @@ pub(super) struct Followers {
     progress: Vec<ReplicaProgress>,
     /// The connection of each.
     conns: Vec<ConnId>,
+    /// Another replica is a node that this one's cluster does not know.
+    has_unknown: bool,
     /// The record that the replication stream last announced.
     announced: Option<(ShardId, (Term, u64))>,
     /// The online Holdfast replicas at that time. Later ones may have missed the note.
@@ -42,8 +45,14 @@ impl LosslessMode {
     }
 
     /// Lists the replicas again.
-    pub(crate) fn list_replicas(&mut self, links: &ReplicaLinks, sessions: &Sessions) {
-        let Followers { progress, conns, .. } = &mut self.followers;
+    pub(crate) fn list_replicas(
+        &mut self,
+        links: &ReplicaLinks,
+        sessions: &Sessions,
+        cluster: Option<&Topology>,
+    ) {
+        let Followers { progress, conns, has_unknown, .. } = &mut self.followers;
+        *has_unknown = false;
         progress.clear();
         conns.clear();
         let mut replicas: Vec<_> = links.replicas().iter().collect();
@@ -60,6 +69,12 @@ impl LosslessMode {
             if self.membership.is_some() && node_id.is_none() && listed.is_none() {
                 continue;
             }
+            // Nor must a node that the cluster has forgotten: no other node would follow it.
+            let id = node_id.and_then(|id| NodeId::parse(id.as_bytes()));
+            if cluster.is_some_and(|cluster| id.and_then(|id| cluster.node(id)).is_none()) {
+                *has_unknown = true;
+                continue;
+            }
             let address = Address::new(&host, replica.handshake.port);
             let identity = address.and_then(|address| Identity::new(address, node_id));
             if let Some(identity) = identity.filter(|_| progress.iter().all(|it| it.copy != copy)) {
@@ -74,6 +89,11 @@ impl LosslessMode {
                 conns.push(conn);
             }
         }
+    }
+
+    /// Whether a replica cannot join the in-sync set, because the cluster does not know it.
+    pub(crate) fn has_unknown_replica(&self) -> bool {
+        self.followers.has_unknown
     }
 
     /// Takes the latest acknowledgements of the listed replicas.

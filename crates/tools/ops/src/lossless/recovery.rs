@@ -63,10 +63,15 @@ impl Recovery<'_> {
             let names = Vec::from_iter(lost.iter().map(|node| node.name())).join(", ");
             (self.report)(&format!("Plan: the cluster forgets {names} for good."));
         }
+        let id = lost_nodes::id_to_retire(&plans);
+        if id.is_some() {
+            (self.report)("Plan: all running servers leave the deployment, to form a new one.");
+        }
         let is_possible = |plan: &&Plan| !matches!(plan.action, Action::None(_));
         let possible: Vec<&Plan> = plans.iter().filter(is_possible).collect();
         let is_applied = !possible.is_empty() && !self.options.dry_run;
         if is_applied {
+            possible.iter().try_for_each(|plan| self.check_permissions(plan))?;
             self.confirm()?;
             // The operator may have taken minutes, in which a better copy may have returned.
             let latest = survey()?;
@@ -80,7 +85,8 @@ impl Recovery<'_> {
                 return Err(Error::Refused(text.into()));
             }
             possible.iter().try_for_each(|plan| self.execute(plan))?;
-            self.forget(&latest, &lost)?;
+            let forgotten = self.forget(&latest, &lost);
+            id.map_or(Ok(()), |id| self.retire(id, latest.nodes, &survey)).and(forgotten)?;
         } else if plans.is_empty() && gone.is_empty() {
             (self.report)("No lossless shard is down.");
         }

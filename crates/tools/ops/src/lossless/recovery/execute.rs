@@ -2,12 +2,34 @@
 
 use super::Recovery;
 use super::plan::{Action, Plan, ServerCopy};
-use crate::doctor::Kind;
-use crate::lossless::error::Result;
+use crate::doctor::{Kind, Node};
+use crate::lossless::error::{Error, Result};
 use crate::lossless::server;
+use client::Code;
 use std::time::Instant;
 
 impl Recovery<'_> {
+    /// Refuses a plan that the user could carry out only in part: after LOSSLESS FORGET, a second
+    /// run would not find the shard. The commands have invalid arguments, and so no effect.
+    pub(super) fn check_permissions(&self, plan: &Plan) -> Result<()> {
+        let (chosen, is_cluster) = (&plan.copies[plan.chosen], plan.kind == Kind::Cluster);
+        let probes: [(bool, &[&str]); 4] = [
+            (!chosen.is_primary, &["CLIENT", "KILL", "TYPE", "-"]),
+            (!chosen.is_primary && is_cluster, &["CLUSTER", "FAILOVER", "-"]),
+            (is_cluster, &["CLUSTER", "FORGET", "-"]),
+            (
+                !is_cluster && (!chosen.is_primary || plan.copies.len() > 1),
+                &["REPLICAOF", "-", "-"],
+            ),
+        ];
+        let needed = probes.iter().filter(|(is_sent, _)| *is_sent && plan.action == Action::Forget);
+        let send = |words| self.access.servers.query(&chosen.node.address, words).err();
+        match needed.filter_map(|(_, words)| send(*words)).find(|it| it.is(Code::NoPerm)) {
+            Some(error) => Err(Error::Refused(format!("Nothing was changed. {error}"))),
+            None => Ok(()),
+        }
+    }
+
     /// Carries out a plan, and waits until the shard serves.
     pub(super) fn execute(&self, plan: &Plan) -> Result<()> {
         let chosen = &plan.copies[plan.chosen];
@@ -15,10 +37,10 @@ impl Recovery<'_> {
             (Action::None(_), _) => return Ok(()),
             (Action::Forget, _) => return self.leave_mode(plan),
             (Action::Promote, Kind::Cluster) => {
-                self.send(chosen, &["CLUSTER", "FAILOVER", "FORCE"])?
+                self.send(&chosen.node, &["CLUSTER", "FAILOVER", "FORCE"])?
             }
-            (Action::Promote, _) => self.send(chosen, &["REPLICAOF", "NO", "ONE"])?,
-            (Action::Takeover, _) => self.send(chosen, &["LOSSLESS", "TAKEOVER", "FORCE"])?,
+            (Action::Promote, _) => self.send(&chosen.node, &["REPLICAOF", "NO", "ONE"])?,
+            (Action::Takeover, _) => self.send(&chosen.node, &["LOSSLESS", "TAKEOVER", "FORCE"])?,
         }
         let (address, deadline) = (&chosen.node.address, Instant::now() + self.timeout);
         server::wait_for(&self.access.servers, address, deadline, "serving", |it| it.is_serving)?;
@@ -35,14 +57,14 @@ impl Recovery<'_> {
     /// otherwise accept writes meanwhile.
     fn leave_mode(&self, plan: &Plan) -> Result<()> {
         let chosen = &plan.copies[plan.chosen];
-        let forget = |copy| self.send(copy, &["LOSSLESS", "FORGET"]);
+        let forget = |copy: &ServerCopy| self.send(&copy.node, &["LOSSLESS", "FORGET"]);
         if !chosen.is_primary {
             // A replica that still has a link, if only to a silent host, refuses to take over.
-            self.send(chosen, &["CLIENT", "KILL", "TYPE", "master"])?;
+            self.send(&chosen.node, &["CLIENT", "KILL", "TYPE", "master"])?;
             forget(chosen)?;
             match plan.kind {
-                Kind::Cluster => self.send(chosen, &["CLUSTER", "FAILOVER", "TAKEOVER"])?,
-                _ => self.send(chosen, &["REPLICAOF", "NO", "ONE"])?,
+                Kind::Cluster => self.send(&chosen.node, &["CLUSTER", "FAILOVER", "TAKEOVER"])?,
+                _ => self.send(&chosen.node, &["REPLICAOF", "NO", "ONE"])?,
             }
         }
         for other in others(plan) {
@@ -80,7 +102,7 @@ impl Recovery<'_> {
         let status = server::status(&self.access.servers, &primary.node.address)?;
         let known = status.copies.first().filter(|_| status.is_serving);
         let (host, port) = known.unwrap_or(&primary.node.address);
-        self.send(replica, &["REPLICAOF", host, &port.to_string()])
+        Ok(self.send(&replica.node, &["REPLICAOF", host, &port.to_string()])?)
     }
 
     /// A server that cannot save its configuration has still been recovered.
@@ -93,10 +115,10 @@ impl Recovery<'_> {
         }
     }
 
-    fn send(&self, copy: &ServerCopy, words: &[&str]) -> Result<()> {
-        (self.report)(&format!("{}: {}", copy.node.name(), words.join(" ")));
+    pub(super) fn send(&self, node: &Node, words: &[&str]) -> client::Result<()> {
+        (self.report)(&format!("{}: {}", node.name(), words.join(" ")));
         let connector = self.access.servers.with_timeout(server::CHANGE_TIMEOUT);
-        Ok(connector.query(&copy.node.address, words).map(drop)?)
+        connector.query(&node.address, words).map(drop)
     }
 }
 
