@@ -5,7 +5,7 @@ use crate::doctor::deployment::{Kind, Node, Role};
 use crate::doctor::reading::Reading;
 use crate::doctor::topology::short;
 use planner::Slots;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 /// A state that the reading of one node reveals.
 struct Symptom {
@@ -131,9 +131,35 @@ pub(super) fn check(report: &mut Report<'_>) {
     LIMITS.iter().for_each(|symptom| symptom.report(report));
     if report.deployment.kind == Kind::Cluster {
         slots(report);
+        unknown_replicas(report);
     }
     sentinel_views(report);
     not_checked(report);
+}
+
+/// A primary neither votes for a node that it does not know, nor redirects clients to it.
+fn unknown_replicas(report: &mut Report<'_>) {
+    let deployment = report.deployment;
+    let reading = |node: usize| deployment.nodes[node].reading();
+    let view = |node: usize| {
+        let lines = reading(node)?.cluster_nodes.lines();
+        let ids = HashSet::<&str>::from_iter(lines.filter_map(|line| line.split(' ').next()));
+        (!ids.is_empty()).then_some((node, ids))
+    };
+    let views = Vec::from_iter(deployment.serving().filter_map(|shard| view(shard.primary)));
+    let replicas = deployment.serving().flat_map(|shard| &shard.replicas);
+    for &replica in replicas.filter(|it| reading(**it).is_some()) {
+        let id = deployment.nodes[replica].id.as_deref().unwrap_or_default();
+        let unaware = Vec::from_iter(views.iter().filter(|it| !it.1.contains(id)).map(|it| it.0));
+        if !unaware.is_empty() {
+            let (replica, unaware) = (report.name(replica), report.names(&unaware));
+            let message =
+                format!("Replica {replica} is unknown to {unaware}, so a failover may fail.");
+            let remedy = "After CLUSTER FORGET, a node ignores gossip about it for 60 s. To add it \
+                          at once, send it CLUSTER MEET with the address of each node.";
+            report.add("unknown-replica", Severity::Warning, message, remedy);
+        }
+    }
 }
 
 fn links(report: &mut Report<'_>) {

@@ -10,7 +10,13 @@ pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
         return recover(deployment, shard);
     }
     let offset = |it: &usize| deployment.nodes[*it].reading()?.info.number("master_repl_offset");
-    let running = shard.servers().filter(|it| deployment.nodes[*it].reading().is_some());
+    // A replica that has never synced does not know that its shard is lossless, and gets no votes.
+    let needs_data = deployment.kind == Kind::Cluster
+        && deployment.serving().any(|other| deployment.lossless(other).is_some());
+    let running = shard.servers().filter(|it| {
+        let reading = deployment.nodes[*it].reading();
+        reading.is_some_and(|it| !needs_data || it.info.databases().next().is_some())
+    });
     let Some(replica) = running.max_by_key(offset).map(|it| deployment.nodes[it].name()) else {
         return without_replica(deployment);
     };
@@ -67,7 +73,8 @@ fn without_replica(deployment: &Deployment) -> String {
     let running = deployment.nodes.iter().find(|node| node.reading().is_some());
     match running.filter(|_| deployment.kind == Kind::Cluster) {
         Some(node) => format!(
-            "No replica is running. To end the outage now, run holdfast cluster fix {} \
+            "The cluster knows no running replica with its data. If it has forgotten one, add that \
+             with CLUSTER MEET. Otherwise, to end the outage now, run holdfast cluster fix {} \
              --fix-with-unreachable-masters. All keys of the shard are lost.",
             node.name()
         ),

@@ -287,9 +287,21 @@ fn the_remedy_for_a_lossless_shard_depends_on_what_is_running() {
 }
 
 #[test]
+fn a_replica_that_a_primary_does_not_know_is_a_risk() {
+    let forgotten = good_cluster().change("c:1", |reading| {
+        let lines = reading.cluster_nodes.split_inclusive('\n');
+        reading.cluster_nodes = lines.filter(|line| !line.starts_with("b:2")).collect();
+    });
+    expect(&forgotten, "c:1", &["warning unknown-replica: Replica b:2 is unknown to c:1,"]);
+}
+
+#[test]
 fn an_outage_has_a_command_that_ends_it() {
     let full_disk = good_cluster().info("c:1", "unsaved_state_files:nodes.conf");
+    let unsynced = lossless(good_cluster(), "ok", "b:2", ["a:1", "b:1", "c:1"]).down("b:1");
     let cases = [
+        (unsynced.clone(), "a:1", "no running replica with its data. If it has forgotten one"),
+        (unsynced.info("c:2", "db0:keys=1"), "a:1", "CLUSTER FAILOVER FORCE to c:2"),
         (good_cluster().down("a:1"), "b:1", "CLUSTER FAILOVER FORCE to b:2. Writes that"),
         (full_disk.down("a:1"), "b:1", "CLUSTER FAILOVER TAKEOVER to b:2"),
         (good_cluster().down("a:1").down("c:1"), "b:1", "CLUSTER FAILOVER TAKEOVER to b:2"),

@@ -14,7 +14,8 @@ pub(super) fn shards_without_servers(deployment: &Deployment) -> Vec<String> {
     let gone = shards.filter(|shard| shard.servers().all(|it| deployment.nodes[it].is_down()));
     let sentence = |name| {
         format!(
-            "Shard {name} has no running server. If they are gone for good, holdfast cluster fix \
+            "Shard {name} has no running server that the cluster knows. If it has forgotten one, \
+             add that with CLUSTER MEET. If all are gone for good, holdfast cluster fix \
              --fix-with-unreachable-masters assigns its slots again, without their keys."
         )
     };
