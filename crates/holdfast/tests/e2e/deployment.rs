@@ -217,10 +217,13 @@ fn after_all_servers_crash_only_auto_takeover_accepts_their_files() {
 }
 
 #[test]
-fn the_rollback_closes_the_proxy_ports() {
-    let set = Deployment::start(3, "");
+fn the_rollback_keeps_the_primary_serving_and_closes_the_proxy_ports() {
+    let set = Deployment::start(3, "lossless-lease 3000");
     set.configure(&["deployment-paused", "yes"]);
+    let primary = set.servers[set.primary()].port;
     set.servers.iter().for_each(|server| expect(server.port, "LOSSLESS FORGET", "OK"));
+    expect(primary, "SET a 1", "OK");
+    set.servers.iter().for_each(|server| expect(server.port, "GET a", "1"));
     set.configure(&["deployment-name", "", "deployment-peers", "", "deployment-paused", "no"]);
     (0..3).for_each(|index| {
         wait_until("it is closed", || Connection::open(set.proxy(index)).is_err())
@@ -242,6 +245,16 @@ fn a_cluster_forms_and_scales_out_and_in() {
         cluster.settle();
         expect(cluster.proxy(5), &format!("EXISTS {}", keys.join(" ")), "500");
     }
+}
+
+#[test]
+fn del_node_leaves_the_witnesses_to_the_manager() {
+    let cluster =
+        Deployment::start(3, "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 2");
+    let port = cluster.servers[cluster.with_role("replica")[0]].port;
+    let (seed, id) = (format!("127.0.0.1:{port}"), query(port, "CLUSTER MYID").unwrap());
+    let output = Outcome::of(&mut tool(&["cluster", "del-node", &seed, &id])).assert_code(1).text();
+    assert!(output.contains("Use holdfast scale"), "{output}");
 }
 
 #[test]
@@ -291,6 +304,17 @@ fn a_primary_and_its_replicas_are_adopted_while_they_serve() {
     let primary = set.primary();
     set.servers[primary].process.kill();
     expect(set.servers[set.primary()].port, "GET a", "1");
+}
+
+#[test]
+fn an_empty_server_is_not_ready_while_the_adoption_of_another_is_pending() {
+    let mut set = Deployment::declare(3, "");
+    set.directives = format!("requirepass {PASSWORD}");
+    (0..2).for_each(|_| set.add(""));
+    expect(set.first, "SET a 1", "OK");
+    set.configure(&["deployment-name", "shop", "deployment-peers", &peers(set.first, 3)]);
+    expect(set.first + 1, "INFO deployment", "deployment_ready:0");
+    expect(set.first, "INFO deployment", "deployment_ready:1");
 }
 
 #[test]

@@ -31,7 +31,7 @@ pub(crate) struct Member {
 /// What a server without a lossless shard may do.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// It has just started, and does not know yet whether its peers have formed a deployment.
+    /// It has just started or has no data, and has not seen a serving deployment among its peers.
     Unknown,
     /// It was in use before it had the directives, and serves as before until it is adopted.
     InUse,

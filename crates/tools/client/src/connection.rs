@@ -49,6 +49,22 @@ impl Connection {
     /// As [`Connection::request`], but an error reply is an error.
     pub fn query<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<Value> {
         let reply = self.request(words)?;
+        self.reject_error(reply)
+    }
+
+    /// As [`Connection::query`], for a pipeline. After an error, replies may be left unread.
+    pub fn query_all(&mut self, requests: &[&[&str]]) -> Result<Vec<Value>> {
+        let requests = requests.iter().map(|words| words.iter().map(|it| it.as_bytes()).collect());
+        let requests: Vec<Vec<&[u8]>> = requests.collect();
+        self.send_all(requests.iter().map(Vec::as_slice)).map_err(|error| self.broken(error))?;
+        let receive = |_| {
+            let reply = self.receive().map_err(|error| self.broken(error))?;
+            self.reject_error(reply)
+        };
+        requests.iter().map(receive).collect()
+    }
+
+    fn reject_error(&self, reply: Value) -> Result<Value> {
         match ErrorReply::of(&reply) {
             Some(error) => Err(Error::Reply(self.endpoint.clone(), error)),
             None => Ok(reply),

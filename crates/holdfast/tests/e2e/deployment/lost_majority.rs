@@ -3,11 +3,19 @@
 use super::{Deployment, expect, query, tool};
 use anyhow::ensure;
 use rustix::process::Signal;
+use std::thread;
 use testkit::{Outcome, Server, TIMEOUT, retry, wait_until};
 
 const RECOVER: &str = "lossless recover --witnesses-lost --yes";
 const CLUSTER: &str = "cluster-enabled yes\ncluster-node-timeout 2000\ndeployment-shards 3\n\
                        deployment-replicas 1\nappendonly yes\nappendfsync always";
+
+/// Sets up to 100 new keys, trying once more after `is_done`. Returns the acknowledged ones.
+fn write_until(port: u16, is_done: impl Fn() -> bool) -> Vec<String> {
+    let numbers = (1..).take_while(|_| !is_done()).chain([0]);
+    let keys = numbers.map(|number| format!("{port}:{number}"));
+    keys.filter(|key| query(port, &format!("SET {key} 1")).is_ok()).take(100).collect()
+}
 
 impl Deployment {
     /// Kills the other servers so that none reacts to the end of another, and returns them.
@@ -34,6 +42,25 @@ impl Deployment {
             ensure!(output.contains(text), "{output}");
             Ok(output)
         })
+    }
+
+    /// Recovers a replica set while clients write to all running servers, and checks that the
+    /// survivor has every write that any of them has acknowledged. Returns the tool's output.
+    fn recover_under_writes(&self, survivor: usize, options: &str) -> String {
+        let ports = self.servers.iter().map(|it| it.port).filter(|it| query(*it, "PING").is_ok());
+        let (ports, line) = (Vec::from_iter(ports), format!("{RECOVER}{options}"));
+        let (output, keys) = thread::scope(|scope| {
+            let recovery = scope.spawn(|| self.expect_tool(&line, survivor, "is served by"));
+            let write = |port| write_until(port, || recovery.is_finished());
+            let keys = thread::scope(|scope| {
+                let writers = Vec::from_iter(ports.iter().map(|it| scope.spawn(|| write(*it))));
+                Vec::from_iter(writers.into_iter().flat_map(|it| it.join().unwrap()))
+            });
+            (recovery.join().unwrap(), keys)
+        });
+        let exists = format!("EXISTS missing {}", keys.join(" "));
+        expect(self.proxy(survivor), &exists, &format!(":{}", keys.len()));
+        output
     }
 
     /// A cluster with a key in each shard, of which two replicas and the spares are left. Returns
@@ -75,12 +102,23 @@ fn the_only_survivor_is_adopted_beside_empty_replacements() {
         wait_until("they have joined", || set.with_role("spare").len() == 2);
         set.expect_tool("lossless status", survivor, "blocked");
         set.expect_tool("doctor", survivor, "--witnesses-lost");
-        let plan = set.expect_tool(RECOVER, survivor, "is served by");
+        let plan = set.recover_under_writes(survivor, "");
         assert!(plan.contains(missing) && plan.contains("not in the shard"), "{plan}");
         set.settle();
         set.servers.iter().for_each(|server| expect(server.port, "GET a", "1"));
         assert_ne!(set.id(survivor), id, "the lost servers could return as members");
     }
+}
+
+#[test]
+fn a_primary_that_is_not_kept_acknowledges_no_write_during_the_recovery() {
+    let mut set = Deployment::start(4, "deployment-replicas 3");
+    // The last server is no witness, so only one of the three is left.
+    let (primary, kept) = (set.primary(), set.with_role("replica")[2]);
+    set.kill_all_but(&[primary, kept]);
+    expect(set.servers[primary].port, "INFO", "lossless_serving:0");
+    set.recover_under_writes(kept, &format!(" --keep 127.0.0.1:{}", set.servers[kept].port));
+    expect(set.servers[primary].port, "ROLE", "slave");
 }
 
 #[test]

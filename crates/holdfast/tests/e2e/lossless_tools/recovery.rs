@@ -6,7 +6,7 @@ use crate::support::dashboard::{column, doctor, local};
 use crate::support::lossless_tools::{lossless, primary, replica};
 use serde_json::Value;
 use testkit::client::Client;
-use testkit::{Program, Server, until};
+use testkit::{Outcome, Program, Server, ServerOptions, holdfast_command, ports, until};
 
 /// A primary and its replica with an AOF and the key `old`, and their witnesses.
 fn shard() -> (Server, Server, [Server; 3]) {
@@ -141,6 +141,43 @@ fn a_cluster_whose_witnesses_are_silent_leaves_the_mode() {
     assert_eq!(nodes.keys(&Vec::from_iter(primaries.map(|it| *it as u16))), 200);
     until("it serves", || nodes.query(0, "CLUSTER INFO").contains("state:ok").then_some(()));
     assert!(nodes.query(0, "CLUSTER INFO").contains("cluster_known_nodes:4"));
+}
+
+/// Recovers a cluster with a replica in place of its running primary, which has this bus packet
+/// filter. Returns the output, and that primary's lossless state.
+fn replace_running_primary(filter: i8, timeout: u8) -> (String, String) {
+    let port = ports::reserve_range(6);
+    let options = |port| ServerOptions::new(Program::Holdfast).port(port).cluster_node(60_000);
+    let start = |port| options(port).config("enable-debug-command yes").start();
+    let nodes = Nodes { port, nodes: (port..port + 6).map(start).collect() };
+    let all = Vec::from_iter((0..6).map(|node| nodes.at(node))).join(" ");
+    nodes.expect(0, &format!("create --yes --replicas 1 {all}"), "covered");
+    let witnesses = [(); 3].map(|()| Server::start());
+    let list = witnesses.each_ref().map(|it| local(it.port)).join(",");
+    lossless(&format!("enable --witnesses {list}"), port, ON);
+    drop(witnesses);
+    nodes.nodes.iter().for_each(|node| wait_for(node, "lossless", "blocked"));
+    let kept = nodes.nodes.iter().find(|it| it.client().info("role") == "slave").unwrap();
+    let mut old = Client::connect(kept.client().info("master_port").parse().unwrap());
+    old.wait_for_info("lossless_serving", "0");
+    old.ok(&format!("DEBUG DROP-CLUSTER-PACKET-FILTER {filter}"));
+    let line =
+        format!("recover --yes --witnesses-lost --timeout {timeout} --keep {}", local(kept.port));
+    let run =
+        || Outcome::of(holdfast_command(&["lossless"]).args(line.split(' ')).arg(local(port)));
+    // It refuses a plan during which another shard's lease has ended.
+    let output = until("a recovery", || Some(run().text()).filter(|it| it.contains("TAKEOVER")));
+    (output, old.info("lossless"))
+}
+
+#[test]
+fn a_cluster_primary_stays_blocked_until_it_knows_that_it_is_replaced() {
+    let (drop_none, drop_all) = (-1, -2);
+    let (output, state) = replace_running_primary(drop_none, 60);
+    assert_eq!(state, "off", "{output}");
+    let (output, state) = replace_running_primary(drop_all, 1);
+    assert!(output.contains("has not learned of its new primary"), "{output}");
+    assert_eq!(state, "blocked");
 }
 
 #[test]

@@ -45,10 +45,12 @@ impl Node {
         let is_primary =
             |it: &&Report| it.has_data && !it.is_replica && it.slots.is_empty() && !is_given_up(it);
         let reports = self.manager.reports().map(|(_, report)| report);
-        let mut primaries =
-            reports.filter(|it| it.name == self.config.deployment.name).filter(is_primary);
+        let peers = reports.filter(|it| it.name == self.config.deployment.name).filter(is_primary);
+        // An empty primary counts itself, because its clients would give it data.
+        let own = (self.role.is_primary() && self.clustering.is_none()).then_some(&self.run_id);
+        let mut primaries = peers.map(|it| &it.run).chain(own);
         self.member.standing() == Standing::InUse
-            && primaries.next().is_none_or(|first| primaries.all(|it| it.run == first.run))
+            && primaries.next().is_none_or(|first| primaries.all(|run| run == first))
     }
 
     /// The error for a data command on a server that [withholds data](Node::withholds_data).
@@ -124,11 +126,13 @@ impl Node {
         self.start_in_replica_set(now, out);
     }
 
-    /// Takes this server out of its deployment, with its data.
+    /// Takes this server out of its deployment, with its data. A spare goes on rejecting writes,
+    /// as a new server does: they would start a second dataset.
     pub(crate) fn leave_deployment(&mut self) {
         if self.is_member() {
+            let standing = if self.withholds_data() { Standing::Unknown } else { Standing::InUse };
             self.lossless.set_membership(None);
-            self.member.set_standing(Standing::InUse);
+            self.member.set_standing(standing);
             self.manager.leave();
         }
     }
@@ -148,7 +152,9 @@ impl Node {
     fn update_standing(&mut self, own: &Report) {
         let has_history =
             own.has_data || own.is_replica || own.shard.is_some() || !own.slots.is_empty();
-        let is_ours = |peer: &Report| peer.deployment.is_some() && peer.name == own.name;
+        // It polls itself too, and that report may be from before LOSSLESS FORGET.
+        let is_ours =
+            |it: &Report| it.deployment.is_some() && it.name == own.name && it.run != own.run;
         // Beside a deployment, its writes would be lost.
         let is_beside = self.manager.reports().any(|(_, peer)| is_ours(peer) && peer.is_serving);
         self.member.set_standing(match self.member.standing() {

@@ -123,6 +123,12 @@ impl<'r> Manager<'r> {
             let Some(index) = list.iter().position(|it| leaving.is_at(it)) else { continue };
             if deployment.nodes[shard.primary].id == leaving.id {
                 continue;
+            } else if deployment.nodes[shard.primary].reading().is_some_and(|it| it.is_member()) {
+                return Err(Error::Refused(format!(
+                    "{} is a witness of a self-managing cluster. Use holdfast scale, or replace it \
+                     in deployment-peers.",
+                    leaving.name()
+                )));
             }
             list[index] = witnesses::successor(deployment, &list, leaving).ok_or_else(|| {
                 Error::Refused(format!(

@@ -5,7 +5,7 @@ use super::plan::{Action, Plan, ServerCopy};
 use crate::doctor::{Kind, Node};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::server;
-use client::Code;
+use client::{Code, wait_until};
 use std::time::Instant;
 
 impl Recovery<'_> {
@@ -69,9 +69,14 @@ impl Recovery<'_> {
         }
         for other in others(plan) {
             if plan.kind != Kind::Cluster {
-                // A member of a replica set accepts REPLICAOF only once it has left that.
-                is_member(other).then(|| forget(other)).transpose()?;
                 self.attach(other, chosen)?;
+            } else if other.is_primary && !self.wait_for_demotion(&other.node) {
+                (self.report)(&format!(
+                    "[WARNING] {} has not learned of its new primary, and stays blocked. Restore \
+                     its cluster bus links, and send it LOSSLESS FORGET once it is a replica.",
+                    other.node.name()
+                ));
+                continue;
             }
             forget(other)?;
         }
@@ -97,12 +102,29 @@ impl Recovery<'_> {
         Ok(())
     }
 
+    /// Returns whether a cluster node has given up its slots. Until then, only lossless mode keeps
+    /// it from acknowledging writes.
+    fn wait_for_demotion(&self, node: &Node) -> bool {
+        wait_until(self.timeout, || {
+            let text = self.access.servers.query_text(&node.address, &["CLUSTER", "NODES"]);
+            let lines = text.iter().flat_map(|text| text.lines());
+            let mut nodes = lines.filter_map(|line| planner::Node::read(line, &node.address.0));
+            nodes.any(|it| node.id.as_ref() == Some(&it.id) && it.slots.is_empty())
+        })
+    }
+
     /// Points a server to the new primary, at the address by which the shard knows that.
     fn attach(&self, replica: &ServerCopy, primary: &ServerCopy) -> Result<()> {
         let status = server::status(&self.access.servers, &primary.node.address)?;
         let known = status.copies.first().filter(|_| status.is_serving);
         let (host, port) = known.unwrap_or(&primary.node.address);
-        Ok(self.send(&replica.node, &["REPLICAOF", host, &port.to_string()])?)
+        let replicate = ["REPLICAOF", host, &port.to_string()];
+        // A member of a replica set accepts REPLICAOF only once it has left that. A former primary
+        // would acknowledge writes between two separate requests.
+        Ok(match is_member(replica) {
+            true => self.send_all(&replica.node, &[&["LOSSLESS", "FORGET"], &replicate]),
+            false => self.send(&replica.node, &replicate),
+        }?)
     }
 
     /// A server that cannot save its configuration has still been recovered.
@@ -116,9 +138,15 @@ impl Recovery<'_> {
     }
 
     pub(super) fn send(&self, node: &Node, words: &[&str]) -> client::Result<()> {
-        (self.report)(&format!("{}: {}", node.name(), words.join(" ")));
+        self.send_all(node, &[words])
+    }
+
+    fn send_all(&self, node: &Node, pipeline: &[&[&str]]) -> client::Result<()> {
+        for words in pipeline {
+            (self.report)(&format!("{}: {}", node.name(), words.join(" ")));
+        }
         let connector = self.access.servers.with_timeout(server::CHANGE_TIMEOUT);
-        connector.query(&node.address, words).map(drop)
+        connector.connect(&node.address)?.query_all(pipeline).map(drop)
     }
 }
 
