@@ -122,6 +122,21 @@ fn a_primary_that_is_not_kept_acknowledges_no_write_during_the_recovery() {
 }
 
 #[test]
+fn a_replaced_primary_does_not_leave_the_deployment_while_it_has_slots() {
+    let shape = "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 3";
+    let mut cluster = Deployment::start(4, &format!("{shape}\nenable-debug-command yes"));
+    let (primary, kept) = (cluster.primary(), cluster.with_role("replica")[2]);
+    cluster.kill_all_but(&[primary, kept]);
+    let [old, new] = [primary, kept].map(|index| cluster.servers[index].port);
+    expect(old, "INFO", "lossless_serving:0");
+    expect(old, "DEBUG DROP-CLUSTER-PACKET-FILTER -2", "OK");
+    let line = format!("{RECOVER} --timeout 1 --keep 127.0.0.1:{new}");
+    let output = cluster.expect_tool(&line, kept, "is served by");
+    assert!(output.contains("still has its slots. To complete the recovery"), "{output}");
+    expect(old, "INFO", "lossless:blocked");
+}
+
+#[test]
 fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
     let mut set = Deployment::start(3, "appendonly yes");
     expect(set.proxy(0), "SET a old", "OK");

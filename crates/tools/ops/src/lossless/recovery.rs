@@ -86,7 +86,8 @@ impl Recovery<'_> {
             }
             possible.iter().try_for_each(|plan| self.execute(plan))?;
             let forgotten = self.forget(&latest, &lost);
-            id.map_or(Ok(()), |id| self.retire(id, latest.nodes, &survey)).and(forgotten)?;
+            id.map_or(Ok(()), |id| self.retire(id, &plans, latest.nodes, &survey))
+                .and(forgotten)?;
         } else if plans.is_empty() && gone.is_empty() {
             (self.report)("No lossless shard is down.");
         }

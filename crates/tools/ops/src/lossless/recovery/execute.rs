@@ -104,7 +104,7 @@ impl Recovery<'_> {
 
     /// Returns whether a cluster node has given up its slots. Until then, only lossless mode keeps
     /// it from acknowledging writes.
-    fn wait_for_demotion(&self, node: &Node) -> bool {
+    pub(super) fn wait_for_demotion(&self, node: &Node) -> bool {
         wait_until(self.timeout, || {
             let text = self.access.servers.query_text(&node.address, &["CLUSTER", "NODES"]);
             let lines = text.iter().flat_map(|text| text.lines());
@@ -154,7 +154,7 @@ fn is_member(copy: &ServerCopy) -> bool {
     copy.node.reading().is_some_and(|reading| reading.is_member())
 }
 
-fn others(plan: &Plan) -> impl Iterator<Item = &ServerCopy> {
+pub(super) fn others(plan: &Plan) -> impl Iterator<Item = &ServerCopy> {
     let copies = plan.copies.iter().enumerate();
     copies.filter_map(|(index, copy)| (index != plan.chosen).then_some(copy))
 }

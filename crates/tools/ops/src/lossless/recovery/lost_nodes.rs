@@ -1,6 +1,7 @@
 //! Keeps the servers that a recovery leaves behind from returning with their older data.
 
 use super::Recovery;
+use super::execute::others;
 use super::plan::{Action, Plan};
 use crate::doctor::{Deployment, Kind, Node};
 use crate::lossless::error::{self, Result};
@@ -58,11 +59,17 @@ impl Recovery<'_> {
     pub(super) fn retire(
         &self,
         id: &str,
+        plans: &[Plan],
         mut nodes: Vec<Node>,
         survey: impl Fn() -> Result<Deployment>,
     ) -> Result<()> {
-        let deadline = Instant::now() + self.timeout;
         let remedy = format!("LOSSLESS FORGET to each server whose INFO has deployment_id:{id}");
+        let mut replaced = plans.iter().filter(|it| it.kind == Kind::Cluster).flat_map(others);
+        if let Some(copy) = replaced.find(|it| it.is_primary && !self.wait_for_demotion(&it.node)) {
+            let cause = format!("{} still has its slots", copy.node.name());
+            return Err(unfinished(cause, &format!("{remedy}, once that node is a replica")));
+        }
+        let deadline = Instant::now() + self.timeout;
         let is_member = |node: &&Node| {
             let info = self.access.servers.query_text(&node.address, &["INFO", "deployment"]);
             info.is_ok_and(|info| info_field(&info, "deployment_id") == Some(id))
