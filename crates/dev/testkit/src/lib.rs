@@ -33,7 +33,7 @@ pub use outcome::Outcome;
 pub use process::{Daemon, Process, run_checked, run_with_input};
 pub use program::{Program, holdfast, holdfast_command, set_holdfast};
 pub use pty::Pty;
-pub use relay::Relay;
+pub use relay::{Fault, Faults, Relay, Round};
 pub use script::Script;
 pub use server::Server;
 pub use server_options::ServerOptions;

@@ -1,8 +1,12 @@
-//! A TCP relay that simulates a network partition between two servers.
+//! A TCP relay that simulates a network partition, a load balancer or a failing request.
+
+mod faults;
+
+pub use faults::{Fault, Faults, Round};
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
@@ -16,17 +20,27 @@ pub struct Relay {
 #[derive(Default)]
 struct State {
     cut: AtomicBool,
-    /// The port that it forwards to.
-    target: AtomicU16,
+    /// The ports that it forwards to, the next one first.
+    targets: Mutex<Vec<u16>>,
+    faults: Option<Faults>,
     sockets: Mutex<Vec<TcpStream>>,
 }
 
 impl Relay {
     /// Starts a relay to a port.
     pub fn to(target: u16) -> io::Result<Self> {
+        Relay::start(vec![target], None)
+    }
+
+    /// Starts a relay that forwards each new connection to the next of these ports.
+    pub fn round_robin(targets: &[u16]) -> io::Result<Self> {
+        Relay::start(targets.to_vec(), None)
+    }
+
+    fn start(targets: Vec<u16>, faults: Option<Faults>) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let port = listener.local_addr()?.port();
-        let state = Arc::new(State { target: target.into(), ..State::default() });
+        let state = Arc::new(State { targets: targets.into(), faults, ..State::default() });
         let held = Arc::clone(&state);
         thread::spawn(move || {
             for near in listener.incoming().flatten() {
@@ -56,7 +70,7 @@ impl Relay {
 
     /// Forwards new connections to another port.
     pub fn redirect(&self, target: u16) {
-        self.state.target.store(target, Ordering::Relaxed);
+        *self.state.targets.lock().unwrap_or_else(PoisonError::into_inner) = vec![target];
     }
 
     /// Accepts connections again after [`Relay::cut`].
@@ -66,26 +80,38 @@ impl Relay {
 }
 
 impl State {
+    fn next_target(&self) -> u16 {
+        let mut targets = self.targets.lock().unwrap_or_else(PoisonError::into_inner);
+        let next = targets[0];
+        targets.rotate_left(1);
+        next
+    }
+
     fn forward(&self, near: TcpStream) -> io::Result<()> {
-        let target = self.target.load(Ordering::Relaxed);
-        let far = TcpStream::connect(("127.0.0.1", target))?;
+        let far = TcpStream::connect(("127.0.0.1", self.next_target()))?;
+        near.set_nodelay(true)?;
+        far.set_nodelay(true)?;
         let mut sockets = self.sockets.lock().unwrap_or_else(PoisonError::into_inner);
         // After a concurrent cut, nothing would close these sockets.
         if self.cut.load(Ordering::Relaxed) {
             return Ok(());
         }
         sockets.extend([near.try_clone()?, far.try_clone()?]);
+        if let Some(faults) = &self.faults {
+            return faults.forward(near, far);
+        }
         let (back, forth) = (far.try_clone()?, near.try_clone()?);
-        thread::spawn(move || pass(near, far));
-        thread::spawn(move || pass(back, forth));
+        thread::spawn(move || pass(near, far, &AtomicBool::new(false)));
+        thread::spawn(move || pass(back, forth, &AtomicBool::new(false)));
         Ok(())
     }
 }
 
-fn pass(mut from: TcpStream, mut to: TcpStream) {
+/// Copies bytes until either side closes, and drops those that arrive while it `is_muted`.
+fn pass(mut from: TcpStream, mut to: TcpStream, is_muted: &AtomicBool) {
     let mut buffer = vec![0; 64 << 10];
     while let Ok(n @ 1..) = from.read(&mut buffer) {
-        if to.write_all(&buffer[..n]).is_err() {
+        if !is_muted.load(Ordering::SeqCst) && to.write_all(&buffer[..n]).is_err() {
             break;
         }
     }
