@@ -1,5 +1,6 @@
 //! Server addresses, and how they are written on a command line.
 
+use crate::Pinned;
 use std::fmt;
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
@@ -11,6 +12,8 @@ pub use planner::Address;
 pub enum Endpoint {
     /// A host and a port.
     Tcp(Address),
+    /// One particular server at a host and a port.
+    Pinned(Box<Pinned>),
     /// The path of a Unix socket.
     Unix(PathBuf),
 }
@@ -20,6 +23,7 @@ impl Endpoint {
     pub fn host(&self) -> &str {
         match self {
             Endpoint::Tcp((host, _)) => host,
+            Endpoint::Pinned(pinned) => &pinned.address.0,
             Endpoint::Unix(_) => "127.0.0.1",
         }
     }
@@ -30,6 +34,7 @@ impl fmt::Display for Endpoint {
         match self {
             Endpoint::Tcp((host, port)) if host.contains(':') => write!(out, "[{host}]:{port}"),
             Endpoint::Tcp((host, port)) => write!(out, "{host}:{port}"),
+            Endpoint::Pinned(pinned) => Endpoint::from(&pinned.address).fmt(out),
             Endpoint::Unix(path) => write!(out, "{}", path.display()),
         }
     }
@@ -38,6 +43,18 @@ impl fmt::Display for Endpoint {
 impl From<&Address> for Endpoint {
     fn from(address: &Address) -> Self {
         Endpoint::Tcp(address.clone())
+    }
+}
+
+impl From<Pinned> for Endpoint {
+    fn from(pinned: Pinned) -> Self {
+        Endpoint::Pinned(Box::new(pinned))
+    }
+}
+
+impl From<&Endpoint> for Endpoint {
+    fn from(endpoint: &Endpoint) -> Self {
+        endpoint.clone()
     }
 }
 

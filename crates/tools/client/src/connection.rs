@@ -3,6 +3,7 @@
 use crate::{Endpoint, Error, ErrorReply, Result, Stream, TlsConnector, reason, reply};
 use rustix::net::sockopt;
 use std::io::{self, Read, Write};
+use std::net::SocketAddr;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::{Duration, Instant};
 use wire::number;
@@ -80,6 +81,11 @@ impl Connection {
     /// The server's address.
     pub fn endpoint(&self) -> &Endpoint {
         &self.endpoint
+    }
+
+    /// The IP address and port that a TCP connection has reached.
+    pub fn peer_address(&self) -> Result<SocketAddr> {
+        self.stream.peer_address().map_err(|error| self.broken(error))
     }
 
     /// The error for an I/O error of this connection.

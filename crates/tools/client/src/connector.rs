@@ -33,7 +33,7 @@ impl Connector {
         Connector { credentials, ..self.clone() }
     }
 
-    /// Connects without authenticating.
+    /// Connects without authenticating, and so without verifying a pinned address.
     pub fn open(&self, endpoint: impl Into<Endpoint>) -> Result<Connection> {
         let endpoint = endpoint.into();
         Connection::open(&endpoint, self.tls.as_ref(), self.timeout)
@@ -50,11 +50,18 @@ impl Connector {
         }
     }
 
-    /// Connects and authenticates.
+    /// Connects and authenticates. At a pinned address, it also verifies the server's identity.
     pub fn connect(&self, endpoint: impl Into<Endpoint>) -> Result<Connection> {
-        let mut connection = self.open(endpoint)?;
-        self.authenticate(&mut connection)?;
-        Ok(connection)
+        let endpoint = endpoint.into();
+        let connect = || {
+            let mut connection = self.open(&endpoint)?;
+            self.authenticate(&mut connection)?;
+            Ok(connection)
+        };
+        match &endpoint {
+            Endpoint::Pinned(pinned) => pinned.reach(connect),
+            Endpoint::Tcp(_) | Endpoint::Unix(_) => connect(),
+        }
     }
 
     /// [`Connection::query`] on a connection of its own.

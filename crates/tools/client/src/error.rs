@@ -1,6 +1,6 @@
 //! Why a request failed.
 
-use crate::{Code, Endpoint, ErrorReply};
+use crate::{Code, Endpoint, ErrorReply, Identity, Pinned};
 use std::io;
 
 /// The result of a request.
@@ -21,6 +21,18 @@ pub enum Error {
     /// The reply does not have the form that the command has.
     #[error("{0}: unexpected reply: {1}")]
     Unexpected(Endpoint, String),
+    /// The address no longer leads to the expected server. The request was not sent.
+    #[error(
+        "{} now has {found} instead of {}: the server has restarted, or another has its address",
+        Endpoint::from(&expected.address),
+        expected.identity
+    )]
+    OtherServer {
+        /// The address and the expected server.
+        expected: Box<Pinned>,
+        /// The server that has answered.
+        found: Identity,
+    },
     /// The client was given no address.
     #[error("no address to connect to")]
     NoAddress,

@@ -2,7 +2,8 @@
 //!
 //! [`ConnectionOptions`] reads the options that every tool accepts and yields a [`Connector`], the
 //! only way to open a [`Connection`]. [`ClusterClient`] and [`SentinelClient`] route requests on
-//! top of it. Callers tell failures apart by [`Error`] and [`Code`], never by their text.
+//! top of it. Callers tell failures apart by [`Error`] and [`Code`], never by their text. A connection to
+//! a [`Pinned`] address is verified to have reached one particular server.
 //!
 //! Servers, Sentinels and proxies do not block, and use the crate `connector` instead.
 #![forbid(unsafe_code)]
@@ -12,6 +13,7 @@ mod cluster;
 mod connection;
 mod connector;
 mod error;
+mod identity;
 pub mod info;
 mod options;
 pub mod password;
@@ -29,6 +31,7 @@ pub use address::{Address, Endpoint};
 pub use cluster::{ClusterClient, cluster_nodes};
 pub use connection::{Connection, LongString};
 pub use error::{Error, Result, reason};
+pub use identity::{Identity, Pinned};
 pub use options::{ConnectionOptions, OptionsError};
 pub use reply::{Code, ErrorReply, Redirect};
 pub use sentinel::{SentinelClient, Sentinels};

@@ -1,9 +1,9 @@
 //! The byte stream under a connection: TCP, TLS or a Unix socket.
 
-use crate::{Endpoint, TlsConnector};
+use crate::{Endpoint, Pinned, TlsConnector};
 use rustix::net::sockopt::{self, Timeout};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
@@ -27,14 +27,23 @@ impl Stream {
     ) -> io::Result<Self> {
         let stream = match endpoint {
             Endpoint::Unix(path) => Stream::Unix(UnixStream::connect(path)?),
-            Endpoint::Tcp((host, port)) => Stream::Tcp(connect(host, *port, timeout)?),
+            Endpoint::Tcp(address) => Stream::Tcp(connect(address.to_socket_addrs()?, timeout)?),
+            Endpoint::Pinned(pinned) => Stream::Tcp(connect_pinned(pinned, timeout)?),
         };
         stream.set_timeouts(Some(timeout))?;
-        match (stream, tls, endpoint) {
-            (Stream::Tcp(socket), Some(tls), Endpoint::Tcp((host, _))) => {
-                tls.handshake(socket, host).map(Box::new).map(Stream::Tls)
+        match (stream, tls) {
+            (Stream::Tcp(socket), Some(tls)) => {
+                tls.handshake(socket, endpoint.host()).map(Box::new).map(Stream::Tls)
             }
-            (stream, ..) => Ok(stream),
+            (stream, _) => Ok(stream),
+        }
+    }
+
+    pub(crate) fn peer_address(&self) -> io::Result<SocketAddr> {
+        match self {
+            Stream::Tcp(stream) => stream.peer_addr(),
+            Stream::Tls(stream) => stream.socket().peer_addr(),
+            Stream::Unix(_) => Err(ErrorKind::Unsupported.into()),
         }
     }
 
@@ -68,9 +77,20 @@ impl Stream {
     }
 }
 
-fn connect(host: &str, port: u16, timeout: Duration) -> io::Result<TcpStream> {
+fn connect_pinned(pinned: &Pinned, timeout: Duration) -> io::Result<TcpStream> {
+    connect([pinned.socket], timeout).or_else(|error| {
+        // The server may have another IP address now. If not, the first error is the relevant one.
+        let Ok(all) = pinned.address.to_socket_addrs() else { return Err(error) };
+        connect(all.filter(|socket| *socket != pinned.socket), timeout).map_err(|_| error)
+    })
+}
+
+fn connect(
+    addresses: impl IntoIterator<Item = SocketAddr>,
+    timeout: Duration,
+) -> io::Result<TcpStream> {
     let mut last = io::Error::new(ErrorKind::NotFound, "the name resolves to no address");
-    for address in (host, port).to_socket_addrs()? {
+    for address in addresses {
         match TcpStream::connect_timeout(&address, timeout) {
             Ok(stream) => return stream.set_nodelay(true).map(|()| stream),
             Err(error) => last = error,

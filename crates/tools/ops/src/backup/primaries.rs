@@ -3,7 +3,7 @@
 use super::{Deployment as Options, Error, Result};
 use crate::doctor::{Access, Deployment, Kind, Reading, Surveyor};
 use crate::transfer::target::Target;
-use client::{Address, Connector};
+use client::{Address, Connector, Endpoint};
 use planner::Slots;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -28,7 +28,10 @@ pub(super) struct Primaries {
 }
 
 pub(super) struct Primary {
+    /// For messages. Connect to `endpoint`.
     pub(super) address: Address,
+    /// Pinned to the process that `reading` describes.
+    pub(super) endpoint: Endpoint,
     pub(super) slots: Slots,
     pub(super) reading: Arc<Reading>,
 }
@@ -74,7 +77,7 @@ impl Seed {
             let reading =
                 reading.ok_or_else(|| Error::Server(format!("{}: {why}", node.name())))?;
             let slots = if is_cluster { shard.slots.clone() } else { Slots::all() };
-            Ok(Primary { address: node.address.clone(), slots, reading })
+            Ok(Primary { address: node.address.clone(), endpoint: node.endpoint(), slots, reading })
         });
         let all: Vec<Primary> = all.collect::<Result<_>>()?;
         let slots: usize = all.iter().map(|primary| primary.slots.len()).sum();
@@ -113,7 +116,7 @@ impl Primaries {
         connector: &Connector,
         replays: bool,
     ) -> Result<Target> {
-        let shards = self.all.iter().map(|it| (it.address.clone(), &it.slots));
+        let shards = self.all.iter().map(|primary| (primary.endpoint.clone(), &primary.slots));
         let mut target = Target::open(job, shards, connector).map_err(Error::Server)?;
         if replays {
             target.begin_replay().map_err(Error::Server)?;

@@ -196,7 +196,7 @@ impl Restore<'_> {
                     "only Holdfast can replay the log. Add --snapshot-only, or use another target",
                 ));
             } else if contents.highest_database > 0 {
-                self.connector.query(&primary.address, &["SELECT", &database]).map_err(
+                self.connector.query(&primary.endpoint, &["SELECT", &database]).map_err(
                     |error| {
                         Error::refused(format_args!(
                             "the backup has keys in database {database}, which the target cannot \

@@ -150,7 +150,7 @@ fn request(
     locator: Option<Locator<'_>>,
 ) -> std::result::Result<(Peer, Position), String> {
     for _ in 0..LOCATE_ATTEMPTS {
-        let mut server = Peer::open(&(&primary.address).into(), connector)?;
+        let mut server = Peer::open(&primary.endpoint, connector)?;
         // It then needs no buffer for a replication stream, and no file. Old servers refuse these.
         for [option, value] in [["rdb-only", "1"], ["capa", "eof"], ["capa", "backup"]] {
             server.call(&["REPLCONF", option, value])?;

@@ -42,7 +42,8 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool, Error> {
     cx.console.line(format!(">>> Moving pool {pool} into cluster {cluster}"));
     let topology = inspect::load_checked(cx, seed, "importing")?;
     let connector = options.access.connector(options.access.nodes.clone());
-    let shards = || topology.primaries().map(|node| (node.address(), &node.slots));
+    let shards =
+        || topology.primaries().map(|node| (cx.session.endpoint(&node.address()), &node.slots));
     let target = || Target::open("import", shards(), &connector);
     let mut switch = Switch::new(&plan, target()?)?;
     let sources = (0..plan.servers.len()).map(|index| Source::open(&plan, index, target()?));

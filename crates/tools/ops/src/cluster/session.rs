@@ -4,11 +4,11 @@ use crate::cluster::error::{Error, Result};
 use client::info::Info;
 use client::reply::{info_field, text};
 use client::{
-    Code, Connection, Connector, Credentials, ErrorReply, TlsConnector, retry, wait_until,
+    Code, Connection, Connector, Credentials, Endpoint, ErrorReply, Identity, Pinned, TlsConnector,
+    retry, wait_until,
 };
 use planner::{Address, Member, Topology};
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::net::ToSocketAddrs;
 use std::time::Duration;
 use wire::value::Value;
@@ -29,21 +29,34 @@ pub(super) struct Session {
     pub(super) database: u32,
     /// The announced address of each seed node, by the address that the operator gave.
     announced: BTreeMap<Address, Address>,
+    /// The node that was first read at each address. No later connection may reach another.
+    pinned: BTreeMap<Address, Pinned>,
 }
 
 impl Session {
     pub(super) fn new(given: &Connector) -> Self {
         let connector = connector(given.credentials.clone(), given.tls.clone());
-        Session { connector, links: BTreeMap::new(), database: 0, announced: BTreeMap::new() }
+        Session {
+            connector,
+            links: BTreeMap::new(),
+            database: 0,
+            announced: BTreeMap::new(),
+            pinned: BTreeMap::new(),
+        }
     }
 
     pub(super) fn connector(&self) -> &Connector {
         &self.connector
     }
 
+    /// The address, pinned to the node that [`Session::member`] has found there.
+    pub(super) fn endpoint(&self, node: &Address) -> Endpoint {
+        self.pinned.get(node).cloned().map_or_else(|| node.into(), Endpoint::from)
+    }
+
     /// A new connection to a node, which the session does not keep.
     pub(super) fn connect(&self, node: &Address) -> Result<Connection> {
-        Ok(self.connector.connect(node)?)
+        Ok(self.connector.connect(self.endpoint(node))?)
     }
 
     /// Runs `exchange` on the connection to a node, with this timeout for each reply.
@@ -53,23 +66,22 @@ impl Session {
         timeout: Duration,
         exchange: impl FnOnce(&mut Connection) -> std::io::Result<T>,
     ) -> Result<T> {
-        let link = match self.links.entry((node.clone(), self.database)) {
-            Entry::Occupied(link) => link.into_mut(),
-            Entry::Vacant(entry) => {
-                let mut link = self.connector.connect(node)?;
+        let key = (node.clone(), self.database);
+        let mut link = match self.links.remove(&key) {
+            Some(link) => link,
+            None => {
+                let mut link = self.connect(node)?;
                 if self.database != 0 {
                     link.query(&["SELECT", &self.database.to_string()])?;
                 }
-                entry.insert(link)
+                link
             }
         };
-        let result = link.set_timeout(timeout).and_then(|()| exchange(link));
-        let result = result.map_err(|error| Error::Request(link.broken(error)));
-        if result.is_err() {
-            // A late reply would be taken for that of the next request.
-            self.links.remove(&(node.clone(), self.database));
-        }
-        result
+        let result = link.set_timeout(timeout).and_then(|()| exchange(&mut link));
+        // After an error the connection is dropped: a late reply would be taken for the next one.
+        let reply = result.map_err(|error| link.broken(error))?;
+        self.links.insert(key, link);
+        Ok(reply)
     }
 
     /// Sends a request and returns its reply, which may be an error reply.
@@ -161,8 +173,16 @@ impl Session {
     /// Reads a node's view of the cluster from CLUSTER NODES.
     pub(super) fn member(&mut self, node: &Address) -> Result<Member> {
         let lines = self.query_text(node, &["CLUSTER", "NODES"])?;
-        Member::read(&lines, &node.0)
-            .map_err(|why| format!("{}: {why}", planner::text(node)).into())
+        let member = Member::read(&lines, &node.0)
+            .map_err(|why| format!("{}: {why}", planner::text(node)))?;
+        let socket = self.links[&(node.clone(), self.database)].peer_address()?;
+        let identity = Identity::ClusterNode(member.node.id.clone());
+        self.pinned.entry(node.clone()).or_insert(Pinned {
+            address: node.clone(),
+            socket,
+            identity,
+        });
+        Ok(member)
     }
 
     /// Like `member`, for a node named by the operator: reports clearly if it is not a cluster
@@ -203,7 +223,10 @@ impl Session {
             }
             known.push(other.id.clone());
             match self.member(&other.address()) {
-                Ok(member) if !other.is("noaddr") => picture.members.push(member),
+                // Another node may have taken its address.
+                Ok(member) if member.node.id == other.id && !other.is("noaddr") => {
+                    picture.members.push(member)
+                }
                 _ => picture.unreachable_nodes.push(other),
             }
         }

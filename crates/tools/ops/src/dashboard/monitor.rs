@@ -60,7 +60,7 @@ impl Monitor {
 }
 
 fn watch(seeds: &[Address], access: Access, shared: &Weak<Shared>) {
-    let replying = seeds.iter().find(|seed| access.connect(seed).is_ok());
+    let replying = seeds.iter().find(|seed| access.connect(*seed).is_ok());
     let Some(seed) = replying.or(seeds.first()) else { return };
     let mut surveyor = Surveyor::new(seed.clone(), access);
     let (mut series, mut timeline) = (Series::default(), Timeline::default());

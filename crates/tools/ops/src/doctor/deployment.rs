@@ -1,7 +1,7 @@
 //! The nodes of a deployment and how they relate, whatever its kind.
 
 use crate::doctor::reading::Reading;
-use client::Address;
+use client::{Address, Endpoint, Identity, Pinned};
 use planner::Slots;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -120,6 +120,17 @@ impl Node {
     /// Its address as text.
     pub fn name(&self) -> String {
         crate::doctor::name(&self.address)
+    }
+
+    /// Its address, pinned to the process that the survey has read. Use it for every connection,
+    /// because the address alone may lead to another server. Do not change a node that has no
+    /// reading: its identity is unknown.
+    pub fn endpoint(&self) -> Endpoint {
+        let pin = |reading: &Reading| {
+            let identity = Identity::of_process(&reading.info.0)?;
+            Some(Pinned { address: self.address.clone(), socket: reading.socket?, identity })
+        };
+        self.latest.as_deref().and_then(pin).map_or_else(|| (&self.address).into(), Endpoint::from)
     }
 
     /// Its current reading, if it is reachable.

@@ -1,9 +1,9 @@
 //! A thread that reads one node on request, so that a node that does not reply delays no other.
 
 use crate::doctor::reading::{CLIENT_NAME, Reading};
-use client::{Address, Connection, Connector, Credentials, Error, Result, reason};
+use client::{Address, Connection, Connector, Credentials, Endpoint, Error, Result, reason};
 use std::io;
-use std::net::{IpAddr, TcpStream, ToSocketAddrs};
+use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Sender};
 use std::time::Instant;
@@ -34,9 +34,10 @@ impl Access {
     }
 
     /// Connects to a server or a Sentinel, whichever the node turns out to be.
-    pub fn connect(&self, address: &Address) -> Result<Connection> {
+    pub fn connect(&self, endpoint: impl Into<Endpoint>) -> Result<Connection> {
+        let endpoint = endpoint.into();
         let attempt = |connector: &Connector| {
-            let mut connection = connector.connect(address)?;
+            let mut connection = connector.connect(&endpoint)?;
             let info = connection.query_text(&["INFO", "server"])?;
             Ok((connection, info.contains("_mode:sentinel")))
         };
@@ -102,9 +103,10 @@ impl Probe {
                 self.ip = resolve(&self.address);
                 let mut connection = self.access.connect(&self.address)?;
                 // A name with several addresses may have led to another.
-                let peer = connection.socket().and_then(|it| TcpStream::from(it).peer_addr());
-                let is_alike = |it: &IpAddr| self.ip.is_some_and(|ip| ip.is_ipv4() == it.is_ipv4());
-                self.ip = peer.map(|it| it.ip()).ok().filter(is_alike).or(self.ip);
+                let reached = connection.peer_address()?.ip();
+                if self.ip.is_some_and(|ip| ip.is_ipv4() == reached.is_ipv4()) {
+                    self.ip = Some(reached);
+                }
                 // The name is optional, so an error reply is ignored.
                 connection.request(&["CLIENT", "SETNAME", CLIENT_NAME])?;
                 let reading = Reading::take(&mut connection, None)?;

@@ -7,6 +7,7 @@ use crate::doctor::record::{Record, items};
 use client::info::{Info, address, attribute, number};
 use client::reply::text;
 use client::{Address, Code, Connection, ErrorReply, Result};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use wire::value::Value;
@@ -44,6 +45,8 @@ const SMOOTHING: f64 = 0.2;
 pub struct Reading {
     /// `INFO all`, followed by CLUSTER INFO.
     pub info: Info,
+    /// The IP address and port at which the node was reached.
+    pub(crate) socket: Option<SocketAddr>,
     /// The round trip of a PING.
     pub ping: Duration,
     /// The latest entries of the slow log, other than those of readings.
@@ -113,7 +116,8 @@ impl Reading {
         connection.request(&["PING"])?;
         let ping = began.elapsed();
         let info = Info(connection.query_text(&["INFO", "all"])?);
-        let mut reading = Reading { info, ping, ..Reading::default() };
+        let socket = Some(connection.peer_address()?);
+        let mut reading = Reading { info, socket, ping, ..Reading::default() };
         match reading.info.mode() {
             "sentinel" => reading.read_groups(connection)?,
             "cluster" => {

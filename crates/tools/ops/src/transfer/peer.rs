@@ -16,6 +16,7 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
+    /// Verifies the server's identity if `endpoint` is pinned.
     pub(crate) fn open(endpoint: &Endpoint, connector: &Connector) -> Result<Self, String> {
         Peer::connect(endpoint, connector).map_err(|error| error.to_string())
     }

@@ -5,7 +5,7 @@
 use super::peer::Peer;
 use client::info::Info;
 use client::reply::info_field;
-use client::{Address, Code, Connector, ErrorReply};
+use client::{Code, Connector, Endpoint, ErrorReply};
 use planner::Slots;
 use store::rdb::{Loaded, payload};
 use store::value::View;
@@ -63,12 +63,12 @@ impl Target {
     /// Connects to primaries that together serve all slots.
     pub(crate) fn open<'s>(
         job: &'static str,
-        shards: impl Iterator<Item = (Address, &'s Slots)>,
+        shards: impl Iterator<Item = (Endpoint, &'s Slots)>,
         connector: &Connector,
     ) -> Result<Self, String> {
         let mut target = Target { job, primaries: Vec::new(), owners: vec![0; SLOTS] };
-        for (index, (address, slots)) in shards.enumerate() {
-            let mut peer = Peer::open(&(&address).into(), connector)?;
+        for (index, (endpoint, slots)) in shards.enumerate() {
+            let mut peer = Peer::open(&endpoint, connector)?;
             let evicted = evicted_keys(&mut peer)?;
             let (requests, keys, has_diverged) = (Vec::new(), Vec::new(), false);
             target.primaries.push(Primary {

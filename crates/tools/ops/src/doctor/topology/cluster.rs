@@ -3,6 +3,7 @@
 
 use super::{Samples, node};
 use crate::doctor::deployment::{Deployment, Kind, Node, OpenSlot, Role, Shard};
+use crate::doctor::reading::Reading;
 use client::Address;
 use planner::{Node as Line, Slots};
 use std::cmp::Reverse;
@@ -15,13 +16,7 @@ pub(super) fn named(seed: &Address, samples: &Samples) -> Vec<Address> {
 
 /// Each member with the address at which to read it.
 fn members(seed: &Address, samples: &Samples) -> Vec<(Address, Line)> {
-    // The largest view, because a node that has been removed knows only itself.
-    let views = samples.iter().filter_map(|(address, sample)| {
-        let text = &sample.latest.as_deref()?.cluster_nodes;
-        let size = text.lines().count();
-        Some(((size > 1 && sample.error.is_none(), size, address == seed), &address.0, text))
-    });
-    let Some((_, host, text)) = views.max_by_key(|view| view.0) else { return Vec::new() };
+    let Some((host, text)) = best_view(seed, samples) else { return Vec::new() };
     // The seed may be reachable only at the address that was given.
     let seed_id = samples.get(seed).and_then(|it| it.latest.as_deref()?.own_line(&seed.0));
     let address = |line: &Line| match &seed_id {
@@ -35,6 +30,28 @@ fn members(seed: &Address, samples: &Samples) -> Vec<(Address, Line)> {
         lines.filter(|line| !line.is("handshake")).map(|line| (address(&line), line)).collect();
     members.sort_by(|a, b| (&a.0, &a.1.id).cmp(&(&b.0, &b.1.id)));
     members
+}
+
+/// The CLUSTER NODES that gives the members, with the host that has sent it. It is the largest,
+/// because a node that has been removed knows only itself.
+fn best_view<'s>(seed: &Address, samples: &'s Samples) -> Option<(&'s str, &'s str)> {
+    let mut views: Vec<_> = samples
+        .iter()
+        .filter_map(|(address, sample)| Some((address, sample, sample.latest.as_deref()?)))
+        .collect();
+    views.sort_by_cached_key(|(address, sample, reading)| {
+        let size = reading.cluster_nodes.lines().count();
+        (size > 1 && sample.error.is_none(), size, *address == seed)
+    });
+    // A node of another cluster may have taken a member's address. No member knows its ID.
+    let is_known = |address: &Address, reading: &Reading| {
+        let Some(own) = reading.own_line(&address.0) else { return false };
+        views.iter().any(|(at, _, other)| *at != address && other.cluster_nodes.contains(&own.id))
+    };
+    let mut best_first = views.iter().rev();
+    let (address, _, reading) =
+        best_first.find(|(address, _, reading)| *address == seed || is_known(address, reading))?;
+    Some((&address.0, &reading.cluster_nodes))
 }
 
 pub(super) fn assemble(seed: &Address, samples: &Samples) -> Deployment {

@@ -1,0 +1,135 @@
+//! Which server a connection has reached.
+//!
+//! An address does not identify a server. A name with several addresses or a load balancer may lead
+//! to another server at each connection, and an IP address may have been reused. A tool that acts
+//! on what it has read from a server therefore connects to that server's [`Pinned`] address.
+
+use crate::reply::info_field;
+use crate::{Address, Connection, Error, Result};
+use planner::Member;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::net::SocketAddr;
+
+/// How many connections are tried for each other server behind an address. A load balancer that
+/// chooses at random prefers one server to another this often with a probability of 2^-16.
+const ATTEMPTS_PER_SERVER: usize = 16;
+/// The limit for all of them together.
+const MAX_ATTEMPTS: usize = 4096;
+
+/// What distinguishes a server from all others.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Identity {
+    /// The `run_id` in INFO of a server or Sentinel, which changes at each restart.
+    Process(String),
+    /// The ID in CLUSTER NODES, which survives a restart.
+    ClusterNode(String),
+}
+
+/// An address, and the server that a connection to it must reach.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Pinned {
+    /// The address for messages and for TLS.
+    pub address: Address,
+    /// Where the server was reached before. It is tried before the host name is resolved.
+    pub socket: SocketAddr,
+    /// The expected server.
+    pub identity: Identity,
+}
+
+impl Pinned {
+    /// Repeats `connect` until it reaches the expected server.
+    pub(crate) fn reach(&self, connect: impl Fn() -> Result<Connection>) -> Result<Connection> {
+        let mut others = BTreeSet::new();
+        let mut attempts = 0;
+        loop {
+            let mut connection = connect()?;
+            let found = self.identity.read_same_kind(&mut connection)?;
+            if found == self.identity {
+                return Ok(connection);
+            }
+            others.insert(found.clone());
+            attempts += 1;
+            if attempts >= MAX_ATTEMPTS.min(ATTEMPTS_PER_SERVER * others.len()) {
+                return Err(Error::OtherServer { expected: Box::new(self.clone()), found });
+            }
+        }
+    }
+}
+
+impl Identity {
+    /// The process that has sent this reply to INFO.
+    pub fn of_process(info: &str) -> Option<Self> {
+        info_field(info, "run_id").map(|id| Identity::Process(id.into()))
+    }
+
+    fn read_same_kind(&self, connection: &mut Connection) -> Result<Self> {
+        let found = match self {
+            Identity::Process(_) => Self::of_process(&connection.query_text(&["INFO", "server"])?),
+            // Restricted users may lack CLUSTER MYID.
+            Identity::ClusterNode(_) => {
+                let lines = connection.query_text(&["CLUSTER", "NODES"])?;
+                let member = Member::read(&lines, connection.endpoint().host());
+                member.ok().map(|member| Identity::ClusterNode(member.node.id))
+            }
+        };
+        found.ok_or_else(|| Error::Unexpected(connection.endpoint().clone(), "it has no ID".into()))
+    }
+}
+
+impl fmt::Display for Identity {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Identity::Process(id) => write!(out, "run_id {id}"),
+            Identity::ClusterNode(id) => write!(out, "node ID {id}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Connector;
+    use std::io::{Read, Write};
+    use std::net::TcpListener;
+    use std::time::Duration;
+
+    /// An address at which the processes with these IDs answer in turn.
+    fn balancer(ids: &'static [&str]) -> SocketAddr {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let socket = listener.local_addr().unwrap();
+        std::thread::spawn(move || {
+            for id in ids.iter().cycle() {
+                let (mut client, _) = listener.accept().unwrap();
+                while let Ok(1..) = client.read(&mut [0; 1024]) {
+                    client.write_all(format!("+run_id:{id}\r\n").as_bytes()).unwrap();
+                }
+            }
+        });
+        socket
+    }
+
+    fn reach(socket: SocketAddr, id: &str) -> Result<String> {
+        // The name is not resolved again.
+        let address = ("pinned.invalid".into(), 6379);
+        let identity = Identity::Process(id.into());
+        let pinned = Pinned { address, socket, identity };
+        Connector::new(None, Duration::from_secs(600)).query_text(pinned, &["INFO"])
+    }
+
+    #[test]
+    fn the_expected_server_is_reached_through_a_load_balancer() {
+        let socket = balancer(&["a", "b", "c"]);
+        for id in ["c", "c", "b"] {
+            assert_eq!(reach(socket, id).unwrap(), format!("run_id:{id}"));
+        }
+    }
+
+    #[test]
+    fn another_server_is_an_error() {
+        let error = reach(balancer(&["a"]), "b").unwrap_err();
+        assert!(matches!(error, Error::OtherServer { .. }), "{error}");
+        let text = error.to_string();
+        assert!(text.starts_with("pinned.invalid:6379 now has run_id a instead of run_id b"));
+    }
+}
