@@ -1,11 +1,94 @@
 //! `holdfast backup` with directories.
 
-use crate::support::backup::{at, backup, contents, location, populate};
+mod clock;
+mod cluster;
+mod faults;
+mod location;
+mod preload;
+mod target;
+
+use crate::support::backup::wait_for_files;
+use crate::support::backup::{at, backup, contents, follow, location, populate, restore};
 use crate::support::cluster::Up;
 use std::fs;
 use std::path::{Path, PathBuf};
 use testkit::client::Client;
-use testkit::{Server, TestDir, tree};
+use testkit::{Outcome, Process, Server, TestDir, holdfast_command, tree, wait_until};
+
+/// A server with a counter, a directory for its backups, and a server to restore them into.
+struct Site {
+    source: Server,
+    dir: TestDir,
+    target: Server,
+}
+
+impl Site {
+    fn new() -> Self {
+        let source = Server::with(&["--repl-diskless-sync-delay", "0"]);
+        Site { source, dir: TestDir::new(), target: Server::start() }
+    }
+
+    fn increment(&self) {
+        self.source.client().integer("INCR count");
+    }
+
+    fn follow_words(&self, more: &[&str]) -> Vec<String> {
+        let words = ["backup", "create", "--follow", &at(self.source.port), &location(&self.dir)];
+        words.iter().chain(more).map(|word| word.to_string()).collect()
+    }
+
+    /// Starts `--follow`, and waits for a snapshot.
+    fn follow(&self, more: &[&str]) -> Process {
+        follow(self.source.port, &self.dir, more)
+    }
+
+    /// Starts `--follow` without waiting.
+    fn resume(&self, more: &[&str]) -> Process {
+        let mut command = holdfast_command(&[]);
+        command.args(self.follow_words(more));
+        self.dir.spawn(command)
+    }
+
+    fn wait_for_snapshots(&self, follower: &Process, count: usize) {
+        wait_until("the snapshots", || follower.log().matches("Saved").count() >= count);
+    }
+
+    fn counts(&self) -> [String; 2] {
+        [&self.source, &self.target].map(|server| server.client().line("GET count"))
+    }
+
+    #[track_caller]
+    fn assert_restorable(&self) {
+        restore(&self.dir, self.target.port, &[], 0);
+        let [expected, restored] = self.counts();
+        assert_eq!(restored, expected);
+    }
+
+    #[track_caller]
+    fn wait_until_restorable(&self) {
+        let (location, target) = (location(&self.dir), at(self.target.port));
+        let words = ["backup", "restore", "--replace", "--yes", &location, &target];
+        wait_for_files(&self.dir, "a restore has the last write", || {
+            let is_restored = Outcome::of(&mut holdfast_command(&words)).code == Some(0);
+            let [expected, restored] = self.counts();
+            is_restored && restored == expected
+        });
+    }
+
+    /// The `--time` that undoes each event.
+    fn undo_times(&self) -> Vec<String> {
+        let events = backup(&["list", "--events", &location(&self.dir)], 0);
+        events.split('\'').skip(1).step_by(2).map(String::from).collect()
+    }
+}
+
+fn copy(from: &Path, to: &Path) {
+    for file in files(from) {
+        let new = to.join(file.strip_prefix(from).expect("a file below it"));
+        fs::create_dir_all(new.parent().expect("a directory")).expect("a directory");
+        fs::copy(file, new).expect("a copy");
+    }
+}
 
 /// The files below a directory, in the order of their paths.
 pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {

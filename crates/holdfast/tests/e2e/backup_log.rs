@@ -2,17 +2,13 @@
 
 use crate::backup::files;
 use crate::support::backup::wait_for_archive;
-use crate::support::backup::{at, backup, contents, follow, location, populate};
+use crate::support::backup::{at, backup, contents, follow, location, populate, restore};
 use crate::support::cluster::Up;
 use crate::support::metrics;
 use rustix::process::{Signal, kill_process};
 use std::fs;
 use testkit::client::Client;
 use testkit::{Outcome, Server, TestDir, holdfast_command, ports, tree, wait_until};
-
-fn restore(dir: &TestDir, port: u16, more: &[&str], code: i32) -> String {
-    backup(&[&["restore", "--replace", "--yes", &location(dir), &at(port)], more].concat(), code)
-}
 
 /// The `--time` that undoes the first event.
 fn before_first_event(location: &str) -> String {
@@ -196,7 +192,6 @@ fn old_files_are_deleted_and_a_damaged_log_changes_nothing() {
     }
 }
 
-/// Format 1, from a cluster. The second half of [`populate`] and a FLUSHALL are in the log.
 #[test]
 fn values_above_the_limits_of_the_target_are_restored_from_a_snapshot_and_the_log() {
     let [source, target] = [(); 2].map(|()| Server::with(&["--enable-debug-command", "yes"]));
@@ -223,12 +218,14 @@ fn the_log_of_an_idle_server_is_not_taken_over_for_another() {
     assert!(said.contains("another process is writing") && first.exit_status().is_none(), "{said}");
 }
 
-/// The fixture was written by commit 16190de8.
+/// The fixture was written by commit 16190de8, from a cluster. The second half of [`populate`] and
+/// a FLUSHALL are in the log.
 #[test]
 fn the_first_format_is_restored() {
     let (server, expected) = (Server::start(), Server::start());
     let fixture = tree::root().join("crates/holdfast/tests/fixtures/backup-1");
     let fixture = fixture.to_str().expect("text");
+    backup(&["verify", fixture], 0);
     backup(&["restore", "--time", &before_first_event(fixture), fixture, &at(server.port)], 0);
     populate(expected.port);
     assert_eq!(contents(server.port), contents(expected.port));

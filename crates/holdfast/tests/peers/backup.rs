@@ -1,5 +1,7 @@
 //! `holdfast backup` with Redis, Valkey and Sentinels, and with SeaweedFS as an S3 store.
 
+mod target;
+
 use crate::support::backup::{at, backup, contents, follow, location, populate, wait_for_archive};
 use crate::support::sentinel::SentinelGroup;
 use std::fs;

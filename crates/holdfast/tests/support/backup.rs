@@ -1,8 +1,9 @@
 //! Fixtures for the tests in the modules named `backup`.
 
+use std::fs;
 use std::time::SystemTime;
 use testkit::client::Client;
-use testkit::{Outcome, Process, TestDir, holdfast_command, wait_until};
+use testkit::{Outcome, Process, TestDir, holdfast_command, until, wait_until};
 
 pub(crate) fn at(port: u16) -> String {
     format!("127.0.0.1:{port}")
@@ -31,11 +32,25 @@ pub(crate) fn wait_for_archive(dir: &TestDir) {
 
 fn wait_for_present(dir: &TestDir) {
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_millis() as u64;
-    wait_until("the log", || {
+    wait_for_files(dir, "the log", || {
         let list =
             Outcome::of(&mut holdfast_command(&["backup", "list", "--json", &location(dir)]));
         let list: serde_json::Value = serde_json::from_str(&list.stdout).unwrap_or_default();
         list.as_array().and_then(|all| all.last()?["until"].as_u64()) >= Some(now)
+    });
+}
+
+/// Waits for a condition that takes a process to check, and depends on the location's files.
+#[track_caller]
+pub(crate) fn wait_for_files(dir: &TestDir, what: &str, mut holds: impl FnMut() -> bool) {
+    let names = |directory: &str| {
+        let entries = fs::read_dir(dir.file("backups").join(directory)).into_iter().flatten();
+        entries.flatten().map(|entry| entry.file_name()).collect::<Vec<_>>()
+    };
+    let mut checked = None;
+    wait_until(what, || {
+        let present = Some(["log", "manifests"].map(names));
+        std::mem::replace(&mut checked, present) != checked && holds()
     });
 }
 
@@ -67,4 +82,24 @@ pub(crate) fn contents(port: u16) -> Vec<String> {
     let replies = Client::connect(port).lines(&lines);
     assert!(replies.iter().all(|reply| !reply.starts_with('-')), "{:?}", &replies[1000..]);
     replies
+}
+
+/// Runs `holdfast backup restore --replace`, and returns its output.
+#[track_caller]
+pub(crate) fn restore(dir: &TestDir, port: u16, more: &[&str], code: i32) -> String {
+    backup(&[&["restore", "--replace", "--yes", &location(dir), &at(port)], more].concat(), code)
+}
+
+/// A value of the metrics port of `--follow` or a mirror, once that is open.
+pub(crate) fn metric(port: u16, name: &str) -> f64 {
+    let (_, page) = until("the metrics port", || super::metrics::get(port, "/metrics"));
+    let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.unwrap_or_else(|| panic!("no {name} in {page}")).parse().expect("a number")
+}
+
+/// Writes strings of 100 bytes, whose names are the prefix and a number.
+pub(crate) fn fill(port: u16, prefix: &str, count: u32) {
+    let script = "for i = 1, ARGV[2] do redis.call('SET', ARGV[1] .. i, string.rep('v', 100)) end";
+    let reply = Client::connect(port).call(&["EVAL", script, "0", prefix, &count.to_string()]);
+    assert_eq!(reply, "(null)");
 }

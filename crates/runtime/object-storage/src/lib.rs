@@ -13,6 +13,7 @@ use object_store::path::Path;
 use object_store::{ClientConfigKey, MultipartUpload, ObjectStore, ObjectStoreExt};
 use object_store::{PutMode, RetryConfig};
 use std::io::{self, Cursor, Read, Write};
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
@@ -36,6 +37,8 @@ pub enum OpenError {
 pub struct Storage {
     store: Box<dyn ObjectStore>,
     prefix: Path,
+    /// `None` for a bucket.
+    root: Option<PathBuf>,
     runtime: Runtime,
 }
 
@@ -98,7 +101,8 @@ impl Storage {
             }
         };
         let runtime = Builder::new_current_thread().enable_all().build().map_err(failed)?;
-        Ok(Storage { store, prefix, runtime })
+        let root = (!location.contains("://")).then(|| PathBuf::from(location));
+        Ok(Storage { store, prefix, root, runtime })
     }
 
     fn path(&self, name: &str) -> Path {
@@ -109,39 +113,41 @@ impl Storage {
         self.runtime.block_on(work).map_err(failure)
     }
 
-    /// The names of the files in a directory, without that, in ascending order.
+    /// The names of the files and subdirectories in a directory, in ascending order.
     ///
     /// # Errors
     /// The store has failed.
     pub fn list(&self, directory: &str) -> io::Result<Vec<String>> {
-        let files: Vec<_> = self.run(self.store.list(Some(&self.path(directory))).try_collect())?;
-        let mut names: Vec<String> =
-            files.iter().filter_map(|it| it.location.filename().map(String::from)).collect();
+        self.list_after(directory, "")
+    }
+
+    /// The same, but only the names that are greater than `after`.
+    ///
+    /// # Errors
+    /// The store has failed.
+    pub fn list_after(&self, directory: &str, after: &str) -> io::Result<Vec<String>> {
+        let mut names = match &self.root {
+            Some(root) => list_directory(&root.join(directory))?,
+            None => self.list_objects(directory, after)?,
+        };
+        names.retain(|name| name.as_str() > after);
         names.sort();
+        names.dedup();
         Ok(names)
     }
 
-    /// The greatest name in a directory, if any is greater than `after`.
-    ///
-    /// # Errors
-    /// The store has failed.
-    pub fn last(&self, directory: &str, after: &str) -> io::Result<Option<String>> {
-        let offset = self.path(&format!("{directory}/{after}"));
-        let files = self.store.list_with_offset(Some(&self.path(directory)), &offset);
-        self.run(files.try_fold(None, async |last: Option<String>, file| {
-            Ok(last.max(file.location.filename().map(String::from)))
-        }))
-    }
-
-    /// Deletes the files below a directory whose paths in it are less than `name`.
-    ///
-    /// # Errors
-    /// The store has failed.
-    pub fn delete_before(&self, directory: &str, name: &str) -> io::Result<()> {
-        let limit = self.path(&format!("{directory}/{name}"));
-        let files = self.store.list(Some(&self.path(directory))).map_ok(|file| file.location);
-        let old = files.try_filter(move |path| std::future::ready(*path < limit));
-        self.run(self.store.delete_stream(old.boxed()).try_for_each(async |_| Ok(())))
+    fn list_objects(&self, directory: &str, after: &str) -> io::Result<Vec<String>> {
+        let prefix = self.path(directory);
+        let objects = if after.is_empty() {
+            self.store.list(Some(&prefix))
+        } else {
+            self.store.list_with_offset(Some(&prefix), &self.path(&format!("{directory}/{after}")))
+        };
+        let names = objects.try_filter_map(|object| {
+            let first = object.location.prefix_match(&prefix).and_then(|mut parts| parts.next());
+            std::future::ready(Ok(first.map(|part| part.as_ref().to_string())))
+        });
+        self.run(names.try_collect())
     }
 
     /// Writes a small file durably.
@@ -188,13 +194,34 @@ impl Storage {
         Ok(Upload { storage: self, upload, part: Vec::new(), is_finished: false })
     }
 
-    /// Deletes a file.
+    /// Deletes those of these files that exist.
     ///
     /// # Errors
     /// The store has failed.
-    pub fn delete(&self, name: &str) -> io::Result<()> {
-        self.run(self.store.delete(&self.path(name)))
+    pub fn delete(&self, names: &[String]) -> io::Result<()> {
+        let paths: Vec<_> = names.iter().map(|name| Ok(self.path(name))).collect();
+        let mut results = self.store.delete_stream(futures_util::stream::iter(paths).boxed());
+        self.run(async {
+            while let Some(result) = results.next().await {
+                match result {
+                    Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            Ok(())
+        })
     }
+}
+
+/// The listing of `object_store` omits a file whose metadata it cannot read, and fails at a name
+/// with a control character.
+fn list_directory(path: &std::path::Path) -> io::Result<Vec<String>> {
+    let entries = match std::fs::read_dir(path) {
+        // A directory exists only while it has files.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
 }
 
 /// A file that is being read.
@@ -269,17 +296,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_created_once_and_old_names_are_deleted() {
+    fn a_name_is_created_once_and_only_named_files_are_deleted() {
         let directory = tempfile::tempdir().unwrap();
         let storage = Storage::open(directory.path().to_str().unwrap(), false).unwrap();
-        for name in ["d/1", "d/2", "d/3", "d/3", "e/1"] {
+        for name in ["d/1", "d/2", "d/3", "d/3", "e/1/2"] {
             storage.create(name, b"first".to_vec()).unwrap();
         }
         let refused = storage.create("d/3", b"second".to_vec()).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::AlreadyExists);
-        assert_eq!(storage.last("d", "1").unwrap().as_deref(), Some("3"));
-        assert_eq!(storage.last("d", "3").unwrap(), None);
-        storage.delete_before("d", "2").unwrap();
+        assert_eq!(storage.list_after("d", "1").unwrap(), ["2", "3"]);
+        storage.delete(&["d/0".into(), "d/1".into()]).unwrap();
         assert_eq!(
             [storage.list("d").unwrap(), storage.list("e").unwrap()].concat(),
             ["2", "3", "1"]
@@ -294,14 +320,14 @@ mod tests {
         storage.write("d/dropped").unwrap().write_all(&content).unwrap();
         let mut upload = storage.write("d/kept").unwrap();
         upload.write_all(&content).unwrap();
-        assert!(storage.list("d").unwrap().is_empty());
+        assert!(storage.read("d/kept").is_err());
         upload.finish().unwrap();
         assert_eq!(storage.list("d").unwrap(), ["kept"]);
         let mut read = Vec::new();
         storage.read("d/kept").unwrap().read_to_end(&mut read).unwrap();
         assert!(read == content);
         assert_eq!(
-            storage.read("d/dropped").err().map(|it| it.kind()),
+            storage.read("d/dropped").err().map(|error| error.kind()),
             Some(io::ErrorKind::NotFound)
         );
     }

@@ -35,9 +35,10 @@ impl SpillBuffer {
     /// Appends bytes.
     #[inline]
     pub fn extend_from_slice(&mut self, bytes: &[u8]) {
-        match self.mapped.is_none() && self.heap.len() + bytes.len() <= HEAP_LIMIT {
-            true => self.heap.extend_from_slice(bytes),
-            false => self.extend_large(bytes),
+        if self.mapped.is_none() && self.heap.len() + bytes.len() <= HEAP_LIMIT {
+            self.heap.extend_from_slice(bytes);
+        } else {
+            self.extend_large(bytes);
         }
     }
 
@@ -96,7 +97,7 @@ impl Deref for SpillBuffer {
 
     #[inline]
     fn deref(&self) -> &[u8] {
-        self.mapped.as_ref().map_or(&self.heap, |it| &it.map[..it.len])
+        self.mapped.as_ref().map_or(&self.heap, |mapped| &mapped.map[..mapped.len])
     }
 }
 

@@ -2,17 +2,20 @@
 //! and restores them into a running deployment of any shape. `holdfast mirror` does both at once.
 
 mod archive;
+mod clock;
 mod command;
 mod create;
 mod follow;
 mod list;
 mod manifest;
+mod memory;
 mod metrics;
 pub mod mirror;
 mod primaries;
 mod progress;
 mod replay;
 mod restore;
+mod retention;
 mod schedule;
 mod segment;
 mod snapshot;
@@ -104,6 +107,12 @@ impl Error {
         Error::Refused(why.to_string())
     }
 
+    /// Whether a file is missing or damaged. Any other failure to read it says nothing about it.
+    fn is_lost_file(&self) -> bool {
+        let lost = [io::ErrorKind::NotFound, io::ErrorKind::InvalidData];
+        matches!(self, Error::File(_, error) if lost.contains(&error.kind()))
+    }
+
     fn fatal(self) -> Self {
         Error::Fatal(Box::new(self))
     }
@@ -125,17 +134,16 @@ pub fn run(options: &Options) -> Result<bool> {
     match &options.action {
         Action::Create { source, location, schedule } => {
             let (seed, archive) = (Seed::new(source)?, Archive::open(&location.location, true)?);
-            match schedule.follow {
-                true => schedule::run(seed, archive, schedule).map(|never| match never {}),
-                false => create::run(&seed, &archive).map(|()| true),
+            archive.check_not_mirror()?;
+            if schedule.follow {
+                schedule::run(seed, archive, schedule).map(|never| match never {})
+            } else {
+                create::run(&seed, &archive).map(|()| true)
             }
         }
         Action::List { location, events, json } => {
             let archive = Archive::open(&location.location, false)?;
-            match events {
-                true => list::events(&archive, *json).map(|()| true),
-                false => list::backups(&archive, *json),
-            }
+            if *events { list::events(&archive, *json) } else { list::backups(&archive, *json) }
         }
         Action::Verify(location) => list::verify(&Archive::open(&location.location, false)?),
         Action::Restore(options) => restore::run(options).map(|()| true),

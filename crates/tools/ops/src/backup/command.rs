@@ -33,7 +33,7 @@ fn header(bytes: &[u8], at: usize, kind: u8) -> Result<Option<(usize, usize)>, M
     let Some(end) = rest.iter().take(LONGEST).position(|byte| *byte == b'\n') else {
         return if rest.len() < LONGEST { Ok(None) } else { Err(Malformed) };
     };
-    let digits = rest[..end].strip_prefix(&[kind]).and_then(|it| it.strip_suffix(b"\r"));
+    let digits = rest[..end].strip_prefix(&[kind]).and_then(|line| line.strip_suffix(b"\r"));
     Ok(Some((digits.and_then(parse_usize).ok_or(Malformed)?, at + end + 1)))
 }
 
@@ -43,7 +43,8 @@ pub(super) fn put(words: &[impl AsRef<[u8]>], out: &mut SpillBuffer) {
     let _ = write!(out, "*{}\r\n", words.len());
     for word in words.iter().map(AsRef::as_ref) {
         let _ = write!(out, "${}\r\n", word.len());
-        [word, b"\r\n"].iter().for_each(|it| out.extend_from_slice(it));
+        out.extend_from_slice(word);
+        out.extend_from_slice(b"\r\n");
     }
 }
 
@@ -51,6 +52,15 @@ pub(super) fn put(words: &[impl AsRef<[u8]>], out: &mut SpillBuffer) {
 pub(super) fn identify(words: &[&[u8]]) -> Option<&'static Command> {
     let spec = command::lookup(words.first()?)?;
     Some(words.get(1).and_then(|word| command::lookup_sub(spec, word)).unwrap_or(spec))
+}
+
+/// Whether a command empties or replaces whole databases.
+pub(super) fn is_flush(words: &[&[u8]]) -> bool {
+    ["flushall", "flushdb", "swapdb"].iter().any(|name| is(words, name))
+}
+
+pub(super) fn is(words: &[&[u8]], name: &str) -> bool {
+    words[0].eq_ignore_ascii_case(name.as_bytes())
 }
 
 /// The numeric argument at this index.

@@ -13,18 +13,21 @@ mod shards;
 mod writer;
 
 use super::archive::Archive;
-use super::manifest::Manifest;
+use super::manifest::{LogState, Manifest};
 use super::primaries::Seed;
-use super::segment::{Cursor, Header, Position};
-use super::{Error, Result, create};
+use super::segment::{Cursor, Header};
+use super::snapshot::Located;
+use super::{Error, Result, clock, create};
 use crate::doctor::units;
 use merge::{Chunk, Locate};
 use signal_hook::consts::{SIGINT, SIGTERM};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant};
 use writer::Writer;
+
+pub(super) use clock::now;
 
 const WAIT_INTERVAL: Duration = Duration::from_millis(20);
 /// A snapshot is not begun while the log is further behind than this many milliseconds.
@@ -34,6 +37,15 @@ enum Event {
     Chunk(u64, Chunk),
     Closed(u64, feed::Failure),
     Locate(Locate),
+}
+
+/// What happens when the system clock is set back behind the times in the log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ClockSetBack {
+    /// A new generation begins with the system's time, so that a restore can select a time.
+    NewGeneration,
+    /// The log's times stay ahead. A mirror would need a new copy for a new generation.
+    StayAhead,
 }
 
 /// How far the log has been written.
@@ -50,6 +62,10 @@ pub(super) struct State {
     idle_until: u64,
     /// A snapshot waits for this `end`.
     awaited: u64,
+    /// The generation that has a backup. Without one, its writes cannot be restored.
+    pub(super) restorable_generation: Option<u64>,
+    /// A restore has all writes up to this time.
+    pub(super) restorable_until: u64,
 }
 
 impl State {
@@ -66,23 +82,19 @@ pub(super) struct Follower {
     pub(super) log: u32,
     /// The time between segments, with and without writes.
     intervals: [Duration; 2],
+    on_clock_set_back: ClockSetBack,
+    /// See [`Header::uptime`]: its value when this process started, and that instant.
+    started: (u64, Instant),
     events: Sender<Event>,
     state: Mutex<State>,
     failure: Mutex<Option<Error>>,
 }
 
-static CLOCK: AtomicU64 = AtomicU64::new(0);
-
-/// Unix milliseconds, which never decrease.
-pub(super) fn now() -> u64 {
-    let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
-    CLOCK.fetch_max(time, Relaxed).max(time)
-}
-
 /// Prints a line of the log of a command that keeps running.
 pub(super) fn note(text: std::fmt::Arguments<'_>) {
+    let text = text.to_string();
+    let line = format!("{}  {}.\n", units::date(clock::system()), text.trim_end_matches('.'));
     // A closed standard output stops nothing.
-    let line = format!("{}  {}.\n", units::date(now()), text.to_string().trim_end_matches('.'));
     drop(std::io::Write::write_all(&mut std::io::stdout(), line.as_bytes()));
 }
 
@@ -92,29 +104,30 @@ impl Follower {
         seed: Seed,
         archive: Archive,
         intervals: [Duration; 2],
+        on_clock_set_back: ClockSetBack,
     ) -> Result<Arc<Self>> {
-        let refused = |error: &dyn std::error::Error| Error::Refused(error.to_string());
         // It may be killed at any time, but as the first process of a container it needs a handler.
         for signal in [SIGINT, SIGTERM] {
-            signal_hook::flag::register_conditional_shutdown(
-                signal,
-                0,
-                Arc::new(AtomicBool::new(true)),
-            )
-            .map_err(|error| refused(&error))?;
+            let always = Arc::new(AtomicBool::new(true));
+            signal_hook::flag::register_conditional_shutdown(signal, 0, always)
+                .map_err(Error::refused)?;
         }
-        let last = match archive.last_segment()? {
-            Some(number) => archive.segment(number)?.header,
-            None => {
-                Header { log: getrandom::u32().map_err(|it| refused(&it))?, ..Header::default() }
-            }
-        };
-        CLOCK.fetch_max(last.end + 1, Relaxed);
+        let mut state = State::default();
+        let last = resume(&archive, &mut state)?;
+        clock::advance_to(last.end.max(last.latest) + 1);
+        state.end = if last.end == 0 { now() } else { last.end };
         let (events, receiver) = mpsc::channel();
-        let end = if last.end == 0 { now() } else { last.end };
-        let (state, failure) = (Mutex::new(State { end, ..State::default() }), Mutex::default());
-        let log = last.log;
-        let follower = Arc::new(Follower { seed, archive, log, intervals, events, state, failure });
+        let follower = Arc::new(Follower {
+            seed,
+            archive,
+            log: last.log,
+            intervals,
+            on_clock_set_back,
+            started: (last.uptime, Instant::now()),
+            events,
+            state: Mutex::new(state),
+            failure: Mutex::default(),
+        });
         let shared = Arc::clone(&follower);
         std::thread::spawn(move || {
             let Err(error) = Writer::new(&shared, receiver, last).run();
@@ -127,7 +140,13 @@ impl Follower {
         *self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn update(&self, change: impl FnOnce(&mut State)) {
+    /// See [`Header::uptime`].
+    pub(super) fn uptime(&self) -> u64 {
+        let (before, instant) = self.started;
+        before + instant.elapsed().as_millis() as u64
+    }
+
+    pub(super) fn update(&self, change: impl FnOnce(&mut State)) {
         change(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
@@ -147,23 +166,46 @@ impl Follower {
 
     /// Makes a backup that the log continues, and returns it with its ID.
     pub(super) fn snapshot(&self) -> Result<(String, Manifest)> {
-        let is_ready = |it: &State| it.generation > 0 && it.lag() < MAX_LAG_FOR_SNAPSHOT;
+        let is_ready = |state: &State| state.generation > 0 && state.lag() < MAX_LAG_FOR_SNAPSHOT;
         let State { generation, gaps, .. } = self.wait_until(is_ready)?;
         let confirm = |manifest: &mut Manifest| {
             let time = manifest.time();
             self.update(|state| state.awaited = time);
-            let state = self.wait_until(|it| it.end >= time || it.gaps != gaps)?;
-            let is_continued = (state.generation, state.gaps) == (generation, gaps);
+            let state = self.wait_until(|state| state.end >= time || state.gaps != gaps);
+            self.update(|state| state.awaited = 0);
+            let state = state?;
             manifest.generation = Some(generation);
-            Ok(is_continued)
+            manifest.log = Some(LogState { id: self.log, end: state.end, uptime: self.uptime() });
+            Ok((state.generation, state.gaps) == (generation, gaps))
         };
-        create::attempt(&self.seed, &self.archive, Some(&|it| self.locate(it)), confirm)?
+        create::attempt(&self.seed, &self.archive, Some(&|cursor| self.locate(cursor)), confirm)?
             .ok_or_else(|| Error::Refused("slots have moved or a shard has failed over".into()))
     }
 
-    fn locate(&self, cursor: Cursor) -> Option<Position> {
-        let (answer, position) = mpsc::channel();
+    /// The writer drops a request that it cannot answer.
+    fn locate(&self, cursor: Cursor) -> Option<Located> {
+        let (answer, located) = mpsc::channel();
         self.events.send(Event::Locate(Locate { cursor, answer })).ok()?;
-        position.recv().ok()
+        located.recv().ok()
     }
+}
+
+/// The segment after which the log continues. If it has no cursors, a new generation begins.
+///
+/// That is also the case if the last segments are damaged or missing. Their numbers are not used
+/// again, because a backup may refer to positions in them.
+fn resume(archive: &Archive, state: &mut State) -> Result<Header> {
+    let followed = archive.newest_manifest(|manifest| manifest.generation.is_some())?;
+    let needed = followed.map_or(0, |manifest| manifest.positions().1.segment);
+    let number = archive.last_segment()?.unwrap_or(0).max(needed);
+    let last = match archive.tail(number, 1)? {
+        Some(tail) => tail.header,
+        None => Header { log: getrandom::u32().map_err(Error::refused)?, ..Header::default() },
+    };
+    if last.number == number {
+        return Ok(last);
+    }
+    state.gaps += 1;
+    note(format_args!("The log has a gap: its segment {} is damaged or missing", last.number + 1));
+    Ok(Header { number, cursors: Vec::new(), ..last })
 }

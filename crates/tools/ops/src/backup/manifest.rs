@@ -1,9 +1,11 @@
 //! The description of one backup, and its file format (docs/reference/files.md).
 
-use super::segment::Position;
+use super::segment::{Header, Position};
 use planner::Slots;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use std::io;
+use wire::slot::SLOTS;
 
 /// The version that is written, and the newest that is read.
 pub(super) const FORMAT: u64 = 1;
@@ -14,7 +16,17 @@ pub(super) struct Manifest {
     pub(super) source: String,
     /// The generation of the log that continues it, if any.
     pub(super) generation: Option<u64>,
+    /// `None` if the location had no log, or if an earlier release wrote the manifest.
+    pub(super) log: Option<LogState>,
     pub(super) shards: Vec<Shard>,
+}
+
+/// The location's log at the time when a backup was completed. See the fields of [`Header`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct LogState {
+    pub(super) id: u32,
+    pub(super) end: u64,
+    pub(super) uptime: u64,
 }
 
 /// The snapshot of one primary.
@@ -33,6 +45,19 @@ pub(super) struct Shard {
     pub(super) database: u32,
     /// The first command of the log that the snapshot lacks.
     pub(super) position: Position,
+    /// `None` if an earlier release wrote the manifest.
+    pub(super) origin: Option<Origin>,
+}
+
+/// The state of a primary at the instant of its snapshot.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Origin {
+    pub(super) replid: String,
+    pub(super) offset: u64,
+    /// See [`memory::in_use`](super::memory::in_use).
+    pub(super) memory: u64,
+    /// The keys in slots of other shards, which the primary did not serve.
+    pub(super) foreign_keys: u64,
 }
 
 /// Why a manifest cannot be read.
@@ -42,6 +67,16 @@ pub(super) enum Invalid {
     Damaged(&'static str),
     #[error("it has format {0}, and this version reads up to {FORMAT}. Use a newer Holdfast")]
     Newer(u64),
+}
+
+impl From<Invalid> for io::Error {
+    fn from(invalid: Invalid) -> Self {
+        let kind = match invalid {
+            Invalid::Damaged(_) => io::ErrorKind::InvalidData,
+            Invalid::Newer(_) => io::ErrorKind::Unsupported,
+        };
+        io::Error::new(kind, invalid)
+    }
 }
 
 pub(super) fn hex(digest: Sha256) -> String {
@@ -68,6 +103,28 @@ impl Manifest {
         (all().min().unwrap_or_default(), all().max().unwrap_or_default())
     }
 
+    /// Whether a segment belongs to the generation of the log that continues this backup.
+    pub(super) fn is_continued_by(&self, header: &Header) -> bool {
+        self.generation == Some(header.generation)
+            && self.log.is_none_or(|log| log.id == header.log)
+    }
+
+    /// Whether its ID is known to be greater than those of all earlier backups.
+    pub(super) fn is_in_sequence(&self) -> bool {
+        self.shards.iter().all(|shard| shard.origin.is_some())
+    }
+
+    /// Whether each slot is in exactly one snapshot.
+    pub(super) fn has_all_slots(&self) -> bool {
+        let slots = || self.shards.iter().flat_map(|shard| shard.slots.iter());
+        slots().count() == SLOTS && slots().collect::<Slots>() == Slots::all()
+    }
+
+    /// The memory that the source used, if the manifest has it.
+    pub(super) fn memory(&self) -> Option<u64> {
+        self.shards.iter().map(|shard| shard.origin.as_ref().map(|origin| origin.memory)).sum()
+    }
+
     pub(super) fn keys(&self) -> u64 {
         self.shards.iter().map(|shard| shard.keys).fold(0, u64::saturating_add)
     }
@@ -77,17 +134,12 @@ impl Manifest {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let shard = |it: &Shard| {
-            let Shard { file, bytes, sha256, time, slots, keys, database, position } = it;
-            json!({
-                "file": file, "bytes": bytes, "sha256": sha256, "time": time,
-                "slots": slots.runs(), "keys": keys, "database": database,
-                "position": [position.segment, position.index],
-            })
-        };
-        let shards: Value = self.shards.iter().map(shard).collect();
-        let Manifest { source, generation, .. } = self;
-        json!({ "time": self.time(), "source": source, "generation": generation, "shards": shards })
+        let shards: Value = self.shards.iter().map(Shard::to_json).collect();
+        let log = self.log.map(|log| json!({ "id": log.id, "end": log.end, "uptime": log.uptime }));
+        json!({
+            "time": self.time(), "source": self.source, "generation": self.generation,
+            "log": log, "shards": shards,
+        })
     }
 
     pub(super) fn encode(&self) -> String {
@@ -109,21 +161,60 @@ impl Manifest {
             }
             _ => {}
         }
-        let backup = &file["backup"];
-        let shards =
-            backup["shards"].as_array().and_then(|all| all.iter().map(Shard::parse).collect());
-        let manifest = shards.zip(backup["source"].as_str());
-        let generation = backup["generation"].as_u64();
-        let manifest =
-            manifest.map(|(shards, source)| Manifest { source: source.into(), generation, shards });
-        manifest.ok_or(Invalid::Damaged("a field is missing"))
+        let manifest = Manifest::from_json(&file["backup"]);
+        let manifest = manifest.ok_or(Invalid::Damaged("a field is missing"))?;
+        if !manifest.has_all_slots() {
+            return Err(Invalid::Damaged("its snapshots do not have each slot once"));
+        }
+        Ok(manifest)
+    }
+
+    fn from_json(backup: &Value) -> Option<Self> {
+        let log = match &backup["log"] {
+            Value::Null => None,
+            log => Some(LogState {
+                id: log["id"].as_u64()?.try_into().ok()?,
+                end: log["end"].as_u64()?,
+                uptime: log["uptime"].as_u64()?,
+            }),
+        };
+        Some(Manifest {
+            source: backup["source"].as_str()?.into(),
+            generation: backup["generation"].as_u64(),
+            log,
+            shards: backup["shards"].as_array()?.iter().map(Shard::parse).collect::<Option<_>>()?,
+        })
     }
 }
 
 impl Shard {
+    fn to_json(&self) -> Value {
+        let Shard { file, bytes, sha256, time, slots, keys, database, position, origin } = self;
+        let origin = origin.as_ref().map(|Origin { replid, offset, memory, foreign_keys }| {
+            json!({
+                "replid": replid, "offset": offset, "memory": memory, "foreign_keys": foreign_keys,
+            })
+        });
+        json!({
+            "file": file, "bytes": bytes, "sha256": sha256, "time": time,
+            "slots": slots.runs(), "keys": keys, "database": database,
+            "position": [position.segment, position.index], "origin": origin,
+        })
+    }
+
     fn parse(shard: &Value) -> Option<Self> {
         let (segment, index) = (shard["position"][0].as_u64()?, shard["position"][1].as_u64()?);
+        let origin = match &shard["origin"] {
+            Value::Null => None,
+            origin => Some(Origin {
+                replid: origin["replid"].as_str()?.into(),
+                offset: origin["offset"].as_u64()?,
+                memory: origin["memory"].as_u64()?,
+                foreign_keys: origin["foreign_keys"].as_u64()?,
+            }),
+        };
         Some(Shard {
+            origin,
             position: Position { segment, index },
             file: shard["file"].as_str()?.into(),
             bytes: shard["bytes"].as_u64()?,
@@ -144,9 +235,21 @@ mod tests {
     fn only_the_layout_of_a_manifest_may_change() {
         let (file, sha256, slots) = ("a".into(), "b".into(), Slots::all());
         let position = Position { segment: 4, index: 5 };
-        let shards =
-            vec![Shard { file, bytes: 1, sha256, time: 2, slots, keys: 3, database: 6, position }];
-        let manifest = Manifest { source: "shop".into(), generation: Some(4), shards };
+        let origin = Some(Origin { replid: "c".into(), offset: 7, memory: 8, foreign_keys: 9 });
+        let shard = Shard {
+            file,
+            bytes: 1,
+            sha256,
+            time: 2,
+            slots,
+            keys: 3,
+            database: 6,
+            position,
+            origin,
+        };
+        let log = Some(LogState { id: 10, end: 11, uptime: 12 });
+        let manifest =
+            Manifest { source: "shop".into(), generation: Some(4), log, shards: vec![shard] };
         let parse =
             |from: &str, to: &str| Manifest::parse(manifest.encode().replace(from, to).as_bytes());
         assert_eq!(parse("\n", "\r\n \t").as_ref(), Ok(&manifest));
@@ -154,5 +257,9 @@ mod tests {
         assert_eq!(parse("16383", "16382"), Err(Invalid::Damaged("wrong checksum")));
         assert_eq!(parse("\"format\": 1", "\"format\": 2"), Err(Invalid::Newer(2)));
         assert_eq!(parse("}\n", ""), Err(Invalid::Damaged("not JSON")));
+
+        let mut partial = manifest.clone();
+        partial.shards[0].slots = Slots::from_runs(vec![(0, 100)]).unwrap();
+        assert!(Manifest::parse(partial.encode().as_bytes()).is_err());
     }
 }

@@ -6,11 +6,11 @@ use http_server::axum::{Router, routing::get};
 use std::net::{SocketAddr, TcpListener};
 
 /// A name, its value and its description.
-type Metric = (&'static str, f64, &'static str);
+pub(super) type Metric = (&'static str, f64, &'static str);
 
 pub(super) fn listen(address: SocketAddr) -> Result<TcpListener> {
     let failed =
-        |it| Error::Refused(format!("cannot listen on {address}: {}", client::reason(&it)));
+        |error| Error::Refused(format!("cannot listen on {address}: {}", client::reason(&error)));
     TcpListener::bind(address).map_err(failed)
 }
 
@@ -24,7 +24,8 @@ pub(super) fn serve(
         format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n")
     };
     let page = move || std::future::ready(read().into_iter().map(line).collect::<String>());
-    let serve =
-        |it| http_server::serve("metrics", vec![it], Router::new().route("/metrics", get(page)));
+    let serve = |listener| {
+        http_server::serve("metrics", vec![listener], Router::new().route("/metrics", get(page)))
+    };
     listener.map(serve).transpose().map_err(|error| Error::Refused(error.to_string()))
 }

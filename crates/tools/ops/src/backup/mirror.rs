@@ -6,7 +6,7 @@ mod promote;
 mod standby;
 
 use super::archive::Archive;
-use super::follow::{Follower, now};
+use super::follow::{ClockSetBack, Follower, now};
 use super::primaries::Seed;
 use super::{Error, Result, metrics};
 use crate::doctor::{Access, SentinelLogin};
@@ -138,7 +138,7 @@ fn mirror(source: Seed, target: Seed, options: &Options) -> Result<()> {
     let listener = options.metrics.map(metrics::listen).transpose()?;
     let archive = Archive::open(&options.dir, true)?;
     archive.claim_for_mirror()?;
-    let follower = Follower::spawn(source, archive, INTERVALS)?;
+    let follower = Follower::spawn(source, archive, INTERVALS, ClockSetBack::StayAhead)?;
     let reached = Arc::new(AtomicU64::new(now()));
     let (shared, shared_time) = (Arc::clone(&follower), Arc::clone(&reached));
     let _metrics = metrics::serve(listener, move || {

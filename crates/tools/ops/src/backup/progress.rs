@@ -46,7 +46,7 @@ impl Progress {
             self.draw_until(|| threads.iter().all(|thread| thread.is_finished()));
             threads
                 .into_iter()
-                .flat_map(|it| it.join().expect("a panic ends the process"))
+                .flat_map(|thread| thread.join().expect("a panic ends the process"))
                 .collect()
         });
         results.sort_by_key(|(index, _)| *index);

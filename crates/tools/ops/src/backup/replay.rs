@@ -7,9 +7,10 @@ use super::manifest::{Manifest, Shard};
 use super::progress::Progress;
 use super::segment::{Entry, Position};
 use super::snapshot::{self, Record, Value};
-use super::{Error, Result};
+use super::{Error, Result, clock};
+use crate::discard::Proof;
 use crate::doctor::units;
-use crate::transfer::target::{Expiry, Target};
+use crate::transfer::target::Target;
 use object_storage::SpillBuffer;
 use planner::Slots;
 use wire::command::{CommandId, key_positions, uses};
@@ -49,7 +50,7 @@ impl<'r> Replay<'r> {
     }
 
     pub(super) fn is_wanted(&self, key: &[u8]) -> bool {
-        self.pattern.is_none_or(|it| wire::glob::matches(it, key))
+        self.pattern.is_none_or(|pattern| wire::glob::matches(pattern, key))
             && !key.starts_with(MIRROR_PREFIX.as_bytes())
     }
 
@@ -115,7 +116,7 @@ impl<'r> Replay<'r> {
                 Step::Function(vec![words[0], words[1], replace, words[words.len() - 1]])
             }
             CommandId::FunctionRestore
-                if words.get(3).is_none_or(|it| it.eq_ignore_ascii_case(b"append")) =>
+                if words.get(3).is_none_or(|word| word.eq_ignore_ascii_case(b"append")) =>
             {
                 Step::Function(words.iter().copied().take(3).chain([replace]).collect())
             }
@@ -137,7 +138,9 @@ impl<'r> Replay<'r> {
             Step::Write { key, raw } => target.write(entry.database, key, raw, 1),
             Step::Swap => target.write(0, b"", entry.raw, 1),
             Step::Flush { slots, database } => {
-                target.delete_all(database, |key| slots.contains(slot(key)) && self.is_wanted(key))
+                // These keys were written from the backup, and the source has deleted them too.
+                let is_doomed = |key: &[u8]| slots.contains(slot(key)) && self.is_wanted(key);
+                target.delete_all(database, is_doomed, &Proof::scratch())
             }
             Step::Function(words) => target.function(&words),
         };
@@ -153,12 +156,11 @@ impl<'r> Replay<'r> {
     ) -> Result<()> {
         snapshot::read(archive, shard, progress, |record| {
             let written = match record {
-                Record::Key(it, value) if self.is_wanted(it.key) => {
-                    let (key, expiry) = ((it.db, it.key), it.expires);
-                    let life = expiry.map_or(Expiry::Never, Expiry::Until);
+                Record::Key(read, value) if self.is_wanted(read.key) => {
+                    let (key, expiry) = ((read.db, read.key), read.expires);
                     match value {
                         Value::Decoded(value) => target.set(key, value, expiry, self.is_cluster),
-                        Value::Payload(payload) => target.restore_payload(key, payload, life, true),
+                        Value::Payload(payload) => target.set_payload(key, payload, expiry),
                     }
                 }
                 Record::Function(text) if self.pattern.is_none() => target.load_library(text),
@@ -166,7 +168,7 @@ impl<'r> Replay<'r> {
             };
             written.map_err(Error::Server)
         })?;
-        target.flush().and_then(|()| target.check_evictions()).map_err(Error::Server)
+        target.flush().map_err(Error::Server)
     }
 }
 
@@ -200,13 +202,17 @@ fn with_absolute_expiry(id: CommandId, entry: &Entry<'_>) -> Option<SpillBuffer>
         CommandId::Expire | CommandId::Setex => (2, 1000),
         CommandId::Pexpire | CommandId::Psetex => (2, 1),
         CommandId::Set => (3..words.len())
-            .find(|it| is(*it, "ex") || is(*it, "px"))
-            .map(|it| (it + 1, if is(it, "ex") { 1000 } else { 1 }))?,
-        CommandId::Restore if !is(2, "0") && !(4..words.len()).any(|it| is(it, "absttl")) => (2, 1),
+            .find(|index| is(*index, "ex") || is(*index, "px"))
+            .map(|index| (index + 1, if is(index, "ex") { 1000 } else { 1 }))?,
+        CommandId::Restore if !is(2, "0") && !(4..words.len()).any(|index| is(index, "absttl")) => {
+            (2, 1)
+        }
         _ => return None,
     };
     let ttl = command::number::<i64>(words, index)?.saturating_mul(unit);
-    let time = ttl.saturating_add_unsigned(entry.time).max(1).to_string();
+    // The times in a mirror's log may be ahead of the system's.
+    let written = entry.time.saturating_sub(clock::ahead());
+    let time = ttl.saturating_add_unsigned(written).max(1).to_string();
     let (mut new, mut raw) = (words.to_vec(), SpillBuffer::default());
     new[index] = time.as_bytes();
     match id {
@@ -229,11 +235,11 @@ fn split<'w>(id: CommandId, words: &[&'w [u8]], index: usize) -> Option<Vec<&'w 
         CommandId::Msetex => {
             let options = words.get(2 + 2 * usize::from(command::number::<u16>(words, 1)?)..)?;
             let is_condition =
-                |it: &[u8]| it.eq_ignore_ascii_case(b"nx") || it.eq_ignore_ascii_case(b"xx");
+                |word: &[u8]| word.eq_ignore_ascii_case(b"nx") || word.eq_ignore_ascii_case(b"xx");
             Some(
                 set()?
                     .into_iter()
-                    .chain(options.iter().copied().filter(|it| !is_condition(it)))
+                    .chain(options.iter().copied().filter(|word| !is_condition(word)))
                     .collect(),
             )
         }

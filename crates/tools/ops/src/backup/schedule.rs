@@ -1,19 +1,25 @@
 //! `holdfast backup create --follow`: periodic snapshots, and the deletion of old files.
 
 use super::archive::Archive;
-use super::follow::{Follower, State, note, now};
+use super::follow::{ClockSetBack, Follower, State, note, now};
+use super::manifest::Manifest;
+use super::metrics::{self, Metric};
 use super::primaries::Seed;
-use super::{Error, Result, create, metrics};
+use super::timeline::Generations;
+use super::{Error, Result, create, retention};
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 /// The time between segments, with and without writes.
 const INTERVALS: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(10)];
-/// The first and the longest delay after a snapshot has failed, in milliseconds.
-const RETRY_DELAYS: [u64; 2] = [1000, 300_000];
+/// The first and the longest delay after a snapshot has failed.
+const RETRY_DELAYS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(300)];
+/// The shortest and the longest time between two checks that the newest backup's files exist.
+const CHECK_INTERVALS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(60)];
+/// Within those limits, the time between two checks is this multiple of the time that one takes.
+const CHECK_PAUSE_FACTOR: u32 = 1000;
 
 #[derive(clap::Args)]
 #[command(about = None, long_about = None)]
@@ -45,48 +51,163 @@ fn parse_duration(text: &str) -> std::result::Result<u64, &'static str> {
     units.into_iter().find_map(in_unit).ok_or("expected a number and a unit: 30s, 15m, 6h or 7d")
 }
 
+/// The snapshots of a running command.
+struct Schedule {
+    follower: Arc<Follower>,
+    snapshots: Mutex<Snapshots>,
+}
+
+#[derive(Clone, Copy)]
+struct Snapshots {
+    /// The age that the newest one had at `dated`, in milliseconds.
+    age: u64,
+    dated: Instant,
+    /// How many have failed since then.
+    failures: u64,
+}
+
+impl Snapshots {
+    /// The newest one is from this time.
+    fn newest(time: u64) -> Self {
+        Snapshots { age: now().saturating_sub(time), dated: Instant::now(), failures: 0 }
+    }
+
+    fn age(&self) -> u64 {
+        self.age + self.dated.elapsed().as_millis() as u64
+    }
+}
+
+/// A backup that the log continues, and its ID.
+type Backup = (String, Manifest);
+
 pub(super) fn run(seed: Seed, archive: Archive, options: &Options) -> Result<Infallible> {
     let listener = options.metrics.map(metrics::listen).transpose()?;
-    let newest = archive.ids()?.pop().and_then(|id| archive.manifest(&id).ok());
-    let (mut generation, time) = newest.map_or((None, now()), |it| (it.generation, it.time()));
-    let (follower, saved) =
-        (Follower::spawn(seed, archive, INTERVALS)?, Arc::new(AtomicU64::new(time)));
-    let (shared, shared_time) = (Arc::clone(&follower), Arc::clone(&saved));
-    let _metrics = metrics::serve(listener, move || {
-        let (state, age) = (shared.state(), now().saturating_sub(shared_time.load(Relaxed)));
+    let newest = newest_backup(&archive)?;
+    let (saved, restorable_until) = match &newest {
+        Some((_, manifest)) => {
+            let end = Generations::read(&archive, [manifest])?.end(manifest);
+            (manifest.time(), end.unwrap_or(manifest.time()))
+        }
+        None => (now(), now()),
+    };
+    let follower = Follower::spawn(seed, archive, INTERVALS, ClockSetBack::NewGeneration)?;
+    follower.update(|state| state.restorable_until = restorable_until.min(now()));
+    let schedule = Arc::new(Schedule { follower, snapshots: Mutex::new(Snapshots::newest(saved)) });
+    let shared = Arc::clone(&schedule);
+    let _metrics = metrics::serve(listener, move || shared.metrics())?;
+    schedule.run(newest, options)
+}
+
+/// A restore begins with this backup, unless its manifest is damaged.
+fn newest_backup(archive: &Archive) -> Result<Option<Backup>> {
+    let Some(id) = archive.ids()?.pop() else { return Ok(None) };
+    Ok(archive.intact_manifest(&id)?.map(|manifest| (id, manifest)))
+}
+
+impl Schedule {
+    fn run(&self, mut newest: Option<Backup>, options: &Options) -> Result<Infallible> {
+        let (mut retry_at, mut delay) = (Instant::now(), RETRY_DELAYS[0]);
+        loop {
+            let began = Instant::now();
+            let generation = self.check(&mut newest);
+            let [shortest, longest] = CHECK_INTERVALS;
+            let check_at = began + (began.elapsed() * CHECK_PAUSE_FACTOR).clamp(shortest, longest);
+            let is_due = |state: &State| {
+                let lacks_backup = generation != Some(state.generation);
+                let is_old = self.snapshots().age() >= options.snapshot_every;
+                state.generation > 0 && Instant::now() >= retry_at && (lacks_backup || is_old)
+            };
+            let state =
+                self.follower.wait_until(|state| is_due(state) || Instant::now() >= check_at)?;
+            if !is_due(&state) {
+                continue;
+            }
+            match self.follower.snapshot() {
+                Ok(backup) => {
+                    self.complete(&backup.1, options.keep);
+                    (newest, delay) = (Some(backup), RETRY_DELAYS[0]);
+                }
+                Err(error @ Error::Fatal(_)) => return Err(error),
+                Err(error) => {
+                    self.snapshots().failures += 1;
+                    note(format_args!("The snapshot has failed, and will be repeated: {error}."));
+                    (retry_at, delay) = (Instant::now() + delay, (2 * delay).min(RETRY_DELAYS[1]));
+                }
+            }
+        }
+    }
+
+    fn snapshots(&self) -> MutexGuard<'_, Snapshots> {
+        self.snapshots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn complete(&self, manifest: &Manifest, keep: u64) {
+        *self.snapshots() = Snapshots::newest(manifest.time());
+        self.follower.update(|state| {
+            state.restorable_generation = manifest.generation;
+            state.restorable_until = manifest.time().min(now());
+        });
+        note(format_args!("{}", create::summary(manifest)));
+        if let Err(error) = retention::prune(&self.follower, keep) {
+            note(format_args!("Cannot delete old files: {error}."));
+        }
+    }
+
+    /// Returns the generation that the newest backup belongs to, and forgets the backup if another
+    /// program has deleted any of its files. The lag counts only the writes that it can restore.
+    fn check(&self, newest: &mut Option<Backup>) -> Option<u64> {
+        let has_files = newest.as_ref().map_or(Ok(true), |backup| self.has_files(backup));
+        match &has_files {
+            Ok(true) => {}
+            Ok(false) => {
+                note(format_args!("Files of the newest backup or of its log are missing"));
+                *newest = None;
+            }
+            Err(error) => note(format_args!("Cannot check the newest backup: {error}")),
+        }
+        let manifest = newest.as_ref().map(|(_, manifest)| manifest);
+        let own =
+            manifest.filter(|manifest| manifest.log.is_none_or(|log| log.id == self.follower.log));
+        let generation = own.and_then(|manifest| manifest.generation);
+        let restorable = generation.filter(|_| has_files.is_ok());
+        self.follower.update(|state| state.restorable_generation = restorable);
+        generation
+    }
+
+    fn has_files(&self, (id, manifest): &Backup) -> Result<bool> {
+        let archive = &self.follower.archive;
+        if archive.intact_manifest(id)?.is_none() || !archive.has_snapshots(id, manifest)? {
+            return Ok(false);
+        }
+        if manifest.generation.is_none() {
+            return Ok(true);
+        }
+        // A listing may omit the segments that are written meanwhile.
+        let (first, last) = manifest.positions();
+        let needed = first.segment..=last.segment.max(self.follower.state().confirmed);
+        let present = archive.segments(first.segment)?;
+        Ok(present.into_iter().filter(|number| needed.contains(number)).eq(needed.clone()))
+    }
+
+    fn metrics(&self) -> Vec<Metric> {
+        let (state, snapshots) = (self.follower.state(), *self.snapshots());
         vec![
             (
                 "holdfast_backup_lag_seconds",
-                state.lag() as f64 / 1000.0,
-                "The age of the oldest write that the log may lack.",
+                now().saturating_sub(state.restorable_until) as f64 / 1000.0,
+                "The age of the oldest write that a restore may lack.",
             ),
             (
                 "holdfast_backup_snapshot_age_seconds",
-                age as f64 / 1000.0,
+                snapshots.age() as f64 / 1000.0,
                 "The age of the newest snapshot.",
+            ),
+            (
+                "holdfast_backup_snapshot_failures",
+                snapshots.failures as f64,
+                "The snapshots that have failed since the newest one.",
             ),
             ("holdfast_backup_gaps_total", state.gaps as f64, "Gaps in the log."),
         ]
-    })?;
-    let (mut not_before, mut delay) = (0, RETRY_DELAYS[0]);
-    loop {
-        let due = saved.load(Relaxed) + options.snapshot_every;
-        let is_due = |it: &State| it.generation > 0 && generation != Some(it.generation);
-        follower.wait_until(|it| now() >= not_before && (is_due(it) || now() >= due))?;
-        match follower.snapshot() {
-            Ok((_, manifest)) => {
-                note(format_args!("{}", create::summary(&manifest)));
-                (generation, delay) = (manifest.generation, RETRY_DELAYS[0]);
-                saved.store(manifest.time(), Relaxed);
-                if let Err(error) = follower.archive.prune(now().saturating_sub(options.keep)) {
-                    note(format_args!("Cannot delete old files: {error}."));
-                }
-            }
-            Err(error @ Error::Fatal(_)) => return Err(error),
-            Err(error) => {
-                note(format_args!("The snapshot has failed, and will be repeated: {error}."));
-                (not_before, delay) = (now() + delay, (2 * delay).min(RETRY_DELAYS[1]));
-            }
-        }
     }
 }

@@ -31,6 +31,12 @@ pub(super) struct Header {
     /// The log is complete and valid up to this time, in Unix milliseconds. A later command counts
     /// only once another segment's `end` covers it.
     pub(super) end: u64,
+    /// The latest time of any command up to this segment.
+    pub(super) latest: u64,
+    /// For how many milliseconds the log has been written, by a clock that cannot be set.
+    pub(super) uptime: u64,
+    /// The sum of [`memory::in_use`](super::memory::in_use) over all primaries.
+    pub(super) memory: u64,
     pub(super) cursors: Vec<Cursor>,
     pub(super) transfers: Vec<Transfer>,
 }
@@ -40,7 +46,8 @@ pub(super) struct Header {
 pub(super) struct Cursor {
     pub(super) replid: String,
     pub(super) offset: u64,
-    pub(super) database: u32,
+    /// `None` if reading began after the last SELECT.
+    pub(super) database: Option<u32>,
     /// The slots that the shard owns at that offset.
     pub(super) slots: Slots,
 }
@@ -56,16 +63,19 @@ pub(super) struct Transfer {
 impl Header {
     fn to_json(&self) -> Value {
         let cursor = |Cursor { replid, offset, database, slots }: &Cursor| {
-            let slots = slots.runs();
-            json!({ "replid": replid, "offset": offset, "database": database, "slots": slots })
+            json!({
+                "replid": replid, "offset": offset, "slots": slots.runs(),
+                "database": database.unwrap_or(0), "selected": database.is_some(),
+            })
         };
-        let transfer = |it: &Transfer| {
-            let slots = it.slots.runs();
-            json!({ "job": it.job, "slots": slots, "time": it.time })
+        let transfer = |Transfer { job, slots, time }: &Transfer| {
+            let slots = slots.runs();
+            json!({ "job": job, "slots": slots, "time": time })
         };
         json!({
             "format": FORMAT, "log": self.log, "number": self.number,
-            "generation": self.generation, "end": self.end,
+            "generation": self.generation, "end": self.end, "latest": self.latest,
+            "uptime": self.uptime, "memory": self.memory,
             "cursors": self.cursors.iter().map(cursor).collect::<Value>(),
             "transfers": self.transfers.iter().map(transfer).collect::<Value>(),
         })
@@ -73,23 +83,29 @@ impl Header {
 
     fn parse(json: &Value) -> Option<Self> {
         let small = |value: &Value| u32::try_from(value.as_u64()?).ok();
-        let cursor = |it: &Value| {
+        let cursor = |cursor: &Value| {
+            let database = small(&cursor["database"])?;
             Some(Cursor {
-                replid: it["replid"].as_str()?.into(),
-                offset: it["offset"].as_u64()?,
-                database: small(&it["database"])?,
-                slots: parse_slots(&it["slots"])?,
+                replid: cursor["replid"].as_str()?.into(),
+                offset: cursor["offset"].as_u64()?,
+                database: (cursor["selected"] != false).then_some(database),
+                slots: parse_slots(&cursor["slots"])?,
             })
         };
-        let transfer = |it: &Value| {
-            let (job, slots) = (it["job"].as_str()?.into(), parse_slots(&it["slots"])?);
-            Some(Transfer { job, slots, time: it["time"].as_u64()? })
+        let transfer = |transfer: &Value| {
+            let (job, slots) = (transfer["job"].as_str()?.into(), parse_slots(&transfer["slots"])?);
+            Some(Transfer { job, slots, time: transfer["time"].as_u64()? })
         };
+        // Earlier releases do not write these.
+        let optional = |name: &str| json[name].as_u64().unwrap_or(0);
         Some(Header {
             log: small(&json["log"])?,
             number: json["number"].as_u64()?,
             generation: json["generation"].as_u64()?,
             end: json["end"].as_u64()?,
+            latest: optional("latest"),
+            uptime: optional("uptime"),
+            memory: optional("memory"),
             cursors: json["cursors"].as_array()?.iter().map(cursor).collect::<Option<_>>()?,
             transfers: json["transfers"].as_array()?.iter().map(transfer).collect::<Option<_>>()?,
         })
@@ -109,7 +125,7 @@ impl Body {
     pub(super) fn push(&mut self, time: u64, database: u32, slots: Option<&Slots>, raw: &[u8]) {
         if self.context.replace((time, database)) != Some((time, database)) || slots.is_some() {
             let mut words = vec![CONTEXT.into(), time.to_string(), database.to_string()];
-            words.extend(slots.map(|it| json!(it.runs()).to_string()));
+            words.extend(slots.map(|slots| json!(slots.runs()).to_string()));
             command::put(&words, &mut self.bytes);
         }
         self.bytes.extend_from_slice(raw);
@@ -144,15 +160,17 @@ pub(super) struct Entry<'e> {
 
 impl Segment {
     pub(super) fn read(file: impl Read, number: u64) -> io::Result<Self> {
-        let damaged = |why| io::Error::other(Invalid::Damaged(why));
+        let damaged = |why| io::Error::from(Invalid::Damaged(why));
         let mut bytes = SpillBuffer::default();
-        io::copy(&mut GzDecoder::new(file), &mut bytes).map_err(|error| {
-            io::Error::other(format!("it is damaged or cannot be read: {error}"))
+        io::copy(&mut GzDecoder::new(file), &mut bytes).map_err(|error| match error.kind() {
+            // The decoder's errors. The others are the store's, and may pass.
+            io::ErrorKind::InvalidInput | io::ErrorKind::UnexpectedEof => damaged("invalid gzip"),
+            _ => error,
         })?;
         let end = bytes.iter().position(|byte| *byte == b'\n').ok_or(damaged("no header"))?;
         let json: Value = serde_json::from_slice(&bytes[..end]).map_err(|_| damaged("not JSON"))?;
         if let Some(format) = json["format"].as_u64().filter(|format| *format > FORMAT) {
-            return Err(io::Error::other(Invalid::Newer(format)));
+            return Err(Invalid::Newer(format).into());
         }
         match Header::parse(&json).ok_or(damaged("a field is missing"))? {
             header if header.number != number => Err(damaged("it has another number")),

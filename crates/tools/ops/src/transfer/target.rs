@@ -2,12 +2,17 @@
 //!
 //! Nothing is retried or redirected: after a failover, earlier writes may be missing.
 
+mod format;
+
+pub(crate) use format::{Product, payload_version, sample_payload};
+
 use super::peer::Peer;
+use crate::discard::Proof;
 use client::info::Info;
-use client::reply::info_field;
 use client::{Code, Connector, Endpoint, ErrorReply};
 use planner::Slots;
-use store::rdb::{Loaded, payload};
+use std::time::Duration;
+use store::rdb::Loaded;
 use store::value::View;
 use wire::request::{encode, put_count, put_word};
 use wire::slot::{SLOTS, slot};
@@ -20,6 +25,8 @@ const WINDOW: usize = 2 << 20;
 const MAX_PAIRS: usize = 256;
 /// The WAIT timeout for replicas, in milliseconds.
 const REPLICAS_MS: &str = "5000";
+/// How long a server may take to free the memory of flushed keys.
+const FREE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A key's expiry.
 #[derive(Clone, Copy)]
@@ -42,6 +49,7 @@ pub(crate) struct Target {
 
 struct Primary {
     peer: Peer,
+    product: Product,
     requests: Vec<u8>,
     /// The number of pairs of an MSET that is not in `requests` yet, and their words.
     pairs: (usize, Vec<u8>),
@@ -70,9 +78,11 @@ impl Target {
         for (index, (endpoint, slots)) in shards.enumerate() {
             let mut peer = Peer::open(&endpoint, connector)?;
             let evicted = evicted_keys(&mut peer)?;
+            let product = Product::of(&Info(peer.query_text(&["INFO", "server"])?));
             let (requests, keys, has_diverged) = (Vec::new(), Vec::new(), false);
             target.primaries.push(Primary {
                 peer,
+                product,
                 requests,
                 pairs: Default::default(),
                 database: 0,
@@ -89,7 +99,7 @@ impl Target {
     /// Stops the expiry and eviction of keys for as long as these connections are open.
     pub(crate) fn begin_replay(&mut self) -> Result<(), String> {
         let words = ["REPLAY", self.job];
-        self.primaries.iter_mut().try_for_each(|it| it.peer.query_text(&words).map(drop))
+        self.primaries.iter_mut().try_for_each(|primary| primary.peer.query_text(&words).map(drop))
     }
 
     /// Whether a transaction has been applied only in part.
@@ -115,7 +125,8 @@ impl Target {
         replace: bool,
     ) -> Result<(), String> {
         let Some(value) = value.view() else { return Ok(()) };
-        self.restore_payload(key, &payload::encode(value, None).to_vec(), life, replace)
+        let dump = self.primary(key.1).product.encode(value);
+        self.restore_payload(key, &dump, life, replace)
     }
 
     /// Creates or replaces a key with the command that the target runs fastest.
@@ -135,7 +146,7 @@ impl Target {
             }
             _ => {
                 let life = expires.map_or(Expiry::Never, Expiry::Until);
-                let dump = payload::encode(value, None).to_vec();
+                let dump = self.primary(key).product.encode(value);
                 return self.restore_payload((database, key), &dump, life, true);
             }
         };
@@ -145,6 +156,18 @@ impl Target {
             None if is_cluster => primary.push(database, key, &[b"SET", key, string]),
             None => primary.push_pair(database, key, string),
         }
+    }
+
+    /// The same for a payload in the RDB version of any server.
+    pub(crate) fn set_payload(
+        &mut self,
+        key: (u32, &[u8]),
+        dump: &[u8],
+        expires: Option<u64>,
+    ) -> Result<(), String> {
+        let converted = self.primary(key.1).product.convert(dump)?;
+        let life = expires.map_or(Expiry::Never, Expiry::Until);
+        self.restore_payload(key, converted.as_deref().unwrap_or(dump), life, true)
     }
 
     pub(crate) fn restore_payload(
@@ -164,7 +187,7 @@ impl Target {
         self.primary(key).push(database, key, &words)
     }
 
-    pub(crate) fn delete(&mut self, key: &[u8]) -> Result<(), String> {
+    pub(crate) fn delete(&mut self, key: &[u8], _: &Proof) -> Result<(), String> {
         self.primary(key).push(0, key, &[b"UNLINK", key])
     }
 
@@ -190,13 +213,13 @@ impl Target {
 
     /// Fails unless all primaries can select this database.
     pub(crate) fn check_database(&mut self, database: u32) -> Result<(), String> {
-        self.primaries.iter_mut().try_for_each(|it| it.select(database))?;
+        self.primaries.iter_mut().try_for_each(|primary| primary.select(database))?;
         self.flush()
     }
 
     /// Reads strings in database 0.
     pub(crate) fn get(&mut self, keys: &[String]) -> Result<Vec<Option<Vec<u8>>>, String> {
-        self.primaries.iter_mut().try_for_each(|it| it.select(0).and_then(|()| it.flush()))?;
+        self.check_database(0)?;
         keys.iter()
             .for_each(|key| encode(&["GET", key], &mut self.primary(key.as_bytes()).requests));
         self.primaries.iter_mut().try_for_each(Primary::send)?;
@@ -210,11 +233,13 @@ impl Target {
     }
 
     /// Deletes all keys and functions.
-    pub(crate) fn clear(&mut self) -> Result<(), String> {
+    pub(crate) fn clear(&mut self, _: &Proof) -> Result<(), String> {
         self.flush()?;
-        let words = ["FLUSHALL", "ASYNC"];
-        self.primaries.iter_mut().try_for_each(|it| it.peer.query_text(&words).map(drop))?;
-        self.function(&[b"FUNCTION", b"FLUSH"])
+        for Primary { peer, .. } in &mut self.primaries {
+            peer.query_text(&["FLUSHALL", "ASYNC"])?;
+        }
+        self.function(&[b"FUNCTION", b"FLUSH"])?;
+        self.primaries.iter_mut().try_for_each(Primary::wait_until_freed)
     }
 
     /// Deletes the keys that `is_doomed` accepts, in one database or in all.
@@ -222,13 +247,36 @@ impl Target {
         &mut self,
         database: Option<u32>,
         is_doomed: impl Fn(&[u8]) -> bool,
+        _: &Proof,
+    ) -> Result<(), String> {
+        self.scan(database, |primary, database, key| {
+            if is_doomed(key) { primary.push(database, key, &[b"UNLINK", key]) } else { Ok(()) }
+        })?;
+        self.primaries.iter_mut().try_for_each(Primary::wait_until_freed)
+    }
+
+    /// About how many keys `is_counted` accepts: SCAN may repeat a key.
+    pub(crate) fn count(&mut self, is_counted: impl Fn(&[u8]) -> bool) -> Result<u64, String> {
+        let mut count = 0;
+        self.scan(None, |_, _, key| {
+            count += u64::from(is_counted(key));
+            Ok(())
+        })?;
+        Ok(count)
+    }
+
+    /// Passes each key of one database, or of all, to `visit`.
+    fn scan(
+        &mut self,
+        database: Option<u32>,
+        mut visit: impl FnMut(&mut Primary, u32, &[u8]) -> Result<(), String>,
     ) -> Result<(), String> {
         self.flush()?;
         for primary in &mut self.primaries {
             let info = Info(primary.peer.query_text(&["INFO", "keyspace"])?);
-            let all = info.databases().map(|it| it.index);
-            for index in all.filter(|index| database.is_none_or(|it| it == *index)) {
-                primary.delete_all(index, &is_doomed)?;
+            let all = info.databases().map(|database| database.index);
+            for index in all.filter(|index| database.is_none_or(|wanted| wanted == *index)) {
+                primary.scan(index, &mut visit)?;
             }
         }
         Ok(())
@@ -274,7 +322,8 @@ impl Target {
         for Primary { peer, .. } in &mut self.primaries {
             let replicas = peer.as_primary("connected_slaves")?;
             let level = peer.query_text(&["WAIT", &replicas.to_string(), REPLICAS_MS])?;
-            if level.parse().unwrap_or(0) < replicas {
+            let level: u64 = level.parse().map_err(|_| peer.error_text("WAIT has no count"))?;
+            if level < replicas {
                 return Err(peer.error_text(Target::SLOW_REPLICAS));
             }
         }
@@ -283,8 +332,7 @@ impl Target {
 }
 
 fn evicted_keys(node: &mut Peer) -> Result<u64, String> {
-    let info = node.query_text(&["INFO", "stats"])?;
-    let count = info_field(&info, "evicted_keys").and_then(|count| count.parse().ok());
+    let count = Info(node.query_text(&["INFO", "stats"])?).number("evicted_keys");
     count.ok_or_else(|| node.error_text("its INFO has no evicted_keys"))
 }
 
@@ -307,7 +355,7 @@ impl Primary {
                 put_word(word, &mut self.requests);
             } else {
                 let header = format!("${}\r\n", word.len());
-                [header.as_bytes(), word, b"\r\n"].iter().try_for_each(|it| self.append(it))?;
+                [header.as_bytes(), word, b"\r\n"].iter().try_for_each(|part| self.append(part))?;
             }
         }
         self.expect(key, 1)
@@ -361,10 +409,29 @@ impl Primary {
         sent
     }
 
-    fn delete_all(
+    /// Deleted keys count for `maxmemory` until they are freed, so new ones could be evicted.
+    fn wait_until_freed(&mut self) -> Result<(), String> {
+        let mut result = Ok(());
+        // After the timeout, a write that lacks memory reports that.
+        client::wait_until(FREE_TIMEOUT, || {
+            match self.peer.query_text(&["INFO", "memory"]).map(Info) {
+                Ok(info) => {
+                    let is_positive = |name| info.number(name).is_some_and(|number| number > 0);
+                    !(is_positive("maxmemory") && is_positive("lazyfree_pending_objects"))
+                }
+                Err(error) => {
+                    result = Err(error);
+                    true
+                }
+            }
+        });
+        result
+    }
+
+    fn scan(
         &mut self,
         database: u32,
-        is_doomed: impl Fn(&[u8]) -> bool,
+        mut visit: impl FnMut(&mut Primary, u32, &[u8]) -> Result<(), String>,
     ) -> Result<(), String> {
         self.select(database).and_then(|()| self.flush())?;
         let mut cursor = b"0".to_vec();
@@ -377,8 +444,10 @@ impl Primary {
             let [Value::Bulk(next), Value::Array(keys)] = &parts[..] else {
                 return Err(self.peer.link.unexpected(&reply).to_string());
             };
-            for key in keys.iter().filter_map(Value::as_bytes).filter(|key| is_doomed(key)) {
-                self.push(database, key, &[b"UNLINK", key])?;
+            for key in keys {
+                let key =
+                    key.as_bytes().ok_or_else(|| self.peer.link.unexpected(key).to_string())?;
+                visit(self, database, key)?;
             }
             self.flush()?;
             if next == b"0" {
@@ -401,9 +470,10 @@ impl Primary {
                 reply => ErrorReply::of(&reply),
             };
             let Some(why) = error else { continue };
-            let what = match key.is_empty() {
-                true => "a request".into(),
-                false => format!("key \"{}\"", key.escape_ascii()),
+            let what = if key.is_empty() {
+                "a request".into()
+            } else {
+                format!("key \"{}\"", key.escape_ascii())
             };
             let advice = match why.code() {
                 Code::BusyKey => {

@@ -6,9 +6,10 @@
 
 use super::merge::{Chunk, Poll};
 use super::{Event, now};
+use crate::backup::memory;
 use crate::backup::segment::Cursor;
 use client::info::Info;
-use client::{Address, Connection, Connector, reason, snapshot};
+use client::{Address, Connection, Connector, Endpoint, reason, snapshot};
 use planner::{Member, Slots};
 use std::convert::Infallible;
 use std::io::{self, ErrorKind, Read};
@@ -52,14 +53,27 @@ impl From<client::Error> for Failure {
     }
 }
 
+/// A primary, and how to reach it.
+pub(super) struct Source<'s> {
+    pub(super) address: &'s Address,
+    /// Pinned, so that the polls describe the server whose stream is read.
+    pub(super) endpoint: &'s Endpoint,
+    pub(super) connector: &'s Connector,
+    pub(super) is_cluster: bool,
+}
+
 /// Where a feed begins.
 #[derive(Clone, Copy)]
 pub(super) enum Start<'s> {
     Cursor(&'s Cursor),
+    /// No write is replayed that precedes a snapshot, after which the primary repeats its SELECT.
     Present,
     /// As early as the backlog allows, without slots. A new lossless shard accepts PSYNC only once
     /// it is importing, so its first TAKE may have passed.
-    Backlog,
+    Backlog {
+        /// The selected database, if the cluster uses only one.
+        database: Option<u32>,
+    },
 }
 
 pub(super) struct Feed {
@@ -75,7 +89,7 @@ pub(super) struct Feed {
 
 /// Whether a primary's history contains the cursor's, or may have once.
 pub(super) fn continues(info: &Info, cursor: &Cursor) -> bool {
-    ["master_replid", "master_replid2"].iter().any(|it| info.field(it) == Some(&cursor.replid))
+    ["master_replid", "master_replid2"].iter().any(|name| info.field(name) == Some(&cursor.replid))
 }
 
 /// Whether PSYNC would succeed. One that does not would cost the primary a snapshot.
@@ -87,31 +101,30 @@ fn has_backlog(info: &Info, cursor: &Cursor) -> bool {
 
 /// The offset after the primary's last byte with the cursor's replication ID.
 fn history_end(info: &Info, cursor: &Cursor) -> Option<u64> {
-    match info.field("master_replid") == Some(&cursor.replid) {
-        true => info.number("master_repl_offset").map(|offset| offset + 1),
-        false => info.number("second_repl_offset").filter(|_| continues(info, cursor)),
+    if info.field("master_replid") == Some(&cursor.replid) {
+        info.number("master_repl_offset").map(|offset| offset + 1)
+    } else {
+        info.number("second_repl_offset").filter(|_| continues(info, cursor))
     }
 }
 
 impl Feed {
     /// Returns the feed with its cursor.
-    pub(super) fn open(
-        address: &Address,
-        (connector, is_cluster): (&Connector, bool),
-        start: Start<'_>,
-    ) -> Result<(Self, Cursor), Failure> {
+    pub(super) fn open(source: &Source, start: Start<'_>) -> Result<(Self, Cursor), Failure> {
         let mut feed = Feed {
-            stream: connector.connect(address)?,
-            control: connector.connect(address)?,
-            host: address.0.clone(),
-            is_cluster,
+            stream: source.connector.connect(source.endpoint)?,
+            control: source.connector.connect(source.endpoint)?,
+            host: source.address.0.clone(),
+            is_cluster: source.is_cluster,
             replid: String::new(),
             received: 0,
             acknowledged: Instant::now(),
             chunk: Chunk::default(),
         };
         let info = feed.poll()?;
-        feed.replid = info.field("master_replid").unwrap_or_default().into();
+        feed.chunk.poll.is_first = true;
+        let no_id = || Failure::Other("its INFO has no master_replid".into());
+        feed.replid = info.field("master_replid").ok_or_else(no_id)?.into();
         let cursor = &feed.cursor(start, &info);
         feed.stream.query(&["REPLCONF", "capa", "eof", "capa", "psync2", "capa", "backup"])?;
         let is_new = !matches!(start, Start::Cursor(_));
@@ -142,16 +155,17 @@ impl Feed {
 
     fn cursor(&self, start: Start<'_>, info: &Info) -> Cursor {
         let Poll { offset, slots, .. } = self.chunk.poll.clone();
-        let present = Cursor { replid: self.replid.clone(), offset, database: 0, slots };
+        let present = Cursor { replid: self.replid.clone(), offset, database: Some(0), slots };
         match start {
             Start::Cursor(cursor) => cursor.clone(),
             Start::Present => present,
-            Start::Backlog => {
+            Start::Backlog { database } => {
+                // Without a backlog, the feed is not opened.
                 let [length, size] = ["repl_backlog_histlen", "repl_backlog_size"]
-                    .map(|it| info.number(it).unwrap_or(0));
+                    .map(|name| info.number(name).unwrap_or(0));
                 // The oldest part of a full backlog is about to be overwritten.
                 let offset = offset.saturating_sub(length.min(size / 8 * 7));
-                Cursor { offset, slots: Slots::default(), ..present }
+                Cursor { offset, database, slots: Slots::default(), ..present }
             }
         }
     }
@@ -186,7 +200,7 @@ impl Feed {
             if is_caught_up {
                 let Poll { time, primaries, .. } = self.chunk.poll;
                 let interval = POLL_INTERVAL.max(POLL_INTERVAL_PER_PRIMARY * primaries as u32);
-                let age = Duration::from_millis(now() - time);
+                let age = Duration::from_millis(now().saturating_sub(time));
                 let due = Instant::now() + interval.saturating_sub(age);
                 self.read_while(|_| Instant::now() < due)?;
                 self.poll()?;
@@ -228,20 +242,27 @@ impl Feed {
     fn poll(&mut self) -> Result<Info, Failure> {
         // Whatever arrives within this millisecond may be beyond the offset.
         let time = now() - 1;
-        let requests: [&[&[u8]]; 3] =
-            [&[b"INFO", b"replication"], &[b"DBSIZE"], &[b"CLUSTER", b"NODES"]];
-        self.control.send_all(requests.into_iter().take(2 + usize::from(self.is_cluster)))?;
+        let requests: [&[&[u8]]; 4] = [
+            &[b"INFO", b"replication"],
+            &[b"INFO", b"memory"],
+            &[b"DBSIZE"],
+            &[b"CLUSTER", b"NODES"],
+        ];
+        self.control.send_all(requests.into_iter().take(3 + usize::from(self.is_cluster)))?;
         let info = Info(self.receive_text()?);
+        let memory = memory::in_use(&Info(self.receive_text()?));
         self.receive_text()?;
         let is_same = self.replid.is_empty() || info.field("master_replid") == Some(&self.replid);
         let offset = info.number("master_repl_offset").filter(|_| is_same && !info.is_replica());
         let offset = offset.ok_or(Failure::Replaced)?;
-        let mut poll = Poll { time, offset, slots: Slots::all(), is_open: false, primaries: 1 };
+        let mut poll =
+            Poll { time, offset, slots: Slots::all(), primaries: 1, memory, ..Poll::default() };
         if self.is_cluster {
             let Member { node, others, .. } =
                 Member::read(&self.receive_text()?, &self.host).map_err(Failure::Other)?;
             poll.is_open = !node.migrating.is_empty() || !node.importing.is_empty();
-            poll.primaries += others.iter().filter(|it| it.is("master") && !it.is("fail")).count();
+            poll.primaries +=
+                others.iter().filter(|node| node.is("master") && !node.is("fail")).count();
             poll.slots = node.slots;
         }
         self.chunk.poll = poll;
@@ -252,7 +273,9 @@ impl Feed {
         let reply = self.control.receive()?;
         match client::ErrorReply::of(&reply) {
             Some(error) => Err(Failure::Other(error.to_string())),
-            None => Ok(client::reply::text(&reply).unwrap_or_default()),
+            None => {
+                client::reply::text(&reply).ok_or_else(|| self.control.unexpected(&reply).into())
+            }
         }
     }
 }

@@ -8,9 +8,12 @@
 //!   writes could change their order.
 //! - A time is confirmed only by a poll that reports the slots that the markers predict, or a
 //!   migration without markers would look like deletions.
+//! - A flush waits for the other streams, and gets a later time than all their writes so far, or
+//!   the time before it would lack earlier writes that arrived later.
 
 use crate::backup::command::{self, Malformed};
 use crate::backup::segment::{Body, Cursor, Position, Transfer};
+use crate::backup::snapshot::Located;
 use object_storage::SpillBuffer;
 use planner::Slots;
 use std::collections::VecDeque;
@@ -23,6 +26,8 @@ mod tests;
 
 /// For how many milliseconds the markers may disagree with the polls.
 const MISMATCH_TIMEOUT: u64 = 5000;
+/// By how many milliseconds flushes in quick succession may be dated after the latest poll.
+const MAX_FLUSH_DELAY: u64 = 1000;
 
 /// What a primary has reported about itself.
 #[derive(Clone, Default)]
@@ -35,6 +40,10 @@ pub(super) struct Poll {
     pub(super) is_open: bool,
     /// How many primaries it knows.
     pub(super) primaries: usize,
+    /// See [`memory::in_use`](crate::backup::memory::in_use).
+    pub(super) memory: u64,
+    /// It is the first of its connection, so the writes up to it may be old when they arrive.
+    pub(super) is_first: bool,
 }
 
 /// The next bytes of a stream, and the latest poll.
@@ -57,6 +66,10 @@ pub(super) enum Gap {
     Unknown(String),
     #[error("a replication stream is invalid")]
     Malformed(#[from] Malformed),
+    #[error("the backlog of a new shard no longer shows which database it has selected")]
+    Database,
+    #[error("the system clock has been set back by {0}")]
+    Clock(String),
     #[error("{0}")]
     Lost(String),
 }
@@ -64,7 +77,7 @@ pub(super) enum Gap {
 /// Asks for the position in the log that corresponds to a snapshot. It is dropped if there is none.
 pub(super) struct Locate {
     pub(super) cursor: Cursor,
-    pub(super) answer: Sender<Position>,
+    pub(super) answer: Sender<Located>,
 }
 
 /// One shard's replication stream.
@@ -74,7 +87,10 @@ pub(super) struct Stream {
     pub(super) poll: Poll,
     pub(super) locate: Option<Locate>,
     /// The job whose GIVE it waits for.
-    pub(super) awaited: Option<String>,
+    awaited: Option<String>,
+    flush: Flush,
+    /// The database that is selected before the first SELECT that has been read.
+    initial_database: Option<u32>,
     /// The bytes after the cursor.
     buffer: SpillBuffer,
     arrivals: VecDeque<(u64, u64)>,
@@ -88,6 +104,31 @@ pub(super) struct Stream {
     mismatch_since: Option<u64>,
 }
 
+/// Whether a stream's next command or transaction has a FLUSHALL, FLUSHDB or SWAPDB.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+enum Flush {
+    #[default]
+    None,
+    Waiting {
+        arrival: u64,
+        scope: Scope,
+    },
+    Released,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope {
+    Database,
+    Server,
+}
+
+/// A command or transaction.
+struct Unit {
+    len: usize,
+    /// What it flushes, if anything.
+    flush: Option<Scope>,
+}
+
 /// What the streams write to.
 #[derive(Default)]
 pub(super) struct Log {
@@ -99,53 +140,88 @@ pub(super) struct Log {
     pub(super) events: Vec<(u64, String)>,
     /// The latest time of any command.
     pub(super) latest: u64,
+    /// The latest time of any command that was read from a backlog.
+    pub(super) caught_up: u64,
 }
 
 /// Moves all streams on as far as the rules allow.
 pub(super) fn advance(streams: &mut [&mut Stream], log: &mut Log) -> Result<(), Gap> {
     loop {
-        let awaited: Vec<String> = streams.iter().filter_map(|it| it.awaited.clone()).collect();
-        let owners = streams.iter().filter(|it| !it.cursor.slots.is_empty());
-        let passed = owners.map(|it| it.reached).min().unwrap_or(0);
+        let awaited: Vec<_> = streams.iter().filter_map(|stream| stream.awaited.clone()).collect();
+        let owners = streams.iter().filter(|stream| stream.has_slots());
+        let passed = owners.map(|stream| stream.reached).min().unwrap_or(0);
         let mut has_changed = false;
         for stream in streams.iter_mut() {
-            let state = |it: &Stream| (it.cursor.offset, it.awaited.is_some(), it.reached);
-            let before = state(stream);
+            let before = stream.progress();
             stream.advance(&awaited, passed, log)?;
-            has_changed |= before != state(stream);
+            has_changed |= before != stream.progress();
         }
-        if !has_changed {
+        if !has_changed && !release_flushes(streams, log) {
             break;
         }
     }
     // A stream that lags may still explain the mismatch.
-    let running = streams.iter().filter(|it| it.awaited.is_none() && !it.cursor.slots.is_empty());
-    let reached = running.map(|it| it.reached).min().unwrap_or(u64::MAX);
-    let mismatches = streams.iter().filter_map(|it| it.mismatch_since);
-    let is_running = streams.iter().any(|it| it.awaited.is_none());
-    let latest = streams.iter().map(|it| it.poll.time).max().unwrap_or(0);
-    match mismatches.chain(log.transfers.iter().map(|it| it.time)).min() {
-        Some(since) if since + MISMATCH_TIMEOUT < reached.min(latest) || !is_running => {
+    let running = || streams.iter().filter(|stream| stream.awaited.is_none());
+    let owners = running().filter(|stream| stream.has_slots());
+    let reached = owners.map(|stream| stream.reached).min().unwrap_or(u64::MAX);
+    let mismatches = streams.iter().filter_map(|stream| stream.mismatch_since);
+    let deadline = reached.min(latest_poll(streams));
+    match mismatches.chain(log.transfers.iter().map(|transfer| transfer.time)).min() {
+        Some(since) if since + MISMATCH_TIMEOUT < deadline || running().next().is_none() => {
             Err(Gap::Ownership)
         }
         _ => Ok(()),
     }
 }
 
-/// The time up to which the log has all writes of all slots.
-pub(super) fn end<'s>(streams: impl Iterator<Item = &'s Stream>, log: &Log) -> u64 {
-    let owners = streams.filter(|it| !it.cursor.slots.is_empty()).map(|it| it.confirmed);
-    owners.chain(log.transfers.iter().map(|it| it.time - 1)).min().unwrap_or(0)
+fn latest_poll(streams: &[&mut Stream]) -> u64 {
+    streams.iter().map(|stream| stream.poll.time).max().unwrap_or(0)
 }
 
-/// The length of the first command or transaction, unless it is incomplete.
-fn unit<'b>(bytes: &'b [u8], words: &mut Vec<&'b [u8]>) -> Result<Option<usize>, Malformed> {
-    let (mut at, mut is_open) = (0, false);
-    while let Some(len) = command::parse(&bytes[at..], words)? {
-        at += len;
-        is_open |= words[0].eq_ignore_ascii_case(b"multi");
-        if !is_open || words[0].eq_ignore_ascii_case(b"exec") {
-            return Ok(Some(at));
+/// Gives the waiting flushes one time, once no other stream can have an earlier write. Returns
+/// whether there are any.
+///
+/// FLUSHALL goes last: it is sent to all shards, so another flush that waits with it is earlier.
+fn release_flushes(streams: &mut [&mut Stream], log: &Log) -> bool {
+    let waiting = streams.iter().filter_map(|stream| stream.waiting_flush());
+    let Some(scope) = waiting.clone().map(|(_, scope)| scope).min() else { return false };
+    let arrivals = waiting.filter(|(_, other)| *other == scope).map(|(arrival, _)| arrival);
+    let arrival = arrivals.fold(0, u64::max);
+    let lags = |stream: &Stream| stream.has_slots() && stream.reached < arrival;
+    if streams.iter().any(|stream| !stream.is_waiting() && lags(stream)) {
+        return false;
+    }
+    let has_room = log.latest < latest_poll(streams) + MAX_FLUSH_DELAY;
+    let time = arrival.max(log.latest + u64::from(has_room));
+    for stream in streams {
+        if stream.waiting_flush().is_some_and(|(_, other)| other == scope) {
+            stream.clock = stream.clock.max(time);
+            stream.flush = Flush::Released;
+        }
+    }
+    true
+}
+
+/// The time up to which the log has all writes of all slots, or 0.
+pub(super) fn end<'s>(streams: impl Iterator<Item = &'s Stream>, log: &Log) -> u64 {
+    let owners = streams.filter(|stream| stream.has_slots()).map(|stream| stream.confirmed);
+    let end = owners.chain(log.transfers.iter().map(|transfer| transfer.time - 1)).min();
+    // A restore to an earlier time would lack old writes that are dated by their arrival.
+    end.filter(|end| *end >= log.caught_up).unwrap_or(0)
+}
+
+/// The first command or transaction, unless it is incomplete.
+fn unit<'b>(bytes: &'b [u8], words: &mut Vec<&'b [u8]>) -> Result<Option<Unit>, Malformed> {
+    let (mut unit, mut is_open) = (Unit { len: 0, flush: None }, false);
+    while let Some(len) = command::parse(&bytes[unit.len..], words)? {
+        unit.len += len;
+        if command::is_flush(words) {
+            let is_all = command::is(words, "flushall");
+            unit.flush = unit.flush.max(Some(if is_all { Scope::Server } else { Scope::Database }));
+        }
+        is_open |= command::is(words, "multi");
+        if !is_open || command::is(words, "exec") {
+            return Ok(Some(unit));
         }
     }
     Ok(None)
@@ -166,7 +242,28 @@ fn marker(words: &[&[u8]], kind: &str) -> Option<(String, Slots)> {
 
 impl Stream {
     pub(super) fn new(cursor: Cursor) -> Self {
-        Stream { cursor, ..Stream::default() }
+        Stream { initial_database: cursor.database, cursor, ..Stream::default() }
+    }
+
+    /// Whether it waits for another stream, and needs no further bytes meanwhile.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.awaited.is_some() || self.waiting_flush().is_some()
+    }
+
+    fn waiting_flush(&self) -> Option<(u64, Scope)> {
+        match self.flush {
+            Flush::Waiting { arrival, scope } => Some((arrival, scope)),
+            Flush::None | Flush::Released => None,
+        }
+    }
+
+    fn has_slots(&self) -> bool {
+        !self.cursor.slots.is_empty()
+    }
+
+    /// Changes whenever another stream may be able to continue.
+    fn progress(&self) -> impl PartialEq + use<> {
+        (self.cursor.offset, self.awaited.is_some(), self.reached)
     }
 
     /// Discards what has not been merged, which a new connection reads again.
@@ -192,14 +289,14 @@ impl Stream {
         let (mut at, mut words, end) = (0, Vec::new(), committed.min(buffer.len()));
         while end == committed || end >= self.needed {
             self.answer_locate(log);
-            if self.cursor.slots.is_empty() {
-                let (skipped, is_found) = find_take(&buffer[at..end], end == committed);
+            if !self.has_slots() {
+                let (skipped, is_found) = self.find_take(&buffer[at..end], end == committed);
                 (at, self.cursor.offset) = (at + skipped, self.cursor.offset + skipped as u64);
                 if !is_found {
                     break;
                 }
             }
-            let Some(len) = unit(&buffer[at..end], &mut words)? else {
+            let Some(Unit { len, flush }) = unit(&buffer[at..end], &mut words)? else {
                 self.needed = 2 * (end - at);
                 break;
             };
@@ -207,6 +304,11 @@ impl Stream {
             if !self.follow_marker(&words, [time, passed], log) {
                 break;
             }
+            if let Some(scope) = flush.filter(|_| self.flush != Flush::Released) {
+                self.flush = Flush::Waiting { arrival: time, scope };
+                break;
+            }
+            self.flush = Flush::None;
             self.append(&buffer[at..at + len], &mut words, time, log)?;
             (at, self.needed) = (at + len, 0);
             self.cursor.offset += len as u64;
@@ -225,11 +327,12 @@ impl Stream {
     fn answer_locate(&mut self, log: &Log) {
         let Cursor { offset, slots, .. } = &self.cursor;
         if let Some(Locate { cursor, answer }) =
-            self.locate.take_if(|it| it.cursor.offset <= *offset)
+            self.locate.take_if(|locate| locate.cursor.offset <= *offset)
             && (cursor.offset, &cursor.slots) == (*offset, slots)
         {
+            let position = Position { segment: log.number, index: log.body.count };
             // The snapshot may have failed meanwhile.
-            let _ = answer.send(Position { segment: log.number, index: log.body.count });
+            let _ = answer.send(Located { position, time: self.clock });
         }
     }
 
@@ -248,14 +351,16 @@ impl Stream {
             let slots = slots.without(&slots.without(own));
             *own = own.without(&slots);
             let transfer = Transfer { job, slots, time: time.max(self.clock) };
-            log.transfers.extend(Some(transfer).filter(|it| !it.slots.is_empty()));
+            if !transfer.slots.is_empty() {
+                log.transfers.push(transfer);
+            }
         } else if let Some((job, slots)) = marker(words, "take") {
-            for transfer in log.transfers.iter_mut().filter(|it| it.job == job) {
+            for transfer in log.transfers.iter_mut().filter(|transfer| transfer.job == job) {
                 let left = transfer.slots.without(&slots);
                 *own = own.union(&transfer.slots.without(&left));
                 (transfer.slots, self.clock) = (left, self.clock.max(transfer.time));
             }
-            log.transfers.retain(|it| !it.slots.is_empty());
+            log.transfers.retain(|transfer| !transfer.slots.is_empty());
             // A new shard's backlog may have the markers of migrations from before the log.
             self.awaited = (!slots.without(own).is_empty() && passed < time).then_some(job);
             self.mismatch_since = self.awaited.as_ref().map(|_| time);
@@ -271,7 +376,7 @@ impl Stream {
         arrival: u64,
         log: &mut Log,
     ) -> Result<(), Gap> {
-        let (mut time, first) = (self.clock.max(arrival), log.body.count);
+        let (time, first) = (self.clock.max(arrival), log.body.count);
         while let Some(len) = command::parse(bytes, words)? {
             let raw;
             (raw, bytes) = bytes.split_at(len);
@@ -279,7 +384,7 @@ impl Stream {
             let spec = command::identify(words).ok_or_else(unknown)?;
             let Cursor { database, slots, .. } = &mut self.cursor;
             match spec.id {
-                CommandId::Select => *database = command::number(words, 1).ok_or(Malformed)?,
+                CommandId::Select => *database = Some(command::number(words, 1).ok_or(Malformed)?),
                 CommandId::RestoreAsking => return Err(Gap::KeyByKey),
                 // Scripts are replicated by their effects, unless an old server is told otherwise.
                 CommandId::Eval | CommandId::Evalsha | CommandId::ClusterFlushslot => {
@@ -287,38 +392,52 @@ impl Stream {
                 }
                 CommandId::Trimslots => {}
                 _ if !spec.flags.has(flag::WRITE) => {}
-                CommandId::Flushall | CommandId::Flushdb | CommandId::Swapdb => {
-                    // A restore can then stop between this command and the one before.
-                    time += u64::from(self.clock == arrival && log.body.count == first);
-                    log.events.push((time, command::name(words)));
-                    log.body.push(time, *database, Some(slots), raw);
+                _ => {
+                    let key = key_positions(spec, words).first().map(|key| words[key.index]);
+                    if key.is_some_and(|key| !slots.contains(slot(key))) {
+                        continue;
+                    }
+                    if command::is_flush(words) {
+                        log.events.push((time, command::name(words)));
+                    }
+                    let database = database.ok_or(Gap::Database)?;
+                    log.body.push(time, database, key.is_none().then_some(slots), raw);
                 }
-                _ => match key_positions(spec, words).first() {
-                    Some(key) if !slots.contains(slot(words[key.index])) => {}
-                    key => log.body.push(time, *database, key.is_none().then_some(slots), raw),
-                },
             }
         }
         if log.body.count > first {
             (self.clock, log.latest) = (time, log.latest.max(time));
+            if self.poll.is_first {
+                log.caught_up = log.caught_up.max(time);
+            }
         }
         Ok(())
     }
-}
 
-/// How many bytes precede the first TAKE, or else can be skipped, and whether there is one. Nothing
-/// else matters in the stream of a shard without slots, which may begin within a command.
-fn find_take(bytes: &[u8], is_complete: bool) -> (usize, bool) {
-    const PING: &[u8] = b"*2\r\n$4\r\nPING\r\n";
-    let mut words = Vec::new();
-    for (at, _) in bytes.windows(PING.len()).enumerate().filter(|(_, it)| *it == PING) {
-        match command::parse(&bytes[at..], &mut words) {
-            Ok(Some(_)) if marker(&words, "take").is_some() => return (at, true),
-            Ok(None) if !is_complete => return (at, false),
-            _ => {}
+    /// How many bytes precede the first TAKE, or else can be skipped, and whether there is one.
+    ///
+    /// Only SELECT matters until then. The stream of a new shard may begin within a value, which
+    /// may even look like commands, but then its end does not.
+    fn find_take(&mut self, bytes: &[u8], is_complete: bool) -> (usize, bool) {
+        let (mut at, mut words) = (0, Vec::new());
+        while at < bytes.len() {
+            match command::parse(&bytes[at..], &mut words) {
+                Ok(Some(_)) if marker(&words, "take").is_some() => return (at, true),
+                Ok(Some(len)) => {
+                    if command::is(&words, "select") {
+                        self.cursor.database = command::number(&words, 1);
+                    }
+                    at += len;
+                }
+                Ok(None) if !is_complete => break,
+                Ok(None) | Err(Malformed) => {
+                    self.cursor.database = self.initial_database;
+                    at += 1 + bytes[at + 1..].iter().take_while(|byte| **byte != b'*').count();
+                }
+            }
         }
+        (at, false)
     }
-    (bytes.len().saturating_sub(if is_complete { 0 } else { PING.len() }), false)
 }
 
 /// The end of the last GIVE that another stream waits for. Its TAKE proves that it is committed,

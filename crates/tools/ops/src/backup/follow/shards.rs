@@ -1,12 +1,13 @@
 //! Keeps a feed on the primary of each shard, through failovers and changes of the shards.
 
-use super::feed::{self, Failure, Feed, Start};
+use super::feed::{self, Failure, Feed, Source, Start};
 use super::merge::{Gap, Stream};
 use super::{Event, note};
-use crate::backup::primaries::Seed;
+use crate::backup::primaries::{Primaries, Seed};
 use crate::backup::segment::Cursor;
-use crate::doctor::{Deployment, Kind, Node, Shard as Surveyed, name};
+use crate::doctor::{Deployment, Kind, Node, Reading, Shard as Surveyed, name};
 use client::Address;
+use client::info::Info;
 use planner::Slots;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::Sender;
@@ -35,6 +36,8 @@ pub(super) struct Shards {
     pub(super) all: Vec<Shard>,
     events: Sender<Event>,
     has_started: bool,
+    /// A survey has found keys in another database than 0.
+    has_databases: bool,
     surveyed_at: Instant,
     delay: Duration,
     /// The last failure, which is logged once.
@@ -43,30 +46,42 @@ pub(super) struct Shards {
 
 impl Shards {
     pub(super) fn new(cursors: Vec<Cursor>, events: Sender<Event>) -> Self {
-        let (has_started, failure) = (!cursors.is_empty(), String::new());
-        let all = cursors.into_iter().map(|it| Shard { stream: Stream::new(it), link: None });
-        let (surveyed_at, delay) = (Instant::now(), SURVEY_DELAYS[0]);
-        Shards { all: all.collect(), events, has_started, surveyed_at, delay, failure }
+        let unlinked = |cursor| Shard { stream: Stream::new(cursor), link: None };
+        Shards {
+            has_started: !cursors.is_empty(),
+            has_databases: cursors.iter().any(|cursor| cursor.database != Some(0)),
+            all: cursors.into_iter().map(unlinked).collect(),
+            events,
+            surveyed_at: Instant::now(),
+            delay: SURVEY_DELAYS[0],
+            failure: String::new(),
+        }
     }
 
     /// Begins at the present offsets of these primaries.
-    pub(super) fn start(
-        &mut self,
-        addresses: impl Iterator<Item = Address>,
-        (seed, is_cluster): (&Seed, bool),
-    ) -> Result<(), String> {
-        for address in addresses {
-            let connect = || self.connect(None, &address, (seed, is_cluster));
-            client::retry(seed.access.servers.timeout, connect, |it| {
-                matches!(it, Failure::NotReady)
-            })
-            .map_err(|failure| format!("{}: {failure}", name(&address)))?;
+    pub(super) fn start(&mut self, primaries: &Primaries, seed: &Seed) -> Result<(), String> {
+        let connector = &seed.access.servers;
+        for primary in &primaries.all {
+            self.has_databases |= has_databases(&primary.reading.info);
+            let source = Source {
+                address: &primary.address,
+                endpoint: &primary.endpoint,
+                connector,
+                is_cluster: primaries.is_cluster,
+            };
+            let is_transient = |failure: &Failure| matches!(failure, Failure::NotReady);
+            client::retry(connector.timeout, || self.connect(None, &source), is_transient)
+                .map_err(|failure| format!("{}: {failure}", name(&primary.address)))?;
         }
         self.has_started = true;
-        let owned = || self.all.iter().flat_map(|it| it.stream.cursor.slots.iter());
+        let owned = || self.streams().flat_map(|stream| stream.cursor.slots.iter());
         let is_partition =
             owned().count() == wire::slot::SLOTS && owned().collect::<Slots>() == Slots::all();
         is_partition.then_some(()).ok_or_else(|| "slots are being migrated".into())
+    }
+
+    pub(super) fn streams(&self) -> impl Iterator<Item = &Stream> {
+        self.all.iter().map(|shard| &shard.stream)
     }
 
     pub(super) fn by_link(&mut self, id: u64) -> Option<&mut Shard> {
@@ -76,15 +91,23 @@ impl Shards {
     /// Connects to the primaries that have no feed, if there may be any. `is_urgent`: slots have
     /// just been given away.
     pub(super) fn repair(&mut self, seed: &Seed, is_urgent: bool) -> Result<(), Gap> {
-        let is_whole = |it: &Shard| it.link.is_some() && it.stream.poll.primaries <= self.all.len();
+        let is_whole =
+            |shard: &Shard| shard.link.is_some() && shard.stream.poll.primaries <= self.all.len();
         if self.all.iter().all(is_whole) {
             self.delay = SURVEY_DELAYS[0];
             return Ok(());
-        } else if self.surveyed_at.elapsed() < if is_urgent { SURVEY_DELAYS[0] } else { self.delay }
-        {
+        }
+        let delay = if is_urgent { SURVEY_DELAYS[0] } else { self.delay };
+        if self.surveyed_at.elapsed() < delay {
             return Ok(());
         }
-        let result = seed.survey(SURVEY_WAIT).map_or(Ok(()), |it| self.attach_all(&it, seed));
+        let result = match seed.survey(SURVEY_WAIT) {
+            Ok(deployment) => self.attach_all(&deployment, seed),
+            Err(error) => {
+                self.report(error.to_string());
+                Ok(())
+            }
+        };
         self.surveyed_at = Instant::now();
         self.delay = (2 * self.delay).min(SURVEY_DELAYS[1]);
         result
@@ -92,95 +115,96 @@ impl Shards {
 
     fn attach_all(&mut self, deployment: &Deployment, seed: &Seed) -> Result<(), Gap> {
         let is_cluster = deployment.kind == Kind::Cluster;
-        let serves = |it: &&Surveyed| {
-            deployment.is_served(it) && (is_cluster || deployment.has_keyspace(it))
+        let mut readings = deployment.nodes.iter().filter_map(Node::reading);
+        self.has_databases |= readings.any(|reading| has_databases(&reading.info));
+        let serves = |shard: &&Surveyed| {
+            deployment.is_served(shard) && (is_cluster || deployment.has_keyspace(shard))
         };
         let mut served: Vec<&Surveyed> = deployment.shards.iter().filter(serves).collect();
         // A new shard may have slots that a known one, which is continued first, still lists.
         served.sort_by_key(|shard| {
-            let info = deployment.nodes[shard.primary].reading().map(|it| &it.info);
-            !self
-                .all
-                .iter()
-                .any(|it| info.is_some_and(|info| feed::continues(info, &it.stream.cursor)))
+            let is_known = |reading: &Reading| {
+                self.streams().any(|stream| feed::continues(&reading.info, &stream.cursor))
+            };
+            !deployment.nodes[shard.primary].reading().is_some_and(is_known)
         });
         // A shard without slots is read again from its backlog.
-        self.all.retain(|it| it.link.is_some() || !it.stream.cursor.slots.is_empty());
+        self.all.retain(|shard| shard.link.is_some() || !shard.stream.cursor.slots.is_empty());
         for shard in served.iter().filter(|_| is_cluster || served.len() == 1) {
             let slots = if is_cluster { shard.slots.clone() } else { Slots::all() };
-            self.attach_primary(&deployment.nodes[shard.primary], &slots, (seed, is_cluster))?;
+            let node = &deployment.nodes[shard.primary];
+            let (endpoint, connector) = (&node.endpoint(), &seed.access.servers);
+            let source = Source { address: &node.address, endpoint, connector, is_cluster };
+            if let Some(reading) = node.reading() {
+                self.attach_primary(&source, &reading.info, &slots)?;
+            }
         }
         // A shard that has been dissolved never sends its GIVE.
-        let polled = self.all.iter().filter(|it| it.link.is_some()).map(|it| &it.stream.poll.slots);
-        let is_dissolved = self.all.iter().any(|it| it.link.is_none())
-            && polled.flat_map(Slots::iter).collect::<Slots>() == Slots::all()
+        let linked = self.all.iter().filter(|shard| shard.link.is_some());
+        let polled: Slots = linked.flat_map(|shard| shard.stream.poll.slots.iter()).collect();
+        let is_dissolved = self.all.iter().any(|shard| shard.link.is_none())
+            && polled == Slots::all()
             && self.delay == SURVEY_DELAYS[1];
         if is_dissolved { Err(Gap::Ownership) } else { Ok(()) }
     }
 
-    fn attach_primary(
-        &mut self,
-        node: &Node,
-        slots: &Slots,
-        access: (&Seed, bool),
-    ) -> Result<(), Gap> {
-        let Some(info) = node.reading().map(|it| &it.info) else { return Ok(()) };
-        let is_same = |it: &Shard| info.field("master_replid") == Some(&it.stream.cursor.replid);
-        let overlaps = |it: &Shard| it.stream.cursor.slots.iter().any(|slot| slots.contains(slot));
+    fn attach_primary(&mut self, source: &Source, info: &Info, slots: &Slots) -> Result<(), Gap> {
+        let replid = info.field("master_replid");
+        let is_same = |shard: &Shard| replid == Some(&shard.stream.cursor.replid);
+        let overlaps =
+            |shard: &Shard| shard.stream.cursor.slots.iter().any(|slot| slots.contains(slot));
         // A replica that has left the shard has its history too, but none of its slots.
-        let succeeds = |it: &Shard| feed::continues(info, &it.stream.cursor) && overlaps(it);
+        let succeeds =
+            |shard: &Shard| feed::continues(info, &shard.stream.cursor) && overlaps(shard);
         match self.all.iter().position(is_same).or_else(|| self.all.iter().position(succeeds)) {
             Some(index) if self.all[index].link.is_some() => Ok(()),
-            None if self.all.iter().any(|it| it.link.is_none() && overlaps(it)) => Err(Gap::Lost(
-                format!("the primary {} has another replication history", node.name()),
-            )),
-            None if !access.1 => Ok(()),
-            index => self.attach(index, &node.address, access),
+            None if self.all.iter().any(|shard| shard.link.is_none() && overlaps(shard)) => {
+                let primary = name(source.address);
+                Err(Gap::Lost(format!("the primary {primary} has another replication history")))
+            }
+            None if !source.is_cluster => Ok(()),
+            index => self.attach(index, source),
         }
     }
 
-    fn attach(
-        &mut self,
-        index: Option<usize>,
-        address: &Address,
-        access: (&Seed, bool),
-    ) -> Result<(), Gap> {
-        let failure = match self.connect(index, address, access) {
+    fn attach(&mut self, index: Option<usize>, source: &Source) -> Result<(), Gap> {
+        let primary = name(source.address);
+        match self.connect(index, source) {
             Ok(()) => {
                 self.failure.clear();
-                note(format_args!("Following {}.", name(address)));
-                return Ok(());
+                note(format_args!("Following {primary}."));
             }
-            Err(failure) => failure,
-        };
-        let text = format!("{}: {failure}", name(address));
-        match failure {
-            Failure::NoBacklog | Failure::Behind => return Err(Gap::Lost(text)),
-            Failure::NotReady => {}
-            _ if self.failure == text => {}
-            _ => {
-                note(format_args!("Cannot follow {text}."));
-                self.failure = text;
+            Err(failure @ (Failure::NoBacklog | Failure::Behind)) => {
+                return Err(Gap::Lost(format!("{primary}: {failure}")));
             }
+            Err(Failure::NotReady) => {}
+            Err(failure) => self.report(format!("{primary}: {failure}")),
         }
         Ok(())
     }
 
+    fn report(&mut self, failure: String) {
+        if self.failure != failure {
+            note(format_args!("Cannot follow {failure}."));
+            self.failure = failure;
+        }
+    }
+
     /// Continues the shard at `index`, or else adds one.
-    fn connect(
-        &mut self,
-        index: Option<usize>,
-        address: &Address,
-        (seed, is_cluster): (&Seed, bool),
-    ) -> Result<(), Failure> {
+    fn connect(&mut self, index: Option<usize>, source: &Source) -> Result<(), Failure> {
         // The feeds of an earlier generation may still send events.
         static LINKS: AtomicU64 = AtomicU64::new(0);
-        let new = if self.has_started { Start::Backlog } else { Start::Present };
-        let start = index.map_or(new, |index| Start::Cursor(&self.all[index].stream.cursor));
-        let (feed, cursor) = Feed::open(address, (&seed.access.servers, is_cluster), start)?;
+        let has_databases =
+            self.has_databases || self.streams().any(|stream| stream.cursor.database != Some(0));
+        let start = match index {
+            Some(index) => Start::Cursor(&self.all[index].stream.cursor),
+            None if self.has_started => Start::Backlog { database: (!has_databases).then_some(0) },
+            None => Start::Present,
+        };
+        let (feed, cursor) = Feed::open(source, start)?;
         let id = LINKS.fetch_add(1, Relaxed);
         let credits = feed.spawn(id, self.events.clone());
-        let link = Some(Link { id, address: address.clone(), credits, is_waiting: false });
+        let link = Some(Link { id, address: source.address.clone(), credits, is_waiting: false });
         match index {
             Some(index) => {
                 self.all[index].stream.restart(cursor);
@@ -190,4 +214,8 @@ impl Shards {
         }
         Ok(())
     }
+}
+
+fn has_databases(info: &Info) -> bool {
+    info.databases().any(|database| database.index > 0)
 }

@@ -2,9 +2,9 @@
 
 use super::merge::{self, Gap, Log};
 use super::shards::{Shard, Shards};
-use super::{Event, Follower, note, now};
+use super::{ClockSetBack, Event, Follower, note, now};
 use crate::backup::segment::Header;
-use crate::backup::{Error, Result, create};
+use crate::backup::{Error, Result, clock, create};
 use crate::doctor::{name, units};
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -18,6 +18,8 @@ const TICK: Duration = Duration::from_millis(50);
 const URGENT_MS: u64 = 1000;
 /// After a gap, the slots must stay in place for this long: resharding would cause the next one.
 const QUIET_TIME: Duration = Duration::from_secs(1);
+/// By how many milliseconds the times of a backup's log may be ahead of the system clock.
+const MAX_AHEAD_MS: u64 = 5000;
 
 pub(super) struct Writer<'w> {
     follower: &'w Follower,
@@ -48,6 +50,9 @@ impl<'w> Writer<'w> {
             self.follower.update(|state| state.gaps += 1);
             let time = units::date(self.follower.state().end);
             note(format_args!("The log has a gap after {time}: {gap}."));
+            if self.is_clock_set_back() {
+                self.reset_clock();
+            }
             let mut reported = String::new();
             shards = loop {
                 match self.start_when_quiet() {
@@ -62,12 +67,27 @@ impl<'w> Writer<'w> {
         }
     }
 
+    fn is_clock_set_back(&self) -> bool {
+        self.follower.on_clock_set_back == ClockSetBack::NewGeneration
+            && clock::ahead() > MAX_AHEAD_MS
+    }
+
+    /// Returns to the system's time. The lag stays what it is.
+    fn reset_clock(&self) {
+        self.follower.update(|state| {
+            let step = clock::reset();
+            for time in [&mut state.end, &mut state.idle_until, &mut state.restorable_until] {
+                *time = time.saturating_sub(step);
+            }
+        });
+    }
+
     /// This may be another deployment's log. If its writer is running, that adds a segment soon.
     fn yield_to_other_writer(&self) -> Result<()> {
         let age = Duration::from_millis(now().saturating_sub(self.last.end));
         std::thread::sleep((self.follower.intervals[1] + QUIET_TIME).saturating_sub(age));
         let archive = &self.follower.archive;
-        let is_alone = archive.last_segment()?.is_none_or(|it| it <= self.last.number);
+        let is_alone = archive.last_segment()?.is_none_or(|number| number <= self.last.number);
         is_alone.then_some(()).ok_or_else(|| archive.other_writer())
     }
 
@@ -76,10 +96,10 @@ impl<'w> Writer<'w> {
         self.events.try_iter().for_each(drop);
         let before = self.follower.seed.primaries();
         std::thread::sleep(QUIET_TIME);
-        match before?.is_unchanged(&self.follower.seed.primaries()?) {
-            true => self.start(),
-            false => Err(Error::Refused("slots are being migrated".into())),
+        if !before?.is_unchanged(&self.follower.seed.primaries()?) {
+            return Err(Error::Refused("slots are being migrated".into()));
         }
+        self.start()
     }
 
     /// Begins a generation.
@@ -88,8 +108,7 @@ impl<'w> Writer<'w> {
         let primaries = seed.primaries()?;
         create::check_source(archive, &primaries.name)?;
         let mut shards = Shards::new(Vec::new(), events.clone());
-        let addresses = primaries.all.iter().map(|it| it.address.clone());
-        shards.start(addresses, (seed, primaries.is_cluster)).map_err(Error::Server)?;
+        shards.start(&primaries, seed).map_err(Error::Server)?;
         (self.last.generation, self.last.end) = (self.last.number + 1, 0);
         self.last.transfers.clear();
         self.unconfirmed.clear();
@@ -101,7 +120,7 @@ impl<'w> Writer<'w> {
         let mut log = Log { number, transfers, latest: now(), ..Log::default() };
         loop {
             let merged = self.merge(&mut shards, &mut log);
-            let end = merge::end(shards.all.iter().map(|it| &it.stream), &log).max(self.last.end);
+            let end = merge::end(shards.streams(), &log).max(self.last.end);
             let has_news = log.body.count > 0 || end > self.last.end;
             let is_awaited = log.latest.max(self.follower.state().awaited) > self.last.end;
             let interval = self.follower.intervals[usize::from(!is_awaited)];
@@ -109,11 +128,25 @@ impl<'w> Writer<'w> {
             if has_news && is_due || log.body.bytes.len() >= SEGMENT_BYTES {
                 self.write(&shards, &mut log, end)?;
             }
+            let idle_until = if is_awaited || merged.is_err() { 0 } else { end };
+            self.publish(idle_until);
             if let Err(gap) = merged {
                 return Ok(gap);
             }
-            self.follower.update(|state| state.idle_until = if is_awaited { 0 } else { end });
+            // The first segment shows that the later times are not those of another writer.
+            if self.is_clock_set_back() && self.last.number >= number {
+                return Ok(Gap::Clock(units::duration(clock::ahead())));
+            }
         }
+    }
+
+    fn publish(&self, idle_until: u64) {
+        self.follower.update(|state| {
+            state.idle_until = idle_until;
+            if state.restorable_generation == Some(self.last.generation) {
+                state.restorable_until = state.restorable_until.max(self.last.end).max(idle_until);
+            }
+        });
     }
 
     /// Handles the next event.
@@ -128,29 +161,30 @@ impl<'w> Writer<'w> {
             Ok(Event::Closed(id, failure)) => {
                 if let Some(Shard { stream, link }) = shards.by_link(id) {
                     stream.locate = None;
-                    let address = link.take().map(|it| name(&it.address)).unwrap_or_default();
+                    let address = link.take().map(|link| name(&link.address)).unwrap_or_default();
                     note(format_args!("Lost {address}: {failure}."));
                 }
             }
             Ok(Event::Locate(locate)) => {
-                let is_it = |it: &&mut Shard| {
-                    it.link.is_some() && it.stream.cursor.replid == locate.cursor.replid
+                let is_source = |shard: &&mut Shard| {
+                    shard.link.is_some() && shard.stream.cursor.replid == locate.cursor.replid
                 };
-                if let Some(shard) = shards.all.iter_mut().find(is_it) {
+                if let Some(shard) = shards.all.iter_mut().find(is_source) {
                     shard.stream.locate = Some(locate);
                 }
             }
+            // The tick has passed.
             Err(_) => {}
         }
-        let mut streams: Vec<_> = shards.all.iter_mut().map(|it| &mut it.stream).collect();
+        let mut streams: Vec<_> = shards.all.iter_mut().map(|shard| &mut shard.stream).collect();
         merge::advance(&mut streams, log)?;
-        for shard in shards.all.iter_mut().filter(|it| it.stream.awaited.is_none()) {
+        for shard in shards.all.iter_mut().filter(|shard| !shard.stream.is_waiting()) {
             if let Some(link) = shard.link.as_mut().filter(|link| link.is_waiting) {
                 // A feed that has ended sends `Closed`.
                 link.is_waiting = link.credits.send(()).is_err();
             }
         }
-        let is_urgent = log.transfers.iter().any(|it| now() < it.time + URGENT_MS);
+        let is_urgent = log.transfers.iter().any(|transfer| now() < transfer.time + URGENT_MS);
         shards.repair(&self.follower.seed, is_urgent)
     }
 
@@ -158,7 +192,10 @@ impl<'w> Writer<'w> {
         let header = Header {
             number: log.number,
             end,
-            cursors: shards.all.iter().map(|it| it.stream.cursor.clone()).collect(),
+            latest: log.latest,
+            uptime: self.follower.uptime(),
+            memory: shards.streams().map(|stream| stream.poll.memory).sum(),
+            cursors: shards.streams().map(|stream| stream.cursor.clone()).collect(),
             transfers: log.transfers.clone(),
             ..self.last
         };

@@ -3,6 +3,7 @@
 use super::checkpoints::{self, Status};
 use crate::backup::primaries::{Primaries, Primary, SURVEY_WAIT, Seed};
 use crate::backup::{Error, Result};
+use crate::discard::Proof;
 use crate::doctor::{Role, units};
 use crate::transfer::target::Target;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -61,7 +62,10 @@ pub(super) fn promote(seed: &Seed, force: bool) -> Result<()> {
     set_standby(seed, "no")?;
     let time = reached(&mut target, &keys)?;
     let status = checkpoints::status_key();
-    let deleted = keys.iter().chain([&status]).try_for_each(|key| target.delete(key.as_bytes()));
+    let deleted = keys
+        .iter()
+        .chain([&status])
+        .try_for_each(|key| target.delete(key.as_bytes(), &Proof::scratch()));
     deleted.and_then(|()| target.flush()).map_err(Error::Server)?;
     match time.map(units::exact_date) {
         Some(time) => {

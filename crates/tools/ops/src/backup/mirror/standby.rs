@@ -9,6 +9,7 @@ use crate::backup::progress::Progress;
 use crate::backup::replay::{self, Replay, Step};
 use crate::backup::segment::{Entry, Header, Position};
 use crate::backup::{Error, Result, command};
+use crate::discard::Proof;
 use crate::doctor::{name, units};
 use crate::transfer::target::Target;
 use client::table::plural;
@@ -185,7 +186,7 @@ impl<'s> Standby<'s> {
         }
         note(format_args!("Loading {} into the target.", plural(manifest.keys(), "key")));
         self.may_replace = true;
-        session.target.clear().map_err(Error::Server)?;
+        session.target.clear(&Proof::scratch()).map_err(Error::Server)?;
         session.checkpoint.generation = 0;
         session.commit(Position::default(), true)?;
         self.has_diverged = false;
@@ -207,7 +208,7 @@ impl<'s> Standby<'s> {
         session.checkpoint.generation = generation;
         session.commit(Position { segment: last.segment + 1, index: 0 }, true)?;
         self.backup = None;
-        archive.delete_backups()
+        archive.delete_backups(&Proof::scratch())
     }
 
     fn stream(&mut self, session: &mut Session, replay: &Replay<'_>) -> Result<Infallible> {
@@ -237,7 +238,7 @@ impl<'s> Standby<'s> {
             }
             if is_sweep {
                 // The last sweep may still be lost in a failover of the target.
-                archive.delete_log_before(swept)?;
+                archive.delete_log_before(swept, &Proof::scratch())?;
                 (swept_at, swept) = (Instant::now(), number - 1);
             }
         }

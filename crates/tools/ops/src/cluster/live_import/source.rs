@@ -3,6 +3,7 @@
 use super::changes::Changes;
 use super::plan::Plan;
 use crate::cluster::{Error, import};
+use crate::discard::Proof;
 use crate::transfer::peer::Peer;
 use crate::transfer::target::{Expiry, Target};
 use client::reason;
@@ -133,7 +134,7 @@ impl<'p> Source<'p> {
             (Value::Error(why), _) | (_, Value::Error(why)) => {
                 return Err(wrong(String::from_utf8_lossy(&why).into_owned()));
             }
-            _ => return self.target.delete(key).map(|()| false),
+            _ => return self.target.delete(key, &Proof::scratch()).map(|()| false),
         };
         // Decode and re-encode, because the cluster may not read the source's RDB version.
         let value = payload::decode(&dump, &self.settings).map_err(|why| wrong(why.to_string()))?;

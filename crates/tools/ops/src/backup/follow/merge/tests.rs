@@ -21,7 +21,9 @@ struct Bench {
 
 impl Bench {
     fn new() -> Self {
-        let stream = |half| Stream::new(Cursor { slots: slots(&[half]), ..Cursor::default() });
+        let stream = |half| {
+            Stream::new(Cursor { slots: slots(&[half]), database: Some(0), ..Cursor::default() })
+        };
         Bench { streams: HALVES.map(stream), received: [0; 2], log: Log::default() }
     }
 
@@ -50,8 +52,11 @@ impl Bench {
 
     fn entries(&self) -> Vec<String> {
         let (file, mut all) = (self.log.body.encode(&Header::default()).unwrap(), Vec::new());
-        let each = Segment::read(&file[..], 0).unwrap().for_each(|it| {
-            all.push(format!("{} {}", it.time, it.words.join(&b' ').escape_ascii()));
+        let each = Segment::read(&file[..], 0).unwrap().for_each(|entry| {
+            let words = entry.words.join(&b' ');
+            let database =
+                if entry.database > 0 { format!(" in {}", entry.database) } else { String::new() };
+            all.push(format!("{} {}{database}", entry.time, words.escape_ascii()));
             Ok::<_, Malformed>(())
         });
         each.map(|()| all).unwrap()
@@ -63,8 +68,8 @@ fn a_write_is_logged_after_a_poll_and_a_transaction_as_a_whole() {
     let mut bench = Bench::new();
     bench.send((0, 1), &["SET|b|1", "PING", "MULTI", "INCR|b"], None).unwrap();
     assert!(bench.entries().is_empty());
-    bench.send((0, 2), &["PUBLISH|c|m", "DECR|b", "EXEC", "FLUSHALL"], Some(&HALVES[..1])).unwrap();
-    assert_eq!(bench.entries(), ["1 SET b 1", "2 INCR b", "2 DECR b", "3 FLUSHALL"]);
+    bench.send((0, 2), &["PUBLISH|c|m", "DECR|b", "EXEC"], Some(&HALVES[..1])).unwrap();
+    assert_eq!(bench.entries(), ["1 SET b 1", "2 INCR b", "2 DECR b"]);
     assert_eq!(bench.end(), 0);
     bench.send((1, 5), &[], Some(&HALVES[1..])).unwrap();
     assert_eq!(bench.end(), 2);
@@ -123,6 +128,48 @@ fn a_snapshot_is_located_only_at_its_own_offset() {
         let cursor = Cursor { offset, ..bench.streams[0].cursor.clone() };
         bench.streams[0].locate = Some(Locate { cursor, answer });
         bench.send((0, 1), &["INCR|b", "INCR|b"], Some(&HALVES[..1])).unwrap();
-        assert_eq!(position.recv().ok().map(|it| it.index), expected);
+        assert_eq!(position.recv().ok().map(|located| located.position.index), expected);
     }
+}
+
+#[test]
+fn a_new_shard_writes_to_the_database_that_it_selected_before_its_take() {
+    let value = "*2\r\n$6\r\nSELECT\r\n$1\r\n2\r\n";
+    let copy = format!("SET|b|{value}");
+    for (first, expected) in [("SELECT|3", Ok("6 INCR b in 3")), ("PING", Err(Gap::Database))] {
+        let mut bench = Bench::new();
+        bench.streams[0].cursor.slots = Slots::all();
+        bench.streams[1] = Stream::new(Cursor::default());
+        // The backlog begins within a value.
+        let bytes = format!("{value}\r\n").into_bytes();
+        bench.received[1] = bytes.len() as u64;
+        bench.streams[1].receive(Chunk { bytes, ..Chunk::default() });
+        bench.send((1, 5), &[first, &copy, TAKE, "INCR|b"], Some(&HALVES[..1])).unwrap();
+        let sent = bench.send((0, 6), &[GIVE], Some(&HALVES[1..]));
+        assert_eq!(sent.map(|()| bench.entries().concat()), expected.map(String::from));
+    }
+}
+
+#[test]
+fn a_flush_is_later_than_every_earlier_write_of_any_shard() {
+    let mut bench = Bench::new();
+    let lines = ["FLUSHDB", "SET|b|1", "MULTI", "SET|b|2", "FLUSHALL", "EXEC"];
+    bench.send((0, 1), &lines, Some(&HALVES[..1])).unwrap();
+    assert!(bench.entries().is_empty());
+    bench.send((1, 5), &["SET|a|1", "FLUSHALL"], Some(&HALVES[1..])).unwrap();
+    let expected = ["5 SET a 1", "6 FLUSHDB", "6 SET b 1", "7 SET b 2", "7 FLUSHALL", "7 FLUSHALL"];
+    assert_eq!(bench.entries(), expected);
+}
+
+#[test]
+fn no_time_is_confirmed_that_lacks_the_writes_from_a_backlog() {
+    let mut bench = Bench::new();
+    bench.send((1, 20), &[], Some(&HALVES[1..])).unwrap();
+    let poll =
+        Poll { time: 5, offset: 21, slots: slots(&HALVES[..1]), is_first: true, ..Poll::default() };
+    bench.streams[0].poll = poll;
+    bench.send((0, 9), &["INCR|b"], None).unwrap();
+    assert_eq!((bench.entries(), bench.end()), (vec!["9 INCR b".into()], 0));
+    bench.send((0, 10), &[], Some(&HALVES[..1])).unwrap();
+    assert_eq!(bench.end(), 10);
 }

@@ -1,0 +1,276 @@
+//! Fails or interrupts each request and file operation of a command in turn, and runs it again.
+
+use super::preload::{FileFault, INJECTED};
+use super::{Site, copy, files};
+use crate::support::backup::{at, backup, location, restore, wait_for_archive};
+use std::fs;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use testkit::{Fault, Faults, Outcome, Process, TestDir, holdfast_command, wait_until};
+
+/// A round with `--follow` mostly waits for segments.
+const PARALLEL_ROUNDS: usize = 4;
+/// An outage includes a connection that closes before the request.
+const FAULTS: [Fault; 3] = [Fault::ErrorReply, Fault::CloseAfter, Fault::Outage];
+const READ: [&str; 6] =
+    ["GET count", "SMEMBERS set", "FCALL one 0", "GET own", "SELECT 1", "GET other"];
+
+/// Runs rounds with increasing indexes, until one returns that it has ended before its fault.
+fn sweep(round: impl Fn(&Site, usize) -> bool + Sync) {
+    let (next, faults) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    std::thread::scope(|scope| {
+        for _ in 0..PARALLEL_ROUNDS {
+            scope.spawn(|| {
+                let mut site = populated();
+                while round(&site, next.fetch_add(1, Relaxed)) {
+                    faults.fetch_add(1, Relaxed);
+                    site.dir = TestDir::new();
+                }
+            });
+        }
+    });
+    assert!(faults.into_inner() > 0, "no fault was injected");
+}
+
+/// A source with a value for each way of writing one.
+fn populated() -> Site {
+    let site = Site::new();
+    let mut client = site.source.client();
+    let code = "#!lua name=shop\nredis.register_function('one', function() return 1 end)";
+    client.call(&["FUNCTION", "LOAD", code]);
+    client.lines(&["SET count 1", "SADD set a", "SELECT 1", "SET other 1"]);
+    site
+}
+
+/// The same, with a backup whose log has writes and a flush.
+fn archived() -> Site {
+    let site = populated();
+    let mut follower = site.follow(&[]);
+    site.source.client().lines(&["INCR count", "SELECT 1", "FLUSHDB", "SET other 2"]);
+    wait_for_archive(&site.dir);
+    follower.kill();
+    site
+}
+
+#[track_caller]
+fn assert_same_data(site: &Site) {
+    assert_eq!(site.target.client().lines(&READ), site.source.client().lines(&READ));
+}
+
+/// `create` has made a complete backup, or has left the earlier one as the newest.
+fn check_create(site: &Site, outcome: &Outcome) {
+    backup(&["verify", &location(&site.dir)], 0);
+    if outcome.code != Some(0) {
+        assert!(outcome.code.is_none() || !outcome.stderr.is_empty(), "{outcome:?}");
+        backup(&["create", &at(site.source.port), &location(&site.dir)], 0);
+    }
+    restore(&site.dir, site.target.port, &[], 0);
+    assert_same_data(site);
+}
+
+/// Leaves only the first backup, and changes the source.
+fn prepare_create(site: &Site) {
+    if site.dir.file("first").exists() {
+        fs::remove_dir_all(site.dir.file("backups")).expect("a directory");
+    } else {
+        backup(&["create", &at(site.source.port), &site.dir.file("first").to_string_lossy()], 0);
+    }
+    copy(&site.dir.file("first"), &site.dir.file("backups"));
+    site.increment();
+}
+
+#[test]
+fn each_request_of_create_fails() {
+    let (site, faults) = (populated(), Faults::default());
+    let relay = faults.relay(site.source.port).expect("a relay");
+    for fault in FAULTS {
+        faults.sweep(
+            fault,
+            |_| true,
+            |round| {
+                prepare_create(&site);
+                let words = ["backup", "create", &at(relay.port), &location(&site.dir)];
+                check_create(&site, &round.run(|| Outcome::of(&mut holdfast_command(&words))));
+            },
+        );
+    }
+}
+
+#[test]
+fn each_file_operation_of_create_fails() {
+    let site = populated();
+    let location = location(&site.dir);
+    for fault in [FileFault::Error, FileFault::Kill] {
+        each_file_fault(fault, &location, &["create", &at(site.source.port), &location], |run| {
+            prepare_create(&site);
+            check_create(&site, &run());
+        });
+    }
+}
+
+/// Calls `round` for each file operation of `holdfast backup WORDS`, with a way to run that.
+fn each_file_fault(
+    fault: FileFault,
+    location: &str,
+    words: &[&str],
+    mut round: impl FnMut(&mut dyn FnMut() -> Outcome),
+) {
+    for index in 0.. {
+        let mut is_injected = false;
+        round(&mut || {
+            let outcome = Outcome::of(fault.command(location, index, &["backup"]).args(words));
+            println!("{fault:?} at operation {index}: {}", outcome.stderr);
+            is_injected = outcome.stderr.contains(INJECTED);
+            outcome
+        });
+        if !is_injected {
+            assert!(index > 0, "no fault was injected");
+            return;
+        }
+    }
+}
+
+fn prepare_restore(site: &Site) {
+    site.target.client().lines(&["FLUSHALL", "FUNCTION FLUSH", "SET own 1"]);
+}
+
+/// `restore` has written everything, has changed nothing, or has said that it was interrupted.
+fn check_restore(site: &Site, outcome: &Outcome) {
+    if outcome.code != Some(0) {
+        let is_unchanged = site.target.client().lines(&["GET own", "DBSIZE"]) == ["1", ":1"];
+        assert!(is_unchanged || outcome.stderr.contains("Run the restore again"), "{outcome:?}");
+        restore(&site.dir, site.target.port, &[], 0);
+    }
+    assert_same_data(site);
+}
+
+#[test]
+fn each_request_of_restore_fails() {
+    let (site, faults) = (archived(), Faults::default());
+    let relay = faults.relay(site.target.port).expect("a relay");
+    let words = ["backup", "restore", "--replace", "--yes", &location(&site.dir), &at(relay.port)];
+    for fault in FAULTS {
+        faults.sweep(
+            fault,
+            |_| true,
+            |round| {
+                prepare_restore(&site);
+                check_restore(&site, &round.run(|| Outcome::of(&mut holdfast_command(&words))));
+            },
+        );
+    }
+}
+
+#[test]
+fn each_file_operation_of_restore_fails() {
+    let site = archived();
+    let location = location(&site.dir);
+    let words = ["restore", "--replace", "--yes", &location, &at(site.target.port)];
+    each_file_fault(FileFault::Error, &location, &words, |run| {
+        prepare_restore(&site);
+        check_restore(&site, &run());
+    });
+}
+
+#[test]
+fn each_file_operation_of_verify_and_list_fails() {
+    let site = archived();
+    let location = location(&site.dir);
+    for words in
+        [&["verify", &location][..], &["list", &location], &["list", "--events", &location]]
+    {
+        let expected = backup(words, 0);
+        each_file_fault(FileFault::Error, &location, words, |run| {
+            let outcome = run();
+            let is_reported = outcome.code == Some(1) && outcome.text().contains("Input/output");
+            assert!(is_reported || outcome.stdout == expected, "{outcome:?}");
+        });
+    }
+}
+
+/// Writes until the follower has exited, or has a snapshot.
+fn run_until_saved(site: &Site, follower: &mut Process) {
+    let mut client = site.source.client();
+    wait_until("a snapshot", || {
+        client.integer("INCR count");
+        follower.exit_status().is_some() || follower.log().contains("Saved")
+    });
+}
+
+/// A follower that has survived its fault must continue. Otherwise a new one must.
+fn check_follow(site: &Site, mut follower: Process) {
+    site.increment();
+    if follower.exit_status().is_some() {
+        follower = site.resume(&[]);
+    }
+    site.wait_until_restorable();
+    follower.kill();
+    assert_same_data(site);
+    backup(&["verify", &location(&site.dir)], 0);
+}
+
+#[test]
+fn each_request_of_follow_fails() {
+    for fault in [Fault::ErrorReply, Fault::CloseAfter] {
+        sweep(|site, index| {
+            let faults = Faults::default();
+            let relay = faults.relay(site.source.port).expect("a relay");
+            // An acknowledgement has no reply, and the polls repeat until the command is stopped.
+            let polls = AtomicUsize::new(0);
+            faults.fail_among(index, fault, move |request| {
+                let is_poll = ["INFO replication", "INFO memory", "DBSIZE"].contains(&request);
+                !request.starts_with("REPLCONF ACK")
+                    && (!is_poll || polls.fetch_add(1, Relaxed) < 9)
+            });
+            let words = ["backup", "create", "--follow", &at(relay.port), &location(&site.dir)];
+            let mut follower = site.dir.spawn(holdfast_command(&words));
+            run_until_saved(site, &mut follower);
+            let failed = faults.clear();
+            println!("{fault:?} at request {index}: {failed:?}");
+            check_follow(site, follower);
+            failed.is_some()
+        });
+    }
+}
+
+#[test]
+fn each_file_operation_of_follow_fails() {
+    for fault in [FileFault::Error, FileFault::Kill] {
+        sweep(|site, index| {
+            let mut command = fault.command(&location(&site.dir), index, &[]);
+            command.args(site.follow_words(&[]));
+            let mut follower = site.dir.spawn(command);
+            run_until_saved(site, &mut follower);
+            let is_injected = follower.log().contains(INJECTED);
+            // A supervisor restarts it, and no later operation fails.
+            follower.kill();
+            check_follow(site, follower);
+            is_injected
+        });
+    }
+}
+
+#[test]
+fn each_deletion_of_an_old_file_fails() {
+    let options = ["--snapshot-every", "1s", "--keep", "1s"];
+    for fault in [FileFault::DeletionError, FileFault::DeletionKill] {
+        sweep(|site, index| {
+            let mut command = fault.command(&location(&site.dir), index, &[]);
+            command.args(site.follow_words(&options));
+            let mut follower = site.dir.spawn(command);
+            run_until_saved(site, &mut follower);
+            let is_own = |file: &std::path::PathBuf| !file.to_string_lossy().contains('#');
+            let first: Vec<_> =
+                files(&site.dir.file("backups")).into_iter().filter(is_own).collect();
+            let is_deleted = || first.iter().all(|file| !file.exists());
+            wait_until("a deletion", || follower.log().contains(INJECTED) || is_deleted());
+            follower.kill();
+            let is_injected = follower.log().contains(INJECTED);
+            backup(&["verify", &location(&site.dir)], 0);
+            let mut follower = site.resume(&options);
+            wait_until("the deletion is completed", is_deleted);
+            follower.kill();
+            site.assert_restorable();
+            is_injected
+        });
+    }
+}
