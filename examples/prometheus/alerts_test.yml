@@ -376,19 +376,61 @@ tests:
             exp_annotations:
               summary: "bad has ejected a server from a pool"
               description: "Its keys go to other servers until it answers again."
+  # From minute 10 on, nothing advances. The process "restarting" answers every sixth scrape.
   - name: HoldfastBackupBehind
-    interval: 1m
+    interval: 15s
     input_series:
-      - {series: 'holdfast_backup_lag_seconds{job="holdfast", instance="bad"}', values: 90x30}
-      - {series: 'holdfast_backup_lag_seconds{job="holdfast", instance="good"}', values: 1x30}
+      - {series: 'holdfast_backup_lag_seconds{job="holdfast", instance="bad"}', values: 1x39 1+15x40}
+      - series: 'holdfast_backup_lag_seconds{job="holdfast", instance="restarting"}'
+        values: 1x40 stale _x4 90 stale _x4 180 stale _x4 270 stale
+      - {series: 'holdfast_backup_lag_seconds{job="holdfast", instance="good"}', values: 1x80}
     alert_rule_test:
       - alertname: HoldfastBackupBehind
-        eval_time: 20m
+        eval_time: 15m
         exp_alerts:
           - exp_labels: {job: holdfast, instance: bad, severity: warning}
             exp_annotations:
-              summary: "bad has not archived the writes of the last minute"
+              summary: "bad cannot restore the writes of the last minute"
               description: "Check its log, and that every shard has a primary."
+          - exp_labels: {job: holdfast, instance: restarting, severity: warning}
+            exp_annotations:
+              summary: "restarting cannot restore the writes of the last minute"
+              description: "Check its log, and that every shard has a primary."
+  # In minute 10, one process dies, one pod is deleted, and one pod is replaced.
+  - name: HoldfastBackupStopped
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_backup_lag_seconds{job="dead", instance="bad"}', values: 1x9 stale}
+      - {series: 'up{job="dead", instance="bad"}', values: 1x9 0x20}
+      - {series: 'holdfast_backup_lag_seconds{job="dead", instance="good"}', values: 1x30}
+      - {series: 'holdfast_backup_lag_seconds{job="deleted", instance="bad", pod="a"}', values: 1x9 stale}
+      - {series: 'holdfast_backup_lag_seconds{job="replaced", instance="old", pod="a"}', values: 1x9 stale}
+      - {series: 'holdfast_backup_lag_seconds{job="replaced", instance="good", pod="b"}', values: _x11 1x20}
+    alert_rule_test:
+      - alertname: HoldfastBackupStopped
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {job: dead, severity: warning}
+            exp_annotations:
+              summary: "A backup of the job dead has stopped reporting"
+              description: "Check that 'holdfast backup create --follow' is running, and its log."
+          - exp_labels: {job: deleted, severity: warning}
+            exp_annotations:
+              summary: "A backup of the job deleted has stopped reporting"
+              description: "Check that 'holdfast backup create --follow' is running, and its log."
+  - name: HoldfastBackupSnapshotFailing
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_backup_snapshot_failures{job="holdfast", instance="bad"}', values: 0x9 1+1x20}
+      - {series: 'holdfast_backup_snapshot_failures{job="holdfast", instance="good"}', values: 0x12 1 1 0x15}
+    alert_rule_test:
+      - alertname: HoldfastBackupSnapshotFailing
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "The snapshots of bad are failing"
+              description: "Its log gives the cause."
   - name: HoldfastBackupGap
     interval: 1m
     input_series:
@@ -415,16 +457,45 @@ tests:
             exp_annotations:
               summary: "bad has no snapshot of the last day"
               description: "Its log gives the cause."
+  # From minute 10 on, nothing advances. The process "restarting" answers every sixth scrape.
   - name: HoldfastMirrorBehind
-    interval: 1m
+    interval: 15s
     input_series:
-      - {series: 'holdfast_mirror_lag_seconds{job="holdfast", instance="bad"}', values: 90x30}
-      - {series: 'holdfast_mirror_lag_seconds{job="holdfast", instance="good"}', values: 1x30}
+      - {series: 'holdfast_mirror_lag_seconds{job="holdfast", instance="bad"}', values: 1x39 1+15x40}
+      - series: 'holdfast_mirror_lag_seconds{job="holdfast", instance="restarting"}'
+        values: 1x40 stale _x4 90 stale _x4 180 stale _x4 270 stale
+      - {series: 'holdfast_mirror_lag_seconds{job="holdfast", instance="good"}', values: 1x80}
     alert_rule_test:
       - alertname: HoldfastMirrorBehind
-        eval_time: 20m
+        eval_time: 15m
         exp_alerts:
           - exp_labels: {job: holdfast, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad has not mirrored the writes of the last minute"
               description: "Check its log, and the link to the target."
+          - exp_labels: {job: holdfast, instance: restarting, severity: warning}
+            exp_annotations:
+              summary: "restarting has not mirrored the writes of the last minute"
+              description: "Check its log, and the link to the target."
+  # In minute 10, one process dies, one pod is deleted, and one pod is replaced.
+  - name: HoldfastMirrorStopped
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_mirror_lag_seconds{job="dead", instance="bad"}', values: 1x9 stale}
+      - {series: 'up{job="dead", instance="bad"}', values: 1x9 0x20}
+      - {series: 'holdfast_mirror_lag_seconds{job="dead", instance="good"}', values: 1x30}
+      - {series: 'holdfast_mirror_lag_seconds{job="deleted", instance="bad", pod="a"}', values: 1x9 stale}
+      - {series: 'holdfast_mirror_lag_seconds{job="replaced", instance="old", pod="a"}', values: 1x9 stale}
+      - {series: 'holdfast_mirror_lag_seconds{job="replaced", instance="good", pod="b"}', values: _x11 1x20}
+    alert_rule_test:
+      - alertname: HoldfastMirrorStopped
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {job: dead, severity: warning}
+            exp_annotations:
+              summary: "A mirror of the job dead has stopped reporting"
+              description: "Check that 'holdfast mirror' is running, and its log."
+          - exp_labels: {job: deleted, severity: warning}
+            exp_annotations:
+              summary: "A mirror of the job deleted has stopped reporting"
+              description: "Check that 'holdfast mirror' is running, and its log."

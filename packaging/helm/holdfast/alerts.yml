@@ -213,13 +213,33 @@ groups:
 
   - name: Holdfast backup
     rules:
+      # The last value bridges the restarts of a process that keeps failing.
       - alert: HoldfastBackupBehind
-        expr: holdfast_backup_lag_seconds > 60
+        expr: last_over_time(holdfast_backup_lag_seconds[2m]) > 60
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not archived the writes of the last minute"
+          summary: "{{ $labels.instance }} cannot restore the writes of the last minute"
           description: "Check its log, and that every shard has a primary."
+      # The target is down, or it has disappeared and no other pod has replaced it.
+      - alert: HoldfastBackupStopped
+        expr: >-
+          count without (instance, pod) (
+            last_over_time(holdfast_backup_lag_seconds[1d]) and on (job, instance) up == 0)
+          or count without (instance, pod) (last_over_time(holdfast_backup_lag_seconds[1d]))
+            unless count without (instance, pod) (holdfast_backup_lag_seconds)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A backup of the job {{ $labels.job }} has stopped reporting"
+          description: "Check that 'holdfast backup create --follow' is running, and its log."
+      - alert: HoldfastBackupSnapshotFailing
+        expr: holdfast_backup_snapshot_failures > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "The snapshots of {{ $labels.instance }} are failing"
+          description: "Its log gives the cause."
       - alert: HoldfastBackupGap
         expr: increase(holdfast_backup_gaps_total[1h]) > 0
         for: 1m
@@ -235,9 +255,20 @@ groups:
           summary: "{{ $labels.instance }} has no snapshot of the last day"
           description: "Its log gives the cause."
       - alert: HoldfastMirrorBehind
-        expr: holdfast_mirror_lag_seconds > 60
+        expr: last_over_time(holdfast_mirror_lag_seconds[2m]) > 60
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has not mirrored the writes of the last minute"
           description: "Check its log, and the link to the target."
+      - alert: HoldfastMirrorStopped
+        expr: >-
+          count without (instance, pod) (
+            last_over_time(holdfast_mirror_lag_seconds[1d]) and on (job, instance) up == 0)
+          or count without (instance, pod) (last_over_time(holdfast_mirror_lag_seconds[1d]))
+            unless count without (instance, pod) (holdfast_mirror_lag_seconds)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A mirror of the job {{ $labels.job }} has stopped reporting"
+          description: "Check that 'holdfast mirror' is running, and its log."
