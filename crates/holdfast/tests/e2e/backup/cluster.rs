@@ -14,6 +14,9 @@ fn an_address_that_leads_to_another_node_each_time_gives_the_right_data() {
     let proxy = cluster.port + 500;
     let nodes: Vec<u16> = (cluster.port..cluster.port + 6).collect();
     let balancer = Relay::round_robin(&nodes).expect("a relay");
+    nodes
+        .iter()
+        .for_each(|port| Client::connect(*port).ok("CONFIG SET repl-diskless-sync-delay 0"));
     populate(proxy);
     let expected = contents(proxy);
     for _ in 0..nodes.len() {

@@ -17,9 +17,9 @@ const INTERVALS: [Duration; 2] = [Duration::from_millis(500), Duration::from_sec
 /// The first and the longest delay after a snapshot has failed.
 const RETRY_DELAYS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(300)];
 /// The shortest and the longest time between two checks that the newest backup's files exist.
-const CHECK_INTERVALS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(60)];
+const CHECK_INTERVALS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(30)];
 /// Within those limits, the time between two checks is this multiple of the time that one takes.
-const CHECK_PAUSE_FACTOR: u32 = 1000;
+const CHECK_PAUSE_FACTOR: u32 = 100;
 
 #[derive(clap::Args)]
 #[command(about = None, long_about = None)]
