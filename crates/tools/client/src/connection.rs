@@ -58,11 +58,13 @@ impl Connection {
         let requests = requests.iter().map(|words| words.iter().map(|it| it.as_bytes()).collect());
         let requests: Vec<Vec<&[u8]>> = requests.collect();
         self.send_all(requests.iter().map(Vec::as_slice)).map_err(|error| self.broken(error))?;
-        let receive = |_| {
-            let reply = self.receive().map_err(|error| self.broken(error))?;
-            self.reject_error(reply)
-        };
-        requests.iter().map(receive).collect()
+        requests.iter().map(|_| self.next_reply()).collect()
+    }
+
+    /// The reply to a request that has been sent. An error reply is an error.
+    pub fn next_reply(&mut self) -> Result<Value> {
+        let reply = self.receive().map_err(|error| self.broken(error))?;
+        self.reject_error(reply)
     }
 
     fn reject_error(&self, reply: Value) -> Result<Value> {

@@ -5,7 +5,7 @@
 //! on what it has read from a server therefore connects to that server's [`Pinned`] address.
 
 use crate::reply::info_field;
-use crate::{Address, Connection, Error, Result};
+use crate::{Address, Connection, Endpoint, Error, Result};
 use planner::Member;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -57,6 +57,17 @@ impl Pinned {
     }
 }
 
+impl Connection {
+    /// The endpoint for further connections to the same process. A Unix socket needs no pin.
+    pub fn pinned_endpoint(&mut self) -> Result<Endpoint> {
+        let Endpoint::Tcp(address) = self.endpoint().clone() else {
+            return Ok(self.endpoint().clone());
+        };
+        let identity = Identity::read_process(self)?;
+        Ok(Pinned { address, socket: self.peer_address()?, identity }.into())
+    }
+}
+
 impl Identity {
     /// The process that has sent this reply to INFO.
     pub fn of_process(info: &str) -> Option<Self> {
@@ -64,16 +75,26 @@ impl Identity {
     }
 
     fn read_same_kind(&self, connection: &mut Connection) -> Result<Self> {
-        let found = match self {
-            Identity::Process(_) => Self::of_process(&connection.query_text(&["INFO", "server"])?),
-            // Restricted users may lack CLUSTER MYID.
-            Identity::ClusterNode(_) => {
-                let lines = connection.query_text(&["CLUSTER", "NODES"])?;
-                let member = Member::read(&lines, connection.endpoint().host());
-                member.ok().map(|member| Identity::ClusterNode(member.node.id))
-            }
-        };
-        found.ok_or_else(|| Error::Unexpected(connection.endpoint().clone(), "it has no ID".into()))
+        match self {
+            Identity::Process(_) => Self::read_process(connection),
+            Identity::ClusterNode(_) => Self::read_cluster_node(connection),
+        }
+    }
+
+    fn read_process(connection: &mut Connection) -> Result<Self> {
+        let info = connection.query_text(&["INFO", "server"])?;
+        let missing =
+            || Error::Unexpected(connection.endpoint().clone(), "no run_id in INFO".into());
+        Self::of_process(&info).ok_or_else(missing)
+    }
+
+    /// Restricted users may lack CLUSTER MYID.
+    fn read_cluster_node(connection: &mut Connection) -> Result<Self> {
+        let lines = connection.query_text(&["CLUSTER", "NODES"])?;
+        let endpoint = connection.endpoint();
+        let member = Member::read(&lines, endpoint.host())
+            .map_err(|why| Error::Unexpected(endpoint.clone(), why))?;
+        Ok(Identity::ClusterNode(member.node.id))
     }
 }
 

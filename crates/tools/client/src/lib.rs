@@ -2,8 +2,8 @@
 //!
 //! [`ConnectionOptions`] reads the options that every tool accepts and yields a [`Connector`], the
 //! only way to open a [`Connection`]. [`ClusterClient`] and [`SentinelClient`] route requests on
-//! top of it. Callers tell failures apart by [`Error`] and [`Code`], never by their text. A connection to
-//! a [`Pinned`] address is verified to have reached one particular server.
+//! top of it. Callers tell failures apart by [`Error`] and [`Code`], never by their text. A
+//! connection to a [`Pinned`] address is verified to have reached one particular server.
 //!
 //! Servers, Sentinels and proxies do not block, and use the crate `connector` instead.
 #![forbid(unsafe_code)]

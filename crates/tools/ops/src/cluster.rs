@@ -13,6 +13,7 @@ mod executor;
 mod fix;
 mod import;
 mod inspect;
+mod last_copy;
 mod live_import;
 mod lossless;
 mod members;
@@ -28,8 +29,9 @@ mod slot_costs;
 mod slot_job;
 mod slot_mover;
 
+use crate::discard::Proof;
 use arguments::{CommandLine, Options};
-use client::Connector;
+use client::{Connector, Endpoint, Pinned};
 use console::Console;
 use error::Result;
 use executor::Executor;
@@ -86,6 +88,7 @@ Cluster Manager Commands:
                  --cluster-slave
                  --cluster-master-id <arg>
   del-node       host:port node_id
+                 --cluster-replace - delete a replica's keys even if its primary lacks them
                  --cluster-drain - first move its slots to the other primaries
                  --cluster-key-by-key
   call           host:port command arg arg .. arg
@@ -133,7 +136,8 @@ pub fn main(args: &[String]) -> ExitCode {
         print!("{USAGE}");
         return ExitCode::SUCCESS;
     }
-    match CommandLine::read(args).and_then(|order| run(&order, Console::new(order.options.output)))
+    match CommandLine::read(args)
+        .and_then(|order| run(&order, Console::new(order.options.output), None))
     {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
@@ -147,7 +151,8 @@ pub fn main(args: &[String]) -> ExitCode {
     }
 }
 
-fn run(order: &CommandLine, console: Console) -> Result<bool> {
+/// `seed` is the server that the command line's address must lead to, if that is known.
+fn run(order: &CommandLine, console: Console, seed: Option<&Endpoint>) -> Result<bool> {
     let options = &order.options;
     let mut cx = Context {
         options,
@@ -155,6 +160,9 @@ fn run(order: &CommandLine, console: Console) -> Result<bool> {
         session: Session::new(&options.access.connector(options.access.nodes.clone())),
         left: Vec::new(),
     };
+    if let Some(Endpoint::Pinned(pinned)) = seed {
+        cx.session.pin(Pinned::clone(pinned));
+    }
     match order.subcommand.as_str() {
         "create" => create::run(&mut cx, &order.words),
         "check" => inspect::check(&mut cx, &order.node()?),
@@ -178,18 +186,28 @@ fn run(order: &CommandLine, console: Console) -> Result<bool> {
 }
 
 /// Checks, without changing anything, that all nodes of a plan are empty and in cluster mode.
-pub fn check_empty(plan: &Plan, connector: &Connector) -> Result<()> {
+pub fn check_empty(plan: &Plan, connector: &Connector) -> Result<EmptyNodes> {
     let mut session = Session::new(connector);
-    for node in plan.addresses() {
-        let member = session.seed_member(node)?;
-        create::must_be_empty(&mut session, node, &member)?;
-    }
-    Ok(())
+    let (_, proof) = create::read_empty_nodes(&mut session, plan.addresses())?;
+    Ok(EmptyNodes { session, proof })
 }
 
-/// Creates a cluster from empty nodes, reporting progress to `report`.
-pub fn form(plan: &Plan, connector: &Connector, report: impl FnMut(&str)) -> Result<()> {
-    create::form(&mut Session::new(connector), plan, report)
+/// Nodes that [`check_empty`] has found empty.
+pub struct EmptyNodes {
+    session: Session,
+    proof: Proof,
+}
+
+impl EmptyNodes {
+    /// Creates the cluster, reporting progress to `report`.
+    pub fn form(&mut self, plan: &Plan, report: impl FnMut(&str)) -> Result<()> {
+        create::form(&mut self.session, plan, &self.proof, report)
+    }
+
+    /// The proof that their cluster configuration may be discarded.
+    pub fn into_proof(self) -> Proof {
+        self.proof
+    }
 }
 
 /// Waits until the reachable `nodes` know that `replica` replicates from `primary`, both given by

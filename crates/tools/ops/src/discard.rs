@@ -4,6 +4,8 @@
 //! [`Proof`]. There are two proofs: nothing is lost, because the data is empty or a copy of it
 //! exists; or the operator has confirmed the loss. An error or a missing reply proves neither.
 
+use client::info::Info;
+
 /// The permission to discard some data. Obtain it just before the call, from evidence about exactly
 /// that data, and do not keep it for later.
 #[derive(Debug)]
@@ -17,6 +19,14 @@ pub struct Version<H, P> {
     pub history: H,
     /// It grows with each write, such as a replication offset.
     pub position: P,
+}
+
+impl<'i> Version<&'i str, u64> {
+    /// What a primary had of its previous replication ID when it was promoted, according to INFO.
+    pub fn before_promotion(info: &'i Info) -> Option<Self> {
+        let position = info.number("second_repl_offset")?.checked_sub(1)?;
+        Some(Version { history: info.field("master_replid2")?, position })
+    }
 }
 
 /// Data that may not be discarded, and what the operator can do.
@@ -50,6 +60,17 @@ impl Proof {
     /// temporary file, or a key that records its progress.
     pub fn scratch() -> Proof {
         Proof(())
+    }
+
+    /// Nothing is lost with the copy of a key that an interrupted migration has left on its target.
+    /// The source has served the key since, and so has all of its writes.
+    pub fn superseded() -> Proof {
+        Proof(())
+    }
+
+    /// The operator has given an option such as `--replace`, without which the data is kept.
+    pub fn requested(is_given: bool) -> Option<Proof> {
+        is_given.then_some(Proof(()))
     }
 
     /// The operator has confirmed the loss, with an option or an answer that refers to this data.

@@ -6,6 +6,7 @@ use super::session::Session;
 use super::slot_job::{self, Job, Outcome};
 use super::slot_mover::batch_size;
 use crate::cluster::error::{Error, Result};
+use crate::discard::Proof;
 use client::info::Info;
 use planner::{Node, Slots, Topology};
 use std::time::{Duration, Instant};
@@ -119,7 +120,7 @@ impl<'m> AtomicMover<'m> {
             from: &self.from,
             to: &self.to,
             slots: &slots,
-            replace: executor.options.transfer.replace,
+            replace: Proof::requested(executor.options.transfer.replace),
         };
         job.run(executor.session, executor.console, progress)
     }

@@ -3,10 +3,11 @@
 use super::arguments::address;
 use super::{Context, inspect};
 use crate::cluster::error::{Error, Result};
+use crate::discard::Proof;
 use client::reason;
 use client::snapshot;
 use planner::json;
-use planner::{Node, Topology};
+use planner::{Node, Slots, Topology};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -20,11 +21,12 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Backs the cluster up into a directory.
 pub(super) fn run(cx: &mut Context<'_>, [seed, dir]: [&str; 2]) -> Result<bool> {
-    let topology = inspect::load(cx, &address(seed)?)?;
+    let seed = address(seed)?;
+    let topology = inspect::load(cx, &seed)?;
     let problems = inspect::examine(cx, &topology, false);
     let dir = Path::new(dir);
     fs::create_dir_all(dir).map_err(|error| named(dir, &error))?;
-    let earlier = earlier_snapshots(dir, &topology)?;
+    let (earlier, proof) = earlier_snapshots(dir, &topology)?;
     let mut staged = Staged(Vec::new());
     for node in topology.primaries() {
         cx.console.line(format!(">>> Node {node} -> Saving RDB..."));
@@ -38,13 +40,21 @@ pub(super) fn run(cx: &mut Context<'_>, [seed, dir]: [&str; 2]) -> Result<bool> 
     if cx.options.output.dry_run {
         return Ok(true);
     }
+    check_unchanged(&topology, &cx.session.topology(&seed)?)?;
     let path = dir.join("nodes.json");
     cx.console.line(format!("Saving cluster configuration to: {}", path.display()));
     let nodes = json::backup(&topology, problems.len());
     let write = |file: &mut File| file.write_all(nodes.as_bytes()).map_err(|it| named(&path, &it));
     staged.write(path.clone(), write)?;
-    staged.replace(&path, &earlier).map_err(|error| named(dir, &error))?;
+    staged.replace(&path, &earlier, &proof).map_err(|error| named(dir, &error))?;
     File::open(dir).and_then(|dir| dir.sync_all()).map_err(|error| named(dir, &error))?;
+    if topology.covered().len() < SLOTS && !topology.unreachable_nodes.is_empty() {
+        return Err(Error::Finding(format!(
+            "[ERR] The backup in {} lacks slots {}, whose primary does not answer.",
+            dir.display(),
+            Slots::all().without(&topology.covered()).plain()
+        )));
+    }
     if !problems.is_empty() {
         cx.console.line(
             "*** Cluster seems to have some problems, please be aware of it if you're going to \
@@ -56,9 +66,22 @@ pub(super) fn run(cx: &mut Context<'_>, [seed, dir]: [&str; 2]) -> Result<bool> 
     Ok(true)
 }
 
-/// The snapshots in `dir`, which the new backup replaces. Fails unless it supersedes all of them.
-fn earlier_snapshots(dir: &Path, topology: &Topology) -> Result<Vec<PathBuf>> {
-    let mut paths = Vec::new();
+/// Fails if a key may have moved from a later snapshot's node to an earlier one's.
+fn check_unchanged(before: &Topology, after: &Topology) -> Result<()> {
+    let is_same = |node: &Node| after.find(&node.id).is_some_and(|now| now.slots == node.slots);
+    match before.primaries().find(|node| !is_same(node)) {
+        Some(node) => Err(Error::Finding(format!(
+            "[ERR] Node {node} has other slots now, or no longer answers. No backup was made. Run \
+             the command again."
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The snapshots in `dir`, which the new backup replaces. The command asks for that only of a
+/// backup of the same cluster, and only in exchange for a complete one.
+fn earlier_snapshots(dir: &Path, topology: &Topology) -> Result<(Vec<PathBuf>, Proof)> {
+    let (mut paths, mut objection) = (Vec::new(), None);
     for entry in fs::read_dir(dir).map_err(|error| named(dir, &error))? {
         let path = entry.map_err(|error| named(dir, &error))?.path();
         let name = path.file_name().and_then(|name| name.to_str()?.strip_prefix(PREFIX));
@@ -75,12 +98,12 @@ fn earlier_snapshots(dir: &Path, topology: &Topology) -> Result<Vec<PathBuf>> {
             paths.push(path);
             continue;
         };
-        return Err(Error::Finding(format!(
-            "[ERR] {} {why}. Use an empty directory.",
-            path.display()
-        )));
+        objection = Some(format!("[ERR] {} {why}", path.display()));
     }
-    Ok(paths)
+    let is_requested = objection.is_none();
+    let proof =
+        Proof::confirmed(is_requested, objection.unwrap_or_default(), "Use an empty directory.");
+    Ok((paths, proof.map_err(|unproven| Error::Finding(unproven.to_string()))?))
 }
 
 /// The final paths of files that have been written under temporary names, so that a failure leaves
@@ -98,13 +121,16 @@ impl Staged {
 
     /// Puts the files in the place of the `earlier` snapshots. `index` was written last, and is
     /// missing meanwhile, so that a mixture never looks like a backup.
-    fn replace(mut self, index: &Path, earlier: &[PathBuf]) -> io::Result<()> {
+    fn replace(mut self, index: &Path, earlier: &[PathBuf], _proof: &Proof) -> io::Result<()> {
         let paths = std::mem::take(&mut self.0);
-        if index.exists() {
+        let rename = |path: &Path| fs::rename(path.with_added_extension("part"), path);
+        if index.try_exists()? {
             fs::remove_file(index)?;
         }
-        earlier.iter().try_for_each(fs::remove_file)?;
-        paths.iter().try_for_each(|path| fs::rename(path.with_added_extension("part"), path))
+        // At no time does the directory lack a shard's snapshot.
+        paths.iter().filter(|path| *path != index).try_for_each(|path| rename(path))?;
+        earlier.iter().filter(|path| !paths.contains(path)).try_for_each(fs::remove_file)?;
+        rename(index)
     }
 }
 
@@ -125,7 +151,7 @@ fn named(path: &Path, error: &io::Error) -> Error {
 fn save(cx: &Context<'_>, node: &Node, file: &mut File) -> Result<u64> {
     let mut link = cx.session.connect(&node.address())?;
     // Spares the primary from buffering a replication stream. Older servers lack this option.
-    let _ = link.call(&[b"REPLCONF", b"rdb-only", b"1"]);
+    link.request(&["REPLCONF", "rdb-only", "1"])?;
     let at = |error: io::Error| Error::Finding(format!("[ERR] {node}: {}", reason(&error)));
     link.set_timeout(SNAPSHOT_TIMEOUT).map_err(at)?;
     let size = snapshot::request(&mut link).map_err(at)?;

@@ -4,6 +4,7 @@ use super::arguments::{WRONG_COUNT, address};
 use super::session::{Session, resolved};
 use super::{Context, inspect, lossless, roles};
 use crate::cluster::error::{Error, Result};
+use crate::discard::Proof;
 use client::wait_until;
 use planner::create::Plan;
 use planner::{Address, Member, Slots, Topology, text};
@@ -24,16 +25,9 @@ pub(super) fn run(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
     let nodes = words.iter().map(|word| address(word).map_err(|_| wrong(word)));
     let nodes: Vec<Address> = nodes.collect::<Result<_>>()?;
     let plan = Plan::new(&nodes, cx.options.replicas).map_err(Error::Finding)?;
-    let mut topology = Topology::default();
-    for node in &nodes {
-        let mut member = cx.session.seed_member(node)?;
-        must_be_empty(&mut cx.session, node, &member)?;
-        if cx.options.lossless {
-            lossless::must_support(&mut cx.session, node)?;
-        }
-        // Keep the address that the operator gave.
-        (member.node.host, member.node.port) = node.clone();
-        topology.members.push(member);
+    let (topology, proof) = read_empty_nodes(&mut cx.session, &nodes)?;
+    if cx.options.lossless {
+        nodes.iter().try_for_each(|node| lossless::must_support(&mut cx.session, node))?;
     }
     show(cx, &plan, topology);
     if cx.options.output.dry_run {
@@ -44,7 +38,7 @@ pub(super) fn run(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
         return Err(Error::from("Nothing was changed."));
     }
     let console = &cx.console;
-    form(&mut cx.session, &plan, |line| console.line(line))?;
+    form(&mut cx.session, &plan, &proof, |line| console.line(line))?;
     if cx.options.lossless {
         lossless::enable(cx, &plan.primaries[0].0)?;
     }
@@ -106,30 +100,70 @@ fn plan_json(plan: &Plan) -> Value {
     })
 }
 
-/// Refuses a node that holds data or knows others.
-pub(super) fn must_be_empty(session: &mut Session, node: &Address, member: &Member) -> Result<()> {
-    let keys = session.keys(node)?;
-    if member.others.is_empty() && member.node.slots.is_empty() && keys == 0 {
-        return Ok(());
+/// Reads nodes that must be empty and distinct. They keep the addresses that the operator gave.
+pub(super) fn read_empty_nodes<'a>(
+    session: &mut Session,
+    nodes: impl IntoIterator<Item = &'a Address>,
+) -> Result<(Topology, Proof)> {
+    let (mut topology, mut proof) = (Topology::default(), None);
+    for node in nodes {
+        let mut member = session.seed_member(node)?;
+        proof = Some(must_be_empty(session, node, &member)?);
+        if let Some(same) = topology.find(&member.node.id) {
+            return Err(Error::Finding(format!(
+                "[ERR] {same} and {} have the same node ID. Give each node's own address once.",
+                text(node)
+            )));
+        }
+        (member.node.host, member.node.port) = node.clone();
+        topology.members.push(member);
     }
-    Err(Error::Finding(format!(
-        "[ERR] Node {} is not empty. Either the node already knows other nodes (check with CLUSTER \
-         NODES) or contains some key in database 0.",
-        text(node)
-    )))
+    Ok((topology, proof.ok_or(WRONG_COUNT)?))
+}
+
+/// Refuses a node that holds data or knows others.
+pub(super) fn must_be_empty(
+    session: &mut Session,
+    node: &Address,
+    member: &Member,
+) -> Result<Proof> {
+    let is_alone = member.others.is_empty() && member.node.slots.is_empty();
+    Proof::empty(session.keys(node)?).filter(|_| is_alone).ok_or_else(|| {
+        Error::Finding(format!(
+            "[ERR] Node {} is not empty. Either the node already knows other nodes (check with \
+             CLUSTER NODES) or contains some key in database 0.",
+            text(node)
+        ))
+    })
 }
 
 /// Executes the plan, reporting progress to `report`. On failure, resets all nodes.
-pub(super) fn form(session: &mut Session, plan: &Plan, mut report: impl FnMut(&str)) -> Result<()> {
+pub(super) fn form(
+    session: &mut Session,
+    plan: &Plan,
+    proof: &Proof,
+    mut report: impl FnMut(&str),
+) -> Result<()> {
     let result = assemble(session, plan, &mut report);
     if result.is_err() {
-        for node in plan.addresses() {
-            // A node that is unreachable now was not changed either.
-            let _ = session.query_text(node, &["CLUSTER", "RESET", "SOFT"]);
+        let warnings = plan.addresses().filter_map(|node| reset(session, node, proof).err());
+        let warnings: Vec<String> = warnings.collect();
+        warnings.iter().for_each(|warning| report(warning));
+        if warnings.is_empty() {
+            report("*** The nodes are empty again.");
         }
-        report("*** The nodes are empty again.");
     }
     result
+}
+
+/// Undoes the join of a node that was empty. The error is a warning for the operator.
+pub(super) fn reset(session: &mut Session, node: &Address, _proof: &Proof) -> Result<(), String> {
+    session.query_text(node, &["CLUSTER", "RESET", "SOFT"]).map(drop).map_err(|error| {
+        let node = text(node);
+        format!(
+            "[WARNING] {node} was not reset: {error}\nSend it CLUSTER RESET before another attempt."
+        )
+    })
 }
 
 /// Joins the nodes first, which is the step likely to fail, and then assigns slots.
@@ -137,8 +171,9 @@ fn assemble(session: &mut Session, plan: &Plan, report: &mut dyn FnMut(&str)) ->
     let all: Vec<Address> = plan.addresses().cloned().collect();
     report(">>> Assign a different config epoch to each node");
     for (i, node) in all.iter().enumerate() {
-        // It has one already if it was in a cluster before.
-        let _ = session.query_text(node, &["CLUSTER", "SET-CONFIG-EPOCH", &(i + 1).to_string()]);
+        // An error reply means that it has one already, from an earlier cluster.
+        let epoch = (i + 1).to_string();
+        session.call(node, &[b"CLUSTER", b"SET-CONFIG-EPOCH", epoch.as_bytes()], None)?;
     }
     report(">>> Sending CLUSTER MEET messages to join the cluster");
     let first = session.member(&all[0])?.node;

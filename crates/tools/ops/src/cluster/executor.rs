@@ -5,8 +5,10 @@ use super::arguments::Options;
 use super::console::Console;
 use super::session::{Session, refused};
 use crate::cluster::error::{Error, Result};
+use crate::discard::Proof;
 use client::{Code, ErrorReply, retry};
 use planner::{Address, KeyConflict, Slots, Step, text};
+use std::slice;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -111,7 +113,7 @@ impl Executor<'_> {
             self.session.query_text(from, &["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()])?;
         let keys = self.keys_in_slot(from, slot, &count)?;
         for some in keys.chunks(self.options.transfer.pipeline) {
-            match self.migrate_once(some, from, to, false) {
+            match self.migrate_once(some, from, to, None) {
                 Err(error) if error.is(Code::BusyKey) => {
                     self.delete_equal_copies(some, from, to)?
                 }
@@ -156,16 +158,28 @@ impl Executor<'_> {
         from: &Address,
         to: &Address,
     ) -> Result<()> {
-        let different = self.different(keys, from, to)?;
-        for key in keys.iter().filter(|key| !different.contains(key)) {
-            self.session.call(from, &[b"ASKING"], None)?;
-            if let error @ Value::Error(_) = self.session.call(from, &[b"DEL", key], None)? {
-                return Err(refused(from, &error));
+        for key in keys {
+            match self.compare(key, from, to)? {
+                Comparison::NotOnSource => {}
+                // The owner's copy has gone since, or MIGRATE has failed for another reason.
+                Comparison::OnlyOnSource => {
+                    self.migrate_once(slice::from_ref(key), from, to, None)?;
+                }
+                Comparison::Equal(proof) => self.delete(from, key, &proof)?,
+                Comparison::Different => {
+                    self.left.push(format!("{} at {}", key_name(key), text(from)));
+                }
             }
         }
-        let name = |key: &Vec<u8>| format!("{} at {}", key_name(key), text(from));
-        self.left.extend(different.iter().map(name));
         Ok(())
+    }
+
+    fn delete(&mut self, node: &Address, key: &[u8], _proof: &Proof) -> Result<()> {
+        self.session.query_text(node, &["ASKING"])?;
+        match self.session.call(node, &[b"DEL", key], None)? {
+            Value::Integer(_) => Ok(()),
+            other => Err(refused(node, &other)),
+        }
     }
 
     /// Migrates keys, and returns whether any existed. Keys already on the target are left from an
@@ -178,13 +192,21 @@ impl Executor<'_> {
         to: &Address,
         twice: KeyConflict,
     ) -> Result<bool> {
-        match self.migrate_once(keys, from, to, self.options.transfer.replace) {
+        let requested = Proof::requested(self.options.transfer.replace);
+        match self.migrate_once(keys, from, to, requested.as_ref()) {
             Err(error) if error.is(Code::BusyKey) => {}
             result => return result,
         }
         self.console.line("\n*** Target key exists");
         self.console.line("*** Checking key values on both nodes...");
-        let different = self.different(keys, from, to)?;
+        let (mut different, mut proof) = (Vec::new(), None);
+        for key in keys {
+            match self.compare(key, from, to)? {
+                Comparison::NotOnSource | Comparison::OnlyOnSource => {}
+                Comparison::Equal(equal) => proof = Some(equal),
+                Comparison::Different => different.push(key.clone()),
+            }
+        }
         if !different.is_empty() {
             let found = conflicts(&different, from, to);
             if twice != KeyConflict::Source {
@@ -197,18 +219,20 @@ impl Executor<'_> {
                 "{found}[WARNING] The source's values, which clients were served, replace the \
                  target's."
             ));
+            proof = Some(Proof::superseded());
         }
         self.console.line("*** Replacing target keys...");
-        self.migrate_once(keys, from, to, true)
+        self.migrate_once(keys, from, to, proof.as_ref())
     }
 
-    /// Sends one MIGRATE. Returns whether the source had any of the keys.
+    /// Sends one MIGRATE, with REPLACE if there is a proof for the target's keys. Returns whether
+    /// the source had any of the keys.
     fn migrate_once(
         &mut self,
         keys: &[Vec<u8>],
         from: &Address,
         to: &Address,
-        replace: bool,
+        replace: Option<&Proof>,
     ) -> Result<bool> {
         let to = self.session.announced(to);
         let transfer = &self.options.transfer;
@@ -222,7 +246,7 @@ impl Executor<'_> {
             db.as_bytes(),
             timeout.as_bytes(),
         ];
-        if replace {
+        if replace.is_some() {
             words.push(b"REPLACE");
         }
         words.extend(self.options.access.for_migrate());
@@ -234,33 +258,34 @@ impl Executor<'_> {
         }
     }
 
-    /// Keys that are at both ends with different values.
-    fn different(
-        &mut self,
-        keys: &[Vec<u8>],
-        from: &Address,
-        to: &Address,
-    ) -> Result<Vec<Vec<u8>>> {
-        let mut out = Vec::new();
-        for key in keys {
-            // Either may be the one that does not own the slot.
-            self.session.call(from, &[b"ASKING"], None)?;
-            let here = self.session.call_for_data(from, &[b"DUMP", key], None)?;
-            if ErrorReply::of(&here).is_some_and(|error| error.code() == Code::Ask) {
-                // This key was migrated before another one failed.
-                continue;
-            }
-            self.session.call(to, &[b"ASKING"], None)?;
-            let there = self.session.call_for_data(to, &[b"DUMP", key], None)?;
-            if let Some(error) = [&here, &there].into_iter().find_map(ErrorReply::of) {
-                return Err(Error::Finding(format!("*** Value check failed! {error}")));
-            }
-            if here != there && here != Value::Null && there != Value::Null {
-                out.push(key.clone());
-            }
-        }
-        Ok(out)
+    fn compare(&mut self, key: &[u8], from: &Address, to: &Address) -> Result<Comparison> {
+        let Some(source) = self.dump(from, key)? else { return Ok(Comparison::NotOnSource) };
+        let Some(target) = self.dump(to, key)? else { return Ok(Comparison::OnlyOnSource) };
+        Ok(Proof::identical(&source, &target).map_or(Comparison::Different, Comparison::Equal))
     }
+
+    /// The serialized value of a key, if the node has that key.
+    fn dump(&mut self, node: &Address, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        // The node may not own the slot.
+        self.session.query_text(node, &["ASKING"])?;
+        let reply = self.session.call_for_data(node, &[b"DUMP", key], None)?;
+        match (ErrorReply::of(&reply), reply) {
+            (_, Value::Bulk(value)) => Ok(Some(value)),
+            (_, Value::Null) => Ok(None),
+            // This key was migrated before another one failed.
+            (Some(error), _) if error.code() == Code::Ask => Ok(None),
+            (Some(error), _) => Err(Error::Finding(format!("*** Value check failed! {error}"))),
+            (None, other) => Err(refused(node, &other)),
+        }
+    }
+}
+
+/// How a key on the source of a migration relates to the target.
+enum Comparison {
+    NotOnSource,
+    OnlyOnSource,
+    Equal(Proof),
+    Different,
 }
 
 /// Lists the keys that have different values at both ends.

@@ -2,7 +2,6 @@
 
 use super::{Context, SETTLE_TIMEOUT, inspect};
 use crate::cluster::error::{Error, Result};
-use client::reply::info_field;
 use planner::{Address, Slots, Step, Topology, fix, json};
 use std::collections::BTreeMap;
 
@@ -145,7 +144,7 @@ fn coverage(cx: &mut Context<'_>, topology: &Topology) -> Result<bool> {
     guard(cx, topology, "slots coverage", &keys)?;
     cx.console.line(">>> Fixing slots coverage...");
     let found = fix::uncovered(topology, &keys);
-    let eligible = without_spares(cx, topology, &keys);
+    let eligible = without_spares(cx, topology, &keys)?;
     let mut changed = false;
     for (slots, which, question) in [
         (
@@ -183,17 +182,18 @@ fn without_spares(
     cx: &mut Context<'_>,
     topology: &Topology,
     keys: &BTreeMap<u16, fix::KeyCounts>,
-) -> Topology {
-    let is_declared = topology.nodes().find(|it| !it.slots.is_empty()).is_some_and(|owner| {
-        let info = cx.session.query_text(&owner.address(), &["INFO", "deployment"]);
-        info.is_ok_and(|it| info_field(&it, "deployment_name").is_some())
-    });
+) -> Result<Topology> {
+    let info = match topology.nodes().find(|node| !node.slots.is_empty()) {
+        Some(owner) => cx.session.optional_info(&owner.address(), "deployment")?,
+        None => None,
+    };
+    let is_declared = info.is_some_and(|info| info.field("deployment_name").is_some());
     let has_keys = |id: &str| keys.values().any(|it| it.get(id).is_some_and(|count| *count > 0));
     let mut eligible = topology.clone();
     eligible
         .members
         .retain(|it| !is_declared || !it.node.slots.is_empty() || has_keys(&it.node.id));
-    eligible
+    Ok(eligible)
 }
 
 fn owners(cx: &mut Context<'_>, topology: &Topology) -> Result<bool> {

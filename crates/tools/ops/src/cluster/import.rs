@@ -4,6 +4,7 @@ use super::arguments::{Options, address};
 use super::session::Session;
 use super::{Context, inspect};
 use crate::cluster::error::{Error, Result};
+use crate::discard::Proof;
 use client::reply::info_field;
 use client::{Code, Connection};
 use planner::{Address, Topology};
@@ -44,9 +45,11 @@ pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
     if desk.options.output.dry_run {
         return Ok(true);
     }
-    load_libraries(desk, &topology, &libraries)?;
+    let replace = Proof::requested(desk.options.transfer.replace);
+    load_libraries(desk, &topology, &libraries, replace.as_ref())?;
     let owners = owners(&desk.session, &topology);
-    let mut import = Import { desk, owners: &owners, source, from_text: &from_text, moved: 0 };
+    let mut import =
+        Import { desk, owners: &owners, source, from_text: &from_text, replace, moved: 0 };
     import.all()?;
     let moved = import.moved;
     desk.result(|| json!({ "imported": moved }));
@@ -67,14 +70,19 @@ pub(super) fn libraries(server: &mut Connection) -> client::Result<Vec<Vec<u8>>>
 }
 
 /// Loads libraries on all primaries. Other code under the same name needs `--replace`.
-fn load_libraries(cx: &Context<'_>, topology: &Topology, wanted: &[Vec<u8>]) -> Result<()> {
+fn load_libraries(
+    cx: &Context<'_>,
+    topology: &Topology,
+    wanted: &[Vec<u8>],
+    replace: Option<&Proof>,
+) -> Result<()> {
     for node in topology.primaries().filter(|_| !wanted.is_empty()) {
         let mut link = cx.session.connect(&node.address())?;
         link.allow_large_replies();
         let present = libraries(&mut link)?;
         for code in wanted.iter().filter(|code| !present.contains(code)) {
             let mut words: Vec<&[u8]> = vec![b"FUNCTION", b"LOAD"];
-            words.extend(cx.options.transfer.replace.then_some(&b"REPLACE"[..]));
+            words.extend(replace.map(|_| &b"REPLACE"[..]));
             words.push(code);
             link.query(&words)?;
         }
@@ -94,6 +102,8 @@ struct Import<'i, 'd, 'o> {
     owners: &'o [Option<Address>],
     source: Connection,
     from_text: &'o str,
+    /// With a proof, keys that the cluster has already are overwritten.
+    replace: Option<Proof>,
     moved: usize,
 }
 
@@ -133,7 +143,7 @@ impl Import<'_, '_, '_> {
         if options.transfer.copy {
             words.push(b"COPY");
         }
-        if options.transfer.replace {
+        if self.replace.is_some() {
             words.push(b"REPLACE");
         }
         words.extend(options.access.for_migrate());

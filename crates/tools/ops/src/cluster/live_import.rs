@@ -15,6 +15,7 @@ mod switch;
 use super::console::Console;
 use super::{Context, inspect};
 use crate::cluster::Error;
+use crate::discard::Proof;
 use crate::transfer::target::Target;
 use plan::Plan;
 use planner::Address;
@@ -58,7 +59,8 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool, Error> {
     let unswitched =
         |error| Error::Finding(format!("[ERR] {error}\n*** The pool's servers keep serving."));
     switch.check_proxies().map_err(unswitched)?;
-    let tally = copy(&mut sources, options.transfer.replace, &cx.console).map_err(unswitched)?;
+    let replace = Proof::requested(options.transfer.replace);
+    let tally = copy(&mut sources, replace.as_ref(), &cx.console).map_err(unswitched)?;
     let (keys, strays) = (tally.keys.into_inner(), tally.strays.into_inner());
     if strays > 0 {
         cx.console.line(format!("*** Left behind: {strays} keys stored on the wrong server."));
@@ -77,7 +79,11 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool, Error> {
 }
 
 /// Restores all snapshots.
-fn copy(sources: &mut [Source<'_>], replace: bool, console: &Console) -> Result<Tally, String> {
+fn copy(
+    sources: &mut [Source<'_>],
+    replace: Option<&Proof>,
+    console: &Console,
+) -> Result<Tally, String> {
     console.line(">>> Copying their snapshots");
     let (tally, began) = (Tally::default(), Instant::now());
     let total: u64 = sources.iter().map(|source| source.size).sum();

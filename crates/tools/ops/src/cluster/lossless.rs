@@ -7,7 +7,6 @@ use crate::cluster::error::{Error, Result};
 use crate::doctor::Access;
 use crate::doctor::lossless::Status;
 use crate::lossless::{Manager, Settings};
-use client::Code;
 use client::info::Info;
 use client::reply::field;
 use planner::{Address, Node, Topology, text};
@@ -80,7 +79,7 @@ pub(super) fn configure(
     cx.console.line(format!(">>> Enabling lossless mode on node {at}"));
     let pairs = directives.iter().flat_map(|(name, value)| [*name, value]);
     cx.session.query_text(new, &["CONFIG", "SET"].into_iter().chain(pairs).collect::<Vec<_>>())?;
-    if !crate::lossless::save_configuration(cx.session.connector(), new)? {
+    if !crate::lossless::save_configuration(cx.session.connector(), cx.session.endpoint(new))? {
         cx.console.line(format!(
             "[WARNING] {at} has no configuration file. Add the options lossless and \
              lossless-witnesses to its command line."
@@ -101,7 +100,7 @@ pub(super) fn replace_witness(cx: &mut Context<'_>, topology: &Topology, id: &st
 pub(super) fn release(session: &mut Session, node: &Address) -> Result<()> {
     if status(session, node)?.is_some() {
         session.query_text(node, &["LOSSLESS", "FORGET"])?;
-        crate::lossless::save_configuration(session.connector(), node)?;
+        crate::lossless::save_configuration(session.connector(), session.endpoint(node))?;
     }
     Ok(())
 }
@@ -147,10 +146,8 @@ fn lossless_primary(session: &mut Session, topology: &Topology) -> Result<Option
 
 /// A user or a server without INFO can still manage an asynchronous cluster.
 fn is_on(session: &mut Session, node: &Node) -> Result<bool> {
-    match status(session, &node.address()) {
-        Err(error) if error.is(Code::NoPerm) || error.is(Code::UnknownCommand) => Ok(false),
-        result => Ok(result?.is_some_and(|status| status.is_on())),
-    }
+    let info = session.optional_info(&node.address(), "replication")?;
+    Ok(info.as_ref().and_then(Status::read).is_some_and(|status| status.is_on()))
 }
 
 fn status(session: &mut Session, node: &Address) -> Result<Option<Status>> {

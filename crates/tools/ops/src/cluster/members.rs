@@ -1,15 +1,18 @@
 //! `add-node` and `del-node`.
 
 use super::arguments::address;
-use super::create::{JOIN_TIMEOUT, wait_joined};
+use super::create::{JOIN_TIMEOUT, must_be_empty, reset, wait_joined};
 use super::executor::Progress;
-use super::session::resolved;
-use super::{Context, SERVING_TIMEOUT, SETTLE_TIMEOUT, fix, inspect, lossless, rebalance, roles};
+use super::session::{refused, resolved};
+use super::{
+    Context, SERVING_TIMEOUT, SETTLE_TIMEOUT, fix, inspect, last_copy, lossless, rebalance, roles,
+};
 use crate::cluster::error::{Error, Result};
+use crate::discard::Proof;
 use client::reply::info_field;
-use client::wait_until;
+use client::{Code, ErrorReply, wait_until};
 use planner::members::{self, Role};
-use planner::{Address, Node, Topology, text};
+use planner::{Address, Node, Step, Topology, text};
 use serde_json::json;
 use std::time::{Duration, Instant};
 use wire::value::Value;
@@ -46,7 +49,7 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
         }
         _ => error,
     })?;
-    super::create::must_be_empty(&mut cx.session, &new, &member)?;
+    let proof = must_be_empty(&mut cx.session, &new, &member)?;
     let directives = lossless::directives_for(&mut cx.session, &topology, &new, primary)?;
     if cx.options.output.dry_run {
         cx.result(|| added(&member.node, primary));
@@ -59,9 +62,11 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
     cx.console
         .line(format!(">>> Send CLUSTER MEET to node {new_text} to make it join the cluster."));
     join(cx, &topology, &new, primary)
-        .inspect_err(|_| undo_join(cx, &topology, &new, &member.node.id))?;
+        .inspect_err(|_| undo_join(cx, &topology, &new, &member.node.id, &proof))?;
     // Until then it would refuse keys.
-    wait_until(SERVING_TIMEOUT, || cx.session.is_serving(&new).unwrap_or(false));
+    if !wait_until(SERVING_TIMEOUT, || matches!(cx.session.is_serving(&new), Ok(true))) {
+        cx.console.line(format!("[WARNING] {new_text} does not report cluster_state:ok yet."));
+    }
     cx.console.line("[OK] New node added correctly.");
     cx.result(|| added(&member.node, primary));
     Ok(true)
@@ -77,10 +82,11 @@ fn functions(cx: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()> 
     let dump = match cx.session.call_for_data(seed, &[b"FUNCTION", b"DUMP"], None)? {
         Value::Bulk(dump) => dump,
         other => {
-            let why = match other {
-                Value::Error(text) => String::from_utf8_lossy(&text).into_owned(),
-                other => format!("{other:?}"),
-            };
+            let error = refused(seed, &other);
+            let Some(why) = ErrorReply::of(&other) else { return Err(error) };
+            if !may_skip_functions(cx, seed, &why)? {
+                return Err(error);
+            }
             cx.console.line(format!(
                 ">>> Failed retrieving Functions from the cluster, skip this step as Redis version \
                  do not support function command (error = '{why}')"
@@ -94,9 +100,13 @@ fn functions(cx: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()> 
     match cx.session.call(new, &[b"FUNCTION", b"LIST"], None)? {
         Value::Array(list) if list.is_empty() => {}
         Value::Error(error) => {
-            // The node does not support functions, which matters only if the cluster has any.
-            let error = String::from_utf8_lossy(&error).into_owned();
-            cx.console.line(format!(">>> Failed on FUNCTION LIST (error = '{error}')"));
+            let error = String::from_utf8_lossy(&error);
+            let line = format!(">>> Failed on FUNCTION LIST (error = '{error}')");
+            // The node may not support functions, which matters only if the cluster has any.
+            if dump.len() > EMPTY_DUMP_LEN {
+                return Err(Error::Finding(line));
+            }
+            cx.console.line(line);
             return Ok(());
         }
         _ => {
@@ -116,6 +126,16 @@ fn functions(cx: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()> 
         ))),
         _ => Ok(()),
     }
+}
+
+/// Whether a node on which FUNCTION DUMP has failed has no libraries. If INFO cannot tell either, a
+/// server or user without that command has to do without them.
+fn may_skip_functions(cx: &mut Context<'_>, node: &Address, error: &ErrorReply) -> Result<bool> {
+    let info = cx.session.optional_info(node, "memory")?;
+    Ok(match info.and_then(|info| info.number("number_of_libraries")) {
+        Some(count) => count == 0,
+        None => matches!(error.code(), Code::UnknownCommand | Code::NoPerm),
+    })
 }
 
 fn join(
@@ -168,12 +188,14 @@ fn introduce(cx: &mut Context<'_>, topology: &Topology, new: &Address) -> Result
 }
 
 /// Rolls back a failed join.
-fn undo_join(cx: &mut Context<'_>, topology: &Topology, new: &Address, id: &str) {
+fn undo_join(cx: &mut Context<'_>, topology: &Topology, new: &Address, id: &str, proof: &Proof) {
     for node in topology.nodes() {
         // Most of them do not know the node.
         let _ = cx.session.query_text(&node.address(), &["CLUSTER", "FORGET", id]);
     }
-    let _ = cx.session.query_text(new, &["CLUSTER", "RESET", "SOFT"]);
+    if let Err(warning) = reset(&mut cx.session, new, proof) {
+        cx.console.line(warning);
+    }
 }
 
 /// Migrates all slots of a node to the other primaries, and returns the resulting topology.
@@ -221,6 +243,11 @@ fn wait_for_clients(cx: &mut Context<'_>, node: &Address) {
     });
 }
 
+/// Runs the steps that reset a node and reassign its replicas, which deletes their keys.
+fn run_removal(cx: &mut Context<'_>, steps: &[Step], _proofs: &[Proof]) -> Result<()> {
+    cx.executor().run(steps)
+}
+
 /// Removes a node from the cluster.
 pub(super) fn remove(cx: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool> {
     let seed = address(seed)?;
@@ -230,11 +257,12 @@ pub(super) fn remove(cx: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool
         topology = drain(cx, &seed, topology, id)?;
     }
     let steps = members::remove(&topology, id).map_err(Error::Finding)?;
+    let proofs = last_copy::prove_removable(cx, &topology, id)?;
     let is_lossless = lossless::replace_witness(cx, &topology, id)?;
     if cx.options.output.dry_run {
         steps.iter().for_each(|step| cx.console.line(fix::described(step)));
     } else {
-        cx.executor().run(&steps)?;
+        run_removal(cx, &steps, &proofs)?;
         if let Some(node) = topology.find(id).filter(|_| is_lossless) {
             lossless::release(&mut cx.session, &node.address())?;
         }

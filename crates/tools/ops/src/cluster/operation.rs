@@ -3,7 +3,7 @@
 use crate::cluster::arguments::{Access, CommandLine, Options};
 use crate::cluster::console::Console;
 use crate::cluster::error::Result;
-use client::Connector;
+use client::{Connector, Endpoint};
 use planner::{Address, text};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -58,7 +58,7 @@ impl Operation {
     /// it.
     pub fn run(
         &self,
-        seed: &Address,
+        seed: &Endpoint,
         connector: &Connector,
         dry_run: bool,
         observer: Arc<dyn Observer>,
@@ -70,26 +70,26 @@ impl Operation {
         let (subcommand, words) = match self {
             Operation::AddNode { node, replica_of } => {
                 options.master_id.clone_from(replica_of);
-                ("add-node", vec![text(node), text(seed)])
+                ("add-node", vec![text(node), seed.to_string()])
             }
             Operation::RemoveNode { id, drain } => {
                 options.drain = *drain;
-                ("del-node", vec![text(seed), id.clone()])
+                ("del-node", vec![seed.to_string(), id.clone()])
             }
             Operation::MoveSlots { from, to, count } => {
                 options.transfer.from = Some(from.clone());
                 options.transfer.to = Some(to.clone());
                 options.transfer.slots = Some(*count);
-                ("reshard", vec![text(seed)])
+                ("reshard", vec![seed.to_string()])
             }
             Operation::Rebalance { use_empty } => {
                 options.balance.use_empty = *use_empty;
-                ("rebalance", vec![text(seed)])
+                ("rebalance", vec![seed.to_string()])
             }
         };
         let console = Console::observed(options.output, observer);
         // These subcommands return false only if a prompt is declined.
-        crate::cluster::run(&CommandLine { subcommand: subcommand.into(), words, options }, console)
-            .map(drop)
+        let order = CommandLine { subcommand: subcommand.into(), words, options };
+        crate::cluster::run(&order, console, Some(seed)).map(drop)
     }
 }

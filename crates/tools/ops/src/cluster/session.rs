@@ -49,6 +49,11 @@ impl Session {
         &self.connector
     }
 
+    /// Expects this server at its address, unless another one was found there first.
+    pub(super) fn pin(&mut self, server: Pinned) {
+        self.pinned.entry(server.address.clone()).or_insert(server);
+    }
+
     /// The address, pinned to the node that [`Session::member`] has found there.
     pub(super) fn endpoint(&self, node: &Address) -> Endpoint {
         self.pinned.get(node).cloned().map_or_else(|| node.into(), Endpoint::from)
@@ -116,6 +121,14 @@ impl Session {
         retry(TIMEOUT, attempt, |error| error.is(Code::Loading))
     }
 
+    /// A section of INFO, or `None` if the server has no INFO or the user may not send it.
+    pub(super) fn optional_info(&mut self, node: &Address, section: &str) -> Result<Option<Info>> {
+        match self.query_text(node, &["INFO", section]) {
+            Err(error) if error.is(Code::NoPerm) || error.is(Code::UnknownCommand) => Ok(None),
+            text => Ok(Some(Info(text?))),
+        }
+    }
+
     /// Whether a node reports `cluster_state:ok`.
     pub(super) fn is_serving(&mut self, node: &Address) -> Result<bool> {
         Ok(info_field(&self.query_text(node, &["CLUSTER", "INFO"])?, "cluster_state") == Some("ok"))
@@ -164,7 +177,7 @@ impl Session {
         let replies = match self.pipelined(node, &all, LONG_TIMEOUT)?.pop() {
             Some(Value::Array(replies)) => replies,
             Some(other) => return Err(refused(node, &other)),
-            None => Vec::new(),
+            None => unreachable!("the pipeline ends with EXEC"),
         };
         let mut errors = replies.iter().filter_map(|reply| text_of(node, reply).err());
         errors.find(|error| !error.is(Code::SlotUnassigned)).map_or(Ok(()), Err)
@@ -177,11 +190,7 @@ impl Session {
             .map_err(|why| format!("{}: {why}", planner::text(node)))?;
         let socket = self.links[&(node.clone(), self.database)].peer_address()?;
         let identity = Identity::ClusterNode(member.node.id.clone());
-        self.pinned.entry(node.clone()).or_insert(Pinned {
-            address: node.clone(),
-            socket,
-            identity,
-        });
+        self.pin(Pinned { address: node.clone(), socket, identity });
         Ok(member)
     }
 

@@ -4,6 +4,7 @@ use super::console::Console;
 use super::executor::Progress;
 use super::session::{Session, refused};
 use crate::cluster::error::{Error, Result};
+use crate::discard::Proof;
 use client::Code;
 use client::reply::field;
 use planner::{Address, Node, Slots};
@@ -60,8 +61,8 @@ pub(super) struct Job<'j> {
     pub(super) from: &'j Node,
     pub(super) to: &'j Node,
     pub(super) slots: &'j Slots,
-    /// The target deletes any keys that it has in the slots.
-    pub(super) replace: bool,
+    /// With a proof, the target deletes any keys that it has in the slots.
+    pub(super) replace: Option<Proof>,
 }
 
 impl Job<'_> {
@@ -94,7 +95,7 @@ impl Job<'_> {
         let ends: Vec<String> = ends.map(u16::to_string).collect();
         let mut words = vec!["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"];
         words.extend(ends.iter().map(String::as_str).chain(["NODE", &self.to.id]));
-        words.extend(self.replace.then_some("REPLACE"));
+        words.extend(self.replace.is_some().then_some("REPLACE"));
         session.query_text(&source, &words).map(drop)
     }
 

@@ -5,7 +5,7 @@ use crate::dashboard::failover::{self, Promotion};
 use crate::dashboard::job::Output;
 use crate::doctor::{Access, Deployment, Kind, Node, name};
 use client::table::plural;
-use client::{Address, address};
+use client::{Address, Endpoint, address};
 use planner::Slots;
 use serde_json::Value;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ pub(crate) struct Plan {
 }
 
 enum Work {
-    Cluster { seed: Address, operation: Operation },
+    Cluster { seed: Endpoint, operation: Operation },
     Failover(Promotion),
 }
 
@@ -130,9 +130,9 @@ impl Action {
         let seed = primaries.find(|node| node.error.is_none());
         let seed = seed.ok_or(ActionError::Refused("No primary can be reached.".into()))?;
         let output = Arc::new(Output::default());
-        run_operation(&operation, &seed.address, access, true, &output)?;
+        run_operation(&operation, &seed.endpoint(), access, true, &output)?;
         let lines = describe(&operation, deployment, &output)?;
-        Ok(Plan { title, lines, work: Work::Cluster { seed: seed.address.clone(), operation } })
+        Ok(Plan { title, lines, work: Work::Cluster { seed: seed.endpoint(), operation } })
     }
 }
 
@@ -149,7 +149,7 @@ impl Plan {
 
 fn run_operation(
     operation: &Operation,
-    seed: &Address,
+    seed: &Endpoint,
     access: &Access,
     dry_run: bool,
     output: &Arc<Output>,

@@ -3,9 +3,9 @@
 use crate::cluster::Observer;
 use crate::dashboard::action::ActionError;
 use crate::dashboard::job::Output;
-use crate::doctor::{Access, Deployment, Kind, Node, Role, name};
+use crate::doctor::{Access, Deployment, Kind, Node, Role};
 use client::reply::info_field;
-use client::{Address, wait_until};
+use client::{Address, Endpoint, wait_until};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -20,9 +20,9 @@ const IN_SYNC: &str = "Only an in-sync replica is promoted, so no acknowledged w
 
 /// A command, and the servers of which it should promote one.
 pub(crate) struct Promotion {
-    recipient: Address,
+    recipient: Endpoint,
     command: Vec<String>,
-    candidates: Vec<Address>,
+    candidates: Vec<Endpoint>,
     election: Option<Election>,
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn plan(
     check_votes(deployment, replica)?;
     let loss = if lossless.is_some() { IN_SYNC } else { LOSS };
     let mut title = format!("Fail over from {} to {}", primary.name(), replica.name());
-    let mut candidates = vec![replica.address.clone()];
+    let mut candidates = vec![replica.endpoint()];
     let (recipient, command, effects): (&Node, Vec<String>, &[&str]) = match deployment.kind {
         Kind::Cluster if primary.is_down() => (
             replica,
@@ -63,8 +63,7 @@ pub(crate) fn plan(
             let sentinel = sentinels.find(|it| is_holdfast(it)).or(reachable);
             let sentinel = sentinel.ok_or_else(|| refused(primary, "has no reachable Sentinel"))?;
             let replicas = shard.replicas.iter().map(|it| &deployment.nodes[*it]);
-            candidates =
-                replicas.filter(|it| is_replica(it)).map(|it| it.address.clone()).collect();
+            candidates = replicas.filter(|node| is_replica(node)).map(Node::endpoint).collect();
             title = format!("Fail over '{}' from {}", shard.name, primary.name());
             let mut command = words(&["SENTINEL", "FAILOVER", &shard.name]);
             // Without COORDINATED, a primary that cannot run FAILOVER is replaced all the same.
@@ -86,7 +85,7 @@ pub(crate) fn plan(
     };
     let first = format!("Send {} to {}.", command.join(" "), recipient.name());
     let lines = std::iter::once(first).chain(words(effects)).collect();
-    let (recipient, election) = (recipient.address.clone(), election(deployment, replica));
+    let (recipient, election) = (recipient.endpoint(), election(deployment, replica));
     Ok((Promotion { recipient, command, candidates, election }, title, lines))
 }
 
@@ -150,14 +149,10 @@ impl Promotion {
         if let Some(warning) = warning {
             output.output(&format!("{warning}\n"));
         }
-        output.output(&format!(
-            "Sending {} to {}\n",
-            self.command.join(" "),
-            name(&self.recipient)
-        ));
+        output.output(&format!("Sending {} to {}\n", self.command.join(" "), self.recipient));
         access.connect(&self.recipient)?.query(&self.command)?;
-        let reports = |address: &Address, fields: &[(&str, &str)]| {
-            let info = access.servers.query_text(address, &["INFO", "replication"]);
+        let reports = |server: &Endpoint, fields: &[(&str, &str)]| {
+            let info = access.servers.query_text(server, &["INFO", "replication"]);
             let has = |info: &str, field: &(&str, &str)| info_field(info, field.0) == Some(field.1);
             info.is_ok_and(|info| fields.iter().all(|field| has(&info, field)))
         };
@@ -169,10 +164,10 @@ impl Promotion {
             promoted.is_some() || is_aborted || stop.load(Ordering::Relaxed)
         });
         let promoted = promoted.ok_or_else(|| {
-            let recipient = name(&self.recipient);
+            let recipient = &self.recipient;
             ActionError::Refused(format!("No replica was promoted. See the log of {recipient}."))
         })?;
-        output.output(&format!("[OK] {} is the primary.\n", name(promoted)));
+        output.output(&format!("[OK] {promoted} is the primary.\n"));
         Ok(())
     }
 }

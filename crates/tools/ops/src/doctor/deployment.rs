@@ -184,6 +184,9 @@ impl Deployment {
     /// Keeps the shard that `--master` names. Primaries that share Sentinels may be unrelated, so a
     /// command that changes or copies data `needs_one`.
     pub(crate) fn select(&mut self, master: Option<&str>, needs_one: bool) -> Result<(), String> {
+        if needs_one {
+            self.check_kind()?;
+        }
         let names: Vec<&str> = self.shards.iter().map(|it| it.name.as_str()).collect();
         let (count, names) = (names.len(), names.join(", "));
         let problem = match (master, self.kind) {
@@ -199,6 +202,16 @@ impl Deployment {
             (None, _) => None,
         };
         problem.map_or(Ok(()), Err)
+    }
+
+    /// Fails if a cluster node that has not listed its cluster looks like a whole deployment.
+    pub(crate) fn check_kind(&self) -> Result<(), String> {
+        let error =
+            |node: &Node| Some(format!("{}: {}", node.name(), node.reading()?.cluster_error()?));
+        match self.nodes.iter().find_map(error) {
+            Some(error) if self.kind != Kind::Cluster => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// The index of the node with this address.

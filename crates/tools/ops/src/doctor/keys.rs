@@ -3,7 +3,7 @@
 //! Each primary first measures its keys with HOTKEYS, and is then scanned. In the other order, or
 //! together, the scan would be measured too.
 
-use crate::doctor::deployment::{Deployment, Kind};
+use crate::doctor::deployment::{Deployment, Kind, Node};
 use crate::doctor::probe::{Access, explain};
 use crate::doctor::record::items;
 use crate::doctor::units::name;
@@ -51,9 +51,10 @@ impl Rankings {
     pub(crate) fn measure(deployment: &Deployment, access: &Access, limit: Duration) -> Rankings {
         let mut all = Rankings::default();
         std::thread::scope(|scope| {
-            let primaries = deployment.serving().map(|it| &deployment.nodes[it.primary].address);
-            let threads: Vec<_> =
-                primaries.map(|it| scope.spawn(move || read_primary(it, access, limit))).collect();
+            let primaries = deployment.serving().map(|shard| &deployment.nodes[shard.primary]);
+            let threads: Vec<_> = primaries
+                .map(|node| scope.spawn(move || read_primary(node, access, limit)))
+                .collect();
             for one in threads.into_iter().filter_map(|thread| thread.join().ok()) {
                 merge(&mut all.hottest_keys, one.hottest_keys);
                 merge(&mut all.largest_keys, one.largest_keys);
@@ -111,17 +112,18 @@ impl Tally {
     }
 }
 
-fn read_primary(address: &Address, access: &Access, limit: Duration) -> Rankings {
+fn read_primary(primary: &Node, access: &Access, limit: Duration) -> Rankings {
+    let (address, endpoint) = (&primary.address, primary.endpoint());
     let (mut hot, mut large) = (Tally::new(address), Tally::new(address));
     let (node, mut omissions) = (name(address), Vec::new());
-    match access.connect(address).and_then(|mut it| find_hot(&mut it, &mut hot)) {
+    match access.connect(&endpoint).and_then(|mut link| find_hot(&mut link, &mut hot)) {
         Ok(()) => {}
         Err(error) if error.is(Code::UnknownCommand) => {
             omissions.push(format!("{node} lacks HOTKEYS, so its hot keys are unknown."));
         }
         Err(error) => omissions.push(format!("{node} reported no hot keys: {}", explain(&error))),
     }
-    match access.connect(address).and_then(|mut it| scan(&mut it, limit, &mut large)) {
+    match access.connect(&endpoint).and_then(|mut link| scan(&mut link, limit, &mut large)) {
         Ok(None) => {}
         Ok(Some(percent)) => omissions
             .push(format!("{node}: {percent}% of the keys were scanned in {} s.", limit.as_secs())),

@@ -122,7 +122,16 @@ impl Status {
 
     /// Whether the server reaches a majority of the witnesses.
     pub fn has_witness_majority(&self) -> bool {
-        2 * self.witnesses.iter().filter(|witness| witness.is_ok()).count() > self.witnesses.len()
+        2 * self.working_witnesses() > self.witnesses.len()
+    }
+
+    /// Whether the server would lose that majority with one more witness.
+    pub fn has_bare_witness_majority(&self) -> bool {
+        self.working_witnesses() == self.witnesses.len() / 2 + 1
+    }
+
+    fn working_witnesses(&self) -> usize {
+        self.witnesses.iter().filter(|witness| witness.is_ok()).count()
     }
 
     /// The addresses of the witnesses.

@@ -282,12 +282,39 @@ impl Reading {
         }
     }
 
+    /// `maxmemory`, unless there is no limit.
+    pub(crate) fn memory_limit(&self) -> Option<u64> {
+        self.info.number("maxmemory").filter(|limit| *limit > 0)
+    }
+
+    /// The bytes that count against `maxmemory`.
+    pub(crate) fn counted_memory(&self) -> Option<u64> {
+        let exempt = self.info.number("mem_not_counted_for_evict").unwrap_or(0);
+        Some(self.info.number("used_memory")?.saturating_sub(exempt))
+    }
+
     pub(crate) fn is_loading(&self) -> bool {
         self.info.field("loading") == Some("1")
     }
 
     pub(crate) fn is_sentinel(&self) -> bool {
         self.info.mode() == "sentinel"
+    }
+
+    /// Why the slots or the state of a cluster node are unknown.
+    pub(crate) fn cluster_error(&self) -> Option<String> {
+        let is_known = !self.cluster_nodes.is_empty() && self.info.field("cluster_state").is_some();
+        if is_known || self.info.mode() != "cluster" {
+            return None;
+        }
+        // LOADING is the only error that is not noted.
+        Some(self.failure_of("CLUSTER").unwrap_or_else(|| "it is loading its data".into()))
+    }
+
+    /// The first failure of this command or of its subcommands.
+    pub(crate) fn failure_of(&self, command: &str) -> Option<String> {
+        let (name, error) = self.failed.iter().find(|(name, _)| name.starts_with(command))?;
+        Some(format!("{name} has failed: {error}"))
     }
 
     /// Whether the node keeps an event history.

@@ -1,7 +1,8 @@
 //! `holdfast local`, also installed as `create-cluster`: manages background cluster nodes in the
 //! current directory.
 
-use client::reply::info_field;
+use crate::discard::Proof;
+use client::info::Info;
 use client::{ConnectionOptions, Connector, Credentials, Error, TlsOptions, wait_until};
 use std::fs;
 use std::io;
@@ -299,18 +300,13 @@ impl Settings {
         let (mut ending, mut refused) = (Vec::new(), Vec::new());
         for port in self.ports() {
             println!("Stopping {port}");
-            let info = match self.query(port, &["INFO", "server"]) {
-                Ok(info) => info,
+            match self.shut_down(port) {
+                Ok(pid) => ending.push((port, format!("/proc/{pid}"))),
                 Err(error) => {
                     eprintln!("{}", error.with_advice("-a"));
-                    refused.extend(matches!(error, Error::Reply(..)).then(|| port.to_string()));
-                    continue;
+                    refused.extend((!is_not_listening(&error)).then(|| port.to_string()));
                 }
-            };
-            let pid = info_field(&info, "process_id");
-            // SHUTDOWN replies by closing the connection. NOW skips waiting for replicas.
-            let _ = self.query(port, &["SHUTDOWN", "SAVE", "NOW"]);
-            ending.extend(pid.map(|pid| (port, format!("/proc/{}", pid.trim()))));
+            }
         }
         wait_until(STOP, || !ending.iter().any(|(_, path)| Path::new(path).exists()));
         let left: Vec<String> = ending
@@ -322,6 +318,19 @@ impl Settings {
         match left.is_empty() {
             true => Ok(()),
             false => Err(format!("nodes still running: {}", left.join(", "))),
+        }
+    }
+
+    /// Returns the pid of the process that has been told to stop.
+    fn shut_down(&self, port: u16) -> Result<u64, Error> {
+        let mut connection = self.connector.connect((&*self.host, port))?;
+        let pid = Info(connection.query_text(&["INFO", "server"])?).number("process_id");
+        let missing = || Error::Unexpected(connection.endpoint().clone(), "no process_id".into());
+        let pid = pid.ok_or_else(missing)?;
+        // SHUTDOWN replies by closing the connection. NOW skips waiting for replicas.
+        match connection.query(&["SHUTDOWN", "SAVE", "NOW"]) {
+            Ok(_) | Err(Error::Io(..)) => Ok(pid),
+            Err(error) => Err(error),
         }
     }
 
@@ -361,12 +370,15 @@ impl Settings {
         let running: Vec<String> = self
             .ports()
             // A server that is loading, or refuses the password, runs too.
-            .filter(|port| !matches!(self.query(*port, &["PING"]), Err(Error::Connect(..))))
+            .filter(|port| {
+                !self.query(*port, &["PING"]).is_err_and(|error| is_not_listening(&error))
+            })
             .map(|port| port.to_string())
             .collect();
-        if !running.is_empty() && !only_logs {
-            return Err(format!("nodes still running: {}; stop them first", running.join(", ")));
-        }
+        // The command confirms the loss of the logs, and of the data of nodes that have stopped.
+        let proof = Proof::requested(running.is_empty() || only_logs).ok_or_else(|| {
+            format!("nodes still running: {}; stop them first", running.join(", "))
+        })?;
         let all = [
             ("", ".log"),
             ("appendonlydir-", ""),
@@ -377,14 +389,19 @@ impl Settings {
         ];
         for (begin, end) in if only_logs { &all[..1] } else { &all[..] } {
             println!("Cleaning {begin}*{end}");
-            remove(begin, end)?;
+            remove(begin, end, &proof)?;
         }
         Ok(())
     }
 }
 
+/// Whether no server has the port. A timeout or a failed TLS handshake does not show that.
+fn is_not_listening(error: &Error) -> bool {
+    matches!(error, Error::Connect(_, cause) if cause.kind() == io::ErrorKind::ConnectionRefused)
+}
+
 /// Removes files named `<begin><port><end>`, with their lock files and backup copies.
-fn remove(begin: &str, end: &str) -> Result<(), String> {
+fn remove(begin: &str, end: &str, _proof: &Proof) -> Result<(), String> {
     let at = |error: io::Error| error.to_string();
     for entry in fs::read_dir(".").map_err(at)? {
         let entry = entry.map_err(at)?;

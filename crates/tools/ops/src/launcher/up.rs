@@ -10,6 +10,7 @@ mod role;
 mod sentinel_group;
 
 use crate::dashboard::Dashboard;
+use crate::discard::Proof;
 use access::Access;
 use client::reply::info_field;
 use client::{ConnectionOptions, Credentials, cluster_nodes, wait_until};
@@ -146,8 +147,8 @@ pub fn run(options: &Options) -> Result<(), String> {
     if result.is_ok() {
         print_stopped(&options.dir);
     }
-    if result.is_err() && cluster.unfinished {
-        cluster.undo();
+    if let Some(proof) = cluster.unfinished.take() {
+        cluster.undo(&proof);
     }
     result
 }
@@ -239,8 +240,8 @@ struct Cluster {
     /// The first proxy port, for clients without cluster support.
     proxy: Option<u16>,
     access: Access,
-    /// Cluster creation is in progress, so its partial state can be discarded.
-    unfinished: bool,
+    /// While a cluster is being created from empty nodes, its partial state can be discarded.
+    unfinished: Option<Proof>,
 }
 
 impl Cluster {
@@ -251,7 +252,7 @@ impl Cluster {
         let proxies =
             !access.tls.tls && ports.clone().all(|port| TcpListener::bind((HOST, port)).is_ok());
         let proxy = proxies.then_some(ports.start);
-        let mut cluster = Cluster { nodes: Vec::new(), proxy, access, unfinished: false };
+        let mut cluster = Cluster { nodes: Vec::new(), proxy, access, unfinished: None };
         for port in options.port..options.port + count {
             let dir = options.dir.join(port.to_string());
             let mut args: Vec<String> = vec!["server".into()];
@@ -309,11 +310,12 @@ impl Cluster {
         if fresh {
             let plan = Plan::new(&addresses, usize::from(options.replicas))?;
             let connector = &self.access.connector;
-            crate::cluster::check_empty(&plan, connector).map_err(|it| it.to_string())?;
-            // From here on the nodes hold nothing but what is being made now.
-            self.unfinished = true;
+            let mut nodes =
+                crate::cluster::check_empty(&plan, connector).map_err(|error| error.to_string())?;
             let show = |step: &str| println!("{}...", step.trim_start_matches(">>> "));
-            crate::cluster::form(&plan, connector, show).map_err(|it| it.to_string())?;
+            let formed = nodes.form(&plan, show);
+            self.unfinished = Some(nodes.into_proof());
+            formed.map_err(|error| error.to_string())?;
         }
         let primaries = usize::from(options.primaries);
         let is_ready = wait_until(START, || stopped() || self.is_serving(primaries));
@@ -327,13 +329,13 @@ impl Cluster {
                 options.dir.display()
             ));
         }
-        self.unfinished = false;
+        self.unfinished = None;
         lossless::enable(options, options.port, &self.access)
     }
 
     /// Discards the configuration of a partly created cluster so that the next start creates it
     /// again. Data files are never removed.
-    fn undo(&self) {
+    fn undo(&self, _proof: &Proof) {
         for node in &self.nodes {
             // The file may not exist.
             let _ = fs::remove_file(node.dir.join("nodes.conf"));
@@ -376,12 +378,12 @@ impl Cluster {
     }
 
     fn view_of(&self, node: &Process) -> Option<Vec<Node>> {
-        cluster_nodes(&mut self.access.connector.connect((HOST, node.port)).ok()?).ok()
+        cluster_nodes(&mut node.connect(&self.access.connector).ok()?).ok()
     }
 
     /// A field of a node's reply to INFO or CLUSTER INFO.
     fn field(&self, node: &Process, command: &[&str], name: &str) -> Option<String> {
-        let info = self.access.connector.query_text((HOST, node.port), command).ok()?;
+        let info = node.connect(&self.access.connector).ok()?.query_text(command).ok()?;
         info_field(&info, name).map(String::from)
     }
 

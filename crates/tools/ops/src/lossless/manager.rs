@@ -82,7 +82,7 @@ impl<'r> Manager<'r> {
     fn check_saved(&self, witnesses: &[Address]) -> Result<()> {
         let mut unsaved = Vec::new();
         for node in self.deployment.shards.iter().flat_map(|shard| self.configurable(shard)) {
-            if server::status(&self.access.servers, &node.address)?.is_unsaved {
+            if server::status(&self.access.servers, node)?.is_unsaved {
                 unsaved.push(node);
             }
         }
@@ -116,7 +116,10 @@ impl<'r> Manager<'r> {
     pub fn replace_witness(&self, node_id: &str, dry_run: bool) -> Result<()> {
         let deployment = &self.deployment;
         let has_id = |node: &&Node| node.id.as_deref().is_some_and(|it| it == node_id);
-        let Some(leaving) = deployment.nodes.iter().find(has_id) else { return Ok(()) };
+        let Some(leaving) = deployment.nodes.iter().find(has_id) else {
+            let text = format!("Cannot read whether node {node_id} is a witness");
+            return Err(Error::Incomplete(text));
+        };
         let (mut changes, mut reported) = (Vec::new(), Vec::new());
         for shard in &deployment.shards {
             let Some(mut list) = self.configured_witnesses(shard) else { continue };
@@ -178,7 +181,7 @@ impl<'r> Manager<'r> {
             Some(list) => &[("lossless-witnesses", list.as_bytes()), ("lossless", b"yes")],
             None => &[("lossless", b"no")],
         };
-        let set = |node: &Node| server::set(&self.access.servers, &node.address, pairs);
+        let set = |node: &Node| server::set(&self.access.servers, node, pairs);
         let primary = self.node(shard.primary);
         if !self.deployment.has_keyspace(shard) {
             // No record reaches its replicas, so each server needs the directives.
@@ -223,7 +226,7 @@ impl<'r> Manager<'r> {
                 continue;
             }
             let goal = if must_join { "in sync" } else { "updated" };
-            server::wait_for(&self.access.servers, &node.address, deadline, goal, |status| {
+            server::wait_for(&self.access.servers, node, deadline, goal, |status| {
                 let has_joined = status.is_in_sync && (status.is_serving || link.is_some());
                 is_applied(status, witnesses) && (has_joined || !must_join)
             })?;
@@ -235,7 +238,7 @@ impl<'r> Manager<'r> {
         let servers = changes.iter().flat_map(|change| self.configurable(change.shard));
         let (mut unsaved, mut failure) = (Vec::new(), None);
         for node in servers {
-            match server::save_configuration(&self.access.servers, &node.address) {
+            match server::save_configuration(&self.access.servers, node.endpoint()) {
                 Ok(true) => {}
                 Ok(false) => unsaved.push(node),
                 Err(error @ client::Error::Reply(..)) => {
@@ -273,7 +276,7 @@ impl<'r> Manager<'r> {
             ("lossless-witness-password", password),
         ];
         for node in self.deployment.shards.iter().flat_map(|shard| self.configurable(shard)) {
-            server::set(&self.access.servers, &node.address, &pairs)?;
+            server::set(&self.access.servers, node, &pairs)?;
         }
         Ok(())
     }
@@ -326,6 +329,12 @@ impl<'r> Manager<'r> {
     /// Refuses to begin if Sentinels could promote a replica that the survey has not found.
     fn check_complete(&self) -> Result<()> {
         let deployment = &self.deployment;
+        for node in &deployment.nodes {
+            if let Some(error) = node.reading().and_then(|own| own.failure_of("SENTINEL REPLICAS"))
+            {
+                return Err(Error::Refused(format!("{}: {error}", node.name())));
+            }
+        }
         let is_monitored = |node: &Node| node.reading().is_some_and(|it| it.has_sentinels);
         let is_off = deployment.shards.iter().all(|shard| deployment.lossless(shard).is_none());
         if deployment.kind == Kind::Replication

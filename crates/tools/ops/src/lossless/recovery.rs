@@ -6,6 +6,7 @@ mod lost_nodes;
 mod plan;
 mod report;
 
+use crate::discard::Proof;
 use crate::doctor::{Access, Deployment, Kind, Node};
 use crate::lossless::error::{Error, Result};
 use client::Address;
@@ -72,7 +73,7 @@ impl Recovery<'_> {
         let is_applied = !possible.is_empty() && !self.options.dry_run;
         if is_applied {
             possible.iter().try_for_each(|plan| self.check_permissions(plan))?;
-            self.confirm()?;
+            let proof = self.confirm()?;
             // The operator may have taken minutes, in which a better copy may have returned.
             let latest = survey()?;
             let current = self.plan(&latest)?;
@@ -84,7 +85,7 @@ impl Recovery<'_> {
                             plan was made. Run the command again.";
                 return Err(Error::Refused(text.into()));
             }
-            possible.iter().try_for_each(|plan| self.execute(plan))?;
+            possible.iter().try_for_each(|plan| self.execute(plan, &proof))?;
             let forgotten = self.forget(&latest, &lost);
             id.map_or(Ok(()), |id| self.retire(id, &plans, latest.nodes, &survey))
                 .and(forgotten)?;
@@ -139,21 +140,21 @@ impl Recovery<'_> {
         }
     }
 
-    fn confirm(&self) -> Result<()> {
-        let mut answer = String::new();
-        if self.options.yes {
-            return Ok(());
-        }
-        eprint!("Proceed? (type 'yes' to accept): ");
-        let read =
-            std::io::stderr().flush().and_then(|()| std::io::stdin().lock().read_line(&mut answer));
-        match read.is_ok() && answer.trim() == "yes" {
-            true => Ok(()),
-            false => Err(Error::Refused(
-                "Not confirmed, so nothing was changed. --yes skips the question.".into(),
-            )),
-        }
+    fn confirm(&self) -> Result<Proof> {
+        let is_confirmed = self.options.yes || ask_to_proceed();
+        let refusal = "Not confirmed, so nothing was changed";
+        Proof::confirmed(is_confirmed, refusal, "--yes skips the question.")
+            .map_err(|unproven| Error::Refused(unproven.to_string()))
     }
+}
+
+/// An answer that cannot be read is no.
+fn ask_to_proceed() -> bool {
+    let mut answer = String::new();
+    eprint!("Proceed? (type 'yes' to accept): ");
+    let read =
+        std::io::stderr().flush().and_then(|()| std::io::stdin().lock().read_line(&mut answer));
+    read.is_ok() && answer.trim() == "yes"
 }
 
 /// Adds a node unless it is known, perhaps at another address.

@@ -6,8 +6,7 @@ use crate::cluster::{Error, import};
 use crate::discard::Proof;
 use crate::transfer::peer::Peer;
 use crate::transfer::target::{Expiry, Target};
-use client::reason;
-use client::snapshot;
+use client::{Endpoint, reason, snapshot};
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -31,6 +30,8 @@ pub(super) struct Source<'p> {
     plan: &'p Plan,
     index: usize,
     server: Peer,
+    /// Pinned to the process that `server` has reached first.
+    endpoint: Endpoint,
     /// How many keys it had at first.
     pub(super) size: u64,
     settings: Settings,
@@ -40,14 +41,24 @@ pub(super) struct Source<'p> {
 
 impl<'p> Source<'p> {
     pub(super) fn open(plan: &'p Plan, index: usize, target: Target) -> Result<Self, Error> {
-        let mut server = connect(plan, index)?;
+        let mut server = connect(plan, &plan.servers[index])?;
+        let endpoint = server.link.pinned_endpoint()?;
         server.as_primary("master_repl_offset")?;
         check_databases(plan, &mut server).map_err(|why| Error::Finding(format!("[ERR] {why}")))?;
         let size = server.query_text(&["DBSIZE"])?.parse().map_err(|why| server.error_text(why))?;
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(|why| why.to_string())?;
         let settings = Settings::detached(secret);
-        Ok(Source { plan, index, server, size, settings, changes: Arc::default(), target })
+        Ok(Source {
+            plan,
+            index,
+            server,
+            endpoint,
+            size,
+            settings,
+            changes: Arc::default(),
+            target,
+        })
     }
 
     pub(super) fn name(&self) -> &str {
@@ -55,12 +66,16 @@ impl<'p> Source<'p> {
     }
 
     /// Restores the server's snapshot in the cluster, and starts tracking its changes.
-    pub(super) fn copy_snapshot(&mut self, replace: bool, tally: &Tally) -> Result<(), String> {
-        let mut server = Peer::open(&self.plan.servers[self.index], &self.plan.connector)?;
+    pub(super) fn copy_snapshot(
+        &mut self,
+        replace: Option<&Proof>,
+        tally: &Tally,
+    ) -> Result<(), String> {
+        let mut server = Peer::open(&self.endpoint, &self.plan.connector)?;
         // Allows a diskless snapshot. Old servers reject this and write a file.
         server.call(&["REPLCONF", "capa", "eof"])?;
         let reader = Reader::new(self.settings.clone());
-        let mut restorer = Restorer { source: self, reader, replace, tally };
+        let mut restorer = Restorer { source: self, reader, replace: replace.is_some(), tally };
         let copied = snapshot::request_with_offset(&mut server.link).and_then(|(_, position)| {
             let size = snapshot::size(&mut server.link)?;
             snapshot::receive(&mut server.link, &size, &mut restorer)?;
@@ -76,7 +91,7 @@ impl<'p> Source<'p> {
     pub(super) fn copy_changes(&mut self) -> Result<usize, String> {
         // The server may have closed the connection as idle during the other snapshots.
         if self.server.call(&["PING"]).is_err() {
-            self.server = connect(self.plan, self.index)?;
+            self.server = connect(self.plan, &self.endpoint)?;
         }
         let keys = self.changed()?;
         self.copy(&keys).map(|_| keys.len())
@@ -157,8 +172,8 @@ fn check_databases(plan: &Plan, server: &mut Peer) -> Result<(), String> {
     )))
 }
 
-fn connect(plan: &Plan, index: usize) -> Result<Peer, String> {
-    let mut server = Peer::open(&plan.servers[index], &plan.connector)?;
+fn connect(plan: &Plan, endpoint: &Endpoint) -> Result<Peer, String> {
+    let mut server = Peer::open(endpoint, &plan.connector)?;
     server.query_text(&["SELECT", &plan.db.to_string()])?;
     Ok(server)
 }

@@ -2,6 +2,7 @@
 
 use super::{Report, Severity};
 use crate::doctor::deployment::{Kind, Shard};
+use crate::doctor::reading::Reading;
 use crate::doctor::units::size;
 use std::collections::BTreeMap;
 
@@ -46,6 +47,7 @@ pub(super) fn check(report: &mut Report<'_>) {
     let persist = "Put one value in their configuration files, then use CONFIG SET or restart.";
     for shard in deployment.shards.iter().filter(|shard| !shard.replicas.is_empty()) {
         backlog(report, shard);
+        small_replicas(report, shard);
         for name in PER_SHARD {
             let values = shard.servers().map(|node| (node, directive(node, name)));
             differences(report, name, values, persist);
@@ -100,6 +102,37 @@ fn differences<'v>(
         let parts: Vec<String> = nodes.iter().map(part).collect();
         let message = format!("{name} differs: {}.", parts.join("; "));
         report.add("configuration", Severity::Warning, message, remedy);
+    }
+}
+
+/// A replica ignores its `maxmemory` until it is promoted. Its evictions then reach every copy.
+fn small_replicas(report: &mut Report<'_>, shard: &Shard) {
+    let deployment = report.deployment;
+    let primary = deployment.nodes[shard.primary].reading();
+    for node in shard.replicas.iter().map(|index| &deployment.nodes[*index]) {
+        let Some(replica) = node.reading() else { continue };
+        let Some(limit) = replica.memory_limit() else { continue };
+        // A full cache is at its limit on every server.
+        let is_like_primary =
+            primary.and_then(Reading::memory_limit).is_some_and(|own| own <= limit);
+        if is_like_primary || replica.is_barred(deployment.kind) {
+            continue;
+        }
+        // A replica that is not in sync may not have the data yet.
+        let measured =
+            if replica.link() == Some("up") { replica } else { primary.unwrap_or(replica) };
+        if let Some(needed) = measured.counted_memory().filter(|needed| *needed > limit) {
+            let message = format!(
+                "The maxmemory of {} ({}) is too small for the data of shard {} ({}). After a \
+                 failover to it, the shard would evict keys or reject writes.",
+                node.name(),
+                size(limit),
+                shard.name,
+                size(needed),
+            );
+            let remedy = "Raise its maxmemory to that of the primary.";
+            report.add("memory", Severity::Critical, message, remedy);
+        }
     }
 }
 

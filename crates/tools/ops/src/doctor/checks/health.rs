@@ -237,11 +237,10 @@ fn lacks_replicas(reading: &Reading) -> bool {
     !reading.info.is_replica() && good.zip(needed).is_some_and(|(good, needed)| good < needed)
 }
 
-fn is_nearly_full(Reading { info, .. }: &Reading) -> Option<bool> {
-    let limit = info.number("maxmemory").filter(|limit| *limit > 0)?;
-    let exempt = info.number("mem_not_counted_for_evict").unwrap_or(0);
-    let used = info.number("used_memory")?.saturating_sub(exempt);
-    Some(info.field("maxmemory_policy")? == "noeviction" && used > limit - limit / 20)
+fn is_nearly_full(reading: &Reading) -> Option<bool> {
+    let limit = reading.memory_limit()?;
+    let used = reading.counted_memory()?;
+    Some(reading.info.field("maxmemory_policy")? == "noeviction" && used > limit - limit / 20)
 }
 
 fn certificate_expires(reading: &Reading) -> bool {

@@ -164,6 +164,10 @@ fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
     let failed: BTreeSet<_> =
         witnesses.filter(|it| !it.is_ok()).map(|it| (&it.address, it.state.as_str())).collect();
     let is_blocked = shards.iter().any(|(_, status)| !status.has_witness_majority());
+    // The other checks report a shard that has stopped already.
+    let stops_at_next_failure = shards.iter().any(|(_, status)| status.has_bare_witness_majority());
+    let consequence =
+        if stops_at_next_failure { " The loss of one more witness stops all writes." } else { "" };
     for (address, state) in failed {
         let (problem, remedy) = match state {
             "replaced" => (
@@ -175,9 +179,14 @@ fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
             }
             _ => (WITNESS_DOWN, format!("Restart it, or replace it with {CHANGE_WITNESSES}.")),
         };
-        let message = format!("Witness {} {problem}.", name(address));
+        let message = format!("Witness {} {problem}.{consequence}", name(address));
         let remedy = if is_blocked { NO_MAJORITY.into() } else { remedy };
-        report.add("lossless-witness", Severity::Warning, message, &remedy);
+        report.add(
+            "lossless-witness",
+            Severity::critical_if(stops_at_next_failure),
+            message,
+            &remedy,
+        );
     }
 }
 

@@ -228,10 +228,38 @@ fn the_state_and_the_witnesses_of_a_lossless_shard_are_checked() {
         "warning lossless-witness: Witness c:9 has lost its file",
     ];
     expect(&with("blocked", ["a:9", "b:9 down", "c:9 replaced"]), "a:9", &expected);
+    let expected = ["critical lossless-witness: Witness c:9 is down"];
+    expect(&with("ok", ["a:9", "b:9", "c:9 down"]), "a:9", &expected);
     let expected = ["critical lossless-witness: 2 of the 3 witnesses are on a,"];
     expect(&with("ok", ["a:1", "a:9", "c:9"]), "a:9", &expected);
     let lost = risks(&with("lost", all).down("a:1").assemble("a:9"));
     assert!(lost.iter().any(|risk| risk.remedy.contains("lossless recover a:9")), "{lost:#?}");
+}
+
+#[test]
+fn a_replica_that_cannot_hold_the_data_after_a_failover_is_critical() {
+    let with = |primary: u64, replica: u64| {
+        let memory = |limit| format!("used_memory:1000\nmaxmemory:{limit}");
+        group(&[], 0).info("a:1", &memory(primary)).info("b:1", &memory(replica))
+    };
+    for primary in [0, 2000] {
+        expect(&with(primary, 999), "a:1", &["critical memory: The maxmemory of b:1 "]);
+    }
+    for (primary, replica) in [(2000, 1001), (2000, 0), (999, 999)] {
+        expect(&with(primary, replica), "a:1", &[]);
+    }
+    expect(&with(0, 999).info("b:1", "used_memory:5"), "a:1", &[]);
+}
+
+#[test]
+fn a_larger_cluster_at_the_address_of_a_member_is_not_adopted() {
+    let foreign = cluster(&["x:1", "y:1", "z:1", "x:2"]).assemble("x:1");
+    let lines = foreign.nodes[0].reading().unwrap().cluster_nodes.clone();
+    let own =
+        cluster(&["a:1", "b:1", "c:1"]).change("c:1", |reading| reading.cluster_nodes = lines);
+    let nodes = own.assemble("a:1").nodes;
+    assert_eq!(Vec::from_iter(nodes.iter().map(|node| node.name())), ["a:1", "b:1", "c:1"]);
+    assert!(nodes[2].error.as_ref().unwrap().contains("now has another node ID"));
 }
 
 #[test]

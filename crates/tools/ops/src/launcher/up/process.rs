@@ -1,6 +1,8 @@
 //! Supervision of the processes that `up` starts.
 
-use client::{Connector, wait_until};
+use super::HOST;
+use client::reply::info_field;
+use client::{Connection, Connector, Error, wait_until};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -96,6 +98,17 @@ impl Process {
     /// Its pid, or a dash.
     pub(super) fn pid(&self) -> String {
         self.child.as_ref().map_or(String::from("-"), |child| child.id().to_string())
+    }
+
+    /// Connects to it. Another server may have taken its port while it was not running.
+    pub(super) fn connect(&self, connector: &Connector) -> client::Result<Connection> {
+        let mut connection = connector.connect((HOST, self.port))?;
+        let info = connection.query_text(&["INFO", "server"])?;
+        if info_field(&info, "process_id") != Some(&self.pid()) {
+            let text = format!("a process other than {} has this port", self.pid());
+            return Err(Error::Unexpected(connection.endpoint().clone(), text));
+        }
+        Ok(connection)
     }
 
     /// Why the process is not running, if it is not.

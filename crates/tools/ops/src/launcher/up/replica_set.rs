@@ -100,7 +100,8 @@ impl ReplicaSet {
 
     /// What a server waits for, unless it is ready.
     fn next_step(&self, server: &Process) -> Option<String> {
-        match self.access.connector.query_text((HOST, server.port), &["INFO", "deployment"]) {
+        let connection = server.connect(&self.access.connector);
+        match connection.and_then(|mut link| link.query_text(&["INFO", "deployment"])) {
             Ok(info) if info_field(&info, "deployment_ready") == Some("1") => {
                 info_field(&info, "deployment_step").map(String::from)
             }

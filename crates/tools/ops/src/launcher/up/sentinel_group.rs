@@ -136,11 +136,13 @@ impl Group {
             write_once(&watcher.dir.join(SENTINEL), &text)?;
             group.sentinels.push(watcher.with_password(&[&auth_pass], &group.access.connector));
         }
-        let remembered = group
-            .sentinels
-            .iter()
-            .filter_map(|node| saved_primary(&fs::read_to_string(node.dir.join(SENTINEL)).ok()?));
-        let primary = remembered.max().map_or(first, |(_, port)| port);
+        // A wrong primary would replace the newer data of the real one.
+        let mut remembered = None;
+        for path in group.sentinels.iter().map(|node| node.dir.join(SENTINEL)) {
+            let text = fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+            remembered = remembered.max(saved_primary(&String::from_utf8_lossy(&text)));
+        }
+        let primary = remembered.map_or(first, |(_, port)| port);
         group.assign(primary);
         Ok(group)
     }
@@ -194,7 +196,8 @@ impl Group {
     /// Whether every server has loaded its data and every replica has synchronized.
     fn is_linked(&self) -> bool {
         self.servers.iter().all(|node| {
-            self.access.connector.query_text((HOST, node.port), &["INFO"]).is_ok_and(|info| {
+            let connection = node.connect(&self.access.connector);
+            connection.and_then(|mut link| link.query_text(&["INFO"])).is_ok_and(|info| {
                 info_field(&info, "loading") == Some("0")
                     && info_field(&info, "master_link_status") != Some("down")
             })

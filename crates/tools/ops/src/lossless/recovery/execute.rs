@@ -2,6 +2,7 @@
 
 use super::Recovery;
 use super::plan::{Action, Plan, ServerCopy};
+use crate::discard::Proof;
 use crate::doctor::{Kind, Node};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::server;
@@ -23,15 +24,15 @@ impl Recovery<'_> {
             ),
         ];
         let needed = probes.iter().filter(|(is_sent, _)| *is_sent && plan.action == Action::Forget);
-        let send = |words| self.access.servers.query(&chosen.node.address, words).err();
+        let send = |words| self.access.servers.query(chosen.node.endpoint(), words).err();
         match needed.filter_map(|(_, words)| send(*words)).find(|it| it.is(Code::NoPerm)) {
             Some(error) => Err(Error::Refused(format!("Nothing was changed. {error}"))),
             None => Ok(()),
         }
     }
 
-    /// Carries out a plan, and waits until the shard serves.
-    pub(super) fn execute(&self, plan: &Plan) -> Result<()> {
+    /// Carries out a plan, and waits until the shard serves. Its other copies are then discarded.
+    pub(super) fn execute(&self, plan: &Plan, _proof: &Proof) -> Result<()> {
         let chosen = &plan.copies[plan.chosen];
         match (&plan.action, plan.kind) {
             (Action::None(_), _) => return Ok(()),
@@ -42,8 +43,8 @@ impl Recovery<'_> {
             (Action::Promote, _) => self.send(&chosen.node, &["REPLICAOF", "NO", "ONE"])?,
             (Action::Takeover, _) => self.send(&chosen.node, &["LOSSLESS", "TAKEOVER", "FORCE"])?,
         }
-        let (address, deadline) = (&chosen.node.address, Instant::now() + self.timeout);
-        server::wait_for(&self.access.servers, address, deadline, "serving", |it| it.is_serving)?;
+        let (connector, deadline) = (&self.access.servers, Instant::now() + self.timeout);
+        server::wait_for(connector, &chosen.node, deadline, "serving", |status| status.is_serving)?;
         // The servers of a cluster or replica set find their primary by themselves.
         if plan.kind != Kind::Cluster && !is_member(chosen) {
             others(plan).try_for_each(|other| self.attach(other, chosen))?;
@@ -106,7 +107,7 @@ impl Recovery<'_> {
     /// it from acknowledging writes.
     pub(super) fn wait_for_demotion(&self, node: &Node) -> bool {
         wait_until(self.timeout, || {
-            let text = self.access.servers.query_text(&node.address, &["CLUSTER", "NODES"]);
+            let text = self.access.servers.query_text(node.endpoint(), &["CLUSTER", "NODES"]);
             let lines = text.iter().flat_map(|text| text.lines());
             let mut nodes = lines.filter_map(|line| planner::Node::read(line, &node.address.0));
             nodes.any(|it| node.id.as_ref() == Some(&it.id) && it.slots.is_empty())
@@ -115,7 +116,7 @@ impl Recovery<'_> {
 
     /// Points a server to the new primary, at the address by which the shard knows that.
     fn attach(&self, replica: &ServerCopy, primary: &ServerCopy) -> Result<()> {
-        let status = server::status(&self.access.servers, &primary.node.address)?;
+        let status = server::status(&self.access.servers, &primary.node)?;
         let known = status.copies.first().filter(|_| status.is_serving);
         let (host, port) = known.unwrap_or(&primary.node.address);
         let replicate = ["REPLICAOF", host, &port.to_string()];
@@ -130,14 +131,15 @@ impl Recovery<'_> {
     /// A server that cannot save its configuration has still been recovered.
     fn save(&self, plan: &Plan) {
         for copy in &plan.copies {
-            if let Err(error) = server::save_configuration(&self.access.servers, &copy.node.address)
+            if let Err(error) =
+                server::save_configuration(&self.access.servers, copy.node.endpoint())
             {
                 (self.report)(&format!("[WARNING] {error}. Update that file before a restart."));
             }
         }
     }
 
-    pub(super) fn send(&self, node: &Node, words: &[&str]) -> client::Result<()> {
+    fn send(&self, node: &Node, words: &[&str]) -> client::Result<()> {
         self.send_all(node, &[words])
     }
 
@@ -146,7 +148,7 @@ impl Recovery<'_> {
             (self.report)(&format!("{}: {}", node.name(), words.join(" ")));
         }
         let connector = self.access.servers.with_timeout(server::CHANGE_TIMEOUT);
-        connector.connect(&node.address)?.query_all(pipeline).map(drop)
+        connector.connect(node.endpoint())?.query_all(pipeline).map(drop)
     }
 }
 

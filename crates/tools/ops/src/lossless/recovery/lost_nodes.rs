@@ -5,6 +5,7 @@ use super::execute::others;
 use super::plan::{Action, Plan};
 use crate::doctor::{Deployment, Kind, Node};
 use crate::lossless::error::{self, Result};
+use crate::lossless::server::CHANGE_TIMEOUT;
 use client::reply::info_field;
 use client::{Code, Error, retry};
 use std::time::Instant;
@@ -70,22 +71,44 @@ impl Recovery<'_> {
             return Err(unfinished(cause, &format!("{remedy}, once that node is a replica")));
         }
         let deadline = Instant::now() + self.timeout;
-        let is_member = |node: &&Node| {
-            let info = self.access.servers.query_text(&node.address, &["INFO", "deployment"]);
-            info.is_ok_and(|info| info_field(&info, "deployment_id") == Some(id))
-        };
         loop {
             // A server that has left a replica set no longer lists the others.
             survey()?.nodes.into_iter().for_each(|node| super::merge(&mut nodes, node));
             nodes.retain(|node| node.reading().is_some());
-            let members = Vec::from_iter(nodes.iter().filter(is_member));
+            let members = self.members(&nodes, id).map_err(|error| unfinished(error, &remedy))?;
             let Some(first) = members.first() else { return Ok(()) };
             if Instant::now() > deadline {
                 return Err(unfinished(format!("{} is still a member", first.name()), &remedy));
             }
-            let leave = |node| self.send(node, &["LOSSLESS", "FORGET"]);
-            members.into_iter().try_for_each(leave).map_err(|error| unfinished(error, &remedy))?;
+            self.leave_together(&members).map_err(|error| unfinished(error, &remedy))?;
         }
+    }
+
+    /// Connects to all before it sends anything, so that the manager has no time to admit the first
+    /// again while the last is still a member.
+    fn leave_together(&self, members: &[&Node]) -> client::Result<()> {
+        let connector = self.access.servers.with_timeout(CHANGE_TIMEOUT);
+        let mut connections = Vec::new();
+        for node in members {
+            connections.push(connector.connect(node.endpoint())?);
+            (self.report)(&format!("{}: LOSSLESS FORGET", node.name()));
+        }
+        for connection in &mut connections {
+            connection.send(&[b"LOSSLESS", b"FORGET"]).map_err(|error| connection.broken(error))?;
+        }
+        connections.iter_mut().try_for_each(|connection| connection.next_reply().map(drop))
+    }
+
+    /// The nodes that still belong to the deployment with this ID.
+    fn members<'n>(&self, nodes: &'n [Node], id: &str) -> client::Result<Vec<&'n Node>> {
+        let mut members = Vec::new();
+        for node in nodes {
+            let info = self.access.servers.query_text(node.endpoint(), &["INFO", "deployment"])?;
+            if info_field(&info, "deployment_id") == Some(id) {
+                members.push(node);
+            }
+        }
+        Ok(members)
     }
 
     /// Sends CLUSTER FORGET for these nodes to all running ones.
@@ -95,7 +118,7 @@ impl Recovery<'_> {
         for node in deployment.nodes.iter().filter(|node| node.reading().is_some()) {
             for id in &ids {
                 let words = ["CLUSTER", "FORGET", id];
-                let send = || match self.access.servers.query(&node.address, &words) {
+                let send = || match self.access.servers.query(node.endpoint(), &words) {
                     Err(error) if error.is(Code::UnknownNode) => Ok(()),
                     result => result.map(drop),
                 };
