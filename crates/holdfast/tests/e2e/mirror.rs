@@ -1,5 +1,8 @@
 //! `holdfast mirror`, and the `standby` directive.
 
+mod faults;
+mod source_loss;
+
 use crate::support::backup::{at, backup, contents, location, populate};
 use crate::support::cluster::Up;
 use std::fs;
@@ -110,17 +113,9 @@ fn a_switch_to_a_resharded_cluster_loses_nothing_and_is_reversed() {
 }
 
 #[test]
-fn a_gap_causes_a_new_copy() {
-    let (mut source, target, dir) = (source(), standby(), TestDir::new());
+fn an_empty_target_is_not_promoted_and_a_directory_of_backups_is_not_used() {
+    let (source, target, dir) = (source(), standby(), TestDir::new());
     assert!(mirror(&["promote", &at(target.port)], 1).contains("does not have a complete copy"));
-    let _process = start(&dir, [source.port, target.port], &[]);
-    source.client().ok("SET lost 1");
-    target.client().repeat_until("GET lost", "1");
-    source.restart();
-    source.client().ok("SET new 1");
-    target.client().repeat_until("MGET lost new", "[(null) 1]");
-    assert!(dir.log().contains("The log has a gap"), "{}", dir.log());
-
     backup(&["create", &at(source.port), &location(&dir)], 0);
     let said = mirror(&[&at(source.port), &at(target.port), "--dir", &location(&dir)], 1);
     assert!(said.contains("has backups"), "{said}");

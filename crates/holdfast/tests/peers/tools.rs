@@ -1,4 +1,6 @@
-//! Redis's own tools work unmodified against Holdfast.
+//! Redis's own tools work unmodified against Holdfast, and Holdfast's against Redis.
+
+mod mirror;
 
 use std::process::Command;
 use testkit::client::request;

@@ -3,6 +3,7 @@
 
 mod checkpoints;
 mod promote;
+mod replacement;
 mod standby;
 
 use super::archive::Archive;
@@ -11,6 +12,7 @@ use super::primaries::Seed;
 use super::{Error, Result, metrics};
 use crate::doctor::{Access, SentinelLogin};
 use client::{ConnectionOptions, address};
+use replacement::Confirmations;
 use standby::Standby;
 use std::net::SocketAddr;
 use std::os::unix::ffi::OsStringExt;
@@ -36,9 +38,8 @@ pub struct Options {
     /// Where the writes wait for the target
     #[arg(long, value_name = "DIRECTORY", default_value = "holdfast-mirror")]
     dir: String,
-    /// Delete the target's data, if it is not from this mirror
-    #[arg(long)]
-    replace: bool,
+    #[command(flatten)]
+    confirmations: Confirmations,
     /// Serve /metrics at this address
     #[arg(long, value_name = "IP:PORT")]
     metrics: Option<SocketAddr>,
@@ -104,11 +105,13 @@ impl Sites {
     }
 
     fn seed(&self, site: &str, mut options: ConnectionOptions) -> Result<Seed> {
-        let address = match site.contains("://") {
-            true => options.set("-u", site.as_bytes()).and_then(|()| options.address()),
-            false => Ok(Some(address::parse_or(site, 6379).map_err(Error::refused)?)),
+        let address = if site.contains("://") {
+            options.set("-u", site.as_bytes()).map_err(Error::refused)?;
+            let address = options.address().map_err(Error::refused)?;
+            address.ok_or_else(|| Error::refused(client::Error::NoAddress))?
+        } else {
+            address::parse_or(site, 6379).map_err(Error::refused)?
         };
-        let address = address.map_err(Error::refused)?.unwrap_or_default();
         let connector = options.connector(Duration::ZERO).map_err(Error::refused)?;
         let access = Access::new(&connector, self.sentinels.credentials());
         Ok(Seed::at(address, access, self.master.clone(), true))
@@ -156,5 +159,5 @@ fn mirror(source: Seed, target: Seed, options: &Options) -> Result<()> {
             ),
         ]
     })?;
-    Standby::new(&follower, &target, options.replace, &reached).run()
+    Standby::new(&follower, &target, options.confirmations, &reached).run()
 }

@@ -1,7 +1,7 @@
 //! The primaries that hold all data of a deployment at one moment.
 
 use super::{Deployment as Options, Error, Result};
-use crate::doctor::{Access, Deployment, Kind, Reading, Surveyor};
+use crate::doctor::{Access, Deployment, Kind, Reading, Shard, Surveyor};
 use crate::transfer::target::Target;
 use client::{Address, Connector, Endpoint};
 use planner::Slots;
@@ -25,6 +25,8 @@ pub(super) struct Primaries {
     pub(super) name: String,
     pub(super) is_cluster: bool,
     pub(super) all: Vec<Primary>,
+    /// The survey that has found them.
+    pub(super) deployment: Deployment,
 }
 
 pub(super) struct Primary {
@@ -70,28 +72,21 @@ impl Seed {
     pub(super) fn primaries(&self) -> Result<Primaries> {
         let deployment = self.survey(SURVEY_WAIT)?;
         let is_cluster = deployment.kind == Kind::Cluster;
-        let all = deployment.serving().map(|shard| {
-            let node = &deployment.nodes[shard.primary];
-            let reading = node.latest.clone().filter(|_| deployment.is_served(shard));
-            let why = node.error.as_deref().unwrap_or("it is not serving. See holdfast doctor");
-            let reading =
-                reading.ok_or_else(|| Error::Server(format!("{}: {why}", node.name())))?;
-            let slots = if is_cluster { shard.slots.clone() } else { Slots::all() };
-            Ok(Primary { address: node.address.clone(), endpoint: node.endpoint(), slots, reading })
-        });
+        let all = deployment.serving().map(|shard| Primary::of(&deployment, shard));
         let all: Vec<Primary> = all.collect::<Result<_>>()?;
-        let slots: usize = all.iter().map(|primary| primary.slots.len()).sum();
-        let problem = match is_cluster {
-            true if !deployment.open_slots.is_empty() => {
-                "slots are being migrated key by key. Wait, or run holdfast cluster fix"
-            }
-            _ if slots == wire::slot::SLOTS => {
-                return Ok(Primaries { name: name(&deployment, &all[0]), is_cluster, all });
-            }
-            true => "some slots have no primary. See holdfast doctor",
-            false => "there is not exactly one primary. See holdfast doctor",
-        };
-        Err(Error::Refused(problem.into()))
+        if !deployment.open_slots.is_empty() {
+            return Err(Error::refused(
+                "slots are being migrated key by key. Wait, or run holdfast cluster fix",
+            ));
+        }
+        if all.iter().map(|primary| primary.slots.len()).sum::<usize>() != wire::slot::SLOTS {
+            return Err(Error::refused(if is_cluster {
+                "some slots have no primary. See holdfast doctor"
+            } else {
+                "there is not exactly one primary. See holdfast doctor"
+            }));
+        }
+        Ok(Primaries { name: name(&deployment, &all[0]), is_cluster, all, deployment })
     }
 }
 
@@ -103,6 +98,22 @@ fn name(deployment: &Deployment, primary: &Primary) -> String {
 }
 
 impl Primary {
+    fn of(deployment: &Deployment, shard: &Shard) -> Result<Self> {
+        let node = &deployment.nodes[shard.primary];
+        let failed = |why: &str| Error::Server(format!("{}: {why}", node.name()));
+        let Some(reading) = node.latest.clone().filter(|_| deployment.is_served(shard)) else {
+            let why = node.error.as_deref().unwrap_or("it is not serving. See holdfast doctor");
+            return Err(failed(why));
+        };
+        // Its open slots or its state would be unknown.
+        if let Some(error) = reading.cluster_error() {
+            return Err(failed(&error));
+        }
+        let is_cluster = deployment.kind == Kind::Cluster;
+        let slots = if is_cluster { shard.slots.clone() } else { Slots::all() };
+        Ok(Primary { address: node.address.clone(), endpoint: node.endpoint(), slots, reading })
+    }
+
     pub(super) fn is_standby(&self) -> bool {
         self.reading.info.field("standby").is_some()
     }

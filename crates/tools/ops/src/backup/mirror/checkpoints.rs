@@ -6,18 +6,21 @@
 
 use crate::backup::replay::MIRROR_PREFIX;
 use crate::backup::segment::{Header, Position};
-use crate::backup::{Error, Result};
+use crate::backup::{Error, Result, command};
+use crate::discard::{Proof, Version};
 use crate::transfer::target::Target;
+use object_storage::SpillBuffer;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use wire::slot::{SLOTS, slot};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Checkpoint {
     /// See [`Header::log`].
     pub(super) log: u32,
-    /// 0 while the snapshots are being loaded.
+    /// 0 while the data is incomplete: the snapshots are being loaded, or a command has failed.
     pub(super) generation: u64,
-    /// The first command that the slot lacks.
+    /// The first command that the slot lacks. In generation 0, it may also lack earlier ones.
     pub(super) next: Position,
 }
 
@@ -60,25 +63,62 @@ pub(super) fn status_key() -> String {
     format!("{MIRROR_PREFIX}status")
 }
 
-/// The source's time and replication offsets that the target has reached.
-pub(super) struct Status(Value);
+/// How far the target has come.
+pub(super) struct Status {
+    /// The source's time, in Unix milliseconds.
+    pub(super) time: u64,
+    /// The offset of each of the source's shards, by replication ID.
+    offsets: BTreeMap<String, u64>,
+    /// `promote` has found the copy complete, and may have deleted checkpoints since.
+    pub(super) is_promoted: bool,
+}
 
 impl Status {
-    pub(super) fn encode(header: &Header) -> String {
-        let offsets = header.cursors.iter().map(|it| (it.replid.clone(), it.offset.into()));
-        json!({ "time": header.end, "offsets": Value::Object(offsets.collect()) }).to_string()
+    /// The status of a target that has applied this segment.
+    pub(super) fn after(header: &Header) -> Self {
+        let shards = header.cursors.iter().filter(|cursor| !cursor.slots.is_empty());
+        let offsets = shards.map(|cursor| (cursor.replid.clone(), cursor.offset)).collect();
+        Status { time: header.end, offsets, is_promoted: false }
     }
 
+    /// `None` if the key is missing or is not a status. Neither counts as a complete copy.
     pub(super) fn read(target: &mut Target) -> Result<Option<Self>> {
         let value = target.get(&[status_key()]).map_err(Error::Server)?.pop().flatten();
-        Ok(value.and_then(|it| serde_json::from_slice(&it).ok()).map(Status))
+        Ok(value.as_deref().and_then(Status::parse))
     }
 
-    pub(super) fn time(&self) -> u64 {
-        self.0["time"].as_u64().unwrap_or(0)
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let json: Value = serde_json::from_slice(bytes).ok()?;
+        Some(Status {
+            time: json["time"].as_u64()?,
+            offsets: serde_json::from_value(json["offsets"].clone()).ok()?,
+            is_promoted: json["promoted"] == true,
+        })
+    }
+
+    pub(super) fn write(&self, target: &mut Target) -> Result<()> {
+        let json =
+            json!({ "time": self.time, "offsets": self.offsets, "promoted": self.is_promoted });
+        let (key, mut request) = (status_key(), SpillBuffer::default());
+        command::put(&["SET", &key, &json.to_string()], &mut request);
+        target.write(0, key.as_bytes(), &request, 1).map_err(Error::Server)?;
+        target.flush().map_err(Error::Server)
     }
 
     pub(super) fn offset(&self, replid: &str) -> Option<u64> {
-        self.0["offsets"][replid].as_u64()
+        self.offsets.get(replid).copied()
     }
+
+    /// The replication ID and offset of each shard.
+    pub(super) fn versions(&self) -> impl Iterator<Item = Version<&str, u64>> {
+        self.offsets.iter().map(|(id, offset)| Version { history: id.as_str(), position: *offset })
+    }
+}
+
+/// Deletes some of the mirror's own keys.
+pub(super) fn delete(target: &mut Target, keys: &[String]) -> Result<()> {
+    for key in keys {
+        target.delete(key.as_bytes(), &Proof::scratch()).map_err(Error::Server)?;
+    }
+    target.flush().map_err(Error::Server)
 }

@@ -1,143 +1,259 @@
 //! `holdfast mirror switch` and `holdfast mirror promote`.
 
-use super::checkpoints::{self, Status};
+use super::checkpoints::{self, Checkpoint, Status};
 use crate::backup::primaries::{Primaries, Primary, SURVEY_WAIT, Seed};
 use crate::backup::{Error, Result};
-use crate::discard::Proof;
-use crate::doctor::{Role, units};
+use crate::doctor::{Deployment, Node, Role, units};
 use crate::transfer::target::Target;
+use client::Connector;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long the source rejects writes before a switch is abandoned.
 const SWITCH_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const PROMOTION_TIME: Duration = Duration::from_secs(10);
 
-/// Sets `standby` on all servers, and fails unless every primary has it then.
-fn set_standby(seed: &Seed, value: &str) -> Result<()> {
-    let deployment = seed.survey(SURVEY_WAIT)?;
-    let servers = deployment.shards.iter().flat_map(|shard| shard.servers());
-    for node in servers.map(|index| &deployment.nodes[index]) {
-        let query = |words| seed.access.servers.query(&node.address, words);
-        let (name, set) = (node.name(), ["CONFIG", "SET", "standby", value]);
-        match query(&set) {
-            Err(error) if node.role == Role::Primary && !node.is_down() => {
-                return Err(Error::Server(error.to_string()));
-            }
-            Err(error) => println!("{error}. Set 'standby {value}' on it before it returns."),
-            Ok(_) if query(&["CONFIG", "REWRITE"]).is_err() => {
-                println!("{name} cannot save 'standby {value}'. Change its configuration too.");
-            }
-            Ok(_) => {}
-        }
-    }
-    Ok(())
-}
-
-fn open(seed: &Seed) -> Result<(Primaries, Target)> {
-    let primaries = seed.primaries()?;
-    let target = primaries.open("mirror", &seed.access.servers, false)?;
-    Ok((primaries, target))
-}
-
-/// The time that the target has reached, unless its data is incomplete.
-fn reached(target: &mut Target, keys: &[String]) -> Result<Option<u64>> {
-    let found = checkpoints::read(target, keys)?;
-    let is_complete = found.iter().all(|it| it.is_some_and(|it| it.generation > 0));
-    Ok(Status::read(target)?.filter(|_| is_complete).map(|it| it.time()))
-}
-
 pub(super) fn promote(seed: &Seed, force: bool) -> Result<()> {
-    let (primaries, mut target) = open(seed)?;
-    let keys = checkpoints::keys(primaries.is_cluster);
-    if reached(&mut target, &keys)?.is_none() && !force {
-        return Err(Error::refused(match primaries.all.iter().any(Primary::is_standby) {
-            true => "the target does not have a complete copy. To promote it anyway, add --force",
-            false => "this deployment is not a standby",
-        }));
-    }
-    // This also disconnects the mirror.
-    set_standby(seed, "no")?;
-    let time = reached(&mut target, &keys)?;
-    let status = checkpoints::status_key();
-    let deleted = keys
-        .iter()
-        .chain([&status])
-        .try_for_each(|key| target.delete(key.as_bytes(), &Proof::scratch()));
-    deleted.and_then(|()| target.flush()).map_err(Error::Server)?;
-    match time.map(units::exact_date) {
-        Some(time) => {
-            println!("The target accepts writes. It has those of the source up to {time}.")
+    let mut target = TargetSite::open(seed)?;
+    if target.complete_copy()?.is_none() && !force {
+        if target.primaries.all.iter().any(Primary::is_standby) {
+            return Err(Error::refused(
+                "the target does not have a complete copy. To promote it anyway, add --force",
+            ));
         }
-        None => println!("The target accepts writes. Its data is incomplete."),
+        return Err(Error::refused("this deployment is not a standby"));
+    }
+    let status = target.promote().map_err(|error| {
+        Error::Refused(format!("{error}\nThe promotion is incomplete. Run the command again."))
+    })?;
+    if status.is_none() && !force {
+        return Err(Error::refused(
+            "the mirror began a new copy meanwhile, so the target's data is incomplete. To repeat \
+             the copy, set 'standby yes' on its servers, and start the mirror with --replace",
+        ));
     }
     Ok(())
 }
 
 /// Waits briefly for a promotion to end, which deletes the mirror's keys.
 pub(super) fn is_promoted(seed: &Seed) -> bool {
-    let has_status = || Status::read(&mut open(seed)?.1).map(|it| it.is_some());
-    client::wait_until(PROMOTION_TIME, || matches!(has_status(), Ok(false)))
+    let status = || Status::read(&mut TargetSite::open(seed)?.connections);
+    client::wait_until(PROMOTION_TIME, || matches!(status(), Ok(None)))
 }
 
 pub(super) fn switch(source: &Seed, target: &Seed, force: bool) -> Result<()> {
-    let (primaries, mut connections) = open(target)?;
-    if reached(&mut connections, &checkpoints::keys(primaries.is_cluster))?.is_none() {
-        return Err(Error::refused(
-            "the target does not have a complete copy. Is the mirror running?",
-        ));
-    }
-    let is_holdfast = |it: &Primary| it.reading.info.product().0 == "Holdfast";
-    let can_reject = source.primaries()?.all.iter().all(is_holdfast);
+    let mut target = TargetSite::open(target)?;
+    let primaries = source.primaries()?;
+    target.check_mirrors(&primaries)?;
+    let is_holdfast = |primary: &Primary| primary.reading.info.product().0 == "Holdfast";
+    let can_reject = primaries.all.iter().all(is_holdfast);
     if !can_reject && !force {
         return Err(Error::refused(
             "this source cannot reject writes. Stop its applications, and add --force",
         ));
     }
-    let set_source = |value| if can_reject { set_standby(source, value) } else { Ok(()) };
     // Exiting from here on could leave both sites without writes.
     let is_interrupted = Arc::new(AtomicBool::new(false));
     for signal in [SIGHUP, SIGINT, SIGTERM] {
         signal_hook::flag::register(signal, Arc::clone(&is_interrupted)).map_err(Error::refused)?;
     }
-    let wait = |()| catch_up(source, target, can_reject, &is_interrupted);
-    if let Err(error) = set_source("yes").and_then(wait) {
-        set_source("no")?;
-        return Err(Error::refused(format_args!("{error}\nThe source accepts writes again.")));
+    let stopped = if can_reject {
+        stop_writes(source, &primaries, &mut target, &is_interrupted)
+            .map_err(|error| resume_writes(source, &error))?
+    } else {
+        target.wait_for(&primaries, &is_interrupted)?;
+        primaries
+    };
+    let state = if can_reject { "rejects" } else { "still accepts" };
+    let unfinished = |error: Error| {
+        Error::Refused(format!("{error}\nThe source {state} writes. Run holdfast mirror promote."))
+    };
+    let status = target.promote().map_err(unfinished)?;
+    if !status.is_some_and(|status| has_writes_of(&status, &stopped)) {
+        return Err(Error::refused(format_args!(
+            "the target lacks writes, because it has changed during the switch. The source has \
+             all of them, and {state} writes. Keep the applications away from the target"
+        )));
     }
-    promote(target, false).map_err(|error| {
-        Error::Refused(format!("{error}\nThe source rejects writes. Run holdfast mirror promote."))
-    })?;
-    println!("No write was lost. To mirror in the other direction, add --replace and a new --dir.");
+    if can_reject {
+        println!(
+            "No write was lost. To mirror in the other direction, add --replace and a new --dir."
+        );
+    } else {
+        println!(
+            "The source still accepts writes. The target lacks any that the source has accepted \
+             since this command began."
+        );
+    }
     Ok(())
 }
 
-/// Waits until the target has the replication streams up to their present offsets.
-fn catch_up(
+/// Makes the source a standby, and returns its primaries once the target has all of their writes.
+fn stop_writes(
     source: &Seed,
-    target: &Seed,
-    must_reject: bool,
+    primaries: &Primaries,
+    target: &mut TargetSite<'_>,
     is_interrupted: &AtomicBool,
-) -> Result<()> {
-    let primaries = source.primaries()?;
-    if must_reject && !primaries.all.iter().all(Primary::is_standby) {
-        return Err(Error::refused("a primary of the source does not reject writes"));
-    }
-    let (_, mut connections) = open(target)?;
-    let mut has_all = || {
-        let status = Status::read(&mut connections).ok().flatten();
-        primaries.all.iter().map(|it| &it.reading.info).all(|info| {
-            let reached = info.field("master_replid").and_then(|id| status.as_ref()?.offset(id));
-            reached.is_some() && reached >= info.number("master_repl_offset")
-        })
-    };
-    match client::wait_until(SWITCH_TIMEOUT, || is_interrupted.load(Relaxed) || has_all()) {
-        _ if is_interrupted.load(Relaxed) => Err(Error::refused("the switch was interrupted")),
-        true => Ok(()),
-        false => {
-            Err(Error::refused("the target has not caught up in 30 s. Is the mirror running?"))
+) -> Result<Primaries> {
+    let rejecting_primaries = || {
+        let primaries = source.primaries()?;
+        if !primaries.all.iter().all(Primary::is_standby) {
+            return Err(Error::refused("a primary of the source does not reject writes"));
         }
+        Ok(primaries)
+    };
+    set_standby(&primaries.deployment, &source.access.servers, "yes")?;
+    let stopped = rejecting_primaries()?;
+    target.wait_for(&stopped, is_interrupted)?;
+    // A server that was down, or that restarts without the directive, may have taken over.
+    rejecting_primaries()?;
+    Ok(stopped)
+}
+
+/// Abandons a switch, and returns its error with the state of the source.
+fn resume_writes(source: &Seed, error: &Error) -> Error {
+    let resume = || {
+        set_standby(&source.survey(SURVEY_WAIT)?, &source.access.servers, "no")?;
+        if source.primaries()?.all.iter().any(Primary::is_standby) {
+            return Err(Error::refused("a primary is still a standby"));
+        }
+        Ok(())
+    };
+    Error::Refused(match resume() {
+        Ok(()) => format!("{error}\nThe source accepts writes again."),
+        Err(second) => format!(
+            "{error}\nThe source may still reject writes: {second}\nRun the command again, or set \
+             'standby no' on all servers of the source."
+        ),
+    })
+}
+
+/// Sets `standby` on all servers, and fails unless every running primary has it then.
+fn set_standby(deployment: &Deployment, connector: &Connector, value: &str) -> Result<()> {
+    let servers = deployment.shards.iter().flat_map(|shard| shard.servers());
+    for node in servers.map(|index| &deployment.nodes[index]) {
+        match set_standby_on(node, connector, value) {
+            Ok(()) => {}
+            Err(error) if node.role == Role::Primary && !node.is_down() => return Err(error),
+            Err(error) => println!("{error}. Set 'standby {value}' on it before it returns."),
+        }
+    }
+    Ok(())
+}
+
+fn set_standby_on(node: &Node, connector: &Connector, value: &str) -> Result<()> {
+    let name = node.name();
+    if let Some(error) = &node.error {
+        return Err(Error::Server(format!("{name}: {error}")));
+    }
+    let failed = |error: client::Error| Error::Server(error.to_string());
+    let mut connection = connector.connect(node.endpoint()).map_err(failed)?;
+    connection.query(&["CONFIG", "SET", "standby", value]).map_err(failed)?;
+    if connection.query(&["CONFIG", "REWRITE"]).is_err() {
+        println!("{name} cannot save 'standby {value}'. Change its configuration too.");
+    }
+    Ok(())
+}
+
+/// Whether a target has the replication streams up to the offsets at which these were read.
+fn has_writes_of(status: &Status, source: &Primaries) -> bool {
+    source.all.iter().all(|primary| {
+        let info = &primary.reading.info;
+        let reached = info.field("master_replid").and_then(|id| status.offset(id));
+        reached.zip(info.number("master_repl_offset")).is_some_and(|(own, needed)| own >= needed)
+    })
+}
+
+/// The primaries of the target. All steps use the same connections, so that a failover is an error.
+struct TargetSite<'s> {
+    connector: &'s Connector,
+    primaries: Primaries,
+    connections: Target,
+    /// The names of the checkpoints.
+    keys: Vec<String>,
+}
+
+impl<'s> TargetSite<'s> {
+    fn open(seed: &'s Seed) -> Result<Self> {
+        let (connector, primaries) = (&seed.access.servers, seed.primaries()?);
+        let connections = primaries.open("mirror", connector, false)?;
+        let keys = checkpoints::keys(primaries.is_cluster);
+        Ok(TargetSite { connector, primaries, connections, keys })
+    }
+
+    /// The status, if all slots have their data from one copy.
+    fn complete_copy(&mut self) -> Result<Option<Status>> {
+        let found = checkpoints::read(&mut self.connections, &self.keys)?;
+        let copy =
+            |checkpoint: &Option<Checkpoint>| checkpoint.map(|own| (own.log, own.generation));
+        let first = copy(&found[0]);
+        let is_complete = first.is_some_and(|(_, generation)| generation > 0)
+            && found.iter().all(|checkpoint| copy(checkpoint) == first);
+        Ok(Status::read(&mut self.connections)?.filter(|status| is_complete || status.is_promoted))
+    }
+
+    /// Refuses a switch that would stop the source's writes in vain.
+    fn check_mirrors(&mut self, source: &Primaries) -> Result<()> {
+        // A switch that failed now would let both sites accept writes.
+        if !self.primaries.all.iter().all(Primary::is_standby) {
+            return Err(Error::refused(
+                "the target is not a standby. If a switch was interrupted, complete it with \
+                 holdfast mirror promote",
+            ));
+        }
+        let status = self.complete_copy()?.ok_or_else(|| {
+            Error::refused("the target does not have a complete copy. Is the mirror running?")
+        })?;
+        let mut ids = source.all.iter().flat_map(|primary| {
+            ["master_replid", "master_replid2"].map(|name| primary.reading.info.field(name))
+        });
+        if !ids.any(|id| id.is_some_and(|id| status.offset(id).is_some())) {
+            return Err(Error::refused(
+                "the target is not a copy of this source. Check both addresses and the \
+                 mirror's log",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Waits until the target has the writes of these primaries.
+    fn wait_for(&mut self, source: &Primaries, is_interrupted: &AtomicBool) -> Result<()> {
+        let deadline = Instant::now() + SWITCH_TIMEOUT;
+        while Instant::now() < deadline {
+            if is_interrupted.load(Relaxed) {
+                return Err(Error::refused("the switch was interrupted"));
+            }
+            let status = Status::read(&mut self.connections)?;
+            if status.is_some_and(|status| has_writes_of(&status, source)) {
+                return Ok(());
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Err(Error::refused("the target has not caught up in 30 s. Is the mirror running?"))
+    }
+
+    /// Lets the target accept writes, and returns its final status if its data is complete. An
+    /// interrupted promotion can be repeated, because the status is deleted last.
+    fn promote(&mut self) -> Result<Option<Status>> {
+        // This also disconnects the mirror.
+        set_standby(&self.primaries.deployment, self.connector, "no")?;
+        let mut status = self.complete_copy()?;
+        if let Some(status) = &mut status {
+            status.is_promoted = true;
+            status.write(&mut self.connections)?;
+        }
+        // Every primary has checkpoints, so this shows that each accepts writes.
+        checkpoints::delete(&mut self.connections, &self.keys)?;
+        checkpoints::delete(&mut self.connections, &[checkpoints::status_key()])?;
+        match status.as_ref().map(|status| units::exact_date(status.time)) {
+            Some(time) => {
+                println!("The target accepts writes. It has those of the source up to {time}.");
+            }
+            None => println!("The target accepts writes. Its data is incomplete."),
+        }
+        Ok(status)
     }
 }

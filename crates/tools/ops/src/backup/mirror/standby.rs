@@ -2,7 +2,8 @@
 
 use super::checkpoints::{self, Checkpoint, Status};
 use super::promote;
-use crate::backup::follow::{Follower, note, now};
+use super::replacement::{Confirmations, Source, TargetData};
+use crate::backup::follow::{Follower, note};
 use crate::backup::manifest::Manifest;
 use crate::backup::primaries::{Primaries, Seed};
 use crate::backup::progress::Progress;
@@ -12,6 +13,7 @@ use crate::backup::{Error, Result, command};
 use crate::discard::Proof;
 use crate::doctor::{name, units};
 use crate::transfer::target::Target;
+use client::info::Info;
 use client::table::plural;
 use object_storage::SpillBuffer;
 use std::convert::Infallible;
@@ -23,13 +25,15 @@ use wire::slot::{SLOTS, slot};
 const BATCH_BYTES: usize = 8 << 20;
 /// How often the checkpoints of idle slots are advanced, so that segments can be deleted.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
-const RETRY_DELAY_MS: u64 = 250;
+/// The time until the next attempt, after a new error and after the same one again.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+const LONG_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) struct Standby<'s> {
     follower: &'s Follower,
     seed: &'s Seed,
-    /// The target's data may be deleted.
-    may_replace: bool,
+    /// They are used up once the target has been emptied.
+    confirmations: Confirmations,
     /// The source's time that the target has reached.
     reached: &'s AtomicU64,
     /// A backup whose loading has not been completed.
@@ -45,6 +49,8 @@ pub(super) struct Standby<'s> {
 struct Session {
     target: Target,
     keys: Vec<String>,
+    /// One of `keys` on each primary, by which to find its connection.
+    primary_keys: Vec<String>,
     transactions: Vec<Transaction>,
     /// What all slots have at least.
     checkpoint: Checkpoint,
@@ -70,41 +76,41 @@ impl<'s> Standby<'s> {
     pub(super) fn new(
         follower: &'s Follower,
         seed: &'s Seed,
-        may_replace: bool,
+        confirmations: Confirmations,
         reached: &'s AtomicU64,
     ) -> Self {
-        let (backup, has_diverged, has_connected, failure) = Default::default();
         Standby {
             follower,
             seed,
-            may_replace,
+            confirmations,
             reached,
-            backup,
-            has_diverged,
-            has_connected,
-            failure,
+            backup: None,
+            has_diverged: false,
+            has_connected: false,
+            failure: String::new(),
         }
     }
 
     pub(super) fn run(&mut self) -> Result<()> {
         loop {
-            match self.connect() {
+            let delay = match self.connect() {
                 Ok(()) => {
                     note(format_args!("The target has been promoted"));
                     return Ok(());
                 }
                 Err(error @ Error::Fatal(_)) => return Err(error),
                 Err(error) if !self.has_connected && is_denial(&error) => return Err(error),
-                Err(error) if error.to_string() != self.failure => {
+                Err(error) if error.to_string() == self.failure => LONG_RETRY_DELAY,
+                Err(error) => {
                     self.failure = error.to_string();
                     // The other lines advise an operator who has to repeat a restore.
                     let line = self.failure.lines().next().unwrap_or_default();
                     note(format_args!("The mirror is interrupted: {line}."));
+                    RETRY_DELAY
                 }
-                _ => {}
-            }
-            let due = now() + RETRY_DELAY_MS;
-            self.follower.wait_until(|_| now() >= due)?;
+            };
+            let due = Instant::now() + delay;
+            self.follower.wait_until(|_| Instant::now() >= due)?;
         }
     }
 
@@ -124,13 +130,10 @@ impl<'s> Standby<'s> {
         }
         let target = primaries.open("mirror", &self.seed.access.servers, true)?;
         self.has_connected = true;
-        let keys = checkpoints::keys(primaries.is_cluster);
-        let checkpoint =
-            Checkpoint { log: self.follower.log, generation: 0, next: Position::default() };
-        let transactions = keys.iter().map(|_| Transaction::default()).collect();
-        let mut session = Session { target, keys, transactions, checkpoint, database: 0 };
-        let result =
-            self.resume(&mut session, &primaries).and_then(|it| self.stream(&mut session, &it));
+        let mut session = Session::new(target, &primaries, self.follower.log);
+        let result = self
+            .resume(&mut session, &primaries)
+            .and_then(|replay| self.stream(&mut session, &replay));
         self.has_diverged |= session.target.has_diverged();
         result.map(|never| match never {})
     }
@@ -138,18 +141,25 @@ impl<'s> Standby<'s> {
     /// Finds the position of each slot, or else loads a new backup.
     fn resume(&mut self, session: &mut Session, primaries: &Primaries) -> Result<Replay<'static>> {
         let found = checkpoints::read(&mut session.target, &session.keys)?;
-        self.may_replace |= found.iter().flatten().any(|it| it.log == self.follower.log);
-        if !self.may_replace && !primaries.is_empty() {
-            let text =
-                "the target has data that is not from this mirror. Add --replace to delete it";
-            return Err(Error::refused(text).fatal());
+        let data = session.describe(&found)?;
+        if data.checkpoint.is_none() && !primaries.is_empty() {
+            // Refuse before the source is needed. `load` obtains the proof that it uses.
+            self.confirmations.for_foreign_data().map(drop)?;
         }
-        let generation = self.follower.wait_until(|it| it.generation > 0)?.generation;
+        if let Some(status) = &data.status {
+            self.reached.fetch_min(status.time, Relaxed);
+        }
+        if let Some(checkpoint) = data.checkpoint.filter(|_| self.has_diverged) {
+            // Neither `promote` nor a restarted mirror may take the data for complete.
+            session.commit(checkpoint.next, true)?;
+        }
+        let generation = self.follower.wait_until(|state| state.generation > 0)?.generation;
         session.checkpoint.generation = generation;
-        let is_current =
-            |it: &Checkpoint| (it.log, it.generation) == (self.follower.log, generation);
-        let found = found.iter().map(|it| Some(it.filter(is_current)?.next));
-        let positions: Option<Vec<Position>> = found.collect();
+        let position = |checkpoint: &Option<Checkpoint>| {
+            let Checkpoint { log, generation: own, next } = (*checkpoint)?;
+            (log == self.follower.log && own == generation).then_some(next)
+        };
+        let positions: Option<Vec<Position>> = found.iter().map(position).collect();
         let oldest = positions.iter().flatten().min().copied().filter(|_| !self.has_diverged);
         let positions = match (positions, oldest) {
             (Some(all), Some(oldest)) if self.follower.archive.has_log_from(oldest.segment)? => {
@@ -157,21 +167,40 @@ impl<'s> Standby<'s> {
                 all
             }
             _ => {
-                self.load(session, primaries)?;
+                let proof = self.prove_replaceable(data, primaries, generation)?;
+                self.load(session, primaries, &proof)?;
                 vec![session.checkpoint.next; session.keys.len()]
             }
         };
-        session.transactions.iter_mut().zip(&positions).for_each(|(it, floor)| it.floor = *floor);
+        for (transaction, floor) in session.transactions.iter_mut().zip(&positions) {
+            transaction.floor = *floor;
+        }
         let next = positions.into_iter().cycle().take(SLOTS).collect();
         Ok(Replay { next, pattern: None, is_cluster: primaries.is_cluster })
     }
 
-    /// Replaces the target's data with a backup, and the log up to its last snapshot.
-    fn load(&mut self, session: &mut Session, primaries: &Primaries) -> Result<()> {
-        let (archive, generation) = (&self.follower.archive, session.checkpoint.generation);
-        if self.follower.seed.primaries()?.overlaps(primaries) {
+    /// The proof holds for any snapshot that this generation of the log continues.
+    fn prove_replaceable(
+        &self,
+        data: TargetData,
+        target: &Primaries,
+        generation: u64,
+    ) -> Result<Proof> {
+        let (archive, primaries) = (&self.follower.archive, &self.follower.seed.primaries()?);
+        if primaries.overlaps(target) {
             return Err(Error::refused("the source and the target are one deployment").fatal());
         }
+        let newest = archive.last_segment()?.ok_or_else(|| Error::refused("the log is missing"))?;
+        let header = &archive.segment(newest)?.header;
+        if header.generation != generation {
+            return Err(Error::refused("the log has a gap"));
+        }
+        data.prove_replaceable(&Source { primaries, header }, archive, &self.confirmations)
+    }
+
+    /// Replaces the target's data with a backup, and the log up to its last snapshot.
+    fn load(&mut self, session: &mut Session, primaries: &Primaries, proof: &Proof) -> Result<()> {
+        let (archive, generation) = (&self.follower.archive, session.checkpoint.generation);
         let manifest = match self.backup.take().filter(|it| it.generation == Some(generation)) {
             Some(manifest) => manifest,
             None => self.follower.snapshot()?.1,
@@ -185,10 +214,11 @@ impl<'s> Standby<'s> {
             return Err(Error::refused("the log has a gap"));
         }
         note(format_args!("Loading {} into the target.", plural(manifest.keys(), "key")));
-        self.may_replace = true;
-        session.target.clear(&Proof::scratch()).map_err(Error::Server)?;
+        let end = Position { segment: last.segment + 1, index: 0 };
+        session.clear(proof)?;
+        self.confirmations = Confirmations::default();
         session.checkpoint.generation = 0;
-        session.commit(Position::default(), true)?;
+        session.commit(end, true)?;
         self.has_diverged = false;
         let replay = Replay::after(manifest, None, primaries.is_cluster);
         let progress = Progress::new("Loading", manifest.keys());
@@ -206,7 +236,7 @@ impl<'s> Standby<'s> {
         }
         session.target.flush().map_err(Error::Server)?;
         session.checkpoint.generation = generation;
-        session.commit(Position { segment: last.segment + 1, index: 0 }, true)?;
+        session.commit(end, true)?;
         self.backup = None;
         archive.delete_backups(&Proof::scratch())
     }
@@ -230,7 +260,8 @@ impl<'s> Standby<'s> {
             }
             let is_sweep = swept_at.elapsed() >= SWEEP_INTERVAL;
             session.commit(Position { segment: number, index: 0 }, is_sweep)?;
-            session.set(&checkpoints::status_key(), &Status::encode(&header))?;
+            session.check_primaries()?;
+            Status::after(&header).write(&mut session.target)?;
             self.reached.store(header.end, Relaxed);
             if !std::mem::replace(&mut is_announced, true) {
                 self.failure.clear();
@@ -246,6 +277,51 @@ impl<'s> Standby<'s> {
 }
 
 impl Session {
+    fn new(target: Target, primaries: &Primaries, log: u32) -> Self {
+        let keys = checkpoints::keys(primaries.is_cluster);
+        let first_slots = primaries.all.iter().filter_map(|primary| primary.slots.iter().next());
+        Session {
+            target,
+            primary_keys: first_slots.map(|slot| keys[usize::from(slot)].clone()).collect(),
+            transactions: keys.iter().map(|_| Transaction::default()).collect(),
+            keys,
+            checkpoint: Checkpoint { log, generation: 0, next: Position::default() },
+            database: 0,
+        }
+    }
+
+    /// Counts on these connections, because no other can write while they are open.
+    fn describe(&mut self, found: &[Option<Checkpoint>]) -> Result<TargetData> {
+        let status = Status::read(&mut self.target)?;
+        let mut count = 0;
+        for key in &self.primary_keys {
+            let info = Info(self.target.owner(key).query_text(&["INFO"]).map_err(Error::Server)?);
+            count += info.databases().map(|database| database.keys).sum::<u64>();
+            count += info.number("number_of_libraries").unwrap_or(0);
+        }
+        let all = found.iter().flatten().copied();
+        let own_keys = all.clone().count() as u64 + u64::from(status.is_some());
+        let of_this_log = all.filter(|checkpoint| checkpoint.log == self.checkpoint.log);
+        let checkpoint = of_this_log.max_by_key(|checkpoint| checkpoint.next);
+        Ok(TargetData { count: count.saturating_sub(own_keys), checkpoint, status })
+    }
+
+    /// Empties the target. If that is interrupted, the rest of the data has no status, so it is not
+    /// promoted, and still has checkpoints, so it is not taken for another's.
+    fn clear(&mut self, proof: &Proof) -> Result<()> {
+        checkpoints::delete(&mut self.target, &[checkpoints::status_key()])?;
+        self.target.function(&[b"FUNCTION", b"FLUSH"]).map_err(Error::Server)?;
+        self.target.clear(proof).map_err(Error::Server)
+    }
+
+    /// A shard that gets no writes may have failed over unnoticed, and lost earlier ones.
+    fn check_primaries(&mut self) -> Result<()> {
+        for key in &self.primary_keys {
+            self.target.owner(key).as_primary("master_repl_offset").map_err(Error::Server)?;
+        }
+        Ok(())
+    }
+
     fn add(&mut self, entry: &Entry<'_>, replay: &Replay<'_>) -> Result<()> {
         // A SELECT that fails within a transaction would not stop the writes after it.
         let database = replay::highest_database(entry);
@@ -281,7 +357,7 @@ impl Session {
         let transaction = &mut self.transactions[0];
         command::put(&["UNLINK", &self.keys[0], &checkpoints::status_key()], transaction.add(0));
         transaction.add(0).extend_from_slice(entry.raw);
-        if is_streaming { Ok(()) } else { self.commit(Position::default(), true) }
+        if is_streaming { Ok(()) } else { self.commit(self.checkpoint.next, true) }
     }
 
     /// Applies the collected writes, which are all those before `next`. `is_sweep`: also advances
@@ -300,13 +376,6 @@ impl Session {
             self.target.write(0, key.as_bytes(), &requests, count).map_err(Error::Server)?;
         }
         self.target.flush().map_err(Error::Server)
-    }
-
-    fn set(&mut self, key: &str, value: &str) -> Result<()> {
-        let mut request = SpillBuffer::default();
-        command::put(&["SET", key, value], &mut request);
-        let written = self.target.write(0, key.as_bytes(), &request, 1);
-        written.and_then(|()| self.target.flush()).map_err(Error::Server)
     }
 }
 
