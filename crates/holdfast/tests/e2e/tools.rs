@@ -1,4 +1,9 @@
-//! The CLI over a Unix socket.
+//! The CLI over a Unix socket, and how the tools deal with failing requests and wrong servers.
+
+mod cluster_faults;
+mod identity;
+mod last_copy;
+mod scale;
 
 use testkit::{Outcome, Program, Server, TestDir, holdfast_command, wait_until};
 

@@ -37,6 +37,8 @@ fn the_chart_lints() {
 fn the_values_decide_the_pods_and_the_optional_objects() {
     let (plain, all) = (render("replicas=1"), render(EVERYTHING));
     assert!(plain.contains("  replicas: 3\n") && all.contains("  replicas: 9\n"));
+    // Without a StatefulSet to look up, nothing shows that an upgrade keeps all pods.
+    assert!(plain.contains("helm.sh/hook: pre-upgrade,pre-rollback\n"));
     for text in [
         "kind: ServiceMonitor",
         "alert: HoldfastDown",

@@ -1,15 +1,20 @@
 //! `holdfast scale`: declares other numbers of shards and replicas on all servers of a deployment,
 //! and waits until its manager has moved the data.
 
-use crate::doctor::{Access, Deployment, Node, Surveyor};
-use client::reply::field;
-use client::{Address, ConnectionOptions, Connector, address};
+use crate::doctor::lossless::Status;
+use crate::doctor::{Access, Deployment, Kind, Node, Shard, Surveyor, name};
+use client::reply::{field, info_field};
+use client::{Address, ConnectionOptions, Connector, Endpoint, address};
+use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-const DIRECTIVES: [&str; 2] = ["deployment-shards", "deployment-replicas"];
+const SHARDS: &str = "deployment-shards";
+const REPLICAS: &str = "deployment-replicas";
+/// A deployment needs this many servers as witnesses, even if fewer hold data.
+const MIN_SERVERS: usize = 3;
 
 /// The arguments of `holdfast scale`.
 #[derive(clap::Args)]
@@ -39,110 +44,245 @@ pub enum Error {
     /// A server has failed or refused.
     #[error(transparent)]
     Client(#[from] client::Error),
+    /// The name does not resolve.
+    #[error("cannot resolve {}: {}. Nothing was changed", .0, client::reason(.1))]
+    Resolve(String, io::Error),
+    /// The servers of the deployment are unknown.
+    #[error("cannot read the deployment: {0}. Nothing was changed")]
+    Unreadable(String),
     /// The server has no `deployment-*` directives.
     #[error("{0} has no deployment-name. To scale another cluster, use holdfast cluster")]
     Undeclared(String),
     /// More servers are needed than answer.
     #[error("that needs {0} servers, and {1} answer. First add the others to deployment-peers")]
     TooFewServers(usize, usize),
+    /// With `--only-in`, the caller is about to stop servers without which no shard serves.
+    #[error(
+        "most witnesses are servers without data, and stopping them would stop all writes. The \
+         manager prefers them because the other servers share a host or zone: spread those first"
+    )]
+    WitnessMajority,
+}
+
+/// The declared numbers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Shape {
+    shards: usize,
+    replicas: usize,
+}
+
+impl Shape {
+    /// How many servers hold data.
+    fn data_servers(self) -> usize {
+        self.shards * (1 + self.replicas)
+    }
+
+    fn servers(self) -> usize {
+        self.data_servers().max(MIN_SERVERS)
+    }
 }
 
 /// Returns once the deployment is as declared.
 ///
 /// # Errors
-/// The first server cannot be read, there are too few, or one rejects the numbers.
+/// The deployment cannot be read, it has too few servers, or one rejects the numbers.
 pub fn run(options: &Options) -> Result<(), Error> {
     let connector = options.connection.connector(TIMEOUT)?;
-    let wanted = [options.shards, options.replicas].map(usize::from);
-    if options.only_in && present_size(&options.node, &connector) <= size(wanted).max(3) {
+    let wanted = Shape { shards: options.shards.into(), replicas: options.replicas.into() };
+    let addresses = resolve(&options.node)?;
+    let mut scaler = Scaler::new(&options.node, &addresses, connector)?;
+    if options.only_in && addresses.len().max(scaler.present_size()?) <= wanted.servers() {
         println!("No server has to give up its data.");
         return Ok(());
     }
-    // A name may lead to another server with each connection.
-    let mut addresses =
-        resolve(&options.node).into_iter().map(|it| (it.ip().to_string(), it.port()));
-    let seed =
-        addresses.find(|it| declared(it, &connector).is_some()).unwrap_or(options.node.clone());
-    let info = connector.query_text(&seed, &["INFO", "deployment"])?;
-    if !info.contains("deployment_name:") {
-        return Err(Error::Undeclared(crate::doctor::name(&options.node)));
+    let answering = scaler.members().count();
+    if answering < wanted.data_servers() {
+        return Err(Error::TooFewServers(wanted.data_servers(), answering));
     }
-    let mut surveyor = Surveyor::new(seed, Access::new(&connector, None));
-    let mut deployment = surveyor.survey(TIMEOUT);
-    if readable(&deployment).count() < size(wanted) {
-        return Err(Error::TooFewServers(size(wanted), readable(&deployment).count()));
+    scaler.change_to(wanted)?;
+    let statuses = scaler.statuses();
+    let (witnesses, removable): (Vec<&Node>, Vec<&Node>) = scaler
+        .members()
+        .filter(|node| is_spare(node))
+        .partition(|node| statuses.iter().any(|status| scaler.may_be_witness(node, status)));
+    // The caller of `--only-in` stops all servers beyond the new number, whatever is printed.
+    let stopped = witnesses.len().saturating_sub(wanted.servers() - wanted.data_servers());
+    if options.only_in && statuses.iter().any(|status| 2 * stopped > status.witnesses.len()) {
+        return Err(Error::WitnessMajority);
     }
-    let mut shown = String::new();
-    loop {
-        // A server that restarts meanwhile may have the old numbers again.
-        readable(&deployment).try_for_each(|node| declare(node, wanted, &connector))?;
-        std::thread::sleep(POLL_INTERVAL);
-        deployment = surveyor.survey(TIMEOUT);
-        let Some(step) = next_step(&deployment, wanted) else { break };
-        if step != shown {
-            println!("{step}");
-            shown = step;
+    if !witnesses.is_empty() {
+        println!("Witnesses without data, which must keep running: {}.", names(&witnesses));
+    }
+    println!("The deployment is as declared. Servers without data: {}.", names(&removable));
+    Ok(())
+}
+
+/// The addresses of a name, of one IP version so that each server has one.
+fn resolve(host: &Address) -> Result<Vec<SocketAddr>, Error> {
+    let all = host.to_socket_addrs().map_err(|error| Error::Resolve(name(host), error))?;
+    let (ipv4, ipv6): (Vec<_>, Vec<_>) = all.partition(SocketAddr::is_ipv4);
+    Ok(if ipv4.len() >= ipv6.len() { ipv4 } else { ipv6 })
+}
+
+fn is_spare(node: &Node) -> bool {
+    node.reading().is_some_and(|reading| reading.is_spare() && !reading.is_loading())
+}
+
+fn names(nodes: &[&Node]) -> String {
+    if nodes.is_empty() {
+        return "none".into();
+    }
+    nodes.iter().map(|node| node.name()).collect::<Vec<_>>().join(", ")
+}
+
+/// A deployment that is being scaled.
+struct Scaler {
+    connector: Connector,
+    /// Its `deployment-name`.
+    name: String,
+    surveyor: Surveyor,
+    /// The latest survey.
+    deployment: Deployment,
+    /// The processes that have been sent the numbers, and asked to save them.
+    configured: Vec<Endpoint>,
+}
+
+impl Scaler {
+    /// Surveys the deployment, from the first of the host's addresses that has one.
+    fn new(host: &Address, addresses: &[SocketAddr], connector: Connector) -> Result<Self, Error> {
+        let read = |seed: Address| -> Result<(Address, String), Error> {
+            let info = connector.query_text(&seed, &["INFO", "deployment"])?;
+            let found = info_field(&info, "deployment_name");
+            Ok((seed, found.ok_or_else(|| Error::Undeclared(name(host)))?.into()))
+        };
+        let mut seeds = addresses.iter().map(|socket| (socket.ip().to_string(), socket.port()));
+        // If all fail, the host itself gives the error to report.
+        let (seed, name) =
+            seeds.find_map(|seed| read(seed).ok()).map_or_else(|| read(host.clone()), Ok)?;
+        let mut surveyor = Surveyor::new(seed, Access::new(&connector, None));
+        let deployment = surveyor.survey(TIMEOUT);
+        deployment.check_kind().map_err(Error::Unreadable)?;
+        let scaler = Scaler { connector, name, surveyor, deployment, configured: Vec::new() };
+        if scaler.members().next().is_none() {
+            let error = scaler.deployment.error().unwrap_or("none of its servers answers");
+            return Err(Error::Unreadable(error.into()));
+        }
+        Ok(scaler)
+    }
+
+    /// A server of another deployment may have taken the address of a member.
+    fn is_member(&self, node: &Node) -> bool {
+        let name = node.reading().and_then(|reading| reading.info.field("deployment_name"));
+        name == Some(&self.name)
+    }
+
+    /// The servers that answer.
+    fn members(&self) -> impl Iterator<Item = &Node> {
+        self.deployment.nodes.iter().filter(|node| self.is_member(node))
+    }
+
+    /// How many servers are declared to hold data, or still do: an earlier run may have declared
+    /// the numbers, and been interrupted.
+    fn present_size(&self) -> client::Result<usize> {
+        let is_cluster = self.deployment.kind == Kind::Cluster;
+        let shards = if is_cluster { self.deployment.serving().count() } else { 1 };
+        let mut size = self.members().filter(|node| !is_spare(node)).count();
+        for node in self.members() {
+            let declared = self.declared(node)?;
+            size =
+                size.max(Shape { shards: shards.max(declared.shards), ..declared }.data_servers());
+        }
+        Ok(size)
+    }
+
+    fn declared(&self, node: &Node) -> client::Result<Shape> {
+        let mut connection = self.connector.connect(node.endpoint())?;
+        let reply = connection.query(&["CONFIG", "GET", SHARDS, REPLICAS])?;
+        let number = |name| field(&reply, name)?.parse().ok();
+        let shape = || Some(Shape { shards: number(SHARDS)?, replicas: number(REPLICAS)? });
+        shape().ok_or_else(|| connection.unexpected(&reply))
+    }
+
+    /// Declares the numbers, and prints the manager's steps until it has finished.
+    fn change_to(&mut self, wanted: Shape) -> client::Result<()> {
+        let mut shown = String::new();
+        loop {
+            // A server that restarts meanwhile may have the old numbers again.
+            let failure = self.declare_on_all(wanted)?;
+            std::thread::sleep(POLL_INTERVAL);
+            self.deployment = self.surveyor.survey(TIMEOUT);
+            let Some(step) = failure.or_else(|| self.next_step(wanted)) else { return Ok(()) };
+            if step != shown {
+                println!("{step}");
+                shown = step;
+            }
         }
     }
-    let spares =
-        readable(&deployment).filter(|node| node.reading().is_some_and(|it| it.is_spare()));
-    let spares: Vec<String> = spares.map(Node::name).collect();
-    let spares = if spares.is_empty() { "none".into() } else { spares.join(", ") };
-    println!("The deployment is as declared. Servers without data: {spares}.");
-    Ok(())
-}
 
-/// How many servers hold data.
-fn size([shards, replicas]: [usize; 2]) -> usize {
-    shards * (1 + replicas)
-}
-
-fn readable(deployment: &Deployment) -> impl Iterator<Item = &Node> {
-    deployment.nodes.iter().filter(|node| node.reading().is_some())
-}
-
-fn declared(node: &Address, connector: &Connector) -> Option<[usize; 2]> {
-    let reply = connector.query(node, &["CONFIG", "GET", DIRECTIVES[0], DIRECTIVES[1]]).ok()?;
-    let [shards, replicas] = DIRECTIVES.map(|name| field(&reply, name)?.parse().ok());
-    Some([shards?, replicas?])
-}
-
-fn resolve(name: &Address) -> Vec<SocketAddr> {
-    name.to_socket_addrs().into_iter().flatten().collect()
-}
-
-/// The addresses count too: an earlier run may have declared the numbers, and been interrupted.
-fn present_size(seed: &Address, connector: &Connector) -> usize {
-    let all = resolve(seed);
-    let addresses = all.iter().filter(|it| it.is_ipv4() == all[0].is_ipv4()).count();
-    addresses.max(declared(seed, connector).map_or(0, size))
-}
-
-/// A server that has just gone away is left to the next round.
-fn declare(node: &Node, wanted: [usize; 2], connector: &Connector) -> client::Result<()> {
-    if declared(&node.address, connector) == Some(wanted) {
-        return Ok(());
+    /// Returns a line about a server that has just gone away, and is left to the next round.
+    fn declare_on_all(&mut self, wanted: Shape) -> client::Result<Option<String>> {
+        let (mut configured, mut failure) = (Vec::new(), None);
+        for node in self.members() {
+            match self.declare(node, wanted) {
+                Ok(()) => configured.push(node.endpoint()),
+                Err(error @ (client::Error::Reply(..) | client::Error::Unexpected(..))) => {
+                    return Err(error);
+                }
+                Err(error) => failure = Some(format!("Waiting for a server: {error}")),
+            }
+        }
+        self.configured = configured;
+        Ok(failure)
     }
-    let [shards, replicas] = wanted.map(|number| number.to_string());
-    let words = ["CONFIG", "SET", DIRECTIVES[0], &shards, DIRECTIVES[1], &replicas];
-    match connector.query(&node.address, &words) {
-        Err(error @ client::Error::Reply(..)) => return Err(error),
-        Err(_) => return Ok(()),
-        Ok(_) => {}
-    }
-    if connector.query(&node.address, &["CONFIG", "REWRITE"]).is_err() {
-        println!("{} cannot save the numbers. Change its configuration too.", node.name());
-    }
-    Ok(())
-}
 
-/// What the manager is doing, unless it has finished.
-fn next_step(deployment: &Deployment, wanted: [usize; 2]) -> Option<String> {
-    let mut readings = readable(deployment).filter_map(Node::reading);
-    let step = readings.find_map(|reading| reading.info.field("deployment_step"));
-    let copies = deployment
-        .serving()
-        .map(|shard| shard.servers().filter(|it| deployment.nodes[*it].error.is_none()).count());
-    let is_done = copies.eq(std::iter::repeat_n(1 + wanted[1], wanted[0]));
-    step.or((!is_done).then_some("Waiting for the manager")).map(String::from)
+    fn declare(&self, node: &Node, wanted: Shape) -> client::Result<()> {
+        // Equal numbers do not suffice, because an earlier run may not have saved them.
+        if self.configured.contains(&node.endpoint()) && self.declared(node)? == wanted {
+            return Ok(());
+        }
+        let (shards, replicas) = (wanted.shards.to_string(), wanted.replicas.to_string());
+        let mut connection = self.connector.connect(node.endpoint())?;
+        connection.query(&["CONFIG", "SET", SHARDS, &shards, REPLICAS, &replicas])?;
+        match connection.query(&["CONFIG", "REWRITE"]) {
+            Err(client::Error::Reply(..)) => {
+                println!("{} cannot save the numbers. Change its configuration too.", node.name());
+                Ok(())
+            }
+            saved => saved.map(drop),
+        }
+    }
+
+    /// What the manager is doing, unless it has finished.
+    fn next_step(&self, wanted: Shape) -> Option<String> {
+        let mut readings = self.members().filter_map(Node::reading);
+        let step = readings.find_map(|reading| reading.info.field("deployment_step"));
+        step.or((!self.has_shape(wanted)).then_some("Waiting for the manager")).map(String::from)
+    }
+
+    /// Whether every server has the numbers, and the wanted shards serve with their copies in sync.
+    fn has_shape(&self, wanted: Shape) -> bool {
+        let (deployment, statuses) = (&self.deployment, self.statuses());
+        let is_whole = |shard: &Shard| {
+            let members = shard.servers().filter(|index| self.is_member(&deployment.nodes[*index]));
+            deployment.is_served(shard) && members.count() == 1 + wanted.replicas
+        };
+        let is_settled =
+            |status: &Status| status.copies.len() > wanted.replicas && !status.is_changing;
+        self.members().all(|node| self.configured.contains(&node.endpoint()))
+            && deployment.serving().count() == wanted.shards
+            && deployment.serving().all(is_whole)
+            && statuses.len() == wanted.shards
+            && statuses.iter().all(is_settled)
+    }
+
+    /// The lossless status of each shard.
+    fn statuses(&self) -> Vec<Status> {
+        self.deployment.serving().filter_map(|shard| self.deployment.lossless(shard)).collect()
+    }
+
+    /// A witness whose address is not one of a known server may be any of them.
+    fn may_be_witness(&self, node: &Node, status: &Status) -> bool {
+        let may_be = |address| node.is_at(address) || self.deployment.find(address).is_none();
+        status.witnesses.iter().any(|witness| may_be(&witness.address))
+    }
 }

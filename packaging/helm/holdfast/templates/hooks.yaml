@@ -1,5 +1,8 @@
 {{- $name := include "holdfast.name" . }}
 {{- $labels := printf "{%s, app.kubernetes.io/component: tool}" (include "holdfast.labels" .) }}
+{{- /* An upgrade that keeps all pods must work even if the hook cannot read the servers, as when it turns TLS on. */}}
+{{- $pods := dig "spec" "replicas" -1 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) | int }}
+{{- $keepsPods := and (ge $pods 0) (le $pods (include "holdfast.pods" . | int)) }}
 # Before an upgrade or rollback removes pods, this moves the data off them. Otherwise it does nothing.
 apiVersion: batch/v1
 kind: Job
@@ -7,7 +10,7 @@ metadata:
   name: {{ $name }}-scale-in
   labels: {{ $labels }}
   annotations:
-    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook: {{ ternary "pre-rollback" "pre-upgrade,pre-rollback" $keepsPods }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 0

@@ -1,0 +1,204 @@
+//! The requests of each `holdfast cluster` command that changes something fail in turn.
+
+use crate::support::admin::Nodes;
+use crate::support::backup::at;
+use testkit::{Fault, Faults, Program, Relay, Server, wait_until};
+
+/// Keys in slot 0, which `reshard` moves first.
+const KEYS: [&str; 3] = ["{06S}a", "{06S}b", "{06S}c"];
+/// These commands stop at the first error, so the other faults would repeat the same cases.
+const FAULTS: [Fault; 2] = [Fault::ErrorReply, Fault::CloseAfter];
+
+/// Nodes that announce the ports of relays, so that all requests to them can fail.
+struct Cluster {
+    nodes: Nodes,
+    relays: Vec<Relay>,
+    faults: Faults,
+}
+
+impl Cluster {
+    fn empty(count: u16) -> Self {
+        let (nodes, faults) = (Nodes::start(Program::Holdfast, count), Faults::default());
+        let announce = |node: &Server| {
+            let (relay, bus) = (faults.relay(node.port).expect("a relay"), node.port + 10_000);
+            let ports =
+                format!("cluster-announce-port {} cluster-announce-bus-port {bus}", relay.port);
+            node.client().ok(&format!("CONFIG SET {ports} cluster-node-timeout 60000"));
+            relay
+        };
+        let relays = nodes.nodes.iter().map(announce).collect();
+        Cluster { nodes, relays, faults }
+    }
+
+    /// A cluster of the first three nodes.
+    fn start(count: u16) -> Self {
+        let cluster = Cluster::empty(count);
+        cluster.nodes.expect(0, &cluster.create(), "");
+        for key in KEYS {
+            assert_eq!(cluster.nodes.query(0, &format!("SET {key} {key}")), "+OK");
+        }
+        cluster
+    }
+
+    fn at(&self, index: u16) -> String {
+        at(self.relays[usize::from(index)].port)
+    }
+
+    fn create(&self) -> String {
+        format!("create --yes {} {} {}", self.at(0), self.at(1), self.at(2))
+    }
+
+    fn wait_until_in_order(&self) {
+        wait_until("agreement", || self.nodes.tool(&format!("check {}", self.at(0))).0 == 0);
+    }
+
+    /// Which of the first two nodes has the keys, and the other. Each key must exist exactly once.
+    fn owner_and_other(&self) -> (u16, u16) {
+        self.wait_until_in_order();
+        let owner = u16::from(self.nodes.keys(&[0]) == 0);
+        let all = KEYS.join(" ");
+        assert_eq!(self.nodes.query(owner, &format!("MGET {all}")), format!("[{all}]"));
+        assert_eq!(self.nodes.keys(&[0, 1, 2]), 3);
+        (owner, 1 - owner)
+    }
+
+    /// Runs a command that moves the keys, with each fault, and `fix` after each failure.
+    fn sweep_moves(&self, is_counted: fn(&str) -> bool, prepare: impl Fn(u16, u16) -> String) {
+        for fault in FAULTS {
+            self.faults.sweep(fault, is_counted, |round| {
+                let (from, to) = self.owner_and_other();
+                let line = prepare(from, to);
+                let (code, said) = round.run(|| self.nodes.tool(&line));
+                if code == 0 {
+                    assert_eq!(self.owner_and_other().0, to, "{said}");
+                } else {
+                    wait_until("a repair", || {
+                        self.nodes.tool(&format!("fix --yes {}", self.at(0))).0 == 0
+                    });
+                    self.owner_and_other();
+                }
+            });
+        }
+    }
+
+    fn reshard(&self, from: u16, to: u16) -> String {
+        let (from, to) = (self.nodes.id(from), self.nodes.id(to));
+        format!("reshard {} --from {from} --to {to} --slots 1 --yes", self.at(0))
+    }
+}
+
+#[test]
+fn a_reshard_key_by_key_loses_no_key() {
+    let cluster = Cluster::start(3);
+    cluster.sweep_moves(|_| true, |from, to| cluster.reshard(from, to) + " --key-by-key");
+}
+
+#[test]
+fn an_atomic_reshard_loses_no_key() {
+    let cluster = Cluster::start(3);
+    let is_job = |request: &str| {
+        request.starts_with("CLUSTER MIGRATESLOTS")
+            || request.starts_with("CLUSTER GETSLOTMIGRATIONS")
+    };
+    cluster.sweep_moves(is_job, |from, to| cluster.reshard(from, to));
+}
+
+#[test]
+fn a_fix_of_an_interrupted_migration_loses_no_key() {
+    let cluster = Cluster::start(3);
+    let nodes = &cluster.nodes;
+    cluster.sweep_moves(
+        |request| request != "CLUSTER NODES",
+        |from, to| {
+            nodes.query(to, &format!("CLUSTER SETSLOT 0 IMPORTING {}", nodes.id(from)));
+            nodes.query(from, &format!("CLUSTER SETSLOT 0 MIGRATING {}", nodes.id(to)));
+            let copy = format!("MIGRATE 127.0.0.1 {} {} 0 60000 COPY", nodes.port + to, KEYS[0]);
+            assert_eq!(nodes.query(from, &copy), "+OK");
+            format!("fix --yes {}", cluster.at(0))
+        },
+    );
+}
+
+#[test]
+fn fix_deletes_a_stray_key_only_if_the_owner_has_it() {
+    let cluster = Cluster::start(3);
+    let (nodes, key) = (&cluster.nodes, KEYS[0]);
+    let fix = format!("fix --search-multiple-owners {}", cluster.at(0));
+    cluster.faults.sweep(
+        Fault::ErrorReply,
+        |request| request.starts_with("RESTORE"),
+        |round| {
+            // The other node has all keys, and the owner only one of them.
+            let (owner, other) = cluster.owner_and_other();
+            nodes.query(other, &format!("CLUSTER SETSLOT 0 IMPORTING {}", nodes.id(owner)));
+            for key in KEYS {
+                nodes.query(
+                    owner,
+                    &format!("MIGRATE 127.0.0.1 {} {key} 0 60000", nodes.port + other),
+                );
+            }
+            nodes.query(other, "CLUSTER SETSLOT 0 STABLE");
+            nodes.query(owner, &format!("SET {key} {key}"));
+            if round.run(|| nodes.tool(&fix)).0 != 0 {
+                nodes.expect(0, &fix, "");
+            }
+            cluster.owner_and_other();
+        },
+    );
+}
+
+#[test]
+fn an_import_loses_no_key() {
+    let (cluster, source) = (Cluster::start(3), Server::start());
+    let relay = cluster.faults.relay(source.port).expect("a relay");
+    let import = format!("import {} --from {} --replace", cluster.at(0), at(relay.port));
+    for fault in FAULTS {
+        cluster.faults.sweep(
+            fault,
+            |request| request != "CLUSTER NODES",
+            |round| {
+                cluster.nodes.query(0, "FLUSHALL");
+                source.client().lines(&KEYS.map(|key| format!("SET {key} {key}")));
+                if round.run(|| cluster.nodes.tool(&import)).0 != 0 {
+                    cluster.nodes.expect(0, &import, "");
+                }
+                assert_eq!(cluster.owner_and_other().0, 0);
+            },
+        );
+    }
+}
+
+#[test]
+fn a_failed_create_says_whether_the_nodes_are_empty_again() {
+    let cluster = Cluster::empty(3);
+    let is_meet = |request: &str| request.starts_with("CLUSTER MEET");
+    cluster.faults.fail_among(0, Fault::Outage, is_meet);
+    let said = cluster.nodes.expect(1, &cluster.create(), "was not reset");
+    assert!(!said.contains("empty again"), "{said}");
+    cluster.faults.fail_among(0, Fault::ErrorReply, is_meet);
+    cluster.nodes.expect(1, &cluster.create(), "The nodes are empty again");
+    cluster.nodes.expect(0, &cluster.create(), "All 16384 slots covered");
+}
+
+#[test]
+fn a_failed_del_node_is_not_reported_as_a_success() {
+    let cluster = Cluster::start(4);
+    let nodes = &cluster.nodes;
+    let is_change = |request: &str| {
+        request.starts_with("CLUSTER FORGET") || request.starts_with("CLUSTER RESET")
+    };
+    cluster.faults.sweep(Fault::CloseBefore, is_change, |round| {
+        nodes.expect(0, &format!("add-node {} {}", cluster.at(3), cluster.at(0)), "[OK]");
+        let id = nodes.id(3);
+        let (code, said) = round.run(|| nodes.tool(&format!("del-node {} {id}", cluster.at(0))));
+        assert_eq!(code == 0, round.failed.is_none(), "{said}");
+        if code != 0 {
+            // The node itself still knows the cluster.
+            nodes.expect(0, &format!("del-node {} {id}", cluster.at(3)), "");
+        }
+        assert!((0..3).all(|index| !nodes.query(index, "CLUSTER NODES").contains(&id)));
+        assert_eq!(cluster.owner_and_other().0, 0);
+        // The others ignore a forgotten ID for a minute.
+        nodes.query(3, "CLUSTER RESET HARD");
+    });
+}

@@ -1,0 +1,112 @@
+//! `holdfast scale`, and what `doctor` says about its result.
+
+use crate::support::backup::at;
+use std::fs;
+use testkit::{Fault, Faults, Outcome, Program, Relay, Server, ServerOptions};
+use testkit::{holdfast_command, ports, until};
+
+/// A replica set in which all servers hold data.
+fn replica_set(count: u16) -> Vec<Server> {
+    deployment(count, &format!("deployment-replicas {}", count - 1))
+}
+
+fn deployment(count: u16, more: &str) -> Vec<Server> {
+    let first = ports::reserve_range(10);
+    let peers = Vec::from_iter((first..first + count).map(at)).join(" ");
+    let directives = format!("deployment-name shop\ndeployment-peers {peers}\n{more}");
+    let start = |port| ServerOptions::new(Program::Holdfast).port(port).config(&directives).start();
+    let servers: Vec<Server> = (first..first + count).map(start).collect();
+    for server in &servers {
+        server.client().wait_for_info("deployment_ready", "1");
+        server.client().wait_for_info("deployment_state", "ok");
+    }
+    servers
+}
+
+fn scale(seed: &str, replicas: &str, more: &[&str]) -> Outcome {
+    let words = ["scale", seed, "--shards", "1", "--replicas", replicas];
+    Outcome::of(holdfast_command(&words).args(more))
+}
+
+#[test]
+fn only_in_fails_without_an_answer() {
+    // The resolver rejects the empty label without a query.
+    let said = scale("nothing..invalid:6379", "1", &["--only-in"]).assert_code(1).text();
+    assert!(said.contains("cannot resolve nothing..invalid:6379"), "{said}");
+    scale(&at(ports::reserve()), "1", &["--only-in"]).assert_code(1);
+    let locked = Server::with(&["--requirepass", "secret"]);
+    assert!(scale(&at(locked.port), "1", &["--only-in"]).assert_code(1).text().contains("NOAUTH"));
+}
+
+#[test]
+fn no_failed_request_makes_only_in_skip_its_work() {
+    let (servers, faults) = (replica_set(3), Faults::default());
+    servers.iter().for_each(|server| server.client().ok("CONFIG SET deployment-replicas 9"));
+    let seed = at(faults.relay(servers[0].port).expect("a relay").port);
+    for fault in Fault::ALL {
+        // Six servers are fewer than are declared, and more than there are.
+        faults.sweep(
+            fault,
+            |_| true,
+            |round| {
+                round.run(|| scale(&seed, "5", &["--only-in"])).assert_code(1);
+            },
+        );
+    }
+}
+
+#[test]
+fn the_numbers_are_set_and_saved_after_any_failure() {
+    let (servers, faults) = (replica_set(3), Faults::default());
+    let seed = at(faults.relay(servers[0].port).expect("a relay").port);
+    let is_change =
+        |request: &str| request.starts_with("CONFIG SET") || request == "CONFIG REWRITE";
+    for fault in [Fault::ErrorReply, Fault::CloseBefore, Fault::CloseAfter] {
+        faults.sweep(fault, is_change, |round| {
+            servers[0].client().lines(&["CONFIG SET deployment-replicas 3", "CONFIG REWRITE"]);
+            let first = round.run(|| scale(&seed, "2", &[]));
+            if first.code != Some(0) || first.text().contains("cannot save") {
+                scale(&seed, "2", &[]).assert_code(0);
+            }
+            let saved = fs::read_to_string(servers[0].config_file()).expect("a file");
+            assert!(!saved.contains("deployment-replicas 3"), "{}", first.text());
+        });
+    }
+}
+
+#[test]
+fn only_in_completes_a_removal_that_was_declared_before() {
+    let servers = deployment(4, "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1");
+    let seed = at(servers[0].port);
+    let writes = "SET {a}key 1\nSET {b}key 1\n";
+    Outcome::with_input(
+        &mut holdfast_command(&["cli", "-c", "-p", &servers[0].port.to_string()]),
+        writes,
+    );
+    for server in &servers {
+        server.client().ok("CONFIG SET deployment-shards 1 deployment-replicas 2");
+    }
+    // If the manager has been faster, there is nothing to wait for.
+    scale(&seed, "2", &["--only-in"]).assert_code(0);
+    let keys = Vec::from_iter(servers.iter().map(|server| server.client().integer("DBSIZE")));
+    assert_eq!(keys, [2, 2, 2, 0]);
+}
+
+#[test]
+fn a_witness_is_not_named_as_removable_and_its_loss_is_critical() {
+    let mut servers = replica_set(3);
+    let ports = Vec::from_iter(servers.iter().map(|server| server.port));
+    let balancer = Relay::round_robin(&ports).expect("a relay");
+    let said = scale(&at(balancer.port), "1", &[]).assert_code(0).text();
+    assert!(said.contains("Servers without data: none."), "{said}");
+    assert!(said.contains("Witnesses without data, which must keep running: 127.0.0.1:"), "{said}");
+
+    servers[2].process.kill();
+    let risk = until("a risk about the witness", || {
+        let doctor = Outcome::of(&mut holdfast_command(&["doctor", "--json", &at(ports[0])]));
+        let report: serde_json::Value = serde_json::from_str(&doctor.stdout).expect("JSON");
+        let mut risks = report["risks"].as_array()?.iter();
+        risks.find(|risk| risk["message"].as_str().unwrap().starts_with("Witness")).cloned()
+    });
+    assert_eq!(risk["severity"], "critical", "{risk}");
+}
