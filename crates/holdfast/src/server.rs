@@ -3,6 +3,7 @@
 mod acl_file;
 mod cluster_bus;
 mod data_files;
+mod declaration;
 mod lease_keeper;
 mod sentinel;
 mod settings;
@@ -18,7 +19,7 @@ use crate::process::{self, PidFile, path_of};
 use crate::proxy::{embedded, forwarding};
 use data_files::DataFiles;
 use driver::affinity::{self, Group};
-use driver::{Driver, LogSink, LogStyle, Mailboxes, Options, RedisLog, SPARE_FILES};
+use driver::{Driver, LogSink, LogStyle, Mailboxes, Options, RedisLog, SPARE_FILES, TlsContext};
 use machine::Level;
 use node::config::{self, Config, CpuLists};
 use node::{Node, Setup};
@@ -223,6 +224,8 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     check(&config).map_err(String::from).inspect_err(warn)?;
     let (tls, certificates) = tls::load(&config).inspect_err(warn)?;
     let mut data = DataFiles::hold(&mut config, &mut log()?).inspect_err(warn)?;
+    declaration::check(&config).map_err(|conflict| conflict.to_string()).inspect_err(warn)?;
+    let startup_file = declaration::startup_file(&config);
     let _pid_file = PidFile::write(&config).inspect_err(warn);
     let files = adjust_open_files_limit(&mut config, &mut log()?)?;
     let proxy_files = embedded::reserve_files(&mut config, &mut log()?)?;
@@ -246,23 +249,14 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let proxy = proxy.transpose().inspect_err(warn)?;
     let node = Node::new(Setup { config, secret, run_id, control: cluster_bus::CONTROL, proxy })
         .with_certificates(certificates)
+        .with_startup_file(startup_file)
         .with_hostname(&rustix::system::uname().nodename().to_string_lossy())
         .with_lease_keeper(lease_keeper::prepare(&post, tls.clone(), log()?));
     let supervisor = supervisor::Supervisor::new(&logs.process.system.supervised).loading();
     let options = Options {
         keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),
-        // The node filters by level itself, because `loglevel` can change at run time.
-        log: logs.sink(Level::Debug)?,
-        log_style: Some(logs.style.clone()),
         ready: Box::new(move || supervisor.ready()),
-        serve_metrics: metrics_port::on_demand(post.clone(), cluster_bus::NODE),
-        mailboxes: post.clone(),
-        address: cluster_bus::NODE,
-        memory: Some(driver::allocator::ALLOCATOR),
-        signals: true,
-        io_threads: test_switches::least_io_threads(),
-        tls: tls.clone(),
-        ..Options::default()
+        ..driver_options(&logs, &post, &tls)?
     };
     let mut driver = Driver::new(node, options)?;
     let bus_log = log()?;
@@ -275,6 +269,23 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     }
     driver::shutdown_sockets();
     Ok(status)
+}
+
+/// The options of the node's driver that do not depend on the node.
+fn driver_options(logs: &Logs, post: &Mailboxes, tls: &TlsContext) -> std::io::Result<Options> {
+    Ok(Options {
+        // The node filters by level itself, because `loglevel` can change at run time.
+        log: logs.sink(Level::Debug)?,
+        log_style: Some(logs.style.clone()),
+        serve_metrics: metrics_port::on_demand(post.clone(), cluster_bus::NODE),
+        mailboxes: post.clone(),
+        address: cluster_bus::NODE,
+        memory: Some(driver::allocator::ALLOCATOR),
+        signals: true,
+        io_threads: test_switches::least_io_threads(),
+        tls: tls.clone(),
+        ..Options::default()
+    })
 }
 
 /// Changes to `dir`, and makes that directive an absolute path.

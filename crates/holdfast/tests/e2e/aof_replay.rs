@@ -146,3 +146,39 @@ fn the_aof_works_with_little_address_space() {
     }
     assert_eq!(restart(server, &AOF).client().line("DBSIZE"), ":20000");
 }
+
+#[test]
+fn loading_an_aof_publishes_no_events_of_the_old_writes() {
+    let events = ["--notify-keyspace-events", "KEA", "--enable-debug-command", "yes"];
+    let server = start(Program::Holdfast, &[&AOF[..], &events].concat());
+    let (mut client, mut subscriber) = (server.client(), server.client());
+    client.ok("SET old 1");
+    subscriber.line("PSUBSCRIBE __keyspace*");
+    client.ok("DEBUG LOADAOF");
+    client.ok("SET new 1");
+    assert_eq!(subscriber.replies(1), ["[pmessage __keyspace* __keyspace@0__:new set]"]);
+}
+
+/// The string `v` in RDB version 10, with the checksum with which Redis 8 migrates keys.
+const UNSUMMED: &[u8] = b"\x00\x01v\x0a\x00\x00\x00\x00\x00\x00\x00\x00\x00";
+
+#[test]
+fn a_payload_without_a_checksum_is_restored_and_propagated_with_one() {
+    let restore = |key: &'static [u8]| [b"RESTORE", key, b"0", UNSUMMED];
+    let server = start_in(with_single_file(&request(&restore(b"a"))), Program::Holdfast, &AOF);
+    let mut client = server.client();
+    assert_eq!(client.call(&restore(b"b")), "+OK");
+    assert_eq!(client.line("MGET a b"), "[v v]");
+    let written = fs::read(server.dir.file("appendonlydir/appendonly.aof.1.incr.aof")).unwrap();
+    let has = |part: &[u8]| written.windows(part.len()).any(|window| window == part);
+    assert!(has(b"RESTORE") && !has(UNSUMMED), "{}", written.escape_ascii());
+}
+
+#[test]
+fn an_unreadable_payload_in_an_aof_stops_the_start() {
+    let wrong_checksum = [&UNSUMMED[..UNSUMMED.len() - 1], b"\x01"].concat();
+    let dir = with_single_file(&request(&[b"RESTORE", &b"a"[..], b"0", &wrong_checksum]));
+    let mut server = ServerOptions::new(Program::Holdfast).args(&AOF).spawn_in(dir).unwrap();
+    assert!(!server.process.wait().success());
+    assert!(server.dir.log().contains("Cannot apply the command 'RESTORE'"));
+}

@@ -1,6 +1,8 @@
 //! The `deployment-*` directives: founding, repair, scaling, adoption and bad input.
 
+mod declarations;
 mod lost_majority;
+mod mistakes;
 
 use crate::support::cluster::{Up, stop_check};
 use anyhow::{Context, Result, ensure};
@@ -380,6 +382,7 @@ fn contradictory_directives_stop_the_start() {
         ("deployment-shards 2", "requires 'cluster-enabled yes'"),
         ("deployment-peers a b a", "a is listed twice"),
         ("deployment-peers \"\"", "must be set together"),
+        ("port 7\ndeployment-peers a b a:7", "lists a server twice"),
     ] {
         let set = Deployment::declare(3, more);
         let mut server = set.options(set.first, "").spawn_in(TestDir::new()).expect("a process");

@@ -165,3 +165,43 @@ fn a_sentinel_closes_a_connection_that_is_meant_for_another() {
     let replies = sentinel.client().exchange(b"CLIENT SETNAME sentinel-expects-other\r\nPING\r\n");
     assert_eq!(replies, "-WRONGGROUP This Sentinel has another ID\\r\\n");
 }
+
+/// A primary and a replica that a Sentinel knows by a host name.
+fn monitored_by_name() -> [Server; 3] {
+    let primary = Server::start();
+    let port = primary.port.to_string();
+    let replica =
+        Server::with(&["--replicaof", "localhost", &port, "--replica-announce-ip", "localhost"]);
+    let sentinel = ServerOptions::new(Program::Holdfast).sentinel(&format!(
+        "sentinel resolve-hostnames yes\nsentinel announce-hostnames yes\n\
+         sentinel monitor mymaster localhost {port} 1\nsentinel down-when-refused mymaster no"
+    ));
+    let sentinel = sentinel.start();
+    sentinel.client().ok("SENTINEL DEBUG info-period 200");
+    sentinel.client().wait_for_text("SENTINEL MASTER mymaster", "num-slaves 1");
+    wait_until("the Sentinel has the group ID", || {
+        fs::read_to_string(sentinel.config_file()).is_ok_and(|text| text.contains("group-id"))
+    });
+    // The replica learns the ID when it connects.
+    primary.client().line("CLIENT KILL TYPE replica");
+    replica.client().wait_for_text("INFO replication", "sentinel_group:");
+    [primary, replica, sentinel]
+}
+
+#[test]
+fn a_host_name_that_leads_to_another_groups_server_merges_nothing() {
+    let [mut primary, replica, sentinel] = monitored_by_name();
+    let [mut foreign, ..] = monitored_by_name();
+    primary.client().ok("SET ours yes");
+    replica.client().repeat_until("GET ours", "yes");
+    foreign.client().ok("SET theirs yes");
+    foreign.shut_down(&mut foreign.client(), "SHUTDOWN SAVE").expect("it exits");
+    primary.process.kill();
+    let record = |port: u16| foreign.dir.file(&format!("replicas-{port}.conf"));
+    fs::rename(record(foreign.port), record(primary.port)).unwrap();
+    let mut options = ServerOptions::new(Program::Holdfast);
+    let _moved = options.spawn_process(&foreign.dir, primary.port).expect("it starts");
+    sentinel.dir.wait_for_log("belongs to another deployment than 'mymaster'");
+    replica.dir.wait_for_log("WRONGGROUP");
+    assert_eq!(replica.client().line("KEYS *"), "[ours]");
+}

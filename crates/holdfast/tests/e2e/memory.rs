@@ -1,5 +1,7 @@
 //! `maxmemory` and memory reporting in a real process.
 
+mod successor;
+
 use std::fs::{self, File};
 use std::path::Path;
 use testkit::client::{Client, requests};

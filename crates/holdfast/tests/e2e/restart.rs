@@ -1,5 +1,7 @@
 //! Restarts of a primary, and the restart policy.
 
+mod former_primary;
+
 use std::fs;
 use testkit::client::Client;
 use testkit::{Program, Server, ServerOptions, TestDir, holdfast_command, wait_until};

@@ -120,3 +120,18 @@ fn sort_patterns_and_entries_read_are_checked_alike() {
                  XGROUP SETID s g 1 ENTRIESREAD 9;XINFO GROUPS s";
     assert_same_replies(&mut ours.client(), &mut theirs.client(), lines.split(';'));
 }
+
+#[test]
+fn a_payload_without_a_checksum_is_accepted() {
+    let payload = b"\x00\x01v\x0a\x00\x00\x00\x00\x00\x00\x00\x00\x00";
+    for server in both(&[]) {
+        let mut client = server.client();
+        assert_eq!(
+            client.call(&[b"RESTORE", &b"key"[..], b"0", payload]),
+            "+OK",
+            "{}",
+            server.name
+        );
+        assert_eq!(client.line("GET key"), "v");
+    }
+}

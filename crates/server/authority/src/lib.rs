@@ -5,6 +5,7 @@
 //! | [`role`] | Is this server a primary, and how may that change? |
 //! | [`access`] | May it read or write now? |
 //! | [`commit`] | Which of its writes do the replicas have? |
+//! | [`discard`] | May it discard keys? |
 //! | [`restart`] | Whose data counts after a primary has restarted? |
 #![no_std]
 #![forbid(unsafe_code)]
@@ -13,5 +14,6 @@ extern crate alloc;
 
 pub mod access;
 pub mod commit;
+pub mod discard;
 pub mod restart;
 pub mod role;

@@ -17,7 +17,8 @@ mod startup;
 
 pub use recovery::{RecoveryState, STANDALONE_WAIT_MS, Step, next_step};
 pub use replica::{
-    LateReplicaAction, Loss, Relation, ReplicaData, Retained, is_source, late_replica, loss,
+    LateReplicaAction, Loss, Relation, ReplicaData, Retained, is_last_resort, is_source,
+    late_replica, loss,
 };
 pub use startup::{Files, Shutdown, StartupData, classify};
 

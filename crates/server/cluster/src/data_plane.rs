@@ -2,6 +2,7 @@
 
 use crate::NodeId;
 use crate::members::NodeAddress;
+use crate::message::Lineage;
 use crate::message::Lossless;
 use crate::version::Version;
 use alloc::sync::Arc;
@@ -60,6 +61,9 @@ pub(crate) struct ClusterView {
     pub(crate) demoted_in: Option<u64>,
     /// The primary that the data plane was last told to replicate from.
     pub(crate) followed: Option<Followed>,
+    /// This node was a primary, and has yet to tell the data plane how its data is related to that
+    /// of its own primary.
+    pub(crate) lineage: Option<Lineage>,
 }
 
 impl ClusterView {

@@ -240,6 +240,17 @@ impl Members {
         self.replicas_of(self.me().id())
     }
 
+    /// The primaries that this node has replaced, and that have not learnt of that yet.
+    pub(crate) fn my_former_primaries(&self) -> impl Iterator<Item = &Member> {
+        let shard = self.me().label().shard;
+        self.others().map(|(_, member)| member).filter(move |member| {
+            member.is_primary()
+                && member.slots() == 0
+                && shard.is_some()
+                && member.label().shard == shard
+        })
+    }
+
     /// The outbound links to the members that have completed their handshake.
     pub(crate) fn links(&self) -> impl Iterator<Item = ConnId> {
         self.others().filter(|(_, it)| !it.is(flag::HANDSHAKE)).filter_map(|(_, it)| it.conn())

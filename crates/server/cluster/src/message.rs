@@ -57,6 +57,8 @@ pub enum ToNode {
         /// This node was a primary, or a replica in another shard. Its data counts for no election
         /// until it has synced.
         is_new_shard: bool,
+        /// How this node's data is related to the primary's.
+        lineage: Lineage,
     },
     /// A recovering primary is to copy lost writes from its best replica.
     CopyFromReplica,
@@ -398,4 +400,15 @@ pub struct DataPlaneState {
     pub keys_in_slot: u64,
     /// No replica is connected or expected, so the command need not be replicated first.
     pub no_replicas: bool,
+}
+
+/// How a node's data is related to that of the primary from which it is to replicate.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Lineage {
+    /// The node was that shard's primary, or one of its replicas.
+    SameShard,
+    /// The node was a primary, and no successor is known to have its keys.
+    Displaced,
+    /// The node was a replica in another shard.
+    OtherShard,
 }

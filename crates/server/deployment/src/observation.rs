@@ -4,7 +4,7 @@
 use crate::declaration::Declaration;
 use crate::peers::{Entry, Peers};
 use crate::report::Report;
-use lossless::{Address, DeploymentId};
+use lossless::{Address, DeploymentId, MemoryUse};
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -93,6 +93,15 @@ impl<'o> Node<'o> {
     /// Whether it has anything from before it was given the directives.
     pub(crate) fn has_history(&self) -> bool {
         self.has_data || self.shard.is_some() || !self.slots.is_empty() || self.neighbour.is_some()
+    }
+
+    pub(crate) fn memory(&self) -> MemoryUse {
+        MemoryUse { used: self.used_memory, limit: self.max_memory }
+    }
+
+    /// Whether the manager may make this replica the successor of `primary`.
+    pub(crate) fn may_succeed(&self, primary: Node<'_>) -> bool {
+        self.is_electable && !primary.memory().is_too_much_for(self.max_memory)
     }
 
     /// Whether it has the same data as `other`, by replication.

@@ -25,7 +25,8 @@ pub enum Order {
     Witnesses(Vec<Address>),
     /// Become a replica of this node. The server must be a spare.
     Replicate(String, Address),
-    /// Leave the shard, discard the data, and become a spare.
+    /// Leave the shard, and become an empty spare. A server first saves its data to a file, unless
+    /// its primary has the same.
     Release,
     /// In a replica set, make the replica at this address the primary.
     Failover(Address),

@@ -58,6 +58,7 @@ fn plan(seen: &Observation<'_>) -> Planned {
     recovery::take_over(seen)?;
     witnesses::repair(seen, &layout, witnesses::PATIENCE)?;
     copies::repair(&layout)?;
+    copies::relieve_small_primaries(&layout)?;
     check_health(seen, &layout)?;
     slots::scale(seen, &layout)?;
     copies::relocate(seen, &layout)?;
@@ -93,7 +94,10 @@ fn check_health(seen: &Observation<'_>, layout: &Layout<'_>) -> Planned {
     let wait = if let Some(node) = layout.shards.iter().find_map(layout::Shard::syncing) {
         format!("Waiting for {node} to be in sync")
     } else if let Some(node) = seen.nodes.iter().copied().find(is_busy) {
-        format!("Waiting for {node}, which is starting, stopping, failing over or migrating slots")
+        format!(
+            "Waiting for {node}, which is starting, stopping, failing over, saving its data or \
+             migrating slots"
+        )
     } else {
         return Ok(());
     };

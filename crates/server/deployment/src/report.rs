@@ -154,7 +154,7 @@ report! {
     is_leader: bool,
     /// It is loading its files, or has no ID as a witness yet.
     is_starting: bool,
-    /// It is migrating slots, failing over or shutting down.
+    /// It is migrating slots, failing over, shutting down or saving data that it is to discard.
     is_busy: bool,
     /// It has keys or functions.
     has_data: bool,
@@ -186,6 +186,14 @@ report! {
     is_served: bool,
     /// It is out of sync, and the witnesses report that no copy is serving.
     is_lost: bool,
+    /// `maxmemory`.
+    max_memory: u64,
+    /// The bytes that count against that limit.
+    used_memory: u64,
+    /// It is a primary that exceeds that limit, and has not evicted keys yet.
+    has_raised_limit: bool,
+    /// Its previous process had a data file that this one has not found.
+    has_lost_files: bool,
     /// `lossless-auto-takeover`.
     may_take_over: bool,
     /// The node IDs in that set.

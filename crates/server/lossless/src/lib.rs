@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod address;
+mod capacity;
 mod data_term;
 mod election;
 mod facts;
@@ -40,6 +41,7 @@ mod witness;
 mod witness_service;
 
 pub use address::{Address, parse_witnesses};
+pub use capacity::MemoryUse;
 pub use data_term::DataTerm;
 pub use election::{Failure, Motive};
 pub use facts::{Facts, Identity, ReplicaProgress, Role};

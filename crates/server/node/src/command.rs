@@ -31,6 +31,7 @@ use crate::config::Extent;
 use crate::node::Node;
 use crate::request::RequestContext;
 use ::lossless::is_witness_request;
+use authority::discard::Proof;
 use machine::{Action, Out};
 use session::Session;
 use store::events::Event;
@@ -207,7 +208,7 @@ impl Node {
         let mut keys = 0;
         for db in databases {
             keys += self.data.keyspace.len(db) as u64;
-            self.data.keyspace.clear(db);
+            self.data.clear_database(db, &Proof::by_command());
             self.data.effects.notify(Event::FLUSHED, db, b"");
         }
         // Propagate even if there were no keys: replicas may have some.

@@ -2,6 +2,7 @@
 
 use crate::overwrites::Overwrites;
 use crate::replica_local_keys::LocalKeys;
+use authority::discard::Proof;
 use machine::{Now, Splice};
 use store::access::{AccessClock, LfuPolicy};
 use store::command::{Block, Counters, Data, Expired};
@@ -83,10 +84,31 @@ impl Store {
         }
     }
 
+    /// Whether there are keys or functions.
+    pub(crate) fn has_data(&self) -> bool {
+        !self.keyspace.is_empty() || !self.keyspace.functions.is_empty()
+    }
+}
+
+/// Discarding keys. `cargo xtask tidy` keeps the node's other files from doing that directly.
+impl Store {
     /// Removes all keys from all databases, and the slot markers that describe them.
-    pub(crate) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self, proof: &Proof) {
         self.keyspace.migration.markers.clear();
-        (0..self.keyspace.databases()).for_each(|db| self.keyspace.clear(db));
+        (0..self.keyspace.databases()).for_each(|db| self.clear_database(db, proof));
+    }
+
+    pub(crate) fn clear_database(&mut self, db: u32, _: &Proof) {
+        self.keyspace.clear(db);
+    }
+
+    pub(crate) fn clear_table(&mut self, db_slot: DbSlot, _: &Proof) {
+        self.keyspace.clear_slot(db_slot);
+    }
+
+    /// Replaces all keys and functions with those of a [sibling](Keyspace::sibling).
+    pub(crate) fn replace(&mut self, sibling: Keyspace, _: &Proof) {
+        self.keyspace.adopt(sibling);
     }
 }
 

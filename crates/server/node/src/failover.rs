@@ -7,6 +7,7 @@
 //! ```
 
 use crate::primary::ReplicaLinks;
+use lossless::MemoryUse;
 use machine::{Instant, Level, Out, Span};
 use replication::Target;
 use session::Sessions;
@@ -172,6 +173,7 @@ impl Failover {
     pub(crate) fn check(
         &mut self,
         end: u64,
+        memory: MemoryUse,
         replica_links: &ReplicaLinks,
         sessions: &Sessions,
         now: Instant,
@@ -191,7 +193,7 @@ impl Failover {
             );
             target
         } else {
-            let whole = replica_links.find_caught_up(end, self.target.as_ref(), sessions);
+            let whole = replica_links.find_caught_up(end, self.target.as_ref(), memory, sessions);
             let Some(target) = whole else { return FailoverStep::Wait };
             let Target { host, port } = &target;
             out.log(

@@ -11,6 +11,7 @@ mod aof;
 mod aof_reload;
 mod apply;
 mod busy_script;
+mod capacity;
 mod commit;
 mod control_plane;
 mod delete_slots;

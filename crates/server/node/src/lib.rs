@@ -44,6 +44,6 @@ mod statistics;
 
 pub use lossless::LeaseKeeper;
 pub use node::{Node, Setup};
-pub use recovery::restart_record_name;
+pub use recovery::{DataFile, Stamp, newer_data_file, restart_record_name};
 
 use wire::{REDIS_VERSION, VERSION};

@@ -54,6 +54,10 @@ pub(crate) struct Memory {
     /// How many such jobs have ended: `lazyfreed_objects`.
     freed: u64,
     defrag: Defragmenter,
+    /// The bytes that counted against `maxmemory` at the last measurement.
+    counted: u64,
+    /// A limit that applies instead of a lower `maxmemory`, or 0.
+    raised_limit: u64,
 }
 
 /// The components other than the keyspace that use memory.
@@ -92,6 +96,28 @@ impl Memory {
     /// report.
     pub(crate) fn used(keyspace: &Keyspace, out: &Out) -> u64 {
         out.memory().unwrap_or_else(|| data_bytes(keyspace))
+    }
+
+    /// Measures the bytes that count against `maxmemory`.
+    pub(crate) fn count(&self, keyspace: &Keyspace, users: &MemoryUsers<'_>, out: &Out) -> u64 {
+        self.excess(0, keyspace, users, out)
+    }
+
+    pub(crate) fn counted(&self) -> u64 {
+        self.counted
+    }
+
+    pub(crate) fn set_counted(&mut self, bytes: u64) {
+        self.counted = bytes;
+    }
+
+    #[inline]
+    pub(crate) fn raised_limit(&self) -> u64 {
+        self.raised_limit
+    }
+
+    pub(crate) fn set_raised_limit(&mut self, bytes: u64) {
+        self.raised_limit = bytes;
     }
 
     /// By how many bytes the limit is exceeded.

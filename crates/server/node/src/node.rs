@@ -16,7 +16,7 @@ use crate::memory::{Memory, OomScore};
 use crate::migrate::Migrations;
 use crate::persistence::{FileIds, Persistence};
 use crate::primary::ReplicaLinks;
-use crate::recovery::{Recovery, SafetyCopy};
+use crate::recovery::{DataFile, Recovery, SafetyCopy};
 use crate::replays::Replays;
 use crate::replica::PrimaryLink;
 use crate::replication_stream::{ReplicationStream, new_id};
@@ -255,6 +255,13 @@ impl Node {
     #[must_use]
     pub fn with_hostname(mut self, name: &str) -> Self {
         self.member.set_hostname(name);
+        self
+    }
+
+    /// Loads this file at startup, instead of the one that `appendonly` names.
+    #[must_use]
+    pub fn with_startup_file(mut self, file: Option<DataFile>) -> Self {
+        self.files.set_startup_file(file);
         self
     }
 
@@ -505,6 +512,7 @@ impl Node {
         self.memory.defrag_mut().check(&self.config.memory.defrag, &self.metrics, now.mono, out);
         self.replica_links.check(&self.config, &self.sessions, now.mono, out);
         self.count_good_replicas(now);
+        self.check_capacity(out);
         self.time_out_held_replies(now, out);
         self.check_backlog(now, out);
         self.heartbeat(now);

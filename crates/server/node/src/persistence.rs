@@ -15,6 +15,7 @@ pub(crate) use loading::{LoadSource, LoadStep, Loading, Sizes, TruncatedFile};
 pub(crate) use repl_info::SavedReplInfo;
 
 use crate::config::{self, Config};
+use crate::recovery::DataFile;
 use crate::statistics::Field;
 use machine::{AnyMessage, ConnId, FileId, Instant, Now, Out, Span, Ticket};
 use session::{Awaited, Sessions};
@@ -42,6 +43,8 @@ pub(crate) struct Persistence {
     /// The AOF file that was found truncated at startup.
     torn: Option<TruncatedFile>,
     loading: Option<Loading>,
+    /// The file to load at startup, if `appendonly` names the other one.
+    startup_file: Option<DataFile>,
     /// The client that requested an AOF reload, and the database that the primary's replication
     /// stream had selected before.
     reloading: Option<(ConnId, u32)>,
@@ -71,6 +74,7 @@ impl Default for Persistence {
             dir_checks: aof::DirChecks::default(),
             torn: None,
             loading: None,
+            startup_file: None,
             reloading: None,
             loaded: (0, 0),
             scheduled: false,
@@ -127,6 +131,15 @@ impl Persistence {
     #[inline]
     pub(crate) fn empty_dumps(&mut self) -> &mut EmptyDumps {
         &mut self.empty_dumps
+    }
+
+    pub(crate) fn set_startup_file(&mut self, file: Option<DataFile>) {
+        self.startup_file = file;
+    }
+
+    /// The file to load at startup.
+    pub(crate) fn startup_file(&self, config: &Config) -> DataFile {
+        self.startup_file.unwrap_or(DataFile::configured(config))
     }
 
     /// Whether a load is running or pending.

@@ -15,6 +15,7 @@ mod attempt;
 mod group;
 mod known_replicas;
 mod late_replicas;
+mod newest_file;
 mod record;
 mod record_file;
 mod record_updates;
@@ -23,10 +24,11 @@ mod safety_copy;
 
 pub(crate) use group::{GroupId, parse_group_id};
 pub(crate) use known_replicas::REFUSAL_HINT;
-pub(crate) use record::DataFile;
+pub use newest_file::newer_data_file;
+pub use record::{DataFile, Stamp};
 pub use record_file::restart_record_name;
-pub(crate) use record_updates::Role;
-pub(crate) use safety_copy::{Purpose, SafetyCopy};
+pub(crate) use record_updates::{FileStatus, Role};
+pub(crate) use safety_copy::{DataVersion, Purpose, SafetyCopy};
 
 use crate::config::Config;
 use crate::replica::PrimaryLink;
@@ -401,6 +403,11 @@ impl Recovery {
     /// The data file that was loaded at startup.
     pub(crate) fn loaded(&self) -> Option<DataFile> {
         self.loaded
+    }
+
+    /// Whether the file with the previous process's newest data has disappeared.
+    pub(crate) fn has_lost_files(&self) -> bool {
+        self.disk.record.lost_file.is_some()
     }
 
     /// Whether the node keeps a restart record.

@@ -11,6 +11,7 @@ pub(crate) use stream_decoder::{CommandEnd, CommandSink, StreamDecoder, changes_
 pub(crate) use translate::translate;
 
 use crate::config::Config;
+use authority::discard::Proof;
 use authority::restart::{Loss, Relation};
 use cluster::NodeId;
 use core::net::IpAddr;
@@ -33,6 +34,8 @@ pub(crate) struct PrimaryLink {
     link: Option<Link>,
     /// The snapshot being received.
     incoming: Option<IncomingRdb>,
+    /// That snapshot is complete, and may replace the dataset.
+    switch_proof: Option<Proof>,
     /// Decodes the replication stream.
     applier: Option<Box<StreamDecoder>>,
     /// Commands were applied in this event-loop iteration and are not acknowledged yet.
@@ -46,7 +49,7 @@ pub(crate) struct PrimaryLink {
     closed_by_primary: Option<Instant>,
     /// `master_refused`: why the last full resync was declined.
     refused: Option<Loss>,
-    /// How the data that was loaded at startup is related to the link's primary.
+    /// How the data from before this link is related to the link's primary.
     stored: Option<Relation>,
     /// Delays full resyncs after a divergence or an unreadable snapshot.
     divergence: Backoff,
@@ -111,8 +114,8 @@ impl PrimaryLink {
         self.primary_id.filter(|_| !self.is_up()).map(|id| id.to_string())
     }
 
-    /// The data was loaded at startup, and is related to the link's primary in this way.
-    pub(crate) fn resume_from_file(&mut self, relation: Relation) {
+    /// The data, which has not come over this link, is related to the link's primary in this way.
+    pub(crate) fn set_relation(&mut self, relation: Relation) {
         self.stored = Some(relation);
     }
 
@@ -134,6 +137,15 @@ impl PrimaryLink {
             link.forget_primary();
             link.retry_now(now);
         }
+    }
+
+    /// The snapshot is complete, and may replace the dataset once it is on disk.
+    pub(crate) fn permit_switch(&mut self, proof: Proof) {
+        self.switch_proof = Some(proof);
+    }
+
+    pub(crate) fn take_switch_proof(&mut self) -> Option<Proof> {
+        self.switch_proof.take()
     }
 
     /// Returns why the last full resync was declined.

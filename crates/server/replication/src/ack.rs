@@ -14,16 +14,20 @@ pub struct AckOffsets {
     pub fsynced: Option<u64>,
     /// In lossless mode, the replica's copy.
     pub copy: Option<CopyReport>,
+    /// The replica's `maxmemory`.
+    pub max_memory: u64,
 }
 
 impl AckOffsets {
-    /// Encodes `REPLCONF ACK`. Redis 7.0 and older ignore everything after the first number.
-    pub(crate) fn acknowledgement(self) -> Vec<u8> {
+    /// Encodes `REPLCONF ACK`. Other servers ignore the pairs that they do not know. `max_memory`
+    /// is left out if the primary has that value already.
+    pub(crate) fn acknowledgement(self, known_max_memory: u64) -> Vec<u8> {
         let applied = self.applied.to_string();
         let fsynced = self.fsynced.map(|offset| offset.to_string());
         let copy = self.copy.map(|copy| copy.to_string());
-        let (mut words, mut count) = (["REPLCONF", "ACK", &applied, "", "", "", ""], 3);
-        for (name, value) in [("FACK", &fsynced), ("COPY", &copy)] {
+        let limit = (self.max_memory != known_max_memory).then(|| self.max_memory.to_string());
+        let (mut words, mut count) = (["REPLCONF", "ACK", &applied, "", "", "", "", "", ""], 3);
+        for (name, value) in [("FACK", &fsynced), ("MAXMEMORY", &limit), ("COPY", &copy)] {
             if let Some(value) = value {
                 (words[count], words[count + 1], count) = (name, value, count + 2);
             }
@@ -46,6 +50,8 @@ pub(crate) struct PendingFack {
     last_sent: Option<u64>,
     /// The copy last reported. The primary's replies wait for each change.
     last_copy: Option<CopyReport>,
+    /// The `maxmemory` last reported.
+    pub(crate) last_max_memory: u64,
 }
 
 impl PendingFack {
@@ -60,6 +66,7 @@ impl PendingFack {
         self.asked
             || self.until.is_some() && reached.fsynced > self.last_sent
             || reached.copy != self.last_copy
+            || reached.max_memory != self.last_max_memory
     }
 
     /// Records that an ACK was sent.
@@ -68,6 +75,7 @@ impl PendingFack {
             self.until = Some(reached.applied);
         }
         (self.last_sent, self.last_copy) = (reached.fsynced, reached.copy);
+        self.last_max_memory = reached.max_memory;
         self.until = self.until.filter(|until| reached.fsynced < Some(*until));
     }
 }
@@ -77,14 +85,14 @@ mod tests {
     use super::*;
 
     fn at(applied: u64, synced: u64) -> AckOffsets {
-        AckOffsets { applied, fsynced: Some(synced), copy: None }
+        AckOffsets { applied, fsynced: Some(synced), ..AckOffsets::default() }
     }
 
     #[test]
     fn an_ack_has_no_fack_without_an_aof() {
-        let bytes = AckOffsets { applied: 12, ..AckOffsets::default() }.acknowledgement();
+        let bytes = AckOffsets { applied: 12, ..AckOffsets::default() }.acknowledgement(0);
         assert_eq!(bytes, b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$2\r\n12\r\n");
-        let bytes = at(12, 7).acknowledgement();
+        let bytes = at(12, 7).acknowledgement(0);
         assert!(bytes.ends_with(b"$2\r\n12\r\n$4\r\nFACK\r\n$1\r\n7\r\n"), "{bytes:?}");
     }
 

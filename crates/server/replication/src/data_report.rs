@@ -1,7 +1,8 @@
 //! What a Holdfast replica reports about its data in the handshake, and the reply that refuses it.
 //!
 //! The report is a capability, `holds:<replication ID>:<last write>:<keys|nokeys>:<relation>`,
-//! because every server ignores capabilities that it does not know.
+//! because every server ignores capabilities that it does not know. A repointed replica appends
+//! `:repointed` and its previous replication ID to the relation `new`, which older versions read.
 
 use crate::replication_id::ReplicationId;
 use alloc::format;
@@ -9,6 +10,7 @@ use alloc::string::String;
 use authority::restart::{Loss, Relation, ReplicaData};
 
 const PREFIX: &str = "holds:";
+const REPOINTED: &str = "repointed";
 const ERROR: &str = "DATALOST";
 const RELATIONS: [(Relation, &str); 6] = [
     (Relation::Accepting, "accepting"),
@@ -24,6 +26,8 @@ const RELATIONS: [(Relation, &str); 6] = [
 pub struct Claim {
     /// The replication ID of its data.
     pub id: ReplicationId,
+    /// The replication ID that a repointed replica had before that one.
+    pub previous: Option<ReplicationId>,
     /// What it holds under that ID.
     pub holding: ReplicaData,
 }
@@ -32,8 +36,12 @@ impl Claim {
     pub(crate) fn encode(self) -> String {
         let ReplicaData { relation, last_write, has_keys } = self.holding;
         let keys = if has_keys { "keys" } else { "nokeys" };
-        let name = RELATIONS.iter().find(|(it, _)| *it == relation).map_or("", |(_, name)| name);
-        format!("{PREFIX}{}:{last_write}:{keys}:{name}", self.id)
+        let start = format!("{PREFIX}{}:{last_write}:{keys}", self.id);
+        match (RELATIONS.iter().find(|(known, _)| *known == relation), self.previous) {
+            (Some((_, name)), _) => format!("{start}:{name}"),
+            (None, Some(previous)) => format!("{start}:new:{REPOINTED}:{previous}"),
+            (None, None) => format!("{start}:new:{REPOINTED}"),
+        }
     }
 
     pub(crate) fn parse(word: &[u8]) -> Option<Self> {
@@ -42,8 +50,12 @@ impl Claim {
         let last_write = wire::number::parse_u64(fields.next()?)?;
         let has_keys = fields.next()? == b"keys";
         let name = fields.next()?;
-        let (relation, _) = *RELATIONS.iter().find(|(_, it)| it.as_bytes() == name)?;
-        Some(Claim { id, holding: ReplicaData { relation, last_write, has_keys } })
+        let (mut relation, _) = *RELATIONS.iter().find(|(_, it)| it.as_bytes() == name)?;
+        if fields.next() == Some(REPOINTED.as_bytes()) {
+            relation = Relation::Repointed;
+        }
+        let previous = fields.next().and_then(ReplicationId::parse);
+        Some(Claim { id, previous, holding: ReplicaData { relation, last_write, has_keys } })
     }
 }
 
@@ -67,8 +79,14 @@ mod tests {
     fn claims_and_refusals_survive_the_wire() {
         let id = ReplicationId::parse(&[b'a'; 40]).unwrap();
         for (relation, _) in RELATIONS {
-            let claim =
-                Claim { id, holding: ReplicaData { relation, last_write: 7, has_keys: true } };
+            let holding = ReplicaData { relation, last_write: 7, has_keys: true };
+            let claim = Claim { id, previous: None, holding };
+            assert_eq!(Claim::parse(claim.encode().as_bytes()), Some(claim));
+        }
+        let holding = ReplicaData { relation: Relation::Repointed, last_write: 7, has_keys: true };
+        for previous in [None, Some(id)] {
+            let claim = Claim { id, previous, holding };
+            assert!(claim.encode().contains(":keys:new:"));
             assert_eq!(Claim::parse(claim.encode().as_bytes()), Some(claim));
         }
         assert_eq!(Claim::parse(b"holds:short:7:keys:live"), None);

@@ -519,8 +519,8 @@ impl Link {
     fn acknowledge(&mut self, reached: AckOffsets, now: Instant, out: &mut Out) {
         if let State::Streaming(conn) = self.state {
             self.acked = now;
+            out.queue(conn, &reached.acknowledgement(self.owed.last_max_memory));
             self.owed.record_sent(reached);
-            out.queue(conn, &reached.acknowledgement());
         }
     }
 

@@ -39,6 +39,8 @@ pub struct Replica {
     pub acked: u64,
     /// The offset that it has acknowledged as fsynced, or `None` if it has no AOF.
     pub fsynced: Option<u64>,
+    /// Its `maxmemory`; 0 if it has none, or is not a Holdfast server.
+    pub max_memory: u64,
     /// When it last sent an ACK or consumed part of its snapshot.
     pub last_seen: Instant,
     /// When it sent PSYNC or SYNC.
@@ -248,7 +250,8 @@ impl Replicas {
         Ok(())
     }
 
-    /// Handles `REPLCONF ACK <offset> [FACK <offset>] [COPY <report>]`, from the first offset on.
+    /// Handles `REPLCONF ACK <offset> [FACK <offset>] [MAXMEMORY <bytes>] [COPY <report>]`, from
+    /// the first offset on.
     fn acknowledge(&mut self, conn: ConnId, words: &[&[u8]], now: Instant) {
         let (Some(replica), Some(position)) =
             (self.by_conn.get_mut(&conn), number::parse_u64(words[0]))
@@ -264,6 +267,9 @@ impl Replicas {
             }
             _ => None,
         };
+        if let Some(pair) = words[1..].chunks_exact(2).find(|pair| pair[0] == b"MAXMEMORY") {
+            replica.max_memory = number::parse_u64(pair[1]).unwrap_or(replica.max_memory);
+        }
         if replica.stage == ReplicaState::Loading && !replica.snapshot_only {
             replica.stage = ReplicaState::Online;
             self.joined |= replica.holdfast;
@@ -495,6 +501,7 @@ impl Replica {
             offset: 0,
             acked: 0,
             fsynced: None,
+            max_memory: 0,
             last_seen: now,
             sync_requested_at: now,
             snapshot_only: false,

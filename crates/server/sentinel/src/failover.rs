@@ -177,7 +177,10 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
         // A running primary's FAILOVER needs a replica of its own that responds.
         let is_silent = group.failover.as_ref().is_some_and(|it| server.refreshed < Some(it.began));
         let is_detached = is_silent || !server.replicates_from(&group.primary.address);
-        let last_resort = (down.is_none() && is_detached, info.diverged, strayed);
+        // A planned failover loses no write, so it need not accept evictions for a higher offset.
+        let is_small =
+            down.is_none() && group.primary.info.memory.is_too_much_for(info.memory.limit);
+        let last_resort = (down.is_none() && is_detached, info.diverged, strayed, is_small);
         (
             // One that the witnesses have already elected, or at least one that they can elect.
             Reverse(info.lossless.map(|it| it.is_serving)),

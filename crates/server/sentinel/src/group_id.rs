@@ -2,7 +2,7 @@
 //!
 //! Holdfast servers share a random group ID, which a Sentinel learns from its primary. Each
 //! connection begins with the [ID that is expected](EXPECTATION), and the other end closes it if it
-//! has another. A host name is trusted, since the operator decides where it leads.
+//! has another. That holds for a host name too: a cached or last known address may be another's.
 
 use crate::group::{Group, Member};
 use crate::link::{Owner, Request};
@@ -18,14 +18,14 @@ impl Sentinel {
     /// The client name that states the ID which the other end must have.
     pub(crate) fn expectation(&self, owner: &Owner) -> Option<String> {
         match owner {
-            Owner::Server(name, member) => self.groups.get(name)?.expectation(member),
+            Owner::Server(name, _) => self.groups.get(name)?.expectation(),
             Owner::Peer(id) => Some(format!("{EXPECTATION}{id}")),
         }
     }
 
     /// A server has sent its INFO: learns the primary's ID, and passes it to a server without one.
     pub(crate) fn share_group_id(&mut self, group: &mut Group, member: &Member, out: &mut Out) {
-        let expectation = group.expectation(member);
+        let expectation = group.expectation();
         let Some((settings, server)) = group.settings_and_server(member) else { return };
         server.is_foreign = false;
         let id = server.info.group.clone();
@@ -47,9 +47,8 @@ impl Sentinel {
 }
 
 impl Group {
-    fn expectation(&self, member: &Member) -> Option<String> {
-        let is_address = !self.server(member)?.address.is_hostname();
-        self.id.as_ref().filter(|_| is_address).map(|id| format!("{EXPECTATION}{id}"))
+    fn expectation(&self) -> Option<String> {
+        self.id.as_ref().map(|id| format!("{EXPECTATION}{id}"))
     }
 
     /// A server has rejected the group ID, and counts as down.

@@ -3,6 +3,7 @@
 use crate::address::Address;
 use crate::group_id::is_group_id;
 use crate::server::Role;
+use lossless::MemoryUse;
 use machine::Span;
 
 /// The INFO fields that a Sentinel uses.
@@ -24,6 +25,7 @@ pub(crate) struct ServerInfo {
     /// It has failed to apply a command of the replication stream.
     pub(crate) diverged: bool,
     pub(crate) dataset: Dataset,
+    pub(crate) memory: MemoryUse,
     /// Of a primary: it is running FAILOVER.
     pub(crate) failing_over: bool,
     pub(crate) priority: u32,
@@ -81,6 +83,7 @@ impl Default for ServerInfo {
             refuses: false,
             diverged: false,
             dataset: Dataset::default(),
+            memory: MemoryUse::default(),
             failing_over: false,
             priority: 100,
             offset: 0,
@@ -126,6 +129,8 @@ pub(crate) fn read(text: &str) -> ServerInfo {
             }
             "lossless_in_sync" => report.lossless.get_or_insert_default().is_in_sync = value == "1",
             "lossless_serving" => report.lossless.get_or_insert_default().is_serving = value == "1",
+            "used_memory" => report.memory.used = value.parse().unwrap_or(0),
+            "maxmemory" => report.memory.limit = value.parse().unwrap_or(0),
             "sentinel_group" => report.group = is_group_id(value).then(|| value.into()),
             "master_refused" => report.refuses = true,
             "master_failover_state" => report.failing_over = value != "no-failover",

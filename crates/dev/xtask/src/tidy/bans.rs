@@ -56,6 +56,11 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
             ban("environment", word, "use a directive or an option", &|it| !source.in_tests(it));
         }
     }
+    if source.path.starts_with("crates/server/node/src/") && !source.path.ends_with("/data.rs") {
+        for word in ["keyspace.clear", "keyspace.clear_slot", "keyspace.adopt"] {
+            ban("discard", word, "use the method of `Store` that takes a proof", &|_| true);
+        }
+    }
     if !UNSAFE_MODULES.iter().any(|module| source.path.starts_with(module)) {
         ban("unsafe", "unsafe", "only in the modules that CONTRIBUTING.md names", &|_| true);
     }

@@ -12,6 +12,9 @@ pub enum Relation {
     Leftover,
     /// It was pointed at this address and has not replicated from it since.
     New,
+    /// A Sentinel or the cluster has pointed it at this address, and it has not replicated from it
+    /// since. Its data is from an earlier primary of the same shard, which may be itself.
+    Repointed,
     /// It started from a file, and does not know which primary the file came from.
     Unverified,
     /// It started from a file that it had written as a replica of this address.
@@ -84,13 +87,21 @@ pub enum LateReplicaAction {
 
 /// Whether a replica belongs to the primary's previous process, and so may supply lost data.
 /// `shares_history`: whether its replication ID and offset are part of the recorded history, if one
-/// was recorded.
+/// was recorded. See also [`is_last_resort`].
 pub fn is_source(relation: Relation, shares_history: Option<bool>) -> bool {
     match (relation, shares_history) {
         (Relation::Accepting | Relation::Leftover, _) => false,
         (_, Some(shares)) => shares,
-        (relation, None) => matches!(relation, Relation::Stored | Relation::Live),
+        (relation, None) => {
+            matches!(relation, Relation::Repointed | Relation::Stored | Relation::Live)
+        }
     }
+}
+
+/// Whether a replica may supply data from outside the recorded history, such as a backup that was
+/// put on the shard's former primary. Any data of the shard is better than none.
+pub fn is_last_resort(relation: Relation, retained: Retained) -> bool {
+    relation == Relation::Repointed && retained == Retained::Nothing
 }
 
 /// Whether a replica holds writes that its primary lost in a restart.
@@ -108,7 +119,7 @@ pub fn loss(retained: Retained, primary_has_keys: bool, replica: ReplicaData) ->
 pub fn late_replica(mode: Mode, relation: Relation, loss: Loss) -> LateReplicaAction {
     match (relation, mode, loss) {
         (Relation::Accepting | Relation::Leftover | Relation::New, ..) => LateReplicaAction::Resync,
-        (_, Mode::Cluster, _) => LateReplicaAction::SaveAndResync,
+        (Relation::Repointed, ..) | (_, Mode::Cluster, _) => LateReplicaAction::SaveAndResync,
         (Relation::Live, ..) | (_, _, Loss::Empty) => LateReplicaAction::Refuse,
         // Both nodes started from files, and the primary's file is authoritative.
         (Relation::Unverified | Relation::Stored, _, Loss::Behind) => LateReplicaAction::Resync,
@@ -129,6 +140,18 @@ mod tests {
         assert_eq!(sources(None), [false, false, false, true, true]);
         assert_eq!(sources(Some(true)), [false, true, true, true, true]);
         assert_eq!(sources(Some(false)), [false; 5]);
+    }
+
+    #[test]
+    fn a_failover_does_not_end_the_protection_of_a_servers_data() {
+        let relation = Relation::Repointed;
+        assert!(is_source(relation, None) && !is_source(relation, Some(false)));
+        assert!(is_last_resort(relation, Retained::Nothing));
+        assert!(!is_last_resort(relation, Retained::UpTo(0)));
+        assert!(!is_last_resort(New, Retained::Nothing));
+        for mode in [Mode::Standalone, Mode::Cluster] {
+            assert_eq!(late_replica(mode, relation, Loss::Empty), SaveAndResync);
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@ use crate::message::{RecoveryReport, ToNode};
 use crate::recovery::Recovery;
 use crate::rule::{Mark, Rule};
 use alloc::vec::Vec;
-use authority::restart::{Mode, RecoveryState, Step};
+use authority::restart::{Mode, RecoveryState, StartupData, Step};
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::{Body, flag};
 
@@ -23,12 +23,13 @@ impl Cluster {
         self.recovery.active
     }
 
-    /// At startup: a primary with slots and replicas is recovering.
+    /// At startup: a primary with slots is recovering if another node may have their data.
     pub(crate) fn begin_recovery(&mut self, out: &mut Out) {
         let me = self.members.me();
         let owns = me.slots() > 0 || self.slots.has_imported_keys();
-        let has_replicas = self.members.my_replicas().next().is_some();
-        if me.is_primary() && owns && has_replicas && self.rules.applies(Rule::Recovery) {
+        let has_copies = self.members.my_replicas().next().is_some()
+            || self.members.my_former_primaries().next().is_some();
+        if me.is_primary() && owns && has_copies && self.rules.applies(Rule::Recovery) {
             self.recovery = Recovery { active: true, ..Recovery::default() };
             out.log(
                 Level::Warning,
@@ -70,10 +71,8 @@ impl Cluster {
             Step::AwaitOperator => self.remind_operator(now, out),
             Step::Serve => {
                 let why = match report.start {
-                    authority::restart::StartupData::Clean => {
-                        "the files of a clean shutdown are complete"
-                    }
-                    authority::restart::StartupData::Restored => "the data files were restored",
+                    StartupData::Clean => "the files of a clean shutdown are complete",
+                    StartupData::Restored => "the data files were restored",
                     _ if situation.outstanding => "no newer data arrived in cluster-node-timeout",
                     _ => "no replica has newer data",
                 };
@@ -114,7 +113,10 @@ impl Cluster {
         // elected. Only its replication handshake shows what it has.
         let handshakes =
             self.members.my_replicas().filter(|replica| replica.boot.is_some()).count();
+        // A former primary has older data, which matters only if this node has none.
+        let has_lost_files = report.persistent && report.start == StartupData::Missing;
         let outstanding = report.answered < handshakes
+            || has_lost_files && self.members.my_former_primaries().next().is_some()
             || self.members.my_replicas().any(|replica| replica.times.last_received.is_none())
             || !report.source && (report.failed || self.members.my_replicas().any(newer));
         RecoveryState {

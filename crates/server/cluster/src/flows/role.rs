@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::data_plane::Followed;
 use crate::election::{Takeover, failover_cause};
 use crate::members::{Member, MemberKey, Status};
-use crate::message::{FailoverCause, Lossless, Promotion, ToNode};
+use crate::message::{FailoverCause, Lineage, Lossless, Promotion, ToNode};
 use crate::ownership::grand_primary;
 use crate::rule::{Mark, Rule};
 use machine::{Level, Now, Out};
@@ -95,6 +95,9 @@ impl Cluster {
 impl Cluster {
     /// Becomes a replica of `id`.
     pub(crate) fn become_replica_of(&mut self, now: Now, id: NodeId, out: &mut Out) {
+        if self.members.me().is_primary() {
+            self.view.lineage = Some(self.lineage_with(id));
+        }
         let (me, member) = (self.members.my_key(), self.members.me_mut());
         let concedes = member.is_primary() && self.epochs.acknowledged.is_some();
         member.become_replica(Some(id));
@@ -118,6 +121,19 @@ impl Cluster {
         self.send_replication_target(out);
         // Resume paused writers only now, so that they are redirected to the new owner.
         self.end_manual(now, out);
+    }
+
+    /// How this primary's data is related to that of the node from which it is about to replicate.
+    fn lineage_with(&self, id: NodeId) -> Lineage {
+        let (me, shard) = (self.members.my_key(), self.members.me().label().shard);
+        let has_same_id = self.members.by_id(id).is_some_and(|new| new.label().shard == shard);
+        // Redis 7.0 announces no shard ID.
+        let is_successor = self.members.key(id).is_some_and(|new| self.members.succeeds(new, me));
+        if shard.is_some() && has_same_id || is_successor {
+            Lineage::SameShard
+        } else {
+            Lineage::Displaced
+        }
     }
 
     /// Logs the change as Redis does, and becomes a replica of `id`.
@@ -178,9 +194,11 @@ impl Cluster {
             let shards = last.and_then(|last| last.shard).zip(shard);
             shards.is_none_or(|(before, now)| before == now) || self.data.offset == 0
         });
+        let as_replica = if is_new_shard { Lineage::OtherShard } else { Lineage::SameShard };
+        let lineage = self.view.lineage.take().unwrap_or(as_replica);
         self.view.followed = Some(next);
         self.data.linked = false;
-        self.send_to_data_plane(ToNode::ReplicateFrom { id, ip, port, is_new_shard }, out);
+        self.send_to_data_plane(ToNode::ReplicateFrom { id, ip, port, is_new_shard, lineage }, out);
     }
 
     /// Whether a primary has the data of the one that this node has replicated from so far.

@@ -37,9 +37,12 @@ fn add_replica<'o>(layout: &Layout<'o>, copies: impl Fn(&Shard<'o>) -> usize) ->
 
 /// Makes a free server an empty spare.
 pub(super) fn clear(node: Node<'_>) -> Planned {
-    match node.has_data || node.is_replica || node.shard.is_some() {
-        true => step(node, Order::Release, format!("Emptying {node}, which is in no shard")),
-        false => Ok(()),
+    if !node.has_data && !node.is_replica && node.shard.is_none() {
+        Ok(())
+    } else if node.is_busy {
+        Err(Next::Wait(format!("Waiting for {node}, which is saving its data or stopping")))
+    } else {
+        step(node, Order::Release, format!("Emptying {node}, which is in no shard"))
     }
 }
 
@@ -58,7 +61,8 @@ pub(super) fn relocate<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Plann
 fn remove_copy<'o>(layout: &Layout<'o>, shard: &Shard<'o>) -> Planned {
     let (primary, replicas) = (shard.primary, shard.replicas.iter().copied());
     if !layout.keeps(primary) {
-        return match replicas.clone().find(|node| layout.keeps(*node) && node.is_electable) {
+        return match replicas.clone().find(|node| layout.keeps(*node) && node.may_succeed(primary))
+        {
             Some(replica) => fail_over(primary, replica),
             None => Err(Next::Problem(format!(
                 "{primary} should hold no data, but the configuration of its replicas lets none \
@@ -73,6 +77,24 @@ fn remove_copy<'o>(layout: &Layout<'o>, shard: &Shard<'o>) -> Planned {
         }
         None => Ok(()),
     }
+}
+
+/// Takes the role from a primary whose `maxmemory` is too low, for as long as it keeps its keys.
+pub(super) fn relieve_small_primaries(layout: &Layout<'_>) -> Planned {
+    for shard in layout.shards.iter().filter(|shard| shard.primary.has_raised_limit) {
+        let primary = shard.primary;
+        let candidates = shard.replicas.iter().copied().filter(|node| {
+            node.is_electable
+                && !node.is_busy
+                && shard.is_in_sync(*node)
+                && primary.memory().fits_better_in(node.max_memory)
+        });
+        let largest = candidates.max_by_key(|node| (node.max_memory == 0, node.max_memory));
+        if let Some(replica) = largest.filter(|_| !primary.is_busy) {
+            return fail_over(primary, replica);
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn fail_over(primary: Node<'_>, replica: Node<'_>) -> Planned {

@@ -98,10 +98,7 @@ fn founder<'o>(seen: &Observation<'o>) -> Planned<Node<'o>> {
             "{node} is a replica, but not of {founder}. Add its primary to deployment-peers, or \
              restart it in an empty directory"
         )),
-        Some(node) if node.shape.is_cluster => problem(format!(
-            "{node} has keys, but no slots. Restart it in an empty directory, and move the keys \
-             with holdfast cluster import"
-        )),
+        Some(node) if node.shape.is_cluster => problem(keys_without_slots(*node)),
         Some(node) => problem(format!(
             "{founder} and {node} each have their own data. Restart the one whose data is not \
              needed in an empty directory"
@@ -111,6 +108,14 @@ fn founder<'o>(seen: &Observation<'o>) -> Planned<Node<'o>> {
         }
         None => Ok(founder),
     }
+}
+
+/// A sentence about a server with data from before it was a cluster node.
+pub(super) fn keys_without_slots(node: Node<'_>) -> String {
+    format!(
+        "{node} has keys, but no slots. Restart it in an empty directory, and move the keys with \
+         holdfast cluster import"
+    )
 }
 
 /// Checks that an existing cluster, as this founder sees it, is what the directives describe.
@@ -149,7 +154,11 @@ pub(super) fn admit(seen: &Observation<'_>) -> Planned {
     };
     let node = seen.nodes.iter().filter(is_waiting).find(may_join);
     let (Some(node), Some(deployment)) = (node, seen.deployment) else { return Ok(()) };
-    let witnesses = witnesses::current(seen).iter().map(|it| it.address.clone()).collect();
+    let witnesses = witnesses::for_new_member(seen);
+    if witnesses.len() < 3 {
+        // The steps that need no new member go on until enough servers answer.
+        return Ok(());
+    }
     let balanced_for = seen.own.balanced_for;
     let order = Order::Join { deployment, is_founder: false, balanced_for, witnesses };
     step(*node, order, format!("Admitting {node}"))

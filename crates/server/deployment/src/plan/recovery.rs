@@ -1,6 +1,6 @@
 //! `lossless-auto-takeover`: restarts a shard whose in-sync servers have all crashed.
 
-use super::{Planned, step};
+use super::{Next, Planned, step};
 use crate::observation::{Node, Observation};
 use crate::order::Order;
 
@@ -19,6 +19,12 @@ pub(super) fn take_over<'o>(seen: &Observation<'o>) -> Planned {
         // A server that had left the set may have saved later than those in it.
         let eligible = shard.filter(|node| node.may_take_over);
         if let Some(best) = eligible.max_by_key(|it| (it.data_term, it.offset, !it.is_replica)) {
+            if best.has_lost_files {
+                return Err(Next::Problem(format!(
+                    "{best} has not found its data files, which may have the newest data. Restore \
+                     them or the directives that name them, or run holdfast lossless recover"
+                )));
+            }
             let text = format!(
                 "Making {best} the only copy of its shard, all of whose in-sync servers have \
                  crashed. Writes after offset {} are lost",

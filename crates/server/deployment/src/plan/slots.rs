@@ -1,7 +1,7 @@
 //! Assigns and moves a cluster's slots and primaries, with the planners of `holdfast cluster`.
 
 use super::layout::{Layout, Shard, Stage, crowding};
-use super::{Next, Planned, copies, step, when_calm};
+use super::{Next, Planned, copies, founding, step, when_calm};
 use crate::observation::{Node, Observation};
 use crate::order::Order;
 use planner::rebalance::{self, RebalanceOptions};
@@ -29,6 +29,10 @@ pub(super) fn assign<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned
     problem.map_or(Ok(()), |why| Err(Next::Problem(why)))?;
     if seen.cluster.iter().any(|(node, _)| node.has_slots && seen.find(&node.id).is_none()) {
         return Ok(());
+    }
+    // The new shards would be empty, and would replace the server that has the data.
+    if let Some(node) = seen.members().find(|node| node.has_data && node.slots.is_empty()) {
+        return Err(Next::Problem(founding::keys_without_slots(node)));
     }
     let free = layout.free.iter().copied().filter(|node| layout.keeps(*node));
     let Some(node) = free.min_by_key(|node| crowding(*node, owners.clone())) else {
@@ -96,11 +100,11 @@ pub(super) fn spread_primaries<'o>(seen: &Observation<'o>, layout: &Layout<'o>) 
 }
 
 fn topology(shards: &[Shard<'_>]) -> Topology {
-    let member = |node: Node<'_>| Member {
+    let member = |(node, primary): (Node<'_>, Node<'_>)| Member {
         node: planner::Node {
             id: node.node.clone(),
             host: node.host().into(),
-            flags: (!node.is_electable).then(|| "nofailover".into()).into_iter().collect(),
+            flags: (!node.may_succeed(primary)).then(|| "nofailover".into()).into_iter().collect(),
             primary: node.primary.clone(),
             slots: node.slots.clone(),
             ..planner::Node::default()
@@ -110,6 +114,7 @@ fn topology(shards: &[Shard<'_>]) -> Topology {
         unlinked: Vec::new(),
         others: Vec::new(),
     };
-    let members = shards.iter().flat_map(Shard::nodes).map(member).collect();
+    let nodes = shards.iter().flat_map(|shard| shard.nodes().map(|node| (node, shard.primary)));
+    let members = nodes.map(member).collect();
     Topology { members, unreachable_nodes: Vec::new() }
 }

@@ -3,6 +3,7 @@
 use super::{Next, next, ready};
 use crate::declaration::{Declaration, Shape};
 use crate::observation::{Absent, Node, Observation};
+use crate::order::Order;
 use crate::report::Report;
 use lossless::{Address, DeploymentId, ShardId, WitnessId, WitnessRef};
 use machine::Span;
@@ -205,6 +206,8 @@ fn auto_takeover_needs_the_whole_in_sync_set_and_chooses_the_highest_offset() {
     crashed.expect("step: Making h1:1 the only copy");
     crashed.clone().with(2, |it| it.node = "new".into()).expect("problem: No in-sync copy");
     crashed.clone().with(2, |it| it.may_take_over = false).expect("problem: No in-sync copy");
+    let renamed = crashed.clone().with_all(|report| report.has_lost_files = true);
+    renamed.expect("problem: h1:1 has not found its data files");
     crashed.silent(2, 3600).expect("problem: h2 is silent");
 }
 
@@ -219,4 +222,37 @@ fn servers_on_one_machine_share_a_host_whatever_their_addresses() {
     let machine = |it: &mut Report| it.host = if *it.node < *"2" { "a" } else { &it.node }.into();
     let set = World::formed(4, 1, 3).with_all(machine);
     set.expect("step: Making h0:1, h2:1, h3:1 the witnesses");
+}
+
+#[test]
+fn a_new_cluster_gets_no_slots_while_a_member_has_keys() {
+    let joined = World::new(4, 2, 1).with_all(|report| report.deployment = Some(DeploymentId(1)));
+    joined.expect("step: Assigning slots 0-8191");
+    joined.with(3, |report| report.has_data = true).expect("problem: h3:1 has keys, but no slots");
+}
+
+#[test]
+fn a_server_is_admitted_although_two_witnesses_have_one_address() {
+    let moved = World::formed(3, 1, 2)
+        .with_all(|report| report.witnesses[1].address = address(2))
+        .with(1, |report| *report = World::new(3, 1, 2).reports[1].clone());
+    let Some(Next::Step(step)) = moved.observe(next) else { panic!("no step") };
+    let words = step.order.words();
+    let words: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
+    assert_eq!((step.text.as_str(), Order::parse(&words)), ("Admitting h1:1", Some(step.order)));
+}
+
+#[test]
+fn the_role_moves_away_from_a_low_maxmemory_and_never_to_one() {
+    let set = World::formed(3, 1, 2).with_all(|report| report.used_memory = 100);
+    let small = |report: &mut Report| report.max_memory = 50;
+    let promoted = set.clone().with(0, small).with(0, |report| report.has_raised_limit = true);
+    promoted.clone().with(2, small).expect("step: Failing over from h0:1 to h1:1");
+    promoted.with_all(small).expect("nothing");
+
+    let leaving = set
+        .with_all(|report| report.shape.replicas = 1)
+        .with(0, |report| report.is_witness_only = true);
+    leaving.expect("step: Failing over from h0:1 to h1:1");
+    leaving.with(1, small).expect("step: Failing over from h0:1 to h2:1");
 }

@@ -4,7 +4,7 @@ use super::layout::{Layout, crowding};
 use super::{Planned, step, when_calm};
 use crate::observation::{Node, Observation};
 use crate::order::Order;
-use lossless::{WitnessId, WitnessRef};
+use lossless::{Address, WitnessId, WitnessRef};
 use machine::Span;
 use std::collections::BTreeSet;
 
@@ -17,6 +17,17 @@ pub(super) fn current<'o>(seen: &Observation<'o>) -> &'o [WitnessRef] {
     let named = seen.members().filter(|node| !node.witnesses.is_empty());
     let best = named.min_by_key(|it| (!it.is_leader, !it.is_serving, it.shard.is_none()));
     best.map_or(&[], |node| &node.report.witnesses)
+}
+
+/// The witnesses that a new member uses if it founds a shard. The current ones do not serve if
+/// one of them has moved to the address of a lost one, since a list may not repeat an address.
+pub(super) fn for_new_member(seen: &Observation<'_>) -> Vec<Address> {
+    let addresses: Vec<Address> = current(seen).iter().map(|named| named.address.clone()).collect();
+    if addresses.iter().collect::<BTreeSet<_>>().len() == addresses.len() {
+        return addresses;
+    }
+    let chosen = choose(seen.declared(), &Layout::new(seen), current(seen));
+    chosen.iter().map(|node| node.address().clone()).collect()
 }
 
 /// Whether `node` is this witness. One that is only configured has no ID yet.

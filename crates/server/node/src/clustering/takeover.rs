@@ -6,8 +6,10 @@ use super::ClusterState;
 use crate::primary::ReplicaLinks;
 use cluster::NodeId;
 use cluster::message::{DataPlaneState, ToCluster};
+use lossless::MemoryUse;
 use machine::Out;
 use replication::ReplicaState;
+use session::Sessions;
 use wire::request::encode;
 
 const PREFIX: &str = "failover ";
@@ -24,6 +26,8 @@ impl ClusterState {
     pub(crate) fn successor(
         &self,
         links: &ReplicaLinks,
+        sessions: &Sessions,
+        memory: MemoryUse,
         is_asked: impl Fn(&str) -> bool,
     ) -> Option<NodeId> {
         let online = || {
@@ -39,7 +43,14 @@ impl ClusterState {
             let is_online = online().any(|replica| {
                 [node.at.tcp_port, node.at.tls_port].contains(&replica.handshake.port)
             });
-            (is_online, !node.no_failover, !node.data.loading, node.data.offset)
+            let is_small = links.replicas().iter().any(|(conn, replica)| {
+                let id = replica.handshake.copy.and_then(|copy| copy.node_id);
+                let has_address = links.host(conn, sessions) == node.at.ip
+                    && [node.at.tcp_port, node.at.tls_port].contains(&replica.handshake.port);
+                id.map_or(has_address, |id| id == node.id.0)
+                    && memory.is_too_much_for(replica.max_memory)
+            });
+            (is_online, !node.no_failover, !is_small, !node.data.loading, node.data.offset)
         });
         best.map(|node| node.id)
     }

@@ -5,6 +5,7 @@ use crate::clustering::{
 };
 use crate::node::Node;
 use crate::request::RequestContext;
+use authority::discard::Proof;
 use cluster::message::DataPlaneState;
 use cluster::topology::ClientLink;
 use cluster::topology::UNASSIGNED;
@@ -148,7 +149,7 @@ impl Node {
             (Err(error), _) => reply.error(error),
             (_, [mode]) if !is_mode(mode) => reply.error("ERR syntax error"),
             (Ok(slot), _) => {
-                self.delete_slots(&[slot].into_iter().collect(), db);
+                self.delete_slots(&[slot].into_iter().collect(), db, &Proof::by_command());
                 reply.ok();
             }
         }

@@ -4,12 +4,14 @@ use crate::clustering::ClusterState;
 use crate::lossless_mode::Goal;
 use crate::member::Standing;
 use crate::node::Node;
+use crate::recovery::Purpose;
 use crate::request::RequestContext;
+use authority::discard::{Proof, Release};
 use cluster::NodeId;
 use cluster::message::FailoverCause;
 use deployment::{Announcement, ORDER_LIFETIME, Order};
-use lossless::{Address, Membership, Motive, Tenure};
-use machine::{Level, Now, Out};
+use lossless::{Address, Membership, Motive};
+use machine::{Level, Out};
 use session::Session;
 use wire::command::{self, CommandId};
 use wire::number::parse_u64;
@@ -79,19 +81,14 @@ impl Node {
     ) {
         let (now, is_clustered) = (cx.now, self.clustering.is_some());
         let outcome = match order {
-            Order::Replicate(..) if self.role.is_replica() || self.lossless.is_enrolled() => {
-                Err(NOT_SPARE)
-            }
+            Order::Replicate(..) if !self.is_empty_spare() => Err(NOT_SPARE),
             Order::Replicate(node, _) if is_clustered => {
                 return self.run_in_cluster(&["REPLICATE", &node], session, cx);
             }
             Order::Replicate(node, address) => NodeId::parse(node.as_bytes())
                 .map(|id| self.replicate_from_node(id, address.target(), now, cx.out))
                 .ok_or("ERR Invalid node ID"),
-            Order::Release if is_clustered && self.role.is_replica() => {
-                return self.run_in_cluster(&["REPLICATE", "NO", "ONE"], session, cx);
-            }
-            Order::Release => self.release(now, cx.out),
+            Order::Release => return self.release(session, cx),
             Order::Cluster(words) => {
                 return self.run_in_cluster(
                     &words.iter().map(String::as_str).collect::<Vec<_>>(),
@@ -168,20 +165,55 @@ impl Node {
         self.lossless.configure(&self.config);
     }
 
-    /// Makes this server an empty spare.
-    fn release(&mut self, now: Now, out: &mut Out) -> Outcome {
+    fn is_empty_spare(&self) -> bool {
+        !self.role.is_replica() && !self.lossless.is_enrolled() && !self.data.has_data()
+    }
+
+    /// Takes the next step towards being an empty spare. The manager repeats the order until then.
+    fn release(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
+        let is_cluster_replica = self.clustering.is_some() && self.role.is_replica();
         let has_keys_to_serve = match &self.clustering {
             Some(clustering) => ClusterState::holds_slots(clustering) || self.has_slot_jobs(),
             None => self.lossless.tenure().is_some() || self.lossless.is_named_primary(),
         };
-        if has_keys_to_serve {
-            return Err("ERR This server is a primary");
-        } else if self.lossless.tenure().is_some() {
-            // The witnesses can then drop the shard of a primary that has given its slots away.
-            self.lossless.upstream_mut().begin_departure();
-            self.lossless.tenure_mut().into_iter().for_each(Tenure::disable);
-        } else {
-            self.leave_shard("the deployment has made this server a spare", now, out);
+        if !is_cluster_replica {
+            if has_keys_to_serve {
+                return answer(Err("ERR This server is a primary"), session, cx);
+            } else if self.lossless.tenure().is_some() {
+                self.end_empty_shard();
+                return answer(Ok(()), session, cx);
+            }
+        }
+        let Some(proof) = self.release_proof() else {
+            return answer(self.keep_data_before_release(), session, cx);
+        };
+        if is_cluster_replica {
+            return self.run_in_cluster(&["REPLICATE", "NO", "ONE"], session, cx);
+        }
+        self.leave_shard("the deployment has made this server a spare", proof, cx.now, cx.out);
+        answer(Ok(()), session, cx);
+    }
+
+    /// Lets the witnesses drop the shard of a primary that has given its slots away.
+    fn end_empty_shard(&mut self) {
+        self.lossless.upstream_mut().begin_departure();
+        if let Some(tenure) = self.lossless.tenure_mut() {
+            tenure.disable();
+        }
+    }
+
+    fn release_proof(&self) -> Option<Proof> {
+        Proof::of_release(Release {
+            has_data: self.data.has_data() || self.files.is_loading(),
+            mirrors_primary: self.primary_link.is_up() && !self.lossless.is_tainted(),
+            has_kept_file: self.rescue.has_kept(self.data_version()),
+        })
+    }
+
+    fn keep_data_before_release(&mut self) -> Outcome {
+        self.rescue.request(Purpose::Released);
+        if self.rescue.has_failed() {
+            return Err("ERR This server cannot save a copy of its data. See its log");
         }
         Ok(())
     }

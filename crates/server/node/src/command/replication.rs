@@ -32,19 +32,7 @@ impl Node {
             return reply.error("ERR REPLICAOF not allowed while failing over.");
         }
         if args[1].eq_ignore_ascii_case(b"no") && args[2].eq_ignore_ascii_case(b"one") {
-            if self.needs_election() {
-                return self.request_election(session, cx);
-            }
-            reply.ok();
-            self.lossless.upstream_mut().inviters_mut().clear();
-            if self.primary_link.refused().is_some() {
-                self.rescue.guard_next_resync();
-            }
-            if !session.label.name.starts_with("sentinel-") {
-                self.recovery.group_mut().forget_sentinels();
-            }
-            self.record_requested_promotion(FailoverCause::Replicaof, cx.now);
-            return self.promote("user request", cx.now, cx.out);
+            return self.replicaof_no_one(session, cx);
         }
         let port = number::parse_i64(args[2]).and_then(|port| u16::try_from(port).ok());
         let Some(port) = port else {
@@ -81,7 +69,27 @@ impl Node {
         reply.ok();
         self.lossless.upstream_mut().inviters_mut().clear();
         self.rescue.before_replicaof();
+        let is_failover = session.label.name.starts_with("sentinel-") && self.has_shard_data();
         self.replicate_from(target, cx.now, cx.out);
+        if is_failover {
+            self.protect_shard_data();
+        }
+    }
+
+    fn replicaof_no_one(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
+        if self.needs_election() {
+            return self.request_election(session, cx);
+        }
+        Reply::new(cx.buffer, session.protocol).ok();
+        self.lossless.upstream_mut().inviters_mut().clear();
+        if self.primary_link.refused().is_some() {
+            self.rescue.guard_next_resync();
+        }
+        if !session.label.name.starts_with("sentinel-") {
+            self.recovery.group_mut().forget_sentinels();
+        }
+        self.record_requested_promotion(FailoverCause::Replicaof, cx.now);
+        self.promote("user request", cx.now, cx.out);
     }
 
     /// FAILOVER.

@@ -68,6 +68,10 @@ impl Config {
             Err("more than one shard in 'deployment-shards' requires 'cluster-enabled yes'")
         } else if self.replication_port() == 0 {
             Err("a deployment requires a 'port', or a 'tls-port' with 'tls-replication yes'")
+        } else if parse_peers(peers, self.replication_port()).is_err() {
+            // The directive was checked before the port was known.
+            Err("'deployment-peers' lists a server twice: once with this server's port, and once \
+                 without a port")
         } else {
             Ok(())
         }

@@ -61,8 +61,13 @@ impl Lossless {
         parse_witnesses(&self.witnesses).unwrap_or_default()
     }
 
+    /// Ignores a list that the directive could not have, because CONFIG REWRITE would save it. A
+    /// record repeats an address after a witness has moved to the address of a lost one.
     pub(crate) fn set_addresses<'a>(&mut self, addresses: impl Iterator<Item = &'a Address>) {
-        self.witnesses = addresses.map(Address::to_string).collect::<Vec<_>>().join(" ");
+        let text = addresses.map(Address::to_string).collect::<Vec<_>>().join(" ");
+        if text != self.witnesses && parse_witnesses(&text).is_ok() {
+            self.witnesses = text;
+        }
     }
 }
 

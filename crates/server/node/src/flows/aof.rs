@@ -18,9 +18,9 @@ const LOGGED_FAILURES: u64 = 10;
 
 /// Startup.
 impl Node {
-    /// Starts loading the AOF if `appendonly` is on, or else the RDB file.
+    /// Starts loading the AOF or the RDB file.
     pub(crate) fn load_saved(&mut self, now: Now, out: &mut Out) {
-        if self.config.aof.on {
+        if self.files.startup_file(&self.config) == DataFile::Aof {
             self.files.aof_mut().begin(&self.config.aof, &mut self.file_ids, out);
         } else {
             self.load_file(self.config.dbfilename.clone(), LoadSource::Dump, now, out);

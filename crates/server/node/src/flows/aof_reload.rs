@@ -3,6 +3,7 @@
 
 use crate::node::Node;
 use crate::persistence::LoadSource;
+use authority::discard::Proof;
 use machine::{ConnId, Level, Now, Out};
 use session::{Awaited, Session};
 
@@ -21,7 +22,7 @@ impl Node {
     #[cold]
     pub(super) fn begin_reload(&mut self, now: Now, out: &mut Out) {
         self.abort_save(out);
-        self.data.clear();
+        self.data.clear(&Proof::by_command());
         self.notify_dataset_replaced();
         // The replayed commands are already in the replication stream.
         self.data.effects.record(false);

@@ -4,6 +4,7 @@ use super::delete_slots::is_flushslot;
 use crate::lossless_mode::LosslessMode;
 use crate::node::Node;
 use crate::replica::{changes_no_keys, translate};
+use authority::discard::Proof;
 use machine::{Action, Crash, Level, Now, Out};
 use session::Topic;
 use std::sync::Arc;
@@ -12,6 +13,11 @@ use store::events::Event;
 use wire::command::{self, Command, CommandId};
 use wire::number;
 use wire::reply::{Protocol, Reply};
+
+/// The errors that do not depend on the data: the server that wrote the command has accepted it, so
+/// skipping it would lose a write.
+const UNSUPPORTED: [&[u8]; 3] =
+    [b"-ERR syntax error", b"-ERR DUMP payload version", b"-ERR Bad data format"];
 
 /// Why a command was not applied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -130,7 +136,9 @@ impl Node {
                 };
                 self.stream.set_applied_db(db);
             }
-            CommandId::Publish | CommandId::Spublish if args.len() == 3 => {
+            CommandId::Publish | CommandId::Spublish
+                if args.len() == 3 && !self.files.is_loading() =>
+            {
                 let shard = spec.id == CommandId::Spublish;
                 let topic = if shard { Topic::Shard } else { Topic::Channel };
                 self.subscriptions.publish(topic, args[1], args[2], false);
@@ -194,7 +202,9 @@ impl Node {
         self.data.block = None;
         self.commit(db, args, &[]);
         match reply.first() {
-            Some(b'-') if reply.starts_with(b"-ERR syntax error") => Err(ApplyError::Unsupported),
+            Some(b'-') if UNSUPPORTED.iter().any(|error| reply.starts_with(error)) => {
+                Err(ApplyError::Unsupported)
+            }
             Some(b'-') => Err(ApplyError::Failed),
             _ => Ok(()),
         }
@@ -203,7 +213,7 @@ impl Node {
     fn empty(&mut self, databases: std::ops::Range<u32>) {
         for db in databases {
             self.data.changes += self.data.keyspace.len(db) as u64;
-            self.data.keyspace.clear(db);
+            self.data.clear_database(db, &Proof::by_command());
             self.data.effects.notify(Event::FLUSHED, db, b"");
         }
         self.commit(0, &[], &[]);

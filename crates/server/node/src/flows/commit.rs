@@ -54,6 +54,10 @@ impl Node {
             if self.tracking.is_on() {
                 self.queue_invalidations(event, key);
             }
+            if self.files.is_loading() {
+                // Subscribers received this event when the write was first executed.
+                continue;
+            }
             if !self.slot_markers.is_empty() && self.data.keyspace.is_hidden(self.data.slot(key)) {
                 // To clients, a key does not change when its slot migrates.
                 continue;

@@ -4,9 +4,11 @@ use crate::blocked::hold;
 use crate::clustering::{ClusterState, ReplicationContext, common_slot};
 use crate::config;
 use crate::node::Node;
+use crate::recovery::Purpose;
 use authority::access::Operation;
+use authority::discard::Proof;
 use authority::restart::StartupData;
-use cluster::message::{Lossless, PacketFilter, Promotion, ToCluster, ToNode};
+use cluster::message::{Lineage, Lossless, PacketFilter, Promotion, ToCluster, ToNode};
 use cluster::topology::Lease;
 use cluster::{NodeId, Topology};
 use lossless::Motive;
@@ -34,16 +36,7 @@ impl Node {
         match *message {
             ToNode::Topology(topology) => self.apply_topology(topology, now, out),
             ToNode::Lease(lease) => self.take_lease(lease, now),
-            ToNode::Freeze { epoch, to_the_end } => {
-                // A peer that is still in the handshake has restarted, or has sent no data yet.
-                let streams = |link: &Link| link.is_streaming() || link.is_syncing();
-                let open = self.primary_link.link().is_some_and(streams);
-                if to_the_end && open && !clustering.is_frozen() {
-                    clustering.drain(epoch);
-                } else {
-                    self.freeze(epoch, now, out);
-                }
-            }
+            ToNode::Freeze { epoch, to_the_end } => self.begin_freeze(epoch, to_the_end, now, out),
             ToNode::AskWitnesses { is_manual } => self.ask_witnesses(is_manual, now),
             ToNode::Thaw => self.thaw(out),
             ToNode::PauseWrites => {
@@ -59,8 +52,8 @@ impl Node {
                 self.pause.hold(hold::MANUAL, false);
             }
             ToNode::ReportState => self.report_replication_state(now, out),
-            ToNode::ReplicateFrom { id, ip, port, is_new_shard } => {
-                self.set_primary(id, Target { host: ip, port }, now, out);
+            ToNode::ReplicateFrom { id, ip, port, is_new_shard, lineage } => {
+                self.set_primary(id, Target { host: ip, port }, lineage, now, out);
                 if is_new_shard {
                     self.primary_link.change_shard();
                 }
@@ -69,7 +62,9 @@ impl Node {
             ToNode::RetryCopies => self.recovery.retry_copies(),
             ToNode::Promote(promotion) => self.replace_primary(&promotion, now, out),
             ToNode::FailoverAborted { reason } => self.record_aborted_failover(&reason, now, out),
-            ToNode::Leave => self.leave_shard("CLUSTER RESET or REPLICATE NO ONE", now, out),
+            ToNode::Leave => {
+                self.leave_shard("CLUSTER RESET or REPLICATE NO ONE", Proof::by_command(), now, out)
+            }
             ToNode::Message(it) => {
                 let topic = if it.sharded { Topic::Shard } else { Topic::Channel };
                 self.subscriptions.publish(topic, &it.channel, &it.message, false);
@@ -105,7 +100,7 @@ impl Node {
     }
 
     /// Becomes an empty primary. Like FLUSHALL, this also empties the replicas.
-    pub(crate) fn leave_shard(&mut self, why: &str, now: Now, out: &mut Out) {
+    pub(crate) fn leave_shard(&mut self, why: &str, proof: Proof, now: Now, out: &mut Out) {
         if self.lossless.is_enrolled() {
             self.lossless.forget();
             self.end_lossless(now, out);
@@ -113,17 +108,42 @@ impl Node {
         self.lossless.renew_copy();
         self.become_primary(why, now, out);
         self.end_all_markers(now, out);
-        self.data.clear();
+        self.data.clear(&proof);
         self.data.effects.notify(Event::FLUSHED, 0, b"");
         self.data.effects.command(1, &[b"FLUSHALL"]);
+        if self.is_member() {
+            // A spare that has functions, or loads its old keys again, would not count as empty.
+            if !self.data.keyspace.functions.is_empty() {
+                self.data.keyspace.functions.clear();
+                self.data.effects.command(1, &[b"FUNCTION", b"FLUSH"]);
+            }
+            self.write_empty_dump(None, now, out);
+        }
         self.commit(0, &[], b"");
         self.report_replication_state(now, out);
     }
 
-    fn set_primary(&mut self, id: NodeId, target: Target, now: Now, out: &mut Out) {
+    fn set_primary(
+        &mut self,
+        id: NodeId,
+        target: Target,
+        lineage: Lineage,
+        now: Now,
+        out: &mut Out,
+    ) {
         self.pause.lease_settled();
         self.thaw(out);
+        let is_failover = lineage == Lineage::SameShard && self.has_shard_data();
+        // After a slot migration, the keys are gone or have a marker. While the files are loading,
+        // they may have keys.
+        let has_keys = !self.data.keyspace.is_empty() || self.files.is_loading();
+        if lineage == Lineage::Displaced && has_keys && self.slot_markers.is_empty() {
+            self.rescue.request(Purpose::LostSlots);
+        }
         self.replicate_from_node(id, target, now, out);
+        if is_failover {
+            self.protect_shard_data();
+        }
     }
 
     fn become_primary(&mut self, reason: &str, now: Now, out: &mut Out) {
@@ -230,6 +250,19 @@ impl Node {
 
 /// Freezing the replication offset for an election.
 impl Node {
+    /// Freezes the offset now, or with `to_the_end` when an open link has been drained.
+    fn begin_freeze(&mut self, epoch: u64, to_the_end: bool, now: Now, out: &mut Out) {
+        // A peer that is still in the handshake has restarted, or has sent no data yet.
+        let streams = |link: &Link| link.is_streaming() || link.is_syncing();
+        let is_open = self.primary_link.link().is_some_and(streams);
+        match &mut self.clustering {
+            Some(clustering) if to_the_end && is_open && !clustering.is_frozen() => {
+                clustering.drain(epoch);
+            }
+            _ => self.freeze(epoch, now, out),
+        }
+    }
+
     /// Stops applying the primary's stream and reports the offset reached.
     fn freeze(&mut self, epoch: u64, now: Now, out: &mut Out) {
         let data_age_ms = self.data_age(now);

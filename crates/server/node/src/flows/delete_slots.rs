@@ -3,6 +3,7 @@
 use super::apply::ApplyError;
 use crate::clustering::slot_number;
 use crate::node::Node;
+use authority::discard::Proof;
 use store::effects::Effects;
 use store::events::Event;
 use store::keyspace::DbSlot;
@@ -15,7 +16,7 @@ const KEYS_PER_COMMAND: usize = 512;
 
 impl Node {
     /// Deletes the keys of these slots in all databases, for a command that runs in `selected`.
-    pub(crate) fn delete_slots(&mut self, slots: &SlotSet, selected: u32) {
+    pub(crate) fn delete_slots(&mut self, slots: &SlotSet, selected: u32, proof: &Proof) {
         if !self.data.keyspace.is_slotted() {
             return self.delete_slots_outside_cluster(slots);
         }
@@ -30,15 +31,15 @@ impl Node {
                 if self.data.keyspace.table(db_slot).is_some_and(|it| !it.is_empty()) {
                     select(db, &mut self.data.effects);
                 }
-                self.delete_table(db_slot);
+                self.delete_table(db_slot, proof);
             }
         }
         select(selected, &mut self.data.effects);
     }
 
     /// That is propagated as UNLINK, which every replica has.
-    pub(super) fn delete_table(&mut self, db_slot: DbSlot) {
-        let (keyspace, effects) = (&mut self.data.keyspace, &mut self.data.effects);
+    pub(super) fn delete_table(&mut self, db_slot: DbSlot, proof: &Proof) {
+        let (keyspace, effects) = (&self.data.keyspace, &mut self.data.effects);
         let Some(table) = keyspace.table(db_slot) else { return };
         if effects.is_recording() || effects.records_any(Event::DEL.class) {
             for keys in keys_of(table, |_| true).chunks(KEYS_PER_COMMAND) {
@@ -50,7 +51,7 @@ impl Node {
         } else {
             effects.verbatim(table.len() as u64);
         }
-        keyspace.clear_slot(db_slot);
+        self.data.clear_table(db_slot, proof);
     }
 
     /// For a server that replicates from a cluster node, or loads the AOF of one.
@@ -77,7 +78,7 @@ impl Node {
             }
             _ => None,
         };
-        self.delete_slots(&slots.ok_or(ApplyError::Unsupported)?, 0);
+        self.delete_slots(&slots.ok_or(ApplyError::Unsupported)?, 0, &Proof::by_command());
         self.commit(0, args, &[]);
         Ok(())
     }

@@ -11,7 +11,7 @@ use cluster::NodeId;
 use cluster::message::ToCluster;
 use deployment::{ClusterNode, Manager, Report, Situation};
 use lossless::{Address, DeploymentId, Membership};
-use machine::{Action, Event, Instant, Level, Now, Out};
+use machine::{Event, Instant, Level, Now, Out};
 use session::event_log::Entry;
 
 /// Membership.
@@ -105,22 +105,15 @@ impl Node {
 
     /// The state file has been read, and says whether this server has joined, and in which role.
     pub(crate) fn resume_membership(&mut self, now: Now, out: &mut Out) {
-        let Some(Membership { name, node, .. }) = self.lossless.membership().cloned() else {
+        let Some(Membership { node, .. }) = self.lossless.membership().cloned() else {
             if self.config.is_replica_set() {
                 self.apply_replicaof(now, out);
             }
             return;
         };
-        if name != self.config.deployment.name {
-            let text = format_args!(
-                "The files in 'dir' are those of a member of the deployment '{name}'. Nothing was \
-                 changed. Set deployment-name to that, or use an empty directory. To take a server \
-                 out of its deployment, send it LOSSLESS FORGET before you change its directives."
-            );
-            out.log(Level::Warning, text);
-            return out.act(Action::Exit { status: 1 });
+        if let Some(id) = NodeId::parse(node.as_bytes()) {
+            self.member.set_id(id);
         }
-        NodeId::parse(node.as_bytes()).into_iter().for_each(|id| self.member.set_id(id));
         self.member.set_standing(Standing::Waiting);
         self.config.lossless.on = true;
         self.start_in_replica_set(now, out);

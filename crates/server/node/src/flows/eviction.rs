@@ -34,6 +34,9 @@ impl Node {
     /// Applies the memory directives. Warns if a changed `maxmemory` is below the current usage.
     pub(crate) fn apply_memory_config(&mut self, changed: bool, out: &mut Out) {
         self.evict_clients(out);
+        if changed {
+            self.memory.set_raised_limit(0);
+        }
         let memory = &self.config.memory;
         let counters = &mut self.data.counters;
         counters.frequency.log_factor = memory.lfu_factor;
@@ -136,7 +139,7 @@ impl Node {
     }
 
     fn excess(&self, out: &Out) -> u64 {
-        let limit = self.config.memory.limit;
+        let limit = self.config.memory.limit.max(self.memory.raised_limit());
         self.memory.excess(limit, &self.data.keyspace, &self.memory_overhead(), out)
     }
 

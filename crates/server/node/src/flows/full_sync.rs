@@ -8,6 +8,7 @@ use crate::recovery::{Purpose, REFUSAL_HINT};
 use crate::replica::{IncomingRdb, NewDataset, SyncedReplInfo};
 use crate::replication_stream::new_id;
 use crate::snapshot::SnapshotFormat;
+use authority::discard::{Proof, Resync};
 use authority::restart::{LateReplicaAction, Loss};
 use machine::{ConnId, FileError, FileOutput, Level, Now, Out, Ticket};
 use replication::{FullResync, ReplicationIds, Target};
@@ -73,13 +74,22 @@ impl Node {
     /// in use or may be the only copy of what the primary has lost.
     fn flush_before_load(&mut self, offer: FullResync, now: Now, out: &mut Out) {
         let in_use = self.scripting.paused().is_some() || self.shutdown.is_saving();
-        let protected = self.is_suspect(offer) && self.protects(Loss::Empty);
-        if in_use || protected || self.role.is_copying() {
+        let Ok(proof) = self.resync_proof(offer, true) else { return };
+        if in_use || self.role.is_copying() {
             return;
         }
         self.abandon_dataset(now, out);
-        self.data.clear();
+        self.data.clear(&proof);
         self.notify_dataset_replaced();
+    }
+
+    fn resync_proof(&self, offer: FullResync, may_lose_all_keys: bool) -> Result<Proof, Loss> {
+        Proof::of_resync(Resync {
+            mode: self.restart_mode(),
+            relation: self.primary_link.relation(&self.config),
+            is_vouched_for: !self.is_suspect(offer),
+            may_lose_all_keys,
+        })
     }
 
     /// Ends everything that refers to the dataset which a full resync is about to replace.
@@ -165,9 +175,9 @@ impl Node {
             Ok(None) => return self.primary_link.pace_snapshot(&self.config.rdb, now.mono, out),
             Err(why) => return self.reject_unreadable(why, now, out),
         };
-        let wipes = keys == 0 && !self.data.keyspace.is_empty();
-        if wipes && self.is_suspect(offer) && self.protects(Loss::Empty) {
-            return self.keep_lost_writes(Loss::Empty, now, out);
+        match self.resync_proof(offer, keys == 0 && !self.data.keyspace.is_empty()) {
+            Ok(proof) => self.primary_link.permit_switch(proof),
+            Err(loss) => return self.keep_lost_writes(loss, now, out),
         }
         if self.primary_link.diskless_load_state().is_some() {
             self.switch_data(now, out);
@@ -224,18 +234,19 @@ impl Node {
             // The final save of a shutdown needs the current data.
             return self.drop_link(now, out);
         }
+        let Some(proof) = self.primary_link.take_switch_proof() else { return };
         out.log(Level::Notice, format_args!("MASTER <-> REPLICA sync: Flushing old data"));
         self.abandon_dataset(now, out);
         match self.primary_link.switch(out) {
             None => {}
             Some(NewDataset::Data(keyspace, loaded, settled)) => {
                 self.files.note_loaded(loaded);
-                self.data.keyspace.adopt(*keyspace);
+                self.data.replace(*keyspace, &proof);
                 self.notify_dataset_replaced();
                 self.finish_full_sync(settled, now, out);
             }
             Some(NewDataset::File(path)) => {
-                self.data.clear();
+                self.data.clear(&proof);
                 self.notify_dataset_replaced();
                 out.log(
                     Level::Notice,

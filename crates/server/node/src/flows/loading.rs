@@ -8,6 +8,7 @@ use crate::persistence::{
 use crate::recovery::DataFile;
 use crate::replica::{CommandEnd, CommandSink};
 use crate::replication_stream::new_id;
+use authority::discard::Proof;
 use machine::{Action, FileError, FileOp, FileOutput, Level, Now, Out, Ticket};
 use std::sync::Arc;
 use store::rdb::LoadOptions;
@@ -151,7 +152,15 @@ impl Node {
 
     /// Continues startup after loading. `any`: a file was found.
     fn saved_state_loaded(&mut self, any: bool, now: Now, out: &mut Out) {
-        if self.config.aof.on {
+        if self.files.startup_file(&self.config) != DataFile::configured(&self.config) {
+            let text = "'appendonly' has changed: loaded the file with the newest data, and \
+                        applying the change now";
+            out.log(Level::Notice, format_args!("{text}"));
+            self.switch_aof(out);
+            if !self.config.aof.on && self.config.is_persistent() {
+                self.files.schedule();
+            }
+        } else if self.config.aof.on {
             return self.open_aof(any, now, out);
         }
         self.finish_startup(now, out);
@@ -226,7 +235,7 @@ impl Node {
                 format_args!("Failed trying to load the MASTER synchronization DB: {why}."),
             );
             loading.close(out);
-            self.data.clear();
+            self.data.clear(&Proof::of_partial_snapshot());
             self.notify_dataset_replaced();
             self.drop_link(now, out);
             // The next snapshot is likely to be the same.

@@ -106,6 +106,7 @@ impl Node {
             &self.replica_links,
             &self.sessions,
             cluster.map(AsRef::as_ref),
+            self.memory_use(),
         );
         self.lossless.search_at(self.witness_candidates());
         // A yielded script must end under the role with which it began.

@@ -37,6 +37,7 @@ impl Node {
                 (self.stream.last_write_offset(), !self.data.keyspace.is_empty());
             Claim {
                 id: self.stream.identity().id,
+                previous: self.stream.identity().previous.map(|(id, _)| id),
                 holding: ReplicaData { relation, last_write, has_keys },
             }
         })
@@ -58,6 +59,7 @@ impl Node {
             applied,
             fsynced: self.files.aof().fsynced_offset().map(|synced| synced.min(applied)),
             copy: self.lossless.is_enrolled().then(|| self.lossless.copy_report()),
+            max_memory: self.config.memory.limit,
         }
     }
 

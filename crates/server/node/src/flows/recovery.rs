@@ -3,8 +3,8 @@
 
 use crate::blocked::hold;
 use crate::node::Node;
-use crate::recovery::{Purpose, RecoveryContext, Role, Task};
-use authority::restart::{Loss, Mode};
+use crate::recovery::{DataVersion, FileStatus, Purpose, RecoveryContext, Role, Task};
+use authority::restart::{Loss, Mode, Relation, StartupData};
 use machine::{FileError, FileOutput, Now, Out, Ticket};
 use session::{Session, Topic};
 use wire::sentinel::HELLO_CHANNEL;
@@ -29,8 +29,10 @@ impl Node {
             }
             self.recovery.skip(&self.stream, !self.data.keyspace.is_empty());
             self.defer_to_primary(now, out);
+            self.identify_restored_data();
         } else {
             self.begin_role_check(now, out);
+            self.protect_inherited_keys(out);
             self.recovery.classify(
                 &self.stream,
                 !self.data.keyspace.is_empty(),
@@ -53,7 +55,7 @@ impl Node {
         let (primary, persistent) = (self.primary_link.target(), self.config.is_persistent());
         let relation = primary.and_then(|it| self.recovery.take_relation(it, persistent));
         if let Some(relation) = relation.filter(|_| self.stream.is_synced()) {
-            self.primary_link.resume_from_file(relation);
+            self.primary_link.set_relation(relation);
         }
         self.keep_operator_files(now, out);
         self.announce_if_ready(out);
@@ -143,6 +145,13 @@ impl Node {
                     > 0,
             },
         };
+        if self.config.is_declared() {
+            let status = FileStatus {
+                is_aof_on: self.files.aof().is_on(),
+                is_up_to_date: !self.lossless.is_enrolled() || self.lossless.is_in_sync(),
+            };
+            self.recovery.note_files(status, &self.config);
+        }
         self.recovery.update_record(self.stream.identity(), role, &self.config, now.mono, out);
         if self.recovery.has_record() {
             self.save_history(now, out);
@@ -172,9 +181,41 @@ impl Node {
 impl Node {
     /// A primary that started without data is about to get that of its replicas.
     pub(crate) fn rescue_accepted_writes(&mut self) {
-        let keyspace = &self.data.keyspace;
-        if !keyspace.is_empty() || !keyspace.functions.is_empty() {
+        if self.data.has_data() {
             self.rescue.request(Purpose::AcceptedWrites);
+        }
+    }
+
+    pub(crate) fn data_version(&self) -> DataVersion {
+        DataVersion { id: self.stream.identity().id, last_write: self.stream.last_write_offset() }
+    }
+
+    /// Whether this server's data is that of its shard or Sentinel group, and is worth protecting
+    /// from a primary that has lost its own.
+    pub(crate) fn has_shard_data(&self) -> bool {
+        if self.has_served_as_primary() {
+            // Without persistence, a file is left over from a full sync and may be of any age.
+            let may_have_file = self.recovery.is_loading() || self.recovery.loaded().is_some();
+            return self.config.is_persistent() || !may_have_file;
+        }
+        let relation = self.primary_link.relation(&self.config);
+        matches!(relation, Relation::Live | Relation::Stored | Relation::Repointed)
+    }
+
+    /// A Sentinel or the cluster, and not the operator, has just given another primary to a server
+    /// that [has the shard's data](Node::has_shard_data).
+    pub(crate) fn protect_shard_data(&mut self) {
+        self.primary_link.set_relation(Relation::Repointed);
+        self.identify_restored_data();
+    }
+
+    /// Puts the keys of a backup that has no replication ID under this process's own ID. A primary
+    /// that has lost its files could not copy them otherwise.
+    fn identify_restored_data(&mut self) {
+        let is_repointed = self.primary_link.relation(&self.config) == Relation::Repointed;
+        let is_restored = self.recovery.startup_data() == StartupData::Restored;
+        if is_repointed && is_restored && !self.stream.was_synced() {
+            self.stream.mark_synced();
         }
     }
 
@@ -195,7 +236,10 @@ impl Node {
         if self.snapshot.is_running() || self.files.is_loading() || self.recovery.is_closing() {
             return;
         }
-        if let Some(path) = self.rescue.start(&self.config, now) {
+        if self.rescue.is_pending() && !self.data.has_data() {
+            self.rescue.on_empty_dataset();
+        }
+        if let Some(path) = self.rescue.start(self.data_version(), &self.config, now) {
             let temporary = self.config.temporary_dump("", self.metrics.pid);
             let form = self.rdb_format(false, now);
             self.start_file(temporary, path, form, now, out);

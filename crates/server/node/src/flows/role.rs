@@ -131,6 +131,7 @@ impl Node {
         self.stream.branch(id);
         self.data.effects.record(self.stream.has_backlog());
         self.begin_holding(out);
+        self.protect_inherited_keys(out);
         if self.sentinels().next().is_some() && !self.config.process.source.path.is_empty() {
             self.rewriting.expect_request(now.mono);
         }
@@ -194,7 +195,9 @@ impl Node {
     pub(crate) fn check_failover(&mut self, now: Now, out: &mut Out) {
         // No replica counts as caught up while replies are held, which a demotion would drop.
         let end = if self.held.is_waiting() { u64::MAX } else { self.stream.end() };
-        let step = self.failover.check(end, &self.replica_links, &self.sessions, now.mono, out);
+        let memory = self.memory_use();
+        let step =
+            self.failover.check(end, memory, &self.replica_links, &self.sessions, now.mono, out);
         self.apply_failover_step(step, now, out);
     }
 

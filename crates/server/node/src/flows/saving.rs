@@ -206,7 +206,7 @@ impl Node {
 
     fn save_failed(&mut self, why: &str, now: Now, out: &mut Out) {
         if self.rescue.is_running() {
-            self.rescue.failed(why, out);
+            self.rescue.failed(why, now.mono, out);
             return self.drop_snapshot();
         }
         if self.snapshot.is_base() {

@@ -8,7 +8,6 @@ use crate::request::RequestContext;
 use machine::{ConnId, Level, Now, Out, Span};
 use replication::Link;
 use session::Session;
-use std::net::IpAddr;
 use wire::reply::Reply;
 
 /// How long a primary that has no group ID waits for a Sentinel or replica to present one.
@@ -76,15 +75,14 @@ impl Node {
         }
     }
 
-    /// The argument of REPLCONF GROUP. Only an IP address that has worked before is suspect: a name
-    /// or a new address leads where the operator wants it to.
+    /// The argument of REPLCONF GROUP. Only a name or address that has worked before is suspect: a
+    /// new one leads where the operator wants it to.
     pub(crate) fn expected_group(&self) -> Option<String> {
         let target = self
             .primary_link
             .target()
             .filter(|_| self.clustering.is_none() && !self.is_member())?;
-        let is_suspect =
-            self.recovery.last_primary() == Some(target) && target.host.parse::<IpAddr>().is_ok();
+        let is_suspect = self.recovery.last_primary() == Some(target);
         Some(self.group_id().filter(|_| is_suspect).map_or("-".into(), |id| format!("{id:016x}")))
     }
 
@@ -174,7 +172,11 @@ impl Node {
             );
             out.log(Level::Warning, text);
             self.rescue.before_replicaof();
+            let has_shard_data = self.has_shard_data();
             self.replicate_from(primary, now, out);
+            if has_shard_data {
+                self.protect_shard_data();
+            }
             self.update_gates();
         }
     }

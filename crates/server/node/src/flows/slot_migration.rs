@@ -7,6 +7,7 @@ mod target;
 use crate::node::Node;
 use crate::slot_jobs::{JobEnd, MARKER_PREFIX, Phase};
 use authority::access::Operation::WriteMarker;
+use authority::discard::Proof;
 use cluster::markers::Marker;
 use cluster::message::ToCluster;
 use cluster::{NodeId, Topology};
@@ -273,7 +274,7 @@ impl Node {
                     return false;
                 } else if keys <= PURGE_KEYS {
                     // The table is freed in the background, with any huge strings.
-                    self.delete_table(DbSlot::new(db, slot));
+                    self.delete_table(DbSlot::new(db, slot), &Proof::by_slot_marker());
                 } else {
                     self.delete_some_keys(DbSlot::new(db, slot));
                 }

@@ -4,7 +4,9 @@ use super::{LosslessMode, RollCall};
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
 use cluster::{NodeId, Topology};
-use lossless::{Address, CopyId, DataTerm, Identity, Record, ReplicaProgress, ShardId, Term};
+use lossless::{
+    Address, CopyId, DataTerm, Identity, MemoryUse, Record, ReplicaProgress, ShardId, Term,
+};
 use machine::{ConnId, Instant, Span};
 use replication::{ReplicaState, Replicas};
 use session::Sessions;
@@ -50,6 +52,7 @@ impl LosslessMode {
         links: &ReplicaLinks,
         sessions: &Sessions,
         cluster: Option<&Topology>,
+        memory: MemoryUse,
     ) {
         let Followers { progress, conns, has_unknown, .. } = &mut self.followers;
         *has_unknown = false;
@@ -79,12 +82,14 @@ impl LosslessMode {
             let identity = address.and_then(|address| Identity::new(address, node_id));
             if let Some(identity) = identity.filter(|_| progress.iter().all(|it| it.copy != copy)) {
                 let needs_snapshot = replica.stage != ReplicaState::Online;
+                // It stands last, and is the last choice for a handover.
+                let is_small = report.priority != 0 && memory.is_too_much_for(replica.max_memory);
                 progress.push(ReplicaProgress {
                     copy,
                     identity,
                     acknowledged: report.offset,
                     needs_snapshot,
-                    priority: report.priority,
+                    priority: if is_small { u32::MAX } else { report.priority },
                 });
                 conns.push(conn);
             }

@@ -2,6 +2,7 @@
 
 use super::ReplicaLinks;
 use authority::restart::Relation;
+use lossless::MemoryUse;
 use machine::{ConnId, Instant};
 use replication::{Claim, Handshake, Replica, ReplicaState, Target};
 use session::{Session, Sessions};
@@ -77,13 +78,21 @@ impl ReplicaLinks {
     }
 
     /// Returns a replica that has acknowledged offset `end`; only `wanted`, if that is given.
+    /// Otherwise one with too little memory is returned only if all are like that.
     pub(crate) fn find_caught_up(
         &self,
         end: u64,
         wanted: Option<&Target>,
+        memory: MemoryUse,
         sessions: &Sessions,
     ) -> Option<Target> {
-        self.replicas.iter().find_map(|(conn, replica)| {
+        let has_room = |replica: &Replica| {
+            replica.stage == ReplicaState::Online && !memory.is_too_much_for(replica.max_memory)
+        };
+        let needs_room = wanted.is_none() && self.replicas.iter().any(|(_, other)| has_room(other));
+        let mut candidates =
+            self.replicas.iter().filter(|(_, other)| !needs_room || has_room(other));
+        candidates.find_map(|(conn, replica)| {
             let host = host_of(conn, replica, sessions);
             let target = Target { host, port: replica.handshake.port };
             let whole = replica.stage == ReplicaState::Online && replica.acked == end;

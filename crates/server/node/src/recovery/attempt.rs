@@ -1,7 +1,7 @@
 //! One recovery: which replicas have answered, and which of them can supply lost writes.
 
 use super::record::Record;
-use authority::restart::{Relation, Retained};
+use authority::restart::{Relation, Retained, is_last_resort, is_source};
 use machine::{Level, Out};
 use replication::{Handshake, ReplicationId, ReplicationIds, Target};
 
@@ -44,11 +44,13 @@ impl Attempt {
         // Older versions report no relation.
         let relation = handshake.claim.map_or(Relation::New, |claim| claim.holding.relation);
         handshake.data_offset.filter(|(id, _)| *id != self.own).filter(|(id, offset)| {
-            authority::restart::is_source(
-                relation,
-                self.history.map(|history| history.shares(*id, *offset)),
-            )
+            is_source(relation, self.shares_history(*id, *offset))
+                || is_last_resort(relation, self.retained)
         })
+    }
+
+    fn shares_history(&self, id: ReplicationId, offset: u64) -> Option<bool> {
+        self.history.map(|history| history.shares(id, offset))
     }
 
     /// Notes a handshake. It replaces an earlier one: the replica may have restarted since.
@@ -87,7 +89,10 @@ impl Attempt {
 
     /// The replica to copy from, and its offset.
     pub(super) fn source(&self) -> Option<(Target, u64)> {
-        let best = self.ahead().filter(|(answer, ..)| !answer.failed).max_by_key(|it| it.2);
+        let candidates = self.ahead().filter(|(answer, ..)| !answer.failed);
+        // Offsets of another history cannot be compared with those of the recorded one.
+        let best =
+            candidates.max_by_key(|&(_, id, offset)| (self.shares_history(id, offset), offset));
         best.map(|(answer, _, offset)| (answer.replica.clone(), offset))
     }
 

@@ -1,7 +1,7 @@
 //! Replicas that arrive after the recovery: whether they hold writes that this primary has lost.
 
 use super::Recovery;
-use authority::restart::{LateReplicaAction, Loss, Mode, Retained};
+use authority::restart::{LateReplicaAction, Loss, Retained};
 use machine::{Instant, Out};
 use replication::{Handshake, ReplicationId, ReplicationIds, Target};
 
@@ -32,16 +32,14 @@ impl Recovery {
         now: Instant,
         out: &mut Out,
     ) -> Option<Loss> {
-        let claim = handshake.claim?;
+        // A replica that was promoted and returns to the same process has not seen it restart.
+        let claim = handshake.claim.filter(|claim| claim.previous != Some(own.id))?;
         let retained = self.retained(claim.id, own)?;
         let loss = authority::restart::loss(retained, has_keys, claim.holding)?;
-        if authority::restart::late_replica(self.mode, claim.holding.relation, loss)
-            == LateReplicaAction::Resync
-        {
-            return None;
-        }
-        if self.mode == Mode::Standalone {
-            self.roster.refuse(replica, loss, now, out);
+        match authority::restart::late_replica(self.mode, claim.holding.relation, loss) {
+            LateReplicaAction::Resync => return None,
+            LateReplicaAction::SaveAndResync => {}
+            LateReplicaAction::Refuse => self.roster.refuse(replica, loss, now, out),
         }
         // The refusal has to outlive this process: a restart is no decision against the replica.
         if !self.disk.record.gaps.iter().any(|(id, _)| *id == claim.id) {

@@ -5,6 +5,7 @@
 //! older versions still find `history`, `previous` and `replicas`.
 
 use super::group::Group;
+use crate::config::Config;
 use authority::restart::Retained;
 use replication::{ReplicationId, ReplicationIds, Target};
 use std::fmt;
@@ -15,13 +16,27 @@ const MAX_GAPS: usize = 16;
 
 /// The two kinds of data files. The manifest stands for a whole AOF.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum DataFile {
+pub enum DataFile {
+    /// `dbfilename`.
     Rdb,
+    /// The files in `appenddirname`.
     Aof,
 }
 
 impl DataFile {
     pub(super) const ALL: [DataFile; 2] = [DataFile::Rdb, DataFile::Aof];
+
+    /// The file that a server with this configuration loads.
+    pub(crate) fn configured(config: &Config) -> Self {
+        if config.aof.on { DataFile::Aof } else { DataFile::Rdb }
+    }
+
+    pub(super) fn path(self, config: &Config) -> String {
+        match self {
+            DataFile::Rdb => config.dbfilename.clone(),
+            DataFile::Aof => config.aof.manifest(),
+        }
+    }
 
     fn name(self) -> &'static str {
         match self {
@@ -38,9 +53,11 @@ impl DataFile {
 /// Identifies a version of a file that has not been copied. After a shutdown that saved nothing,
 /// content alone would not do: a backup that is copied over the dump it was made from is a restore.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Stamp {
-    pub(super) len: u64,
-    pub(super) modified_ns: u64,
+pub struct Stamp {
+    /// The size in bytes.
+    pub len: u64,
+    /// The modification time, in nanoseconds of Unix time.
+    pub modified_ns: u64,
 }
 
 /// A data file on disk.
@@ -70,6 +87,11 @@ pub(super) struct Record {
     pub(super) gaps: Vec<(ReplicationId, Retained)>,
     /// By [`DataFile`].
     pub(super) files: [Option<FileVersion>; 2],
+    /// In a deployment, the file with the newest data, whatever `appendonly` says by now.
+    pub(super) newest: Option<DataFile>,
+    /// The version of that file which was missing at a start, until it is found again or the node
+    /// is in sync.
+    pub(super) lost_file: Option<Stamp>,
     /// A full sync has left the dump; no save has replaced it.
     pub(super) dump_from_sync: bool,
     /// The last deliberate truncation of the AOF that the node has started from.
@@ -145,6 +167,11 @@ impl Record {
                 let version = FileVersion { stamp, external: words.get(4) == Some(&"external") };
                 self.files[DataFile::parse(words.get(1)?)? as usize] = Some(version);
             }
+            "newest" => self.newest = Some(DataFile::parse(words.get(1)?)?),
+            "lost-file" => {
+                self.lost_file =
+                    Some(Stamp { len: number(words, 1)?, modified_ns: number(words, 2)? });
+            }
             "dump-from-sync" => self.dump_from_sync = true,
             "awaits-takeover" => self.awaits_takeover = true,
             "directory" => self.directory = Some(number(words, 1)?),
@@ -204,6 +231,12 @@ impl fmt::Display for Record {
             let Some(FileVersion { stamp, external }) = version else { continue };
             let external = if external { " external" } else { "" };
             writeln!(f, "file {} {} {}{external}", file.name(), stamp.len, stamp.modified_ns)?;
+        }
+        if let Some(file) = self.newest {
+            writeln!(f, "newest {}", file.name())?;
+        }
+        if let Some(Stamp { len, modified_ns }) = self.lost_file {
+            writeln!(f, "lost-file {len} {modified_ns}")?;
         }
         if self.dump_from_sync {
             writeln!(f, "dump-from-sync")?;
@@ -274,8 +307,11 @@ mod tests {
             "shutdown",
             "awaits-takeover\ndirectory 77\nrestore 17\nfinal-offset 2600\nshutdown",
         );
+        // Written since 0.4.0. `384ff15f` ignores them.
+        let text = text.replace("dump-from-sync", "newest aof\nlost-file 88 17\ndump-from-sync");
         let record = Record::parse(text.as_bytes()).expect("a record");
-        assert!(record.monitored && record.dump_from_sync);
+        assert!(record.monitored && record.dump_from_sync && record.lost_file.is_some());
+        assert_eq!(record.newest, Some(DataFile::Aof));
         assert_eq!(record.to_string(), text);
     }
 

@@ -34,6 +34,8 @@ pub(super) struct RecordFile {
     pub(super) record: Record,
     /// Whether the node keeps a record. One that never replicated needs none.
     pub(super) wanted: bool,
+    /// This process has written the RDB file since the record was last updated.
+    pub(super) has_new_dump: bool,
     /// There was a record at startup.
     found: bool,
     /// How the previous process ended, if cleanly: its complete files.
@@ -60,11 +62,7 @@ pub fn restart_record_name(port: u16) -> String {
 }
 
 fn stat(file: DataFile, config: &Config) -> FileOp {
-    let path = match file {
-        DataFile::Rdb => config.dbfilename.clone(),
-        DataFile::Aof => config.aof.manifest(),
-    };
-    FileOp::Stat { path }
+    FileOp::Stat { path: file.path(config) }
 }
 
 impl RecordFile {
@@ -206,11 +204,14 @@ impl RecordFile {
             }
             (Operation::StatDirectory, _) => {}
             (Operation::FirstStat(file), _) => {
+                let recorded = self.stamp(file);
                 self.unchanged[file as usize] = self.note_version(file, result, true);
                 self.record.dump_from_sync &= self.was_unchanged(DataFile::Rdb);
+                self.note_loss(file, recorded);
             }
             (Operation::Stat(file), _) => {
-                self.note_version(file, result, false);
+                let is_unchanged = self.note_version(file, result, false);
+                self.has_new_dump |= file == DataFile::Rdb && result.is_ok() && !is_unchanged;
             }
             (Operation::Write, Ok(_)) => self.failed = false,
             (Operation::Write, Err(error)) => self.write_failed(error, out),
@@ -247,6 +248,20 @@ impl RecordFile {
         let same = known.filter(|it| it.stamp == stamp || ignores_time && it.stamp.len == len);
         *known = Some(FileVersion { stamp, external: same.map_or(external, |it| it.external) });
         same.is_some()
+    }
+
+    fn stamp(&self, file: DataFile) -> Option<Stamp> {
+        self.record.files[file as usize].map(|version| version.stamp)
+    }
+
+    /// At startup, notes whether the file with the newest data has disappeared or returned.
+    fn note_loss(&mut self, file: DataFile, recorded: Option<Stamp>) {
+        let found = self.stamp(file);
+        if found.is_none() && self.record.newest == Some(file) {
+            self.record.lost_file = self.record.lost_file.or(recorded);
+        } else if found == self.record.lost_file {
+            self.record.lost_file = None;
+        }
     }
 
     fn unreadable(&mut self, why: &dyn std::fmt::Display, out: &mut Out) {

@@ -18,7 +18,33 @@ pub(crate) enum Role {
     Replica(Option<Target>),
 }
 
+/// What a member of a deployment knows about its data files.
+pub(crate) struct FileStatus {
+    /// The AOF is complete, and gets every write.
+    pub(crate) is_aof_on: bool,
+    /// The node has every acknowledged write, or is a spare, so that it misses no lost file.
+    pub(crate) is_up_to_date: bool,
+}
+
 impl Recovery {
+    /// Records which file has the [newest data](super::newer_data_file).
+    pub(crate) fn note_files(&mut self, status: FileStatus, config: &Config) {
+        if self.is_loading() {
+            return;
+        }
+        let has_new_dump = std::mem::take(&mut self.disk.has_new_dump);
+        let record = &mut self.disk.record;
+        if status.is_aof_on {
+            record.newest = Some(DataFile::Aof);
+        } else if !config.is_persistent() {
+            // The files only get older from now on.
+            record.newest = None;
+        } else if has_new_dump {
+            record.newest = Some(DataFile::Rdb);
+        }
+        record.lost_file.take_if(|_| status.is_up_to_date);
+    }
+
     /// Brings the record up to date. Until the recovery is decided, it still describes the
     /// previous process, so that another crash leads to the same recovery.
     pub(crate) fn update_record(

@@ -1,16 +1,27 @@
-//! Copies of data that a recovery or a resync is about to replace.
+//! Copies of data that a recovery, a resync or the manager is about to replace.
 //!
 //! | file | content |
 //! |---|---|
 //! | `dump-discarded-1.rdb` to `-3.rdb` | writes that lost against other data, newest first |
-//! | `dump-kept-<time>.rdb` | what the operator had put in place; never removed |
+//! | `dump-kept-<time>.rdb` | the operator's file, or the last copy of data; never removed |
 
 use crate::config::Config;
 use crate::file_owner::FileOwner;
-use machine::{FileError, FileOp, FileOutput, Level, Now, Out, Ticket};
+use machine::{FileError, FileOp, FileOutput, Instant, Level, Now, Out, Span, Ticket};
+use replication::ReplicationId;
 
 /// How many files of discarded writes are kept.
 const DISCARDED_FILES: u32 = 3;
+/// The pause after a save has failed.
+const RETRY_PAUSE: Span = Span::secs(5);
+
+/// Changes whenever a server that serves no client may have received data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct DataVersion {
+    pub(crate) id: ReplicationId,
+    /// The offset of the last write that came from a primary.
+    pub(crate) last_write: u64,
+}
 
 /// Why the dataset is saved.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,6 +34,17 @@ pub(crate) enum Purpose {
     RepointedReplica,
     /// The dataset came from an AOF that the operator put in place.
     OperatorAof,
+    /// A cluster primary has lost its slots to another shard, which has not received its keys.
+    LostSlots,
+    /// The manager is to empty this server, and no primary is known to have its data.
+    Released,
+}
+
+impl Purpose {
+    /// Whether the link to the primary stays down until the save has succeeded.
+    fn blocks_resync(self) -> bool {
+        matches!(self, Purpose::RepointedReplica | Purpose::LostSlots)
+    }
 }
 
 /// Saves the dataset or an RDB file under another name before it is replaced.
@@ -33,6 +55,10 @@ pub(crate) struct SafetyCopy {
     holds_lost_writes: bool,
     /// The running snapshot is this one, and gets this name.
     running: Option<String>,
+    /// The last save has failed, and no other starts before this time.
+    retry_at: Option<Instant>,
+    /// The data that the running or the last save has for [`Purpose::Released`].
+    released: Option<DataVersion>,
     /// The operation that gives a copy its final name, and what the copy is.
     naming: Vec<(Ticket, String, &'static str)>,
 }
@@ -82,9 +108,34 @@ impl SafetyCopy {
         self.wanted.is_some()
     }
 
-    /// The path for the snapshot that the caller now starts.
-    pub(crate) fn start(&mut self, config: &Config, now: Now) -> Option<String> {
-        let path = match self.wanted? {
+    /// The files that were being loaded when a save was requested have turned out to be empty.
+    pub(crate) fn on_empty_dataset(&mut self) {
+        self.wanted.take_if(|purpose| matches!(purpose, Purpose::LostSlots | Purpose::Released));
+    }
+
+    /// Whether the last save has failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.retry_at.is_some()
+    }
+
+    /// Whether this data has been saved for [`Purpose::Released`].
+    pub(crate) fn has_kept(&self, data: DataVersion) -> bool {
+        self.wanted.is_none() && self.released == Some(data)
+    }
+
+    /// The path for the snapshot of `data` that the caller now starts.
+    pub(crate) fn start(&mut self, data: DataVersion, config: &Config, now: Now) -> Option<String> {
+        let purpose = self.wanted?;
+        let is_retry = self.retry_at.is_some() && purpose.blocks_resync();
+        if is_retry && config.replica.accept_empty_primary {
+            (self.wanted, self.retry_at) = (None, None);
+            return None;
+        } else if is_retry && self.retry_at > Some(now.mono) {
+            return None;
+        }
+        self.released = (purpose == Purpose::Released).then_some(data);
+        let path = match purpose {
+            Purpose::LostSlots | Purpose::Released => kept(config, now),
             Purpose::OperatorAof => name(config, format_args!("kept-aof-{}", now.wall.millis())),
             // The older files move up only when this one is complete.
             _ => discarded(config, 0),
@@ -106,7 +157,12 @@ impl SafetyCopy {
     /// The snapshot is on disk.
     pub(crate) fn saved(&mut self, config: &Config, out: &mut Out) -> Option<Purpose> {
         let (path, purpose) = (self.running.take()?, self.wanted.take()?);
+        self.retry_at = None;
         let what = match purpose {
+            Purpose::LostSlots | Purpose::Released => {
+                log_kept("this server's data, which no other server may have,", &path, out);
+                return Some(purpose);
+            }
             Purpose::OperatorAof => {
                 log_kept("the data of the AOF found at startup", &path, out);
                 return Some(purpose);
@@ -128,14 +184,21 @@ impl SafetyCopy {
     }
 
     /// The snapshot has failed.
-    pub(crate) fn failed(&mut self, why: &str, out: &mut Out) {
+    pub(crate) fn failed(&mut self, why: &str, now: Instant, out: &mut Out) {
         let Some((path, purpose)) = self.running.take().zip(self.wanted.take()) else { return };
+        (self.retry_at, self.released) = (Some(now + RETRY_PAUSE), None);
+        // A late replica and the manager ask again by themselves.
+        self.wanted = Some(purpose).filter(|purpose| purpose.blocks_resync());
         let next = match purpose {
-            Purpose::LateReplica => {
+            Purpose::LateReplica | Purpose::RepointedReplica | Purpose::LostSlots => {
                 "Retrying; CONFIG SET replica-accept-empty-primary yes resyncs without a copy"
             }
+            Purpose::Released => {
+                "The server keeps its data. Make room on the disk, or restart the server in an \
+                 empty directory"
+            }
             // A primary that stayed down for want of disk space would cost more.
-            _ => "Continuing without this copy",
+            Purpose::AcceptedWrites | Purpose::OperatorAof => "Continuing without this copy",
         };
         out.log(
             Level::Warning,

@@ -293,6 +293,7 @@ impl PrimaryLink {
 
     /// Aborts the snapshot transfer, if one is running.
     pub(crate) fn abort_snapshot(&mut self, out: &mut Out) {
+        self.switch_proof = None;
         let Some(incoming) = self.incoming.take() else { return };
         match incoming.sink {
             Sink::File { file, path, switched, .. } => {

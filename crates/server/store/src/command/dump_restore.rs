@@ -134,7 +134,7 @@ fn put(
 /// A replica that rejects the payload's version silently lacks the key, and each vendor rejects the
 /// other's newer versions. So the payload is converted to the oldest version that holds the value.
 fn propagate(effects: &mut Effects, request: &Request<'_>, value: View<'_>, expires: Option<u64>) {
-    let convert = effects.is_recording() && payload::is_newer(request.arg(3));
+    let convert = effects.is_recording() && !payload::is_portable(request.arg(3));
     if expires.is_none() && !convert {
         return effects.verbatim(1);
     }

@@ -17,6 +17,8 @@ use crate::hash::ExpiringRef;
 use crate::value::View;
 use std::fmt;
 
+/// Redis 8 omits the checksum in this way, as when it migrates slots.
+const NO_CHECKSUM: [u8; 8] = [0; 8];
 /// Version and checksum, in bytes.
 const FOOTER: usize = 2 + 8;
 
@@ -67,9 +69,11 @@ pub(crate) fn encode_without_expiries(hash: ExpiringRef<'_>) -> Encoded {
     seal(out, VERSION, &mut || {})
 }
 
-/// Whether a valid payload is in a version that some of Redis 7.0, Valkey and Holdfast reject.
-pub(crate) fn is_newer(payload: &[u8]) -> bool {
-    verified(payload, true).is_some_and(|(_, version)| version > VERSION)
+/// Whether every version of Redis since 7.0, Valkey and Holdfast accepts a valid payload. Some
+/// reject a newer RDB version, or a missing checksum.
+pub(crate) fn is_portable(payload: &[u8]) -> bool {
+    let is_newer = verified(payload, true).is_some_and(|(_, version)| version > VERSION);
+    !is_newer && !payload.ends_with(&NO_CHECKSUM)
 }
 
 /// Appends the footer.
@@ -137,15 +141,15 @@ pub fn functions(payload: &[u8]) -> Result<Vec<Vec<u8>>, &'static str> {
     Ok(texts)
 }
 
-/// Verifies the footer and returns the body and the version. Unlike in a file, the checksum is
-/// mandatory unless a test disables it.
+/// Verifies the footer and returns the body and the version.
 fn verified(payload: &[u8], skip_checksum: bool) -> Option<(&[u8], u32)> {
     let (summed, checksum) = payload.split_last_chunk::<8>()?;
     let (body, version) = summed.split_last_chunk::<2>()?;
     debug_assert_eq!(body.len() + FOOTER, payload.len());
     let version = u32::from(u16::from_le_bytes(*version));
     let right = || crc64::checksum(summed) == u64::from_le_bytes(*checksum);
-    (version > 0 && (skip_checksum || right())).then_some((body, version))
+    (version > 0 && (skip_checksum || *checksum == NO_CHECKSUM || right()))
+        .then_some((body, version))
 }
 
 fn value(rest: &mut &[u8], version: u32, settings: &Settings) -> Result<Loaded, ErrorKind> {

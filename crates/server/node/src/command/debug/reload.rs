@@ -2,6 +2,7 @@
 //! no write can fall in between.
 
 use crate::node::Node;
+use authority::discard::Proof;
 use machine::Now;
 use store::keyspace::Keyspace;
 use store::rdb::{Item, KeyItem, Limits, LoadOptions, Loader, Settings, payload};
@@ -32,7 +33,7 @@ impl Node {
                 }
             }
         }
-        self.data.keyspace.adopt(fresh);
+        self.data.replace(fresh, &Proof::by_command());
         Ok(())
     }
 }

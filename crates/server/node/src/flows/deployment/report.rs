@@ -12,7 +12,7 @@ impl Node {
     /// The reply to DEPLOYMENT REPORT.
     pub fn own_report(&self, now: Now) -> Report {
         let (config, membership) = (&self.config, self.lossless.membership());
-        let (keyspace, ids) = (&self.data.keyspace, self.stream.identity());
+        let ids = self.stream.identity();
         let checksum = |sum: u64, byte| (sum ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
         let mut report = Report {
             name: config.deployment.name.clone(),
@@ -39,8 +39,9 @@ impl Node {
                 || self.failover.is_on()
                 || self.member.is_handing_over()
                 || self.pause.is_failover()
+                || self.rescue.is_running()
                 || self.shutdown.is_in_progress(),
-            has_data: !keyspace.is_empty() || !keyspace.functions.is_empty(),
+            has_data: self.data.has_data(),
             is_replica: self.role.is_replica(),
             is_linked: self.primary_link.is_up(),
             is_electable: config.takeover_priority() != 0,
@@ -51,6 +52,10 @@ impl Node {
                 .collect(),
             offset: self.stream.confirmed(),
             forgotten: self.lossless.protocol().forgotten().to_vec(),
+            max_memory: config.memory.limit,
+            used_memory: self.memory.counted(),
+            has_raised_limit: self.memory.raised_limit() != 0,
+            has_lost_files: self.recovery.has_lost_files(),
             may_take_over: config.lossless.auto_takeover,
             witness: self.witness.id(),
             has_records: self.witness.has_replicated_shard(),

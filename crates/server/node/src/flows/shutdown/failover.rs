@@ -40,7 +40,8 @@ impl Node {
         }
         let is_asked = |id: &str| self.shutdown.has_asked(id);
         let id = if let Some(clustering) = &self.clustering {
-            let Some(id) = clustering.successor(&self.replica_links, is_asked) else {
+            let (links, memory) = (&self.replica_links, self.memory_use());
+            let Some(id) = clustering.successor(links, &self.sessions, memory, is_asked) else {
                 return false;
             };
             out.log(

@@ -373,6 +373,8 @@ impl Node {
         self.slot_claims.on_take(&job);
         self.slot_jobs.set_state(job.name, "failover-granted", now);
         self.write_marker(&Marker::Take(job), now, out);
+        // A backup begins to read a new shard at this marker, and has to know the database.
+        self.stream.force_select();
     }
 
     fn advance_claim(&mut self, topology: &Topology, now: Now, out: &mut Out) {

@@ -1,0 +1,70 @@
+//! Compares the directives with the files of a deployment's member, before the server changes any.
+
+use lossless::{State, StateFile};
+use node::config::Config;
+use node::{DataFile, Stamp};
+use std::fs;
+use std::time::UNIX_EPOCH;
+
+/// A change of the directives that the deployment cannot carry out.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Conflict {
+    #[error(
+        "The files in 'dir' are those of a member of the deployment '{0}'. Nothing was changed. \
+         Set deployment-name to that, or use an empty directory. To take a server out of its \
+         deployment, send it LOSSLESS FORGET before you change its directives."
+    )]
+    Name(String),
+    #[error(
+        "The files in 'dir' are those of a member of the replica set '{0}', which cannot become a \
+         cluster in place. Nothing was changed. Remove 'cluster-enabled yes' and \
+         'deployment-shards'. To move the keys into a cluster, start that in empty directories, \
+         and use holdfast backup or holdfast mirror."
+    )]
+    ToCluster(String),
+    #[error(
+        "The files in 'dir' are those of a node of the cluster '{0}', which cannot become a \
+         replica set in place. Nothing was changed. Set 'cluster-enabled yes' again. To move the \
+         keys into a replica set, start that in empty directories, and use holdfast backup or \
+         holdfast mirror."
+    )]
+    ToReplicaSet(String),
+}
+
+/// Checks that the server may use the state file in the working directory.
+pub(super) fn check(config: &Config) -> Result<(), Conflict> {
+    // The node reads the file too, and exits with the cause if it cannot.
+    let Ok(bytes) = fs::read(StateFile::file_name(config.main_port())) else { return Ok(()) };
+    let Ok(state) = State::parse(&String::from_utf8_lossy(&bytes)) else { return Ok(()) };
+    let Some(membership) = &state.membership else { return Ok(()) };
+    let name = membership.name.clone();
+    let has_nodes_file = stamp(&config.cluster.config_file).is_some_and(|file| file.len > 0);
+    // A record names a cluster node by its ID in nodes.conf, and not by this one.
+    let is_in_replica_set = state.record.is_some_and(|record| record.names(&membership.node));
+    let was_cluster = membership.balanced_for > 0 || has_nodes_file && !is_in_replica_set;
+    if name != config.deployment.name {
+        Err(Conflict::Name(name))
+    } else if config.cluster.enabled && !was_cluster {
+        Err(Conflict::ToCluster(name))
+    } else if !config.cluster.enabled && was_cluster {
+        Err(Conflict::ToReplicaSet(name))
+    } else {
+        Ok(())
+    }
+}
+
+/// The data file to load, if `appendonly` has changed and names an outdated one.
+pub(super) fn startup_file(config: &Config) -> Option<DataFile> {
+    if !config.is_declared() {
+        return None;
+    }
+    // The node reads the record too, and logs why if it cannot.
+    let record = fs::read(node::restart_record_name(config.main_port())).ok()?;
+    node::newer_data_file(&record, config, stamp)
+}
+
+fn stamp(path: &str) -> Option<Stamp> {
+    let metadata = fs::metadata(path).ok()?;
+    let modified = metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
+    Some(Stamp { len: metadata.len(), modified_ns: modified.as_nanos() as u64 })
+}

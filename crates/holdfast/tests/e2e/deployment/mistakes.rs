@@ -1,0 +1,180 @@
+//! An operator's mistakes, and the procedures that discard data on purpose.
+
+use super::{Deployment, PASSWORD, expect, query, tool};
+use rustix::process::Signal;
+use std::fs;
+use testkit::{Outcome, Server, TestDir, until, wait_until};
+
+const CLUSTER: &str = "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1";
+const LIBRARY: &str = "#!lua name=shop\nredis.register_function('one', function() return 1 end)";
+const KEYS: usize = 4000;
+const SMALL: &str = "maxmemory 3mb\nmaxmemory-policy allkeys-lru";
+
+fn kept_files(server: &Server) -> Vec<String> {
+    let names = server.dir.file_names().into_iter();
+    names.filter(|name| name.starts_with("dump-kept-")).collect()
+}
+
+impl Deployment {
+    /// Writes 8 MB.
+    fn populate(&self) {
+        let value = "x".repeat(2000);
+        for batch in 0..KEYS / 20 {
+            let pairs = (0..20).map(|number| format!("key:{} {value}", batch * 20 + number));
+            expect(self.proxy(0), &format!("MSET {}", Vec::from_iter(pairs).join(" ")), "OK");
+        }
+    }
+
+    fn load_library(&self, index: usize) {
+        let mut client = self.servers[index].client();
+        client.ok(&format!("AUTH {PASSWORD}"));
+        assert_eq!(client.call(&["FUNCTION", "LOAD", LIBRARY]), "shop");
+    }
+
+    fn terminate(&mut self, index: usize) {
+        self.servers[index].process.signal(Signal::TERM);
+        assert!(self.servers[index].process.wait().success());
+    }
+
+    /// Starts a stopped server in its directory, on this port and with further directives.
+    fn start_again(&mut self, index: usize, port: u16, more: &str) {
+        let dir = self.servers.remove(index).into_dir();
+        self.servers.insert(index, self.options(port, more).try_start_in(dir).expect("it starts"));
+    }
+
+    /// Gives a replica a `maxmemory` below the size of the data, by a restart.
+    fn shrink(&mut self, index: usize) {
+        self.terminate(index);
+        self.start_again(index, self.servers[index].port, SMALL);
+        self.settle();
+    }
+
+    #[track_caller]
+    fn expect_all_keys(&self, index: usize) {
+        expect(self.proxy(index), "DBSIZE", &format!(":{KEYS}"));
+    }
+}
+
+#[test]
+fn a_replica_set_becomes_a_cluster_by_the_documented_procedure() {
+    let mut deployment = Deployment::start(3, "appendonly yes");
+    deployment.populate();
+    deployment.load_library(deployment.primary());
+    let (backups, seed) = (TestDir::new(), format!("127.0.0.1:{}", deployment.first));
+    let location = backups.data().display().to_string();
+    deployment.configure(&["standby", "yes"]);
+    Outcome::of(&mut tool(&["backup", "create", &seed, &location])).assert_code(0);
+    deployment.servers.clear();
+
+    let peers = super::peers(deployment.first, 4);
+    deployment.directives += &format!("\n{CLUSTER}\ndeployment-peers {peers}");
+    (0..4).for_each(|_| deployment.add(""));
+    deployment.settle();
+    Outcome::of(&mut tool(&["backup", "restore", &location, &seed])).assert_code(0);
+    deployment.expect_all_keys(0);
+    expect(deployment.proxy(0), "FCALL one 1 key:0", ":1");
+}
+
+#[test]
+fn a_server_whose_keys_are_in_no_shard_keeps_them_in_a_file() {
+    let mut cluster = Deployment::start(4, &format!("{CLUSTER}\nappendonly yes"));
+    cluster.populate();
+    let index = cluster.with_role("replica")[0];
+    let port = cluster.servers[index].port;
+    let keys = query(port, "DBSIZE").unwrap();
+    cluster.terminate(index);
+    fs::remove_file(cluster.servers[index].dir.file("nodes.conf")).unwrap();
+    cluster.start_again(index, port, "");
+    cluster.settle();
+    cluster.expect_all_keys(0);
+
+    let [kept] = &kept_files(&cluster.servers[index])[..] else { panic!("not one kept file") };
+    let dir = TestDir::new();
+    fs::copy(cluster.servers[index].dir.file(kept), dir.file("dump.rdb")).unwrap();
+    let reader = Server::of(testkit::Program::Holdfast, dir, &[]);
+    assert_eq!(reader.client().line("DBSIZE"), keys);
+}
+
+#[test]
+fn a_surplus_replica_becomes_an_empty_spare_without_a_file() {
+    let mut set = Deployment::start(3, "");
+    set.load_library(set.primary());
+    expect(set.proxy(0), "SET a 1", "OK");
+    set.servers.iter().for_each(|server| expect(server.port, "SAVE", "OK"));
+    set.configure(&["deployment-replicas", "1"]);
+    wait_until("the spare", || set.with_role("spare") == [2]);
+    set.settle();
+    set.servers[2].process.kill();
+    set.start_again(2, set.first + 2, "deployment-replicas 1");
+    set.settle();
+    assert_eq!(kept_files(&set.servers[2]), [""; 0]);
+}
+
+#[test]
+fn a_witness_may_move_to_the_address_of_a_lost_one() {
+    let mut set = Deployment::start(3, "appendonly yes");
+    expect(set.proxy(0), "SET a 1", "OK");
+    let primary = set.primary();
+    let [moved, lost] = [(primary + 1) % 3, (primary + 2) % 3];
+    let [old_port, lost_port] = [moved, lost].map(|index| set.servers[index].port);
+    set.servers[lost].process.kill();
+    set.terminate(moved);
+    set.start_again(moved, lost_port, "");
+    let record =
+        set.servers[primary].dir.file(&format!("lossless-{}.conf", set.servers[primary].port));
+    wait_until("the record has the new address", || {
+        fs::read_to_string(&record).is_ok_and(|text| !text.contains(&format!(":{old_port}")))
+    });
+    // The repeated address must not reach the configuration file.
+    let witnesses = query(set.servers[primary].port, "CONFIG GET lossless-witnesses").unwrap();
+    assert_eq!(witnesses.matches(&format!(":{lost_port}")).count(), 1, "{witnesses}");
+    set.servers[lost] = set.options(old_port, "").start();
+    set.settle();
+    let primary = set.primary();
+    set.servers[primary].process.kill();
+    expect(set.servers[set.primary()].port, "APPEND a 2", ":2");
+}
+
+#[test]
+fn a_handover_avoids_the_replica_with_too_little_memory() {
+    let mut set = Deployment::start(3, "appendonly yes");
+    set.populate();
+    let primary = set.primary();
+    let record =
+        set.servers[primary].dir.file(&format!("lossless-{}.conf", set.servers[primary].port));
+    let ports = Vec::from_iter(set.servers.iter().map(|server| format!(":{}@", server.port)));
+    // The record lists the primary, and then the replicas in the order in which they take over.
+    let next_in_line = || {
+        let text = fs::read_to_string(&record).unwrap();
+        let member = text.split(',').nth(1).expect("a replica");
+        ports.iter().position(|port| member.contains(port)).expect("a server")
+    };
+    let small = next_in_line();
+    expect(set.servers[small].port, "CONFIG SET maxmemory 3mb maxmemory-policy allkeys-lru", "OK");
+    let large = until("another is next", || Some(next_in_line()).filter(|next| *next != small));
+    set.terminate(primary);
+    assert_eq!(set.primary(), large);
+    set.expect_all_keys(large);
+}
+
+#[test]
+fn a_small_server_that_has_to_take_over_keeps_the_keys_and_returns_the_role() {
+    let mut set = Deployment::declare(3, "deployment-replicas 1\nappendonly yes");
+    ["", "", "deployment-witness-only yes"].into_iter().for_each(|more| set.add(more));
+    set.settle();
+    set.populate();
+    let large = set.primary();
+    let small = 1 - large;
+    set.shrink(small);
+    set.terminate(large);
+    expect(set.proxy(small), "SET key:0 new", "OK");
+    set.start_again(large, set.servers[large].port, "");
+    wait_until("the role has returned", || set.with_role("primary") == [large]);
+    set.expect_all_keys(large);
+
+    // Once every copy has the lower limit, it is what the operator wants.
+    set.shrink(large);
+    wait_until("the eviction", || {
+        query(set.proxy(0), "DBSIZE").is_ok_and(|keys| keys != format!(":{KEYS}"))
+    });
+}

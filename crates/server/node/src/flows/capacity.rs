@@ -1,0 +1,71 @@
+//! Keeps one server's lower `maxmemory` from evicting the keys of its whole shard.
+//!
+//! A primary prefers a successor that has [enough memory](MemoryUse). If a member of a deployment
+//! becomes the primary without that, it keeps the keys until the manager has moved the role on.
+
+use crate::node::Node;
+use lossless::MemoryUse;
+use machine::{Level, Out};
+use replication::{Replica, ReplicaState};
+
+/// A full cache exceeds its limit by less than this fraction. A raised limit leaves as much room
+/// for new writes.
+const SLACK_DIVISOR: u64 = 16;
+
+impl Node {
+    /// This server's memory as of the last measurement.
+    pub(crate) fn memory_use(&self) -> MemoryUse {
+        MemoryUse { used: self.memory.counted(), limit: self.config.memory.limit }
+    }
+
+    /// Measures that, if any limit is set. Called from cron.
+    pub(crate) fn check_capacity(&mut self, out: &mut Out) {
+        let is_replica_limited =
+            self.replica_links.replicas().iter().any(|(_, replica)| replica.max_memory != 0);
+        if is_replica_limited || self.config.memory.limit != 0 {
+            self.count_memory(out);
+        }
+        if self.memory.raised_limit() != 0 && !self.needs_raised_limit() {
+            self.memory.set_raised_limit(0);
+            out.log(Level::Notice, format_args!("maxmemory applies again"));
+        }
+    }
+
+    fn count_memory(&mut self, out: &Out) {
+        let bytes = self.memory.count(&self.data.keyspace, &self.memory_overhead(), out);
+        self.memory.set_counted(bytes);
+    }
+
+    /// Raises the limit of a member that starts to be a primary with far more data than it allows.
+    pub(super) fn protect_inherited_keys(&mut self, out: &mut Out) {
+        if !self.is_member() || self.config.memory.limit == 0 {
+            return;
+        }
+        self.count_memory(out);
+        let MemoryUse { used, limit } = self.memory_use();
+        if used > limit.saturating_add(limit / SLACK_DIVISOR) {
+            self.memory.set_raised_limit(used + used / SLACK_DIVISOR);
+            out.log(
+                Level::Warning,
+                format_args!(
+                    "maxmemory is {limit} bytes, and this primary has {used}. Keeping the keys \
+                     while another copy of the shard may have a higher limit. Give all servers the \
+                     same maxmemory."
+                ),
+            );
+        }
+    }
+
+    /// Whether a copy with a higher limit may still take over. If all have the lower limit, the
+    /// operator wants it.
+    fn needs_raised_limit(&self) -> bool {
+        let own = self.memory_use();
+        let replicas = self.replica_links.replicas().iter().map(|(_, replica)| replica);
+        let online: Vec<&Replica> =
+            replicas.filter(|replica| replica.stage == ReplicaState::Online).collect();
+        let is_copy_missing = (online.len() as u64) < self.config.deployment.replicas;
+        self.role.is_primary()
+            && own.used > own.limit
+            && (is_copy_missing || online.iter().any(|copy| own.fits_better_in(copy.max_memory)))
+    }
+}
