@@ -78,7 +78,9 @@ impl Status {
     pub(super) fn after(header: &Header) -> Self {
         let shards = header.cursors.iter().filter(|cursor| !cursor.slots.is_empty());
         let offsets = shards.map(|cursor| (cursor.replid.clone(), cursor.offset)).collect();
-        Status { time: header.end, offsets, is_promoted: false }
+        // The log's time stays ahead after the system's clock has been set back.
+        let time = header.end.saturating_sub(crate::backup::clock::ahead());
+        Status { time, offsets, is_promoted: false }
     }
 
     /// `None` if the key is missing or is not a status. Neither counts as a complete copy.
