@@ -10,7 +10,8 @@ use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 use std::fs;
 use testkit::client::{Client, show};
-use testkit::{Program, Server, ServerOptions, TestDir, ports, until, wait_until};
+use testkit::{Fault, Faults, Outcome, Program, Server, ServerOptions, TestDir};
+use testkit::{holdfast_command, ports, until, wait_until};
 
 const ON: (i32, &str) = (0, "Lossless mode is on.");
 
@@ -340,4 +341,34 @@ fn a_sentinel_group_of_up_keeps_the_mode_in_its_directory() {
     let witnesses = format!("with the witnesses {}", local(port + 20_000));
     assert!(up.process.log().contains(&witnesses), "{}", up.process.log());
     assert_eq!(cli(port, &["get", "key"]), "kept\n");
+}
+
+#[test]
+fn a_failed_enable_or_disable_can_be_repeated() {
+    let (primary, faults) = (primary(), Faults::default());
+    let relay = faults.relay(primary.port).expect("a relay");
+    let witnesses = [(); 3].map(|()| Server::start());
+    let addresses = witnesses.each_ref().map(|witness| local(witness.port)).join(",");
+    let enable = format!("enable --witnesses {addresses}");
+    let is_change =
+        |request: &str| request.starts_with("CONFIG SET") || request == "CONFIG REWRITE";
+    primary.client().ok("SET kept yes");
+    let attempt = |line: &str| {
+        let mut command = holdfast_command(&["lossless"]);
+        let outcome = Outcome::of(command.args(line.split(' ')).arg(local(relay.port)));
+        // A read-only configuration file is no failure, so a refused CONFIG REWRITE is a warning.
+        outcome.code == Some(0) && !outcome.text().contains("Update lossless and")
+    };
+    for fault in [Fault::ErrorReply, Fault::CloseAfter] {
+        faults.sweep(fault, is_change, |round| {
+            round.run(|| {
+                for (line, is_on) in [(enable.as_str(), true), ("disable", false)] {
+                    assert!(attempt(line) || attempt(line), "{line}");
+                    assert_eq!(primary.client().info("lossless") != "off", is_on);
+                    assert_eq!(is_saved(&primary, "lossless yes"), is_on);
+                    assert_eq!(primary.client().line("GET kept"), "yes");
+                }
+            });
+        });
+    }
 }

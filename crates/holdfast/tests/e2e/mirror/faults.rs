@@ -70,6 +70,37 @@ fn a_mirror_can_be_killed_before_each_request() {
 }
 
 #[test]
+fn a_mirror_survives_each_failed_request_to_its_source() {
+    let (source, target, faults) = (source(), standby(), Faults::default());
+    let relay = faults.relay(source.port).expect("a relay");
+    let (mut writer, mut reader) = (source.client(), target.client());
+    // The polls and acknowledgements have no end.
+    let is_sync = |request: &str| {
+        let is_sync = ["REPLCONF", "PSYNC", "SYNC"].iter().any(|name| request.starts_with(name));
+        is_sync && !request.starts_with("REPLCONF ACK")
+    };
+    for fault in [Fault::ErrorReply, Fault::CloseAfter] {
+        faults.sweep(fault, is_sync, |round| {
+            reset(&target, &[]);
+            let dir = TestDir::new();
+            let count = writer.integer("INCR count").to_string();
+            let spawn = || start(&dir, [relay.port, target.port], &[]);
+            let running = round.run(|| {
+                let mut process = spawn();
+                wait_until("the copy or an exit", || {
+                    process.exit_status().is_some() || reader.line("GET count") == count
+                });
+                let Some(status) = process.exit_status() else { return Some(process) };
+                assert!(!status.success() && process.log().contains(&at(relay.port)));
+                None
+            });
+            let _process = running.unwrap_or_else(spawn);
+            reader.repeat_until("GET count", &writer.integer("INCR count").to_string());
+        });
+    }
+}
+
+#[test]
 fn a_mirror_that_cannot_write_its_files_leaves_the_target_as_it_is() {
     let (source, target) = (source(), standby());
     source.client().ok("SET new 1");

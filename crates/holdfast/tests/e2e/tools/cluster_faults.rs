@@ -202,3 +202,48 @@ fn a_failed_del_node_is_not_reported_as_a_success() {
         nodes.query(3, "CLUSTER RESET HARD");
     });
 }
+
+#[test]
+fn a_failed_add_node_can_be_repeated() {
+    let cluster = Cluster::start(4);
+    let nodes = &cluster.nodes;
+    let add = format!("add-node {} {}", cluster.at(3), cluster.at(0));
+    let is_change =
+        |request: &str| request.starts_with("CLUSTER MEET") || request.starts_with("FUNCTION");
+    for fault in FAULTS {
+        cluster.faults.sweep(fault, is_change, |round| {
+            let id = nodes.id(3);
+            let is_known = || (0..3).all(|index| nodes.query(index, "CLUSTER NODES").contains(&id));
+            if round.run(|| nodes.tool(&add)).0 == 0 {
+                assert!(is_known());
+            } else {
+                // If only a reply was lost, the node joins by itself.
+                wait_until("the node is added", || is_known() || nodes.tool(&add).0 == 0);
+            }
+            assert_eq!(cluster.owner_and_other().0, 0);
+            nodes.expect(0, &format!("del-node {} {id}", cluster.at(0)), "");
+            nodes.query(3, "CLUSTER RESET HARD");
+        });
+    }
+}
+
+#[test]
+fn a_failed_rebalance_can_be_repeated() {
+    let cluster = Cluster::start(3);
+    let nodes = &cluster.nodes;
+    let is_job = |request: &str| request.starts_with("CLUSTER MIGRATESLOTS");
+    let rebalance = format!("rebalance {}", cluster.at(0));
+    for fault in FAULTS {
+        cluster.faults.sweep(fault, is_job, |round| {
+            let (from, to) = (nodes.id(1), nodes.id(0));
+            let move_slots = format!("--from {from} --to {to} --slots 300 --yes");
+            nodes.expect(0, &format!("reshard {} {move_slots}", cluster.at(0)), "");
+            cluster.wait_until_in_order();
+            if round.run(|| nodes.tool(&rebalance)).0 != 0 {
+                wait_until("a second run", || nodes.tool(&rebalance).0 == 0);
+            }
+            cluster.owner_and_other();
+            nodes.expect(0, &rebalance, "No rebalancing needed");
+        });
+    }
+}
