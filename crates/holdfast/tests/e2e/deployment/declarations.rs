@@ -258,3 +258,17 @@ fn a_renamed_aof_directory_stops_the_automatic_takeover() {
     assert!(site.apply(renamed, BASE, Restart::Full));
     site.verify(BASE);
 }
+
+#[test]
+fn an_outdated_file_under_a_former_name_stops_the_automatic_takeover() {
+    let former = Declaration { persistence: RDB, ..BASE };
+    let current = Declaration { persistence: "appendonly no\ndbfilename new.rdb", ..BASE };
+    let mut site = Site::populated(former);
+    assert!(site.apply(former, current, Restart::Rolling));
+    expect(site.proxy(current), "SET later yes", "OK");
+    assert!(site.apply(current, former, Restart::Full));
+    expect(site.first, "INFO deployment", "has not found its data files");
+    assert!(site.apply(former, current, Restart::Full));
+    site.verify(current);
+    expect(site.proxy(current), "GET later", "yes");
+}

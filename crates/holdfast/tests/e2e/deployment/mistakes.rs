@@ -70,6 +70,9 @@ fn a_replica_set_becomes_a_cluster_by_the_documented_procedure() {
     deployment.directives += &format!("\n{CLUSTER}\ndeployment-peers {peers}");
     (0..4).for_each(|_| deployment.add(""));
     deployment.settle();
+    for server in &deployment.servers {
+        expect(server.port, "CLUSTER INFO", "cluster_state:ok");
+    }
     Outcome::of(&mut tool(&["backup", "restore", &location, &seed])).assert_code(0);
     deployment.expect_all_keys(0);
     expect(deployment.proxy(0), "FCALL one 1 key:0", ":1");

@@ -38,6 +38,11 @@ impl DataFile {
         }
     }
 
+    /// The path as one word.
+    pub(super) fn label(self, config: &Config) -> String {
+        self.path(config).replace(char::is_whitespace, "?")
+    }
+
     fn name(self) -> &'static str {
         match self {
             DataFile::Rdb => "rdb",
@@ -89,8 +94,10 @@ pub(super) struct Record {
     pub(super) files: [Option<FileVersion>; 2],
     /// In a deployment, the file with the newest data, whatever `appendonly` says by now.
     pub(super) newest: Option<DataFile>,
-    /// The version of that file which was missing at a start, until it is found again or the node
-    /// is in sync.
+    /// The [label](DataFile::label) of that file, which shows whether its directives have changed.
+    pub(super) newest_label: String,
+    /// The version of that file which was not loaded at a start, until it is found again or the
+    /// node is in sync.
     pub(super) lost_file: Option<Stamp>,
     /// A full sync has left the dump; no save has replaced it.
     pub(super) dump_from_sync: bool,
@@ -167,7 +174,10 @@ impl Record {
                 let version = FileVersion { stamp, external: words.get(4) == Some(&"external") };
                 self.files[DataFile::parse(words.get(1)?)? as usize] = Some(version);
             }
-            "newest" => self.newest = Some(DataFile::parse(words.get(1)?)?),
+            "newest" => {
+                self.newest = Some(DataFile::parse(words.get(1)?)?);
+                self.newest_label = words.get(2).copied().unwrap_or_default().into();
+            }
             "lost-file" => {
                 self.lost_file =
                     Some(Stamp { len: number(words, 1)?, modified_ns: number(words, 2)? });
@@ -233,7 +243,7 @@ impl fmt::Display for Record {
             writeln!(f, "file {} {} {}{external}", file.name(), stamp.len, stamp.modified_ns)?;
         }
         if let Some(file) = self.newest {
-            writeln!(f, "newest {}", file.name())?;
+            writeln!(f, "newest {} {}", file.name(), self.newest_label)?;
         }
         if let Some(Stamp { len, modified_ns }) = self.lost_file {
             writeln!(f, "lost-file {len} {modified_ns}")?;
@@ -307,8 +317,9 @@ mod tests {
             "shutdown",
             "awaits-takeover\ndirectory 77\nrestore 17\nfinal-offset 2600\nshutdown",
         );
-        // Written since 0.4.0. `384ff15f` ignores them.
-        let text = text.replace("dump-from-sync", "newest aof\nlost-file 88 17\ndump-from-sync");
+        // Written since the release after `384ff15f`, which ignores them.
+        let lines = "newest aof a/a.manifest\nlost-file 88 17\ndump-from-sync";
+        let text = text.replace("dump-from-sync", lines);
         let record = Record::parse(text.as_bytes()).expect("a record");
         assert!(record.monitored && record.dump_from_sync && record.lost_file.is_some());
         assert_eq!(record.newest, Some(DataFile::Aof));

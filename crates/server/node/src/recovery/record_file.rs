@@ -44,6 +44,8 @@ pub(super) struct RecordFile {
     unchanged: [bool; 2],
     /// The directory is a copy of the one that the previous process used.
     is_copy: bool,
+    /// By [`DataFile`]: its label at startup.
+    labels: [String; 2],
     /// What was last written, or is being written.
     written: Option<Record>,
     /// The file's path. It changes when the port does.
@@ -74,6 +76,7 @@ impl RecordFile {
         self.request(FileOp::Read { file, len: MAX_LEN }, Operation::Read, out);
         FileOwner::Recovery.submit(FileOp::Close { file }, out);
         self.request(FileOp::Stat { path: ".".into() }, Operation::StatDirectory, out);
+        self.labels = DataFile::ALL.map(|file| file.label(config));
         for file in DataFile::ALL {
             self.request(stat(file, config), Operation::FirstStat(file), out);
         }
@@ -254,13 +257,16 @@ impl RecordFile {
         self.record.files[file as usize].map(|version| version.stamp)
     }
 
-    /// At startup, notes whether the file with the newest data has disappeared or returned.
+    /// At startup, notes whether the file with the newest data has disappeared or returned. Another
+    /// file under the same name is a restore. Under another name, it may be an outdated one.
     fn note_loss(&mut self, file: DataFile, recorded: Option<Stamp>) {
         let found = self.stamp(file);
-        if found.is_none() && self.record.newest == Some(file) {
-            self.record.lost_file = self.record.lost_file.or(recorded);
-        } else if found == self.record.lost_file {
+        let is_renamed = self.record.newest_label != self.labels[file as usize];
+        let is_missing = found.is_none() || is_renamed && found != recorded;
+        if found.is_some() && found == self.record.lost_file {
             self.record.lost_file = None;
+        } else if is_missing && self.record.newest == Some(file) {
+            self.record.lost_file = self.record.lost_file.or(recorded);
         }
     }
 

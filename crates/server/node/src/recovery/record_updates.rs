@@ -34,13 +34,16 @@ impl Recovery {
         }
         let has_new_dump = std::mem::take(&mut self.disk.has_new_dump);
         let record = &mut self.disk.record;
+        let mut set_newest = |file: DataFile| {
+            (record.newest, record.newest_label) = (Some(file), file.label(config));
+        };
         if status.is_aof_on {
-            record.newest = Some(DataFile::Aof);
+            set_newest(DataFile::Aof);
         } else if !config.is_persistent() {
             // The files only get older from now on.
             record.newest = None;
         } else if has_new_dump {
-            record.newest = Some(DataFile::Rdb);
+            set_newest(DataFile::Rdb);
         }
         record.lost_file.take_if(|_| status.is_up_to_date);
     }
