@@ -190,6 +190,8 @@ report! {
     max_memory: u64,
     /// The bytes that count against that limit.
     used_memory: u64,
+    /// It has evicted keys, as a full cache does.
+    has_evicted: bool,
     /// It is a primary that exceeds that limit, and has not evicted keys yet.
     has_raised_limit: bool,
     /// Its previous process had a data file that this one has not found.

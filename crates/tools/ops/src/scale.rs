@@ -54,7 +54,10 @@ pub enum Error {
     #[error("{0} has no deployment-name. To scale another cluster, use holdfast cluster")]
     Undeclared(String),
     /// More servers are needed than answer.
-    #[error("that needs {0} servers, and {1} answer. First add the others to deployment-peers")]
+    #[error(
+        "that needs {0} servers, and {1} answer. Start the others, and list them in \
+         deployment-peers"
+    )]
     TooFewServers(usize, usize),
     /// With `--only-in`, the caller is about to stop servers without which no shard serves.
     #[error(

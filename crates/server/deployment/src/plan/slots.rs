@@ -77,6 +77,7 @@ fn migrate(layout: &Layout<'_>) -> Planned {
     if to.slots.is_empty() && to.has_data {
         return copies::clear(to);
     }
+    check_room(from, to, transfer.slots.len())?;
     let slots: Slots = transfer.slots.iter().copied().take(BATCH).collect();
     let ranges: String =
         slots.runs().iter().map(|(first, last)| format!(" {first} {last}")).collect();
@@ -87,6 +88,21 @@ fn migrate(layout: &Layout<'_>) -> Planned {
         transfer.slots[0]
     );
     step(from, order, text)
+}
+
+/// Holds back slots whose keys would make their new shard evict keys or reject writes. A cache that
+/// evicts keys anyway is always full, and could otherwise never be scaled.
+fn check_room(from: Node<'_>, to: Node<'_>, slots: usize) -> Planned {
+    let incoming = from.used_memory / from.slots.len().max(1) as u64 * slots as u64;
+    let needed = to.used_memory.saturating_add(incoming);
+    if to.max_memory == 0 || needed <= to.max_memory || from.has_evicted || to.has_evicted {
+        return Ok(());
+    }
+    Err(Next::Problem(format!(
+        "The maxmemory of {to} is too low for {slots} slots of {from}. Raise it in that shard to \
+         at least {}mb, or change deployment-shards",
+        needed.div_ceil(1 << 20)
+    )))
 }
 
 /// Evens out the primaries over zones and hosts.

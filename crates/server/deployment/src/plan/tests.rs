@@ -256,3 +256,14 @@ fn the_role_moves_away_from_a_low_maxmemory_and_never_to_one() {
     leaving.expect("step: Failing over from h0:1 to h1:1");
     leaving.with(1, small).expect("step: Failing over from h0:1 to h2:1");
 }
+
+#[test]
+fn slots_move_only_to_a_shard_with_room_for_them_or_to_a_full_cache() {
+    let smaller = World::formed(4, 2, 1).with_all(|report| {
+        (report.shape.shards, report.used_memory, report.max_memory) = (1, 60 << 20, 100 << 20);
+    });
+    smaller.expect("problem: The maxmemory of h0:1 is too low for 8192 slots of h2:1");
+    let larger_limit = |report: &mut Report| report.max_memory = 120 << 20;
+    smaller.clone().with_all(larger_limit).expect("step: Migrating 512 slots");
+    smaller.with(0, |report| report.has_evicted = true).expect("step: Migrating 512 slots");
+}

@@ -22,7 +22,7 @@ impl Node {
     pub(crate) fn check_capacity(&mut self, out: &mut Out) {
         let is_replica_limited =
             self.replica_links.replicas().iter().any(|(_, replica)| replica.max_memory != 0);
-        if is_replica_limited || self.config.memory.limit != 0 {
+        if is_replica_limited || self.config.memory.limit != 0 || self.config.is_declared() {
             self.count_memory(out);
         }
         if self.memory.raised_limit() != 0 && !self.needs_raised_limit() {

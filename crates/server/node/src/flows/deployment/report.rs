@@ -54,6 +54,7 @@ impl Node {
             forgotten: self.lossless.protocol().forgotten().to_vec(),
             max_memory: config.memory.limit,
             used_memory: self.memory.counted(),
+            has_evicted: self.memory.evicted_keys() > 0,
             has_raised_limit: self.memory.raised_limit() != 0,
             has_lost_files: self.recovery.has_lost_files(),
             may_take_over: config.lossless.auto_takeover,
