@@ -174,3 +174,39 @@ fn an_interrupted_switch_lets_the_source_accept_writes_again() {
     assert!(!switch.wait().success() && switch.log().contains("accepts writes again"));
     source.client().ok("SET later 1");
 }
+
+#[test]
+fn a_target_that_would_evict_keys_is_promoted_only_on_request() {
+    let (source, target, dir) = (source(), standby(), TestDir::new());
+    target.client().ok("CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru");
+    let lines: Vec<String> = (0..12_000).map(|key| format!("SET {key} {key:01000}")).collect();
+    lines.chunks(100).for_each(|lines| drop(source.client().lines(lines)));
+    let mut process = start(&dir, [source.port, target.port], &[]);
+    process.wait_for_log("The target has").expect("a copy");
+    let (from, to) = (at(source.port), at(target.port));
+    assert!(mirror(&["switch", &from, &to], 1).contains("would evict keys"));
+    assert!(mirror(&["promote", &to], 1).contains("would evict keys"));
+    source.client().ok("SET still-writable 1");
+    assert_eq!(target.client().number("evicted_keys"), 0);
+    mirror(&["switch", &from, &to, "--ignore-maxmemory"], 0);
+}
+
+#[test]
+fn a_mirror_that_is_restarted_with_replace_keeps_a_promoted_target() {
+    let (source, target, dir) = (source(), standby(), TestDir::new());
+    let ports = [source.port, target.port];
+    let mut process = start(&dir, ports, &["--replace"]);
+    process.wait_for_log("The target has").expect("a copy");
+    mirror(&["promote", &at(target.port)], 0);
+    assert!(process.wait().success());
+    target.client().ok("SET after-promotion 1");
+    // As after a restart with the old configuration.
+    target.client().ok("CONFIG SET standby yes");
+    let mut process = start(&dir, ports, &["--replace"]);
+    assert!(!process.wait().success() && process.log().contains("--replace and a new --dir"));
+    assert_eq!(target.client().line("GET after-promotion"), "1");
+
+    let new_dir = TestDir::new();
+    start(&new_dir, ports, &["--replace"]).wait_for_log("The target has").expect("a copy");
+    assert_eq!(target.client().line("EXISTS after-promotion"), ":0");
+}

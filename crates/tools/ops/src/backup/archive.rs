@@ -17,6 +17,8 @@ const EVENTS: Numbered = Numbered { directory: "events", suffix: ".json" };
 /// The directory and name of the file that marks a mirror's location.
 const MIRROR: &str = "mirror";
 const MARKER: &str = "marker";
+/// The file in that directory which says that the target has had a copy from this location.
+const COPIED: &str = "copied";
 /// The beginning of a backup's ID.
 const ID_TIME: &str = "%Y%m%dT%H%M%S%.3fZ";
 /// A shard with 8,192 ranges of slots takes 0.6 MB.
@@ -307,6 +309,14 @@ impl Archive {
             return Err(Error::Refused(format!("{location} has backups. Choose another --dir")));
         }
         self.put(&format!("{MIRROR}/{MARKER}"), String::new())
+    }
+
+    pub(super) fn has_been_copied(&self) -> Result<bool> {
+        Ok(self.list(MIRROR)?.iter().any(|name| name == COPIED))
+    }
+
+    pub(super) fn mark_copied(&self) -> Result<()> {
+        self.put(&format!("{MIRROR}/{COPIED}"), String::new())
     }
 
     pub(super) fn check_not_mirror(&self) -> Result<()> {

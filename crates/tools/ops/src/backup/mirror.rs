@@ -12,6 +12,7 @@ use super::primaries::Seed;
 use super::{Error, Result, metrics};
 use crate::doctor::{Access, SentinelLogin};
 use client::{ConnectionOptions, address};
+use promote::Eviction;
 use replacement::Confirmations;
 use standby::Standby;
 use std::net::SocketAddr;
@@ -59,6 +60,8 @@ enum Action {
         #[arg(long)]
         force: bool,
         #[command(flatten)]
+        eviction: Eviction,
+        #[command(flatten)]
         sites: Sites,
     },
     /// Let the target accept writes without the source, and report how far it has come
@@ -68,6 +71,8 @@ enum Action {
         /// Promote a target whose first copy is incomplete
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        eviction: Eviction,
         #[command(flatten)]
         sites: Sites,
     },
@@ -124,11 +129,11 @@ impl Sites {
 /// See [`Error`].
 pub fn run(options: &Options) -> Result<()> {
     match (&options.action, &options.source, &options.target) {
-        (Some(Action::Switch { source, target, force, sites }), ..) => {
-            promote::switch(&sites.source(source)?, &sites.target(target)?, *force)
+        (Some(Action::Switch { source, target, force, eviction, sites }), ..) => {
+            promote::switch(&sites.source(source)?, &sites.target(target)?, *force, *eviction)
         }
-        (Some(Action::Promote { target, force, sites }), ..) => {
-            promote::promote(&sites.target(target)?, *force)
+        (Some(Action::Promote { target, force, eviction, sites }), ..) => {
+            promote::promote(&sites.target(target)?, *force, *eviction)
         }
         (None, Some(source), Some(target)) => {
             mirror(options.sites.source(source)?, options.sites.target(target)?, options)

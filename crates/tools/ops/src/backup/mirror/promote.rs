@@ -2,8 +2,8 @@
 
 use super::checkpoints::{self, Checkpoint, Status};
 use crate::backup::primaries::{Primaries, Primary, SURVEY_WAIT, Seed};
-use crate::backup::{Error, Result};
-use crate::doctor::{Deployment, Node, Role, units};
+use crate::backup::{Error, Result, memory};
+use crate::doctor::{Deployment, Kind, Node, Role, name, units};
 use crate::transfer::target::Target;
 use client::Connector;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -16,8 +16,40 @@ const SWITCH_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const PROMOTION_TIME: Duration = Duration::from_secs(10);
 
-pub(super) fn promote(seed: &Seed, force: bool) -> Result<()> {
+/// The option that `switch` and `promote` share.
+#[derive(Clone, Copy, clap::Args)]
+#[command(about = None, long_about = None)]
+pub(super) struct Eviction {
+    /// Promote a target that would evict keys, because its maxmemory is too low
+    #[arg(long)]
+    ignore_maxmemory: bool,
+}
+
+impl Eviction {
+    /// A standby evicts nothing, and a full cache may be slightly above its limit.
+    fn check(self, target: &Primaries) -> Result<()> {
+        for primary in target.all.iter().filter(|primary| primary.is_standby()) {
+            let info = &primary.reading.info;
+            let used = memory::in_use(info);
+            let evicts = info.field("maxmemory_policy") != Some("noeviction");
+            let exceeded = memory::limit(info).filter(|limit| used > limit + limit / 16);
+            if let Some(limit) = exceeded.filter(|_| evicts && !self.ignore_maxmemory) {
+                return Err(Error::refused(format_args!(
+                    "{} would evict keys: it has {} of data, and a maxmemory of {}. Raise that \
+                     on the target's servers, or add --ignore-maxmemory",
+                    name(&primary.address),
+                    units::size(used),
+                    units::size(limit)
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn promote(seed: &Seed, force: bool, eviction: Eviction) -> Result<()> {
     let mut target = TargetSite::open(seed)?;
+    eviction.check(&target.primaries)?;
     if target.complete_copy()?.is_none() && !force {
         if target.primaries.all.iter().any(Primary::is_standby) {
             return Err(Error::refused(
@@ -32,7 +64,8 @@ pub(super) fn promote(seed: &Seed, force: bool) -> Result<()> {
     if status.is_none() && !force {
         return Err(Error::refused(
             "the mirror began a new copy meanwhile, so the target's data is incomplete. To repeat \
-             the copy, set 'standby yes' on its servers, and start the mirror with --replace",
+             the copy, set 'standby yes' on its servers, and start the mirror with --replace \
+             and a new --dir",
         ));
     }
     Ok(())
@@ -44,10 +77,11 @@ pub(super) fn is_promoted(seed: &Seed) -> bool {
     client::wait_until(PROMOTION_TIME, || matches!(status(), Ok(None)))
 }
 
-pub(super) fn switch(source: &Seed, target: &Seed, force: bool) -> Result<()> {
+pub(super) fn switch(source: &Seed, target: &Seed, force: bool, eviction: Eviction) -> Result<()> {
     let mut target = TargetSite::open(target)?;
     let primaries = source.primaries()?;
     target.check_mirrors(&primaries)?;
+    eviction.check(&target.primaries)?;
     let is_holdfast = |primary: &Primary| primary.reading.info.product().0 == "Holdfast";
     let can_reject = primaries.all.iter().all(is_holdfast);
     if !can_reject && !force {
@@ -133,13 +167,25 @@ fn resume_writes(source: &Seed, error: &Error) -> Error {
 
 /// Sets `standby` on all servers, and fails unless every running primary has it then.
 fn set_standby(deployment: &Deployment, connector: &Connector, value: &str) -> Result<()> {
-    let servers = deployment.shards.iter().flat_map(|shard| shard.servers());
-    for node in servers.map(|index| &deployment.nodes[index]) {
+    let is_declared = deployment.is_declared();
+    // The spares of a deployment are in no shard yet.
+    let servers: Vec<usize> = if is_declared {
+        (0..deployment.nodes.len()).collect()
+    } else {
+        deployment.shards.iter().flat_map(|shard| shard.servers()).collect()
+    };
+    let mut changed = Vec::new();
+    for node in servers.into_iter().map(|index| &deployment.nodes[index]) {
         match set_standby_on(node, connector, value) {
-            Ok(()) => {}
+            Ok(()) => changed.push(node.name()),
             Err(error) if node.role == Role::Primary && !node.is_down() => return Err(error),
             Err(error) => println!("{error}. Set 'standby {value}' on it before it returns."),
         }
+    }
+    // A replica set lists only the members that answer.
+    if is_declared && deployment.kind != Kind::Cluster {
+        let changed = changed.join(", ");
+        println!("'standby {value}' is set on {changed}. Set it on any server that is down.");
     }
     Ok(())
 }

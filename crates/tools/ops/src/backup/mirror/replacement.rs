@@ -40,10 +40,18 @@ pub(super) struct Source<'s> {
 }
 
 impl Confirmations {
-    /// The proof for data about which no mirror has a record.
-    pub(super) fn for_foreign_data(&self) -> Result<Proof> {
+    /// The proof for data about which no mirror has a record. `--replace` counts once for each
+    /// `--dir`: it may still be on the command line when the target has been promoted.
+    pub(super) fn for_foreign_data(&self, archive: &Archive) -> Result<Proof> {
         let data = "the target has data that is not from this mirror";
-        Proof::confirmed(self.replace, data, "Add --replace to delete it")
+        let is_first_copy = !archive.has_been_copied()?;
+        let next_step = if is_first_copy {
+            "Add --replace to delete it"
+        } else {
+            "If it has been promoted, set 'standby no' on all of its servers. To delete its data, \
+             use --replace and a new --dir"
+        };
+        Proof::confirmed(self.replace && is_first_copy, data, next_step)
             .map_err(|unproven| Error::refused(unproven).fatal())
     }
 
@@ -86,7 +94,7 @@ impl TargetData {
         }
         // The status may be one batch behind, or lost with its shard, so the log is preferred.
         let Some(status) = applied.as_ref().map(Status::after).or(self.status) else {
-            return confirmations.for_foreign_data();
+            return confirmations.for_foreign_data(archive);
         };
         source.has_all(&status).map_or_else(|| confirmations.for_lost_writes(&status), Ok)
     }

@@ -144,7 +144,7 @@ impl<'s> Standby<'s> {
         let data = session.describe(&found)?;
         if data.checkpoint.is_none() && !primaries.is_empty() {
             // Refuse before the source is needed. `load` obtains the proof that it uses.
-            self.confirmations.for_foreign_data().map(drop)?;
+            self.confirmations.for_foreign_data(&self.follower.archive).map(drop)?;
         }
         if let Some(status) = &data.status {
             self.reached.fetch_min(status.time, Relaxed);
@@ -163,6 +163,8 @@ impl<'s> Standby<'s> {
         let oldest = positions.iter().flatten().min().copied().filter(|_| !self.has_diverged);
         let positions = match (positions, oldest) {
             (Some(all), Some(oldest)) if self.follower.archive.has_log_from(oldest.segment)? => {
+                // Older releases have loaded the target without this mark.
+                self.follower.archive.mark_copied()?;
                 session.checkpoint.next = oldest;
                 all
             }
@@ -217,6 +219,7 @@ impl<'s> Standby<'s> {
         let end = Position { segment: last.segment + 1, index: 0 };
         session.clear(proof)?;
         self.confirmations = Confirmations::default();
+        archive.mark_copied()?;
         session.checkpoint.generation = 0;
         session.commit(end, true)?;
         self.has_diverged = false;

@@ -190,7 +190,7 @@ impl Check<'_> {
                 &self.server,
                 format_args!(
                     "the backup has keys in database {database}, which the target cannot select: \
-                     {reply}"
+                     {reply}. Raise its 'databases', or in a cluster 'cluster-databases'"
                 ),
             )),
         }

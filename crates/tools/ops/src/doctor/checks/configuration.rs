@@ -48,6 +48,7 @@ pub(super) fn check(report: &mut Report<'_>) {
     for shard in deployment.shards.iter().filter(|shard| !shard.replicas.is_empty()) {
         backlog(report, shard);
         small_replicas(report, shard);
+        partial_standby(report, shard);
         for name in PER_SHARD {
             let values = shard.servers().map(|node| (node, directive(node, name)));
             differences(report, name, values, persist);
@@ -133,6 +134,25 @@ fn small_replicas(report: &mut Report<'_>, shard: &Shard) {
             let remedy = "Raise its maxmemory to that of the primary.";
             report.add("memory", Severity::Critical, message, remedy);
         }
+    }
+}
+
+/// A server that was down during `holdfast mirror switch` keeps its old value.
+fn partial_standby(report: &mut Report<'_>, shard: &Shard) {
+    let nodes = &report.deployment.nodes;
+    let is_standby = |node: usize| Some(nodes[node].reading()?.info.field("standby").is_some());
+    let [standbys, others]: [Vec<usize>; 2] = [true, false]
+        .map(|value| shard.servers().filter(|node| is_standby(*node) == Some(value)).collect());
+    if !standbys.is_empty() && !others.is_empty() {
+        let message = format!(
+            "standby is set on {}, but not on {}. A failover would change whether shard {} \
+             accepts writes.",
+            report.names(&standbys),
+            report.names(&others),
+            shard.name,
+        );
+        let remedy = "Give all servers one value, with CONFIG SET and in their files.";
+        report.add("configuration", Severity::Critical, message, remedy);
     }
 }
 

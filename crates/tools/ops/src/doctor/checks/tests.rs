@@ -385,3 +385,10 @@ fn a_spare_needs_no_replica_and_a_replaced_primary_is_no_outage() {
     let replaced = member(set, "d:1", "primary").down("d:1");
     expect(&replaced, "a:1", &["warning unreachable: Replica d:1 cannot be read"]);
 }
+
+#[test]
+fn a_shard_is_a_standby_on_all_servers_or_on_none() {
+    let partial = group(&[], 0).info("b:1", "standby:1");
+    expect(&partial, "a:1", &["critical configuration: standby is set on b:1, but not on a:1."]);
+    expect(&partial.info("a:1", "standby:1"), "a:1", &[]);
+}
