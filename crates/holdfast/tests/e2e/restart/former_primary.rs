@@ -48,6 +48,8 @@ fn replaced_and_emptied() -> [Server; 2] {
 
 fn expect_on_both(mut servers: [Server; 2], keys: &str) {
     servers.iter_mut().rev().for_each(Server::restart);
+    // It starts as a primary, whose INFO has no link status.
+    servers[0].client().wait_for_info("role", "slave");
     servers[0].client().wait_for_info("master_link_status", "up");
     for server in &servers {
         server.client().repeat_until("KEYS *", keys);

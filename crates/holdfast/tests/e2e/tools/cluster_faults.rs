@@ -1,8 +1,9 @@
-//! The requests of each `holdfast cluster` command that changes something fail in turn.
+//! The requests of each command that changes a cluster fail in turn.
 
 use crate::support::admin::Nodes;
 use crate::support::backup::at;
-use testkit::{Fault, Faults, Program, Relay, Server, wait_until};
+use crate::support::proxy::{pool_config, start_pool};
+use testkit::{Fault, Faults, Program, Relay, Server, TestDir, holdfast_command, wait_until};
 
 /// Keys in slot 0, which `reshard` moves first.
 const KEYS: [&str; 3] = ["{06S}a", "{06S}b", "{06S}c"];
@@ -79,6 +80,10 @@ impl Cluster {
                 }
             });
         }
+    }
+
+    fn on_each_node(&self, line: &str) {
+        self.nodes.nodes.iter().for_each(|node| node.client().ok(line));
     }
 
     fn reshard(&self, from: u16, to: u16) -> String {
@@ -165,6 +170,79 @@ fn an_import_loses_no_key() {
                 assert_eq!(cluster.owner_and_other().0, 0);
             },
         );
+    }
+}
+
+#[test]
+fn a_live_import_loses_no_key() {
+    let (cluster, source) = (Cluster::start(3), Server::with(&["--repl-diskless-sync-delay", "0"]));
+    let (nodes, relay) = (&cluster.nodes, cluster.faults.relay(source.port).expect("a relay"));
+    let setting = format!("cluster: {}", nodes.at(0));
+    let is_counted = |request: &str| request != "CLUSTER NODES" && !request.contains(" ACK ");
+    for fault in FAULTS {
+        cluster.faults.sweep(fault, is_counted, |round| {
+            cluster.on_each_node("FLUSHALL");
+            source.client().lines(&KEYS.map(|key| format!("SET {key} old")));
+            let proxy = start_pool(|port| pool_config(port, &[&setting], &[source.port]));
+            let to_proxy = cluster.faults.relay(proxy.port).expect("a relay");
+            let (from, through) = (at(relay.port), at(to_proxy.port));
+            let import =
+                format!("import {} --from {from} --proxy {through} --replace", cluster.at(0));
+            let (code, _) = round.run(|| nodes.tool(&import));
+            // The write must survive, whichever side serves it.
+            proxy.client().repeat_until(&format!("SET {} new", KEYS[0]), "+OK");
+            if code != 0 {
+                let (code, said) = nodes.tool(&import);
+                // The first run may have failed after the switch.
+                let refusals = ["was already imported", "already serves a cluster"];
+                assert!(code == 0 || refusals.iter().any(|text| said.contains(text)), "{said}");
+            }
+            let read = format!("MGET {}", KEYS.join(" "));
+            assert_eq!(nodes.query(0, &read), "[new old old]");
+            source.client().ok("FLUSHALL");
+            proxy.client().repeat_until(&read, "[new old old]");
+        });
+    }
+}
+
+/// Leaves out the transactions that only advance the checkpoints of the 16,384 slots.
+fn changes_a_mirrors_target(request: &str) -> bool {
+    ["REPLAY", "FLUSHALL", "FUNCTION"].iter().any(|name| request.starts_with(name))
+        || request.contains("{06S}a")
+}
+
+#[test]
+fn a_mirror_into_a_cluster_applies_each_write_once() {
+    let (cluster, source) = (Cluster::start(3), Server::with(&["--repl-diskless-sync-delay", "0"]));
+    let (mut writer, mut reader) = (source.client(), cluster.nodes.nodes[0].client());
+    let [counter, foreign, _] = KEYS;
+    let (increment, read) = (format!("INCR {counter}"), format!("MGET {counter} {foreign}"));
+    let mut write = || format!("[{} (null)]", writer.integer(&increment));
+    for fault in [Fault::ErrorReply, Fault::CloseAfter, Fault::Outage] {
+        cluster.faults.sweep(fault, changes_a_mirrors_target, |round| {
+            cluster.on_each_node("CONFIG SET standby no");
+            cluster.on_each_node("FLUSHALL");
+            reader.ok(&format!("SET {foreign} 1"));
+            cluster.on_each_node("CONFIG SET standby yes");
+            let dir = TestDir::new();
+            let spawn = || {
+                let mut command = holdfast_command(&["mirror", &at(source.port), &cluster.at(0)]);
+                command.args(["--replace", "--dir"]).arg(dir.file("spool"));
+                dir.spawn(command)
+            };
+            let running = round.run(|| {
+                let process = spawn();
+                for _ in 0..2 {
+                    let expected = write();
+                    wait_until("the write or the fault", || {
+                        cluster.faults.failed().is_some() || reader.line(&read) == expected
+                    });
+                }
+                (fault != Fault::Outage).then_some(process)
+            });
+            let _process = running.unwrap_or_else(spawn);
+            reader.repeat_until(&read, &write());
+        });
     }
 }
 
