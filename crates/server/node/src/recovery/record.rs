@@ -317,7 +317,7 @@ mod tests {
             "shutdown",
             "awaits-takeover\ndirectory 77\nrestore 17\nfinal-offset 2600\nshutdown",
         );
-        // Written since the release after `384ff15f`, which ignores them.
+        // Written since `4d6efe3b`. `384ff15f` ignores them.
         let lines = "newest aof a/a.manifest\nlost-file 88 17\ndump-from-sync";
         let text = text.replace("dump-from-sync", lines);
         let record = Record::parse(text.as_bytes()).expect("a record");
