@@ -7,7 +7,7 @@ pub use faults::{Fault, Faults, Round};
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 
 /// Forwards one loopback port to another, until the test process exits.
@@ -23,7 +23,8 @@ struct State {
     /// The ports that it forwards to, the next one first.
     targets: Mutex<Vec<u16>>,
     faults: Option<Faults>,
-    sockets: Mutex<Vec<TcpStream>>,
+    /// The threads of a connection own its sockets, so that its end frees their descriptors.
+    sockets: Mutex<Vec<Weak<TcpStream>>>,
 }
 
 impl Relay {
@@ -62,7 +63,7 @@ impl Relay {
     /// Closes all connections, but accepts new ones.
     pub fn interrupt(&self) {
         let mut sockets = self.state.sockets.lock().unwrap_or_else(PoisonError::into_inner);
-        for socket in sockets.drain(..) {
+        for socket in sockets.drain(..).filter_map(|socket| socket.upgrade()) {
             // The socket may be closed already.
             let _ = socket.shutdown(Shutdown::Both);
         }
@@ -96,19 +97,22 @@ impl State {
         if self.cut.load(Ordering::Relaxed) {
             return Ok(());
         }
-        sockets.extend([near.try_clone()?, far.try_clone()?]);
+        let (near, far) = (Arc::new(near), Arc::new(far));
+        sockets.retain(|socket| socket.strong_count() > 0);
+        sockets.extend([Arc::downgrade(&near), Arc::downgrade(&far)]);
         if let Some(faults) = &self.faults {
-            return faults.forward(near, far);
+            faults.forward(near, far);
+            return Ok(());
         }
-        let (back, forth) = (far.try_clone()?, near.try_clone()?);
-        thread::spawn(move || pass(near, far, &AtomicBool::new(false)));
-        thread::spawn(move || pass(back, forth, &AtomicBool::new(false)));
+        let (back, forth) = (Arc::clone(&far), Arc::clone(&near));
+        thread::spawn(move || pass(&near, &far, &AtomicBool::new(false)));
+        thread::spawn(move || pass(&back, &forth, &AtomicBool::new(false)));
         Ok(())
     }
 }
 
 /// Copies bytes until either side closes, and drops those that arrive while it `is_muted`.
-fn pass(mut from: TcpStream, mut to: TcpStream, is_muted: &AtomicBool) {
+fn pass(mut from: &TcpStream, mut to: &TcpStream, is_muted: &AtomicBool) {
     let mut buffer = vec![0; 64 << 10];
     while let Ok(n @ 1..) = from.read(&mut buffer) {
         if !is_muted.load(Ordering::SeqCst) && to.write_all(&buffer[..n]).is_err() {
@@ -117,4 +121,26 @@ fn pass(mut from: TcpStream, mut to: TcpStream, is_muted: &AtomicBool) {
     }
     let _ = from.shutdown(Shutdown::Both);
     let _ = to.shutdown(Shutdown::Both);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_connection_that_has_ended_holds_no_descriptor() {
+        let target = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = target.local_addr().unwrap().port();
+        for relay in [Relay::to(port).unwrap(), Faults::default().relay(port).unwrap()] {
+            let client = TcpStream::connect(("127.0.0.1", relay.port)).unwrap();
+            let server = target.accept().unwrap();
+            let open = || {
+                let sockets = relay.state.sockets.lock().unwrap();
+                sockets.iter().filter(|socket| socket.strong_count() > 0).count()
+            };
+            crate::wait_until("the connection is forwarded", || open() == 2);
+            drop((client, server));
+            crate::wait_until("its sockets are closed", || open() == 0);
+        }
+    }
 }

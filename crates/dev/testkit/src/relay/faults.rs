@@ -140,10 +140,10 @@ impl Faults {
     }
 
     /// Forwards one connection in both directions.
-    pub(super) fn forward(&self, client: TcpStream, server: TcpStream) -> io::Result<()> {
+    pub(super) fn forward(&self, client: Arc<TcpStream>, server: Arc<TcpStream>) {
         let is_muted = Arc::new(AtomicBool::new(false));
-        let (from, to, muted) = (server.try_clone()?, client.try_clone()?, Arc::clone(&is_muted));
-        thread::spawn(move || super::pass(from, to, &muted));
+        let (from, to, muted) = (Arc::clone(&server), Arc::clone(&client), Arc::clone(&is_muted));
+        thread::spawn(move || super::pass(&from, &to, &muted));
         let faults = self.clone();
         thread::spawn(move || {
             // Any error ends the connection. The server executes what it has received and closes
@@ -151,7 +151,6 @@ impl Faults {
             let _ = faults.pass_requests(&client, &server, &is_muted);
             let _ = server.shutdown(Shutdown::Write);
         });
-        Ok(())
     }
 
     fn pass_requests(

@@ -2,6 +2,7 @@
 
 use crate::support::admin::Nodes;
 use crate::support::backup::at;
+use crate::support::proxy::{pool_config, start_pool};
 use testkit::{Fault, Faults, Program, Relay, Server, TestDir, holdfast_command, wait_until};
 
 /// Keys in slot 0, which `reshard` moves first.
@@ -172,6 +173,38 @@ fn an_import_loses_no_key() {
     }
 }
 
+#[test]
+fn a_live_import_loses_no_key() {
+    let (cluster, source) = (Cluster::start(3), Server::with(&["--repl-diskless-sync-delay", "0"]));
+    let (nodes, relay) = (&cluster.nodes, cluster.faults.relay(source.port).expect("a relay"));
+    let setting = format!("cluster: {}", nodes.at(0));
+    let is_counted = |request: &str| request != "CLUSTER NODES" && !request.contains(" ACK ");
+    for fault in FAULTS {
+        cluster.faults.sweep(fault, is_counted, |round| {
+            cluster.on_each_node("FLUSHALL");
+            source.client().lines(&KEYS.map(|key| format!("SET {key} old")));
+            let proxy = start_pool(|port| pool_config(port, &[&setting], &[source.port]));
+            let to_proxy = cluster.faults.relay(proxy.port).expect("a relay");
+            let (from, through) = (at(relay.port), at(to_proxy.port));
+            let import =
+                format!("import {} --from {from} --proxy {through} --replace", cluster.at(0));
+            let (code, _) = round.run(|| nodes.tool(&import));
+            // The write must survive, whichever side serves it.
+            proxy.client().repeat_until(&format!("SET {} new", KEYS[0]), "+OK");
+            if code != 0 {
+                let (code, said) = nodes.tool(&import);
+                // The first run may have failed after the switch.
+                let refusals = ["was already imported", "already serves a cluster"];
+                assert!(code == 0 || refusals.iter().any(|text| said.contains(text)), "{said}");
+            }
+            let read = format!("MGET {}", KEYS.join(" "));
+            assert_eq!(nodes.query(0, &read), "[new old old]");
+            source.client().ok("FLUSHALL");
+            proxy.client().repeat_until(&read, "[new old old]");
+        });
+    }
+}
+
 /// Leaves out the transactions that only advance the checkpoints of the 16,384 slots.
 fn changes_a_mirrors_target(request: &str) -> bool {
     ["REPLAY", "FLUSHALL", "FUNCTION"].iter().any(|name| request.starts_with(name))
@@ -246,6 +279,30 @@ fn a_failed_del_node_is_not_reported_as_a_success() {
         // The others ignore a forgotten ID for a minute.
         nodes.query(3, "CLUSTER RESET HARD");
     });
+}
+
+#[test]
+fn a_failed_add_node_can_be_repeated() {
+    let cluster = Cluster::start(4);
+    let nodes = &cluster.nodes;
+    let add = format!("add-node {} {}", cluster.at(3), cluster.at(0));
+    let is_change =
+        |request: &str| request.starts_with("CLUSTER MEET") || request.starts_with("FUNCTION");
+    for fault in FAULTS {
+        cluster.faults.sweep(fault, is_change, |round| {
+            let id = nodes.id(3);
+            let is_known = || (0..3).all(|index| nodes.query(index, "CLUSTER NODES").contains(&id));
+            if round.run(|| nodes.tool(&add)).0 == 0 {
+                assert!(is_known());
+            } else {
+                // If only a reply was lost, the node joins by itself.
+                wait_until("the node is added", || is_known() || nodes.tool(&add).0 == 0);
+            }
+            assert_eq!(cluster.owner_and_other().0, 0);
+            nodes.expect(0, &format!("del-node {} {id}", cluster.at(0)), "");
+            nodes.query(3, "CLUSTER RESET HARD");
+        });
+    }
 }
 
 #[test]
