@@ -26,7 +26,6 @@ withBrowser(chromium, async (browser) => {
     showsLosslessMode,
   ];
   for (const check of checks) {
-    // Each line restarts the timeout of dashboard.rs.
     console.log(`# ${check.name}`);
     await check(page, browser);
   }

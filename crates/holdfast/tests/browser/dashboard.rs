@@ -106,7 +106,8 @@ fn start_browser(url: &str, nodes: &Nodes) -> Script {
 /// Waits until the script requests this step, performs it, and lets the script continue.
 fn step(browser: &mut Script, name: &str, perform: impl FnOnce()) {
     loop {
-        let line = browser.next(TIMEOUT);
+        // The script has a timeout for each of its waits, and exits at the first that expires.
+        let line = browser.next(10 * TIMEOUT);
         let line = line.unwrap_or_else(|| panic!("the script failed before '{name}'"));
         println!("{line}");
         if line == name {
