@@ -21,4 +21,5 @@ mod relay;
 pub use discovery::{DiscoveryConfig, PrimaryDiscovery};
 pub use forwarder::{CLOSE_TIMEOUT, CloseClients, Forwarder, Setup};
 pub use migration_markers::MigrationMarkers;
-pub use relay::{BackendConfig, Frontend, Relay, Seeds, Setup as RelaySetup};
+pub use relay::Relay;
+pub use relay::config::{BackendConfig, Frontend, Seeds, Setup as RelaySetup};

@@ -1,17 +1,24 @@
-//! The pool of connections to servers.
+//! The servers and the connections to them.
 
-use super::link::{Link, LinkState, PendingRequest, Skipped, Traffic};
-use super::login::LoginId;
-use super::status::ServerTotals;
+mod link;
+mod resend_buffer;
+
+use super::login::{Login, LoginId, Logins};
+use super::request::{ClientId, PendingRequest};
+use crate::pools::stats::ServerStats;
 use connector::{ConnectAttempt, SlotMap, Target};
 use core::net::IpAddr;
-use machine::{Address, ConnId, Instant, Out, Token};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use wire::reply_scanner::ReplyScanner;
+use link::LinkState;
+use machine::{Address, ConnId, Instant, Out, Span, Status, Token};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) use link::{Link, LostRequest, Skipped, SubscriptionReply};
 
 /// With more than this many unanswered bytes on a connection, a client that adds to it waits for
 /// its replies.
 const MAX_UNANSWERED_BYTES: usize = 64 << 20;
+/// Delay after which unused connections are closed.
+const IDLE_TIMEOUT: Span = Span::secs(10);
 
 /// Identifies a server connection by index and generation, so that a stale ID matches nothing.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -21,27 +28,19 @@ pub(crate) struct LinkId {
 }
 
 /// The node that embeds this proxy.
-pub(crate) struct OwnNode {
+struct OwnNode {
     /// Its endpoint in the slot map.
     target: Target,
     ip: IpAddr,
     machine: Address,
 }
 
-impl OwnNode {
-    /// The sender of a slot map. Where that has no host, the seed's applies.
-    pub(crate) fn of(map: &SlotMap, seeds: &[Target], machine: Address) -> Option<Self> {
-        let (mut target, seed) = (map.own.clone()?, &seeds.first()?.host);
-        if target.host.is_empty() {
-            target.host.clone_from(seed);
-        }
-        Some(OwnNode { target, ip: map.ip.or(seed.parse().ok())?, machine })
-    }
-}
-
 /// All server connections: shared, dedicated and idle.
 #[derive(Default)]
 pub(crate) struct Links {
+    /// Address and frontend of every server seen so far, by server index.
+    servers: Vec<(Target, u16)>,
+    logins: Logins,
     all: Vec<Option<(u64, Box<Link>)>>,
     free: Vec<u32>,
     by_conn: Vec<Option<LinkId>>,
@@ -54,29 +53,185 @@ pub(crate) struct Links {
     unsent: Vec<LinkId>,
     count: u64,
     /// The totals of the connections that have been removed, by server.
-    pub(crate) closed: BTreeMap<u32, ServerTotals>,
+    closed: BTreeMap<u32, ServerStats>,
     /// Whether new connections use TLS.
-    pub(crate) tls: bool,
-    pub(crate) own_node: Option<OwnNode>,
+    tls: bool,
+    own_node: Option<OwnNode>,
     /// Cluster nodes that have lost a connection and not answered since. A dying process may still
     /// accept the next one, and a write sent over it would be in doubt too.
-    pub(crate) suspect: BTreeSet<u32>,
+    suspect: BTreeSet<u32>,
     /// A connection has exceeded [`MAX_UNANSWERED_BYTES`].
-    pub(crate) heavy: bool,
+    is_overloaded: bool,
     /// When unused connections are closed.
-    pub(crate) sweep: Option<Instant>,
+    sweep: Option<Instant>,
+    /// Maximum number of connections, including the `client_count` connections of clients.
+    files: usize,
+    client_count: usize,
 }
 
 impl Links {
+    pub(crate) fn new(files: usize) -> Self {
+        Links { files, ..Links::default() }
+    }
+
+    pub(crate) fn login(&self, id: LoginId) -> &Login {
+        self.logins.get(id)
+    }
+
+    pub(crate) fn logins(&mut self) -> &mut Logins {
+        &mut self.logins
+    }
+
+    pub(crate) fn uses_tls(&self) -> bool {
+        self.tls
+    }
+
+    pub(crate) fn set_tls(&mut self, tls: bool) {
+        self.tls = tls;
+    }
+
+    /// Records the sender of a slot map. Where the map has no host for it, the seed's applies.
+    pub(crate) fn set_own_node(&mut self, map: &SlotMap, seeds: &[Target], machine: Address) {
+        self.own_node = map.own.clone().zip(seeds.first()).and_then(|(mut target, seed)| {
+            if target.host.is_empty() {
+                target.host.clone_from(&seed.host);
+            }
+            Some(OwnNode { target, ip: map.ip.or(seed.host.parse().ok())?, machine })
+        });
+    }
+
+    pub(crate) fn set_client_count(&mut self, count: usize) {
+        self.client_count = count;
+    }
+
+    /// The number of file descriptors that server connections leave to clients.
+    pub(crate) fn client_capacity(&self) -> usize {
+        self.files.saturating_sub(self.len())
+    }
+
+    /// Whether there is a file descriptor for one more connection.
+    pub(crate) fn has_files(&self) -> bool {
+        self.client_count < self.client_capacity()
+    }
+
+    /// Gives a frontend's server a new index.
+    pub(crate) fn add_server(&mut self, target: &Target, front: u16) -> u32 {
+        self.servers.push((target.clone(), front));
+        self.servers.len() as u32 - 1
+    }
+
+    /// Returns the index of a frontend's server, registering the server if it is new.
+    pub(crate) fn server_index(&mut self, target: &Target, front: u16) -> u32 {
+        let known = self.servers.iter().position(|server| server.0 == *target && server.1 == front);
+        known.map_or_else(|| self.add_server(target, front), |index| index as u32)
+    }
+
+    pub(crate) fn target(&self, server: u32) -> &Target {
+        &self.servers[server as usize].0
+    }
+
+    pub(crate) fn front(&self, server: u32) -> u16 {
+        self.servers[server as usize].1
+    }
+
     #[inline]
     pub(crate) fn at(&self, conn: ConnId) -> Option<LinkId> {
         *self.by_conn.get(conn.0 as usize)?
     }
 
+    pub(crate) fn get(&self, id: LinkId) -> Option<&Link> {
+        let (generation, link) = self.all.get(id.at as usize)?.as_ref()?;
+        (*generation == id.generation).then_some(link)
+    }
+
     #[inline]
     pub(crate) fn get_mut(&mut self, id: LinkId) -> Option<&mut Link> {
-        let (life, link) = self.all.get_mut(id.at as usize)?.as_mut()?;
-        (*life == id.generation).then_some(&mut **link)
+        let (generation, link) = self.all.get_mut(id.at as usize)?.as_mut()?;
+        (*generation == id.generation).then_some(link)
+    }
+
+    /// The server at the other end.
+    pub(crate) fn server(&self, id: LinkId) -> Option<u32> {
+        Some(self.get(id)?.server)
+    }
+
+    /// Returns the number of connections.
+    pub(crate) fn len(&self) -> usize {
+        self.all.len() - self.free.len()
+    }
+
+    /// Returns the number of connection attempts so far.
+    pub(crate) fn total_opened(&self) -> u64 {
+        self.count
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (LinkId, &Link)> {
+        self.all.iter().zip(0..).filter_map(|(entry, at)| {
+            let (generation, link) = entry.as_ref()?;
+            Some((LinkId { at, generation: *generation }, &**link))
+        })
+    }
+
+    /// Queues a request for a server: on the shared connection, unless it could harm others there.
+    #[inline]
+    pub(crate) fn send(
+        &mut self,
+        server: u32,
+        login: LoginId,
+        pending: PendingRequest,
+        request: &[u8],
+        out: &mut Out,
+    ) {
+        let needs_own = pending.words.is_some()
+            || pending.held_back > 0
+            || (pending.is_large() || pending.is_suspect()) && self.has_files();
+        let id = if needs_own {
+            self.lend(server, login, out)
+        } else {
+            self.shared(server, login).unwrap_or_else(|| self.open_shared(server, login, out))
+        };
+        self.push(id, pending, request);
+    }
+
+    /// Queues a request on a connection.
+    #[inline]
+    pub(crate) fn push(&mut self, id: LinkId, pending: PendingRequest, request: &[u8]) {
+        let Some(link) = self.get_mut(id) else { return };
+        let is_first = link.push(pending, request);
+        self.is_overloaded |= link.unanswered_bytes() > MAX_UNANSWERED_BYTES;
+        if is_first {
+            self.unsent.push(id);
+        }
+    }
+
+    /// Whether a connection has exceeded [`MAX_UNANSWERED_BYTES`] since the last call.
+    #[inline]
+    pub(crate) fn take_overloaded(&mut self) -> bool {
+        std::mem::take(&mut self.is_overloaded)
+    }
+
+    /// Sends all queued requests, at the end of the event-loop iteration.
+    #[inline]
+    pub(crate) fn flush(&mut self, out: &mut Out) {
+        while let Some(id) = self.unsent.pop() {
+            if let Some(link) = self.get_mut(id) {
+                link.send(out);
+            }
+        }
+    }
+
+    /// Removes a connection's oldest request, and releases the connection if it was lent for it.
+    pub(crate) fn finish_request(&mut self, id: LinkId, now: Instant) {
+        let Some(link) = self.get_mut(id) else { return };
+        let (server, login) = (link.server, link.login);
+        let is_lent = link.owner.is_none()
+            && link.pending().front().is_some_and(|request| {
+                request.is_large() || request.is_suspect() || request.held_back > 0
+            });
+        link.pop_request();
+        if is_lent && self.shared(server, login) != Some(id) {
+            self.release(id, now);
+        }
     }
 
     /// The connection to a server that clients with this login share.
@@ -85,101 +240,84 @@ impl Links {
         *self.shared.get(login.0 as usize)?.get(server as usize)?
     }
 
-    /// Registers a connection as the shared one for this server and login.
-    fn share(&mut self, server: u32, login: LoginId, id: LinkId) {
-        let (login, server) = (login.0 as usize, server as usize);
-        if self.shared.len() <= login {
-            self.shared.resize_with(login + 1, Vec::new);
-        }
-        if self.shared[login].len() <= server {
-            self.shared[login].resize(server + 1, None);
-        }
-        self.shared[login][server] = Some(id);
-    }
-
-    /// Queues a request on a connection.
-    #[inline]
-    pub(crate) fn push(&mut self, id: LinkId, expected: PendingRequest, request: &[u8]) {
-        let Some(link) = self.get_mut(id) else { return };
-        let (first, kept) = (link.push(expected, request), link.resend_buffer.len());
-        self.heavy |= kept > MAX_UNANSWERED_BYTES;
-        if first {
-            self.unsent.push(id);
-        }
-    }
-
-    /// Sends all queued requests, at the end of the event-loop iteration.
-    #[inline]
-    pub(crate) fn send(&mut self, out: &mut Out) {
-        while let Some(id) = self.unsent.pop() {
-            if let Some(link) = self.get_mut(id) {
-                link.send(out);
-            }
-        }
-    }
-
-    /// Begins to connect.
-    pub(crate) fn open(
-        &mut self,
-        server: u32,
-        target: &Target,
-        login: LoginId,
-        out: &mut Out,
-    ) -> LinkId {
-        self.count += 1;
-        let attempt = ConnectAttempt::begin_with(target, None, self.tls, Token(self.count), out);
-        self.add(server, login, attempt)
-    }
-
     /// Begins to connect, and registers the connection as the shared one. To the proxy's own node
     /// it bypasses the network. Dedicated connections do not: they can be many, and mostly wait.
-    pub(crate) fn open_shared(
-        &mut self,
-        server: u32,
-        target: &Target,
-        login: LoginId,
-        out: &mut Out,
-    ) -> LinkId {
-        let id = match self.own_node.as_ref().filter(|own| own.target == *target) {
-            Some(&OwnNode { ip, machine, .. }) => {
-                self.count += 1;
-                let (address, token) = ((ip, target.port).into(), Token(self.count));
-                self.add(server, login, ConnectAttempt::in_process(machine, address, token, out))
+    pub(crate) fn open_shared(&mut self, server: u32, login: LoginId, out: &mut Out) -> LinkId {
+        let id = match self.own_node.as_ref().filter(|own| own.target == *self.target(server)) {
+            Some(own) => {
+                let address = (own.ip, own.target.port).into();
+                let token = Token(self.count + 1);
+                self.add(
+                    server,
+                    login,
+                    ConnectAttempt::in_process(own.machine, address, token, out),
+                )
             }
-            None => self.open(server, target, login, out),
+            None => self.open(server, login, out),
         };
-        self.share(server, login, id);
+        *grown(grown(&mut self.shared, login.0), server) = Some(id);
         id
     }
 
-    fn add(&mut self, server: u32, login: LoginId, attempt: ConnectAttempt) -> LinkId {
-        let token = attempt.token();
-        let link = Link {
-            server,
-            login,
-            stage: LinkState::Connecting(attempt),
-            extent: ReplyScanner::default(),
-            pending: VecDeque::new(),
-            resend_buffer: super::resend_buffer::ResendBuffer::default(),
-            unsent: 0,
-            last_received: Instant(0),
-            is_stalled: false,
-            proven: false,
-            is_probing: false,
-            is_half_closing: false,
-            skipped: Skipped::default(),
-            traffic: Traffic::default(),
-            owner: None,
-            is_pubsub: false,
-            subscribed: [false; 2],
-        };
-        let at = self.free.pop().unwrap_or(self.all.len() as u32);
-        if at as usize == self.all.len() {
-            self.all.push(None);
+    /// A connection for one request. It is released when that request is answered.
+    #[cold]
+    fn lend(&mut self, server: u32, login: LoginId, out: &mut Out) -> LinkId {
+        let id = self.idle_or_new(server, login, out);
+        if let Some(link) = self.get_mut(id) {
+            // Its reply must not take the fast path.
+            link.set_proven(false);
         }
-        self.all[at as usize] = Some((self.count, Box::new(link)));
+        id
+    }
+
+    /// Returns whether a client can get a dedicated connection to this server.
+    pub(crate) fn can_acquire(&self, server: u32, login: LoginId) -> bool {
+        self.has_files() || self.idle.get(&(server, login)).is_some_and(|idle| !idle.is_empty())
+    }
+
+    /// Dedicates a connection to `owner`.
+    pub(crate) fn acquire(
+        &mut self,
+        server: u32,
+        login: LoginId,
+        owner: ClientId,
+        out: &mut Out,
+    ) -> LinkId {
+        let id = self.idle_or_new(server, login, out);
+        if let Some(link) = self.get_mut(id) {
+            link.owner = Some(owner);
+        }
+        id
+    }
+
+    /// Moves a dedicated or lent connection to the idle list.
+    pub(crate) fn release(&mut self, id: LinkId, now: Instant) {
+        if let Some(link) = self.get_mut(id) {
+            link.owner = None;
+            let key = (link.server, link.login);
+            self.idle.entry(key).or_default().push(id);
+        }
+        self.sweep.get_or_insert(now + IDLE_TIMEOUT);
+    }
+
+    fn idle_or_new(&mut self, server: u32, login: LoginId, out: &mut Out) -> LinkId {
+        let idle = self.idle.get_mut(&(server, login)).and_then(Vec::pop);
+        idle.unwrap_or_else(|| self.open(server, login, out))
+    }
+
+    fn open(&mut self, server: u32, login: LoginId, out: &mut Out) -> LinkId {
+        let token = Token(self.count + 1);
+        let attempt = ConnectAttempt::begin_with(self.target(server), None, self.tls, token, out);
+        self.add(server, login, attempt)
+    }
+
+    fn add(&mut self, server: u32, login: LoginId, attempt: ConnectAttempt) -> LinkId {
+        self.count += 1;
+        let at = self.free.pop().unwrap_or(self.all.len() as u32);
         let id = LinkId { at, generation: self.count };
-        self.attempts.insert(token, id);
+        self.attempts.insert(attempt.token(), id);
+        let link = Link::new(server, self.front(server), login, attempt);
+        *grown(&mut self.all, at) = Some((self.count, Box::new(link)));
         id
     }
 
@@ -187,45 +325,60 @@ impl Links {
         self.attempts.get(&token).copied()
     }
 
-    /// Starts the handshake on a new connection. Returns `None` if it is no longer needed.
+    /// Returns the attempt of a connection that is not established yet.
+    pub(crate) fn connecting(&mut self, id: LinkId) -> Option<&mut ConnectAttempt> {
+        let LinkState::Connecting(attempt) = &mut self.get_mut(id)?.state else { return None };
+        Some(attempt)
+    }
+
+    /// Starts the handshake on a new connection: `count` requests, encoded in `greeting`.
     pub(crate) fn connected(
         &mut self,
         conn: ConnId,
         token: Token,
-        greeting: Vec<u8>,
-        count: u32,
+        (greeting, count): (Vec<u8>, u32),
         out: &mut Out,
-    ) -> Option<LinkId> {
-        let id = self.attempts.remove(&token)?;
-        if self.by_conn.len() <= conn.0 as usize {
-            self.by_conn.resize(conn.0 as usize + 1, None);
-        }
-        self.by_conn[conn.0 as usize] = Some(id);
-        let server = self.get_mut(id)?.server;
-        let is_suspect = self.suspect.contains(&server);
-        let link = self.get_mut(id)?;
+    ) {
+        let Some(id) = self.attempts.remove(&token) else { return };
+        *grown(&mut self.by_conn, conn.0) = Some(id);
+        let is_suspect = self.server(id).is_some_and(|server| self.suspect.contains(&server));
+        let Some(link) = self.get_mut(id) else { return };
         if count > 0 {
-            link.stage = LinkState::Handshake(conn, count);
+            link.state = LinkState::Handshake(conn, count);
             out.queue(conn, &greeting);
         } else if is_suspect {
-            (link.stage, link.is_probing) = (LinkState::Handshake(conn, 1), true);
+            link.state = LinkState::Pinging(conn);
             out.queue(conn, b"*1\r\n$4\r\nPING\r\n");
         } else {
-            link.stage = LinkState::Ready(conn);
+            link.state = LinkState::Ready(conn);
             link.send(out);
         }
-        Some(id)
+    }
+
+    /// Counts a handshake reply. After the last one, sends the queued requests.
+    pub(crate) fn greeted(&mut self, id: LinkId, out: &mut Out) {
+        let Some(link) = self.get_mut(id) else { return };
+        match link.state {
+            LinkState::Handshake(_, ref mut missing @ 2..) => *missing -= 1,
+            LinkState::Handshake(conn, _) | LinkState::Pinging(conn) => {
+                link.state = LinkState::Ready(conn);
+                link.send(out);
+            }
+            LinkState::Connecting(_) | LinkState::Ready(_) => {}
+        }
+        let server = link.server;
+        self.suspect.remove(&server);
     }
 
     /// Removes a connection, closing it if it is open.
     pub(crate) fn remove(&mut self, id: LinkId, out: &mut Out) -> Option<Box<Link>> {
-        self.get_mut(id)?;
+        self.get(id)?;
         let (_, link) = self.all[id.at as usize].take()?;
         self.free.push(id.at);
-        self.closed.entry(link.server).or_default().add_traffic(&link);
-        match &link.stage {
-            LinkState::Connecting(reach) => drop(self.attempts.remove(&reach.token())),
-            LinkState::Handshake(conn, _) | LinkState::Ready(conn) => {
+        link.add_traffic_to(self.closed.entry(link.server).or_default());
+        match &link.state {
+            LinkState::Connecting(attempt) => drop(self.attempts.remove(&attempt.token())),
+            LinkState::Handshake(conn, _) | LinkState::Pinging(conn) | LinkState::Ready(conn) => {
                 self.by_conn[conn.0 as usize] = None;
                 out.close(*conn);
             }
@@ -239,88 +392,87 @@ impl Links {
         Some(link)
     }
 
-    /// The server at the other end.
-    pub(crate) fn server(&self, id: LinkId) -> Option<u32> {
-        let (life, link) = self.all.get(id.at as usize)?.as_ref()?;
-        (*life == id.generation).then_some(link.server)
-    }
-
-    /// Returns the number of connection attempts so far.
-    pub(crate) fn total_opened(&self) -> u64 {
-        self.count
-    }
-
-    /// Returns the number of connections.
-    pub(crate) fn len(&self) -> usize {
-        self.all.len() - self.free.len()
-    }
-
-    /// How many requests a connection has answered; `None` if it is gone.
-    pub(crate) fn answered(&self, id: LinkId) -> Option<u64> {
-        let (life, link) = self.all.get(id.at as usize)?.as_ref()?;
-        (*life == id.generation).then(|| link.traffic.requests - link.pending.len() as u64)
-    }
-
-    /// Returns whether an idle connection is available.
-    pub(crate) fn has_idle(&self, server: u32, login: LoginId) -> bool {
-        self.idle.get(&(server, login)).is_some_and(|idle| !idle.is_empty())
-    }
-
-    /// Returns whether there are any connections.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.free.len() < self.all.len()
-    }
-
-    /// Iterates over all connections.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Link> {
-        self.all.iter().flatten().map(|(_, link)| &**link)
-    }
-
-    /// Lists the connections with pending requests: the server, whether the oldest request blocks,
-    /// and since when the connection has been silent.
-    pub(crate) fn oldest(&self) -> impl Iterator<Item = (LinkId, u32, (bool, Instant))> {
-        self.all.iter().zip(0..).filter_map(|(link, at)| {
-            let (life, link) = link.as_ref()?;
-            let id = LinkId { at, generation: *life };
-            let first = link.pending.front()?;
-            Some((id, link.server, (first.blocks, first.sent.max(link.last_received))))
-        })
-    }
-
-    /// Moves a dedicated connection to the idle list.
-    pub(crate) fn release(&mut self, id: LinkId) {
-        if let Some(link) = self.get_mut(id) {
-            link.owner = None;
-            let key = (link.server, link.login);
-            self.idle.entry(key).or_default().push(id);
-        }
-    }
-
-    /// Takes a connection from the idle list.
-    pub(crate) fn take_idle(&mut self, server: u32, login: LoginId) -> Option<LinkId> {
-        self.idle.get_mut(&(server, login))?.pop()
-    }
-
-    /// Closes all idle connections.
-    pub(crate) fn close_idle(&mut self, out: &mut Out) {
-        for id in std::mem::take(&mut self.idle).into_values().flatten() {
+    /// Removes each of these connections.
+    pub(crate) fn close(&mut self, ids: impl IntoIterator<Item = LinkId>, out: &mut Out) {
+        for id in ids {
             self.remove(id, out);
         }
     }
 
-    /// Closes a login's unused connections. Returns whether none remain.
-    pub(crate) fn close_of(&mut self, login: LoginId, out: &mut Out) -> bool {
-        let mut all = true;
-        for at in 0..self.all.len() {
-            let of_login = self.all[at].as_ref().filter(|(_, link)| link.login == login);
-            if let Some((life, link)) = of_login {
-                let unused = link.pending.is_empty() && link.owner.is_none();
-                if unused {
-                    self.remove(LinkId { at: at as u32, generation: *life }, out);
-                }
-                all &= unused;
+    /// Counts a connection that failed, timed out or was closed by the server.
+    pub(crate) fn count_loss(&mut self, server: u32) {
+        self.closed.entry(server).or_default().server_err += 1;
+    }
+
+    /// Makes the next connections to a cluster node wait for an answer before they send requests.
+    pub(crate) fn suspect(&mut self, server: u32) {
+        self.suspect.insert(server);
+    }
+
+    /// Makes the servers answer all blocked requests, before an exit.
+    pub(crate) fn unblock_all(&mut self, out: &mut Out) {
+        for (_, link) in self.all.iter_mut().flatten() {
+            link.unblock(out);
+        }
+    }
+
+    /// Drops a reference to a login. If it was the last, the login's connections are closed later.
+    pub(crate) fn release_login(&mut self, login: LoginId, now: Instant) {
+        if self.logins.release(login) {
+            self.sweep.get_or_insert(now + IDLE_TIMEOUT);
+        }
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.sweep
+    }
+
+    /// Closes idle connections and those of unused logins, if that is due.
+    pub(crate) fn sweep(&mut self, now: Instant, out: &mut Out) {
+        if self.sweep.take_if(|at| *at <= now).is_some() {
+            let idle = std::mem::take(&mut self.idle);
+            self.close(idle.into_values().flatten(), out);
+            self.close_unused_logins(0, out);
+        }
+    }
+
+    /// Closes the connections of unused logins, except for the `kept` that were used last.
+    pub(crate) fn close_unused_logins(&mut self, kept: usize, out: &mut Out) {
+        for login in self.logins.unused().into_iter().rev().skip(kept) {
+            let is_unused = |link: &Link| link.pending().is_empty() && link.owner.is_none();
+            let unused = self.iter().filter(|(_, link)| link.login == login && is_unused(link));
+            self.close(unused.map(|(id, _)| id).collect::<Vec<_>>(), out);
+            if self.iter().all(|(_, link)| link.login != login) {
+                self.logins.forget(login);
             }
         }
-        all
     }
+
+    /// Adds each server's fields for the metrics port.
+    pub(crate) fn report(&self, status: &mut Status) {
+        let mut totals = self.closed.clone();
+        for (_, link) in self.iter() {
+            let totals = totals.entry(link.server).or_default();
+            link.add_traffic_to(totals);
+            link.add_queues_to(totals);
+        }
+        // A server that has several indexes is listed once for each; the exporter adds them up.
+        for (server, totals) in totals {
+            let Target { host, port } = self.target(server);
+            status.field("backend", format_args!("{host}:{port}"));
+            status.field("backend_requests", totals.requests);
+            status.field("backend_replies", totals.responses);
+            status.field("backend_lost_connections", totals.server_err);
+            status.field("backend_connections", totals.server_connections);
+            status.field("backend_pending_requests", totals.in_queue + totals.out_queue);
+        }
+    }
+}
+
+/// Returns an element of a table, which is extended if it is too short.
+fn grown<T: Default>(table: &mut Vec<T>, index: u32) -> &mut T {
+    if table.len() <= index as usize {
+        table.resize_with(index as usize + 1, T::default);
+    }
+    &mut table[index as usize]
 }

@@ -12,7 +12,7 @@ pub(crate) struct Login {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) protocol: Protocol,
     pub(crate) db: u32,
-    /// For [probes](super::probe), which need connections of their own.
+    /// For [probes](super::probes), which need connections of their own.
     pub(crate) is_probe: bool,
 }
 
@@ -72,20 +72,15 @@ pub(crate) struct Logins {
 impl Logins {
     /// Adds a reference to a login, registering it if it is new.
     pub(crate) fn acquire(&mut self, login: &Login) -> LoginId {
-        let known = self.all.iter_mut().position(|entry| {
-            entry.as_mut().is_some_and(|(known, users)| {
-                *users += u32::from(known == login);
-                known == login
-            })
+        let is_same =
+            |entry: &Option<(Login, u32)>| entry.as_ref().is_some_and(|(known, _)| known == login);
+        let known = self.all.iter().position(is_same);
+        let at = known.or_else(|| self.all.iter().position(Option::is_none)).unwrap_or_else(|| {
+            self.all.push(None);
+            self.all.len() - 1
         });
-        let at = known.unwrap_or_else(|| {
-            let free = self.all.iter().position(Option::is_none).unwrap_or(self.all.len());
-            if free == self.all.len() {
-                self.all.push(None);
-            }
-            self.all[free] = Some((login.clone(), 1));
-            free
-        });
+        let (_, users) = self.all[at].get_or_insert_with(|| (login.clone(), 0));
+        *users += 1;
         let id = LoginId(at as u32);
         self.unused.retain(|unused| *unused != id);
         id
@@ -110,8 +105,9 @@ impl Logins {
         self.unused.retain(|unused| *unused != id);
     }
 
-    pub(crate) fn get(&self, id: LoginId) -> Login {
-        let entry = self.all.get(id.0 as usize).and_then(Option::as_ref);
-        entry.map(|(login, _)| login.clone()).unwrap_or_default()
+    pub(crate) fn get(&self, id: LoginId) -> &Login {
+        const NONE: &Login =
+            &Login { credentials: None, protocol: Protocol::Resp2, db: 0, is_probe: false };
+        self.all.get(id.0 as usize).and_then(Option::as_ref).map_or(NONE, |(login, _)| login)
     }
 }

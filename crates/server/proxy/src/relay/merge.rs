@@ -1,9 +1,11 @@
 //! Merges the replies of several servers into one.
 
-use super::permission::QUEUED;
 use wire::number;
 use wire::reply::Reply;
 use wire::reply_scanner::ReplyScanner;
+
+pub(crate) const QUEUED: &[u8] = b"+QUEUED\r\n";
+const CANNOT_MERGE: &[u8] = b"-ERR Cannot merge the replies of the servers\r\n";
 
 /// How partial replies are merged. Unless stated otherwise, the first error becomes the reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -49,7 +51,7 @@ pub(crate) struct ScanPosition {
 /// Collects the partial replies to one request.
 #[derive(Debug)]
 pub(crate) struct ReplyMerger {
-    how: MergePolicy,
+    policy: MergePolicy,
     parts: Vec<Vec<u8>>,
     missing: u32,
 }
@@ -79,8 +81,8 @@ impl ScanPosition {
 
 impl ReplyMerger {
     /// Creates a collector for `parts` replies.
-    pub(crate) fn new(how: MergePolicy, parts: usize) -> Self {
-        ReplyMerger { how, parts: vec![Vec::new(); parts], missing: parts as u32 }
+    pub(crate) fn new(policy: MergePolicy, parts: usize) -> Self {
+        ReplyMerger { policy, parts: vec![Vec::new(); parts], missing: parts as u32 }
     }
 
     /// Stores a partial reply. Returns the merged reply if it was the last one.
@@ -90,38 +92,32 @@ impl ReplyMerger {
             self.missing -= 1;
         }
         *part_reply = reply.to_vec();
-        (self.missing == 0).then(|| self.merge())
+        (self.missing == 0).then(|| self.merge().unwrap_or_else(|| CANNOT_MERGE.to_vec()))
     }
 
-    fn merge(&mut self) -> Vec<u8> {
+    fn merge(&self) -> Option<Vec<u8>> {
         let error = self.parts.iter().find(|part| is_error(part));
         let good = self.parts.iter().find(|part| !is_error(part));
-        let whole = match (&self.how, error) {
-            (MergePolicy::Transaction(count), _) => good.or(error).map(|it| complete(*count, it)),
+        match (&self.policy, error) {
+            (MergePolicy::Transaction(count), _) => Some(complete(*count, good.or(error)?)),
             (MergePolicy::OneSucceeds, _) => good.or(error).cloned(),
             (_, Some(error)) => Some(error.clone()),
             (MergePolicy::AllSucceed, _) => good.cloned(),
-            (MergePolicy::Sum, _) => self
-                .numbers()
-                .and_then(|all| all.into_iter().try_fold(0, i64::checked_add))
-                .map(integer),
-            (MergePolicy::Min, _) => {
-                self.numbers().and_then(|all| all.into_iter().min()).map(integer)
+            (MergePolicy::Sum, _) => {
+                self.numbers()?.into_iter().try_fold(0, i64::checked_add).map(integer)
             }
+            (MergePolicy::Min, _) => self.numbers()?.into_iter().min().map(integer),
             (MergePolicy::And, _) => self.all_true(),
-            (MergePolicy::Concat | MergePolicy::Union, _) => self.lists(),
+            (MergePolicy::Concat | MergePolicy::Union, _) => self.concat(),
             (MergePolicy::Newest(count), _) => self.newest(*count),
             (MergePolicy::Elements(order), _) => self.elements(order),
             (MergePolicy::NotNull, _) => {
                 let null = |part: &&Vec<u8>| matches!(&part[..], b"$-1\r\n" | b"_\r\n");
                 self.parts.iter().find(|part| !null(part)).or(self.parts.first()).cloned()
             }
-            (MergePolicy::Info, _) => self.parts.first().and_then(|part| as_standalone_info(part)),
-            (MergePolicy::Scan(walk), _) => {
-                self.parts.first().and_then(|part| rewrite_scan_reply(part, *walk))
-            }
-        };
-        whole.unwrap_or_else(|| b"-ERR Cannot merge the replies of the servers\r\n".to_vec())
+            (MergePolicy::Info, _) => as_standalone_info(self.parts.first()?),
+            (MergePolicy::Scan(position), _) => rewrite_scan_reply(self.parts.first()?, *position),
+        }
     }
 
     fn numbers(&self) -> Option<Vec<i64>> {
@@ -131,8 +127,7 @@ impl ReplyMerger {
     }
 
     fn all_true(&self) -> Option<Vec<u8>> {
-        let lists: Option<Vec<Vec<&[u8]>>> = self.parts.iter().map(|part| elements(part)).collect();
-        let lists = lists?;
+        let lists = self.lists()?;
         let mut whole = Vec::new();
         let mut reply = Reply::new(&mut whole, wire::reply::Protocol::Resp2);
         let len = lists.first()?.len();
@@ -144,39 +139,46 @@ impl ReplyMerger {
         Some(whole)
     }
 
-    fn lists(&self) -> Option<Vec<u8>> {
-        let lists: Option<Vec<Vec<&[u8]>>> = self.parts.iter().map(|part| elements(part)).collect();
-        let mut all = lists?.concat();
-        if self.how == MergePolicy::Union {
+    fn lists(&self) -> Option<Vec<Vec<&[u8]>>> {
+        self.parts.iter().map(|part| elements(part)).collect()
+    }
+
+    fn concat(&self) -> Option<Vec<u8>> {
+        let mut all = self.lists()?.concat();
+        if self.policy == MergePolicy::Union {
             all.sort_unstable();
             all.dedup();
         }
-        Some(array(all.len(), all.into_iter()))
+        Some(array(&all))
     }
 
     fn newest(&self, count: usize) -> Option<Vec<u8>> {
-        let lists: Option<Vec<Vec<&[u8]>>> = self.parts.iter().map(|part| elements(part)).collect();
         let time = |entry: &&[u8]| {
             number::parse_i64(elements(entry)?.get(1)?.strip_prefix(b":")?.strip_suffix(b"\r\n")?)
         };
-        let mut entries = lists?.concat();
+        let mut entries = self.lists()?.concat();
         entries.sort_by_cached_key(|entry| std::cmp::Reverse(time(entry)));
         entries.truncate(count);
-        Some(array(entries.len(), entries.into_iter()))
+        Some(array(&entries))
     }
 
     fn elements(&self, order: &[u32]) -> Option<Vec<u8>> {
-        let lists: Option<Vec<Vec<&[u8]>>> = self.parts.iter().map(|part| elements(part)).collect();
-        let mut lists: Vec<_> = lists?.into_iter().map(Vec::into_iter).collect();
+        let mut lists: Vec<_> = self.lists()?.into_iter().map(Vec::into_iter).collect();
         let all: Option<Vec<&[u8]>> =
             order.iter().map(|part| lists.get_mut(*part as usize)?.next()).collect();
-        Some(array(order.len(), all?.into_iter()))
+        Some(array(&all?))
     }
 }
 
 /// Whether a reply is an error.
 pub(crate) fn is_error(reply: &[u8]) -> bool {
     matches!(reply.first(), Some(b'-' | b'!'))
+}
+
+/// Whether an ACL rule has rejected a request.
+pub(crate) fn is_denial(reply: &[u8]) -> bool {
+    reply.starts_with(b"-NOPERM ")
+        || reply.starts_with(b"-EXECABORT Transaction discarded because of: NOPERM ")
 }
 
 /// The replies to MULTI, to `count` commands and to EXEC, from either all of them or the last.
@@ -191,11 +193,9 @@ fn integer(value: i64) -> Vec<u8> {
     format!(":{value}\r\n").into_bytes()
 }
 
-fn array<'a>(count: usize, elements: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
-    let head = format!("*{count}\r\n");
-    let mut all = vec![head.as_bytes()];
-    elements.for_each(|element| all.push(element));
-    all.concat()
+fn array(elements: &[&[u8]]) -> Vec<u8> {
+    let head = format!("*{}\r\n", elements.len());
+    [&[head.as_bytes()], elements].concat().concat()
 }
 
 /// Splits an array or set reply into its encoded elements.
@@ -209,9 +209,7 @@ fn elements(list: &[u8]) -> Option<Vec<&[u8]>> {
     let mut all = Vec::with_capacity(count.min(rest.len() / 3 + 1));
     for _ in 0..count {
         let len = ReplyScanner::default().find(rest).ok()??;
-        let (element, backend) = rest.split_at(len);
-        all.push(element);
-        rest = backend;
+        all.push(rest.split_off(..len)?);
     }
     Some(all)
 }
@@ -226,12 +224,12 @@ fn as_standalone_info(reply: &[u8]) -> Option<Vec<u8>> {
     Some(format!("{}{}\r\n{text}\r\n", char::from(*kind), text.len()).into_bytes())
 }
 
-fn rewrite_scan_reply(reply: &[u8], walk: ScanPosition) -> Option<Vec<u8>> {
+fn rewrite_scan_reply(reply: &[u8], position: ScanPosition) -> Option<Vec<u8>> {
     let parts = elements(reply)?;
     let [cursor, keys] = parts[..] else { return None };
     let cursor = cursor.strip_prefix(b"$")?;
     let cursor = &cursor[memchr::memchr(b'\n', cursor)? + 1..];
-    let next = walk.next(number::parse_u64(cursor.strip_suffix(b"\r\n")?)?)?.to_string();
+    let next = position.next(number::parse_u64(cursor.strip_suffix(b"\r\n")?)?)?.to_string();
     let mut whole = format!("*2\r\n${}\r\n{next}\r\n", next.len()).into_bytes();
     whole.extend_from_slice(keys);
     Some(whole)
@@ -242,8 +240,8 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn joins(how: MergePolicy, parts: &[&str], whole: &str) {
-        let mut join = ReplyMerger::new(how, parts.len());
+    fn joins(policy: MergePolicy, parts: &[&str], whole: &str) {
+        let mut join = ReplyMerger::new(policy, parts.len());
         let last = parts.len() - 1;
         // The last one is not always the last to come.
         for at in (1..=last).chain([0]) {

@@ -1,0 +1,168 @@
+//! The proxy's record of one client.
+
+use super::reply_queue::ReplyQueue;
+use super::transaction::Transaction;
+use crate::relay::links::{LinkId, Links};
+use crate::relay::login::{Login, LoginId};
+use crate::relay::request::ClientId;
+use machine::{Instant, Out};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Initial limit of unanswered requests per client. It is small because reply sizes are unknown,
+/// and doubles each time the client keeps up with the replies.
+pub(super) const INITIAL_WINDOW: u16 = 32;
+
+/// The proxy's per-client state, in addition to the [`session::Session`].
+pub(crate) struct Client {
+    pub(crate) id: ClientId,
+    pub(crate) front: u16,
+    pub(crate) login: LoginId,
+    pub(crate) replies: ReplyQueue,
+    /// Further requests wait until all pending ones are answered.
+    pub(crate) waits: bool,
+    /// The output buffer is over its limit.
+    pub(super) is_full: bool,
+    /// Paused for the cutover of its pool to a cluster.
+    pub(crate) is_paused: bool,
+    /// The cluster's nodes have been asked whether it needs a password.
+    pub(crate) is_probed: bool,
+    /// The last reply is a protocol error.
+    pub(crate) has_protocol_error: bool,
+    /// Maximum number of unanswered requests.
+    pub(super) window: u16,
+    /// The backend's version when the oldest unanswered request was sent.
+    pub(super) version: u32,
+    /// Slots with a multi-key request sent since all requests were last answered. During slot
+    /// migration such a request may be rejected and retried, and must not be overtaken.
+    pub(super) fenced: BTreeSet<u16>,
+    /// A request to dispatch when the client resumes: a large one, or one that may be retried.
+    pub(crate) held: Option<Vec<Arc<[u8]>>>,
+    /// The commands queued since MULTI.
+    pub(crate) transaction: Option<Box<Transaction>>,
+    /// Its server connection for blocking commands and WATCH.
+    pub(crate) dedicated: Option<LinkId>,
+    pub(crate) watched: Option<Watched>,
+    /// Its pub/sub connections to servers.
+    pub(crate) pubsub_links: Vec<LinkId>,
+    pub(crate) pending_auth: Option<Box<PendingAuth>>,
+    pub(crate) checks: Checks,
+}
+
+/// The keys that a client watches.
+#[derive(Clone, Copy)]
+pub(crate) struct Watched {
+    /// Their shard, or `None` if the pool has been migrated since.
+    pub(crate) shard: Option<u16>,
+    /// The connection that received the first WATCH.
+    pub(crate) link: Option<LinkId>,
+}
+
+/// Credentials that a server is verifying.
+pub(crate) struct PendingAuth {
+    pub(crate) login: LoginId,
+    /// The HELLO request without its credentials, to be run once they are accepted.
+    pub(crate) hello: Option<Vec<Vec<u8>>>,
+}
+
+/// The state of a client's permission checks.
+#[derive(Default)]
+pub(crate) struct Checks {
+    /// The answer for the held request: the node's error if it has denied it.
+    pub(crate) verdict: Option<Result<(), String>>,
+    /// The connection on which a node checks the commands of its transaction.
+    pub(crate) link: Option<LinkId>,
+    /// The `part` of the check whose answer counts. It changes when a check ends or is given up.
+    pub(crate) serial: u32,
+    /// How many nodes its checks have moved on from, because they were silent.
+    pub(crate) skipped_nodes: u16,
+    /// How often that has happened for the held request.
+    pub(crate) repeats: u8,
+}
+
+impl Client {
+    pub(super) fn new(id: ClientId, front: u16, login: LoginId) -> Self {
+        Client {
+            id,
+            front,
+            login,
+            replies: ReplyQueue::default(),
+            waits: false,
+            is_full: false,
+            is_paused: false,
+            is_probed: false,
+            has_protocol_error: false,
+            window: INITIAL_WINDOW,
+            version: 0,
+            fenced: BTreeSet::new(),
+            held: None,
+            transaction: None,
+            dedicated: None,
+            watched: None,
+            pubsub_links: Vec::new(),
+            pending_auth: None,
+            checks: Checks::default(),
+        }
+    }
+
+    /// Whether all earlier requests are answered. If not, the client waits until they are.
+    #[inline]
+    pub(crate) fn is_answered(&mut self) -> bool {
+        self.wait_for_replies();
+        self.replies.is_empty()
+    }
+
+    /// Makes further requests wait until all pending ones are answered.
+    #[inline]
+    pub(crate) fn wait_for_replies(&mut self) {
+        self.waits |= !self.replies.is_empty();
+    }
+
+    /// Changes the login with which the client's requests are sent.
+    pub(crate) fn set_login(&mut self, login: &Login, links: &mut Links, now: Instant) {
+        let old = std::mem::replace(&mut self.login, links.logins().acquire(login));
+        links.release_login(old, now);
+    }
+
+    /// Returns the client's dedicated connection, which replaces one to another server.
+    pub(crate) fn dedicate(&mut self, server: u32, links: &mut Links, out: &mut Out) -> LinkId {
+        links.close(self.dedicated.take_if(|id| links.server(*id) != Some(server)), out);
+        *self.dedicated.get_or_insert_with(|| links.acquire(server, self.login, self.id, out))
+    }
+
+    /// Releases the dedicated connection after a reply, unless keys are watched on it.
+    #[cold]
+    pub(crate) fn release_dedicated(&mut self, is_refused: bool, links: &mut Links, now: Instant) {
+        // The first WATCH has failed.
+        self.watched.take_if(|watched| is_refused && watched.link.is_none());
+        if let Some(watched) = &mut self.watched {
+            watched.link = watched.link.or(self.dedicated);
+        } else if let Some(id) = self.dedicated.take() {
+            links.release(id, now);
+        }
+    }
+
+    /// Closes the client's connections that other clients do not share.
+    pub(crate) fn close_links(&mut self, links: &mut Links, out: &mut Out) {
+        links.close(self.pubsub_links.drain(..), out);
+        links.close(self.dedicated.take(), out);
+        links.close(self.checks.link.take(), out);
+    }
+
+    /// Moves the client from a pool to the frontend of a cluster, whose shards differ.
+    pub(crate) fn move_to(&mut self, front: u16) {
+        self.front = front;
+        if let Some(transaction) = &mut self.transaction {
+            transaction.clear_shard();
+        }
+        if let Some(watched) = &mut self.watched {
+            watched.shard = None;
+        }
+    }
+
+    /// Stops waiting for a permission check, so that the held request can be dispatched again.
+    pub(crate) fn end_check(&mut self) {
+        self.replies.take_back();
+        self.checks.serial = self.checks.serial.wrapping_add(1);
+    }
+}

@@ -1,0 +1,22 @@
+//! Flows that involve several components. docs/internals/proxy.md lists their layers.
+//!
+//! A function that dispatches a request returns whether the request has been *taken*: sent, held or
+//! answered. If not, the client waits, and the request is dispatched again when the client resumes.
+
+mod auth;
+mod configure;
+mod dispatch;
+mod events;
+mod failures;
+mod migration;
+mod permission;
+mod queries;
+mod redirect;
+mod replies;
+mod requests;
+mod routing;
+mod subscribe;
+mod transaction;
+
+use super::Relay;
+use super::clients::context::Context;

@@ -1,0 +1,139 @@
+//! Lost and unresponsive server connections: which of their requests are retried, and which fail.
+
+use super::Relay;
+use super::redirect::OUTCOME_UNKNOWN;
+use crate::relay::backends::Verdict;
+use crate::relay::links::{LinkId, LostRequest};
+use crate::relay::request::{Recipient, RequestId};
+use crate::relay::retries::{Cause, Retry};
+use machine::{NetError, Now, Out, Span};
+
+const CLOSED_REPEATEDLY: &[u8] =
+    b"-ERR The server closes the connection instead of answering this request: its reply may \
+    exceed client-output-buffer-limit or maxmemory-clients\r\n";
+/// After this long without a reply, the permission checks at a node are sent to another node.
+const REPEAT_AFTER: Span = Span::millis(500);
+/// The last node that is asked may take its time, so that a slow network cannot prevent an answer.
+const MAX_REPEATS: usize = 3;
+
+impl Relay {
+    /// Handles a failed or closed server connection: retries or fails its pending requests.
+    pub(super) fn lost(&mut self, id: LinkId, why: Option<NetError>, now: Now, out: &mut Out) {
+        let Some(link) = self.links.remove(id, out) else { return };
+        self.links.count_loss(link.server);
+        if let Some(owner) = link.owner()
+            && let Some(client) = self.clients.at(owner.conn)
+        {
+            client.dedicated.take_if(|own| *own == id);
+            client.pubsub_links.retain(|own| *own != id);
+            if link.subscriber().is_some() && !link.is_ready() {
+                return self.defer_held(owner.conn, now, out);
+            }
+            if link.subscriber().is_some() || link.is_half_closing() {
+                // A subscriber may have missed messages, so it must reconnect and resubscribe.
+                return out.close_after_flush(owner.conn);
+            }
+        }
+        let (front, login) = (link.front, link.login);
+        let is_cluster = self.backends[front].is_cluster();
+        if is_cluster && link.is_ready() {
+            self.links.suspect(link.server);
+        }
+        let error = match why.filter(|_| !is_cluster) {
+            Some(why) => format!("-ERR {why}\r\n").into_bytes(),
+            None => OUTCOME_UNKNOWN.to_vec(),
+        };
+        self.backends[front].lost(&link, why, now, out);
+        for LostRequest { pending, bytes, is_in_doubt, is_cause } in link.into_lost(why, now.mono) {
+            match pending.recipient {
+                Recipient::Client(id) if !is_in_doubt => {
+                    let mut retry =
+                        Retry { id, cause: Cause::Unanswered, front, login, pending, bytes };
+                    if self.abort_watching_exec(&retry, now, out) {
+                        continue;
+                    }
+                    if is_cause {
+                        self.deliver(id, CLOSED_REPEATEDLY, now, out);
+                    } else if !is_cluster {
+                        self.deliver(id, &error, now, out);
+                    } else if let Some(client) = self.clients.get(id.client) {
+                        client.waits = true;
+                        retry.strip_asking(self.frontends.renames(front));
+                        self.retries.add(retry, &mut self.backends, now.mono);
+                    }
+                }
+                Recipient::Auth(request_id) | Recipient::Lookup(request_id) if is_cluster => {
+                    self.retry_query(request_id, now, out);
+                }
+                recipient => self.route_reply(recipient, id, Err(&error), now, out),
+            }
+        }
+    }
+
+    /// Retries an AUTH or COMMAND INFO query whose node was lost.
+    #[cold]
+    fn retry_query(&mut self, id: RequestId, now: Now, out: &mut Out) {
+        let Some(client) = self.clients.get(id.client) else { return };
+        client.replies.take_back();
+        if let Some(auth) = client.pending_auth.take() {
+            self.links.release_login(auth.login, now.mono);
+        }
+        self.defer_held(id.client.conn, now, out);
+    }
+
+    /// Looks for connections whose oldest request has waited for too long.
+    pub(super) fn check_timeouts(&mut self, now: Now, out: &mut Out) {
+        if !self.backends.start_timeout_check(now.mono) {
+            return;
+        }
+        let waiting = self.links.iter().filter_map(|(id, link)| {
+            let silent = now.mono.since(link.silent_since()?);
+            Some((id, link.server, link.pending().front()?.blocks, silent))
+        });
+        for (id, server, blocks, silent) in waiting.collect::<Vec<_>>() {
+            let backend = &mut self.backends[self.links.front(server)];
+            match backend.judge(server, blocks, silent, now.mono) {
+                Verdict::Fine => {}
+                Verdict::Stalled => {
+                    backend.refresh_soon(now.mono);
+                    if let Some(link) = self.links.get_mut(id) {
+                        link.stall();
+                    }
+                    if silent > REPEAT_AFTER {
+                        self.repeat_checks(id, now, out);
+                    }
+                }
+                Verdict::TimedOut => self.lost(id, Some(NetError::TimedOut), now, out),
+            }
+        }
+    }
+
+    /// Moves the permission checks that wait on a silent connection to other nodes, so that the
+    /// loss of one shard does not stall requests which do not need it.
+    #[cold]
+    fn repeat_checks(&mut self, id: LinkId, now: Now, out: &mut Out) {
+        let Some(link) = self.links.get(id) else { return };
+        let other_shards = self.backends[link.front].shards().len().saturating_sub(1);
+        let oldest = link.pending().front().map(|request| request.recipient);
+        if other_shards > 0 && matches!(oldest, Some(Recipient::Queued(_))) {
+            // The node that runs the transaction checks its commands anyway.
+            return self.lost(id, Some(NetError::TimedOut), now, out);
+        }
+        let checks = link.pending().iter().filter_map(|request| match request.recipient {
+            Recipient::Permission(check) => Some(check),
+            _ => None,
+        });
+        for check in checks.collect::<Vec<_>>() {
+            if let Some(client) = self.clients.get(check.client)
+                && client.checks.serial == check.part
+                && usize::from(client.checks.repeats) < other_shards.min(MAX_REPEATS)
+            {
+                client.end_check();
+                client.checks.skipped_nodes = client.checks.skipped_nodes.wrapping_add(1);
+                client.checks.repeats += 1;
+                self.links.close(client.checks.link.take(), out);
+                self.resume(check.client.conn, now, out);
+            }
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! Reads what servers send: replies to handshakes and to requests, and pub/sub messages.
+
+use super::Relay;
+use crate::relay::backends::cluster::DISCARDED;
+use crate::relay::links::{Link, LinkId, Skipped, SubscriptionReply};
+use crate::relay::merge::{is_denial, is_error};
+use crate::relay::request::{ClientId, Recipient};
+use connector::Target;
+use machine::{Level, Now, Out};
+use session::gate;
+use std::sync::Arc;
+use wire::reply::Protocol;
+
+/// In place of WRONGPASS, for which a client would blame its own password.
+const POOL_REFUSED: &[u8] =
+    b"-NOAUTH Authentication required: the servers refuse the pool's redis_auth\r\n";
+/// A subscriber with more unread output than this, in bytes, is disconnected.
+const MAX_OUTPUT: usize = 32 << 20;
+
+impl Relay {
+    /// Delivers every complete reply in a server's input.
+    pub(super) fn replies(&mut self, id: LinkId, bytes: &[u8], now: Now, out: &mut Out) {
+        let mut at = 0;
+        while at < bytes.len() {
+            let Some(link) = self.links.get_mut(id) else {
+                at = bytes.len();
+                break;
+            };
+            link.on_received(now.mono, out);
+            match link.scanner().find(&bytes[at..]) {
+                Ok(None) => {
+                    at += link.request_large_reply(&bytes[at..], out).unwrap_or(0);
+                    break;
+                }
+                Ok(Some(len)) => {
+                    let reply = &bytes[at..at + len];
+                    at += len;
+                    self.reply(id, reply, now, out);
+                }
+                Err(why) => {
+                    let server = link.server;
+                    let Target { host, port } = self.links.target(server);
+                    let text = format_args!("Protocol error from server {host}:{port}: {why}");
+                    out.log(Level::Warning, text);
+                    self.clients.flush(out);
+                    self.lost(id, None, now, out);
+                }
+            }
+        }
+        self.clients.flush(out);
+        out.consumed(at);
+    }
+
+    /// The rest of a large string has arrived, with its line ending. If its client is ready for it,
+    /// it is forwarded in the buffer that it was read into.
+    #[cold]
+    pub(super) fn large_reply(&mut self, id: LinkId, body: Arc<[u8]>, now: Now, out: &mut Out) {
+        let Some(link) = self.links.get_mut(id) else { return };
+        link.on_received(now.mono, out);
+        let len = body.len() - 2;
+        let header = format!("${len}\r\n").into_bytes();
+        if let Some(request_id) = link.next_client_request()
+            && link.subscriber().is_none()
+            && let Some(client) = self.clients.get(request_id.client)
+            && client.replies.is_next(request_id)
+            && !self.retries.has(client.id.conn)
+        {
+            link.count_replies(0, header.len() + len);
+            out.queue(client.id.conn, &header);
+            out.queue_shared(client.id.conn, body, 0..len);
+            // The line ending takes the normal path and completes the request.
+            self.reply(id, b"\r\n", now, out);
+        } else {
+            self.reply(id, &[&header[..], &body].concat(), now, out);
+        }
+        self.clients.flush(out);
+    }
+
+    #[inline]
+    fn reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+        let Some(link) = self.links.get_mut(id) else { return };
+        if link.is_in_handshake() {
+            return self.handshake_reply(id, reply, now, out);
+        }
+        link.count_replies(1, reply.len());
+        if let Some(request_id) = link.next_client_request()
+            && link.is_plain()
+            && !matches!(reply[0], b'-' | b'!' | b'>')
+            && !self.retries.has(request_id.client.conn)
+        {
+            link.pop_request();
+            if self.clients.deliver(request_id, reply, out) {
+                self.clients.flush(out);
+                self.resume(request_id.client.conn, now, out);
+            }
+            return;
+        }
+        self.clients.flush(out);
+        self.backends[link.front].check_health(link, reply, now, out);
+        if link.subscriber().is_some() {
+            return self.pubsub_reply(id, reply, now, out);
+        }
+        self.uncommon_reply(id, reply, now, out);
+    }
+
+    /// Slow path for any reply that is not simply a client's next one.
+    fn uncommon_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+        let Some(link) = self.links.get_mut(id) else { return };
+        // Unsolicited data is a push message, and shared connections have no subscribers.
+        let Some(pending) = link.pending().front().filter(|_| reply[0] != b'>') else { return };
+        let (recipient, owner) = (pending.recipient, link.owner());
+        let has_asking = pending.leading_replies() > 0;
+        let Some(Skipped { first_error, replies: mut collected, .. }) = link.take_skipped() else {
+            if !link.skip_reply(reply, out) {
+                self.links.remove(id, out);
+                let error = [DISCARDED.as_bytes(), &reply[1..]].concat();
+                self.route_reply(recipient, id, Ok(&error), now, out);
+            }
+            return;
+        };
+        // The server has refused MULTI and run the commands, which must not be sent again.
+        let ran_singly = is_error(&collected);
+        let is_denied = first_error.as_deref().is_some_and(is_denial);
+        let mut errors = first_error.as_deref().into_iter().chain([reply]);
+        if is_error(reply)
+            && !ran_singly
+            && !is_denied
+            && errors.any(|error| self.redirected(id, error, now, out))
+        {
+            return;
+        }
+        if let Recipient::Client(request_id) = recipient
+            && self.repeats_read(id, request_id, reply, now, out)
+        {
+            return;
+        }
+        self.links.finish_request(id, now.mono);
+        match (owner, recipient) {
+            // Its keys are still watched.
+            (Some(_), _) if ran_singly => self.links.close([id], out),
+            (Some(owner), Recipient::Client(_)) => match self.clients.get(owner) {
+                Some(client) if client.dedicated == Some(id) => {
+                    client.release_dedicated(is_error(reply), &mut self.links, now.mono);
+                }
+                _ => self.links.close([id], out),
+            },
+            _ => {}
+        }
+        let is_rejected = reply.starts_with(b"-MOVED ") || reply.starts_with(b"-EXECABORT ");
+        let reply = match (recipient, &first_error) {
+            (Recipient::Migration(_), Some(error)) => error,
+            // Without permission for ASKING the node has redirected the request.
+            (_, Some(error)) if has_asking && is_denied && !ran_singly && is_rejected => error,
+            _ if collected.is_empty() => reply,
+            _ => {
+                collected.extend_from_slice(reply);
+                &collected
+            }
+        };
+        self.route_reply(recipient, id, Ok(reply), now, out);
+    }
+
+    #[cold]
+    fn handshake_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+        // The proxy may get its password before the servers do.
+        let needs_none = reply.starts_with(b"-ERR AUTH <password> called without any password");
+        if !is_error(reply) || needs_none || self.links.get(id).is_some_and(Link::is_pinging) {
+            return self.links.greeted(id, out);
+        }
+        // The handshake failed: all pending requests get its error.
+        let Some(link) = self.links.remove(id, out) else { return };
+        let is_wrong =
+            reply.starts_with(b"-WRONGPASS") || reply.starts_with(b"-ERR invalid password");
+        let is_pool = !self.backends[link.front].is_cluster();
+        let reply = if is_wrong && is_pool { POOL_REFUSED } else { reply };
+        if let Some(subscriber) = link.subscriber() {
+            out.queue(subscriber.conn, reply);
+            return out.close_after_flush(subscriber.conn);
+        }
+        for pending in link.pending() {
+            self.route_reply(pending.recipient, id, Ok(reply), now, out);
+        }
+    }
+
+    /// Handles a reply or message on a subscriber's connection.
+    fn pubsub_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+        let Some(link) = self.links.get_mut(id) else { return };
+        let Some(subscriber @ ClientId { conn, .. }) = link.subscriber() else { return };
+        // The first word of a list, such as `message`.
+        let kind = reply.split(|byte| *byte == b'\n').nth(2).unwrap_or_default().trim_ascii_end();
+        if link.pending().is_empty() {
+            return match kind {
+                // Its slot has moved. A plain client subscribes again only on a new connection.
+                b"sunsubscribe" => out.close_after_flush(conn),
+                _ if out.queued(conn) > MAX_OUTPUT => self.drop_subscriber(subscriber, out),
+                _ => out.queue(conn, reply),
+            };
+        }
+        let (error, is_subscribed) = match link.subscription_reply(reply, kind) {
+            SubscriptionReply::Forward => return out.queue(conn, reply),
+            SubscriptionReply::Kept => return,
+            SubscriptionReply::Done { error, is_subscribed } => (error, is_subscribed),
+        };
+        let redirect = self.backends.apply_redirect(id, &error, &mut self.links, now.mono);
+        // A RESP2 client is restricted while any subscription remains.
+        if let Some((client, session)) = self.clients.with_session(subscriber)
+            && session.protocol == Protocol::Resp2
+        {
+            if !is_subscribed {
+                client.pubsub_links.retain(|own| *own != id);
+                self.links.remove(id, out);
+            }
+            session.set_closed(gate::UNSUBSCRIBED, !client.pubsub_links.is_empty());
+        }
+        if redirect.is_some() {
+            return self.defer_held(conn, now, out);
+        }
+        self.with_client(conn, now, out, |_, cx| {
+            cx.client.held = None;
+            cx.reply(&error);
+        });
+        self.resume(conn, now, out);
+    }
+
+    #[cold]
+    fn drop_subscriber(&mut self, id: ClientId, out: &mut Out) {
+        let Some((client, session)) = self.clients.with_session(id) else { return };
+        let address = session.remote();
+        let text = format_args!(
+            "Closing subscriber {address}: it has not read its last {MAX_OUTPUT} bytes"
+        );
+        out.log(Level::Warning, text);
+        client.close_links(&mut self.links, out);
+        out.close(id.conn);
+    }
+}
