@@ -26,6 +26,14 @@ fn a_server_is_ejected_for_failures_in_a_row() {
 }
 
 #[test]
+fn a_protocol_error_after_a_reply_fails_the_next_request() {
+    let mut rig = Rig::pool("");
+    let (client, server) = client_and_server(&mut rig);
+    rig.answers(server, "GET", "+first\r\n?");
+    assert!(rig.ask(&client, "GET a; SET a 1").starts_with("first; -ERR The server was lost"));
+}
+
+#[test]
 fn a_server_that_closes_idle_connections_is_not_ejected() {
     let mut rig = Rig::pool(&EJECTS.replace('2', "1"));
     let (client, server) = client_and_server(&mut rig);
