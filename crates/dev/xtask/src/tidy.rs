@@ -4,6 +4,7 @@
 
 mod banned_words;
 mod bans;
+mod cycles;
 mod dependencies;
 mod doc_links;
 mod layers;
@@ -64,6 +65,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
     }
     layers::check(&sources, &mut findings);
+    cycles::check(&sources, &mut findings);
     doc_links::check(&sources, &mut findings);
     let unbuilt = unimplemented_commands::count_unimplemented();
     println!("{unbuilt} commands in the command table are not implemented");

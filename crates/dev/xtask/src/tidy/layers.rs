@@ -1,5 +1,5 @@
-//! Checks the layering of the crates `node` and `cluster`: components own their state, and only
-//! the upper layers may use the main type.
+//! Checks the layering of the crates `node` and `cluster` and of the proxy's relay: components own
+//! their state, and only the upper layers may use the main type.
 //!
 //! Calls go from the main type through the upper layers to the components, never back, so that each
 //! component can be read, tested and replaced alone.
@@ -11,6 +11,7 @@ const NODE_SRC: &str = "crates/server/node/src/";
 
 /// The layers of one crate.
 struct Layers {
+    /// The common prefix of the paths of its files.
     src: &'static str,
     /// The state machine, which is in the module of the same name.
     main_type: &'static str,
@@ -20,7 +21,7 @@ struct Layers {
     shared: &'static [&'static str],
 }
 
-const CRATES: [Layers; 2] = [
+const CRATES: [Layers; 3] = [
     Layers {
         src: NODE_SRC,
         main_type: "Node",
@@ -42,9 +43,15 @@ const CRATES: [Layers; 2] = [
             "Recovery",
         ],
     },
+    Layers {
+        src: "crates/server/proxy/src/relay",
+        main_type: "Relay",
+        upper: &["flows"],
+        shared: &[],
+    },
 ];
 
-/// Checks both crates.
+/// Checks each of these crates.
 pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
     for source in sources.iter().filter(|source| source.path.starts_with(NODE_SRC)) {
         for at in source.find_word("out.file") {
@@ -67,8 +74,9 @@ impl Layers {
         let paths = self.upper.iter().map(|module| format!("crate::{module}"));
         let words: Vec<String> = paths.chain([self.main_type.to_owned()]).collect();
         for source in files {
-            let module = source.path[self.src.len()..].split(['/', '.']).next().unwrap_or_default();
-            if module == "lib" || module == main_module || self.upper.contains(&module) {
+            let path = source.path[self.src.len()..].trim_start_matches('/');
+            let module = path.split(['/', '.']).next().unwrap_or_default();
+            if ["", "lib", &main_module].contains(&module) || self.upper.contains(&module) {
                 continue;
             }
             for word in &words {
