@@ -3,6 +3,8 @@
 //! Each tutorial starts its servers on the original ports, runs commands, and records facts. With
 //! `--compare` it also runs on Debian's programs, and fails on any difference that it does not
 //! declare as deliberate.
+//!
+//! A step that a test in `crates/holdfast/tests` already performs has no tutorial.
 
 mod ask;
 mod checker;
@@ -15,9 +17,7 @@ mod fields;
 mod first_session;
 mod host_failures;
 mod hosts;
-mod interrupted_migration;
 mod link_failures;
-mod manual_failover;
 mod membership;
 mod no_fork;
 mod nutcracker;
@@ -29,7 +29,6 @@ mod resharding;
 mod sandbox;
 mod segfault;
 mod sentinels;
-mod standalone;
 mod supervised;
 mod throughput;
 mod two_hosts;
@@ -69,23 +68,18 @@ impl Tutorial {
 }
 
 pub(crate) const ALL: &[Tutorial] = &[
-    tutorial("install", standalone::install, "install"),
-    tutorial("daemonize", standalone::daemon, "in the background"),
-    tutorial("startup-errors", standalone::wrong, "startup errors").better(&["hints"]),
     tutorial(
         "save-without-fork",
         no_fork::run,
         "BGSAVE, BGREWRITEAOF and a replica without a fork",
     ),
     tutorial("benchmark", throughput::run, "redis-benchmark -c 50 -n 100000 -d 256").not_on_redis(),
-    tutorial("copied-config-files", standalone::files, "six from copies of one file")
-        .better(&["data of their own"]),
-    tutorial("remote-client", standalone::reach, "from another host"),
     tutorial("create-on-two-hosts", hosts::create, "create on two hosts")
         .better(&["no", "warning"]),
-    tutorial("create-errors", hosts::fails, "errors of cluster creation").better(&["bus", "input"]),
+    // Redis's tool waits for ever.
+    tutorial("create-errors", hosts::closed_bus_port, "create names a closed cluster bus port")
+        .not_on_redis(),
     tutorial("recreate-cluster", hosts::again, "reset and recreate a cluster"),
-    tutorial("keys-on-two-hosts", hosts::demo, "keys on two hosts"),
     tutorial("host-failures", host_failures::run, "availability when hosts and nodes fail")
         .better(&["written after the last save"]),
     // Redis's is a script of its source, which Debian does not install.
@@ -113,45 +107,30 @@ pub(crate) const ALL: &[Tutorial] = &[
     ),
     tutorial("crash-under-check", segfault::run, "debug segfault under check").better(&["away"]),
     tutorial("cluster-nodes-fields", fields::run, "the fields of cluster nodes"),
-    // Redis reverts or aborts a manual failover that follows another so soon.
-    tutorial("cluster-manual-failover", manual_failover::run, "manual failover, upgrade")
-        .not_on_redis(),
     tutorial("reshard-under-load", resharding::reshard, "reshard under load").better(&["answers"]),
-    tutorial("interrupted-migration", interrupted_migration::run, "an interrupted slot migration")
-        .better(&["the source is killed", "the target is killed"]),
-    tutorial("manual-migration", ask::run, "ASK by hand"),
-    tutorial("add-primary", membership::add, "add-node"),
+    tutorial("manual-migration", ask::run, "redis-cli -c follows ASK"),
     tutorial("add-replica", membership::replica, "add-node --slave"),
-    tutorial("remove-node", membership::remove, "del-node"),
     tutorial("replica-migration", replica_migration::run, "replicas migrate"),
     tutorial("replicaof", replication::ways, "three ways to configure a replica"),
     tutorial("replication-info", replication::info, "the replication fields of INFO"),
-    tutorial("partial-resync", link_failures::cuts, "resync after short and long partitions")
-        .better(&["size", "empty"]),
     tutorial(
         "min-replicas",
         link_failures::gates,
         "commands rejected because of the replication state",
     ),
-    tutorial("chained-replicas", replication::tree, "a tree of replicas"),
     tutorial(
         "replication-heartbeats",
         link_failures::beats,
         "a busy primary or replica keeps the link",
     )
     .better(&["links lost", "warning"]),
-    tutorial("replica-promotion", replication::by_hand, "failover by hand"),
     tutorial("three-sentinels", sentinels::three, "three Sentinels").better(&["copied"]),
-    tutorial("sentinel-layouts", |_| layouts::survive(""), "four layouts under every fault")
-        .not_on_redis(),
     tutorial(
         "partitioned-primary",
         |_| layouts::isolated::run(),
         "a primary partitioned with its client",
     )
     .not_on_redis(),
-    tutorial("virtual-ip", |_| layouts::address::run(), "a virtual IP that moves with the primary")
-        .not_on_redis(),
     tutorial("client-libraries", clients::run, "clients by name")
         .better(&["by Sentinels", "in a cluster"]),
     tutorial("supervised-restarts", supervised::run, "a supervisor, and every process killed")

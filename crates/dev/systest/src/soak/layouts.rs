@@ -8,7 +8,7 @@
 //!
 //! Finally, [`address`] tests the virtual IP that `holdfast-vip` moves.
 
-pub(crate) mod address;
+mod address;
 mod client;
 mod deployment;
 pub(crate) mod isolated;
@@ -117,7 +117,7 @@ pub(crate) fn run(options: &super::Options) -> Result<()> {
 }
 
 /// Runs the faults, and prints a row for each.
-pub(crate) fn survive(only: &str) -> Result<()> {
+fn survive(only: &str) -> Result<()> {
     let mut cases: Vec<(&'static Layout, Fault)> = Vec::new();
     for layout in &LAYOUTS {
         cases.extend(layout.faults().into_iter().map(|fault| (layout, fault)));

@@ -1,5 +1,5 @@
-//! Creates a six-node cluster on two hosts, and tests creation errors, resetting and the tutorial's
-//! demo. The second host is another local address.
+//! Creates a six-node cluster on two hosts, and resets it. The second host is another local
+//! address.
 
 use super::sandbox::{Sandbox, confirm_creation, until};
 use super::two_hosts::{PORTS, host};
@@ -100,53 +100,23 @@ pub(super) fn create(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn fails(sandbox: &mut Sandbox) -> Result<()> {
-    six(sandbox)?;
-    let four = "create --replicas 1 127.0.0.1:6379 127.0.0.1:6380 127.0.0.1:6381 127.0.0.2:6382";
-    let said = sandbox.trib_fails(four, "at least 3 master nodes")?;
-    ensure!(said.contains("At least 6 nodes are required"), "{said}");
+/// One node announces a bus port on which it does not listen.
+pub(super) fn closed_bus_port(sandbox: &mut Sandbox) -> Result<()> {
+    for port in PORTS.filter(|port| *port != 6384) {
+        serve(sandbox, port, &[])?;
+    }
+    serve(sandbox, 6384, &["--cluster-announce-bus-port", "6399"])?;
+    let began = Instant::now();
+    sandbox.trib_fails(&format!("{} --yes", line()), "The port 6399 of node 127.0.0.2")?;
+    ensure!(began.elapsed() < Duration::from_secs(30), "only after {:?}", began.elapsed());
+    for port in PORTS {
+        let nodes = nodes(sandbox, port)?;
+        ensure!(nodes.len() == 1, "{port} was not reset: {nodes:?}");
+    }
     sandbox.kill(6384);
-    let before =
-        PORTS.filter(|port| *port != 6384).map(|port| sandbox.query(port, "cluster nodes"));
-    let before = before.collect::<Result<Vec<_>>>()?;
-    sandbox
-        .trib_fails(&line(), "Could not connect to Redis at 127.0.0.2:6384: Connection refused")?;
-    sandbox.serve(6384, &["--bind", "0.0.0.0", "--protected-mode", "no"])?;
-    let refused = "[ERR] Node 127.0.0.2:6384 is not configured as a cluster node.";
-    sandbox.trib_fails(&line(), refused)?;
-    sandbox.kill(6384);
+    sandbox.sh("rm -rf 6384/nodes.conf*")?;
     serve(sandbox, 6384, &[])?;
-    if sandbox.side == Program::Holdfast {
-        let said = sandbox.trib_fails(&line(), "The input ended before")?;
-        ensure!(said.contains("Can I set"), "{said}");
-    }
-    sandbox.fact("input", if sandbox.side == Program::Holdfast { "an error" } else { "none" });
-    let after = PORTS.filter(|port| *port != 6384).map(|port| sandbox.query(port, "cluster nodes"));
-    ensure!(after.collect::<Result<Vec<_>>>()? == before, "something was changed");
-
-    if sandbox.side == Program::Holdfast {
-        // The others are told a bus port at which nobody listens.
-        sandbox.kill(6384);
-        sandbox.sh("rm -rf 6384/nodes.conf*")?;
-        serve(sandbox, 6384, &["--cluster-announce-bus-port", "6399"])?;
-        let began = Instant::now();
-        let (code, said) = sandbox.sh(&format!("{} --yes", sandbox.trib(&line())))?;
-        let named = said.contains("The port 6399 of node 127.0.0.2");
-        ensure!(code == 1 && named, "rc {code}: {said}");
-        ensure!(began.elapsed() < Duration::from_secs(30), "only after {:?}", began.elapsed());
-        let left: Vec<String> =
-            PORTS.map(|port| sandbox.query(port, "cluster nodes")).collect::<Result<_>>()?;
-        ensure!(left.iter().all(|view| view.lines().count() == 1), "{left:?}");
-        sandbox.kill(6384);
-        sandbox.sh("rm -rf 6384/nodes.conf*")?;
-        serve(sandbox, 6384, &[])?;
-    }
-    sandbox.fact("bus", if sandbox.side == Program::Holdfast { "named" } else { "dots for ever" });
-    make(sandbox)?;
-    let empty = "[ERR] Node 127.0.0.1:6379 is not empty. Either the node already knows other nodes \
-                 (check with CLUSTER NODES) or contains some key in database 0.";
-    sandbox.trib_fails(&line(), empty)?;
-    Ok(())
+    make(sandbox).map(drop)
 }
 
 pub(super) fn again(sandbox: &mut Sandbox) -> Result<()> {
@@ -174,34 +144,5 @@ pub(super) fn again(sandbox: &mut Sandbox) -> Result<()> {
     make(sandbox)?;
     ensure!(sandbox.sh("redis-cli -c get key")?.1.trim().is_empty(), "there is data left");
     sandbox.fact("made", "three times");
-    Ok(())
-}
-
-pub(super) fn demo(sandbox: &mut Sandbox) -> Result<()> {
-    six(sandbox)?;
-    make(sandbox)?;
-    let mut cli = sandbox.cli(sandbox.side, &["-h", A, "-c", "-p", "6379"])?;
-    let first = [("set xxx taknk1", "OK"), ("get xxx", "\"taknk1\"")];
-    cli.expect("127.0.0.1:6379> ")?;
-    for (typed, shown) in first {
-        cli.enter(typed)?;
-        cli.expect(shown)?;
-        cli.expect("127.0.0.1:6379> ")?;
-    }
-    cli.enter("exit")?;
-    ensure!(cli.finish()? == 0, "it ends with an error");
-    let mut cli = sandbox.cli(sandbox.side, &["-h", B, "-c", "-p", "6382"])?;
-    cli.expect("127.0.0.2:6382> ")?;
-    cli.enter("get xxx")?;
-    cli.expect("-> Redirected to slot [4038] located at 127.0.0.1:6379")?;
-    cli.expect("\"taknk1\"")?;
-    cli.expect("127.0.0.1:6379> ")?;
-    cli.enter("exit")?;
-    ensure!(cli.finish()? == 0, "it ends with an error");
-    let said = ["get xxx", "get x", "cluster keyslot xxx"].map(|typed| sandbox.query(6382, typed));
-    let said = said.into_iter().collect::<Result<Vec<_>>>()?.join("; ");
-    let wanted = "MOVED 4038 127.0.0.1:6379; MOVED 16287 127.0.0.1:6380; 4038";
-    ensure!(said == wanted, "{said}");
-    sandbox.fact("without -c", said);
     Ok(())
 }

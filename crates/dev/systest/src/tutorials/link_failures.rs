@@ -1,74 +1,13 @@
-//! Replication with a broken link, the min-replicas limits, and a busy primary or replica.
+//! Replication with the min-replicas limits, and with a busy primary or replica.
 
 use super::replication::level;
 use super::sandbox::{Sandbox, until};
-use super::view::linked;
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
-use testkit::{Program, Relay};
+use testkit::Program;
 
 const PRIMARY: u16 = 6379;
 const REPLICA: u16 = 6380;
-
-/// The primary's counts of full and partial syncs.
-fn syncs(sandbox: &Sandbox) -> Result<[String; 2]> {
-    Ok([sandbox.field(PRIMARY, "sync_full")?, sandbox.field(PRIMARY, "sync_partial_ok")?])
-}
-
-pub(super) fn cuts(sandbox: &mut Sandbox) -> Result<()> {
-    sandbox.serve(PRIMARY, &["--repl-backlog-size", "1mb"])?;
-    let wire = Relay::to(PRIMARY)?;
-    sandbox.serve_replica(REPLICA, wire.port, &[])?;
-    wire.cut();
-    sandbox.query(PRIMARY, "set few 1")?;
-    std::thread::sleep(Duration::from_secs(1));
-    wire.restore();
-    linked(sandbox, REPLICA)?;
-    level(sandbox, &[PRIMARY, REPLICA])?;
-    ensure!(syncs(sandbox)? == ["1", "1"], "after a short cut: {:?}", syncs(sandbox)?);
-
-    wire.cut();
-    sandbox.sh("redis-benchmark -p 6379 -q -n 50 -d 100000 -t set")?;
-    wire.restore();
-    linked(sandbox, REPLICA)?;
-    level(sandbox, &[PRIMARY, REPLICA])?;
-    ensure!(syncs(sandbox)? == ["2", "1"], "after a long cut: {:?}", syncs(sandbox)?);
-    let told = sandbox.log(PRIMARY)?.contains("A repl-backlog-size of ");
-    ensure!(
-        told || sandbox.side == Program::Redis,
-        "the log does not say what would have sufficed"
-    );
-    sandbox.fact("size", if told { "told" } else { "not told" });
-
-    sandbox.query(PRIMARY, "shutdown save")?;
-    sandbox.kill(PRIMARY);
-    sandbox.serve(PRIMARY, &["--repl-backlog-size", "1mb"])?;
-    linked(sandbox, REPLICA)?;
-    ensure!(syncs(sandbox)? == ["0", "1"], "after a restart: {:?}", syncs(sandbox)?);
-
-    sandbox.kill(PRIMARY);
-    sandbox.sh("rm -f 6379/dump.rdb")?;
-    sandbox.serve(PRIMARY, &["--repl-backlog-size", "1mb"])?;
-    linked(sandbox, REPLICA)?;
-    let back = sandbox.query(PRIMARY, "get few")?;
-    ensure!(
-        back == "1" || sandbox.side == Program::Redis,
-        "the primary did not take its data back"
-    );
-
-    // Nothing is left that says it had replicas.
-    sandbox.kill(PRIMARY);
-    sandbox.sh("rm -f 6379/dump.rdb 6379/replicas-6379.conf")?;
-    sandbox.serve(PRIMARY, &["--repl-backlog-size", "1mb"])?;
-    if sandbox.side == Program::Holdfast {
-        until("the primary has its data back", || Ok(sandbox.query(PRIMARY, "get few")? == "1"))?;
-    }
-    linked(sandbox, REPLICA)?;
-    let kept = sandbox.query(REPLICA, "get few")?;
-    ensure!(kept == "1" || sandbox.side == Program::Redis, "the replica has lost its data: {kept}");
-    sandbox.fact("empty", kept);
-    Ok(())
-}
 
 pub(super) fn gates(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve(PRIMARY, &["--min-slaves-to-write", "2", "--min-slaves-max-lag", "8"])?;
@@ -123,7 +62,8 @@ pub(super) fn beats(sandbox: &mut Sandbox) -> Result<()> {
         ensure!(status == "up" || sandbox.side == Program::Redis, "the link is {status}");
         std::thread::sleep(Duration::from_millis(200));
     }
-    let [full, partial] = syncs(sandbox)?;
+    let full = sandbox.field(PRIMARY, "sync_full")?;
+    let partial = sandbox.field(PRIMARY, "sync_partial_ok")?;
     let lost = full.parse::<u32>()? + partial.parse::<u32>()? - 1;
     ensure!(lost == 0 || sandbox.side == Program::Redis, "the link was lost {lost} times");
     sandbox.fact("links lost", lost.to_string());

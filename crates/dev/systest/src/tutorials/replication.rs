@@ -1,4 +1,4 @@
-//! Manual setup and failover of a primary and its replicas.
+//! The ways to configure a replica, and the replication fields of INFO.
 
 use super::sandbox::{Sandbox, until};
 use super::view::linked;
@@ -119,55 +119,6 @@ fn heartbeats() -> Result<f64> {
         // The primary disconnects a replica that sends no ACKs.
         stream.write_all(b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n0\r\n")?;
     }
-}
-
-pub(super) fn tree(sandbox: &mut Sandbox) -> Result<()> {
-    let (middle, leaf) = (6380, 6381);
-    sandbox.serve(PRIMARY, &[])?;
-    sandbox.serve_replica(middle, PRIMARY, &[])?;
-    sandbox.serve_replica(leaf, middle, &[])?;
-    for n in 0..100 {
-        sandbox.query(PRIMARY, &format!("set key:{n} {n}"))?;
-    }
-    level(sandbox, &[PRIMARY, middle, leaf])?;
-    ensure!(sandbox.query(leaf, "get key:99")? == "99", "the leaf lags");
-    sandbox.kill(middle);
-    sandbox.query(PRIMARY, "set after 1")?;
-    sandbox.query(leaf, "slaveof 127.0.0.1 6379")?;
-    linked(sandbox, leaf)?;
-    level(sandbox, &[PRIMARY, leaf])?;
-    ensure!(sandbox.query(leaf, "get after")? == "1", "the leaf lags");
-    let partial = sandbox.field(PRIMARY, "sync_partial_ok")?;
-    ensure!(partial == "1", "sync_partial_ok {partial}");
-    sandbox.fact("partial", partial);
-    Ok(())
-}
-
-pub(super) fn by_hand(sandbox: &mut Sandbox) -> Result<()> {
-    let (first, second) = (6380, 6381);
-    sandbox.serve(PRIMARY, &[])?;
-    for port in [first, second] {
-        sandbox.serve_replica(port, PRIMARY, &[])?;
-    }
-    sandbox.query(PRIMARY, "set before 1")?;
-    level(sandbox, &[PRIMARY, first, second])?;
-    sandbox.kill(PRIMARY);
-    sandbox.query(first, "slaveof no one")?;
-    sandbox.query(first, "set after 2")?;
-    sandbox.query(second, "slaveof 127.0.0.1 6380")?;
-    linked(sandbox, second)?;
-    sandbox.serve(PRIMARY, &[])?;
-    sandbox.query(PRIMARY, "slaveof 127.0.0.1 6380")?;
-    linked(sandbox, PRIMARY)?;
-    level(sandbox, &[PRIMARY, first, second])?;
-    for port in [PRIMARY, first, second] {
-        let values = [sandbox.query(port, "get before")?, sandbox.query(port, "get after")?];
-        ensure!(values == ["1", "2"], "{port}: {values:?}");
-    }
-    let partial = sandbox.field(first, "sync_partial_ok")?;
-    ensure!(partial == "1", "sync_partial_ok {partial}");
-    sandbox.fact("partial", partial);
-    Ok(())
 }
 
 /// Waits until all servers have the same replication offset.

@@ -5,7 +5,6 @@ use super::sandbox::{Sandbox, until};
 use crate::cluster_nodes::{self, Node};
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, ensure};
-use std::process::Command;
 use std::time::Duration;
 use testkit::Program;
 
@@ -68,16 +67,6 @@ impl<'s> TwoHosts<'s> {
     /// Runs redis-trib.rb on host A, and returns its exit status and output.
     pub(crate) fn tool(&self, line: &str) -> Result<(i32, String)> {
         self.sandbox.sh(&format!("{}{}", self.lan.at(Host::A), self.sandbox.trib(line)))
-    }
-
-    /// The same as a program, not yet started, on another host.
-    pub(crate) fn tool_command(&self, host: Host, line: &str) -> Result<Command> {
-        let typed = self.sandbox.trib(line);
-        let mut words = typed.split(' ');
-        let mut program =
-            self.sandbox.program(self.sandbox.side, words.next().context("a program")?);
-        program.args(words);
-        Ok(self.lan.command(host, &program))
     }
 
     /// `redis-cli` with a server, typed on its own host.

@@ -22,7 +22,7 @@ const TARGET: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Runs the three faults, and prints a row for each.
-pub(crate) fn run() -> Result<()> {
+pub(super) fn run() -> Result<()> {
     println!("\n{:<46} {:>11}", format!("requests to {ADDRESS}"), "no answer");
     let mut deployment = Deployment::start(&LAYOUTS[3], prepare)?;
     deployment.settle()?;
