@@ -101,9 +101,9 @@ enum Tool {
     /// Enable, disable, show or recover lossless mode, in which no acknowledged write is lost
     Lossless(ops::lossless::Options),
     /// Save a deployment in a directory or on S3, and restore it into any other
-    Backup(ops::backup::Options),
+    Backup(backup::Options),
     /// Keep a deployment at another site up to date, and switch to it
-    Mirror(Box<ops::backup::mirror::Options>),
+    Mirror(Box<backup::mirror::Options>),
     /// Change the number of shards or replicas of a deployment, and wait until its data has moved
     Scale(ops::scale::Options),
     /// Report what would block a migration from a running Redis or Valkey server or cluster
@@ -182,10 +182,8 @@ fn run_tool(tool: Tool, args: &[String]) -> ExitCode {
         Tool::Dashboard(options) => ops::dashboard::run(&options).map(|()| true),
         Tool::Doctor(options) => ops::doctor::run(&options),
         Tool::Lossless(options) => ops::lossless::run(&options),
-        Tool::Backup(options) => ops::backup::run(&options).map_err(Box::from),
-        Tool::Mirror(options) => {
-            ops::backup::mirror::run(&options).map(|()| true).map_err(Box::from)
-        }
+        Tool::Backup(options) => backup::run(&options).map_err(Box::from),
+        Tool::Mirror(options) => backup::mirror::run(&options).map(|()| true).map_err(Box::from),
         Tool::Scale(options) => ops::scale::run(&options).map(|()| true).map_err(Box::from),
         Tool::Preflight(options) => preflight::run(&options),
         Tool::Proxy(options) => proxy::run(&options).map_err(Box::from),

@@ -15,7 +15,6 @@ mod series;
 mod state;
 mod timeline;
 
-use crate::doctor::{Access, Target};
 use client::{Address, Connector};
 use guard::Guard;
 use job::Jobs;
@@ -25,6 +24,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use survey::{Access, Target};
 
 const TOKEN_VARIABLE: &str = "HOLDFAST_DASHBOARD_TOKEN";
 const MIN_TOKEN_LENGTH: usize = 16;
@@ -146,7 +146,7 @@ pub fn run(options: &Options) -> Result<(), Box<dyn std::error::Error>> {
     let (address, actions) = ((options.bind, options.port).into(), options.actions);
     let exposure = Exposure { address, host_names: &options.allow_host, actions };
     let dashboard = Dashboard::start(monitor, access, &exposure)?;
-    println!("Dashboard for {}: {}", crate::doctor::name(&seed), dashboard.url());
+    println!("Dashboard for {}: {}", survey::name(&seed), dashboard.url());
     if !actions {
         println!("It is read-only; --actions enables failovers and changes to a cluster.");
     }

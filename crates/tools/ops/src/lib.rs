@@ -1,17 +1,16 @@
 //! The tools that operate whole deployments.
 //!
-//! Each module uses only those before it: [`doctor`] surveys a deployment, [`lossless`],
-//! [`cluster`] and [`scale`] change one, [`backup`] saves and restores it,
-//! [`dashboard`] shows it, and [`launcher`] runs one. Whatever deletes data needs a proof from
-//! [`discard`].
+//! Each module uses only those before it: [`doctor`] checks a deployment, [`lossless`],
+//! [`cluster`] and [`scale`] change one, [`dashboard`] shows it, and [`launcher`] runs one.
+//! Whatever deletes data needs a proof from [`transfer::discard`].
 #![forbid(unsafe_code)]
 
-pub mod backup;
 pub mod cluster;
 pub mod dashboard;
-pub mod discard;
 pub mod doctor;
 pub mod launcher;
 pub mod lossless;
 pub mod scale;
-mod transfer;
+
+// `lossless` and `cluster` import these through the crate's root.
+pub(crate) use transfer::{self, discard};

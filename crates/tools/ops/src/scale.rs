@@ -1,13 +1,13 @@
 //! `holdfast scale`: declares other numbers of shards and replicas on all servers of a deployment,
 //! and waits until its manager has moved the data.
 
-use crate::doctor::lossless::Status;
-use crate::doctor::{Access, Deployment, Kind, Node, Shard, Surveyor, name};
 use client::reply::{field, info_field};
 use client::{Address, ConnectionOptions, Connector, Endpoint, address};
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
+use survey::lossless::Status;
+use survey::{Access, Deployment, Kind, Node, Shard, Surveyor, name};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

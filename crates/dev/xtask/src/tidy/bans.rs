@@ -15,14 +15,14 @@ const UNSAFE_MODULES: &[&str] = &[
 
 /// The crates that wait in real time, outside their tests.
 const SLEEPERS: &[&str] =
-    &["driver", "holdfast", "client", "cli", "benchmark", "ops", "systest", "xtask"];
+    &["driver", "holdfast", "client", "cli", "benchmark", "backup", "ops", "systest", "xtask"];
 
 /// The only files of the binary that read environment variables. None of them may let a variable
 /// weaken a check that the configuration asks for.
 const ENVIRONMENT_READERS: &[&str] = &[
+    "crates/tools/backup/src/mirror.rs",
     "crates/tools/cli/src/options.rs",
     "crates/tools/cli/src/prompt/history.rs",
-    "crates/tools/ops/src/backup/mirror.rs",
     "crates/tools/ops/src/cluster/arguments.rs",
     "crates/tools/ops/src/cluster/console.rs",
     "crates/tools/ops/src/dashboard.rs",

@@ -47,6 +47,21 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("benchmark", &["wire", "client", "driver"]),
     ("cli", &["wire", "client", "store"]),
     ("preflight", &["wire", "client", "node"]),
+    ("survey", &["wire", "client", "planner"]),
+    ("transfer", &["wire", "client", "planner", "store", "object-storage"]),
+    (
+        "backup",
+        &[
+            "wire",
+            "client",
+            "planner",
+            "store",
+            "survey",
+            "transfer",
+            "http-server",
+            "object-storage",
+        ],
+    ),
     (
         "ops",
         &[
@@ -55,10 +70,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "planner",
             "cli",
             "store",
+            "survey",
+            "transfer",
             "proxy",
             "tls",
             "http-server",
-            "object-storage",
         ],
     ),
     // The driver itself knows `machine` alone; its program `sim` runs whole servers.

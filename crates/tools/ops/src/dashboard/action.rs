@@ -3,12 +3,12 @@
 use crate::cluster::Operation;
 use crate::dashboard::failover::{self, Promotion};
 use crate::dashboard::job::Output;
-use crate::doctor::{Access, Deployment, Kind, Node, name};
 use client::table::plural;
 use client::{Address, Endpoint, address};
 use planner::Slots;
 use serde_json::Value;
 use std::sync::Arc;
+use survey::{Access, Deployment, Kind, Node, name};
 
 /// A request of the page.
 #[derive(Clone, Debug)]

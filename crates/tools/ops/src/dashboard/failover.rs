@@ -3,11 +3,11 @@
 use crate::cluster::Observer;
 use crate::dashboard::action::ActionError;
 use crate::dashboard::job::Output;
-use crate::doctor::{Access, Deployment, Kind, Node, Role};
 use client::reply::info_field;
 use client::{Address, Endpoint, wait_until};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use survey::{Access, Deployment, Kind, Node, Role};
 
 /// How long a promotion may take.
 const TIMEOUT: Duration = Duration::from_secs(30);

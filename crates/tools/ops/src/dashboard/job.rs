@@ -3,12 +3,12 @@
 use crate::cluster::Observer;
 use crate::dashboard::action::{Action, ActionError};
 use crate::dashboard::lock;
-use crate::doctor::{Access, Deployment};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
+use survey::{Access, Deployment};
 
 /// How many unconfirmed plans are kept.
 const MAX_PROPOSALS: usize = 16;

@@ -3,12 +3,12 @@
 use crate::dashboard::series::Series;
 use crate::dashboard::timeline::Timeline;
 use crate::dashboard::{lock, state};
-use crate::doctor::{Access, Deployment, Surveyor};
 use client::Address;
 use serde_json::Value;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use survey::{Access, Deployment, Surveyor};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a survey waits for slow nodes. Their replies count for the next one.

@@ -6,7 +6,7 @@ use crate::dashboard::job::Jobs;
 use crate::dashboard::monitor::Monitor;
 use crate::dashboard::{assets, state};
 use crate::doctor::keys::{Rankings, SCAN_SECONDS};
-use crate::doctor::{Access, keys_json};
+use crate::doctor::keys_json;
 use http_server::axum::Router;
 use http_server::axum::body::Bytes;
 use http_server::axum::extract::{Request, State};
@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use survey::Access;
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; frame-ancestors 'none'; base-uri 'none'";

@@ -1,8 +1,8 @@
 //! The points of the charts.
 
-use crate::doctor::{Deployment, Node, Role};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
+use survey::{Deployment, Node, Role};
 
 /// Ten minutes, at one point a second.
 const MAX_POINTS: usize = 600;

@@ -5,10 +5,10 @@ use crate::dashboard::monitor::Survey;
 use crate::dashboard::series::Series;
 use crate::dashboard::timeline::Timeline;
 use crate::doctor;
-use crate::doctor::{Deployment, OpenSlot, Shard};
 use client::Address;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
+use survey::{Deployment, OpenSlot, Shard};
 
 const MAX_SLOW_COMMANDS: usize = 50;
 

@@ -1,10 +1,11 @@
 //! The failovers that the dashboard shows: those in the nodes' event histories, and those that it
 //! has observed itself on servers that keep none.
 
-use crate::doctor::{Deployment, Failover, Role};
+use crate::doctor::Failover;
 use client::Address;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
+use survey::{Deployment, Role};
 
 const MAX_OBSERVED: usize = 50;
 /// How far a Sentinel's record of a failover may be from its observation.

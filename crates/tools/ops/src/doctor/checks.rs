@@ -8,10 +8,7 @@ mod manager;
 mod outage;
 mod placement;
 
-pub(crate) use configuration::{SECRETS, directives};
-pub(crate) use placement::NO_FAILOVER;
-
-use crate::doctor::deployment::Deployment;
+use survey::Deployment;
 
 /// How urgent a risk is.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -1,11 +1,10 @@
 //! Builds deployments from invented readings, for tests.
 
-use crate::doctor::deployment::Deployment;
-use crate::doctor::reading::{Group, Reading};
-use crate::doctor::record::Record;
-use crate::doctor::topology::{self, Samples};
 use client::Address;
 use std::sync::Arc;
+use survey::record::Record;
+use survey::topology::{self, Samples};
+use survey::{Deployment, Group, Reading};
 
 pub(crate) fn at(address: &str) -> Address {
     client::address::parse(address).unwrap()

@@ -3,12 +3,12 @@
 //! The promoted replica records the promotion, a Sentinel the cause and the votes, and the old
 //! primary how far its data reached. Durations use one node's clock, never two.
 
-use crate::doctor::deployment::{Deployment, Kind};
 use crate::doctor::loss::{self, Loss};
-use crate::doctor::record::Record;
-use crate::doctor::units::{duration, size};
 use client::Address;
 use std::cmp::Reverse;
+use survey::record::Record;
+use survey::units::{duration, size};
+use survey::{Deployment, Kind};
 
 /// The most failovers that are reported.
 const MAX_FAILOVERS: usize = 50;

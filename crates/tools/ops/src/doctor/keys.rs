@@ -3,16 +3,15 @@
 //! Each primary first measures its keys with HOTKEYS, and is then scanned. In the other order, or
 //! together, the scan would be measured too.
 
-use crate::doctor::deployment::{Deployment, Kind, Node};
-use crate::doctor::probe::{Access, explain};
-use crate::doctor::record::items;
-use crate::doctor::units::name;
 use client::info::Info;
 use client::reply::text;
 use client::{Address, Code, Connection, Result};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use survey::record::items;
+use survey::units::name;
+use survey::{Access, Deployment, Kind, Node, explain};
 use wire::value::Value;
 
 /// The length of each ranking.

@@ -3,8 +3,8 @@
 //! Only the old primary knows where its stream ended, and after a restart only if its AOF kept it.
 //! A replica that had more than the promoted one gives a lower bound.
 
-use crate::doctor::deployment::{Deployment, Node, Role};
-use crate::doctor::record::Record;
+use survey::record::Record;
+use survey::{Deployment, Node, Role};
 
 /// Bytes of the replication stream that the new primary lacked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,12 +7,12 @@ pub(crate) use keys::keys_json;
 pub use lossless::{lossless_json, lossless_table, shards_json};
 
 use crate::doctor::checks::{Risk, Severity};
-use crate::doctor::deployment::{Deployment, Node, Role};
 use crate::doctor::history::Failover;
 use crate::doctor::keys::Rankings;
-use crate::doctor::units::{date, name, size};
 use client::table::{self, align, plural};
 use serde_json::{Value, json};
+use survey::units::{date, name, size};
+use survey::{Deployment, Node, Role};
 
 /// How many failovers the text shows.
 const SHOWN_FAILOVERS: usize = 10;

@@ -1,7 +1,6 @@
 //! `holdfast local`, also installed as `create-cluster`: manages background cluster nodes in the
 //! current directory.
 
-use crate::discard::Proof;
 use client::info::Info;
 use client::{ConnectionOptions, Connector, Credentials, Error, TlsOptions, wait_until};
 use std::fs;
@@ -12,6 +11,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
+use transfer::discard::Proof;
 
 /// Offset from a node's client port to its cluster bus port.
 const BUS_PORT_OFFSET: u16 = 10_000;

@@ -10,7 +10,6 @@ mod role;
 mod sentinel_group;
 
 use crate::dashboard::Dashboard;
-use crate::discard::Proof;
 use access::Access;
 use client::reply::info_field;
 use client::{ConnectionOptions, Credentials, cluster_nodes, wait_until};
@@ -26,6 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use transfer::discard::Proof;
 
 /// A larger node count is treated as a usage error.
 const MAX_NODES: u16 = 100;

@@ -1,9 +1,8 @@
 //! Users and passwords that work only until a failover, a redirect or a reconnection.
 
 use super::{Report, Severity};
-use crate::doctor::access_rules::AccessRules;
-use crate::doctor::deployment::{Deployment, Kind, Shard};
 use std::collections::BTreeSet;
+use survey::{AccessRules, Deployment, Kind, Shard};
 
 /// The most users that are reported one by one.
 const MAX_USERS: usize = 5;

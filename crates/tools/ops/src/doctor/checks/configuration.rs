@@ -1,45 +1,16 @@
 //! Directives that fail only later: after a failover, a disconnection or a restart.
 
 use super::{Report, Severity};
-use crate::doctor::deployment::{Kind, Shard};
-use crate::doctor::reading::Reading;
-use crate::doctor::units::size;
 use std::collections::BTreeMap;
+use survey::directives::{PER_CLUSTER, PER_SHARD};
+use survey::units::size;
+use survey::{Kind, Reading, Shard};
 
-/// Directives whose values must not be kept.
-pub(crate) const SECRETS: [&str; 3] = ["requirepass", "masterauth", "lossless-witness-password"];
-/// Directives that change what clients see when a replica with another value is promoted.
-const PER_SHARD: [&str; 12] = [
-    "appendfsync",
-    "appendonly",
-    "databases",
-    "maxclients",
-    "maxmemory",
-    "maxmemory-policy",
-    "min-replicas-max-lag",
-    "min-replicas-to-write",
-    "notify-keyspace-events",
-    "proto-max-bulk-len",
-    "repl-backlog-size",
-    "timeout",
-];
-const PER_CLUSTER: [&str; 4] = [
-    "cluster-allow-reads-when-down",
-    "cluster-databases",
-    "cluster-node-timeout",
-    "cluster-require-full-coverage",
-];
 /// The fields of SENTINEL MASTERS on which Sentinels should agree.
 const PER_GROUP: [&str; 3] = ["down-after-milliseconds", "failover-timeout", "quorum"];
 /// The shortest disconnection that a backlog should bridge, and the recommended one.
 const MIN_BACKLOG_SECONDS: f64 = 10.0;
 const GOOD_BACKLOG_SECONDS: f64 = 60.0;
-
-/// All directives that the checks read.
-pub(crate) fn directives() -> Vec<&'static str> {
-    let others = [super::NO_FAILOVER, "lossless", "lossless-witnesses", "masteruser"];
-    [&SECRETS[..], &PER_SHARD, &PER_CLUSTER, &others].concat()
-}
 
 pub(super) fn check(report: &mut Report<'_>) {
     let deployment = report.deployment;

@@ -1,11 +1,10 @@
 //! Faults that exist now: unreachable nodes, slots, replication links and disks.
 
 use super::{Report, Severity, outage};
-use crate::doctor::deployment::{Kind, Node, Role};
-use crate::doctor::reading::Reading;
-use crate::doctor::topology::short;
 use planner::Slots;
 use std::collections::{BTreeMap, HashSet};
+use survey::topology::short;
+use survey::{Kind, Node, Reading, Role};
 
 /// A state that the reading of one node reveals.
 struct Symptom {

@@ -1,11 +1,11 @@
 //! Whether the shards in lossless mode serve, keep their guarantee, and survive the loss of a host.
 
 use super::{Report, Severity, outage};
-use crate::doctor::deployment::{Kind, Shard};
-use crate::doctor::lossless::{State, Status};
-use crate::doctor::units::name;
 use client::Address;
 use std::collections::BTreeSet;
+use survey::lossless::{State, Status};
+use survey::units::name;
+use survey::{Kind, Shard};
 
 const CHANGE_WITNESSES: &str = "holdfast lossless enable --witnesses";
 const WITNESS_DOWN: &str = "is down, or rejects the servers' credentials";

@@ -1,7 +1,7 @@
 //! What the manager of a deployment with the `deployment-*` directives is doing, or waiting for.
 
 use super::{Report, Severity};
-use crate::doctor::deployment::Node;
+use survey::Node;
 
 /// Reports the manager's sentence, or else that of the first server that has one.
 pub(super) fn check(report: &mut Report<'_>) {

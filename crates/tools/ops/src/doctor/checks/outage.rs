@@ -1,6 +1,6 @@
 //! The command that ends the outage of a shard, and what it risks.
 
-use crate::doctor::deployment::{Deployment, Kind, Node, Shard};
+use survey::{Deployment, Kind, Node, Shard};
 
 const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
 

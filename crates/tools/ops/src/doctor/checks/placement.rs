@@ -1,11 +1,8 @@
 //! Whether each shard survives the loss of its primary or of any one host.
 
 use super::{Report, Severity};
-use crate::doctor::deployment::{Kind, Role, Shard};
-use crate::doctor::reading::Reading;
 use std::collections::{BTreeMap, BTreeSet};
-
-pub(crate) const NO_FAILOVER: &str = "cluster-replica-no-failover";
+use survey::{Kind, Reading, Role, Shard};
 
 pub(super) fn check(report: &mut Report<'_>) {
     let deployment = report.deployment;

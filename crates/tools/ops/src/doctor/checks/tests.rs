@@ -2,7 +2,7 @@
 
 use super::risks;
 use crate::doctor::fixtures::Fixture;
-use crate::doctor::reading::Load;
+use survey::Load;
 
 const SLOTS: [&str; 3] = ["0-5000", "5001-10000", "10001-16383"];
 

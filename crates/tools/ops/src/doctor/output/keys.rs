@@ -1,9 +1,9 @@
 //! Formats the hottest and largest keys and slots.
 
 use crate::doctor::keys::{Ranked, Rankings};
-use crate::doctor::units::size;
 use client::table::align;
 use serde_json::{Value, json};
+use survey::units::size;
 
 /// Longer key names are cut in the text.
 const NAME_WIDTH: usize = 80;

@@ -1,10 +1,10 @@
 //! Formats the lossless mode of each shard as text or JSON.
 
-use crate::doctor::deployment::{Deployment, Shard};
-use crate::doctor::lossless::{Status, Witness};
-use crate::doctor::units::name;
 use client::table::align;
 use serde_json::{Value, json};
+use survey::lossless::{Status, Witness};
+use survey::units::name;
+use survey::{Deployment, Shard};
 
 /// The lossless mode of a shard; `null` if it is off.
 pub fn lossless_json(deployment: &Deployment, shard: &Shard) -> Value {

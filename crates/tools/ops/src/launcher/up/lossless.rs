@@ -2,9 +2,9 @@
 
 use super::access::Access;
 use super::{HOST, Options, data_dir};
-use crate::doctor::lossless::Status;
 use crate::lossless::{Manager, Settings, witnesses};
 use client::info::Info;
+use survey::lossless::Status;
 
 /// The directives that the mode adds. Without them, killing all servers would lose every copy.
 pub(super) fn directives(options: &Options) -> &'static [&'static str] {
@@ -19,7 +19,7 @@ pub(super) fn enable(options: &Options, port: u16, access: &Access) -> Result<()
     }
     println!("Enabling lossless mode...");
     // The warnings are about a single host and missing configuration files, which are intended.
-    let access = crate::doctor::Access::new(&access.connector, None);
+    let access = survey::Access::new(&access.connector, None);
     let manager = Manager::new(&(HOST.into(), port), &access, &|_| {});
     manager.enable(&Settings::default()).map_err(|error| error.to_string())
 }

@@ -1,0 +1,332 @@
+//! The files of one location: backups, each of which exists once its manifest does, and the log.
+//!
+//! A file whose name this module would not have written is neither read nor deleted.
+
+use super::manifest::Manifest;
+use super::segment::{Body, Header, Segment};
+use super::{Error, Result, clock};
+use chrono::{DateTime, NaiveDateTime};
+use object_storage::{Download, Storage, Upload};
+use std::io::{self, Read};
+use transfer::discard::Proof;
+
+const MANIFESTS: &str = "manifests";
+const SNAPSHOTS: &str = "snapshots";
+const LOG: Numbered = Numbered { directory: "log", suffix: ".gz" };
+const EVENTS: Numbered = Numbered { directory: "events", suffix: ".json" };
+/// The directory and name of the file that marks a mirror's location.
+const MIRROR: &str = "mirror";
+const MARKER: &str = "marker";
+/// The file in that directory which says that the target has had a copy from this location.
+const COPIED: &str = "copied";
+/// The beginning of a backup's ID.
+const ID_TIME: &str = "%Y%m%dT%H%M%S%.3fZ";
+/// A shard with 8,192 ranges of slots takes 0.6 MB.
+const MAX_MANIFEST_BYTES: u64 = 16 << 20;
+
+pub(super) struct Archive {
+    location: String,
+    storage: Storage,
+}
+
+/// The last intact segment up to some number.
+pub(super) struct Tail {
+    pub(super) header: Header,
+    /// Why the segment with that number cannot be read, if this is an earlier one.
+    pub(super) damage: Option<Error>,
+}
+
+/// A directory whose files are named by the numbers of segments.
+struct Numbered {
+    directory: &'static str,
+    suffix: &'static str,
+}
+
+impl Numbered {
+    fn name(&self, number: u64) -> String {
+        format!("{number:012}{}", self.suffix)
+    }
+
+    fn file(&self, number: u64) -> String {
+        format!("{}/{}", self.directory, self.name(number))
+    }
+
+    fn number(&self, name: &str) -> Option<u64> {
+        let number = name.strip_suffix(self.suffix)?.parse().ok()?;
+        (self.name(number) == name).then_some(number)
+    }
+}
+
+fn format_id(time: u64, random: u32) -> Option<String> {
+    let time = DateTime::from_timestamp_millis(time.try_into().ok()?)?;
+    Some(format!("{}-{random:08x}", time.format(ID_TIME)))
+}
+
+/// The time in a backup's ID, or `None` if the text is not one.
+pub(super) fn time_of(id: &str) -> Option<u64> {
+    let (time, rest) = NaiveDateTime::parse_and_remainder(id, ID_TIME).ok()?;
+    let time = time.and_utc().timestamp_millis().try_into().ok()?;
+    let random = u32::from_str_radix(rest.strip_prefix('-')?, 16).ok()?;
+    (format_id(time, random)? == id).then_some(time)
+}
+
+fn manifest_file(id: &str) -> String {
+    format!("{MANIFESTS}/{id}.json")
+}
+
+pub(super) fn snapshot_file(id: &str, shard: usize) -> String {
+    format!("{SNAPSHOTS}/{id}/shard-{shard}.rdb.gz")
+}
+
+/// Files.
+impl Archive {
+    pub(super) fn open(location: &str, create: bool) -> Result<Self> {
+        let storage = Storage::open(location, create)?;
+        Ok(Archive { location: location.trim_end_matches('/').into(), storage })
+    }
+
+    pub(super) fn error(&self, file: &str, error: io::Error) -> Error {
+        Error::File(format!("{}/{}", self.location, file.escape_debug()), error)
+    }
+
+    pub(super) fn read(&self, file: &str) -> Result<Download<'_>> {
+        self.storage.read(file).map_err(|error| self.error(file, error))
+    }
+
+    pub(super) fn write(&self, file: &str) -> Result<Upload<'_>> {
+        self.storage.write(file).map_err(|error| self.error(file, error))
+    }
+
+    fn put(&self, file: &str, text: String) -> Result<()> {
+        self.storage.put(file, text.into()).map_err(|error| self.error(file, error))
+    }
+
+    fn list(&self, directory: &str) -> Result<Vec<String>> {
+        self.storage.list(directory).map_err(|error| self.error(directory, error))
+    }
+
+    /// In ascending order, from `first` on.
+    fn numbers(&self, files: &Numbered, first: u64) -> Result<Vec<u64>> {
+        let names = self.storage.list_after(files.directory, &format!("{first:012}"));
+        let names = names.map_err(|error| self.error(files.directory, error))?;
+        Ok(names.iter().filter_map(|name| files.number(name)).collect())
+    }
+}
+
+/// Backups.
+impl Archive {
+    /// An ID that is greater than all others, whatever the clocks have shown. Concurrent backups
+    /// get different IDs, and so share no file.
+    pub(super) fn new_id(&self) -> Result<String> {
+        let next = self.ids()?.last().and_then(|id| time_of(id)).map_or(0, |time| time + 1);
+        let id = format_id(clock::system().max(next), getrandom::u32().map_err(Error::refused)?);
+        id.filter(|id| time_of(id).is_some())
+            .ok_or_else(|| Error::refused("the time is out of range. Set the system clock"))
+    }
+
+    /// Oldest first.
+    pub(super) fn ids(&self) -> Result<Vec<String>> {
+        let names = self.list(MANIFESTS)?;
+        let stems = names.iter().filter_map(|name| name.strip_suffix(".json"));
+        Ok(stems.filter(|id| time_of(id).is_some()).map(String::from).collect())
+    }
+
+    /// The same, but a location without a backup is an error.
+    pub(super) fn some_ids(&self) -> Result<Vec<String>> {
+        let none = || Error::Refused(format!("{} has no backup", self.location));
+        Some(self.ids()?).filter(|ids| !ids.is_empty()).ok_or_else(none)
+    }
+
+    pub(super) fn manifest(&self, id: &str) -> Result<Manifest> {
+        let (file, mut bytes) = (manifest_file(id), Vec::new());
+        let read = self.read(&file)?.take(MAX_MANIFEST_BYTES).read_to_end(&mut bytes);
+        let manifest = read.and_then(|_| Ok(Manifest::parse(&bytes)?));
+        manifest.map_err(|error| self.error(&file, error))
+    }
+
+    /// `None` if the manifest is damaged, has a newer format, or has been deleted meanwhile.
+    pub(super) fn intact_manifest(&self, id: &str) -> Result<Option<Manifest>> {
+        match self.manifest(id) {
+            Err(error) if error.is_lost_file() => Ok(None),
+            Err(Error::File(_, error)) if error.kind() == io::ErrorKind::Unsupported => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// The newest intact manifest that `is_wanted` accepts.
+    pub(super) fn newest_manifest(
+        &self,
+        is_wanted: impl Fn(&Manifest) -> bool,
+    ) -> Result<Option<Manifest>> {
+        for id in self.ids()?.iter().rev() {
+            if let Some(manifest) = self.intact_manifest(id)?.filter(&is_wanted) {
+                return Ok(Some(manifest));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Completes a backup whose snapshots have been written.
+    pub(super) fn add(&self, id: &str, manifest: &Manifest) -> Result<()> {
+        self.put(&manifest_file(id), manifest.encode())
+    }
+
+    /// The IDs that have snapshots, including those of backups that were never completed.
+    pub(super) fn snapshot_ids(&self) -> Result<Vec<String>> {
+        Ok(self.list(SNAPSHOTS)?.into_iter().filter(|id| time_of(id).is_some()).collect())
+    }
+
+    fn snapshot_files(&self, id: &str) -> Result<Vec<String>> {
+        let own_file = |name: &String| {
+            let shard = name.strip_prefix("shard-")?.strip_suffix(".rdb.gz")?.parse().ok()?;
+            Some(snapshot_file(id, shard)).filter(|file| file.ends_with(name))
+        };
+        Ok(self.list(&format!("{SNAPSHOTS}/{id}"))?.iter().filter_map(own_file).collect())
+    }
+
+    pub(super) fn has_snapshots(&self, id: &str, manifest: &Manifest) -> Result<bool> {
+        let files = self.snapshot_files(id)?;
+        Ok(manifest.shards.iter().all(|shard| files.contains(&shard.file)))
+    }
+}
+
+/// The log.
+impl Archive {
+    /// The numbers of the segments from `first` on.
+    pub(super) fn segments(&self, first: u64) -> Result<Vec<u64>> {
+        self.numbers(&LOG, first)
+    }
+
+    pub(super) fn last_segment(&self) -> Result<Option<u64>> {
+        // A bucket then lists only the recent files.
+        let newest = self.newest_manifest(|_| true)?;
+        let recent = newest.map_or(0, |manifest| manifest.positions().0.segment);
+        match self.segments(recent)?.pop() {
+            None if recent > 0 => Ok(self.segments(0)?.pop()),
+            last => Ok(last),
+        }
+    }
+
+    pub(super) fn segment(&self, number: u64) -> Result<Segment> {
+        let file = LOG.file(number);
+        Segment::read(self.read(&file)?, number).map_err(|error| self.error(&file, error))
+    }
+
+    /// The last intact segment from `first` to `number`.
+    pub(super) fn tail(&self, number: u64, first: u64) -> Result<Option<Tail>> {
+        if number < first {
+            return Ok(None);
+        }
+        let damage = match self.segment(number) {
+            Ok(segment) => return Ok(Some(Tail { header: segment.header, damage: None })),
+            Err(error) if error.is_lost_file() => Some(error),
+            Err(error) => return Err(error),
+        };
+        for earlier in self.segments(first)?.into_iter().rev().filter(|other| *other < number) {
+            match self.segment(earlier) {
+                Ok(segment) => return Ok(Some(Tail { header: segment.header, damage })),
+                Err(error) if error.is_lost_file() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether this segment is intact, or is the next.
+    pub(super) fn has_log_from(&self, number: u64) -> Result<bool> {
+        Ok(self.last_segment()? == number.checked_sub(1) || self.tail(number, number)?.is_some())
+    }
+
+    pub(super) fn add_segment(
+        &self,
+        header: &Header,
+        body: &Body,
+        events: &[(u64, String)],
+    ) -> Result<()> {
+        if !events.is_empty() {
+            // First, so that no segment with events lacks this file.
+            self.put(&EVENTS.file(header.number), serde_json::json!(events).to_string())?;
+        }
+        let file = LOG.file(header.number);
+        match body.encode(header).and_then(|bytes| self.storage.create(&file, bytes)) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Err(self.other_writer()),
+            written => written.map_err(|error| self.error(&file, error)),
+        }
+    }
+
+    pub(super) fn other_writer(&self) -> Error {
+        let location = &self.location;
+        Error::Refused(format!("another process is writing the log in {location}. Run only one"))
+    }
+
+    /// The segments that may have a command that has emptied or replaced a database. If a writer
+    /// was interrupted, the segment is missing or has other commands.
+    pub(super) fn segments_with_events(&self) -> Result<Vec<u64>> {
+        self.numbers(&EVENTS, 0)
+    }
+}
+
+/// Deleting files.
+impl Archive {
+    fn delete(&self, directory: &str, files: &[String], _: &Proof) -> Result<()> {
+        self.storage.delete(files).map_err(|error| self.error(directory, error))
+    }
+
+    /// Deletes the manifest first, so that an interruption leaves no backup without snapshots.
+    pub(super) fn delete_backup(&self, id: &str, proof: &Proof) -> Result<()> {
+        self.delete(MANIFESTS, &[manifest_file(id)], proof)?;
+        self.delete_snapshots(id, proof)
+    }
+
+    pub(super) fn delete_snapshots(&self, id: &str, proof: &Proof) -> Result<()> {
+        self.delete(SNAPSHOTS, &self.snapshot_files(id)?, proof)
+    }
+
+    pub(super) fn delete_backups(&self, proof: &Proof) -> Result<()> {
+        self.ids()?.iter().try_for_each(|id| self.delete_backup(id, proof))?;
+        self.snapshot_ids()?.iter().try_for_each(|id| self.delete_snapshots(id, proof))
+    }
+
+    pub(super) fn delete_log_before(&self, end: u64, proof: &Proof) -> Result<()> {
+        for files in [EVENTS, LOG] {
+            let old = self.numbers(&files, 0)?.into_iter().take_while(|number| *number < end);
+            let old: Vec<String> = old.map(|number| files.file(number)).collect();
+            self.delete(files.directory, &old, proof)?;
+        }
+        Ok(())
+    }
+}
+
+/// A mirror deletes what it has applied, so it must not share a location with real backups.
+impl Archive {
+    fn is_mirror(&self) -> Result<bool> {
+        Ok(self.list(MIRROR)?.iter().any(|name| name == MARKER))
+    }
+
+    pub(super) fn claim_for_mirror(&self) -> Result<()> {
+        if !self.is_mirror()? && (!self.ids()?.is_empty() || self.last_segment()?.is_some()) {
+            let location = &self.location;
+            return Err(Error::Refused(format!("{location} has backups. Choose another --dir")));
+        }
+        self.put(&format!("{MIRROR}/{MARKER}"), String::new())
+    }
+
+    pub(super) fn has_been_copied(&self) -> Result<bool> {
+        Ok(self.list(MIRROR)?.iter().any(|name| name == COPIED))
+    }
+
+    pub(super) fn mark_copied(&self) -> Result<()> {
+        self.put(&format!("{MIRROR}/{COPIED}"), String::new())
+    }
+
+    pub(super) fn check_not_mirror(&self) -> Result<()> {
+        if self.is_mirror()? {
+            return Err(Error::Refused(format!(
+                "{} is the --dir of a mirror, which would delete the backup. Choose another \
+                 location",
+                self.location
+            )));
+        }
+        Ok(())
+    }
+}

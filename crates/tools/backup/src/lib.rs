@@ -1,0 +1,152 @@
+//! `holdfast backup`: saves the snapshots and writes of any deployment in a directory or bucket,
+//! and restores them into a running deployment of any shape. `holdfast mirror` does both at once.
+#![forbid(unsafe_code)]
+
+mod archive;
+mod clock;
+mod command;
+mod create;
+mod follow;
+mod list;
+mod manifest;
+mod memory;
+mod metrics;
+pub mod mirror;
+mod primaries;
+mod progress;
+mod replay;
+mod restore;
+mod retention;
+mod schedule;
+mod segment;
+mod snapshot;
+mod timeline;
+
+use archive::Archive;
+use primaries::Seed;
+use std::io;
+use survey::Target;
+
+/// The arguments of `holdfast backup`.
+#[derive(clap::Args)]
+pub struct Options {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Save a server, Sentinel group, replica set or cluster
+    #[command(allow_missing_positional = true)]
+    Create {
+        #[command(flatten)]
+        source: Deployment,
+        #[command(flatten)]
+        location: Location,
+        #[command(flatten)]
+        schedule: schedule::Options,
+    },
+    /// Show the times that a location can restore
+    List {
+        #[command(flatten)]
+        location: Location,
+        /// Show each FLUSHALL, FLUSHDB and SWAPDB instead
+        #[arg(long)]
+        events: bool,
+        /// Print them as JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Read and check every backup in a location
+    Verify(Location),
+    /// Restore a backup into a running deployment
+    Restore(restore::Options),
+}
+
+#[derive(clap::Args)]
+#[command(about = None, long_about = None)]
+struct Location {
+    /// A directory, or s3://BUCKET/PREFIX with the AWS_* environment variables
+    location: String,
+}
+
+#[derive(clap::Args)]
+#[command(about = None, long_about = None)]
+struct Deployment {
+    #[command(flatten)]
+    target: Target,
+    /// Name of the primary, if the Sentinels monitor several
+    #[arg(long, value_name = "NAME")]
+    master: Option<String>,
+}
+
+/// Why a backup or restore has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The location is invalid.
+    #[error(transparent)]
+    Location(#[from] object_storage::OpenError),
+    /// A file cannot be read or written, or is damaged.
+    #[error("{}: {}", .0, client::reason(.1))]
+    File(String, io::Error),
+    /// A server has failed or refused. The text names it.
+    #[error("{0}")]
+    Server(String),
+    /// Nothing was done, for this reason.
+    #[error("{0}")]
+    Refused(String),
+    /// A restore has changed its target, and then failed.
+    #[error("{0}\nThe target has only part of the data. Run the restore again, with --replace.")]
+    Interrupted(Box<Error>),
+    /// A command that retries other errors cannot continue.
+    #[error(transparent)]
+    Fatal(Box<Error>),
+}
+
+impl Error {
+    fn refused(why: impl std::fmt::Display) -> Self {
+        Error::Refused(why.to_string())
+    }
+
+    /// Whether a file is missing or damaged. Any other failure to read it says nothing about it.
+    fn is_lost_file(&self) -> bool {
+        let lost = [io::ErrorKind::NotFound, io::ErrorKind::InvalidData];
+        matches!(self, Error::File(_, error) if lost.contains(&error.kind()))
+    }
+
+    fn fatal(self) -> Self {
+        Error::Fatal(Box::new(self))
+    }
+}
+
+impl From<command::Malformed> for Error {
+    fn from(error: command::Malformed) -> Self {
+        Error::refused(format_args!("a segment of the log is damaged: {error}"))
+    }
+}
+
+type Result<T> = std::result::Result<T, Error>;
+
+/// Runs a subcommand, and returns whether every backup that it has read is valid.
+///
+/// # Errors
+/// See [`Error`].
+pub fn run(options: &Options) -> Result<bool> {
+    match &options.action {
+        Action::Create { source, location, schedule } => {
+            let (seed, archive) = (Seed::new(source)?, Archive::open(&location.location, true)?);
+            archive.check_not_mirror()?;
+            if schedule.follow {
+                schedule::run(seed, archive, schedule).map(|never| match never {})
+            } else {
+                create::run(&seed, &archive).map(|()| true)
+            }
+        }
+        Action::List { location, events, json } => {
+            let archive = Archive::open(&location.location, false)?;
+            if *events { list::events(&archive, *json) } else { list::backups(&archive, *json) }
+        }
+        Action::Verify(location) => list::verify(&Archive::open(&location.location, false)?),
+        Action::Restore(options) => restore::run(options).map(|()| true),
+    }
+}
