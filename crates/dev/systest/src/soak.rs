@@ -36,10 +36,10 @@ use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::Program;
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
 use testkit::measured::CommandLine;
-use testkit::{Program, try_until};
 
 /// The maximum duration of an event-loop iteration, in microseconds.
 const LONGEST: u64 = 2000;
@@ -103,21 +103,6 @@ fn poll(error: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
         thread::sleep(Duration::from_millis(20));
     }
     Ok(())
-}
-
-/// Retries until `check` succeeds. At the timeout, the error includes its last failure.
-fn eventually(what: &str, mut check: impl FnMut() -> Result<()>) -> Result<()> {
-    let mut last = String::new();
-    try_until(what, || Ok(check().map_err(|error| last = format!("{error:#}")).ok())).context(last)
-}
-
-/// How many of these keys a server lacks.
-fn count_missing(server: &mut Connection, keys: &[String]) -> Result<usize> {
-    let mut found = 0;
-    for some in keys.chunks(1000) {
-        found += server.query(&format!("EXISTS {}", some.join(" ")))?.parse::<usize>()?;
-    }
-    Ok(keys.len() - found)
 }
 
 /// Whether the `persistence` section of INFO shows that a save or a rewrite is not running.

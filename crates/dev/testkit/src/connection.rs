@@ -120,6 +120,25 @@ impl Connection {
         Ok(text(&reply))
     }
 
+    /// Sends a command whose arguments may contain spaces. Any reply but `+OK` is an error.
+    pub fn expect_ok<A: AsRef<str>>(&mut self, words: &[A]) -> Result<()> {
+        let words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
+        self.write_bytes(&request(&words))?;
+        let reply = show(&self.reply()?);
+        ensure!(reply == "+OK", "{}: {reply}", words.join(" "));
+        Ok(())
+    }
+
+    /// How many of these keys the server lacks.
+    pub fn count_missing<K: AsRef<str>>(&mut self, keys: &[K]) -> Result<usize> {
+        let mut found = 0;
+        for batch in keys.chunks(1000) {
+            let batch: Vec<&str> = batch.iter().map(AsRef::as_ref).collect();
+            found += self.query(&format!("EXISTS {}", batch.join(" ")))?.parse::<usize>()?;
+        }
+        Ok(keys.len() - found)
+    }
+
     /// A field of INFO; empty if it is missing.
     pub fn info(&mut self, name: &str) -> Result<String> {
         Ok(field(&self.ask("INFO everything")?, name).unwrap_or_default().to_string())
@@ -201,6 +220,13 @@ pub fn text(value: &Value) -> String {
 /// A field of the reply to INFO or CLUSTER INFO.
 pub fn field<'i>(info: &'i str, name: &str) -> Option<&'i str> {
     info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}
+
+/// Fails unless a field of INFO or CLUSTER INFO has this value.
+pub fn check_field(info: &str, name: &str, expected: &str) -> Result<()> {
+    let value = field(info, name).unwrap_or("missing");
+    ensure!(value == expected, "{name} is {value} instead of {expected}");
+    Ok(())
 }
 
 #[cfg(test)]

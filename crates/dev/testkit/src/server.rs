@@ -1,11 +1,11 @@
 //! A server, a Sentinel or a proxy with its port and its directory.
 
 use crate::client::Client;
-use crate::connection::{Address, Connection};
+use crate::connection::{Address, Connection, field};
 use crate::server_options::CONFIG_FILE;
 use crate::wait::{or_panic, try_wait_until};
 use crate::{Process, Program, ServerOptions, TestDir, ports};
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use std::fs;
 use std::path::PathBuf;
@@ -123,7 +123,22 @@ impl Server {
 
     /// A new connection that returns errors.
     pub fn connect(&self) -> Result<Connection> {
-        Connection::open(self.address())
+        let mut connection = Connection::with_timeout(self.options.reply_timeout, self.address())?;
+        if let Some(password) = &self.options.password {
+            connection.expect_ok(&["AUTH", password])?;
+        }
+        Ok(connection)
+    }
+
+    /// [`Connection::query`] on a new connection, since a change of role closes the existing ones.
+    pub fn query(&self, line: &str) -> Result<String> {
+        let reply = self.connect().and_then(|mut connection| connection.query(line));
+        reply.with_context(|| format!("port {}", self.port))
+    }
+
+    /// Whether the server replies, and INFO has this `role`.
+    pub fn has_role(&self, role: &str) -> bool {
+        self.query("INFO replication").is_ok_and(|info| field(&info, "role") == Some(role))
     }
 
     /// Waits until a field of INFO has this value. Each attempt has its own connection.

@@ -3,13 +3,14 @@
 use crate::certificates::TlsPort;
 use crate::process::Process;
 use crate::wait::or_panic;
-use crate::{Certificates, Program, Server, TestDir, ports};
+use crate::{Certificates, Program, Server, TIMEOUT, TestDir, ports};
 use anyhow::Result;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The name of the configuration file in a [`TestDir`].
 pub(crate) const CONFIG_FILE: &str = "redis.conf";
@@ -21,6 +22,8 @@ pub struct ServerOptions {
     /// Another build of that program, such as an earlier release.
     pub executable: Option<PathBuf>,
     pub(crate) ip: Ipv4Addr,
+    pub(crate) password: Option<String>,
+    pub(crate) reply_timeout: Duration,
     port: Option<u16>,
     arguments: Vec<String>,
     config: Option<String>,
@@ -39,6 +42,8 @@ impl ServerOptions {
             program,
             executable: None,
             ip,
+            password: None,
+            reply_timeout: TIMEOUT,
             port: None,
             arguments,
             config: None,
@@ -62,6 +67,16 @@ impl ServerOptions {
     /// Listens on this address, in the network namespace of the thread that starts the server.
     pub fn bind(self, ip: Ipv4Addr) -> Self {
         Self { ip, ..self }
+    }
+
+    /// Makes [`Server::connect`] authenticate. The server's directives must set this password.
+    pub fn client_password(self, password: &str) -> Self {
+        Self { password: Some(password.into()), ..self }
+    }
+
+    /// Sets the timeout of the connections of [`Server::connect`].
+    pub fn reply_timeout(self, reply_timeout: Duration) -> Self {
+        Self { reply_timeout, ..self }
     }
 
     /// Appends command-line arguments.

@@ -40,12 +40,21 @@ pub fn try_wait_until(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Re
 
 /// Retries an expensive check until it succeeds. Panics with its last error after `timeout`.
 #[track_caller]
-pub fn retry<T>(what: &str, timeout: Duration, mut check: impl FnMut() -> Result<T>) -> T {
+pub fn retry<T>(what: &str, timeout: Duration, check: impl FnMut() -> Result<T>) -> T {
+    or_panic(try_retry(what, timeout, check))
+}
+
+/// Like [`retry`] with [`TIMEOUT`], but returns the last error.
+pub fn eventually<T>(what: &str, check: impl FnMut() -> Result<T>) -> Result<T> {
+    try_retry(what, TIMEOUT, check)
+}
+
+fn try_retry<T>(what: &str, timeout: Duration, mut check: impl FnMut() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + timeout;
     loop {
-        match check() {
-            Ok(result) => return result,
-            Err(error) => assert!(Instant::now() < deadline, "waiting for {what}: {error:#}"),
+        let result = check();
+        if result.is_ok() || Instant::now() >= deadline {
+            return result.with_context(|| format!("not within {timeout:?}: {what}"));
         }
         thread::park_timeout(Duration::from_millis(50));
     }

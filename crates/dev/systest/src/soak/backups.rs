@@ -5,14 +5,14 @@
 mod site;
 mod workload;
 
+use super::Options;
 use super::rng::Rng;
-use super::{Options, eventually};
 use anyhow::{Context, Result, ensure};
 use site::Site;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
-use testkit::{Process, TestDir, with_load};
+use testkit::{Process, TestDir, eventually, with_load};
 use workload::{Model, Workload, now};
 
 /// How old a write may be, in milliseconds, and still be missing in a restore of a calm period.

@@ -5,14 +5,15 @@
 
 mod hosts;
 
+use super::Options;
 use super::rng::Rng;
-use super::{Options, count_missing};
 use crate::lan::Lan;
 use anyhow::{Context, Result, anyhow, ensure};
 use hosts::{Hosts, Shape};
 use rustix::process::Signal;
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::eventually;
 
 const KEYS: usize = 100_000;
 /// The limit for the time from the start of the last server to the first write.
@@ -79,10 +80,9 @@ fn run_topology(
                 began.elapsed()
             );
         }
-        check.signal(Signal::INT);
-        let output = check.try_output()?;
-        println!("{name}: {}", String::from_utf8_lossy(&output.stdout).trim());
-        ensure!(output.status.success(), "holdfast check: {output:?}");
+        let report = check.stop()?;
+        println!("{name}: {report:?}");
+        ensure!(report.is_success, "holdfast check has failed");
         Ok(())
     })
 }
@@ -91,7 +91,7 @@ fn run_topology(
 fn found(hosts: &mut Hosts<'_>, name: &str) -> Result<Vec<String>> {
     (0..hosts::COUNT).try_for_each(|host| hosts.start(host))?;
     let began = Instant::now();
-    super::eventually("the first write", || hosts.proxy()?.query("SET first 1").map(drop))?;
+    eventually("the first write", || hosts.proxy()?.query("SET first 1").map(drop))?;
     let elapsed = began.elapsed();
     println!("{name}: the first write succeeded after {elapsed:.2?}");
     ensure!(elapsed < FOUNDING || hosts.shape().shards > 1, "that is more than {FOUNDING:?}");
@@ -130,10 +130,7 @@ fn apply(event: Event, hosts: &mut Hosts<'_>, rng: &mut Rng) -> Result<()> {
 
 fn verify(hosts: &Hosts<'_>, keys: &[String]) -> Result<()> {
     hosts.settle()?;
-    let mut missing = 0;
-    super::eventually("all keys can be read", || {
-        count_missing(&mut hosts.proxy()?, keys).map(|count| missing = count)
-    })?;
+    let missing = eventually("all keys can be read", || hosts.proxy()?.count_missing(keys))?;
     ensure!(missing == 0, "{missing} keys are missing");
     Ok(())
 }

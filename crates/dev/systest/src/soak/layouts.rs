@@ -9,17 +9,17 @@
 //! Finally, [`address`] tests the virtual IP that `holdfast-vip` moves.
 
 mod address;
-mod client;
 mod deployment;
 pub(crate) mod isolated;
 
 use crate::lan::Host::{self, A, B, C};
 use anyhow::{Result, ensure};
-use client::Client;
-use deployment::{Deployment, Role};
+use deployment::{Deployment, Role, SENTINEL, SERVER, connect};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::{Writers, sentinel};
 
 /// How long a fault lasts, and in which last part of it the client must have written.
 const FAULT: Duration = Duration::from_secs(20);
@@ -163,15 +163,33 @@ fn shown(layout: &'static Layout, fault: Fault) -> bool {
 fn play(layout: &'static Layout, fault: Fault) -> Result<Outcome> {
     let mut deployment = Deployment::start(layout, |_| Ok(()))?;
     deployment.settle()?;
-    let client = Client::begin(&deployment)?;
-    let began = Instant::now();
-    deployment.inject(fault)?;
-    thread::sleep(FAULT);
-    let ended = Instant::now();
-    deployment.repair(fault)?;
-    let primary = deployment.settle()?;
-    let seen = client.end()?;
-    let lost = seen.lost(&mut deployment.connect(primary, deployment::SERVER)?)?;
-    let (survived, gap) = (seen.wrote(ended - LAST, ended), seen.gap(began, ended));
-    Ok(Outcome { survived, gap, lost })
+    let sentinels = layout.sentinels.iter().map(|host| deployment.address(*host, SENTINEL));
+    let sentinels = sentinels.collect::<Result<Vec<_>>>()?;
+    let first_server = deployment.address(layout.servers[0], SERVER)?;
+    let connect_to_primary = || {
+        if sentinels.is_empty() {
+            connect(first_server)
+        } else {
+            sentinel::connect_to_primary(&sentinels, connect)
+        }
+    };
+    let lan = Arc::clone(&deployment.lan);
+    let writers = Writers {
+        count: 1,
+        pause: Duration::from_millis(20),
+        reconnect_after: Duration::from_secs(1),
+        connect: &|| lan.inside(Host::D, connect_to_primary),
+    };
+    let (history, (period, primary)) = writers.during(|history| {
+        history.wait_for_writes(20)?;
+        let began = Instant::now();
+        deployment.inject(fault)?;
+        thread::sleep(FAULT);
+        let period = began..Instant::now();
+        deployment.repair(fault)?;
+        Ok((period, deployment.settle()?))
+    })?;
+    let lost = history.count_lost(&mut deployment.connect(primary, SERVER)?)?;
+    let survived = history.has_write_in(period.end - LAST..period.end);
+    Ok(Outcome { survived, gap: history.longest_outage(period), lost })
 }

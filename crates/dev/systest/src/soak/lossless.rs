@@ -11,7 +11,6 @@ mod clients;
 mod deployment;
 pub(crate) mod downtime;
 mod faults;
-pub(super) mod mode;
 
 use super::Options;
 use super::rng::Rng;

@@ -10,7 +10,6 @@ pub(super) mod cluster;
 pub(crate) mod cluster_fix;
 mod counters;
 mod failovers;
-mod load;
 pub(crate) mod migration_kill;
 mod replace;
 mod rows;
@@ -19,9 +18,8 @@ mod security;
 use super::Options;
 use super::servers::FullSync;
 use anyhow::{Result, ensure};
-use load::Metrics;
 use rows::Row;
-use testkit::Program;
+use testkit::{CheckReport, Program};
 
 /// Clusters of Holdfast nodes alone.
 pub(crate) fn failovers(options: &Options) -> Result<()> {
@@ -59,8 +57,8 @@ fn run(options: &Options, sync: FullSync, rows: Vec<Row>) -> Result<()> {
     Ok(())
 }
 
-fn cells(metrics: &Metrics, within: f64) -> String {
-    let Metrics { gap, lost, unacknowledged, errors, writes, .. } = metrics;
+fn cells(metrics: &CheckReport, within: f64) -> String {
+    let CheckReport { gap, lost, unacknowledged, errors, writes, .. } = metrics;
     format!(
         "{gap:>9.3} s  {within:>5.1} s  {lost:>4}  {unacknowledged:>6}  {errors:>6}  {writes:>6}"
     )

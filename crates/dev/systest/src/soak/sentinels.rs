@@ -5,22 +5,23 @@
 //! A killed server restarts with its old configuration, as under a service manager, and the
 //! Sentinels make it a replica. Holdfast must stay within [`Fault::target`].
 
-pub(super) mod group;
-mod writers;
+mod group;
 
-use super::{Options, count_missing};
+use super::Options;
 use anyhow::{Context, Result, ensure};
 use group::Group;
 use rustix::process::Signal;
-use std::time::Duration;
-use testkit::Program;
+use std::time::{Duration, Instant};
 use testkit::connection::Connection;
+use testkit::{Program, Writers, sentinel};
 
 /// The programs under test, and their names in the table.
 const PROGRAMS: [(Program, &str); 2] =
     [(Program::Holdfast, "holdfast"), (Program::Redis, "redis 7.0")];
 /// Time enough for every client to find its pace.
-const WRITES: u64 = 200;
+const WRITES: usize = 200;
+/// How long a client waits for a reply before it asks the Sentinels again.
+const REPLY_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// What happens to the primary.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -141,15 +142,24 @@ fn play(program: Program, lossless: bool, fault: Fault, rounds: u32) -> Result<M
 fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
     let old = group.settle()?;
     group.at(old)?.connect()?.ask("FLUSHALL")?;
-    let (seen, primary) = writers::during(&group.sentinels(), |writers| {
-        writers.go_on(WRITES)?;
+    let sentinels = group.sentinels();
+    let connect = |address| Connection::with_timeout(REPLY_TIMEOUT, address);
+    let writers = Writers {
+        count: 4,
+        pause: Duration::from_millis(1),
+        reconnect_after: Duration::MAX,
+        connect: &|| sentinel::connect_to_primary(&sentinels, connect),
+    };
+    let (history, (primary, period)) = writers.during(|history| {
+        history.wait_for_writes(WRITES)?;
+        let began = Instant::now();
         match fault {
             Fault::Kill => group.at(old)?.process.kill(),
             Fault::Stop => group.at(old)?.process.signal(Signal::STOP),
             Fault::HandOver => group.hand_over()?,
         }
         group.replaced(old)?;
-        writers.go_on(WRITES)?;
+        history.wait_for_writes(WRITES)?;
         match fault {
             Fault::Kill => group.at(old)?.try_restart()?,
             Fault::Stop => group.at(old)?.process.signal(Signal::CONT),
@@ -157,9 +167,9 @@ fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
         }
         // Whoever still writes to the old primary learns of the new one by now.
         let primary = group.settle()?;
-        writers.go_on(WRITES)?;
-        Ok(primary)
+        history.wait_for_writes(WRITES)?;
+        Ok((primary, began..Instant::now()))
     })?;
-    let lost = count_missing(&mut Connection::open(primary)?, &seen.keys)?;
-    Ok((seen.gap, lost))
+    let lost = history.count_lost(&mut Connection::open(primary)?)?;
+    Ok((history.longest_outage(period), lost))
 }

@@ -12,10 +12,9 @@ use crate::options::Options;
 use anyhow::{Context, Result, ensure};
 use dataset::Content;
 use deployment::{Deployment, Kind};
-use rustix::process::Signal;
 use std::path::Path;
 use std::process::Command;
-use testkit::Process;
+use testkit::{CheckReport, ConsistencyCheck};
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     if let Some(path) = &options.release {
@@ -57,7 +56,7 @@ fn run_from(old: &Path, options: &Options) -> Result<()> {
 
 /// Replaces every process under load, checks the outcome, and returns the results of a table row.
 fn roll(deployment: &mut Deployment, executable: &Path, before: &Content) -> Result<String> {
-    let check = Process::capture(&mut deployment.check_command());
+    let check = ConsistencyCheck::start(&mut deployment.check_command())?;
     deployment.wait_for_writes()?;
     for sentinel in 0..deployment.sentinels.len() {
         deployment.replace_sentinel(sentinel, executable)?;
@@ -73,16 +72,11 @@ fn roll(deployment: &mut Deployment, executable: &Path, before: &Content) -> Res
     }
     deployment.check_executables(executable)?;
 
-    check.signal(Signal::TERM);
-    let output = check.try_output()?;
-    ensure!(output.status.success(), "holdfast check: {output:?}");
-    let report: serde_json::Value = serde_json::from_slice(&output.stdout)?;
-    let metric = |name: &str| report[name].as_f64().with_context(|| format!("no {name}"));
-    let (writes, lost) = (metric("writes")?, metric("lost")?);
-    ensure!(lost == 0.0, "acknowledged writes were lost: {report}");
+    let report = check.stop()?;
+    ensure!(report.is_success && report.lost == 0, "holdfast check: {report:?}");
     dataset::compare(before, &dataset::read(deployment)?)?;
-    let errors = metric("read_errors")? + metric("write_errors")?;
-    let (keys, outage) = (before.len(), metric("longest_unavailability_s")?);
+    let CheckReport { writes, lost, errors, gap: outage, .. } = report;
+    let keys = before.len();
     Ok(format!(
         "{keys:>6}  {writes:>8}  {lost:>4}  {errors:>6}  {full_resyncs:>12}  {outage:>12} s"
     ))

@@ -2,10 +2,11 @@
 
 use super::measure::{self, Metrics};
 use super::options::{Case, Operation, Options, Shape};
-use super::{cluster, peers, replicas, report, tail_latency};
+use super::{peers, replicas, report, tail_latency};
 use anyhow::{Result, ensure};
 use testkit::measured::{self, CommandLine};
-use testkit::{Program, try_until};
+use testkit::replication::wait_for_replica;
+use testkit::{Program, cluster};
 
 /// One result for Holdfast, Valkey and Redis. Lower is better.
 pub(crate) struct Row {
@@ -71,17 +72,13 @@ fn cluster(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
     let mut primaries = measured::start_all(&programs)?;
     let replicas = measured::start_all(&programs)?;
     for (primary, replica) in primaries.iter().zip(&replicas) {
-        cluster::own_all_slots(primary.port)?;
-        let (mut first, mut second) = (primary.connect()?, replica.connect()?);
-        let bus = cluster::bus_port(&mut first)?;
-        second.query(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", primary.port))?;
-        let line = format!("CLUSTER REPLICATE {}", first.query("CLUSTER MYID")?);
-        try_until("the replica knows its primary", || Ok(second.query(&line).ok()))?;
-        replicas::wait_for(primary, replica)?;
+        cluster::form(&[primary, replica], 1)?;
+        cluster::replicate(replica, primary)?;
+        wait_for_replica(primary, replica)?;
     }
     let cases = cases(&[Operation::Set, Operation::Get], &[1, 16]);
     let shape = Shape { seconds: shape.seconds / 2.0, ..shape.clone() };
-    let settle = |index: usize, primary: &_| replicas::wait_for(primary, &replicas[index]);
+    let settle = |index: usize, primary: &_| wait_for_replica(primary, &replicas[index]);
     let metrics = measure::rounds_with(&shape, &cases, &mut primaries, |_, _| {}, settle)?;
     Ok(cpu_rows("Cluster, replica, AOF", &cases, &metrics))
 }

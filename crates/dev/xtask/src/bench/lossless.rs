@@ -10,10 +10,9 @@ use super::load::Load;
 use super::measure::{self, Metrics, Sample};
 use super::options::{Case, Options};
 use super::{peers, replicas, report};
-use testkit::client::request;
-use testkit::connection::text;
 use testkit::measured::{self, CommandLine};
-use testkit::{Server, try_until};
+use testkit::replication::wait_for_replica;
+use testkit::{Server, lossless, try_until};
 
 /// The names of the primaries, and their indexes.
 const NAMES: [&str; 4] = ["holdfast", "holdfast lossless", "valkey", "valkey WAIT 1"];
@@ -53,7 +52,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let witness = measured::start_all(&programs[..1])?;
     for (primary, replica) in primaries.iter().zip(&replicas) {
         replica.connect()?.query(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
-        replicas::wait_for(primary, replica)?;
+        wait_for_replica(primary, replica)?;
     }
     enable_lossless([&primaries[LOSSLESS], &replicas[LOSSLESS], &witness[0]])?;
 
@@ -61,7 +60,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     // A lagging replica would take CPU time from the next sample.
     let settle = |index: usize, primary: &Server| {
         ensure!(index != LOSSLESS || is_lossless(primary)?, "the replica has left the in-sync set");
-        replicas::wait_for(primary, &replicas[index])
+        wait_for_replica(primary, &replicas[index])
     };
     let metrics = measure::rounds_with(&options.shape, cases, &mut primaries, prepare, settle)?;
     print_results(cases, &metrics);
@@ -77,12 +76,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
 
 /// Enables the mode on the first of the witnesses, and waits until its replica is in sync.
 fn enable_lossless(witnesses: [&Server; 3]) -> Result<()> {
-    let addresses = witnesses.map(|witness| witness.address().0.to_string()).join(" ");
-    let words = ["CONFIG", "SET", "lossless-witnesses", addresses.as_str(), "lossless", "yes"];
-    let mut connection = witnesses[0].connect()?;
-    connection.write_bytes(&request(&words))?;
-    let reply = text(&connection.reply()?);
-    ensure!(reply == "OK", "enabling lossless mode: {reply}");
+    lossless::enable(witnesses[0], witnesses)?;
     try_until("the replica is in sync", || Ok(is_lossless(witnesses[0])?.then_some(())))
 }
 

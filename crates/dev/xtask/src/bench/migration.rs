@@ -3,14 +3,14 @@
 use super::measure::median;
 use super::options::Options;
 use super::redirected_writer::RedirectedWriter;
-use super::{batch, cluster, peers, report};
+use super::{batch, peers, report};
 use anyhow::{Result, ensure};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::client::request;
 use testkit::connection::{Connection, text};
 use testkit::measured::CommandLine;
-use testkit::{Server, cores, try_wait_until, with_load};
+use testkit::{Server, cluster, cores, with_load};
 use wire::slot::slot;
 use wire::value::Value;
 
@@ -107,15 +107,7 @@ fn sample(
 fn start_cluster(program: &CommandLine) -> Result<[Server; 2]> {
     let program = program.with("--cluster-enabled yes --cluster-port {bus}");
     let servers = [program.start()?, program.start()?];
-    let (mut first, mut second) = (servers[0].connect()?, servers[1].connect()?);
-    first.query("CLUSTER ADDSLOTSRANGE 0 8191")?;
-    second.query("CLUSTER ADDSLOTSRANGE 8192 16383")?;
-    let bus = cluster::bus_port(&mut second)?;
-    first.query(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", servers[1].port))?;
-    for mut connection in [first, second] {
-        let is_ok = || Ok(connection.query("CLUSTER INFO")?.contains("cluster_state:ok"));
-        try_wait_until("the cluster is formed", is_ok)?;
-    }
+    cluster::form(&servers.each_ref(), 2)?;
     Ok(servers)
 }
 

@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::measured::CommandLine;
+use testkit::replication::wait_for_replica;
 use testkit::{Server, cores, try_wait_until, with_load};
 
 const KEYS: u64 = 3_000_000;
@@ -129,7 +130,7 @@ fn full_sync(server: &Server, program: &CommandLine) -> Result<Option<Server>> {
         let status = connection.info_in("replication", "master_link_status")?;
         Ok(status.as_deref() == Some("up"))
     })?;
-    replicas::wait_for(server, &replica).map(|()| Some(replica))
+    wait_for_replica(server, &replica).map(|()| Some(replica))
 }
 
 /// The latencies of SETs while `work` runs.

@@ -3,13 +3,13 @@
 //! Every row starts new servers, one program after the other. Lower is better in all of them.
 
 use super::options::Options;
-use super::{cluster, cpu, peers, report};
+use super::{cpu, peers, report};
 use anyhow::{Result, ensure};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::measured::CommandLine;
-use testkit::{Server, try_until, try_wait_until};
+use testkit::{Server, cluster, try_wait_until};
 use wire::value::Value;
 
 /// The names of a workload's rows, and how to measure them.
@@ -129,16 +129,9 @@ fn idle_cluster(program: &CommandLine) -> Result<Vec<f64>> {
     const PERIOD: Duration = Duration::from_secs(10);
     let start = |_| start(program, "--cluster-enabled yes --cluster-port {bus}");
     let (servers, mut clients): (Vec<_>, Vec<_>) = (0..6).map(start).collect::<Result<_>>()?;
-    let bus = cluster::bus_port(&mut clients[0])?;
-    for (index, slots) in ["0 5460", "5461 10922", "10923 16383"].into_iter().enumerate() {
-        clients[index].query(&format!("CLUSTER ADDSLOTSRANGE {slots}"))?;
-    }
-    for client in &mut clients[1..] {
-        client.query(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", servers[0].port))?;
-    }
+    cluster::form(&Vec::from_iter(&servers), 3)?;
     for primary in 0..3 {
-        let line = format!("CLUSTER REPLICATE {}", clients[primary].query("CLUSTER MYID")?);
-        try_until("the replica knows its primary", || Ok(clients[primary + 3].query(&line).ok()))?;
+        cluster::replicate(&servers[primary + 3], &servers[primary])?;
     }
     clients[3..].iter_mut().try_for_each(|it| wait_for(it, "master_link_status", "up"))?;
     sleep(Duration::from_secs(3));

@@ -1,13 +1,12 @@
 //! A lossless cluster of six servers on loopback, with two or three shards.
 
 use super::workload;
-use crate::soak::eventually;
 use crate::soak::rng::Rng;
 use anyhow::{Result, ensure};
 use std::thread;
 use std::time::Duration;
 use testkit::connection::Connection;
-use testkit::{Program, Server, ServerOptions, ports};
+use testkit::{Program, Server, ServerOptions, eventually, ports};
 
 const SERVERS: u16 = 6;
 /// From a client port to its `proxy-port`.

@@ -1,8 +1,7 @@
 //! Three named hosts whose addresses change, and the servers of one deployment on them.
 
 use crate::lan::{Host, Lan};
-use crate::soak::eventually;
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,7 +10,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 use testkit::connection::{Address, Connection, field};
-use testkit::{Process, TestDir};
+use testkit::{ConsistencyCheck, Process, TestDir, eventually};
 
 /// The hosts of the servers, and that of the clients.
 pub(super) const ALL: [Host; 4] = [Host::A, Host::B, Host::C, CLIENT];
@@ -164,10 +163,7 @@ impl Hosts<'_> {
         let mut words = vec![String::from("CONFIG"), String::from("SET")];
         words.extend(self.declaration().into_iter().flat_map(|(name, value)| [name.into(), value]));
         for server in self.processes.keys() {
-            let mut connection = self.connect(*server, PORT)?;
-            connection.write_bytes(&testkit::client::request(&words))?;
-            let reply = testkit::client::show(&connection.reply()?);
-            ensure!(reply == "+OK", "{}: {reply}", name(*server));
+            self.connect(*server, PORT)?.expect_ok(&words).with_context(|| name(*server))?;
         }
         Ok(())
     }
@@ -229,14 +225,14 @@ impl Hosts<'_> {
     }
 
     /// Returns once it writes.
-    pub(super) fn start_check(&self) -> Result<Process> {
+    pub(super) fn start_check(&self) -> Result<ConsistencyCheck> {
         let seeds: Vec<String> = (0..COUNT).map(name).collect();
         let seeds = match self.shape.shards {
             1 => format!("--sentinel {}", seeds.join(",")),
             _ => seeds.join(" "),
         };
-        let arguments = format!("check --json --clients 1 --pass {PASSWORD} {seeds}");
-        let check = Process::capture(&mut self.command(CLIENT, &arguments));
+        let arguments = format!("check --clients 1 --pass {PASSWORD} {seeds}");
+        let check = ConsistencyCheck::start(&mut self.command(CLIENT, &arguments))?;
         self.wait_for_increments().map(|()| check)
     }
 

@@ -1,19 +1,20 @@
 //! The virtual IP that `holdfast-vip` moves. Requests to it, with a one-second timeout, must resume
 //! after a partition of its host, a kill of its server, or a manual failover.
 
-use super::deployment::{Deployment, NAME, Role, SENTINEL, SERVER, connect};
+use super::deployment::{Deployment, Role, SENTINEL, SERVER, connect};
 use super::{Fault, LAYOUTS};
 use crate::lan::{Host, Lan};
 use anyhow::{Result, ensure};
 use std::fs::{self, OpenOptions};
 use std::io::Write;
+use std::net::SocketAddr;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::thread;
 use std::time::{Duration, Instant};
-use testkit::{holdfast, try_until, try_wait_until, with_load};
+use testkit::connection::{Address, Connection};
+use testkit::sentinel::NAME;
+use testkit::{Writers, holdfast, try_until, try_wait_until};
 
 const ADDRESS: &str = "10.0.0.100";
 const SCRIPT: &str = include_str!("../../../../../holdfast/src/share/holdfast-vip");
@@ -92,7 +93,7 @@ fn holder(deployment: &Deployment) -> Option<Host> {
 fn moved(deployment: &Deployment, old: Host) -> Result<()> {
     try_wait_until("another host answers at the address", || {
         let answers = deployment.lan.inside(Host::D, || {
-            let mut connection = connect(&format!("{ADDRESS}:{SERVER}"))?;
+            let mut connection = connect_to_address()?;
             Ok(connection.info("role")? == "master" && connection.ask("SET moved 1")? == "OK")
         });
         let has_moved = holder(deployment).is_some_and(|host| host != old);
@@ -102,24 +103,20 @@ fn moved(deployment: &Deployment, old: Host) -> Result<()> {
 
 /// The longest time without an answer at the address while `work` runs.
 fn during(lan: &Lan, work: impl FnOnce() -> Result<()>) -> Result<Duration> {
-    let answers = AtomicUsize::new(0);
-    let ask = |stop: &AtomicBool| {
-        let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
-        while !stop.load(Relaxed) {
-            let said = connect(&format!("{ADDRESS}:{SERVER}"))
-                .and_then(|mut connection| connection.ask("SET asked 1"));
-            if said.is_ok_and(|said| said == "OK") {
-                (longest, last) = (longest.max(last.elapsed()), Instant::now());
-                answers.fetch_add(1, Relaxed);
-            }
-            thread::sleep(PAUSE);
-        }
-        Ok(longest)
+    let writers = Writers {
+        count: 1,
+        pause: PAUSE,
+        reconnect_after: Duration::ZERO,
+        connect: &|| lan.inside(Host::D, connect_to_address),
     };
-    let work = || {
+    let began = Instant::now();
+    let (history, ()) = writers.during(|history| {
         work()?;
-        let before = answers.load(Relaxed);
-        try_wait_until("it answers", || Ok(answers.load(Relaxed) > before))
-    };
-    Ok(with_load(|stop| lan.inside(Host::D, || ask(stop)), work)?.0)
+        history.wait_for_writes(1)
+    })?;
+    Ok(history.longest_outage(began..Instant::now()))
+}
+
+fn connect_to_address() -> Result<Connection> {
+    connect(Address(SocketAddr::new(ADDRESS.parse()?, SERVER)))
 }

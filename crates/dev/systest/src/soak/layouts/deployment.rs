@@ -2,21 +2,21 @@
 
 use super::{Fault, Layout};
 use crate::lan::{Host, Lan};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use std::collections::BTreeMap;
 use std::fs::{self};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use testkit::connection::{Address, Connection, text};
+use testkit::connection::{Address, Connection};
+use testkit::sentinel::NAME;
 use testkit::{Process, TestDir, holdfast_command, tree, try_until};
 
 /// The ports of servers and Sentinels.
 pub(super) const SERVER: u16 = 6379;
 pub(super) const SENTINEL: u16 = 26379;
-/// What the examples call the group, and their password.
-pub(super) const NAME: &str = "mymaster";
+/// The password in the examples.
 const PASSWORD: &str = "SECRET";
 /// The reply timeout, after which a request is retried or ignored.
 const LATE: Duration = Duration::from_secs(1);
@@ -103,10 +103,15 @@ impl Deployment {
         }
     }
 
+    /// The address of a port on a host.
+    pub(super) fn address(&self, host: Host, port: u16) -> Result<Address> {
+        Ok(Address(SocketAddr::new(self.lan.address(host).parse()?, port)))
+    }
+
     /// A connection from the client's host.
     pub(super) fn connect(&self, host: Host, port: u16) -> Result<Connection> {
-        let address = format!("{}:{port}", self.lan.address(host));
-        self.lan.inside(Host::D, || connect(&address))
+        let address = self.address(host, port)?;
+        self.lan.inside(Host::D, || connect(address))
     }
 
     /// Waits until one server is the primary, the others follow it, and all Sentinels say so.
@@ -147,11 +152,10 @@ fn dir_of(host: Host) -> String {
 }
 
 /// Connects within the host that this thread is on, and logs in at a server.
-pub(super) fn connect(address: &str) -> Result<Connection> {
-    let mut connection = Connection::with_timeout(LATE, Address(address.parse::<SocketAddr>()?))?;
-    if address.ends_with(&format!(":{SERVER}")) {
-        let said = text(&connection.pipeline(&[format!("AUTH {PASSWORD}")])?[0]);
-        ensure!(said == "OK", "{said}");
+pub(super) fn connect(address: Address) -> Result<Connection> {
+    let mut connection = Connection::with_timeout(LATE, address)?;
+    if address.0.port() == SERVER {
+        connection.expect_ok(&["AUTH", PASSWORD])?;
     }
     Ok(connection)
 }

@@ -15,11 +15,11 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(crate) fn run() -> Result<()> {
     let mut deployment = Deployment::start(&LAYOUTS[3], |_| Ok(()))?;
     let old = deployment.settle()?;
-    let address = format!("{}:{SERVER}", deployment.lan.address(old));
+    let address = deployment.address(old, SERVER)?;
     deployment.inject(Fault::CutOff(old))?;
     let began = Instant::now();
     let (written, refusal) = deployment.lan.inside(old, || {
-        let mut connection = connect(&address)?;
+        let mut connection = connect(address)?;
         for written in 0.. {
             let said = connection.ask(&format!("SET isolated:{written} 1"))?;
             if said != "OK" || began.elapsed() > LAG * 2 {

@@ -3,7 +3,7 @@
 //! Each server has a writer and two readers on its own host. They never look for another server,
 //! so they use theirs whenever it acts as a primary, rightly or not. Every write creates a new key.
 
-use super::deployment::{HASH_TAG, HOSTS, PASSWORD, query};
+use super::deployment::{HASH_TAG, HOSTS, PASSWORD};
 use crate::lan::Lan;
 use anyhow::{Result, anyhow};
 use std::collections::BTreeSet;
@@ -18,8 +18,6 @@ use wire::value::Value;
 /// The pause after a request that a primary has served, and after any other.
 const PAUSE: Duration = Duration::from_millis(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// The number of keys in one EXISTS.
-const BATCH: usize = 1000;
 
 /// The result of a round.
 #[derive(Clone, Copy, Debug)]
@@ -58,24 +56,16 @@ impl History {
     /// Looks for every key on the primary.
     pub(super) fn check(&self, primary: &Server) -> Result<Outcome> {
         let gaps = self.acknowledged.windows(2).map(|pair| pair[1].0 - pair[0].0);
-        let written = self.acknowledged.iter().map(|(_, key)| key.as_str());
+        let written: Vec<_> = self.acknowledged.iter().map(|(_, key)| key).collect();
+        let mut primary = primary.connect()?;
         Ok(Outcome {
             writes: self.acknowledged.len(),
-            lost: count_missing(primary, written)?,
-            read_then_lost: count_missing(primary, self.read.iter().map(String::as_str))?,
+            lost: primary.count_missing(&written)?,
+            read_then_lost: primary.count_missing(&Vec::from_iter(&self.read))?,
             stale_reads: self.stale_reads,
             outage: gaps.max().unwrap_or_default(),
         })
     }
-}
-
-fn count_missing<'a>(primary: &Server, keys: impl Iterator<Item = &'a str>) -> Result<usize> {
-    let keys: Vec<&str> = keys.collect();
-    let mut found = 0;
-    for batch in keys.chunks(BATCH) {
-        found += query(primary, &format!("EXISTS {}", batch.join(" ")))?.parse::<usize>()?;
-    }
-    Ok(keys.len() - found)
 }
 
 /// Runs the clients of these servers for as long as `action` takes.

@@ -2,15 +2,16 @@
 //!
 //! Except for [`Deployment::start`], everything runs on [`TEST_HOST`], which no fault isolates.
 
-use super::super::sentinels::group::{NAME, ask_for_primary, is_healthy};
-use super::mode::{self, expect};
 use crate::lan::{Host, Lan};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use std::fs;
-use std::thread::sleep;
 use std::time::Duration;
-use testkit::connection::{Address, Connection, field};
-use testkit::{Program, Server, ServerOptions, ports, try_until};
+use testkit::connection::{Address, check_field, field};
+use testkit::sentinel::{self, NAME};
+use testkit::{
+    Program, Server, ServerOptions, cluster, eventually, lossless, ports, replication,
+    try_wait_until,
+};
 
 /// Server `n` of the tested shard runs on host `n`.
 pub(super) const HOSTS: [Host; 4] = [Host::A, Host::B, Host::C, Host::D];
@@ -25,7 +26,6 @@ const TIMEOUT_MS: u32 = 1000;
 const PROXY_PORT: u16 = 1000;
 /// Longer than CONFIG SET waits for the witnesses, and than any command of the tests takes.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a shard is deployed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -136,6 +136,7 @@ impl<'a> Deployment<'a> {
 
     fn spawn(&self, host: Host, port: u16, options: ServerOptions) -> Result<Server> {
         let options = options.port(port).bind(self.lan.address(host).parse()?);
+        let options = options.client_password(PASSWORD).reply_timeout(REPLY_TIMEOUT);
         let options = if self.layout.tls { options.tls() } else { options };
         self.lan.inside(host, || options.try_start())
     }
@@ -147,11 +148,11 @@ impl<'a> Deployment<'a> {
         } else {
             let Address(primary) = self.servers[0].address();
             for replica in &self.servers[1..] {
-                query(replica, &format!("REPLICAOF {} {}", primary.ip(), primary.port()))?;
+                replica.query(&format!("REPLICAOF {} {}", primary.ip(), primary.port()))?;
             }
         }
         // A Sentinel asks for a primary's replicas only every ten seconds.
-        eventually("the replicas are connected", || self.check_replication())?;
+        eventually("the replicas are connected", || replication::primary(&self.servers))?;
         if self.layout.topology.has_sentinels() {
             self.start_sentinels()?;
         }
@@ -166,17 +167,9 @@ impl<'a> Deployment<'a> {
             let server = self.spawn(host, self.spare_ports[index], self.server_options())?;
             self.others.push(server);
         }
-        let primaries = [&self.servers[0], &self.others[0], &self.others[1]];
-        for (index, slots) in ["0 5460", "5461 10922", "10923 16383"].into_iter().enumerate() {
-            query(primaries[index], &format!("CLUSTER ADDSLOTSRANGE {slots}"))?;
-            query(primaries[index], &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1))?;
-        }
-        for node in self.processes().skip(1) {
-            let Address(at) = node.address();
-            query(&self.servers[0], &format!("CLUSTER MEET {} {}", at.ip(), at.port()))?;
-        }
-        let replicate = format!("CLUSTER REPLICATE {}", query(&self.servers[0], "CLUSTER MYID")?);
-        eventually("the replica knows its primary", || query(&self.servers[1], &replicate))?;
+        let nodes = [&self.servers[0], &self.others[0], &self.others[1], &self.servers[1]];
+        cluster::form(&nodes, 3)?;
+        cluster::replicate(&self.servers[1], &self.servers[0])?;
         eventually("the cluster has formed", || self.check_cluster(0))
     }
 
@@ -204,11 +197,9 @@ impl<'a> Deployment<'a> {
     fn enable_lossless(&self) -> Result<()> {
         let topology = self.layout.topology;
         let skipped = if topology.has_sentinels() { self.servers.len() } else { 0 };
-        let witnesses: Vec<Address> =
-            self.processes().skip(skipped).take(3).map(Server::address).collect();
         let other_shards = self.others.iter().filter(|_| topology == Topology::Cluster);
         for primary in self.servers.iter().take(1).chain(other_shards) {
-            mode::enable(&mut connect(primary)?, &witnesses)?;
+            lossless::enable(primary, self.processes().skip(skipped).take(3))?;
         }
         Ok(())
     }
@@ -234,43 +225,27 @@ impl<'a> Deployment<'a> {
     /// Waits until the deployment is complete and agrees on its primary, and returns its index.
     pub(super) fn settle(&self) -> Result<usize> {
         eventually("the deployment recovers", || {
-            let primary = self.check_replication()?;
-            for server in self.servers.iter().filter(|_| self.layout.lossless) {
-                let info = query(server, "INFO replication")?;
-                mode::check_complete(&info).with_context(|| format!("port {}", server.port))?;
+            let primary = replication::primary(&self.servers)?;
+            if self.layout.lossless {
+                lossless::check_complete(&self.servers)?;
             }
             match self.layout.topology {
                 Topology::Cluster => self.check_cluster(primary)?,
-                Topology::Sentinel | Topology::SentinelPair => self.check_sentinels(primary)?,
+                Topology::Sentinel | Topology::SentinelPair => {
+                    let replicas = self.servers.len() - 1;
+                    sentinel::check_agreement(&self.others, &self.servers[primary], replicas)?;
+                }
                 Topology::Replication => ensure!(primary == 0, "the role has not returned"),
             }
             Ok(primary)
         })
     }
 
-    /// Returns the index of the primary, if all other servers replicate from it.
-    fn check_replication(&self) -> Result<usize> {
-        let infos = self.servers.iter().map(|server| query(server, "INFO replication"));
-        let infos = infos.collect::<Result<Vec<String>>>()?;
-        let primary = infos.iter().position(|info| field(info, "role") == Some("master"));
-        let primary = primary.context("no server is the primary")?;
-        for (index, info) in infos.iter().enumerate() {
-            let result = if index == primary {
-                expect(info, "connected_slaves", &(infos.len() - 1).to_string())
-            } else {
-                expect(info, "master_port", &self.servers[primary].port.to_string())
-                    .and_then(|()| expect(info, "master_link_status", "up"))
-            };
-            result.with_context(|| format!("port {}", self.servers[index].port))?;
-        }
-        Ok(primary)
-    }
-
     fn check_cluster(&self, primary: usize) -> Result<()> {
         let address = format!(" {}@", self.servers[primary].address().0);
         for node in self.processes() {
-            expect(&query(node, "CLUSTER INFO")?, "cluster_state", "ok")?;
-            let nodes = query(node, "CLUSTER NODES")?;
+            check_field(&node.query("CLUSTER INFO")?, "cluster_state", "ok")?;
+            let nodes = node.query("CLUSTER NODES")?;
             let is_complete = nodes.lines().count() == self.processes().count()
                 && nodes.matches("slave").count() == self.servers.len() - 1
                 && nodes.lines().any(|line| line.contains(&address) && line.contains("master"))
@@ -280,29 +255,16 @@ impl<'a> Deployment<'a> {
         Ok(())
     }
 
-    fn check_sentinels(&self, primary: usize) -> Result<()> {
-        for sentinel in &self.others {
-            let (mut connection, port) = (connect(sentinel)?, sentinel.port);
-            let named = ask_for_primary(&mut connection)?;
-            ensure!(named == Some(self.servers[primary].port), "Sentinel {port} names {named:?}");
-            let healthy = is_healthy(&mut connection, self.servers.len() - 1)?;
-            ensure!(healthy, "Sentinel {port} reports a missing or failed instance");
-        }
-        Ok(())
-    }
-
     /// Whether a server reports that it is a primary.
     pub(super) fn is_primary(&self, index: usize) -> Result<bool> {
-        Ok(field(&query(&self.servers[index], "INFO replication")?, "role") == Some("master"))
+        Ok(field(&self.servers[index].query("INFO replication")?, "role") == Some("master"))
     }
 
     /// Waits until another server is a primary, without contacting the old one.
     pub(super) fn wait_for_successor(&self, old: usize) -> Result<()> {
-        eventually("a replica is promoted", || {
+        try_wait_until("a replica is promoted", || {
             let mut replicas = (0..self.servers.len()).filter(|index| *index != old);
-            let promoted = replicas.any(|index| self.is_primary(index).unwrap_or(false));
-            ensure!(promoted, "all other servers are replicas");
-            Ok(())
+            Ok(replicas.any(|index| self.servers[index].has_role("master")))
         })
     }
 
@@ -346,37 +308,10 @@ impl<'a> Deployment<'a> {
     /// The replication state and the end of the log of every process.
     pub(super) fn diagnostics(&self) -> String {
         let describe = |server: &Server| {
-            let info = query(server, "INFO replication").unwrap_or_else(|error| error.to_string());
+            let info = server.query("INFO replication").unwrap_or_else(|error| error.to_string());
             let (name, log) = (self.layout.name(), server.process.log_tail());
             format!("--- {name}, {}\n{info}\n{log}", server.address().0)
         };
         self.processes().map(describe).collect::<Vec<_>>().join("\n")
     }
-}
-
-/// Opens an authenticated connection.
-pub(super) fn connect(server: &Server) -> Result<Connection> {
-    let mut connection = Connection::with_timeout(REPLY_TIMEOUT, server.address())?;
-    connection.query(&format!("AUTH {PASSWORD}"))?;
-    Ok(connection)
-}
-
-/// Runs a command on a new connection, since a change of role closes the existing ones.
-pub(super) fn query(server: &Server, line: &str) -> Result<String> {
-    let reply = connect(server).and_then(|mut connection| connection.query(line));
-    reply.with_context(|| format!("port {}", server.port))
-}
-
-/// Retries until `check` succeeds. At the timeout, the error includes its last failure.
-pub(super) fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T>) -> Result<T> {
-    let mut last = String::new();
-    let result = try_until(what, || match check() {
-        Ok(value) => Ok(Some(value)),
-        Err(error) => {
-            last = format!("{error:#}");
-            sleep(POLL_INTERVAL);
-            Ok(None)
-        }
-    });
-    result.context(last)
 }

@@ -4,9 +4,7 @@
 //! cluster, by one of another shard. Disturbances that must not cause a failover are tried too.
 
 use super::clients::{self, Clients, Link};
-use super::deployment::{
-    Deployment, HASH_TAG, HOSTS, Layout, TEST_HOST, Timing, Topology, connect, eventually, query,
-};
+use super::deployment::{Deployment, HASH_TAG, HOSTS, Layout, TEST_HOST, Timing, Topology};
 use super::faults::{self, Fault, WRITES};
 use crate::lan::Lan;
 use crate::options::Options;
@@ -15,8 +13,8 @@ use anyhow::{Context, Result, ensure};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use testkit::connection::Address;
-use testkit::{Server, with_load};
+use testkit::connection::{Address, check_field};
+use testkit::{Server, eventually, with_load};
 use wire::value::Value;
 
 const DEFAULT_LEASE_MS: u32 = 1000;
@@ -162,11 +160,7 @@ fn settle(deployment: &Deployment<'_>) -> Result<usize> {
     let primary = deployment.settle()?;
     for server in &deployment.servers {
         eventually("the witnesses can replace the primary", || {
-            super::mode::expect(
-                &query(server, "INFO replication")?,
-                "lossless_witness_failover",
-                "1",
-            )
+            check_field(&server.query("INFO replication")?, "lossless_witness_failover", "1")
         })?;
     }
     // A witness that has just returned does not count for a second.
@@ -221,7 +215,7 @@ impl Disturbance {
 
     fn count_failovers(self, deployment: &Deployment<'_>, number: u32) -> Result<u64> {
         let term = |index: usize| -> Result<u64> {
-            Ok(connect(&deployment.servers[index])?.info("lossless_term")?.parse()?)
+            Ok(deployment.servers[index].connect()?.info("lossless_term")?.parse()?)
         };
         let primary = settle(deployment)?;
         let before = term(primary)?;
@@ -244,7 +238,7 @@ impl Disturbance {
             deployment.lan.plug(HOSTS[index])
         };
         match self {
-            Self::LongCommand => query(&deployment.servers[primary], "DEBUG SLEEP 10").map(drop),
+            Self::LongCommand => deployment.servers[primary].query("DEBUG SLEEP 10").map(drop),
             Self::PartitionedReplica => unplug((primary + 1) % deployment.servers.len(), 5000),
             Self::FlappingLink => [300, 700, 1500].repeat(4).into_iter().try_for_each(|ms| {
                 sleep(Duration::from_millis(500));

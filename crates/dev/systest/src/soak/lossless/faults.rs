@@ -2,13 +2,13 @@
 
 use super::super::rng::Rng;
 use super::clients::{self, Clients, Outcome};
-use super::deployment::{Deployment, HOSTS, Layout, eventually, query};
-use super::mode::expect;
+use super::deployment::{Deployment, HOSTS, Layout};
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use std::thread::sleep;
 use std::time::Duration;
-use testkit::Server;
+use testkit::connection::check_field;
+use testkit::{Server, eventually};
 
 /// Enough acknowledged writes to show that a primary is serving.
 pub(super) const WRITES: usize = 50;
@@ -131,9 +131,9 @@ pub(super) fn observe(
     })?;
     let primary = &deployment.servers[deployment.settle()?];
     eventually("the replicas have as many keys as the primary", || {
-        let expected = query(primary, "DBSIZE")?;
+        let expected = primary.query("DBSIZE")?;
         for server in &deployment.servers {
-            let keys = query(server, "DBSIZE")?;
+            let keys = server.query("DBSIZE")?;
             ensure!(keys == expected, "port {} has {keys} of {expected} keys", server.port);
         }
         Ok(())
@@ -150,24 +150,24 @@ fn configure(deployment: &Deployment<'_>, fault: Fault, persistence: Persistence
     };
     let min_replicas = u8::from(fault == Fault::CutWithMinReplicas);
     for server in &deployment.servers {
-        query(server, &format!("CONFIG SET {aof} min-replicas-to-write {min_replicas}"))?;
+        server.query(&format!("CONFIG SET {aof} min-replicas-to-write {min_replicas}"))?;
     }
     for server in &deployment.servers {
         eventually("the data is on disk", || {
             if persistence == Persistence::Snapshot {
-                return query(server, "SAVE").map(drop);
+                return server.query("SAVE").map(drop);
             }
-            let info = query(server, "INFO persistence replication")?;
+            let info = server.query("INFO persistence replication")?;
             if deployment.layout.lossless && persistence == Persistence::AofAlways {
-                expect(&info, "lossless_durable", "1")?;
+                check_field(&info, "lossless_durable", "1")?;
             }
-            expect(&info, "aof_rewrite_scheduled", "0")?;
-            expect(&info, "aof_rewrite_in_progress", "0")
+            check_field(&info, "aof_rewrite_scheduled", "0")?;
+            check_field(&info, "aof_rewrite_in_progress", "0")
         })?;
     }
     let primary = deployment.settle()?;
     for server in &deployment.servers {
-        query(server, "CONFIG REWRITE")?;
+        server.query("CONFIG REWRITE")?;
     }
     Ok(primary)
 }

@@ -1,18 +1,16 @@
 //! A local cluster that can mix Holdfast, Redis and Valkey nodes.
 
 use super::super::compare;
-use super::super::lossless::mode;
 use super::super::servers::FullSync;
 use super::security::Security;
 use crate::cluster_nodes;
 use crate::lan::{Host, Lan};
-use crate::soak::eventually;
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use testkit::connection::Address;
-use testkit::{Program, Server, ports, try_until};
+use testkit::{Program, Server, eventually, lossless, ports, try_until};
 
 /// `cluster-node-timeout` of mixed clusters, in milliseconds.
 pub(super) const NODE_TIMEOUT: u16 = 3000;
@@ -82,21 +80,11 @@ impl Cluster {
         for program in programs {
             cluster.add(*program)?;
         }
-        let share = 16384 / primaries.len();
-        for index in 0..primaries.len() {
-            let from = index * share;
-            let to = if index + 1 == primaries.len() { 16383 } else { from + share - 1 };
-            cluster.must(index, &format!("CLUSTER ADDSLOTSRANGE {from} {to}"))?;
-            cluster.must(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1))?;
-        }
-        for index in 1..cluster.nodes.len() {
-            let Address(at) = cluster.nodes[index].server.address();
-            cluster.must(0, &format!("CLUSTER MEET {} {}", at.ip(), at.port()))?;
-        }
+        let servers: Vec<&Server> = cluster.servers().collect();
+        testkit::cluster::form(&servers, primaries.len())?;
         cluster.settle()?;
-        for (index, (_, primary)) in replicas.iter().enumerate() {
-            let id = &cluster.nodes[*primary].id;
-            cluster.must(primaries.len() + index, &format!("CLUSTER REPLICATE {id}"))?;
+        for (replica, (_, primary)) in servers[primaries.len()..].iter().zip(replicas) {
+            testkit::cluster::replicate(replica, servers[*primary])?;
         }
         cluster.settle()?;
         Ok(cluster)
@@ -132,9 +120,8 @@ impl Cluster {
 
     /// Enables lossless mode on every shard, with the last three nodes as witnesses.
     pub(super) fn enable_lossless(&mut self) -> Result<()> {
-        let witnesses = self.addresses().split_off(self.nodes.len() - 3);
-        for primary in &self.nodes[..self.shards] {
-            mode::enable(&mut primary.server.connect()?, &witnesses)?;
+        for primary in self.servers().take(self.shards) {
+            lossless::enable(primary, self.servers().skip(self.nodes.len() - 3))?;
         }
         self.is_lossless = true;
         self.settle()
@@ -156,9 +143,13 @@ impl Cluster {
             }
         }?;
         self.next += 1;
-        let id = server.connect()?.query("CLUSTER MYID")?;
+        let id = server.query("CLUSTER MYID")?;
         self.nodes.push(Node { server, id });
         Ok(self.nodes.len() - 1)
+    }
+
+    fn servers(&self) -> impl Iterator<Item = &Server> {
+        self.nodes.iter().map(|node| &node.server)
     }
 
     /// Where a node listens.
@@ -168,7 +159,7 @@ impl Cluster {
 
     /// Where all of them listen.
     pub(super) fn addresses(&self) -> Vec<Address> {
-        self.nodes.iter().map(|node| node.server.address()).collect()
+        self.servers().map(Server::address).collect()
     }
 
     /// What a node answers.
@@ -229,14 +220,14 @@ impl Cluster {
             ensure!(first.as_ref().is_none_or(|first| *first == seen), "{port} differs: {seen:?}");
             let info = self.ask(index, "INFO replication")?;
             ensure!(!info.contains("master_link_status:down"), "{port} has no link to its primary");
-            if self.is_lossless {
-                mode::check_complete(&info).with_context(|| format!("port {port}"))?;
-            }
             if seen.values().any(|(_, slots)| !slots.is_empty()) {
                 let info = self.ask(index, "CLUSTER INFO")?;
                 ensure!(info.contains("cluster_state:ok"), "{port} does not serve");
             }
             first = Some(seen);
+        }
+        if self.is_lossless {
+            lossless::check_complete(self.servers())?;
         }
         Ok(())
     }

@@ -2,8 +2,7 @@
 
 use super::super::servers::FullSync;
 use super::cluster::{Cluster, Hosts};
-use super::load::Metrics;
-use super::rows::{Row, load};
+use super::rows::{Row, load, stop_load};
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, anyhow, ensure};
 use rustix::process::Signal;
@@ -11,8 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
-use testkit::Program;
 use testkit::connection::{Address, Connection};
+use testkit::{CheckReport, ConsistencyCheck, Program};
 
 /// `cluster-node-timeout` as it is by default, and a short one, in milliseconds.
 const USUAL: u16 = 15_000;
@@ -67,9 +66,9 @@ fn start(sync: FullSync, mode: Mode, timeout: u16, shards: usize) -> Result<Clus
 }
 
 /// Nothing is lost where a replica was left, whatever the load counted.
-fn ended(cluster: &Cluster, load: super::load::Load, former: &[usize]) -> Result<Metrics> {
+fn ended(cluster: &Cluster, load: ConsistencyCheck, former: &[usize]) -> Result<CheckReport> {
     cluster.settle()?;
-    let metrics = load.end()?;
+    let metrics = stop_load(load)?;
     for node in former {
         let role = cluster.role(*node)?;
         ensure!(role == "slave", "the old primary {node} is not a replica: {role}");
@@ -79,7 +78,7 @@ fn ended(cluster: &Cluster, load: super::load::Load, former: &[usize]) -> Result
 }
 
 /// The killed primary restarts after this time, or else after the failover.
-fn died(sync: FullSync, mode: Mode, restart_after: Option<Duration>) -> Result<Metrics> {
+fn died(sync: FullSync, mode: Mode, restart_after: Option<Duration>) -> Result<CheckReport> {
     let mut cluster = start(sync, mode, USUAL, 3)?;
     let load = load(&cluster)?;
     cluster.nodes[0].server.process.kill();
@@ -94,7 +93,7 @@ fn died(sync: FullSync, mode: Mode, restart_after: Option<Duration>) -> Result<M
     ended(&cluster, load, &[0])
 }
 
-fn hung(sync: FullSync, mode: Mode) -> Result<Metrics> {
+fn hung(sync: FullSync, mode: Mode) -> Result<CheckReport> {
     let cluster = start(sync, mode, SHORT, 3)?;
     let load = load(&cluster)?;
     cluster.nodes[0].server.process.signal(Signal::STOP);
@@ -103,7 +102,7 @@ fn hung(sync: FullSync, mode: Mode) -> Result<Metrics> {
     ended(&cluster, load, &[0])
 }
 
-fn four(sync: FullSync, mode: Mode) -> Result<Metrics> {
+fn four(sync: FullSync, mode: Mode) -> Result<CheckReport> {
     let mut cluster = start(sync, mode, USUAL, 10)?;
     let load = load(&cluster)?;
     for node in 0..4 {
@@ -118,7 +117,7 @@ fn four(sync: FullSync, mode: Mode) -> Result<Metrics> {
 }
 
 /// Manual failovers pause writes instead of rejecting them, so this measures latency.
-fn handed_over(sync: FullSync, mode: Mode) -> Result<Metrics> {
+fn handed_over(sync: FullSync, mode: Mode) -> Result<CheckReport> {
     let cluster = start(sync, mode, USUAL, 3)?;
     let load = load(&cluster)?;
     for successor in [3, 0].into_iter().cycle().take(HANDOVERS) {
@@ -128,7 +127,7 @@ fn handed_over(sync: FullSync, mode: Mode) -> Result<Metrics> {
     }
     let metrics = ended(&cluster, load, &[3])?;
     ensure!(metrics.errors == 0, "{} requests failed: {}", metrics.errors, metrics.causes);
-    Ok(Metrics { gap: metrics.slowest.max(metrics.gap), ..metrics })
+    Ok(CheckReport { gap: metrics.slowest.max(metrics.gap), ..metrics })
 }
 
 /// How long after a cut the last write may be acknowledged on the side of the minority.
@@ -137,7 +136,7 @@ const LEASE: Duration = Duration::from_millis(SHORT as u64);
 const CUT: Duration = Duration::from_secs(6);
 
 /// A partition whose majority side has two of three primaries and the replicas needed for failover.
-fn cut_off(sync: FullSync, tls: bool) -> Result<Metrics> {
+fn cut_off(sync: FullSync, tls: bool) -> Result<CheckReport> {
     let lan = Arc::new(Lan::new());
     ensure!(lan.is_wired(), "this takes network namespaces");
     // The test's clients run on the majority side.

@@ -9,12 +9,12 @@ use super::super::Options;
 use super::super::rng::Rng;
 use super::cluster::Cluster;
 use super::counters::{Counts, KEYS, SLOTS};
-use crate::soak::eventually;
 use anyhow::{Context, Result, bail, ensure};
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{scope, sleep};
 use std::time::Duration;
 use testkit::connection::text;
+use testkit::eventually;
 use wire::value::Value;
 
 /// `cluster-node-timeout`, in milliseconds.

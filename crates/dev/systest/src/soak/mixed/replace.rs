@@ -3,13 +3,12 @@
 
 use super::super::servers::FullSync;
 use super::cluster::Cluster;
-use super::load::Metrics;
 use super::rows::{finish, load};
 use anyhow::{Result, ensure};
-use testkit::{Program, try_wait_until};
+use testkit::{CheckReport, Program, try_wait_until};
 
 /// Three primaries, a replica each.
-pub(super) fn play(sync: FullSync, old: Program, new: Program) -> Result<Metrics> {
+pub(super) fn play(sync: FullSync, old: Program, new: Program) -> Result<CheckReport> {
     let replicas = [(old, 0), (old, 1), (old, 2)];
     let mut cluster = Cluster::start(sync, &[old; 3], &replicas)?;
     let leaving: Vec<[String; 2]> =

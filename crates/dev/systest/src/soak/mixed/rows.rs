@@ -2,11 +2,10 @@
 
 use super::super::servers::FullSync;
 use super::cluster::{Cluster, NODE_TIMEOUT};
-use super::load::{Load, Metrics};
 use super::replace;
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
-use testkit::{Program, try_until};
+use testkit::{CheckReport, ConsistencyCheck, Program, holdfast_command, try_until};
 
 /// See the module's documentation.
 pub(super) struct Row {
@@ -17,7 +16,7 @@ pub(super) struct Row {
     pub(super) within: f64,
     /// So many acknowledged writes may be lost.
     may_lose: u64,
-    pub(super) run: Box<dyn Fn(FullSync) -> Result<Metrics>>,
+    pub(super) run: Box<dyn Fn(FullSync) -> Result<CheckReport>>,
 }
 
 /// The maximum outage after a process exits, if another Holdfast node confirms the failure.
@@ -37,7 +36,7 @@ const BEFORE_IT_HEARS: u64 = 50;
 
 /// All scenarios with nodes of this program.
 pub(super) fn of(theirs: Program) -> Vec<Row> {
-    let row = |title: &'static str, within, run: fn(FullSync, Program) -> Result<Metrics>| {
+    let row = |title: &'static str, within, run: fn(FullSync, Program) -> Result<CheckReport>| {
         let may_lose = match title {
             _ if title.starts_with("ours replaces a killed") => LAST_WORDS,
             "ours replaces a hung THEIRS" => BEFORE_IT_HEARS,
@@ -90,7 +89,7 @@ impl Row {
     pub(super) fn of_ours(
         title: &'static str,
         within: f64,
-        run: impl Fn(FullSync) -> Result<Metrics> + 'static,
+        run: impl Fn(FullSync) -> Result<CheckReport> + 'static,
     ) -> Self {
         Row { title, theirs: Program::Holdfast, within, may_lose: 0, run: Box::new(run) }
     }
@@ -101,7 +100,7 @@ impl Row {
     }
 
     /// Checks the metrics against the limits.
-    pub(super) fn judge(&self, metrics: &Metrics) -> Result<()> {
+    pub(super) fn judge(&self, metrics: &CheckReport) -> Result<()> {
         let lost = metrics.lost;
         ensure!(lost <= self.may_lose, "{lost} acknowledged writes are lost");
         ensure!(metrics.gap <= self.within, "slots went unserved for {} s", metrics.gap);
@@ -114,8 +113,13 @@ const PRIMARY: usize = 0;
 const REPLICA: usize = 3;
 
 /// The load, once it writes everywhere and its writes reach the replicas.
-pub(super) fn load(cluster: &Cluster) -> Result<Load> {
-    let load = Load::start(&cluster.addresses(), cluster.security.as_deref())?;
+pub(super) fn load(cluster: &Cluster) -> Result<ConsistencyCheck> {
+    let mut command = holdfast_command(&["check"]);
+    if let Some(security) = &cluster.security {
+        command.args(security.load_args());
+    }
+    command.args(cluster.addresses().iter().map(|address| address.0.to_string()));
+    let load = ConsistencyCheck::start(&mut command)?;
     try_until("the check writes", || {
         let mut keys = 0;
         for node in 0..cluster.shards {
@@ -127,9 +131,16 @@ pub(super) fn load(cluster: &Cluster) -> Result<Load> {
     Ok(load)
 }
 
+/// Ends the load, which must have written enough for its report to count.
+pub(super) fn stop_load(load: ConsistencyCheck) -> Result<CheckReport> {
+    let report = load.stop()?;
+    ensure!(report.writes >= 1000, "only {} writes: that proves nothing", report.writes);
+    Ok(report)
+}
+
 /// Ends the load, and checks the data and the topology.
-pub(super) fn finish(cluster: &Cluster, load: Load) -> Result<Metrics> {
-    let metrics = load.end()?;
+pub(super) fn finish(cluster: &Cluster, load: ConsistencyCheck) -> Result<CheckReport> {
+    let metrics = stop_load(load)?;
     cluster.compare()?;
     cluster.check()?;
     Ok(metrics)
@@ -141,7 +152,7 @@ fn replaced(
     primaries: [Program; 3],
     replica: Program,
     signal: Signal,
-) -> Result<Metrics> {
+) -> Result<CheckReport> {
     let mut cluster = Cluster::start(sync, &primaries, &[(replica, PRIMARY)])?;
     let load = load(&cluster)?;
     cluster.nodes[PRIMARY].server.process.signal(signal);
@@ -153,7 +164,7 @@ fn replaced(
         cluster.nodes[PRIMARY].server.process.signal(Signal::CONT);
     }
     cluster.settle()?;
-    let metrics = load.end()?;
+    let metrics = stop_load(load)?;
     let role = cluster.role(PRIMARY)?;
     ensure!(role == "slave", "the old primary is not a replica: {role}");
     cluster.compare()?;
@@ -162,7 +173,7 @@ fn replaced(
 }
 
 /// A manual failover.
-fn handed_over(sync: FullSync, primaries: [Program; 3], replica: Program) -> Result<Metrics> {
+fn handed_over(sync: FullSync, primaries: [Program; 3], replica: Program) -> Result<CheckReport> {
     let cluster = Cluster::start(sync, &primaries, &[(replica, PRIMARY)])?;
     let load = load(&cluster)?;
     cluster.must(REPLICA, "CLUSTER FAILOVER")?;
@@ -172,7 +183,7 @@ fn handed_over(sync: FullSync, primaries: [Program; 3], replica: Program) -> Res
 }
 
 /// Some slots of the first primary go to the second one.
-fn moved(sync: FullSync, primaries: [Program; 3]) -> Result<Metrics> {
+fn moved(sync: FullSync, primaries: [Program; 3]) -> Result<CheckReport> {
     let cluster = Cluster::start(sync, &primaries, &[(primaries[1], 0), (primaries[0], 1)])?;
     let load = load(&cluster)?;
     let (from, to) = (&cluster.nodes[0].id, &cluster.nodes[1].id);

@@ -42,7 +42,7 @@ impl Security {
     pub(super) fn load_args(&self) -> Vec<String> {
         let ca = self.certificates.ca();
         let files = ["--cacert", &ca, "--cert", &self.client_cert, "--key", &self.client_key];
-        let others = ["--tls", "--user", "app", "--pass", PASSWORD, "--no-auth-warning"];
+        let others = ["--tls", "--user", "app", "--pass", PASSWORD];
         files.into_iter().chain(others).map(String::from).collect()
     }
 }

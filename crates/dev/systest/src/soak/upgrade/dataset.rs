@@ -1,6 +1,6 @@
 //! The data of the upgrade test: every type of the release, in small and large encodings.
 
-use super::deployment::{Deployment, Kind, connect};
+use super::deployment::{Deployment, Kind};
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,13 +22,13 @@ const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function()
 pub(super) fn populate(deployment: &Deployment) -> Result<()> {
     write(deployment, 0..TAGS / 2)?;
     for shard in deployment.wait_until_healthy()? {
-        let mut primary = connect(&deployment.servers[shard.primary])?;
+        let mut primary = deployment.servers[shard.primary].connect()?;
         primary.write_bytes(&request(&["FUNCTION", "LOAD", LIBRARY]))?;
         ensure!(text(&primary.reply()?) == "lib", "FUNCTION LOAD failed");
     }
     deployment.wait_for_replication()?;
     for server in &deployment.servers {
-        let mut server = connect(server)?;
+        let mut server = server.connect()?;
         server.query("BGREWRITEAOF")?;
         try_wait_until("the AOF is rewritten", || {
             let fields = ["aof_rewrite_scheduled", "aof_rewrite_in_progress"];
@@ -40,7 +40,7 @@ pub(super) fn populate(deployment: &Deployment) -> Result<()> {
 
 fn write(deployment: &Deployment, tags: Range<u32>) -> Result<()> {
     for shard in deployment.wait_until_healthy()? {
-        let mut primary = connect(&deployment.servers[shard.primary])?;
+        let mut primary = deployment.servers[shard.primary].connect()?;
         for tag in tags.clone() {
             if deployment.kind == Kind::Sentinel {
                 primary.query(&format!("SELECT {}", tag % 2))?;
@@ -95,7 +95,7 @@ pub(super) fn read(deployment: &Deployment) -> Result<Content> {
 }
 
 fn read_server(server: &Server, kind: Kind, shard: usize) -> Result<Content> {
-    let mut connection = connect(server)?;
+    let mut connection = server.connect()?;
     let libraries = connection.show("FUNCTION LIST WITHCODE")?;
     let mut content = Content::from([((0, format!("functions of shard {shard}")), libraries)]);
     let databases = if kind == Kind::Cluster { 1 } else { 2 };

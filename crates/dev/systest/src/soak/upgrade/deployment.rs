@@ -1,13 +1,13 @@
 //! A cluster or a Sentinel group with a password and an AOF, and the steps of a rolling restart.
 
-use crate::soak::lossless::mode::check_complete;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use testkit::connection::{Connection, field};
-use testkit::{Program, Server, ServerOptions, holdfast, try_until, try_wait_until};
+use testkit::connection::field;
+use testkit::replication::{self, Shard};
+use testkit::{Program, Server, ServerOptions, eventually, holdfast, lossless, try_wait_until};
 
 const PASSWORD: &str = "secret";
 
@@ -25,12 +25,6 @@ impl Kind {
     }
 }
 
-/// A primary and its replicas, as indexes into [`Deployment::servers`].
-pub(super) struct Shard {
-    pub(super) primary: usize,
-    pub(super) replicas: Vec<usize>,
-}
-
 pub(super) struct Deployment {
     pub(super) kind: Kind,
     pub(super) servers: Vec<Server>,
@@ -42,7 +36,7 @@ impl Deployment {
     /// Sets it up with this executable and its own tools.
     pub(super) fn start(kind: Kind, executable: &Path) -> Result<Self> {
         let options = || {
-            let mut options = ServerOptions::new(Program::Holdfast);
+            let mut options = ServerOptions::new(Program::Holdfast).client_password(PASSWORD);
             options.executable = Some(executable.into());
             options
         };
@@ -76,11 +70,10 @@ impl Deployment {
     /// Enables lossless mode with this executable's tool, and shortens the timeouts.
     pub(super) fn enable_lossless(&mut self, executable: &Path) -> Result<()> {
         for server in &self.servers {
-            connect(server)?.query("CONFIG SET cluster-node-timeout 2000")?;
+            server.query("CONFIG SET cluster-node-timeout 2000")?;
         }
         for sentinel in &self.sentinels {
-            connect(sentinel)?
-                .query("SENTINEL SET db down-after-milliseconds 2000 failover-timeout 5000")?;
+            sentinel.query("SENTINEL SET db down-after-milliseconds 2000 failover-timeout 5000")?;
         }
         self.wait_until_healthy()?;
         self.is_lossless = true;
@@ -101,7 +94,7 @@ impl Deployment {
         };
         self.servers[primary].process.signal(Signal::STOP);
         try_wait_until("a replica is promoted", || {
-            Ok(replicas.iter().any(|replica| self.has_role(*replica, "master")))
+            Ok(replicas.iter().any(|replica| self.servers[*replica].has_role("master")))
         })?;
         self.servers[primary].process.signal(Signal::CONT);
         self.wait_for_writes()
@@ -110,7 +103,7 @@ impl Deployment {
     /// The command line of `holdfast check`.
     pub(super) fn check_command(&self) -> Command {
         let mut command = Command::new(holdfast());
-        command.args(["check", "--json", "-a", PASSWORD]);
+        command.args(["check", "-a", PASSWORD]);
         let sentinels = self.sentinels.iter().map(address).collect::<Vec<_>>().join(",");
         match self.kind {
             Kind::Cluster => command.args(self.servers.iter().map(address)),
@@ -136,18 +129,13 @@ impl Deployment {
         let shard = self.wait_until_healthy()?.into_iter().find(|it| it.primary == server);
         let Some(shard) = shard else { return Ok(()) };
         match self.kind {
-            Kind::Cluster => {
-                connect(&self.servers[shard.replicas[0]])?.query("CLUSTER FAILOVER")?
-            }
-            Kind::Sentinel => connect(&self.sentinels[0])?.query("SENTINEL FAILOVER db")?,
+            Kind::Cluster => self.servers[shard.replicas[0]].query("CLUSTER FAILOVER")?,
+            Kind::Sentinel => self.sentinels[0].query("SENTINEL FAILOVER db")?,
         };
-        try_wait_until("the former primary is a replica", || Ok(self.has_role(server, "slave")))?;
+        try_wait_until("the former primary is a replica", || {
+            Ok(self.servers[server].has_role("slave"))
+        })?;
         self.wait_for_writes()
-    }
-
-    fn has_role(&self, server: usize, role: &str) -> bool {
-        // A Sentinel disconnects the clients of a server whose role changes.
-        connect(&self.servers[server]).and_then(|mut it| it.info("role")).is_ok_and(|it| it == role)
     }
 
     /// Fails unless every process runs this executable.
@@ -175,9 +163,11 @@ impl Deployment {
     pub(super) fn wait_for_replication(&self) -> Result<Vec<Shard>> {
         let shards = self.wait_until_healthy()?;
         for shard in &shards {
-            let goal = offset(&self.servers[shard.primary])?;
-            for replica in shard.replicas.iter().map(|replica| &self.servers[*replica]) {
-                try_wait_until("the replica catches up", || Ok(offset(replica)? >= goal))?;
+            for replica in &shard.replicas {
+                replication::wait_for_replica(
+                    &self.servers[shard.primary],
+                    &self.servers[*replica],
+                )?;
             }
         }
         Ok(shards)
@@ -185,17 +175,18 @@ impl Deployment {
 
     /// Waits until the health checks of docs/operate/monitoring.md pass.
     pub(super) fn wait_until_healthy(&self) -> Result<Vec<Shard>> {
-        // After the timeout, one more attempt supplies the reason.
-        try_until("the health checks pass", || Ok(self.check_health().ok()))
-            .or_else(|timeout| self.check_health().context(timeout))
+        eventually("the health checks pass", || self.check_health())
     }
 
     fn check_health(&self) -> Result<Vec<Shard>> {
-        let shards = self.shards()?;
+        let shards = replication::shards(&self.servers)?;
+        if self.is_lossless {
+            lossless::check_complete(&self.servers)?;
+        }
         if self.kind == Kind::Cluster {
             ensure!(shards.len() == 3, "{} primaries", shards.len());
             for server in &self.servers {
-                let info = connect(server)?.query("CLUSTER INFO")?;
+                let info = server.query("CLUSTER INFO")?;
                 ensure!(field(&info, "cluster_state") == Some("ok"), "{}: {info}", server.port);
             }
             let seed = address(&self.servers[0]);
@@ -205,7 +196,7 @@ impl Deployment {
         ensure!(shards.len() == 1, "{} primaries", shards.len());
         let port = format!(" port {} ", self.servers[shards[0].primary].port);
         for sentinel in &self.sentinels {
-            let mut sentinel = connect(sentinel)?;
+            let mut sentinel = sentinel.connect()?;
             sentinel.query("SENTINEL CKQUORUM db")?;
             let primary = sentinel.show("SENTINEL MASTER db")?;
             let expected = [&port, " flags master ", " num-other-sentinels 2 "];
@@ -214,26 +205,6 @@ impl Deployment {
             let expected = [" flags slave ", " master-link-status ok "];
             ensure!(expected.iter().all(|part| replicas.matches(part).count() == 2), "{replicas}");
         }
-        Ok(shards)
-    }
-
-    /// The shards, if every replica is in sync with a primary.
-    fn shards(&self) -> Result<Vec<Shard>> {
-        let info = |server| connect(server)?.query("INFO replication");
-        let infos: Vec<String> = self.servers.iter().map(info).collect::<Result<_>>()?;
-        infos.iter().filter(|_| self.is_lossless).try_for_each(|info| check_complete(info))?;
-        let has = |server: &usize, name, value: &str| field(&infos[*server], name) == Some(value);
-        let all = 0..infos.len();
-        let shard = |primary: usize| {
-            let port = self.servers[primary].port.to_string();
-            let is_linked = |it: &usize| has(it, "master_link_status", "up");
-            let replicas = all.clone().filter(|it| has(it, "master_port", &port) && is_linked(it));
-            Shard { primary, replicas: replicas.collect() }
-        };
-        let shards: Vec<Shard> =
-            all.clone().filter(|it| has(it, "role", "master")).map(shard).collect();
-        let placed: usize = shards.iter().map(|shard| 1 + shard.replicas.len()).sum();
-        ensure!(placed == infos.len(), "a replica is not in sync: {infos:?}");
         Ok(shards)
     }
 }
@@ -247,21 +218,9 @@ fn replace(server: &mut Server, executable: &Path) -> Result<()> {
     server.try_restart()
 }
 
-/// An authenticated connection.
-pub(super) fn connect(server: &Server) -> Result<Connection> {
-    let mut connection = server.connect()?;
-    connection.query(&format!("AUTH {PASSWORD}"))?;
-    Ok(connection)
-}
-
-fn offset(server: &Server) -> Result<u64> {
-    let offset = connect(server)?.info_in("replication", "master_repl_offset")?;
-    Ok(offset.context("INFO has no master_repl_offset")?.parse()?)
-}
-
 /// How many INCR commands, the writes of `holdfast check`, a server has run.
 fn increments(server: &Server) -> Result<u64> {
-    let statistics = connect(server)?.info_in("commandstats", "cmdstat_incr")?.unwrap_or_default();
+    let statistics = server.connect()?.info_in("commandstats", "cmdstat_incr")?.unwrap_or_default();
     Ok(statistics.split(['=', ',']).nth(1).unwrap_or("0").parse()?)
 }
 
