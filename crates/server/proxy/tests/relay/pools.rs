@@ -34,6 +34,15 @@ fn a_protocol_error_after_a_reply_fails_the_next_request() {
 }
 
 #[test]
+fn a_surplus_reply_does_not_answer_a_request_that_has_not_been_sent() {
+    let mut rig = Rig::pool("");
+    let (client, server) = client_and_server(&mut rig);
+    rig.answers(server, "GET", "+first\r\n+surplus");
+    // RESET holds the next request back until the first reply has arrived.
+    assert_eq!(rig.ask(&client, "GET a; RESET; SET a 1"), format!("first; RESET; {server}"));
+}
+
+#[test]
 fn a_server_that_closes_idle_connections_is_not_ejected() {
     let mut rig = Rig::pool(&EJECTS.replace('2', "1"));
     let (client, server) = client_and_server(&mut rig);

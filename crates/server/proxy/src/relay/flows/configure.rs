@@ -67,9 +67,9 @@ impl Relay {
 
     fn replace(&mut self, front: u16, frontend: Frontend, out: &mut Out) {
         self.frontends.update_listeners(front, &frontend, out);
-        if self.frontends[front].servers != frontend.servers
-            && let BackendConfig::Pool(pool) = &frontend.servers
-        {
+        let changed = (self.frontends[front].servers != frontend.servers).then(|| frontend.clone());
+        self.frontends.set(front, frontend);
+        if let Some(Frontend { servers: BackendConfig::Pool(pool), .. }) = &changed {
             self.backends.replace_pool(front, pool, &mut self.links);
             for client in self.clients.of_frontend(front) {
                 let protocol = self.links.login(client.login).protocol;
@@ -82,7 +82,6 @@ impl Relay {
                 state.preconnect(&mut self.links, out);
             }
         }
-        self.frontends.set(front, frontend);
     }
 
     /// Applies a pool's `cluster` directive. A pool that `is_new` may already have been migrated.

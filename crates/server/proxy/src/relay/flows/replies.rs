@@ -8,6 +8,7 @@ use crate::relay::request::{ClientId, Recipient};
 use connector::Target;
 use machine::{Level, Now, Out};
 use session::gate;
+use std::fmt::Display;
 use std::sync::Arc;
 use wire::reply::Protocol;
 
@@ -32,23 +33,28 @@ impl Relay {
                     at += link.request_large_reply(&bytes[at..], out).unwrap_or(0);
                     break;
                 }
+                Ok(Some(_)) if link.has_only_unsent_requests() && bytes[at] != b'>' => {
+                    self.protocol_error(id, &"a reply to no request", now, out);
+                }
                 Ok(Some(len)) => {
                     let reply = &bytes[at..at + len];
                     at += len;
                     self.reply(id, reply, now, out);
                 }
-                Err(why) => {
-                    let server = link.server;
-                    let Target { host, port } = self.links.target(server);
-                    let text = format_args!("Protocol error from server {host}:{port}: {why}");
-                    out.log(Level::Warning, text);
-                    self.clients.flush(out);
-                    self.lost(id, None, now, out);
-                }
+                Err(why) => self.protocol_error(id, &why, now, out),
             }
         }
         self.clients.flush(out);
         out.consumed(at);
+    }
+
+    #[cold]
+    fn protocol_error(&mut self, id: LinkId, why: &dyn Display, now: Now, out: &mut Out) {
+        let Some(link) = self.links.get(id) else { return };
+        let Target { host, port } = self.links.target(link.server);
+        out.log(Level::Warning, format_args!("Protocol error from server {host}:{port}: {why}"));
+        self.clients.flush(out);
+        self.lost(id, None, now, out);
     }
 
     /// The rest of a large string has arrived, with its line ending. If its client is ready for it,

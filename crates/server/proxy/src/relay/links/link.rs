@@ -262,6 +262,15 @@ impl Link {
         Some(line.len() + 2)
     }
 
+    /// Whether a reply would be taken for that to a request which the server has not been sent.
+    #[inline]
+    pub(crate) fn has_only_unsent_requests(&self) -> bool {
+        self.unsent > 0
+            && self.unsent == self.resend_buffer.len()
+            && self.is_ready()
+            && self.subscriptions.is_none()
+    }
+
     /// Whether replies belong to the handshake.
     #[inline]
     pub(crate) fn is_in_handshake(&self) -> bool {
