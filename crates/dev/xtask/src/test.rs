@@ -97,7 +97,7 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
 
 /// Returns the simulation steps and their output file. They use virtual time, so they run at the
 /// lowest priority and do not disturb tests of real servers.
-fn simulations() -> Result<([Step; 17], PathBuf)> {
+fn simulations() -> Result<([Step; 18], PathBuf)> {
     let path = tree::target_dir().join("simulation.txt");
     let output = File::create(&path).with_context(|| format!("{}", path.display()))?;
     let seeds = |name, arguments: &[&str]| -> Result<Step> {
@@ -129,6 +129,7 @@ fn simulations() -> Result<([Step; 17], PathBuf)> {
         lossless("lossless sentinels", &["--sentinels"], "30")?,
         lossless("lossless replication", &["--replication"], "56")?,
         seeds("deployments", &["--deployments", "--seed", "1", "--count", "40"])?,
+        seeds("operator", &["--operator", "--seed", "1", "--count", "40"])?,
     ];
     Ok((steps, path))
 }
@@ -143,6 +144,7 @@ fn steps() -> Result<Vec<Step>> {
         [&["clippy", "--workspace"], targets, &["--", "-D", "warnings"]].concat()
     };
     let build = ["build", "--workspace", "--bin=sim", "--test=peers", "--test=runbooks"];
+    let peers = ["test", "--workspace", "--test", "peers", "--"];
     let mut conformance = Step::task("conformance", 30, &["conformance", "--fast", "--jobs", "4"])?;
     conformance.command.arg("--ours").arg(built("holdfast"));
     Ok(vec![
@@ -157,7 +159,9 @@ fn steps() -> Result<Vec<Step>> {
         Step::cargo("cargo test", 45, &["test", "--workspace"]),
         // Builds before the steps below, because the disk I/O of compiling stalls their clusters.
         Step::cargo("build", 20, &build),
-        Step::cargo("peers", 30, &["test", "--workspace", "--test", "peers"]),
+        Step::cargo("peers", 30, &[&peers[..], &["--skip", "browser::"]].concat()),
+        // Beside the other tests, Chromium gets too little CPU time.
+        Step::cargo("browser", 10, &[&peers[..], &["browser::"]].concat()),
         Step::cargo("runbooks", 30, &["test", "--workspace", "--test", "runbooks"]),
         secured_runbooks(),
         lossless_runbooks(),

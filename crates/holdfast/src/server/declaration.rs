@@ -11,8 +11,9 @@ use std::time::UNIX_EPOCH;
 pub(super) enum Conflict {
     #[error(
         "The files in 'dir' are those of a member of the deployment '{0}'. Nothing was changed. \
-         Set deployment-name to that, or use an empty directory. To take a server out of its \
-         deployment, send it LOSSLESS FORGET before you change its directives."
+         Set deployment-name to that, or use an empty directory. To rename the deployment, send \
+         CONFIG SET deployment-name to the running server. To take a server out of its deployment, \
+         send it LOSSLESS FORGET before you change its directives."
     )]
     Name(String),
     #[error(

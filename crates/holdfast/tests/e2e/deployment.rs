@@ -1,6 +1,7 @@
 //! The `deployment-*` directives: founding, repair, scaling, adoption and bad input.
 
 mod declarations;
+mod identity;
 mod lost_majority;
 mod mistakes;
 

@@ -117,6 +117,8 @@ pub mod own_flag {
     pub const FENCED: u32 = 1 << 17;
     /// The sender is a primary that has left its shard, so it replaces no other primary.
     pub const NEW_SHARD: u32 = 1 << 18;
+    /// A recovery has removed the receiver of this PONG from the cluster for good.
+    pub const GIVEN_UP: u32 = 1 << 19;
 }
 
 /// Holdfast's fields in the reserved bytes of the header.
@@ -209,6 +211,13 @@ pub enum Extension {
         /// The node's ID.
         name: Name,
         /// For how long, in seconds.
+        seconds: u64,
+    },
+    /// Holdfast's own: a forgotten node has been added again.
+    Readmitted {
+        /// The node's ID.
+        name: Name,
+        /// Bans that end within so many seconds are from before that.
         seconds: u64,
     },
     /// The shard ID.
@@ -414,4 +423,6 @@ mod extension {
     pub(super) const CLIENT_PORT: u16 = 6;
     pub(super) const CLIENT_TLS_PORT: u16 = 7;
     pub(super) const ZONE: u16 = 8;
+    /// Far from the numbers that Redis and Valkey will use next.
+    pub(super) const READMITTED: u16 = 0x4800;
 }

@@ -3,6 +3,7 @@
 //! | module | question |
 //! |---|---|
 //! | [`role`] | Is this server a primary, and how may that change? |
+//! | [`mode`] | What does it need before it may serve: a lease, a shard, or nothing? |
 //! | [`access`] | May it read or write now? |
 //! | [`commit`] | Which of its writes do the replicas have? |
 //! | [`discard`] | May it discard keys? |
@@ -15,5 +16,6 @@ extern crate alloc;
 pub mod access;
 pub mod commit;
 pub mod discard;
+pub mod mode;
 pub mod restart;
 pub mod role;

@@ -184,6 +184,9 @@ impl Cluster {
             self.send_to_data_plane(ToNode::ResumeGive(Box::new(job)), out);
         }
         self.publish_topology(out);
+        if !self.forgotten.given_up().is_empty() {
+            self.send_to_data_plane(self.given_up_message(), out);
+        }
         self.send_replication_target(out);
         self.settle(now, out);
     }
@@ -201,6 +204,7 @@ impl Cluster {
             self.with_election(now, out, Election::advance);
         }
         self.finish_promotion(now, out);
+        self.drop_given_up_members(out);
         self.confirm_takeover(now, out);
         self.advance_recovery(now, out);
         self.finish_stepdowns(now);
@@ -289,6 +293,7 @@ impl Cluster {
             ToCluster::Delivered { bytes } => self.delivered(bytes),
             ToCluster::Unlink { id, to, from } => self.close_links(now, id, (to, from), out),
             ToCluster::Introduce { id, ip, ports } => self.introduce(now, id, ip, ports, out),
+            ToCluster::GiveUp(nodes) => self.give_up(&nodes),
             ToCluster::Filter(filter) => self.links.filter = filter,
             ToCluster::Fence { number } => {
                 self.after_apply_only(Deferred::Reply(number, b"+OK\r\n".into()));

@@ -12,6 +12,7 @@ mod cron;
 mod detection;
 mod election;
 mod extensions;
+mod given_up;
 mod gossip;
 mod handshake;
 mod lease;

@@ -100,6 +100,8 @@ pub enum ToNode {
         /// False if a later attempt may get more of them.
         is_decided: bool,
     },
+    /// All nodes that recoveries have given up, as nodes.conf has them. This node may be one.
+    GivenUp(Vec<NodeId>),
     /// A Pub/Sub message published on another node.
     Message(Message),
     /// Progress with [`ToCluster::Messages`], reported in steps of [`REPORT_STEP`].
@@ -252,6 +254,8 @@ pub enum ToCluster {
         /// Its client port and its bus port.
         ports: (u16, u16),
     },
+    /// Remove these nodes from the cluster for good. Answered by [`ToNode::GivenUp`].
+    GiveUp(Vec<NodeId>),
     /// Sets the DEBUG filter for bus packets.
     Filter(PacketFilter),
     /// A barrier: answered with OK by [`ToNode::Reply`] once the data plane has applied all earlier

@@ -153,10 +153,11 @@ impl Rules {
         self.removed = Some(rule);
     }
 
-    /// Checks a consequence of a rule. A test that removes it has to find the damage itself.
+    /// Checks a consequence of a rule, in every build. A test that removes the rule has to find the
+    /// damage itself.
     #[track_caller]
     pub(crate) fn assert(&self, rule: Rule, holds: impl FnOnce() -> bool) {
-        debug_assert!(self.removed.is_some() || holds(), "the rule {rule:?} is violated");
+        assert!(self.removed.is_some() || holds(), "the rule {rule:?} is violated");
     }
 
     pub(crate) fn mark(&self, mark: Mark) {

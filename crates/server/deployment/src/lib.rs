@@ -8,6 +8,7 @@
 //! | `peers`, `link` | resolve `deployment-peers`, and poll each address |
 //! | `observation` | what the replies mean: who is present, in which order, and who is not |
 //! | `plan` | a pure function from an observation to one step |
+//! | `rule` | the names of the rules by which the plan loses no data |
 //! | `vote` | who manages while no shard is serving |
 //! | `manager` | when to poll, plan and repeat |
 //!
@@ -22,10 +23,11 @@ mod order;
 mod peers;
 mod plan;
 mod report;
+mod rule;
 mod vote;
 
 pub use declaration::{Declaration, Shape, check_name, parse_peers};
-pub use manager::{Announcement, Manager, Situation, State};
+pub use manager::{Announcement, Manager, Situation, State, Status};
 pub use observation::ClusterNode;
 pub use order::{ORDER_LIFETIME, Order};
 pub use planner::Slots;

@@ -1,7 +1,11 @@
 //! A server's part in its deployment: it surveys the peers while it has to, and runs the plan
 //! while it is the manager.
 
+mod announcement;
+mod attempt;
 mod history;
+
+pub use announcement::{Announcement, State, Status};
 
 use crate::declaration::Declaration;
 use crate::observation::{ClusterNode, Observation};
@@ -10,6 +14,7 @@ use crate::peers::Peers;
 use crate::plan::{self, Next, Step};
 use crate::report::Report;
 use crate::vote::{self, Vote};
+use attempt::Attempt;
 use history::History;
 use lossless::{Address, DeploymentId, LinkOptions};
 use machine::{ConnId, Event, Instant, Level, Out, Rng, Span, Token};
@@ -20,8 +25,7 @@ const FAST_POLL: Span = Span::millis(100);
 const SLOW_POLL: Span = Span::secs(1);
 /// For how long something counts as happening, and an announcement as current.
 const RECENT: Span = Span::secs(3);
-/// The longest pause before a step is repeated.
-const MAX_BACKOFF: Span = Span::secs(15);
+const SUPERSEDED: &str = "This server has been superseded. See lossless_reason in INFO replication";
 
 /// What the server knows about itself.
 #[derive(Clone, Copy)]
@@ -33,63 +37,8 @@ pub struct Situation<'s> {
     /// Further addresses at which members may be.
     pub others: &'s [Address],
     /// It has lost contact with its witnesses or its cluster, which may have moved. Or it has a
-    /// replica of which gossip has not told it yet.
+    /// replica that gossip has not introduced yet.
     pub is_isolated: bool,
-}
-
-/// The state of the deployment.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum State {
-    /// It is as declared.
-    Ok,
-    /// The manager is changing it.
-    Changing,
-    /// The manager waits for a server, or for the operator.
-    Waiting,
-}
-
-impl State {
-    /// The value in INFO.
-    pub fn name(self) -> &'static str {
-        ["ok", "changing", "waiting"][self as usize]
-    }
-}
-
-/// What the manager sends with each poll.
-#[derive(Clone, Debug)]
-pub struct Announcement {
-    /// Its own report.
-    pub report: Report,
-    state: (State, String),
-    /// The run ID of the recipient, if that has its place.
-    ready: String,
-    /// The primary is about to be replaced, so proxy ports should hold their requests.
-    pub is_leaving: bool,
-}
-
-impl Announcement {
-    /// Parses the arguments of DEPLOYMENT REPORT.
-    pub fn parse(words: &[&[u8]]) -> Option<Self> {
-        let words = words.iter().take(5).map(|word| str::from_utf8(word).ok());
-        let [report, state, text, ready, is_leaving] = words.collect::<Option<Vec<_>>>()?[..]
-        else {
-            return None;
-        };
-        let all = [State::Ok, State::Changing, State::Waiting];
-        let state = (all.into_iter().find(|it| it.name() == state)?, text.into());
-        let (report, ready, is_leaving) = (Report::parse(report)?, ready.into(), is_leaving == "1");
-        Some(Announcement { report, state, ready, is_leaving })
-    }
-}
-
-/// The last step, and how often it has been tried.
-#[derive(Debug)]
-struct Attempt {
-    step: Step,
-    count: u32,
-    sent: Instant,
-    is_pending: bool,
-    error: Option<String>,
 }
 
 /// The state of one server.
@@ -99,20 +48,23 @@ pub struct Manager {
     peers: Peers,
     vote: Vote,
     history: History,
+    /// The ID of a deployment that this server founds.
     new_id: DeploymentId,
     /// The last announcement of another server, and when it arrived.
     announcement: Option<(Announcement, Instant)>,
     is_managing: bool,
     is_surveying: bool,
-    /// A manager has found this process in its place.
+    /// A manager has found this process to be ready.
     is_confirmed: bool,
-    /// The run IDs that this manager confirms.
+    /// The run IDs of the processes that this manager has found to be ready.
     ready: Vec<String>,
     attempt: Option<Attempt>,
-    state: (State, String),
-    /// The last problem that was logged, and since when the present one exists.
-    logged: (String, Instant),
+    status: Status,
+    status_since: Instant,
+    /// The last problem that was logged, until the deployment is as declared.
+    logged_problem: Option<String>,
     is_leaving: bool,
+    /// When something last happened.
     changed_at: Instant,
     due: Instant,
 }
@@ -121,7 +73,6 @@ pub struct Manager {
 impl Manager {
     /// Creates the state of a process that has just started. `random` may become the deployment ID.
     pub fn new(random: u64) -> Self {
-        let now = Instant(0);
         Manager {
             declaration: Declaration::default(),
             peers: Peers::default(),
@@ -134,11 +85,12 @@ impl Manager {
             is_confirmed: false,
             ready: Vec::new(),
             attempt: None,
-            state: (State::Changing, "Looking for the peers".into()),
-            logged: (String::new(), now),
+            status: Status::new(State::Changing, "Looking for the peers"),
+            status_since: Instant(0),
+            logged_problem: None,
             is_leaving: false,
-            changed_at: now,
-            due: now,
+            changed_at: Instant(0),
+            due: Instant(0),
         }
     }
 
@@ -154,7 +106,8 @@ impl Manager {
         self.due = Instant(0);
     }
 
-    /// This server has left its deployment. One that it founds later must not have the same ID.
+    /// This server no longer has its deployment ID. A deployment that it founds later must not get
+    /// the same ID.
     pub fn leave(&mut self) {
         self.new_id = DeploymentId(Rng::new(self.new_id.0).next_u64());
         self.announcement = None;
@@ -178,13 +131,15 @@ impl Manager {
 
     /// Handles an event of such a lookup or connection.
     pub fn handle(&mut self, event: &Event<'_>, now: Instant, out: &mut Out) {
-        let result = self.peers.handle(event, now, out);
-        result.into_iter().for_each(|result| self.on_order_result(result, now));
+        if let Some(result) = self.peers.handle(event, now, out) {
+            self.on_order_result(result, now);
+        }
         // Many replies arrive together, and one plan suffices for them.
         self.due = self.due.min(now + Span::millis(1));
     }
 
-    /// Takes an announcement, unless it is this server's own or of another deployment.
+    /// Takes an announcement, unless it is this server's own or of another deployment. Returns
+    /// whether it has been taken.
     pub fn on_announcement(
         &mut self,
         announcement: Announcement,
@@ -192,17 +147,18 @@ impl Manager {
         now: Instant,
     ) -> bool {
         let sender = &announcement.report;
-        if sender.run == own.run || own.deployment.is_none() || sender.deployment != own.deployment
-        {
+        if sender.run == own.run || !own.shares_deployment(sender) || own.is_superseded {
             return false;
         }
-        self.is_confirmed |= announcement.ready == own.run;
+        if announcement.ready == own.run {
+            self.is_confirmed = true;
+        }
         self.announcement = Some((announcement, now));
         self.wake();
         true
     }
 
-    /// Tells all peers at once whether this primary is about to be replaced.
+    /// Announces to all peers at once whether this primary is about to be replaced.
     pub fn set_leaving(&mut self, is_leaving: bool, now: Instant) {
         self.is_leaving = is_leaving;
         self.peers.refresh(now);
@@ -211,7 +167,7 @@ impl Manager {
 
     fn on_order_result(&mut self, result: Result<(), String>, now: Instant) {
         if let Some(attempt) = &mut self.attempt {
-            (attempt.is_pending, attempt.error) = (false, result.err());
+            attempt.on_result(result);
         }
         self.peers.refresh(now);
         self.changed_at = now;
@@ -230,12 +186,12 @@ impl Manager {
         self.is_managing
     }
 
-    /// Whether a manager has found this process in its place.
+    /// Whether a manager has found this process to be ready.
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed
     }
 
-    /// Whether every peer has answered the last change, or failed.
+    /// Whether every peer has answered since the last change, or has failed.
     pub fn is_surveyed(&self) -> bool {
         self.is_surveying && self.peers.is_complete()
     }
@@ -251,8 +207,13 @@ impl Manager {
     }
 
     /// The current reports, each with the address at which it was polled.
-    pub fn reports(&self) -> impl Iterator<Item = (&Address, &Report)> + Clone {
+    pub fn all_reports(&self) -> impl Iterator<Item = (&Address, &Report)> + Clone {
         self.peers.iter().filter_map(|(address, peer)| Some((address, peer.current()?)))
+    }
+
+    /// The same without the servers that have been superseded.
+    pub fn reports(&self) -> impl Iterator<Item = (&Address, &Report)> + Clone {
+        self.all_reports().filter(|(_, report)| !report.is_superseded)
     }
 
     /// The report of another server that is the manager.
@@ -260,88 +221,115 @@ impl Manager {
         self.recent_announcement(now).map(|announcement| &announcement.report)
     }
 
-    /// The state, and a sentence about any but [`State::Ok`].
-    pub fn state(&self, now: Instant) -> (State, &str) {
-        let (state, text) = self.recent_announcement(now).map_or(&self.state, |it| &it.state);
-        (*state, text)
+    /// The status of the deployment, according to its manager if that is known.
+    pub fn status(&self, now: Instant) -> &Status {
+        self.recent_announcement(now).map_or(&self.status, |announcement| &announcement.status)
     }
 
     fn recent_announcement(&self, now: Instant) -> Option<&Announcement> {
-        let recent = self.announcement.as_ref().filter(|(_, at)| now.since(*at) < RECENT);
-        recent.filter(|_| !self.is_managing).map(|(announcement, _)| announcement)
+        let (announcement, arrived) = self.announcement.as_ref()?;
+        (now.since(*arrived) < RECENT && !self.is_managing).then_some(announcement)
     }
 }
 
 /// Surveying and planning.
 impl Manager {
     /// Polls, plans and sends what is due. Returns the description of a step that has begun.
-    pub fn advance(&mut self, it: Situation<'_>, now: Instant, out: &mut Out) -> Option<String> {
+    pub fn advance(
+        &mut self,
+        situation: Situation<'_>,
+        now: Instant,
+        out: &mut Out,
+    ) -> Option<String> {
+        let own = situation.own;
         self.vote.begin(now);
-        let has_manager = it.own.is_leader || self.announced(now).is_some();
+        let has_manager = own.is_leader || self.announced(now).is_some();
+        let is_settled = has_manager && self.is_confirmed && !own.is_superseded;
         // Only the manager of a healthy cluster polls, or the traffic would be quadratic.
-        self.is_surveying = !it.own.shape.is_cluster
-            || it.own.is_leader
-            || it.is_isolated
-            || !(has_manager && self.is_confirmed);
-        if it.own.is_leader && !self.is_managing {
-            (self.is_managing, self.changed_at) = (true, now);
-            self.peers.refresh(now);
-        }
+        self.is_surveying =
+            !own.shape.is_cluster || own.is_leader || situation.is_isolated || !is_settled;
         if !self.is_surveying {
-            self.peers.stop(out);
-            self.vote.update(None, now);
-            (self.is_managing, self.history, self.due) =
-                (false, History::default(), now + SLOW_POLL);
+            self.stop_surveying(now, out);
             return None;
         }
-        let is_member =
-            |peer: &Report| peer.deployment.is_some() && peer.deployment == it.own.deployment;
-        self.peers.select(it.others, is_member, out);
-        self.is_managing &= it.own.is_leader || self.has_all_votes(it.own, now);
-        let next = self.peers.is_complete().then(|| self.plan(it, now));
-        let begun = next.and_then(|next| self.carry_out(next, now, out));
-        let is_eventful = !has_manager || !self.is_confirmed || now.since(self.changed_at) < RECENT;
-        let crowded = Span::millis(2 * self.peers.iter().count().min(250) as u64);
-        self.poll(it.own, if is_eventful { FAST_POLL.max(crowded) } else { SLOW_POLL }, now, out);
+        if own.is_leader && !self.is_managing {
+            self.is_managing = true;
+            self.changed_at = now;
+            self.peers.refresh(now);
+        }
+        self.peers.select(situation.others, |peer| own.shares_deployment(peer), out);
+        if !own.is_leader && !self.has_all_votes(own, now) {
+            self.is_managing = false;
+        }
+        let mut begun = None;
+        if self.peers.is_complete() {
+            let next = self.plan(situation, now);
+            begun = self.carry_out(next, now, out);
+        }
+        let period = self.poll_period(has_manager, now);
+        self.poll(own, period, now, out);
         self.log_problem(now, out);
         begun
     }
 
-    fn has_all_votes(&self, own: &Report, now: Instant) -> bool {
-        let answering = self.peers.iter().filter_map(|(_, it)| Some((it.current()?, it.answered?)));
-        let mut voters = answering.filter(|(report, _)| report.name == own.name);
-        self.vote.get() == Some(&own.node)
-            && voters.all(|(it, asked)| it.vote == own.vote && now.since(asked) < vote::VALIDITY)
+    fn stop_surveying(&mut self, now: Instant, out: &mut Out) {
+        self.peers.stop(out);
+        self.vote.update(None, now);
+        self.is_managing = false;
+        self.history = History::default();
+        self.due = now + SLOW_POLL;
     }
 
-    fn plan(&mut self, it: Situation<'_>, now: Instant) -> Option<Next> {
+    fn poll_period(&self, has_manager: bool, now: Instant) -> Span {
+        if has_manager && self.is_confirmed && now.since(self.changed_at) >= RECENT {
+            return SLOW_POLL;
+        }
+        let peers = self.peers.iter().count().min(250) as u64;
+        FAST_POLL.max(Span::millis(2 * peers))
+    }
+
+    /// Whether every peer that answers has lately voted for this server.
+    fn has_all_votes(&self, own: &Report, now: Instant) -> bool {
+        let answers =
+            self.peers.iter().filter_map(|(_, peer)| Some((peer.current()?, peer.answered?)));
+        let mut voters =
+            answers.filter(|(peer, _)| peer.name == own.name || own.shares_deployment(peer));
+        let is_valid = |asked| now.since(asked) < vote::VALIDITY;
+        self.vote.get() == Some(&own.node)
+            && voters.all(|(peer, asked)| peer.vote == own.vote && is_valid(asked))
+    }
+
+    fn plan(&mut self, situation: Situation<'_>, now: Instant) -> Option<Next> {
+        let own = situation.own;
+        if own.is_superseded {
+            self.vote.update(None, now);
+            self.announcement = None;
+            return Some(Next::Problem(SUPERSEDED.into()));
+        }
+        let silences =
+            situation.cluster.iter().map(|node| (node, self.history.silence(&node.id, now)));
         let mut seen = Observation {
             declaration: &self.declaration,
-            own: it.own,
+            own,
             deployment: None,
             nodes: Vec::new(),
             absent: Vec::new(),
-            cluster: it
-                .cluster
-                .iter()
-                .map(|node| (node, self.history.silence(&node.id, now)))
-                .collect(),
+            cluster: silences.collect(),
             is_calm: false,
             new_id: self.new_id,
         };
         seen.add_peers(&self.peers, now);
         self.history.observe(&seen, now);
         seen.is_calm = self.history.is_calm(now);
-        self.vote.update(plan::candidate(&seen).filter(|_| !it.own.is_leader), now);
-        self.is_managing =
-            it.own.is_leader || it.own.vote.is_some() && self.has_all_votes(it.own, now);
+        self.vote.update(plan::candidate(&seen).filter(|_| !own.is_leader), now);
+        self.is_managing = own.is_leader || (own.vote.is_some() && self.has_all_votes(own, now));
         if self.announced(now).is_some() {
             return None;
-        } else if seen.find(&it.own.node).is_none() && seen.absent.is_empty() {
+        }
+        if seen.find(&own.node).is_none() && seen.absent.is_empty() {
             return Some(Next::Problem("This server is not in deployment-peers".into()));
         }
         let ready = if self.is_managing { plan::ready(&seen) } else { Vec::new() };
-        self.is_confirmed |= ready.contains(&it.own.run);
         let has_leader = self.is_managing || seen.nodes.iter().any(|node| node.is_leader);
         let next = match (plan::next(&seen), seen.absent.first()) {
             // No server takes the step, because a manager without a lease needs that peer's vote.
@@ -350,6 +338,9 @@ impl Manager {
             }
             (next, _) => next,
         };
+        if ready.contains(&own.run) {
+            self.is_confirmed = true;
+        }
         if ready.iter().any(|run| !self.ready.contains(run)) {
             self.changed_at = now;
         }
@@ -357,95 +348,84 @@ impl Manager {
         next
     }
 
+    /// Returns the description of a step that has begun.
     fn carry_out(&mut self, next: Option<Next>, now: Instant, out: &mut Out) -> Option<String> {
-        let (state, begun) = match next {
-            _ if self
-                .attempt
-                .as_ref()
-                .is_some_and(|it| it.is_pending && now.since(it.sent) < MAX_BACKOFF) =>
-            {
-                return None;
-            }
-            None if self.is_managing => ((State::Ok, String::new()), None),
-            Some(Next::Problem(text)) => ((State::Waiting, text), None),
-            Some(Next::Wait(text)) => ((State::Changing, text), None),
-            Some(Next::Step(step)) if self.is_managing => self.take_step(step, now, out),
-            _ => ((State::Changing, "Waiting for the manager".into()), None),
-        };
-        if state != self.state {
-            (self.state, self.changed_at, self.logged.1) = (state, now, now);
+        if self.attempt.as_ref().is_some_and(|attempt| attempt.is_pending(now)) {
+            return None;
         }
-        begun
+        let status = match next {
+            Some(Next::Step(step)) if self.is_managing => return self.take_step(step, now, out),
+            None if self.is_managing => Status::new(State::Ok, ""),
+            Some(Next::Problem(text)) => Status::new(State::Waiting, text),
+            Some(Next::Wait(text)) => Status::new(State::Changing, text),
+            None | Some(Next::Step(_)) => Status::new(State::Changing, "Waiting for the manager"),
+        };
+        self.set_status(status, now);
+        None
     }
 
-    /// Sends an order. One that has had no effect is repeated after a growing pause.
-    fn take_step(
-        &mut self,
-        step: Step,
-        now: Instant,
-        out: &mut Out,
-    ) -> ((State, String), Option<String>) {
-        let is_same =
-            |it: &&Attempt| it.step == step && now.since(it.sent) < Span(2 * MAX_BACKOFF.0);
-        let earlier = self.attempt.as_ref().filter(is_same);
-        let count = earlier.map_or(0, |attempt| attempt.count);
-        let state = match earlier.filter(|_| count > 3).map(|attempt| attempt.error.as_deref()) {
-            Some(Some(why)) => {
-                (State::Waiting, format!("{} has failed: {} {why}", step.text, step.to))
-            }
-            Some(None) => (
-                State::Waiting,
-                format!("{} has had no effect. See the log of {}", step.text, step.to),
-            ),
-            None => (State::Changing, step.text.clone()),
-        };
-        let pause = Span(FAST_POLL.0 << count.min(8)).min(MAX_BACKOFF);
-        if earlier.is_some_and(|attempt| now.since(attempt.sent) < pause) {
-            return (state, None);
+    fn set_status(&mut self, status: Status, now: Instant) {
+        if status != self.status {
+            self.status = status;
+            self.status_since = now;
+            self.changed_at = now;
         }
-        let clock =
-            self.peers.get(&step.to).and_then(|peer| peer.current()).map_or(0, |it| it.clock);
-        let head = ["DEPLOYMENT".into(), "ORDER".into(), clock.to_string()];
-        if !self.peers.order(&step.to, &[&head[..], &step.order.words()].concat(), now, out) {
-            return (state, None);
+    }
+
+    /// Sends an order, unless it has been sent too recently. Returns the description of a new step.
+    fn take_step(&mut self, step: Step, now: Instant, out: &mut Out) -> Option<String> {
+        let earlier = self.attempt.as_ref().filter(|attempt| attempt.is_repeated_by(&step, now));
+        let status =
+            earlier.map_or_else(|| Status::new(State::Changing, &step.text), Attempt::status);
+        let is_due = earlier.is_none_or(|attempt| attempt.may_repeat(now));
+        let is_notable = earlier.is_none() && !matches!(step.order, Order::Balanced(_));
+        let attempt = Attempt::new(step.clone(), earlier, now);
+        self.set_status(status, now);
+        if !is_due || !self.send_order(&step, now, out) {
+            return None;
         }
-        let is_notable = count == 0 && !matches!(step.order, Order::Balanced(_));
-        let begun = is_notable.then(|| step.text.clone());
-        self.attempt =
-            Some(Attempt { step, count: count + 1, sent: now, is_pending: true, error: None });
-        (state, begun)
+        self.attempt = Some(attempt);
+        is_notable.then_some(step.text)
+    }
+
+    /// Returns whether the connection was ready for the order.
+    fn send_order(&mut self, step: &Step, now: Instant, out: &mut Out) -> bool {
+        let report = self.peers.get(&step.to).and_then(|peer| peer.current());
+        let clock = report.map_or(0, |report| report.clock);
+        let mut words = vec!["DEPLOYMENT".into(), "ORDER".into(), clock.to_string()];
+        words.extend(step.order.words());
+        self.peers.order(&step.to, &words, now, out)
     }
 
     fn poll(&mut self, own: &Report, period: Span, now: Instant, out: &mut Out) {
         let request = |last: Option<&Report>| {
             let mut words = vec!["DEPLOYMENT".into(), "REPORT".into()];
             // Only a member learns anything about this deployment.
-            if let Some(peer) =
-                last.filter(|it| self.is_managing && it.deployment == own.deployment)
+            if let Some(peer) = last
+                && self.is_managing
+                && peer.deployment == own.deployment
             {
-                let ready = self.ready.iter().find(|run| **run == peer.run).cloned();
-                let (state, text) = (self.state.0.name().into(), self.state.1.clone());
-                let is_leaving = u8::from(self.is_leaving).to_string();
-                words.extend([own.to_string(), state, text, ready.unwrap_or_default(), is_leaving]);
+                let ready = if self.ready.contains(&peer.run) { &peer.run } else { "" };
+                words.extend(Announcement::words(own, &self.status, ready, self.is_leaving));
             }
             words
         };
-        let result = self.peers.advance(period, request, now, out);
-        result.into_iter().for_each(|result| self.on_order_result(result, now));
-        self.due = self.peers.deadline(period).map_or(now + period, |due| due.min(now + period));
+        if let Some(result) = self.peers.advance(period, request, now, out) {
+            self.on_order_result(result, now);
+        }
+        let next_poll = now + period;
+        self.due = self.peers.deadline(period).map_or(next_poll, |due| due.min(next_poll));
     }
 
     /// Logs a problem once it has outlasted a restart of a peer.
     fn log_problem(&mut self, now: Instant, out: &mut Out) {
-        let ((state, text), (logged, since)) = (&self.state, &mut self.logged);
-        if *state == State::Waiting && text != logged && now.since(*since) >= SLOW_POLL {
-            logged.clone_from(text);
-            out.log(Level::Warning, format_args!("Deployment '{}': {text}", self.declaration.name));
-        } else if *state == State::Ok && !std::mem::take(logged).is_empty() {
-            out.log(
-                Level::Notice,
-                format_args!("Deployment '{}' is as declared", self.declaration.name),
-            );
+        let (name, Status { state, text }) = (&self.declaration.name, &self.status);
+        let is_new = self.logged_problem.as_ref() != Some(text);
+        if *state == State::Waiting && is_new && now.since(self.status_since) >= SLOW_POLL {
+            out.log(Level::Warning, format_args!("Deployment '{name}': {text}"));
+            self.logged_problem = Some(text.clone());
+        } else if *state == State::Ok && self.logged_problem.take().is_some() {
+            out.log(Level::Notice, format_args!("Deployment '{name}' is as declared"));
         }
     }
 }

@@ -4,6 +4,7 @@
 use crate::declaration::Declaration;
 use crate::peers::{Entry, Peers};
 use crate::report::Report;
+use crate::rule::Rule;
 use lossless::{Address, DeploymentId, MemoryUse};
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
@@ -151,20 +152,30 @@ impl<'o> Observation<'o> {
         nodes.sort_by_key(|node| (&node.report.run, node.rank()));
         nodes.dedup();
         nodes.sort_by_key(|node| (node.rank(), node.address()));
-        let own_name = nodes.iter().filter(|node| node.name == self.declaration.name);
-        self.deployment = self.own.deployment.or(own_name.filter_map(|it| it.deployment).next());
-        for node in &nodes {
-            match (self.objection(node, &nodes), node.entry) {
+        self.add_answering(&nodes, |entry, address| label(&peers.entries()[entry], address));
+        (0..peers.entries().len()).for_each(|entry| self.add_silent(entry, peers, now));
+    }
+
+    /// Sorts the servers that answer. `label` names the server at an address of an entry.
+    pub(crate) fn add_answering(
+        &mut self,
+        nodes: &[Node<'o>],
+        label: impl Fn(usize, &Address) -> String,
+    ) {
+        let current = nodes.iter().filter(|node| !is_superseded(node, nodes));
+        let mut own_name = current.filter(|node| node.name == self.declaration.name);
+        self.deployment = self.own.deployment.or_else(|| own_name.find_map(|node| node.deployment));
+        for node in nodes {
+            match (self.objection(node, nodes), node.entry) {
                 (None, _) => self.nodes.push(*node),
                 (Some(why), Some(entry)) => {
-                    let why = format!("{} {why}", label(&peers.entries()[entry], node.polled_at));
+                    let why = format!("{} {why}", label(entry, node.polled_at));
                     let hostname = &node.report.hostname;
                     self.absent.push(Absent { entry, hostname, why, duration: Span(u64::MAX) });
                 }
                 (Some(_), None) => {}
             }
         }
-        (0..peers.entries().len()).for_each(|entry| self.add_silent(entry, peers, now));
     }
 
     fn add_silent(&mut self, index: usize, peers: &'o Peers, now: Instant) {
@@ -200,7 +211,9 @@ impl<'o> Observation<'o> {
     /// Why a server that answers cannot be part of this deployment.
     fn objection(&self, node: &Node<'o>, all: &[Node<'o>]) -> Option<String> {
         let is_ours = |it: &&Node<'o>| it.is_member() && it.deployment == self.deployment;
-        if node.name != self.declaration.name {
+        if is_superseded(node, all) {
+            Some("has been superseded, and keeps its files. See lossless_reason in its INFO".into())
+        } else if node.name != self.declaration.name && !is_ours(&node) {
             Some(format!("belongs to the deployment '{}'. Correct deployment-peers", node.name))
         } else if node.is_member() && !is_ours(&node) {
             Some("belongs to another deployment of the same name. Correct deployment-peers".into())
@@ -222,17 +235,6 @@ impl<'o> Observation<'o> {
     fn data_objection(&self, node: &Node<'o>, members: &[Node<'o>]) -> Option<String> {
         let is_member = |id: &String| members.iter().any(|member| member.node == *id);
         let is_copy = members.iter().any(|member| node.is_copy_of(member));
-        let is_given_up = |it: &Node<'o>| it.shard.is_some_and(|it| node.forgotten.contains(&it));
-        // As after `lossless recover --witnesses-lost`, when the lost servers have returned.
-        if node.has_data && node.shard.is_none() && !is_copy && members.iter().any(is_given_up) {
-            let names: Vec<String> = members.iter().map(Node::to_string).collect();
-            return Some(format!(
-                "has left the deployment, and either side may have writes that the other lacks. To \
-                 keep its data, stop {}, and then restart those in empty directories. Otherwise \
-                 restart it in one",
-                names.join(", ")
-            ));
-        }
         let is_known = |id: &String| {
             *id == self.own.node || is_member(id) || self.cluster.iter().any(|it| it.0.id == *id)
         };
@@ -262,13 +264,25 @@ impl<'o> Observation<'o> {
     /// A sentence about a server whose directives differ from this one's.
     pub(crate) fn disagreement(&self) -> Option<String> {
         let own = self.own;
-        let node = self.declared().find(|it| it.shape != own.shape || it.peers != own.peers)?;
-        let difference = match node.shape == own.shape {
-            true => "other deployment-peers".into(),
-            false => format!("{}, instead of {}", node.shape, own.shape),
-        };
-        Some(format!("{node} declares {difference}. Give all servers the same directives"))
+        self.declared().find_map(|node| {
+            let difference = if node.shape != own.shape {
+                format!("{}, instead of {}", node.shape, own.shape)
+            } else if node.peers != own.peers {
+                "other deployment-peers".into()
+            } else if node.name != own.name {
+                format!("deployment-name {}, instead of {}", node.name, own.name)
+            } else {
+                return None;
+            };
+            Some(format!("{node} declares {difference}. Give all servers the same directives"))
+        })
     }
+}
+
+/// Whether a server has stopped for good, or is about to because of one of `all`.
+fn is_superseded(node: &Node<'_>, all: &[Node<'_>]) -> bool {
+    let has_successor = || all.iter().any(|other| other.supersedes(node));
+    (node.is_superseded || has_successor()) && Rule::CurrentGeneration.applies()
 }
 
 fn label(entry: &Entry, address: &Address) -> String {

@@ -14,6 +14,7 @@ mod witnesses;
 
 use crate::observation::{Node, Observation};
 use crate::order::Order;
+use crate::rule::Rule;
 use layout::Layout;
 use lossless::Address;
 
@@ -41,6 +42,7 @@ pub(crate) struct Step {
 type Planned<T = ()> = Result<T, Next>;
 
 fn step<T>(node: Node<'_>, order: Order, text: String) -> Planned<T> {
+    Rule::CurrentGeneration.assert(!node.is_superseded);
     Err(Next::Step(Step { to: node.polled_at.clone(), order, text }))
 }
 
@@ -59,7 +61,9 @@ fn plan(seen: &Observation<'_>) -> Planned {
     witnesses::repair(seen, &layout, witnesses::PATIENCE)?;
     copies::repair(&layout)?;
     copies::relieve_small_primaries(&layout)?;
-    check_health(seen, &layout)?;
+    if Rule::Healthy.applies() {
+        check_health(seen, &layout)?;
+    }
     slots::scale(seen, &layout)?;
     copies::relocate(seen, &layout)?;
     witnesses::spread(seen, &layout)?;
@@ -71,7 +75,8 @@ fn plan(seen: &Observation<'_>) -> Planned {
 fn check_permission(seen: &Observation<'_>) -> Planned {
     let mut nodes = seen.nodes.clone();
     nodes.sort_by_key(|node| &node.report.node);
-    if let Some([a, b]) = nodes.windows(2).find(|pair| pair[0].node == pair[1].node) {
+    let twins = nodes.windows(2).find(|pair| pair[0].node == pair[1].node);
+    if let Some([a, b]) = twins.filter(|_| Rule::DistinctIds.applies()) {
         return Err(Next::Problem(format!(
             "{a} and {b} have the same node ID, because a directory was copied. Restart the copy \
              in an empty directory"

@@ -1,92 +1,13 @@
 //! What a server reports about itself: the reply to DEPLOYMENT REPORT.
 
+mod field;
+
 use crate::declaration::Shape;
+use field::Field;
 use lossless::{Address, DeploymentId, ShardId, WitnessId, WitnessRef};
 use planner::Slots;
 use std::fmt;
 use wire::words::one_line;
-
-/// The text form of a field's value.
-trait Field: Sized {
-    fn show(&self) -> String;
-    fn parse(text: &str) -> Option<Self>;
-}
-
-macro_rules! fields {
-    ($($type:ty: $parse:expr),* $(,)?) => {$(
-        impl Field for $type {
-            fn show(&self) -> String {
-                self.to_string()
-            }
-
-            fn parse(text: &str) -> Option<Self> {
-                $parse(text)
-            }
-        }
-    )*};
-}
-
-fn standard<T: std::str::FromStr>(text: &str) -> Option<T> {
-    text.parse().ok()
-}
-
-fields! {
-    String: standard,
-    bool: standard,
-    u16: standard,
-    u64: standard,
-    Address: Address::parse,
-    DeploymentId: DeploymentId::parse,
-    ShardId: ShardId::parse,
-    WitnessId: WitnessId::parse,
-    WitnessRef: WitnessRef::parse,
-}
-
-impl<T: Field> Field for Option<T> {
-    fn show(&self) -> String {
-        self.as_ref().map(T::show).unwrap_or_default()
-    }
-
-    fn parse(text: &str) -> Option<Self> {
-        if text.is_empty() { Some(None) } else { T::parse(text).map(Some) }
-    }
-}
-
-impl<T: Field> Field for Vec<T> {
-    fn show(&self) -> String {
-        self.iter().map(T::show).collect::<Vec<_>>().join(" ")
-    }
-
-    fn parse(text: &str) -> Option<Self> {
-        text.split_whitespace().map(T::parse).collect()
-    }
-}
-
-impl Field for Slots {
-    fn show(&self) -> String {
-        self.runs().iter().flat_map(|(first, last)| [*first, *last]).collect::<Vec<_>>().show()
-    }
-
-    fn parse(text: &str) -> Option<Self> {
-        let ends = Vec::<u16>::parse(text)?;
-        Slots::from_runs(ends.chunks_exact(2).map(|run| (run[0], run[1])).collect())
-    }
-}
-
-impl Field for Shape {
-    fn show(&self) -> String {
-        format!("{} {} {}", u8::from(self.is_cluster), self.shards, self.replicas)
-    }
-
-    fn parse(text: &str) -> Option<Self> {
-        let [is_cluster, shards, replicas] = Vec::<u16>::parse(text)?[..] else { return None };
-        Some(Shape {
-            is_cluster: is_cluster == 1,
-            shards: shards.into(),
-            replicas: replicas.into(),
-        })
-    }
-}
 
 macro_rules! report {
     ($($(#[$doc:meta])* $name:ident: $type:ty,)*) => {
@@ -122,10 +43,15 @@ macro_rules! report {
 }
 
 report! {
+    // Identity.
     /// `deployment-name`.
     name: String,
-    /// The deployment that it has joined.
+    /// The deployment that it has joined. Each generation has an ID of its own.
     deployment: Option<DeploymentId>,
+    /// The IDs of that deployment's earlier generations.
+    former_ids: Vec<DeploymentId>,
+    /// It has stopped for good: see `authority::mode::Supersession`.
+    is_superseded: bool,
     /// Its node ID.
     node: String,
     /// Its run ID.
@@ -136,6 +62,8 @@ report! {
     address: Option<Address>,
     /// The name of its host, which orders the addresses of one entry of `deployment-peers`.
     hostname: String,
+
+    // Directives.
     /// `deployment-host`.
     host: String,
     /// `availability-zone`.
@@ -148,6 +76,8 @@ report! {
     is_witness_only: bool,
     /// `deployment-paused`.
     is_paused: bool,
+
+    // Activity.
     /// The node that it wants as the manager while no primary is.
     vote: Option<String>,
     /// It is the manager by its lease: it serves the replica set, or the lowest slot.
@@ -156,6 +86,8 @@ report! {
     is_starting: bool,
     /// It is migrating slots, failing over, shutting down or saving data that it is to discard.
     is_busy: bool,
+
+    // Replication.
     /// It has keys or functions.
     has_data: bool,
     /// It is a replica.
@@ -170,10 +102,10 @@ report! {
     replication_ids: Vec<String>,
     /// Its replication offset.
     offset: u64,
+
+    // Lossless mode.
     /// Its lossless shard.
     shard: Option<ShardId>,
-    /// The shards that it has left.
-    forgotten: Vec<ShardId>,
     /// The term of its record.
     term: u64,
     /// The term of its data; 0 if it has none from this shard.
@@ -186,6 +118,10 @@ report! {
     is_served: bool,
     /// It is out of sync, and the witnesses report that no copy is serving.
     is_lost: bool,
+    /// The node IDs in the in-sync set.
+    copies: Vec<String>,
+
+    // Memory and files.
     /// `maxmemory`.
     max_memory: u64,
     /// The bytes that count against that limit.
@@ -198,8 +134,8 @@ report! {
     has_lost_files: bool,
     /// `lossless-auto-takeover`.
     may_take_over: bool,
-    /// The node IDs in that set.
-    copies: Vec<String>,
+
+    // Witnesses.
     /// The shard's witnesses. Without a shard, the configured ones with ID 0.
     witnesses: Vec<WitnessRef>,
     /// These are being changed.
@@ -208,14 +144,30 @@ report! {
     witness: Option<WitnessId>,
     /// As a witness, it stores a shard that has had a replica.
     has_records: bool,
+
+    // The cluster.
     /// Its slots.
     slots: Slots,
     /// One of the other cluster nodes that it knows.
     neighbour: Option<String>,
+    /// The nodes that it knows and cannot reach.
+    failed_nodes: Vec<String>,
     /// Its client port and its bus port, as the cluster knows them.
     cluster_ports: Vec<u16>,
     /// The number of shards for which the slots were last balanced; 0 before they are assigned.
     balanced_for: u16,
+}
+
+impl Report {
+    /// Whether both servers have joined the same generation of one deployment.
+    pub fn shares_deployment(&self, other: &Report) -> bool {
+        self.deployment.is_some() && self.deployment == other.deployment
+    }
+
+    /// Whether this server is in a later generation of `other`'s deployment.
+    pub fn supersedes(&self, other: &Report) -> bool {
+        other.deployment.is_some_and(|id| self.former_ids.contains(&id))
+    }
 }
 
 #[cfg(test)]

@@ -7,14 +7,18 @@
 //!
 //! Reading first keeps a copy that cannot win from disturbing the primary with a promise.
 
+mod comparison;
+
 use crate::address::Address;
 use crate::data_term::DataTerm;
 use crate::facts::{Facts, Identity, Role};
 use crate::id::{CopyId, ShardId, Term};
 use crate::message::{ANY_NAME, LEASE, Request};
+use crate::presence::{Position, Twin};
 use crate::record::{MAX_FORMER, Member, Record};
 use crate::rule::Rule;
 use crate::views::{Answer, View, Views, backoff, duplicate};
+use comparison::Comparison;
 use machine::{Instant, Rng, Span};
 use std::fmt;
 
@@ -56,6 +60,10 @@ pub enum Failure {
     NotInSync,
     /// This server has been the primary since the copy's data was written.
     Outdated(Address),
+    /// The copy comes from files, and the server with this name has more of the shard's data.
+    Behind(String),
+    /// The copy comes from files, and cannot be compared with that of this server yet.
+    Uncompared(String),
     /// Another copy has a higher term or is serving.
     Superseded,
     /// The primary keeps renewing its lease.
@@ -93,6 +101,12 @@ impl fmt::Display for Failure {
                      regardless, send LOSSLESS TAKEOVER FORCE"
                 );
             }
+            Failure::Behind(name) => {
+                return write!(f, "{name} has later writes than this node's files");
+            }
+            Failure::Uncompared(name) => {
+                return write!(f, "{name} may have later writes than this node's files");
+            }
             Failure::SameWitness(a, b) => return write!(f, "{a} and {b} are the same witness"),
         })
     }
@@ -119,6 +133,10 @@ pub(crate) struct Election {
     pub(crate) led: Option<Term>,
     /// `lossless-lease`.
     pub(crate) lease: Span,
+    /// The copy comes from files, which may be an old snapshot.
+    pub(crate) is_unconfirmed: bool,
+    /// The result of comparing such a copy with those of the running servers.
+    comparison: Comparison,
 }
 
 #[derive(Clone, Debug)]
@@ -171,6 +189,8 @@ impl Election {
             known_terms,
             led: None,
             lease: LEASE,
+            is_unconfirmed: false,
+            comparison: Comparison::Verified,
         }
     }
 
@@ -233,6 +253,9 @@ impl Election {
             return Progress::Failed(match views.newest(facts.copy, |_| true) {
                 Some(record) if omits_copy(record) => Failure::NotInSync,
                 _ if identity.is_none() => Failure::NotReady,
+                _ if let Comparison::Awaits(name) = &self.comparison => {
+                    Failure::Uncompared(name.clone())
+                }
                 _ => Failure::NoWitnesses,
             });
         }
@@ -320,6 +343,8 @@ impl Election {
             former: Vec::new(),
             reserve: None,
             is_solo: false,
+            lineage: None,
+            unverified: None,
         });
         Progress::Waiting
     }
@@ -330,10 +355,22 @@ impl Election {
         facts: &Facts<'_>,
         rng: &mut Rng,
     ) -> Result<Option<Stage>, Failure> {
-        let is_fresh = |answer: &Answer| answer.asked >= self.since;
+        let since = self.since;
+        let is_fresh = |answer: &Answer| answer.asked >= since;
         let Some(record) = views.newest(facts.copy, is_fresh) else { return Ok(None) };
-        if !self.may_win(record, views, facts, is_fresh)? {
+        let may_be_clone = views.answers().any(|answer| answer.twin() != Twin::None);
+        if may_be_clone || !self.may_win(record, views, facts, is_fresh)? {
             return Ok(None);
+        }
+        let replaces_set = matches!(self.motive, Motive::Takeover { .. } | Motive::Empty);
+        if self.is_unconfirmed && record.is_enabled && !replaces_set && Rule::Compare.applies() {
+            let answers: Vec<&Answer> = views.answers().filter(|answer| is_fresh(answer)).collect();
+            self.comparison = Comparison::of(record, &answers, facts, self.began);
+            match &self.comparison {
+                Comparison::Behind(name) => return Err(Failure::Behind(name.clone())),
+                Comparison::Awaits(_) => return Ok(None),
+                Comparison::Verified | Comparison::Unverified => {}
+            }
         }
         let primary = record.primary();
         let may_depose = primary.copy == facts.copy
@@ -440,6 +477,13 @@ impl Election {
         self.was_in_sync_replica = old.members[1..].iter().any(|it| it.copy == facts.copy);
         let me = Member { copy: facts.copy, identity: me.clone() };
         let mut record = self.first_record(old, term, me);
+        if self.comparison == Comparison::Unverified {
+            record.unverified = Some(Position { term: term.number, offset: facts.end });
+        }
+        assert!(
+            matches!(self.comparison, Comparison::Verified | Comparison::Unverified),
+            "the rule Compare is violated"
+        );
         record.reserve = self.keeps_reserve(old, &record, facts).then_some(old.term);
         Ok(Some(Stage::Store(record)))
     }

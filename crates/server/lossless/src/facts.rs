@@ -2,7 +2,8 @@
 
 use crate::address::Address;
 use crate::data_term::DataTerm;
-use crate::id::{CopyId, Term};
+use crate::id::{CopyId, ShardId, Term};
+use crate::presence::Position;
 
 /// The current state of the server.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +26,10 @@ pub struct Facts<'f> {
     pub acknowledged: Option<u64>,
     /// The end of its replication stream.
     pub end: u64,
+    /// The offset after its last write. PINGs move only the end.
+    pub last_write: u64,
+    /// Its configuration lets it replace a primary.
+    pub is_electable: bool,
     /// Its connected replicas that have a copy ID.
     pub replicas: &'f [ReplicaProgress],
     /// `min-replicas-to-write`.
@@ -44,6 +49,12 @@ pub struct Facts<'f> {
 }
 
 impl Facts<'_> {
+    /// How much of this shard's history the copy has.
+    pub(crate) fn position(&self, shard: ShardId) -> Position {
+        let term = self.data_term.and_then(|data_term| data_term.in_shard(shard));
+        term.map_or_else(Position::default, |term| Position { term: term.number, offset: self.end })
+    }
+
     /// Whether this replica must not win over one that could accept writes.
     pub(crate) fn leaves_role_to_others(&self) -> bool {
         self.is_disk_stalled && matches!(self.role, Role::Replica { .. })

@@ -51,6 +51,23 @@ fn a_state_file_may_name_its_deployment() {
     assert_eq!(State::parse(&text.replace("aa 3", " 3")), Err("line 2 is invalid".into()));
 }
 
+/// As the commit "Recover from a lost majority by starting a generation" writes it.
+#[test]
+fn a_state_file_may_record_recoveries() {
+    let text = format!(
+        "# State of lossless mode. Never restore it from a backup.\n\
+         deployment 00000000000000ee shop {} 3\n#+ former-id 00000000000000dd\n\
+         #+ superseded duplicate\n\
+         record {RECORD},generation=1.00000000000000ee/0000000000000099,unverified=3/70\n",
+        "a".repeat(40)
+    );
+    for variant in [text.clone(), text.replace('\n', "\r\n"), text.replace(' ', " \t")] {
+        let state = State::parse(&variant).unwrap();
+        assert_eq!(state.to_string(), text);
+        assert_eq!(state.record.unwrap().superseded(), [ShardId(0x99)]);
+    }
+}
+
 #[test]
 fn the_first_witness_file_is_read() {
     let text = format!(

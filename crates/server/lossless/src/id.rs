@@ -53,6 +53,10 @@ pub struct Term {
 }
 
 impl Term {
+    /// The promise for a shard that has been superseded. No election can outbid it, not even that
+    /// of a version without generations.
+    pub(crate) const LAST: Term = Term { number: (1 << 62) - 1, nonce: u64::MAX };
+
     /// Parses `NUMBER.NONCE`.
     pub fn parse(text: &str) -> Option<Self> {
         let (number, nonce) = text.split_once('.')?;

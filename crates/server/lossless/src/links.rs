@@ -1,7 +1,8 @@
 //! A server's connections to its witnesses.
 
 use crate::address::Address;
-use crate::message::{Reply, Request};
+use crate::message::{Dialect, Reply, Request};
+use crate::presence::Presence;
 use crate::record::MAX_LEN;
 use connector::{ConnectAttempt, Credentials};
 use machine::{CloseReason, ConnId, Event, Instant, Level, Out, Peer, Span, Token};
@@ -25,6 +26,11 @@ pub trait Requester {
     /// Whether a witness is expected at this contact, and not just searched for.
     fn is_named(&self, _: &Address) -> bool {
         true
+    }
+
+    /// What each request states about its sender.
+    fn presence(&self) -> Option<&Presence> {
+        None
     }
 
     /// The request to send to a connected witness now, if any.
@@ -67,9 +73,8 @@ struct Link {
     credentials: usize,
     /// Why the last attempt failed, until the witness answers again.
     error: Option<String>,
-    /// False once the witness has rejected a request as release 0.2 rejects a lease's duration. It
-    /// then grants the default one, which covers all that a primary relies on.
-    takes_duration: bool,
+    /// The newest dialect that the witness has not rejected on this connection.
+    dialect: Dialect,
 }
 
 #[derive(Debug)]
@@ -83,7 +88,7 @@ enum State {
 impl Link {
     fn new(now: Instant) -> Self {
         let (state, deadline, retry) = (State::Closed, Some(now), FIRST_RETRY);
-        Link { state, deadline, retry, credentials: 0, error: None, takes_duration: true }
+        Link { state, deadline, retry, credentials: 0, error: None, dialect: Dialect::Presences }
     }
 
     fn conn(&self) -> Option<ConnId> {
@@ -148,7 +153,7 @@ impl Links {
                 State::Open(conn) if link.deadline.is_none() => {
                     if let Some(request) = protocol.next_request(&address, now) {
                         let mut bytes = Vec::new();
-                        let words = request.words(link.takes_duration);
+                        let words = request.words(protocol.presence(), link.dialect);
                         encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
                         out.queue(conn, &bytes);
                         link.deadline = Some(now + TIMEOUT);
@@ -244,6 +249,8 @@ impl Links {
     /// Tries the link's current credentials. After the last ones, it goes on without any.
     fn authenticate(&mut self, address: &Address, conn: ConnId, out: &mut Out) {
         let Some(link) = self.links.get_mut(address) else { return };
+        // The process may be of a later release than the last one.
+        link.dialect = Dialect::Presences;
         let Some(credentials) = self.options.credentials.get(link.credentials) else {
             (link.state, link.deadline) = (State::Open(conn), None);
             return;
@@ -263,9 +270,7 @@ impl Links {
         out: &mut Out,
     ) {
         let Some(address) = self.address_of(conn) else { return };
-        // The next process may be of a later release.
-        let reset = |link: &mut Link| (link.state, link.takes_duration) = (State::Closed, true);
-        self.links.entry(address.clone()).and_modify(reset);
+        self.links.entry(address.clone()).and_modify(|link| link.state = State::Closed);
         let why = match why {
             CloseReason::Error(error) => error.to_string(),
             CloseReason::Local | CloseReason::Remote => "the connection was closed".into(),
@@ -298,11 +303,16 @@ impl Links {
             link.credentials += 1;
             return self.authenticate(&address, conn, out);
         }
+        if let Some(dialect) = link.dialect.previous().filter(|_| line == "-ERR syntax error") {
+            // The protocol starts again, as on a new connection.
+            link.dialect = dialect;
+            link.deadline = None;
+            return protocol.on_disconnect(&address);
+        }
         let Some(reply) = line.strip_prefix('+').and_then(Reply::parse) else {
             if line.starts_with("-NOAUTH") || line.starts_with("-NOPERM") {
                 link.credentials = (link.credentials + 1) % (self.options.credentials.len() + 1);
             }
-            link.takes_duration &= line != "-ERR syntax error";
             return self.fail(&address, protocol, &describe(&line), now, out);
         };
         if link.error.take().is_some() {

@@ -1,6 +1,7 @@
 //! The requests to a witness and its replies (docs/internals/lossless.md).
 
 use crate::id::{ShardId, Term, WitnessId};
+use crate::presence::{Attendance, Presence};
 use crate::record::{Record, list};
 use machine::Span;
 use std::fmt;
@@ -12,6 +13,32 @@ pub const LEASE: Span = Span::secs(1);
 pub const LEASE_RANGE_MS: RangeInclusive<u64> = 100..=3000;
 /// In a FIND request, matches every shard outside a cluster that does not have the other name.
 pub(crate) const ANY_NAME: &str = "*";
+
+/// Precedes the sender's presence at the end of a request.
+const FROM: &str = "FROM";
+/// Precedes the attendance at the end of a reply.
+const ATTENDANCE: &str = " | ";
+
+/// What a witness understands. It rejects anything newer with a syntax error.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Dialect {
+    /// Release 0.2. It grants the default lease, which covers all that a primary relies on.
+    Plain,
+    /// A request may state the duration of its lease.
+    Durations,
+    /// It may also state its sender's presence.
+    Presences,
+}
+
+impl Dialect {
+    pub(crate) fn previous(self) -> Option<Dialect> {
+        match self {
+            Dialect::Plain => None,
+            Dialect::Durations => Some(Dialect::Plain),
+            Dialect::Presences => Some(Dialect::Durations),
+        }
+    }
+}
 
 /// `REPLCONF WITNESS shard ...`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -48,6 +75,8 @@ pub struct Reply {
     pub lease_left: Span,
     /// Its newest record.
     pub record: Option<Record>,
+    /// The answer to a request that has stated its sender's presence.
+    pub(crate) attendance: Option<Attendance>,
 }
 
 impl Request {
@@ -72,8 +101,8 @@ impl Request {
         }
     }
 
-    /// The whole command. Release 0.2 rejects a duration, so the default one is left out.
-    pub fn words(&self, states_duration: bool) -> Vec<String> {
+    /// The whole command, without what a witness of this dialect would reject.
+    pub(crate) fn words(&self, presence: Option<&Presence>, dialect: Dialect) -> Vec<String> {
         let (name, arguments) = match self {
             Request::Find { names, except } => ("FIND", vec![list(names), list(except)]),
             Request::Get(_) => ("GET", vec![]),
@@ -84,12 +113,31 @@ impl Request {
         };
         let shard = list(self.shard().as_slice());
         let head = ["REPLCONF", "WITNESS", &shard, name].map(String::from);
-        let duration = self.lease().filter(|(_, it)| states_duration && *it != LEASE);
-        let duration = duration.map(|(_, it)| it.as_millis().to_string());
-        head.into_iter().chain(arguments).chain(duration).collect()
+        let mut words = [head.to_vec(), arguments].concat();
+        if let Some((_, duration)) = self.lease()
+            && duration != LEASE
+            && dialect >= Dialect::Durations
+        {
+            words.push(duration.as_millis().to_string());
+        }
+        if let Some(presence) = presence.filter(|_| dialect >= Dialect::Presences) {
+            words.extend([FROM.into(), presence.to_string()]);
+        }
+        words
     }
 
-    /// Parses the arguments after `REPLCONF WITNESS`.
+    /// Parses the arguments after `REPLCONF WITNESS`, with the presence that they may end with.
+    pub fn parse_with_presence(words: &[&[u8]]) -> Option<(Self, Option<Presence>)> {
+        match words {
+            [request @ .., from, presence] if *from == FROM.as_bytes() => {
+                let presence = Presence::parse(str::from_utf8(presence).ok()?)?;
+                Some((Request::parse(request)?, Some(presence)))
+            }
+            _ => Some((Request::parse(words)?, None)),
+        }
+    }
+
+    /// Parses such arguments without a presence.
     pub fn parse(words: &[&[u8]]) -> Option<Self> {
         let words = words.iter().map(|word| str::from_utf8(word).ok());
         let words = words.take(5).collect::<Option<Vec<&str>>>()?;
@@ -126,8 +174,13 @@ fn parse_duration(words: &[&str]) -> Option<Span> {
 impl Reply {
     /// Parses the text of the status reply.
     pub fn parse(text: &str) -> Option<Self> {
+        let (text, attendance) = match text.split_once(ATTENDANCE) {
+            Some((text, attendance)) => (text, Some(Attendance::parse(attendance)?)),
+            None => (text, None),
+        };
         let mut words = text.splitn(5, ' ');
         Some(Reply {
+            attendance,
             witness: WitnessId::parse(words.next()?)?,
             is_accepted: words.next()? == "ok",
             promised: Term::parse(words.next()?)?,
@@ -146,7 +199,8 @@ impl fmt::Display for Reply {
         // Rounded up: zero means that the lease has ended.
         let micros = self.lease_left.0.div_ceil(1000);
         write!(f, "{} {verdict} {} {micros}", self.witness, self.promised)?;
-        self.record.iter().try_for_each(|record| write!(f, " {record}"))
+        self.record.iter().try_for_each(|record| write!(f, " {record}"))?;
+        self.attendance.iter().try_for_each(|attendance| write!(f, "{ATTENDANCE}{attendance}"))
     }
 }
 
@@ -158,6 +212,7 @@ mod tests {
     fn requests_and_replies_survive_their_text_form() {
         let record = Record::parse("a 1.2 0 on 1@h:1 5@w:1 -").unwrap();
         let (shard, term) = (record.shard, record.term);
+        let presence = Presence::parse("[::1]:2/f/1/electable/3/70/1");
         for request in [
             Request::Find { names: vec!["h:1".into(), "ab".into()], except: vec![shard] },
             Request::Find { names: vec!["h:1".into()], except: vec![] },
@@ -169,13 +224,15 @@ mod tests {
             Request::Lease(shard, term, Span::secs(3)),
             Request::Release(shard),
         ] {
-            let words = request.words(true);
+            let words = request.words(presence.as_ref(), Dialect::Presences);
             let words: Vec<&[u8]> = words[2..].iter().map(String::as_bytes).collect();
-            assert_eq!(Request::parse(&words), Some(request));
+            assert_eq!(Request::parse_with_presence(&words), Some((request, presence.clone())));
         }
         for (is_accepted, record) in [(true, Some(record)), (false, None)] {
             let (witness, lease_left) = (WitnessId(5), Span::millis(7));
-            let reply = Reply { witness, is_accepted, promised: term, lease_left, record };
+            let attendance = Attendance::parse("suspected ab/f/1/loading/0/0/1");
+            let (promised, attendance) = (term, attendance.filter(|_| is_accepted));
+            let reply = Reply { witness, is_accepted, promised, lease_left, record, attendance };
             assert_eq!(Reply::parse(&reply.to_string()), Some(reply));
         }
     }
@@ -183,12 +240,14 @@ mod tests {
     #[test]
     fn a_duration_is_stated_only_if_it_is_unusual_and_accepted_only_within_its_range() {
         let (shard, term) = (ShardId(0xa), Term::parse("1.2").unwrap());
-        let count =
-            |millis, states| Request::Lease(shard, term, Span::millis(millis)).words(states);
-        assert_eq!(
-            [count(1000, true), count(300, false), count(300, true)].map(|it| it.len()),
-            [5, 5, 6]
-        );
+        let presence = Presence::parse("ab/f/1/leading/3/70/0");
+        let count = |millis, dialect| {
+            let request = Request::Lease(shard, term, Span::millis(millis));
+            request.words(presence.as_ref(), dialect).len()
+        };
+        assert_eq!(count(1000, Dialect::Durations), 5);
+        let dialects = [Dialect::Plain, Dialect::Durations, Dialect::Presences];
+        assert_eq!(dialects.map(|dialect| count(300, dialect)), [5, 6, 8]);
         for duration in ["99", "3001", "-1", "1s", "300 300"] {
             let words = ["a", "LEASE", "1.2"].into_iter().chain(duration.split(' '));
             assert_eq!(Request::parse(&words.map(str::as_bytes).collect::<Vec<_>>()), None);

@@ -6,6 +6,7 @@
 //!
 //! [`Requester::next_request`]: crate::Requester::next_request
 
+mod identity;
 mod requests;
 mod standing;
 #[cfg(test)]
@@ -17,10 +18,12 @@ use crate::facts::{Facts, Role};
 use crate::id::{CopyId, ShardId, Term};
 use crate::keeper::Renewal;
 use crate::message::LEASE;
+use crate::presence::{Position, Presence};
 use crate::record::{Member, Record, WitnessRef};
 use crate::rule::Rule;
 use crate::tenure::Tenure;
 use crate::views::{Answer, View, Views};
+use authority::mode::Supersession;
 use machine::{Instant, Rng, Span};
 
 /// How often a replica with a working link reads the record.
@@ -47,6 +50,8 @@ pub enum Event {
     WitnessesUnchanged(Failure),
     /// This primary has been replaced by that member, which is serving.
     Replaced(Member),
+    /// The server must stop for good.
+    Superseded(Supersession),
     /// Lossless mode has been disabled for the shard.
     Disabled {
         /// The copy was in the in-sync set until then.
@@ -102,6 +107,20 @@ pub struct Protocol {
     interrupted: Option<Term>,
     /// Until then, a higher promise is taken for that of a rival in the last automatic election.
     rivals_until: Instant,
+    /// Identifies this process to the witnesses.
+    process: u64,
+    presence: Option<Presence>,
+    confirmation: Confirmation,
+}
+
+/// Whether the copy is known not to be an old snapshot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Confirmation {
+    /// It comes from files.
+    Missing,
+    /// The same, and the primary has since reported this position.
+    CatchingUp(Position),
+    Confirmed,
 }
 
 #[derive(Clone, Debug)]
@@ -135,6 +154,9 @@ impl Protocol {
             led: None,
             interrupted: None,
             rivals_until: Instant(0),
+            process: seed,
+            presence: None,
+            confirmation: Confirmation::Confirmed,
         }
     }
 
@@ -237,7 +259,7 @@ impl Protocol {
     pub fn may_acknowledge(&self) -> bool {
         let is_promoted =
             self.tenure().is_some() || self.election().and_then(Election::storing).is_some();
-        !is_promoted || !Rule::Follow.applies()
+        (!is_promoted || !Rule::Follow.applies()) && !self.may_be_clone()
     }
 
     /// Whether the copy is in the in-sync set, as far as this server knows.
@@ -371,6 +393,12 @@ impl Protocol {
         self.forget_answers();
     }
 
+    /// Closes the connections to the witnesses, and forgets what they have reported.
+    pub fn disconnect(&mut self) {
+        self.step_down();
+        self.views = Views::default();
+    }
+
     fn remember_forgotten(&mut self, shard: ShardId) {
         self.forgotten.insert(0, shard);
         self.forgotten.truncate(MAX_FORGOTTEN);
@@ -401,6 +429,10 @@ impl Protocol {
     /// Takes the next step. To be called again after an event, after a witness has replied, and
     /// by [`Protocol::poll_period`].
     pub fn advance(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
+        if let Some(cause) = self.supersession() {
+            self.step_down();
+            return Some(Event::Superseded(cause));
+        }
         self.commit(facts, now);
         let is_linked = matches!(facts.role, Role::Replica { is_linked: true, .. });
         self.watches_lease = matches!(facts.role, Role::Replica { watches_lease: true, .. });
@@ -414,6 +446,7 @@ impl Protocol {
         let event = event.or_else(|| self.elect(facts, now));
         let is_quiet = is_linked && !(self.watches_lease && self.is_vacant());
         self.poll = if is_quiet { SLOW_POLL } else { FAST_POLL };
+        self.update_presence(facts);
         self.update_contacts(now);
         event
     }
@@ -444,7 +477,9 @@ impl Protocol {
         let Activity::Electing(election) = &mut self.activity else { return None };
         let motive = election.motive;
         let is_automatic = matches!(motive, Motive::Lapse | Motive::PrimaryFailed);
-        (election.led, election.lease) = (led, self.lease);
+        election.led = led;
+        election.lease = self.lease;
+        election.is_unconfirmed = self.confirmation != Confirmation::Confirmed;
         match election.advance(&self.views, facts, &mut self.rng, now) {
             Progress::Waiting => None,
             Progress::Found(record) => {
@@ -460,6 +495,8 @@ impl Protocol {
                 Some(self.end_shard(was_in_sync))
             }
             Progress::Won { record, resumed } => {
+                assert!(record.term < Term::LAST, "the rule Retire is violated");
+                self.confirmation = Confirmation::Confirmed;
                 self.led = Some((facts.copy, record.term));
                 self.rivals_until = if is_automatic { now + ELECTION_TIME } else { now };
                 self.record = Some(record.clone());

@@ -1,8 +1,11 @@
 //! The record that witnesses store for a shard, and its text form (docs/reference/files.md).
 
 use crate::address::Address;
+use crate::data_term::DataTerm;
 use crate::facts::Identity;
+use crate::generation::Lineage;
 use crate::id::{CopyId, ShardId, Term, WitnessId};
+use crate::presence::Position;
 use std::fmt;
 
 /// The most copies in an in-sync set. Further replicas replicate asynchronously.
@@ -15,6 +18,9 @@ const RESERVE: &str = "reserve=";
 /// Begins the entry for [`Record::is_solo`] in the same place, which ends with the record's own
 /// term and version.
 const SOLO: &str = "solo=";
+/// Begin the entries for [`Record::lineage`] and for an unverified election in the same place.
+const LINEAGE: &str = "generation=";
+const UNVERIFIED: &str = "unverified=";
 /// An upper bound on the length of a record's text.
 pub(crate) const MAX_LEN: usize = 12 << 10;
 
@@ -40,6 +46,11 @@ pub struct Record {
     pub reserve: Option<Term>,
     /// No replica has ever joined, although the version may be above 1.
     pub is_solo: bool,
+    /// The recovery that has founded the shard, if one has.
+    pub lineage: Option<Lineage>,
+    /// The term and offset at which a copy from files was last elected although another server may
+    /// have had more.
+    pub(crate) unverified: Option<Position>,
 }
 
 /// A copy in the in-sync set.
@@ -119,6 +130,17 @@ impl Record {
         self.witness_sets.iter().all(is_majority)
     }
 
+    /// Whether a server with data of this term, up to this offset, may have acknowledged writes
+    /// that the shard lacks.
+    pub fn may_lack_writes_of(&self, data_term: DataTerm, offset: u64) -> bool {
+        let is_superseded = |shard: &ShardId| data_term.in_shard(*shard).is_some();
+        let is_beyond = |(term, election): (Term, Position)| {
+            term.number < election.term && offset > election.offset
+        };
+        self.superseded().iter().any(is_superseded)
+            || data_term.in_shard(self.shard).zip(self.unverified).is_some_and(is_beyond)
+    }
+
     /// Parses the text form.
     pub fn parse(text: &str) -> Option<Self> {
         let words: Vec<&str> = text.split_whitespace().take(8).collect();
@@ -128,7 +150,8 @@ impl Record {
             let (previous, own) = entry.strip_prefix(RESERVE)?.split_once('/')?;
             Term::parse(previous).filter(|_| own == term && version == "1")
         };
-        let is_name = |entry: &&str| !entry.starts_with(RESERVE) && !entry.starts_with(SOLO);
+        let is_name = |entry: &&str| !entry.contains('=');
+        let value = |prefix| entries.clone().find_map(|entry| entry.strip_prefix(prefix));
         let record = Record {
             shard: ShardId::parse(shard)?,
             term: Term::parse(term)?,
@@ -138,10 +161,17 @@ impl Record {
             witness_sets: sets.split('/').map(parse_set).collect::<Option<_>>()?,
             reserve: entries.clone().find_map(reserve),
             is_solo: entries.clone().any(|entry| entry == format!("{SOLO}{term}/{version}")),
+            lineage: value(LINEAGE).and_then(Lineage::parse),
+            unverified: value(UNVERIFIED).and_then(parse_position),
             former: entries.filter(is_name).map(String::from).collect(),
         };
         (text.len() <= MAX_LEN && record.witness_sets.len() <= 2).then_some(record)
     }
+}
+
+fn parse_position(text: &str) -> Option<Position> {
+    let (term, offset) = text.split_once('/')?;
+    Some(Position { term: term.parse().ok()?, offset: offset.parse().ok()? })
 }
 
 fn parse_set(text: &str) -> Option<Vec<WitnessRef>> {
@@ -185,7 +215,11 @@ impl fmt::Display for Record {
         let sets: Vec<String> = self.witness_sets.iter().map(|set| list(set)).collect();
         let reserve = self.reserve.map(|previous| format!("{RESERVE}{previous}/{term}"));
         let solo = self.is_solo.then(|| format!("{SOLO}{term}/{version}"));
-        let former: Vec<&String> = self.former.iter().chain(&reserve).chain(&solo).collect();
+        let lineage = self.lineage.as_ref().map(|lineage| format!("{LINEAGE}{lineage}"));
+        let unverified =
+            self.unverified.map(|Position { term, offset }| format!("{UNVERIFIED}{term}/{offset}"));
+        let entries = [lineage, unverified, reserve, solo];
+        let former: Vec<&String> = self.former.iter().chain(entries.iter().flatten()).collect();
         let (members, sets, former) = (list(&self.members), sets.join("/"), list(&former));
         write!(f, "{shard} {term} {version} {mode} {members} {sets} {former}")
     }

@@ -40,6 +40,12 @@ pub enum Rule {
     Lapse,
     /// It does not count a witness that has just been unavailable, perhaps to the primary too.
     Grace,
+    /// A copy that comes from files is not elected while a running server has more of its shard.
+    Compare,
+    /// Of two running processes with one node ID, the later stops.
+    OneProcess,
+    /// A witness that knows of a shard's successor retires the shard, whose servers then stop.
+    Retire,
 }
 
 #[cfg(test)]

@@ -3,7 +3,8 @@
 use crate::id::{CopyId, DeploymentId, ShardId};
 use crate::local_copy::StoredCopy;
 use crate::record::Record;
-use crate::text_file::{Submit, TextFile, lines};
+use crate::text_file::{LATER, Submit, TextFile, lines};
+use authority::mode::Supersession;
 use machine::{FileError, FileId, FileOutput, Instant, Out, Ticket};
 use std::fmt;
 
@@ -22,6 +23,8 @@ pub struct State {
     pub forgotten: Vec<ShardId>,
     /// The deployment that the server has joined.
     pub membership: Option<Membership>,
+    /// Why the server has stopped for good, if it has.
+    pub supersession: Option<Supersession>,
 }
 
 /// A server's place in a deployment. It shares the file with the copy ID, so that neither outlasts
@@ -36,6 +39,8 @@ pub struct Membership {
     pub node: String,
     /// The number of shards for which a cluster's slots were last balanced.
     pub balanced_for: u16,
+    /// The IDs that the deployment had in earlier generations.
+    pub former_ids: Vec<DeploymentId>,
 }
 
 impl Membership {
@@ -49,6 +54,7 @@ impl Membership {
             name: name.into(),
             node: is_node_id.then(|| node.to_ascii_lowercase())?,
             balanced_for: shards.parse().ok()?,
+            former_ids: Vec::new(),
         })
     }
 }
@@ -58,7 +64,7 @@ impl Membership {
 pub struct StateFile {
     file: TextFile,
     state: State,
-    generation: u64,
+    revision: u64,
 }
 
 impl StateFile {
@@ -70,7 +76,7 @@ impl StateFile {
     /// Starts reading the file.
     pub fn open(path: String, file: FileId, submit: Submit, out: &mut Out) -> Self {
         let file = TextFile::open(path, file, submit, out);
-        StateFile { file, state: State::default(), generation: 0 }
+        StateFile { file, state: State::default(), revision: 0 }
     }
 
     /// The path of the file.
@@ -85,7 +91,7 @@ impl StateFile {
 
     /// Whether the file has that content.
     pub fn is_saved(&self) -> bool {
-        self.file.saved() == self.generation
+        self.file.saved() == self.revision
     }
 
     /// Whether a file operation is in progress.
@@ -106,9 +112,9 @@ impl StateFile {
     /// Sets the content, and starts or repeats a write if one is needed.
     pub fn save(&mut self, state: State, now: Instant, out: &mut Out) {
         if state != self.state {
-            (self.state, self.generation) = (state, self.generation + 1);
+            (self.state, self.revision) = (state, self.revision + 1);
         }
-        self.file.save(self.generation, &self.state, now, out);
+        self.file.save(self.revision, &self.state, now, out);
     }
 
     /// Handles a completed file operation. When reading ends, returns whether the file is usable.
@@ -143,6 +149,8 @@ impl State {
         match keyword {
             "record" => self.record = Some(Record::parse(rest)?),
             "deployment" => self.membership = Some(Membership::parse(rest)?),
+            "former-id" => self.membership.as_mut()?.former_ids.push(DeploymentId::parse(rest)?),
+            "superseded" => self.supersession = Some(Supersession::parse(rest)?),
             "server" => self.server = Some(rest.into()),
             // No longer written.
             "directory" => {}
@@ -165,8 +173,13 @@ impl State {
 impl fmt::Display for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "# State of lossless mode. Never restore it from a backup.")?;
-        if let Some(Membership { deployment, name, node, balanced_for }) = &self.membership {
+        if let Some(membership) = &self.membership {
+            let Membership { deployment, name, node, balanced_for, former_ids } = membership;
             writeln!(f, "deployment {deployment} {name} {node} {balanced_for}")?;
+            former_ids.iter().try_for_each(|id| writeln!(f, "{LATER}former-id {id}"))?;
+        }
+        if let Some(cause) = self.supersession {
+            writeln!(f, "{LATER}superseded {}", cause.name())?;
         }
         self.record.iter().try_for_each(|record| writeln!(f, "record {record}"))?;
         if let Some(StoredCopy { id, is_durable, was_shut_down }) = self.copy {

@@ -19,7 +19,7 @@ pub(crate) struct TextFile {
     path: String,
     submit: Submit,
     pending: Option<(Ticket, Operation)>,
-    /// The generation of the content on disk.
+    /// The revision of the content on disk.
     saved: u64,
     /// Why the last write failed, and when to try again.
     failure: Option<(String, Instant)>,
@@ -65,18 +65,18 @@ impl TextFile {
         self.failure.iter_mut().for_each(|(_, retry)| *retry = Instant(0));
     }
 
-    /// Writes `content` unless this generation is on disk, or the file is busy.
+    /// Writes `content` unless this revision is on disk, or the file is busy.
     pub(crate) fn save(
         &mut self,
-        generation: u64,
+        revision: u64,
         content: &dyn ToString,
         now: Instant,
         out: &mut Out,
     ) {
         let is_paused = self.failure.as_ref().is_some_and(|(_, retry)| now < *retry);
-        if generation > self.saved && self.pending.is_none() && !is_paused {
+        if revision > self.saved && self.pending.is_none() && !is_paused {
             let op = FileOp::Replace { path: self.path.clone(), data: content.to_string().into() };
-            self.pending = Some(((self.submit)(op, out), Operation::Write(generation)));
+            self.pending = Some(((self.submit)(op, out), Operation::Write(revision)));
         }
     }
 
@@ -108,9 +108,7 @@ impl TextFile {
                     Err(error) => Err(error.to_string()),
                 });
             }
-            (Operation::Write(generation), Ok(_)) => {
-                (self.saved, self.failure) = (generation, None)
-            }
+            (Operation::Write(revision), Ok(_)) => (self.saved, self.failure) = (revision, None),
             (Operation::Write(_), Err(error)) => {
                 if self.failure.replace((error.to_string(), now + RETRY)).is_none() {
                     let path = &self.path;
@@ -123,10 +121,14 @@ impl TextFile {
     }
 }
 
+/// Begins a line that release 0.3 would reject for its keyword, and so takes for a comment.
+pub(crate) const LATER: &str = "#+ ";
+
 /// The number, lower-case keyword and rest of each line that is neither empty nor a comment.
 pub(crate) fn lines(text: &str) -> impl Iterator<Item = (usize, String, &str)> {
     let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
-    let numbered = (1..).zip(lines.map(str::trim));
+    let lines = lines.map(|line| line.trim().trim_start_matches(LATER).trim_start());
+    let numbered = (1..).zip(lines);
     numbered.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(|(number, line)| {
         let (keyword, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
         (number, keyword.to_ascii_lowercase(), rest.trim_start())

@@ -3,6 +3,7 @@
 use crate::address::Address;
 use crate::id::{CopyId, Term, WitnessId};
 use crate::message::{LEASE, Reply, Request};
+use crate::presence::{Presence, Twin};
 use crate::record::{Record, WitnessRef};
 use crate::rule::Rule;
 use machine::{Instant, Span};
@@ -58,6 +59,17 @@ pub(crate) struct Answer {
     pub(crate) lease_end: Instant,
     /// It reports no lease, although the primary has had time to renew that.
     pub(crate) has_lapsed: bool,
+}
+
+impl Answer {
+    pub(crate) fn twin(&self) -> Twin {
+        self.reply.attendance.as_ref().map_or(Twin::None, |attendance| attendance.twin)
+    }
+
+    /// The other processes that are in contact with this witness.
+    pub(crate) fn others(&self) -> impl Iterator<Item = &Presence> + Clone {
+        self.reply.attendance.iter().flat_map(|attendance| &attendance.others)
+    }
 }
 
 impl View {

@@ -2,6 +2,7 @@
 
 use crate::id::{ShardId, Term, WitnessId};
 use crate::message::{ANY_NAME, LEASE, Reply, Request};
+use crate::presence::{Attendance, Presence, Register};
 use crate::record::Record;
 use crate::rule::Rule;
 use crate::text_file::lines;
@@ -9,7 +10,7 @@ use machine::{ConnId, Instant};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The most shards of one witness. At the limit, disabled shards make room.
+/// The most shards of one witness. At the limit, shards that have ended make room.
 pub(crate) const MAX_SHARDS: usize = 4096;
 
 /// The state of a witness. Its text form is the content of its file.
@@ -18,8 +19,8 @@ pub struct Witness {
     id: WitnessId,
     shards: BTreeMap<ShardId, Shard>,
     /// Incremented by each change that has to be saved.
-    generation: u64,
-    /// The generation that must be saved before the ID may be revealed.
+    revision: u64,
+    /// The revision that must be saved before the ID may be revealed.
     created: u64,
 }
 
@@ -28,9 +29,10 @@ struct Shard {
     promised: Term,
     record: Option<Record>,
     grants: Vec<Grant>,
+    register: Register,
     /// Until when a lease of this witness's previous process may last.
     unknown_until: Instant,
-    /// The generation of its last change.
+    /// The revision of its last change.
     changed: u64,
     /// Orders the shards by their last change, as the lines of the file do.
     recency: (u64, usize),
@@ -47,7 +49,7 @@ struct Grant {
 impl Witness {
     /// Creates a witness that has no file yet.
     pub fn new(id: WitnessId) -> Self {
-        Witness { id, shards: BTreeMap::new(), generation: 1, created: 1 }
+        Witness { id, shards: BTreeMap::new(), revision: 1, created: 1 }
     }
 
     /// Restores a witness from its file.
@@ -68,10 +70,10 @@ impl Witness {
             }
         }
         let id = id.ok_or("it has no 'id' line")?;
-        Ok(Witness { id, shards, generation: 0, created: 0 })
+        Ok(Witness { id, shards, revision: 0, created: 0 })
     }
 
-    /// Its ID, once the file has this generation or a later one.
+    /// Its ID, once the file has this revision or a later one.
     pub fn id(&self, saved: u64) -> Option<WitnessId> {
         (saved >= self.created).then_some(self.id)
     }
@@ -82,12 +84,12 @@ impl Witness {
         records.any(|record| record.is_enabled && !record.has_only_had_founder())
     }
 
-    /// The generation of the current state.
-    pub fn generation(&self) -> u64 {
-        self.generation
+    /// The revision of the current state.
+    pub fn revision(&self) -> u64 {
+        self.revision
     }
 
-    /// Handles a request. Returns the reply, and the generation that must be saved before it is
+    /// Handles a request. Returns the reply, and the revision that must be saved before it is
     /// sent; `None` if there is no room for another shard.
     pub fn handle(
         &mut self,
@@ -102,27 +104,73 @@ impl Witness {
         if let (Request::Promise(..) | Request::Store(..), Some(id)) = (request, id) {
             self.make_room(id)?;
         }
+        if let Request::Store(record, _) = request {
+            self.retire_predecessors(record);
+        }
         let mut unknown = Shard::default();
         let shard = id.and_then(|id| self.shards.get_mut(&id)).unwrap_or(&mut unknown);
         let before = shard.version();
         let is_accepted = shard.apply(conn, request, now);
         if shard.version() != before {
-            self.generation += 1;
-            (shard.changed, shard.recency) = (self.generation, (self.generation, 0));
+            self.revision += 1;
+            (shard.changed, shard.recency) = (self.revision, (self.revision, 0));
         }
         let ends = shard.grants.iter().map(|grant| grant.until);
         // Only a candidate has to allow for leases that may not exist.
         let unknown = matches!(request, Request::Promise(..)).then_some(shard.unknown_until);
         let lease_left = ends.chain(unknown).max().unwrap_or(now).since(now);
         let (promised, record) = (shard.promised, shard.record.clone());
-        let reply = Reply { witness: self.id, is_accepted, promised, lease_left, record };
+        let witness = self.id;
+        let reply = Reply { witness, is_accepted, promised, lease_left, record, attendance: None };
         Some((reply, if Rule::Disk.applies() { shard.changed.max(self.created) } else { 0 }))
+    }
+
+    /// Takes the presence that a request about this shard has stated.
+    pub(crate) fn attend(
+        &mut self,
+        conn: ConnId,
+        shard: ShardId,
+        presence: &Presence,
+        now: Instant,
+    ) -> Option<Attendance> {
+        Some(self.shards.get_mut(&shard)?.register.attend(conn, presence, now))
+    }
+
+    /// Takes the record of a recovered shard from the witness's own server, which has saved it. The
+    /// first such record names no other witness, so no request could have brought it.
+    pub(crate) fn learn(&mut self, record: &Record) {
+        self.retire_predecessors(record);
+        let is_sole_witness = record.all_witnesses().all(|witness| witness.id == self.id);
+        if is_sole_witness && !self.shards.contains_key(&record.shard) {
+            self.change(record.shard, |shard| {
+                shard.promised = record.term;
+                shard.record = Some(record.clone());
+            });
+        }
+    }
+
+    fn retire_predecessors(&mut self, record: &Record) {
+        for id in record.superseded().iter().filter(|_| Rule::Retire.applies()) {
+            if !self.shards.get(id).is_some_and(Shard::is_retired) {
+                self.change(*id, |shard| shard.promised = Term::LAST);
+            }
+        }
+    }
+
+    fn change(&mut self, id: ShardId, change: impl FnOnce(&mut Shard)) {
+        if let Some(shard) = self.make_room(id).and_then(|()| self.shards.get_mut(&id)) {
+            change(shard);
+            self.revision += 1;
+            shard.changed = self.revision;
+            shard.recency = (self.revision, 0);
+        }
     }
 
     /// Handles the end of a connection. A peer that closes it has given up its leases or exited. A
     /// reset may come from a firewall, so the leases then last until they expire.
     pub fn closed(&mut self, conn: ConnId, by_peer: bool) {
         for shard in self.shards.values_mut() {
+            shard.register.on_closed(conn);
             shard
                 .grants
                 .retain_mut(|grant| grant.conn.take_if(|it| *it == conn).is_none() || !by_peer);
@@ -133,7 +181,7 @@ impl Witness {
     fn find(&self, names: &[String], except: &[ShardId]) -> Option<ShardId> {
         let is_any = names.iter().any(|name| name == ANY_NAME);
         let matches = self.shards.values().filter_map(|shard| {
-            let record = shard.record.as_ref()?;
+            let record = shard.record.as_ref().filter(|_| !shard.is_retired())?;
             let is_named = names.iter().any(|name| record.names(name));
             let is_other = !is_named && record.primary().identity.node_id.is_none();
             (if is_any { is_other } else { is_named }).then_some((shard.recency, record))
@@ -148,9 +196,8 @@ impl Witness {
 
     fn make_room(&mut self, id: ShardId) -> Option<()> {
         if self.shards.len() >= MAX_SHARDS && !self.shards.contains_key(&id) {
-            let is_disabled = |it: &Shard| it.record.as_ref().is_some_and(|it| !it.is_enabled);
-            let disabled = self.shards.iter().filter(|(_, shard)| is_disabled(shard));
-            let (&oldest, _) = disabled.min_by_key(|(_, shard)| shard.recency)?;
+            let ended = self.shards.iter().filter(|(_, shard)| shard.has_ended());
+            let (&oldest, _) = ended.min_by_key(|(_, shard)| shard.recency)?;
             self.shards.remove(&oldest);
         }
         self.shards.entry(id).or_default();
@@ -171,6 +218,14 @@ fn parse_shard(text: &str, now: Instant) -> Option<(ShardId, Shard)> {
 }
 
 impl Shard {
+    fn is_retired(&self) -> bool {
+        self.promised == Term::LAST
+    }
+
+    fn has_ended(&self) -> bool {
+        self.is_retired() || self.record.as_ref().is_some_and(|record| !record.is_enabled)
+    }
+
     /// Changes whenever the saved part changes.
     fn version(&self) -> (Term, Option<(Term, u64)>) {
         (self.promised, self.record.as_ref().map(Record::position))

@@ -4,6 +4,8 @@
 
 use crate::id::WitnessId;
 use crate::message::Request;
+use crate::presence::Presence;
+use crate::record::Record;
 use crate::text_file::{Content, Submit, TextFile};
 use crate::witness::{MAX_SHARDS, Witness};
 use machine::{CloseReason, ConnId, FileError, FileId, FileOutput, Instant, Level, Out, Ticket};
@@ -24,8 +26,8 @@ pub struct WitnessService {
     file: Option<TextFile>,
     witness: Option<Witness>,
     /// Requests that wait for the file to be read.
-    unread: Vec<(ConnId, Request)>,
-    /// Encoded replies, each with the generation that must be saved first.
+    unread: Vec<(ConnId, Request, Option<Presence>)>,
+    /// Encoded replies, each with the revision that must be saved first.
     unsent: Vec<(ConnId, String, u64)>,
     has_logged_error: bool,
 }
@@ -60,7 +62,7 @@ impl WitnessService {
     pub fn prepare(&mut self, now: Instant, out: &mut Out) {
         let (path, id, submit) = (&self.path, self.file_id, self.submit);
         let file = self.file.get_or_insert_with(|| TextFile::open(path.clone(), id, submit, out));
-        self.witness.iter().for_each(|it| file.save(it.generation(), it, now, out));
+        self.witness.iter().for_each(|it| file.save(it.revision(), it, now, out));
     }
 
     /// The witness's ID, once that is in the file.
@@ -73,6 +75,14 @@ impl WitnessService {
         self.witness.as_ref().is_some_and(Witness::has_replicated_shard)
     }
 
+    /// Takes the saved record of this server, if a recovery has founded its shard.
+    pub fn learn(&mut self, record: &Record, now: Instant, out: &mut Out) {
+        if let Some((witness, file)) = self.witness.as_mut().zip(self.file.as_mut()) {
+            witness.learn(record);
+            file.save(witness.revision(), witness, now, out);
+        }
+    }
+
     /// Handles a command. Returns the encoded reply, or `None` if the client has to wait for
     /// [`WitnessService::file_done`].
     pub fn request(
@@ -82,15 +92,15 @@ impl WitnessService {
         now: Instant,
         out: &mut Out,
     ) -> Option<String> {
-        let Some(request) = Request::parse(&args[2..]) else {
+        let Some((request, presence)) = Request::parse_with_presence(&args[2..]) else {
             return Some("-ERR syntax error\r\n".into());
         };
         if self.witness.is_none() {
             self.prepare(now, out);
-            self.unread.push((conn, request));
+            self.unread.push((conn, request, presence));
             return None;
         }
-        self.run(conn, &request, now);
+        self.run(conn, &request, presence, now);
         self.take_replies(now, out).pop().map(|(_, reply)| reply)
     }
 
@@ -112,7 +122,7 @@ impl WitnessService {
 
     /// Handles the end of any client connection.
     pub fn closed(&mut self, conn: ConnId, why: CloseReason) {
-        self.unread.retain(|(waiting, _)| *waiting != conn);
+        self.unread.retain(|(waiting, ..)| *waiting != conn);
         self.unsent.retain(|(waiting, ..)| *waiting != conn);
         if let Some(witness) = &mut self.witness {
             witness.closed(conn, why == CloseReason::Remote);
@@ -127,8 +137,8 @@ impl WitnessService {
         match content.and_then(parse) {
             Ok(witness) => {
                 self.witness = Some(witness);
-                for (conn, request) in std::mem::take(&mut self.unread) {
-                    self.run(conn, &request, now);
+                for (conn, request, presence) in std::mem::take(&mut self.unread) {
+                    self.run(conn, &request, presence, now);
                 }
             }
             Err(why) => {
@@ -139,16 +149,21 @@ impl WitnessService {
                 }
                 // The next request reads the file again.
                 self.file = None;
-                let refuse = |(conn, _)| (conn, error(&text), 0);
+                let refuse = |(conn, _, _)| (conn, error(&text), 0);
                 self.unsent.extend(self.unread.drain(..).map(refuse));
             }
         }
     }
 
-    fn run(&mut self, conn: ConnId, request: &Request, now: Instant) {
-        let reply = self.witness.as_mut().and_then(|witness| witness.handle(conn, request, now));
-        self.unsent.push(match reply {
-            Some((reply, generation)) => (conn, format!("+{reply}\r\n"), generation),
+    fn run(&mut self, conn: ConnId, request: &Request, presence: Option<Presence>, now: Instant) {
+        let Some(witness) = &mut self.witness else { return };
+        self.unsent.push(match witness.handle(conn, request, now) {
+            Some((mut reply, revision)) => {
+                if let Some((shard, presence)) = request.shard().zip(presence) {
+                    reply.attendance = witness.attend(conn, shard, &presence, now);
+                }
+                (conn, format!("+{reply}\r\n"), revision)
+            }
             None => (conn, error(&format!("This witness already has {MAX_SHARDS} shards")), 0),
         });
     }
@@ -157,7 +172,7 @@ impl WitnessService {
     fn take_replies(&mut self, now: Instant, out: &mut Out) -> Vec<(ConnId, String)> {
         let (mut saved, mut failure) = (0, None);
         if let (Some(file), Some(witness)) = (&mut self.file, &self.witness) {
-            file.save(witness.generation(), witness, now, out);
+            file.save(witness.revision(), witness, now, out);
             saved = file.saved();
             let why = file.error().filter(|_| !file.is_busy());
             failure = why.map(|why| error(&format!("Cannot write '{}': {why}", file.path())));

@@ -82,6 +82,8 @@ pub(crate) struct ClusterState {
     writers: Vec<ConnId>,
     messages: BusMessages,
     proxy: Option<ProxyFeed>,
+    /// The nodes that recoveries have given up, as nodes.conf has them.
+    given_up: Vec<NodeId>,
 }
 
 impl ClusterState {
@@ -108,6 +110,7 @@ impl ClusterState {
             frozen: false,
             draining: None,
             writers: Vec::new(),
+            given_up: Vec::new(),
             messages: BusMessages::default(),
             proxy: proxy.map(ProxyFeed::new),
         }
@@ -330,5 +333,21 @@ impl ClusterState {
     pub(crate) fn unfreeze(&mut self) -> bool {
         self.draining = None;
         std::mem::take(&mut self.frozen)
+    }
+}
+
+/// The nodes that recoveries have given up.
+impl ClusterState {
+    pub(crate) fn given_up(&self) -> &[NodeId] {
+        &self.given_up
+    }
+
+    pub(crate) fn set_given_up(&mut self, nodes: Vec<NodeId>) {
+        self.given_up = nodes;
+    }
+
+    /// Whether this node is among them.
+    pub(crate) fn is_given_up(&self) -> bool {
+        self.topology.as_ref().is_some_and(|topology| self.given_up.contains(&topology.me().id))
     }
 }

@@ -125,6 +125,7 @@ impl Node {
             }
             CommandId::Replconf => self.replconf(args, session, cx),
             CommandId::LosslessTakeover => self.lossless_takeover(args, session, cx),
+            CommandId::LosslessRecover => self.lossless_recover(&args[2..], session, cx),
             CommandId::LosslessForget => self.lossless_forget(session, cx),
             CommandId::DeploymentReport => self.deployment_report(&args[2..], session, cx),
             CommandId::DeploymentOrder => self.deployment_order(&args[2..], session, cx),

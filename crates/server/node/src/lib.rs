@@ -28,6 +28,7 @@ mod node;
 mod overwrites;
 mod persistence;
 mod primary;
+mod proxy_route;
 mod pubsub_ranges;
 mod recent_writes;
 mod recovery;

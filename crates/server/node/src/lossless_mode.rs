@@ -1,6 +1,7 @@
 //! This node's part in [lossless mode](lossless): its copy, its shard and its witness connections.
 
 mod copy;
+mod generation;
 mod held_replies;
 mod info;
 mod inviters;
@@ -10,8 +11,9 @@ mod requests;
 mod roll_call;
 mod upstream;
 
+pub(crate) use generation::{GenerationOrder, GenerationStep};
 pub(crate) use held_replies::HeldReplies;
-pub(crate) use info::InfoContext;
+pub(crate) use info::{InfoContext, supersession_reason};
 pub(crate) use inviters::Inviters;
 pub(crate) use requests::{Answer, Goal, Request};
 pub(crate) use roll_call::RollCall;
@@ -20,6 +22,7 @@ pub(crate) use upstream::{Departure, Upstream};
 use crate::config::Config;
 use crate::file_owner::FileOwner;
 use authority::access::WitnessLease;
+use authority::mode::{Mode, ModeChange};
 use cluster::message::Lossless;
 use copy::Provenance;
 use keeper_link::KeeperLink;
@@ -35,11 +38,15 @@ use requests::Requests;
 /// How long data commands wait for the lease before they are rejected.
 const MAX_DELAY: Span = Span::secs(2);
 
+/// The interval between the steps of a server that is loading or has been superseded.
+const IDLE_PERIOD: Span = Span::millis(100);
+
 /// The current replication ID, and the previous one while the AOF may still end with it.
 pub(crate) type AofIds = [Option<ReplicationId>; 2];
 
 /// The state of lossless mode. It does nothing on a node that is in no shard and needs none.
 pub(crate) struct LosslessMode {
+    mode: Mode,
     protocol: Protocol,
     copy: LocalCopy,
     links: Links,
@@ -98,12 +105,13 @@ struct Lease {
 /// The state of the node that the protocol depends on.
 #[derive(Clone, Copy)]
 pub(crate) struct Situation {
-    /// On a replica: whether its link is up, and whether its primary has invited it to take over.
-    pub(crate) link: Option<(bool, bool)>,
+    /// `None` on a primary.
+    pub(crate) link: Option<LinkState>,
     pub(crate) is_clustered: bool,
     pub(crate) data: DataOffsets,
     pub(crate) data_term: Option<DataTerm>,
     pub(crate) end: u64,
+    pub(crate) last_write: u64,
     pub(crate) min_replicas: usize,
     pub(crate) has_held_replies: bool,
     pub(crate) needs_shard: bool,
@@ -112,11 +120,20 @@ pub(crate) struct Situation {
     pub(crate) is_disk_stalled: bool,
 }
 
+/// A replica's link to its primary.
+#[derive(Clone, Copy)]
+pub(crate) struct LinkState {
+    pub(crate) is_up: bool,
+    /// The primary has invited this replica to take over.
+    pub(crate) is_invited: bool,
+}
+
 /// Startup.
 impl LosslessMode {
     pub(crate) fn new(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         LosslessMode {
+            mode: Mode::default(),
             protocol: Protocol::new(None, Vec::new(), rng.next_u64()),
             copy: LocalCopy::new(CopyId(rng.next_u64())),
             links: Links::default(),
@@ -147,6 +164,9 @@ impl LosslessMode {
         let path = config.pinned_path(&StateFile::file_name(config.main_port()));
         let submit = |op, out: &mut Out| FileOwner::Lossless.submit(op, out);
         self.file = Some(StateFile::open(path, file, submit, out));
+        if config.lossless.on {
+            self.mode.change(ModeChange::RequireLossless);
+        }
     }
 
     /// Handles a completed operation on the state file. Returns whether the startup has been
@@ -167,15 +187,31 @@ impl LosslessMode {
             return Ok(false);
         };
         result.map_err(|why| format!("Cannot use '{}': {why}", file.path()))?;
-        let State { record, forgotten, membership, .. } = file.state().clone();
+        let State { record, forgotten, membership, supersession, .. } = file.state().clone();
         self.membership = membership;
         self.protocol = Protocol::new(record, forgotten, self.rng.next_u64());
+        self.update_enrolment();
+        if let Some(cause) = supersession {
+            self.mode.change(ModeChange::Supersede(cause));
+        }
         Ok(std::mem::replace(&mut self.stage, Stage::Loading) == Stage::Reading { is_loaded: true })
     }
 
     /// Whether the state file has not been read yet.
     pub(crate) fn is_reading(&self) -> bool {
         matches!(self.stage, Stage::Reading { .. })
+    }
+
+    /// Whether the data is still being loaded.
+    pub(crate) fn is_loading(&self) -> bool {
+        self.stage == Stage::Loading
+    }
+
+    /// Tells the witnesses that this copy is being loaded, so that a candidate waits for it.
+    pub(crate) fn announce_loading(&mut self, now: Instant, out: &mut Out) {
+        self.protocol.announce_loading(self.identity.as_ref(), self.copy.id(), now);
+        self.links.advance(&mut self.protocol, now, out);
+        self.due = Some(now + IDLE_PERIOD);
     }
 
     /// The data is loaded. Returns whether the startup has to wait for the state file.
@@ -199,6 +235,7 @@ impl LosslessMode {
         let is_resumed = stored.is_some_and(|stored| self.copy.resume(stored, data));
         if let Some(file) = self.file.as_ref().filter(|_| is_resumed) {
             self.provenance.origin = Origin::new(file.state());
+            self.protocol.doubt_copy();
         }
         self.stage = Stage::Running;
         if !self.is_enrolled() {
@@ -232,6 +269,11 @@ impl LosslessMode {
 
 /// State queries.
 impl LosslessMode {
+    #[inline]
+    pub(crate) fn mode(&self) -> Mode {
+        self.mode
+    }
+
     /// Whether the node is in a shard.
     #[inline]
     pub(crate) fn is_enrolled(&self) -> bool {
@@ -271,10 +313,7 @@ impl LosslessMode {
 
     /// Whether this replica may lack writes that lossless mode has acknowledged.
     pub(crate) fn is_out_of_sync(&self) -> bool {
-        match self.is_enrolled() {
-            true => !self.is_in_sync(),
-            false => self.upstream.may_lack_writes(),
-        }
+        if self.is_enrolled() { !self.is_in_sync() } else { self.upstream.may_lack_writes() }
     }
 
     /// The record, if this replica is in sync and its target is the record's primary.
@@ -299,6 +338,7 @@ impl LosslessMode {
     /// The node's standing, for the cluster's control plane.
     pub(crate) fn standing(&self) -> Lossless {
         match self.is_enrolled() {
+            _ if self.mode.supersession().is_some() => Lossless::OutOfSync,
             false if self.upstream.has_declined() => Lossless::OutOfSync,
             false => Lossless::Off,
             true if self.is_in_sync() => Lossless::InSync,
@@ -349,7 +389,8 @@ impl LosslessMode {
     /// When [`LosslessMode::advance`] has to be called.
     #[inline]
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.due.filter(|_| self.stage == Stage::Running)
+        let is_announcing = || self.is_enrolled() && self.mode.supersession().is_none();
+        self.due.filter(|_| self.stage == Stage::Running || (self.is_loading() && is_announcing()))
     }
 
     /// Has the protocol advanced at the end of this event-loop iteration.
@@ -422,6 +463,22 @@ impl LosslessMode {
         self.wake();
     }
 
+    /// The membership, to change it.
+    pub(crate) fn membership_mut(&mut self) -> Option<&mut Membership> {
+        self.wake();
+        self.membership.as_mut()
+    }
+
+    pub(crate) fn change_mode(&mut self, change: ModeChange) {
+        self.mode.change(change);
+    }
+
+    /// The protocol may have taken or dropped its record.
+    fn update_enrolment(&mut self) {
+        let change = if self.is_enrolled() { ModeChange::Enroll } else { ModeChange::LeaveShard };
+        self.mode.change(change);
+    }
+
     /// Sets the addresses at which to look for a witness that has moved.
     pub(crate) fn search_at(&mut self, candidates: Vec<Address>) {
         self.protocol.search_at(candidates);
@@ -452,6 +509,9 @@ impl LosslessMode {
 
     /// Starts an election, unless one is running for the same reason.
     pub(crate) fn stand(&mut self, motive: Motive, now: Instant) {
+        if self.mode.supersession().is_some() {
+            return;
+        }
         if matches!(motive, Motive::Takeover { .. } | Motive::Empty)
             && (self.is_tainted() || self.may_be_cloned())
         {
@@ -478,22 +538,25 @@ impl LosslessMode {
         if self.protocol.learn(record) {
             self.renew_id();
         }
+        self.update_enrolment();
         self.wake();
     }
 
     /// Takes a record from the replication stream, unless this node has left that shard and has
-    /// not been told to return. `is_wanted`: `lossless yes`.
-    pub(crate) fn offer(&mut self, record: Record, is_wanted: bool) {
+    /// not been told to return.
+    pub(crate) fn offer(&mut self, record: Record) {
         let has_left = self.protocol.forgotten().contains(&record.shard) && !self.is_enrolled();
-        match has_left && !is_wanted && !self.upstream.may_rejoin() {
-            true => self.upstream.decline(Some(record)),
-            false => self.learn(record),
+        if has_left && !self.mode.is_lossless() && !self.upstream.may_rejoin() {
+            self.upstream.decline(Some(record));
+        } else {
+            self.learn(record);
         }
     }
 
     /// Leaves the shard without asking the witnesses.
     pub(crate) fn forget(&mut self) {
         self.protocol.forget();
+        self.update_enrolment();
         self.lease.is_held = false;
         self.wake();
     }
@@ -543,6 +606,7 @@ impl LosslessMode {
         self.acknowledge(situation);
         let (protocol, facts) = self.facts(situation);
         let event = protocol.advance(&facts, now);
+        self.update_enrolment();
         // The step after an event is taken in the next iteration.
         let is_repeated = matches!(event, Some(Event::Replaced(_)) | None);
         self.due = Some(if is_repeated { now + self.period(situation, now) } else { now });
@@ -567,15 +631,15 @@ impl LosslessMode {
     pub(crate) fn acknowledge(&mut self, situation: &Situation) {
         let is_electing = self.protocol.electing().is_some();
         // A new replica would otherwise need the witnesses' consent for its first full resync.
-        let has_copy = situation.link.is_none_or(|(is_up, _)| is_up) || self.copy.may_be_listed();
+        let has_copy = situation.link.is_none_or(|link| link.is_up) || self.copy.may_be_listed();
         let is_needed = is_electing || self.is_enrolled() && has_copy;
-        let is_valid = self.provenance.is_valid(situation.link.is_some_and(|(is_up, _)| is_up));
+        let is_valid = self.provenance.is_valid(situation.link.is_some_and(|link| link.is_up));
         let applied = situation.data.applied.filter(|_| is_needed && is_valid);
         self.acknowledged = self.copy.acknowledge(DataOffsets { applied, ..situation.data });
     }
 
     fn facts(&mut self, situation: &Situation) -> (&mut Protocol, Facts<'_>) {
-        let (primary, is_enabling) = (self.upstream.name(), self.is_enabling());
+        let (primary, is_enabling) = (self.upstream.name(), self.mode.is_enabling());
         let facts = Facts {
             identity: self.identity.as_ref(),
             copy: self.copy.id(),
@@ -584,7 +648,7 @@ impl LosslessMode {
             is_clustered: situation.is_clustered,
             is_managed: self.membership.is_some(),
             role: match situation.link {
-                Some((is_linked, is_invited)) => Role::Replica {
+                Some(LinkState { is_up: is_linked, is_invited }) => Role::Replica {
                     primary,
                     is_linked,
                     is_invited,
@@ -594,6 +658,8 @@ impl LosslessMode {
             },
             acknowledged: self.acknowledged,
             end: situation.end,
+            last_write: situation.last_write,
+            is_electable: self.priority != 0,
             replicas: self.followers.progress(),
             min_replicas: situation.min_replicas,
             has_held_replies: situation.has_held_replies,
@@ -622,12 +688,17 @@ impl LosslessMode {
             lease.missing_since.is_some_and(|since| now.since(since) >= MAX_DELAY);
     }
 
-    /// Saves the state and sends the requests that are due. `is_wanted`: `lossless yes`.
-    pub(crate) fn flush(&mut self, ids: AofIds, is_wanted: bool, now: Instant, out: &mut Out) {
+    /// Saves the state and sends the requests that are due.
+    pub(crate) fn flush(&mut self, ids: AofIds, now: Instant, out: &mut Out) {
+        let is_wanted = self.mode.is_lossless() || self.mode.is_declared();
         self.links.advance(&mut self.protocol, now, out);
         let is_engaged = self.is_engaged();
         let has_content = self.file.as_ref().is_some_and(|it| *it.state() != State::default());
-        if is_engaged || has_content || self.membership.is_some() {
+        if is_engaged
+            || has_content
+            || self.membership.is_some()
+            || self.mode.supersession().is_some()
+        {
             self.save(ids, now, out);
         }
         let is_saved = self.file.as_ref().is_some_and(StateFile::is_saved);
@@ -651,6 +722,7 @@ impl LosslessMode {
             replication_ids: ids.map(|id| id.to_string()).collect(),
             forgotten: self.protocol.forgotten().to_vec(),
             membership: self.membership.clone(),
+            supersession: self.mode.supersession(),
         };
         file.save(state, now, out);
         if file.is_saved() && is_engaged {

@@ -16,6 +16,7 @@ use crate::memory::{Memory, OomScore};
 use crate::migrate::Migrations;
 use crate::persistence::{FileIds, Persistence};
 use crate::primary::ReplicaLinks;
+use crate::proxy_route::ProxyRoute;
 use crate::recovery::{DataFile, Recovery, SafetyCopy};
 use crate::replays::Replays;
 use crate::replica::PrimaryLink;
@@ -126,6 +127,7 @@ pub struct Node {
     pub(crate) held: HeldReplies,
     pub(crate) witness: WitnessService,
     pub(crate) member: Member,
+    pub(crate) proxy_route: ProxyRoute,
     pub(crate) manager: Manager,
     /// In cluster mode only.
     pub(crate) clustering: Option<ClusterState>,
@@ -223,7 +225,8 @@ impl Node {
             event_log: EventLog::default(),
             lossless: LosslessMode::new(seed.rotate_left(17)),
             held: HeldReplies::default(),
-            member: Member::new(seed.rotate_left(29), setup.proxy.filter(|_| !clustered)),
+            member: Member::new(seed.rotate_left(29)),
+            proxy_route: ProxyRoute::new(setup.proxy.filter(|_| !clustered)),
             manager: Manager::new(machine::Rng::new(seed.rotate_left(41)).next_u64()),
             clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),
             slot_jobs: SlotJobs::default(),

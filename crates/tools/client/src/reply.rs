@@ -36,6 +36,8 @@ pub enum Code {
     NoPasswordSet,
     /// The server does not have the command.
     UnknownCommand,
+    /// The command does not have the subcommand.
+    UnknownSubcommand,
     /// The server is not in cluster mode.
     ClusterDisabled,
     /// The node does not know the given node ID.
@@ -72,8 +74,9 @@ const CODES: [(&str, Code); 10] = [
 
 /// Errors that only their text identifies. Released servers send these texts: Redis all but the
 /// last two, which are Holdfast's.
-const TEXTS: [(&str, Code); 13] = [
+const TEXTS: [(&str, Code); 14] = [
     ("unknown command", Code::UnknownCommand),
+    ("unknown subcommand", Code::UnknownSubcommand),
     ("invalid password", Code::WrongPass),
     ("without any password configured", Code::NoPasswordSet),
     ("but no password is set", Code::NoPasswordSet),

@@ -21,7 +21,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         ("--mixed", 0.05),
         ("--migrations", 0.05),
         ("--lossless --migrations", 0.05),
-        ("--proxies", 0.1),
+        ("--operator", 0.05),
+        ("--proxies", 0.05),
         ("--pubsub", 0.05),
         ("--deployments", 0.05),
         ("--streams", 0.1),
@@ -37,7 +38,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     ] {
         let seconds = (minutes * 60.0 * share).ceil();
         let mut command = Command::new("cargo");
-        command.args(["run", "--release", "-q", "-p", "sim", "--bin", "sim", "--"]);
+        command.args(["sim"]);
         command.args(mode.split_whitespace());
         command.args(["--for", &format!("{seconds}s"), "--seed", &first.to_string()]);
         ensure!(command.status()?.success(), "a simulation failed");

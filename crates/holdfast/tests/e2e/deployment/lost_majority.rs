@@ -122,7 +122,7 @@ fn a_primary_that_is_not_kept_acknowledges_no_write_during_the_recovery() {
 }
 
 #[test]
-fn a_replaced_primary_does_not_leave_the_deployment_while_it_has_slots() {
+fn a_replaced_primary_that_is_cut_off_from_the_bus_serves_nothing() {
     let shape = "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 3";
     let mut cluster = Deployment::start(4, &format!("{shape}\nenable-debug-command yes"));
     let (primary, kept) = (cluster.primary(), cluster.with_role("replica")[2]);
@@ -130,10 +130,12 @@ fn a_replaced_primary_does_not_leave_the_deployment_while_it_has_slots() {
     let [old, new] = [primary, kept].map(|index| cluster.servers[index].port);
     expect(old, "INFO", "lossless_serving:0");
     expect(old, "DEBUG DROP-CLUSTER-PACKET-FILTER -2", "OK");
-    let line = format!("{RECOVER} --timeout 1 --keep 127.0.0.1:{new}");
-    let output = cluster.expect_tool(&line, kept, "is served by");
-    assert!(output.contains("still has its slots. To complete the recovery"), "{output}");
-    expect(old, "INFO", "lossless:blocked");
+    cluster.expect_tool(&format!("{RECOVER} --keep 127.0.0.1:{new}"), kept, "is served by");
+    expect(new, "SET a new", "OK");
+    assert!(query(old, "SET a old").is_err());
+    expect(old, "DEBUG DROP-CLUSTER-PACKET-FILTER -1", "OK");
+    expect(old, "ROLE", "slave");
+    expect(cluster.proxy(primary), "GET a", "new");
 }
 
 #[test]
@@ -150,20 +152,17 @@ fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
     assert!(set.servers[survivor].process.wait().success());
     set.servers.iter_mut().for_each(Server::restart);
 
-    for server in &set.servers {
-        expect(server.port, "INFO deployment", &format!("{port} has left the deployment"));
+    for index in &others {
+        expect(set.servers[*index].port, "INFO replication", "lossless_superseded:recovery");
+        assert!(query(set.servers[*index].port, "SET a old").is_err());
     }
-    set.expect_tool("lossless recover --yes", old, "is a primary outside the shard");
     expect(set.proxy(survivor), "GET a", "new");
-    // An empty server that waits to be admitted does not hide the cause.
-    let third = 3 - old - survivor;
-    set.servers[third].process.kill();
-    set.replace(&[third]);
-    expect(set.servers[third].port, "INFO deployment", "has left the deployment");
-    set.kill_all_but(&[survivor]);
-    set.replace(&others);
+    set.expect_tool("doctor", old, "superseded");
+    set.expect_tool("lossless recover --yes", survivor, "become replicas of");
     set.settle();
     set.servers.iter().for_each(|server| expect(server.port, "GET a", "new"));
+    let files = set.servers[old].dir.file_names();
+    assert!(files.iter().any(|name| name.starts_with("dump-kept-")), "{files:?}");
 }
 
 #[test]
@@ -185,7 +184,9 @@ fn a_recovered_cluster_keeps_its_writes_when_the_lost_servers_return() {
     cluster.recover_cluster(survivors[0]);
     lost.iter().for_each(|index| cluster.servers[*index].restart());
     let port = cluster.servers[survivors[0]].port;
-    expect(port, "INFO deployment", "has left the deployment");
+    for index in &lost {
+        expect(cluster.servers[*index].port, "INFO replication", "lossless_superseded:");
+    }
     expect(port, "CLUSTER INFO", "cluster_known_nodes:2");
     cluster.kill_all_but(&survivors);
     cluster.replace(&lost);
@@ -204,8 +205,6 @@ fn a_lost_spare_that_returns_does_not_take_the_survivor_back() {
     set.expect_tool(RECOVER, survivor, "is served by");
     set.servers[spare].restart();
     set.replace(&[3 - survivor - spare]);
-    expect(set.servers[spare].port, "INFO deployment", "To form a new one");
-    expect(set.servers[spare].port, "LOSSLESS FORGET", "OK");
     set.settle();
     assert_ne!(set.id(survivor), id);
     expect(set.proxy(spare), "GET a", "1");
@@ -216,7 +215,7 @@ fn a_surviving_spare_does_not_join_the_lost_servers_when_they_return() {
     let (mut cluster, survivors, lost) = Deployment::cluster_remnant(1);
     cluster.expect_tool(RECOVER, survivors[0], "is served by");
     lost.iter().for_each(|index| cluster.servers[*index].restart());
-    expect(cluster.first, "INFO deployment", "in a cluster that has none of the members");
+    expect(cluster.servers[lost[0]].port, "INFO replication", "lossless_superseded:");
     expect(cluster.servers[6].port, "CLUSTER INFO", "cluster_known_nodes:3");
 }
 
@@ -227,11 +226,9 @@ fn a_user_who_cannot_complete_the_recovery_changes_nothing() {
     let permit = |rules: &str| {
         ports.iter().for_each(|it| expect(*it, &format!("ACL SETUSER default {rules}"), "OK"));
     };
-    for command in ["cluster|forget", "cluster|failover", "client|kill"] {
-        permit(&format!("+@all -{command}"));
-        let output = cluster.expect_tool(RECOVER, survivors[0], command);
-        assert!(output.contains("Nothing was changed"), "{output}");
-    }
+    permit("+@all -lossless|recover");
+    let output = cluster.expect_tool(RECOVER, survivors[0], "lossless|recover");
+    assert!(output.contains("Nothing was changed"), "{output}");
     permit("+@all");
     cluster.recover_cluster(survivors[0]);
 }

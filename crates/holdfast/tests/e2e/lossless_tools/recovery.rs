@@ -6,7 +6,8 @@ use crate::support::dashboard::{column, doctor, local};
 use crate::support::lossless_tools::{lossless, primary, replica};
 use serde_json::Value;
 use testkit::client::Client;
-use testkit::{Outcome, Program, Server, ServerOptions, holdfast_command, ports, until};
+use testkit::{Fault, Faults, Outcome, Program, Server, ServerOptions};
+use testkit::{holdfast_command, ports, until};
 
 /// A primary and its replica with an AOF and the key `old`, and their witnesses.
 fn shard() -> (Server, Server, [Server; 3]) {
@@ -100,7 +101,7 @@ fn an_in_sync_replica_is_promoted_without_a_loss() {
 }
 
 #[test]
-fn a_shard_without_witnesses_leaves_the_mode() {
+fn a_shard_without_witnesses_continues_in_a_new_generation() {
     for is_primary_lost in [false, true] {
         let (mut primary, replica, mut witnesses) = shard();
         witnesses[1..].iter_mut().for_each(|witness| witness.process.kill());
@@ -112,19 +113,89 @@ fn a_shard_without_witnesses_leaves_the_mode() {
             .iter()
             .for_each(|it| wait_for(it, "lossless_witnesses_reachable", "1"));
         lossless("recover --yes", replica.port, (1, "add --witnesses-lost"));
-        lossless(
-            "recover --yes --witnesses-lost",
-            replica.port,
-            (0, "with asynchronous replication"),
-        );
+        lossless("recover --yes --witnesses-lost", replica.port, (0, "is its only witness"));
         assert_eq!(survivor.client().line("INCR old"), ":2");
         until("the replica has it", || (replica.client().line("GET old") == "2").then_some(()));
-        assert_eq!(replica.client().info("lossless"), "off");
+        assert!(replica.client().info("lossless_generation").starts_with("1."));
+
+        let witnesses = [(); 3].map(|()| Server::start());
+        let list = witnesses.each_ref().map(|witness| local(witness.port)).join(",");
+        lossless(&format!("enable --witnesses {list}"), survivor.port, ON);
+        assert_eq!(survivor.client().line("INCR old"), ":3");
     }
 }
 
+/// A shard that has lost its primary and two witnesses. Only the first of its two replicas has the
+/// key `late`. All servers know the replicas by the ports of their relays.
+fn remnant_behind_relays(faults: &Faults) -> ([(Server, testkit::Relay); 2], Server) {
+    let mut primary = primary();
+    let replicas = [(); 2].map(|()| {
+        let server = ServerOptions::new(Program::Holdfast).config("save ''").start();
+        let relay = faults.relay(server.port).expect("a relay");
+        server.client().ok(&format!("CONFIG SET replica-announce-port {}", relay.port));
+        server.client().ok(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
+        wait_for(&server, "master_link_status", "up");
+        (server, relay)
+    });
+    let witnesses = [(); 3].map(|()| Server::start());
+    let list = witnesses.each_ref().map(|witness| local(witness.port)).join(",");
+    lossless(&format!("enable --witnesses {list}"), primary.port, ON);
+    primary.client().ok("SET early 1");
+    let late = &replicas[1].0;
+    late.client().ok("CLIENT PAUSE 600000 WRITE");
+    primary.client().ok("SET late 1");
+    let [remaining, lost @ ..] = witnesses;
+    drop(lost);
+    primary.process.kill();
+    late.client().lines(&["CLIENT KILL TYPE master", "CLIENT UNPAUSE"]);
+    for (server, _) in &replicas {
+        wait_for(server, "lossless_witnesses_reachable", "1");
+        wait_for(server, "lossless", "blocked");
+    }
+    assert_eq!(late.client().info("db0").split(',').next(), Some("keys=1"));
+    (replicas, remaining)
+}
+
+fn sweep_recovery(fault: Fault) {
+    let faults = Faults::default();
+    let is_change = |request: &str| {
+        let is_probe = request == "LOSSLESS RECOVER -";
+        let commands = ["LOSSLESS RECOVER", "REPLICAOF", "CONFIG REWRITE"];
+        !is_probe && commands.iter().any(|command| request.starts_with(command))
+    };
+    faults.sweep(fault, is_change, |round| {
+        let ([(best, best_relay), (late, late_relay)], _witness) = remnant_behind_relays(&faults);
+        let line = format!("recover --yes --witnesses-lost --also {}", local(best_relay.port));
+        let mut command = holdfast_command(&["lossless"]);
+        command.args(line.split(' ')).arg(local(late_relay.port));
+        let first = round.run(|| Outcome::of(&mut command));
+        if first.code != Some(0) {
+            lossless(&line, late_relay.port, (0, ""));
+        }
+        assert_eq!(best.client().line("INCR late"), ":2");
+        until("the other copy follows", || (late.client().line("GET late") == "2").then_some(()));
+        assert_eq!(late.client().line("GET early"), "1");
+        assert_eq!(late.client().info("role"), "slave");
+    });
+}
+
 #[test]
-fn a_cluster_whose_witnesses_are_silent_leaves_the_mode() {
+fn a_recovery_that_is_killed_at_any_command_keeps_the_best_copy() {
+    sweep_recovery(Fault::Outage);
+}
+
+#[test]
+fn a_recovery_that_misses_any_reply_keeps_the_best_copy() {
+    sweep_recovery(Fault::CloseAfter);
+}
+
+#[test]
+fn a_recovery_with_any_command_refused_keeps_the_best_copy() {
+    sweep_recovery(Fault::ErrorReply);
+}
+
+#[test]
+fn a_cluster_whose_witnesses_are_silent_continues_in_a_new_generation() {
     let nodes = Nodes::start(Program::Holdfast, 6);
     let all: Vec<String> = (0..6).map(|node| nodes.at(node)).collect();
     nodes.expect(0, &format!("create --yes --replicas 1 --lossless {}", all.join(" ")), "covered");
@@ -135,17 +206,27 @@ fn a_cluster_whose_witnesses_are_silent_leaves_the_mode() {
         wait_for(node, "lossless_witnesses_reachable", "1");
         wait_for(node, "lossless", "blocked");
     }
-    lossless("recover --yes --witnesses-lost", nodes.port, (0, "with asynchronous replication"));
+    lossless("recover --yes --witnesses-lost", nodes.port, (0, "is its only witness"));
     let primaries =
         survivors.iter().filter(|it| nodes.nodes[**it].client().info("role") == "master");
     assert_eq!(nodes.keys(&Vec::from_iter(primaries.map(|it| *it as u16))), 200);
     until("it serves", || nodes.query(0, "CLUSTER INFO").contains("state:ok").then_some(()));
-    assert!(nodes.query(0, "CLUSTER INFO").contains("cluster_known_nodes:4"));
+    let has_four_nodes = || nodes.query(0, "CLUSTER INFO").contains("cluster_known_nodes:4");
+    until("it has forgotten the lost nodes", || has_four_nodes().then_some(()));
+
+    for lost in &nodes.nodes[1..3] {
+        lost.process.signal(rustix::process::Signal::CONT);
+        until("it stops", || {
+            let info = lost.client().line("INFO replication");
+            info.contains("lossless_superseded").then_some(())
+        });
+    }
+    assert!(has_four_nodes());
 }
 
 /// Recovers a cluster with a replica in place of its running primary, which has this bus packet
-/// filter. Returns the output, and that primary's lossless state.
-fn replace_running_primary(filter: i8, timeout: u8) -> (String, String) {
+/// filter. Returns all nodes, and a client of that primary.
+fn replace_running_primary(filter: i8) -> (Nodes, Client) {
     let port = ports::reserve_range(6);
     let options = |port| ServerOptions::new(Program::Holdfast).port(port).cluster_node(60_000);
     let start = |port| options(port).config("enable-debug-command yes").start();
@@ -161,23 +242,24 @@ fn replace_running_primary(filter: i8, timeout: u8) -> (String, String) {
     let mut old = Client::connect(kept.client().info("master_port").parse().unwrap());
     old.wait_for_info("lossless_serving", "0");
     old.ok(&format!("DEBUG DROP-CLUSTER-PACKET-FILTER {filter}"));
-    let line =
-        format!("recover --yes --witnesses-lost --timeout {timeout} --keep {}", local(kept.port));
+    let line = format!("recover --yes --witnesses-lost --keep {}", local(kept.port));
     let run =
         || Outcome::of(holdfast_command(&["lossless"]).args(line.split(' ')).arg(local(port)));
     // It refuses a plan during which another shard's lease has ended.
-    let output = until("a recovery", || Some(run().text()).filter(|it| it.contains("TAKEOVER")));
-    (output, old.info("lossless"))
+    until("a recovery", || (run().code == Some(0)).then_some(()));
+    wait_for(kept, "lossless_serving", "1");
+    (nodes, old)
 }
 
 #[test]
-fn a_cluster_primary_stays_blocked_until_it_knows_that_it_is_replaced() {
+fn a_cluster_primary_that_is_not_kept_never_serves_again() {
     let (drop_none, drop_all) = (-1, -2);
-    let (output, state) = replace_running_primary(drop_none, 60);
-    assert_eq!(state, "off", "{output}");
-    let (output, state) = replace_running_primary(drop_all, 1);
-    assert!(output.contains("has not learned of its new primary"), "{output}");
-    assert_eq!(state, "blocked");
+    let (_nodes, mut old) = replace_running_primary(drop_none);
+    old.wait_for_info("role", "slave");
+    let (_nodes, mut old) = replace_running_primary(drop_all);
+    assert_eq!(old.info("lossless_serving"), "0");
+    old.ok(&format!("DEBUG DROP-CLUSTER-PACKET-FILTER {drop_none}"));
+    old.wait_for_info("role", "slave");
 }
 
 #[test]

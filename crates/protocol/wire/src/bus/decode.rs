@@ -243,6 +243,9 @@ fn extension(entry: &[u8]) -> Extension {
         extension::FORGOTTEN if content.len() == 48 => name(content, 0)
             .ok()
             .map(|name| Extension::Forgotten { name, seconds: u64_at(content, 40) }),
+        extension::READMITTED if content.len() == 48 => name(content, 0)
+            .ok()
+            .map(|name| Extension::Readmitted { name, seconds: u64_at(content, 40) }),
         extension::SHARD if content.len() == 40 => name(content, 0).ok().map(Extension::Shard),
         _ => None,
     };

@@ -164,6 +164,11 @@ fn put_extension(entry: &Extension, out: &mut Vec<u8>) {
             out.extend_from_slice(&seconds.to_be_bytes());
             extension::FORGOTTEN
         }
+        Extension::Readmitted { name, seconds } => {
+            out.extend_from_slice(name);
+            out.extend_from_slice(&seconds.to_be_bytes());
+            extension::READMITTED
+        }
         Extension::Shard(name) => {
             out.extend_from_slice(name);
             extension::SHARD

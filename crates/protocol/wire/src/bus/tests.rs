@@ -134,6 +134,7 @@ fn extensions() -> impl Strategy<Value = Vec<Extension>> {
         any::<u16>().prop_map(Extension::ClientTlsPort),
         any::<(u8, u64)>()
             .prop_map(|(digit, seconds)| Extension::Forgotten { name: name(digit), seconds }),
+        any::<u64>().prop_map(|seconds| Extension::Readmitted { name: name(1), seconds }),
         any::<u8>().prop_map(|digit| Extension::Shard(name(digit))),
         Just(Extension::Other(900, vec![7; 16])),
     ];

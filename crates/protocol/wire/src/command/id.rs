@@ -330,6 +330,7 @@ pub enum CommandId {
     Lossless,
     LosslessForget,
     LosslessHelp,
+    LosslessRecover,
     LosslessTakeover,
     Memory,
     MemoryDoctor,

@@ -27,6 +27,7 @@ impl Cluster {
         match self.members.key(id) {
             Some(key) if key == self.members.my_key() => {}
             Some(key) => self.update_address(key, address, out),
+            None if self.forgotten.given_up().contains(&id) => {}
             None => {
                 let mut member = Member::new(id, flag::PRIMARY, now.mono);
                 member.set_address(address);

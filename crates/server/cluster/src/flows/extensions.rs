@@ -50,6 +50,12 @@ impl Cluster {
         }
         let bans = self.forgotten.bans(now.mono);
         all.extend(bans.map(|(id, seconds)| Extension::Forgotten { name: id.0, seconds }));
+        if is_holdfast {
+            let readmissions = self.forgotten.readmissions(now.mono);
+            all.extend(
+                readmissions.map(|(id, seconds)| Extension::Readmitted { name: id.0, seconds }),
+            );
+        }
         // The new shard must not be announced before the new role. Valkey would take that role for
         // a failover within the shard, and ignore it for good if this node's epoch was the higher.
         let is_joining = self.announcer.is_primary() && self.members.me().is_replica();
@@ -90,6 +96,9 @@ impl Cluster {
                 Extension::Shard(shard) => label.shard = Some(NodeId(*shard)),
                 Extension::Forgotten { name, seconds } => {
                     forgotten.push((NodeId(*name), *seconds));
+                }
+                Extension::Readmitted { name, seconds } => {
+                    self.forgotten.adopt_readmission(NodeId(*name), *seconds, now.mono);
                 }
                 Extension::Other(..) => {}
             }

@@ -400,7 +400,7 @@ impl Cluster {
 
     /// Queues an encoded packet.
     pub(crate) fn send_encoded(&mut self, conn: ConnId, bytes: &[u8], out: &mut Out) {
-        if self.health.busy() == Busy::Stuck {
+        if self.health.busy() == Busy::Stuck || self.is_given_up() {
             return;
         }
         let waiting = out.queued(conn) as u64;
@@ -439,7 +439,7 @@ impl Cluster {
         own_flags: u32,
         out: &mut Out,
     ) {
-        if self.health.busy() == Busy::Stuck {
+        if self.health.busy() == Busy::Stuck || self.is_given_up() {
             return;
         }
         let to = self.links.get(conn).and_then(|link| link.to);

@@ -22,6 +22,9 @@ const MAX_EPOCH_JUMP: u64 = 1 << 32;
 impl Cluster {
     pub(crate) fn handle_packet(&mut self, now: Now, conn: ConnId, packet: Packet, out: &mut Out) {
         let Packet { header, body } = packet;
+        if self.intercept_given_up(now, conn, (&header, &body), out) {
+            return;
+        }
         let sender = self.sender(conn, &header);
         if header.current_epoch > self.epochs.current.saturating_add(MAX_EPOCH_JUMP) {
             let (id, epoch) = (NodeId(header.sender), header.current_epoch);

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::members::{NodeAddress, NodeLabels};
-use crate::storage::nodes_conf::{parse, render};
+use crate::storage::nodes_conf::{parse, render, render_given_up};
 use crate::storage::{FILES, Step, Storage, UnsavedMigrations};
 use alloc::format;
 use alloc::vec::Vec;
@@ -124,6 +124,7 @@ impl Cluster {
         self.members = loaded.members;
         self.slots = loaded.slots;
         self.epochs = loaded.epochs;
+        self.forgotten.give_up(loaded.given_up, self.members.me().id());
         self.storage.durable_epoch = loaded.epochs.current;
         let me = self.members.me_mut();
         me.boot = blank.boot;
@@ -172,8 +173,8 @@ impl Cluster {
         self.storage.as_of = self.version();
         self.storage.moves = self.slots.open_version();
         self.storage.version += 1;
-        let data: Vec<u8> =
-            render(&self.members, &self.slots, self.epochs, self.config.transport.tls).into_bytes();
+        let text = render(&self.members, &self.slots, self.epochs, self.config.transport.tls);
+        let data: Vec<u8> = (text + &render_given_up(self.forgotten.given_up())).into_bytes();
         let path = self.config.config_file.clone();
         let ticket = out.file(FileOp::Replace { path, data });
         let (version, epochs) = (self.storage.version, self.epochs);

@@ -6,6 +6,7 @@ use crate::markers::Job;
 use crate::members::{LinkState, Member, MemberKey, Members, NodeAddress, NodeLabels};
 use crate::ownership::Slots;
 use crate::topology::ClientAddress;
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -72,6 +73,12 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs, tls_bus: 
     }
     let _ = writeln!(text, "vars currentEpoch {current} lastVoteEpoch {last_vote}");
     text
+}
+
+/// The line with the nodes that recoveries have given up, if there are any.
+pub(crate) fn render_given_up(nodes: &BTreeSet<NodeId>) -> String {
+    let ids: Vec<&str> = nodes.iter().map(NodeId::as_str).collect();
+    if ids.is_empty() { String::new() } else { format!("vars givenUp {}\n", ids.join(",")) }
 }
 
 /// A zone is any text, so each byte that could end a field is written as `%XX`.
@@ -159,6 +166,7 @@ pub(crate) struct Loaded {
     pub(crate) members: Members,
     pub(crate) slots: Slots,
     pub(crate) epochs: Epochs,
+    pub(crate) given_up: BTreeSet<NodeId>,
 }
 
 /// Parses the file. The error is the number of the invalid line, counting from one.
@@ -172,6 +180,7 @@ pub(crate) fn parse(
         members: Members::new(me.clone()),
         slots: Slots::new(),
         epochs: Epochs::default(),
+        given_up: BTreeSet::new(),
     };
     let (mut found, mut count) = (false, 0);
     let mut variables = Vec::new();
@@ -213,6 +222,10 @@ fn vars(words: &[&str], loaded: &mut Loaded, tls_bus: bool) -> Option<()> {
             "longestGrant" => {
                 let millis: u32 = value.parse().ok()?;
                 loaded.epochs.longest_grant = Some(Span::millis(millis.into()));
+            }
+            "givenUp" => {
+                let ids = value.split(',').map(|id| NodeId::parse(id.as_bytes()));
+                loaded.given_up = ids.collect::<Option<_>>()?;
             }
             "givenSlots" => loaded.slots.restore_given_job(Job::parse(value)?),
             "shards" | "names" | "ports" | "zones" | "clients" => {
@@ -392,6 +405,16 @@ vars currentEpoch 9 lastVoteEpoch 8
         assert_eq!(loaded.epochs.longest_grant, Some(Span::secs(15)));
         let text = render(&loaded.members, &loaded.slots, loaded.epochs, false);
         assert_eq!(text, file.replace("1700000000000", "0"));
+    }
+
+    /// As the commit "Recover from a lost majority by starting a generation" writes it. Files of
+    /// `384ff15f` lack the variable, and that release skips it.
+    #[test]
+    fn given_up_nodes_outlive_the_process() {
+        let read = |text: &str| parse(text.as_bytes(), &new_myself(), false, Instant(5)).unwrap();
+        assert_eq!(render_given_up(&read(FILE).given_up), "");
+        let line = format!("vars givenUp {},{}\n", "1".repeat(40), "2".repeat(40));
+        assert_eq!(render_given_up(&read(&format!("{FILE}{line}")).given_up), line);
     }
 
     /// Files of `7703b4fe` lack the variables, and that release skips them.

@@ -29,7 +29,7 @@ struct Presence {
 impl History {
     pub(super) fn observe(&mut self, seen: &Observation<'_>, now: Instant) {
         let runs: BTreeMap<&String, &String> =
-            seen.nodes.iter().map(|it| (&it.node, &it.run)).collect();
+            seen.nodes.iter().map(|node| (&node.report.node, &node.report.run)).collect();
         let known = seen.cluster.iter().map(|(node, _)| &node.id);
         for id in known.clone().chain(runs.keys().copied()) {
             if !self.nodes.contains_key(id) {
@@ -55,6 +55,7 @@ impl History {
 
     /// For how long a node has not answered this manager.
     pub(super) fn silence(&self, id: &str, now: Instant) -> Span {
-        self.nodes.get(id).filter(|it| it.run.is_none()).map_or(Span(0), |it| now.since(it.since))
+        let absent = self.nodes.get(id).filter(|node| node.run.is_none());
+        absent.map_or(Span(0), |node| now.since(node.since))
     }
 }

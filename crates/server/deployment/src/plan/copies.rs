@@ -4,6 +4,7 @@ use super::layout::{Layout, Shard, Stage, crowding};
 use super::{Next, Planned, step, when_calm};
 use crate::observation::{Node, Observation};
 use crate::order::Order;
+use crate::rule::Rule;
 use machine::Span;
 use std::cmp::Reverse;
 
@@ -42,6 +43,7 @@ pub(super) fn clear(node: Node<'_>) -> Planned {
     } else if node.is_busy {
         Err(Next::Wait(format!("Waiting for {node}, which is saving its data or stopping")))
     } else {
+        assert!(node.slots.is_empty(), "a node with slots is never emptied");
         step(node, Order::Release, format!("Emptying {node}, which is in no shard"))
     }
 }
@@ -51,7 +53,8 @@ pub(super) fn relocate<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Plann
     layout.free.iter().copied().try_for_each(clear)?;
     when_calm(seen, add_replica(layout, |shard| layout.kept_in(shard)))?;
     let regular = layout.shards.iter().filter(|shard| shard.stage != Stage::Draining);
-    for shard in regular.filter(|shard| layout.kept_in(shard) > layout.shape.replicas) {
+    let has_enough = |shard: &&Shard<'o>| layout.kept_in(shard) > layout.shape.replicas;
+    for shard in regular.filter(|shard| has_enough(shard) || !Rule::AddFirst.applies()) {
         when_calm(seen, remove_copy(layout, shard))?;
     }
     Ok(())
@@ -73,6 +76,8 @@ fn remove_copy<'o>(layout: &Layout<'o>, shard: &Shard<'o>) -> Planned {
     let worst = replicas.max_by_key(|node| (!layout.keeps(*node), crowding(*node, shard.nodes())));
     match worst.filter(|_| shard.replicas.len() > layout.shape.replicas) {
         Some(node) => {
+            Rule::Healthy.assert(layout.is_whole && shard.syncing().is_none());
+            Rule::AddFirst.assert(layout.kept_in(shard) > layout.shape.replicas);
             step(node, Order::Release, format!("Removing the surplus replica {node} of {primary}"))
         }
         None => Ok(()),
@@ -111,11 +116,26 @@ pub(super) fn forget(seen: &Observation<'_>) -> Planned {
     let (Some((node, silence)), Some(manager)) =
         (gone.max_by_key(|(_, silence)| *silence), seen.find(&seen.own.node))
     else {
-        return Ok(());
+        return forget_on_members(seen);
     };
     if *silence < RESTART_TIME {
         return Err(Next::Wait(format!("Waiting for the cluster node {} to return", node.id)));
     }
     let text = format!("Forgetting the cluster node {}, which is gone", node.id);
     step(manager, Order::cluster(&format!("FORGET {}", node.id)), text)
+}
+
+/// Removes a node that the manager no longer knows from a member that still does. The ban that
+/// spreads CLUSTER FORGET lasts only a minute, and a new manager may never have known the node.
+fn forget_on_members(seen: &Observation<'_>) -> Planned {
+    let is_gone = |id: &&String| {
+        seen.find(id).is_none() && seen.cluster.iter().all(|(node, _)| node.id != **id)
+    };
+    for member in seen.members() {
+        if let Some(id) = member.failed_nodes.iter().find(is_gone) {
+            let text = format!("Making {member} forget the cluster node {id}, which is gone");
+            return step(member, Order::cluster(&format!("FORGET {id}")), text);
+        }
+    }
+    Ok(())
 }

@@ -3,6 +3,7 @@
 use super::{Layout, Next, Planned, step, witnesses};
 use crate::observation::{Node, Observation};
 use crate::order::Order;
+use crate::rule::Rule;
 
 /// The node ID that this server votes for as the manager. Without a lease, only the agreement of
 /// all peers rules out a second manager.
@@ -40,26 +41,22 @@ pub(super) fn found(seen: &Observation<'_>) -> Planned {
     }
     let problem = seen.absent.first().map(|absent| absent.why.clone());
     let problem = problem.or_else(|| seen.disagreement()).or_else(|| shortage(seen));
-    problem.map_or(Ok(()), |why| Err(Next::Problem(why)))?;
+    if let Some(why) = problem.filter(|_| Rule::Unanimity.applies()) {
+        return Err(Next::Problem(why));
+    }
     if let Some(node) = seen.nodes.iter().find(|node| node.is_starting) {
         return Err(Next::Wait(format!("Waiting for {node} to start")));
     }
     let has_data = seen.declared().any(|node| node.has_data && !node.is_member());
-    if let Some(node) = seen.members().find(|node| node.has_records && !has_data) {
+    let witness = seen.members().find(|node| node.has_records && !has_data);
+    if let Some(node) = witness.filter(|_| Rule::LostData.applies()) {
         return Err(Next::Problem(format!(
             "Every copy of this deployment's data is gone. Restore a server's directory. To start \
              with no data instead, send LOSSLESS FORGET to {node}"
         )));
     }
     let founder = founder(seen)?;
-    // Under the same ID, the servers that it has given up could return as members.
-    let has_left = !founder.is_member() && founder.has_data && !founder.forgotten.is_empty();
-    if let Some(node) = seen.members().next().filter(|_| has_left) {
-        return Err(Next::Problem(format!(
-            "{founder} has left the deployment. To form a new one with its data, send LOSSLESS \
-             FORGET to {node}"
-        )));
-    }
+    Rule::Unanimity.assert(seen.absent.is_empty());
     let shards = seen.nodes.iter().filter(|node| !node.slots.is_empty()).count();
     if founder.run == seen.own.run {
         check_cluster(seen, founder, shards)?;
@@ -93,7 +90,7 @@ fn founder<'o>(seen: &Observation<'o>) -> Planned<Node<'o>> {
         true => node.has_data && !node.is_replica && node.slots.is_empty(),
         false => **node != founder && node.has_history() && !node.is_copy_of(&founder),
     };
-    match seen.nodes.iter().find(is_unrelated) {
+    match seen.nodes.iter().find(is_unrelated).filter(|_| Rule::OneDataset.applies()) {
         Some(node) if node.is_replica => problem(format!(
             "{node} is a replica, but not of {founder}. Add its primary to deployment-peers, or \
              restart it in an empty directory"
@@ -125,8 +122,6 @@ fn check_cluster(seen: &Observation<'_>, founder: Node<'_>, shards: usize) -> Pl
     let missing =
         seen.cluster.iter().find(|(it, _)| !seen.declared().any(|node| node.node == it.id));
     let declared = seen.own.shape.shards;
-    // The survivors of an outage may lack whole shards, which the manager adds again.
-    let is_remnant = shards < declared && !founder.forgotten.is_empty();
     Err(Next::Problem(match (seen.nodes.iter().find(is_foreign), missing) {
         _ if !founder.shape.is_cluster => return Ok(()),
         (Some(node), _) => format!(
@@ -138,7 +133,7 @@ fn check_cluster(seen: &Observation<'_>, founder: Node<'_>, shards: usize) -> Pl
              FORGET",
             node.id
         ),
-        _ if shards != 0 && shards != declared && !is_remnant => format!(
+        _ if shards != 0 && shards != declared => format!(
             "The existing cluster has {shards} shards, and deployment-shards is {declared}. Set it \
              to {shards} until the cluster is adopted"
         ),

@@ -2,6 +2,7 @@
 
 use crate::declaration::Shape;
 use crate::observation::{Node, Observation};
+use crate::rule::Rule;
 use std::cmp::Reverse;
 use wire::slot::SLOTS;
 
@@ -109,7 +110,7 @@ impl<'o> Layout<'o> {
             let is_empty = !node.has_data && !node.is_replica && node.shard.is_none();
             self.shard_of(*node).is_none()
                 && node.slots.is_empty()
-                && (self.is_whole || is_empty)
+                && (self.is_whole || is_empty || !Rule::ServedSlots.applies())
                 && !node.is_busy
                 && replicas(*node).next().is_none()
         };

@@ -3,6 +3,7 @@
 use super::{Next, Planned, step};
 use crate::observation::{Node, Observation};
 use crate::order::Order;
+use crate::rule::Rule;
 
 /// Once all of them are back with their directories, and so with their node IDs, the one with the
 /// most data takes over. Without persistence, that is an empty one.
@@ -13,7 +14,8 @@ pub(super) fn take_over<'o>(seen: &Observation<'o>) -> Planned {
             |node: &Node<'o>| node.is_lost && node.may_take_over && node.term == lost.term;
         let copies =
             lost.copies.iter().map(|id| shard.clone().find(|it| it.node == *id).filter(is_back));
-        if copies.collect::<Option<Vec<_>>>().is_none() || shard.clone().any(|it| !it.is_lost) {
+        let is_whole = copies.collect::<Option<Vec<_>>>().is_some() || !Rule::WholeSet.applies();
+        if !is_whole || shard.clone().any(|it| !it.is_lost) {
             continue;
         }
         // A server that had left the set may have saved later than those in it.

@@ -4,6 +4,7 @@ use super::layout::{Layout, Shard, Stage, crowding};
 use super::{Next, Planned, copies, founding, step, when_calm};
 use crate::observation::{Node, Observation};
 use crate::order::Order;
+use crate::rule::Rule;
 use planner::rebalance::{self, RebalanceOptions};
 use planner::{Member, Slots, Topology};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +32,8 @@ pub(super) fn assign<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned
         return Ok(());
     }
     // The new shards would be empty, and would replace the server that has the data.
-    if let Some(node) = seen.members().find(|node| node.has_data && node.slots.is_empty()) {
+    let with_keys = seen.members().find(|node| node.has_data && node.slots.is_empty());
+    if let Some(node) = with_keys.filter(|_| Rule::StrayKeys.applies()) {
         return Err(Next::Problem(founding::keys_without_slots(node)));
     }
     let free = layout.free.iter().copied().filter(|node| layout.keeps(*node));

@@ -5,6 +5,7 @@ use crate::declaration::{Declaration, Shape};
 use crate::observation::{Absent, Node, Observation};
 use crate::order::Order;
 use crate::report::Report;
+use crate::rule::{REMOVED, Rule};
 use lossless::{Address, DeploymentId, ShardId, WitnessId, WitnessRef};
 use machine::Span;
 
@@ -29,6 +30,7 @@ impl World {
             run: index.to_string(),
             address: Some(address(index)),
             shape: Shape { is_cluster: shards > 1, shards, replicas },
+            peers: vec![1],
             is_electable: true,
             witness: Some(WitnessId(index as u64 + 1)),
             ..Report::default()
@@ -89,16 +91,18 @@ impl World {
             why: format!("h{entry} is silent"),
             duration: Span::secs(seconds),
         });
-        plan(&Observation {
+        let mut seen = Observation {
             declaration: &declaration,
             own: &self.reports[0],
-            deployment: self.reports[0].deployment,
-            nodes: nodes.collect(),
+            deployment: None,
+            nodes: Vec::new(),
             absent: absent.collect(),
             cluster: Vec::new(),
             is_calm: self.is_calm,
             new_id: DeploymentId(2),
-        })
+        };
+        seen.add_answering(&nodes.collect::<Vec<_>>(), |_, address| address.to_string());
+        plan(&seen)
     }
 
     /// Checks the start of the next step's sentence, after its kind.
@@ -266,4 +270,78 @@ fn slots_move_only_to_a_shard_with_room_for_them_or_to_a_full_cache() {
     let larger_limit = |report: &mut Report| report.max_memory = 120 << 20;
     smaller.clone().with_all(larger_limit).expect("step: Migrating 512 slots");
     smaller.with(0, |report| report.has_evicted = true).expect("step: Migrating 512 slots");
+}
+
+#[test]
+fn a_recovered_shard_gets_its_witnesses_before_its_copies() {
+    let recovered = World::formed(3, 1, 2).with_all(|report| report.witnesses.truncate(1));
+    recovered.expect("step: Making h0:1, h1:1, h2:1 the witnesses of h0:1");
+}
+
+#[test]
+fn a_member_forgets_a_lost_node_that_the_manager_does_not_know() {
+    let cluster = World::formed(4, 2, 1).with(3, |report| report.failed_nodes = vec!["9".into()]);
+    cluster.expect("step: Making h3:1 forget the cluster node 9");
+    cluster.with(3, |report| report.failed_nodes = vec!["1".into()]).expect("nothing");
+}
+
+#[test]
+fn a_deployment_is_repaired_while_it_is_being_renamed() {
+    let renamed = World::formed(4, 1, 2).with(1, |report| report.name = "new".into());
+    renamed.expect("problem: h1:1 declares deployment-name new");
+    renamed.silent(2, 11).expect("step: Making h0:1, h1:1, h3:1 the witnesses");
+}
+
+/// For each rule, a deployment that it protects, and the harmful step that it prevents.
+fn removal_case(rule: Rule) -> (World, &'static str) {
+    let has_data = |report: &mut Report| report.has_data = true;
+    let join = |report: &mut Report| report.deployment = Some(DeploymentId(1));
+    let crash = |report: &mut Report| {
+        (report.is_serving, report.is_leader, report.is_in_sync) = (false, false, false);
+        (report.is_lost, report.may_take_over) = (true, true);
+    };
+    let fewer = World::formed(4, 1, 3).with_all(|report| report.shape.replicas = 2);
+    match rule {
+        Rule::Unanimity => (World::new(4, 1, 2).silent(3, 3600), "Founding"),
+        Rule::OneDataset => (World::new(3, 1, 2).with_all(has_data), "Adopting"),
+        Rule::LostData => {
+            let witness = World::new(3, 1, 2).with(0, |report| report.has_records = true);
+            (witness.with(0, join), "Founding")
+        }
+        Rule::StrayKeys => (World::new(4, 2, 1).with_all(join).with(3, has_data), "Assigning"),
+        Rule::DistinctIds => (fewer.with(3, |report| report.node = "1".into()), "Removing"),
+        Rule::CurrentGeneration => {
+            (fewer.with(1, |report| report.is_superseded = true), "Removing")
+        }
+        Rule::WholeSet => {
+            (World::formed(3, 1, 2).with_all(crash).silent(2, 5), "Making h0:1 the only")
+        }
+        Rule::ServedSlots => {
+            // The first shard lacks a replica, and the last copy of the second looks unused.
+            let cluster = World::formed(4, 2, 1).silent(1, 61).silent(2, 61);
+            (cluster.with(3, |report| report.is_linked = false), "Emptying h3:1")
+        }
+        Rule::Healthy => (fewer.with(1, |report| report.is_in_sync = false), "Removing"),
+        Rule::AddFirst => {
+            // Both replicas of the first shard are to leave, and the second has their successor.
+            let leave = |report: &mut Report| report.is_witness_only = true;
+            let cluster = World::formed(6, 2, 2).with_all(|report| report.shape.replicas = 1);
+            (cluster.with(1, leave).with(2, leave), "Removing the surplus replica h2:1")
+        }
+    }
+}
+
+#[test]
+fn every_rule_is_needed() {
+    use Rule::*;
+    let rules = [Unanimity, OneDataset, LostData, StrayKeys, DistinctIds, CurrentGeneration];
+    for rule in rules.into_iter().chain([WholeSet, ServedSlots, Healthy, AddFirst]) {
+        let (world, harm) = removal_case(rule);
+        for removed in [Some(rule), None] {
+            REMOVED.set(removed);
+            let next = world.observe(next);
+            let is_harmful = matches!(&next, Some(Next::Step(step)) if step.text.starts_with(harm));
+            assert_eq!(is_harmful, removed.is_some(), "{rule:?} without {removed:?}: {next:?}");
+        }
+    }
 }

@@ -19,11 +19,13 @@ pub(super) fn current<'o>(seen: &Observation<'o>) -> &'o [WitnessRef] {
     best.map_or(&[], |node| &node.report.witnesses)
 }
 
-/// The witnesses that a new member uses if it founds a shard. The current ones do not serve if
-/// one of them has moved to the address of a lost one, since a list may not repeat an address.
+/// The witnesses that a new member uses if it founds a shard. A list needs three different
+/// addresses, which the current witnesses lack after a recovery, or if one has moved to the address
+/// of a lost one.
 pub(super) fn for_new_member(seen: &Observation<'_>) -> Vec<Address> {
     let addresses: Vec<Address> = current(seen).iter().map(|named| named.address.clone()).collect();
-    if addresses.iter().collect::<BTreeSet<_>>().len() == addresses.len() {
+    let distinct = addresses.iter().collect::<BTreeSet<_>>().len();
+    if distinct == addresses.len() && distinct >= 3 {
         return addresses;
     }
     let chosen = choose(seen.declared(), &Layout::new(seen), current(seen));
@@ -41,7 +43,8 @@ fn is_witness(node: Node<'_>, witness: &WitnessRef) -> bool {
 /// Whether a witness is gone, and `node` is not one itself, so that it may have to replace that.
 pub(super) fn may_need(seen: &Observation<'_>, node: Node<'_>) -> bool {
     let is_gone = |witness| !seen.members().any(|it| is_witness(it, witness));
-    current(seen).iter().any(is_gone) && !current(seen).iter().any(|it| is_witness(node, it))
+    let is_short = current(seen).len() == 1 || current(seen).iter().any(is_gone);
+    is_short && !current(seen).iter().any(|it| is_witness(node, it))
 }
 
 /// The best witnesses among `nodes`, with as few changes to `current` as that allows.
@@ -78,6 +81,8 @@ pub(super) fn repair<'o>(seen: &Observation<'o>, layout: &Layout<'o>, patience: 
     let is_expected = seen.absent.iter().any(|absent| absent.duration < patience)
         || patience > Span(0) && seen.nodes.iter().any(|node| node.witness.is_none());
     match current(seen).iter().map(find).collect::<Option<Vec<_>>>() {
+        // After a recovery, the primary is its only witness.
+        Some(witnesses) if witnesses.len() == 1 => apply(seen, &best(seen, layout)),
         Some(witnesses) => apply(seen, &witnesses),
         None if is_expected => Ok(()),
         None => apply(seen, &best(seen, layout)),

@@ -6,6 +6,7 @@ use crate::election::Election;
 use crate::id::ShardId;
 use crate::links::Requester;
 use crate::message::{Reply, Request};
+use crate::presence::Presence;
 use crate::tenure::Tenure;
 use crate::views::View;
 use machine::{Instant, Span};
@@ -57,6 +58,10 @@ impl Requester for Protocol {
 
     fn is_named(&self, address: &Address) -> bool {
         self.named_addresses().contains(&address)
+    }
+
+    fn presence(&self) -> Option<&Presence> {
+        self.presence.as_ref()
     }
 
     fn next_request(&mut self, address: &Address, now: Instant) -> Option<Request> {

@@ -33,6 +33,8 @@ fn advance_as(protocol: &mut Protocol, role: Role<'_>, now: Instant) -> Option<E
         role,
         acknowledged: Some(0),
         end: 0,
+        last_write: 0,
+        is_electable: true,
         replicas: &[],
         min_replicas: 0,
         has_held_replies: false,
@@ -54,6 +56,7 @@ fn answer(protocol: &mut Protocol, witness: u16, record: Record) {
         promised: record.term,
         lease_left: Span::secs(1),
         record: Some(record),
+        attendance: None,
     };
     protocol.on_reply(&address, reply, Instant(1));
 }

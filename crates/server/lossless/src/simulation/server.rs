@@ -249,6 +249,8 @@ impl World {
             role,
             acknowledged,
             end: process.log.len() as u64,
+            last_write: process.log.len() as u64,
+            is_electable: true,
             replicas: &process.replicas,
             min_replicas: self.min_replicas,
             has_held_replies: !process.held.is_empty(),
@@ -290,6 +292,7 @@ impl World {
             }
             Event::Disabled { .. } => self.checker.on_disabled(),
             Event::NotElected(..) | Event::WitnessesUnchanged(_) => {}
+            Event::Superseded(_) => unreachable!("no fault starts a generation or a clone"),
         }
     }
 

@@ -18,12 +18,12 @@ pub(super) struct WitnessHost {
     /// `None` until a connection starts the process.
     state: Option<Witness>,
     pub(super) file: Option<Witness>,
-    /// The generation of `state` that is in the file.
+    /// The revision of `state` that is in the file.
     saved: u64,
     /// The content that is being written, and when that ends.
     writing: Option<(Witness, Instant)>,
     open: BTreeSet<ConnId>,
-    /// Replies, each with the generation that must be saved first.
+    /// Replies, each with the revision that must be saved first.
     unsent: Vec<(Call, Reply, u64)>,
 }
 
@@ -102,10 +102,10 @@ impl World {
             }
             return;
         };
-        let before = state.generation();
-        let (reply, generation) = state.handle(call.conn, request, now).unwrap();
-        let has_changed = state.generation() != before;
-        host.unsent.push((call, reply, generation));
+        let before = state.revision();
+        let (reply, revision) = state.handle(call.conn, request, now).unwrap();
+        let has_changed = state.revision() != before;
+        host.unsent.push((call, reply, revision));
         if let (Request::Store(record, _), true) = (request, has_changed) {
             self.log(format_args!("witness {} stores {record}", call.witness));
             self.interrupt_change(call);
@@ -119,14 +119,14 @@ impl World {
     pub(super) fn finish_save(&mut self, witness: usize) {
         let host = &mut self.witnesses[witness];
         if let Some((content, _)) = host.writing.take_if(|(_, end)| *end <= self.net.now) {
-            (host.saved, host.file) = (content.generation(), Some(content));
+            (host.saved, host.file) = (content.revision(), Some(content));
             self.save_and_reply(witness);
         }
     }
 
     fn save_and_reply(&mut self, witness: usize) {
         let (host, net) = (&mut self.witnesses[witness], &mut self.net);
-        let unsaved = host.state.as_ref().filter(|state| state.generation() > host.saved);
+        let unsaved = host.state.as_ref().filter(|state| state.revision() > host.saved);
         if let (Some(state), None) = (unsaved, &host.writing) {
             let limit = if net.is_unreliable && net.one_in(4) { 1500 } else { 10 };
             let duration = net.up_to_ms(limit);

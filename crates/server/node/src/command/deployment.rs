@@ -2,11 +2,11 @@
 
 use crate::clustering::ClusterState;
 use crate::lossless_mode::Goal;
-use crate::member::Standing;
 use crate::node::Node;
 use crate::recovery::Purpose;
 use crate::request::RequestContext;
 use authority::discard::{Proof, Release};
+use authority::mode::ModeChange;
 use cluster::NodeId;
 use cluster::message::FailoverCause;
 use deployment::{Announcement, ORDER_LIFETIME, Order};
@@ -31,7 +31,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
-        if !self.member.is_active() {
+        if !self.lossless.mode().is_declared() {
             return reply.error(UNDECLARED);
         }
         session.modes.is_observer = true;
@@ -40,7 +40,7 @@ impl Node {
         if let Some(announcement) = Announcement::parse(words) {
             let is_leaving = announcement.is_leaving;
             if self.manager.on_announcement(announcement, &own, cx.now.mono) && is_leaving {
-                self.member.hold_route(cx.out);
+                self.proxy_route.hold(cx.out);
             }
         }
     }
@@ -56,15 +56,17 @@ impl Node {
         let age = parse_u64(words[0]).and_then(|reported| clock.checked_sub(reported));
         let outcome = match Order::parse(&words[1..]) {
             None => Err("ERR syntax error"),
-            _ if !self.member.is_active() => Err(UNDECLARED),
+            _ if !self.lossless.mode().is_declared() => Err(UNDECLARED),
             _ if age.is_none_or(|age| age > ORDER_LIFETIME.as_millis()) => {
                 Err("ERR The order is based on an outdated report")
             }
             _ if self.shutdown.is_in_progress() => Err("ERR This server is shutting down"),
+            _ if self.is_superseded() => Err("ERR This server has been superseded"),
             Some(Order::Join { deployment, is_founder, balanced_for, witnesses }) => {
                 let (name, node) =
                     (self.config.deployment.name.clone(), self.member.id().to_string());
-                let membership = Membership { deployment, name, node, balanced_for };
+                let former_ids = Vec::new();
+                let membership = Membership { deployment, name, node, balanced_for, former_ids };
                 self.join(membership, is_founder, cx.out).map(|()| self.use_witnesses(witnesses))
             }
             _ if !self.is_member() => Err("ERR This server has not joined"),
@@ -117,9 +119,9 @@ impl Node {
                 Ok(())
             }
             Order::Balanced(balanced_for) | Order::Join { balanced_for, .. } => {
-                let membership = self.lossless.membership().cloned();
-                self.lossless
-                    .set_membership(membership.map(|it| Membership { balanced_for, ..it }));
+                if let Some(membership) = self.lossless.membership_mut() {
+                    membership.balanced_for = balanced_for;
+                }
                 Ok(())
             }
         };
@@ -149,8 +151,7 @@ impl Node {
                 self.lossless.set_membership(Some(membership));
             }
         }
-        self.member.set_standing(if is_founder { Standing::Founder } else { Standing::Waiting });
-        self.config.lossless.on = true;
+        self.change_mode(ModeChange::Join { is_founder });
         self.recovery.keep_record();
         self.manager.wake();
         Ok(())
@@ -180,7 +181,8 @@ impl Node {
             if has_keys_to_serve {
                 return answer(Err("ERR This server is a primary"), session, cx);
             } else if self.lossless.tenure().is_some() {
-                self.end_empty_shard();
+                // A primary that has given its slots away.
+                self.end_own_shard();
                 return answer(Ok(()), session, cx);
             }
         }
@@ -192,14 +194,6 @@ impl Node {
         }
         self.leave_shard("the deployment has made this server a spare", proof, cx.now, cx.out);
         answer(Ok(()), session, cx);
-    }
-
-    /// Lets the witnesses drop the shard of a primary that has given its slots away.
-    fn end_empty_shard(&mut self) {
-        self.lossless.upstream_mut().begin_departure();
-        if let Some(tenure) = self.lossless.tenure_mut() {
-            tenure.disable();
-        }
     }
 
     fn release_proof(&self) -> Option<Proof> {

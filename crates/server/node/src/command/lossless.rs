@@ -2,14 +2,17 @@
 
 use crate::blocked::DelayedRequest;
 use crate::config::{Change, Config};
-use crate::lossless_mode::{Answer, Goal, RollCall};
+use crate::lossless_mode::supersession_reason;
+use crate::lossless_mode::{Answer, GenerationOrder, GenerationStep, Goal, RollCall};
 use crate::node::Node;
 use crate::request::RequestContext;
 use authority::access::Operation;
+use authority::mode::{ModeChange, Supersession};
 use authority::restart::StartupData;
-use cluster::message::FailoverCause;
-use lossless::{Address, Failure, Motive, Record};
-use machine::Level;
+use cluster::NodeId;
+use cluster::message::{FailoverCause, ToCluster};
+use lossless::{Address, Failure, Generation, Motive, Record};
+use machine::{Level, Peer};
 use replication::Target;
 use session::{Awaited, Requests, Session};
 use wire::command::{self, CommandId};
@@ -31,6 +34,10 @@ impl Node {
         if session.transaction.running.is_some() || session.modes.replica {
             let error = "ERR Command not allowed inside a transaction";
             return Reply::new(cx.buffer, session.protocol).error(error);
+        }
+        if self.lossless.mode().supersession() == Some(Supersession::Duplicate) {
+            let error = format!("ERR {}", supersession_reason(Supersession::Duplicate));
+            return Reply::new(cx.buffer, session.protocol).error(&error);
         }
         session.modes.is_observer = true;
         match self.witness.request(session.conn, args, cx.now.mono, cx.out) {
@@ -86,7 +93,7 @@ impl Node {
             [_, _, word] if word.eq_ignore_ascii_case(b"force") => true,
             _ => return reply.error("ERR syntax error"),
         };
-        if !self.lossless.is_enrolled() && !self.config.lossless.on {
+        if !self.lossless.mode().is_lossless() {
             return reply.error("ERR This node is not in lossless mode");
         }
         if !self.role.is_replica() && self.may(Operation::Serve) {
@@ -98,15 +105,47 @@ impl Node {
         self.await_witnesses(Goal::Promotion(FailoverCause::LosslessTakeover), session, cx);
     }
 
+    /// `LOSSLESS RECOVER generation [KEEP | FOLLOW record] [GIVEUP node-id ...]`. Replies with the
+    /// shard's record once the change is saved.
+    pub(super) fn lossless_recover(
+        &mut self,
+        words: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let local_address = match session.peer {
+            Peer::Tcp { local, .. } => {
+                let ip = local.ip().to_canonical().to_string();
+                Address::new(&ip, self.config.announced_replication_port())
+            }
+            Peer::Unix { .. } => None,
+        };
+        let Some(mut order) = parse_generation_order(words, local_address) else {
+            return reply.error("ERR syntax error");
+        };
+        if let Err(why) = self.lossless.check_order(&order) {
+            return reply.error(&format!("ERR Cannot enter the generation: {why}"));
+        }
+        if let Some(clustering) = &self.clustering {
+            let own = clustering.topology().map(|topology| topology.me().id);
+            order.given_up.retain(|id| Some(*id) != own);
+            clustering.send_to_control_plane(ToCluster::GiveUp(order.given_up.clone()), cx.out);
+        }
+        // A primary that becomes a replica disconnects its other clients.
+        session.modes.is_observer = true;
+        session.waiting.begin(Awaited::Witnesses);
+        let goal = Goal::Generation(Box::new(order));
+        self.lossless.add_request(session.conn, goal, Answer::Record, cx.now.mono);
+    }
+
     /// LOSSLESS FORGET.
     pub(super) fn lossless_forget(&mut self, session: &Session, cx: &mut RequestContext<'_>) {
         self.disconnect_held("LOSSLESS FORGET", cx.out);
         let record = self.lossless.protocol().record().cloned();
         self.leave_deployment();
-        self.lossless.forget();
         self.lossless.renew_id();
         self.lossless.upstream_mut().decline(record.filter(|_| self.primary_link.is_up()));
-        self.config.lossless.on = false;
         self.end_lossless(cx.now, cx.out);
         self.primary_link.retry_now(cx.now.mono);
         Reply::new(cx.buffer, session.protocol).ok();
@@ -120,7 +159,7 @@ impl Node {
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) -> bool {
-        if !self.config.lossless.on || self.role.is_replica() {
+        if !self.lossless.mode().is_lossless() || self.role.is_replica() {
             return false;
         }
         if let Some(reason) = self.lossless_outage(cx.now.mono) {
@@ -158,7 +197,7 @@ impl Node {
 
     /// Whether this is a replica that only the witnesses can promote.
     pub(crate) fn needs_election(&self) -> bool {
-        self.role.is_replica() && (self.lossless.is_enrolled() || self.config.lossless.on)
+        self.role.is_replica() && self.lossless.mode().is_lossless()
     }
 
     /// REPLICAOF NO ONE on such a replica.
@@ -214,18 +253,23 @@ impl Node {
             return Err("cannot be set together with unrelated directives");
         }
         config.lossless.check()?;
-        let goal = self.lossless_goal(&config)?;
+        let goal = self.lossless_goal(&config, changes)?;
         if goal.is_some() && session.transaction.running.is_some() {
             return Err("not possible inside a transaction");
         }
+        let change = match goal {
+            Some(Goal::Enable { .. }) => ModeChange::BeginEnabling,
+            _ if config.lossless.on => ModeChange::RequireLossless,
+            _ => ModeChange::DropLossless,
+        };
         if self.lossless.is_enrolled() {
-            // These follow the record.
-            config.lossless.on = true;
+            // The directive follows the record.
             config.lossless.witnesses.clone_from(&self.config.lossless.witnesses);
         } else if !self.role.is_replica() {
             self.lossless.step_down();
         }
         self.apply_config(config, cx.out);
+        self.change_mode(change);
         match (&goal, self.lossless.tenure_mut()) {
             (Some(Goal::Disable), Some(tenure)) => tenure.disable(),
             (Some(Goal::Witnesses(new)), Some(tenure)) => {
@@ -247,7 +291,11 @@ impl Node {
     }
 
     /// What the witnesses have to store before `config` applies, if anything.
-    fn lossless_goal(&self, config: &Config) -> Result<Option<Goal>, &'static str> {
+    fn lossless_goal(
+        &self,
+        config: &Config,
+        changes: &[Change],
+    ) -> Result<Option<Goal>, &'static str> {
         let (old, new) = (&self.config.lossless, &config.lossless);
         if self.lossless.goals().next().is_some() {
             return Err("another change of lossless mode is in progress");
@@ -257,12 +305,41 @@ impl Node {
             let founds = new.on && !old.on && has_slots && !self.role.is_replica();
             return Ok(founds.then(|| Goal::Enable { previous_witnesses: old.witnesses.clone() }));
         }
-        let goal = match new.on {
-            true if new.witnesses == old.witnesses => return Ok(None),
-            true => Goal::Witnesses(new.addresses()),
-            false => Goal::Disable,
-        };
+        // After a recovery, the directive still has the witnesses that were lost.
+        let names_witnesses = changes.iter().any(|(directive, _)| directive.name != "lossless");
+        let has_new_witnesses =
+            new.witnesses != old.witnesses || (names_witnesses && self.is_own_witness());
+        if new.on && !has_new_witnesses {
+            return Ok(None);
+        }
+        let goal = if new.on { Goal::Witnesses(new.addresses()) } else { Goal::Disable };
         let is_serving = !self.role.is_replica() && self.lossless.is_serving();
         if is_serving { Ok(Some(goal)) } else { Err(NOT_SERVING) }
     }
+}
+
+fn parse_generation_order(
+    words: &[&[u8]],
+    local_address: Option<Address>,
+) -> Option<GenerationOrder> {
+    let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+    let (generation, words) = words.split_first()?;
+    let generation = Generation::parse(str::from_utf8(generation).ok()?)?;
+    let (step, words) = match words {
+        [keep, rest @ ..] if is(keep, "KEEP") && generation.number > 0 => {
+            (GenerationStep::Keep(local_address), rest)
+        }
+        [follow, record, rest @ ..] if is(follow, "FOLLOW") => {
+            (GenerationStep::Follow(Record::parse(str::from_utf8(record).ok()?)?), rest)
+        }
+        _ => (GenerationStep::Enter, words),
+    };
+    let given_up = match words {
+        [] => Vec::new(),
+        [give_up, ids @ ..] if is(give_up, "GIVEUP") => {
+            ids.iter().map(|id| NodeId::parse(id)).collect::<Option<_>>()?
+        }
+        _ => return None,
+    };
+    Some(GenerationOrder { generation, step, given_up })
 }

@@ -43,7 +43,7 @@ impl Node {
         let mut reply = Reply::new(cx.buffer, session.protocol);
         let is_named =
             words.first().is_some_and(|it| *it == self.config.deployment.name.as_bytes());
-        let primary = self.member.primary().filter(|_| is_named || words.is_empty());
+        let primary = self.proxy_route.primary().filter(|_| is_named || words.is_empty());
         match (id, primary) {
             (Id::SentinelMyid, _) => reply.bulk(self.member.id().as_str().as_bytes()),
             (Id::SentinelMasters | Id::SentinelPrimaries, _) => {
@@ -54,7 +54,7 @@ impl Node {
             }
             (Id::SentinelGetMasterAddrByName | Id::SentinelGetPrimaryAddrByName, _) => {
                 // The client then asks another server.
-                let Some(primary) = primary.filter(|_| self.member.has_route()) else {
+                let Some(primary) = primary.filter(|_| self.proxy_route.has_target()) else {
                     return reply.null_array();
                 };
                 reply.array(2);
@@ -72,7 +72,7 @@ impl Node {
                 write_all(others.map(describe).collect(), &mut reply);
             }
             (Id::SentinelFailover, Some(primary)) => match self.successor(|_| true) {
-                _ if self.failover.is_on() || self.member.is_handing_over() => {
+                _ if self.failover.is_on() || self.proxy_route.is_handing_over() => {
                     reply.error("INPROG Failover already in progress");
                 }
                 Some(successor) => {
@@ -100,15 +100,17 @@ impl Node {
     pub(crate) fn peer_reports(&self) -> impl Iterator<Item = (&Address, &Report)> {
         let deployment = self.lossless.membership().map(|it| it.deployment);
         let reports = self.manager.reports().map(|(_, report)| report);
-        let members = reports
-            .filter(|it| it.deployment == deployment && it.name == self.config.deployment.name);
+        let members = reports.filter(move |peer| {
+            peer.deployment == deployment
+                && (deployment.is_some() || peer.name == self.config.deployment.name)
+        });
         let located = members.filter_map(|report| Some((report.address.as_ref()?, report)));
         located.collect::<std::collections::BTreeMap<_, _>>().into_iter()
     }
 
     fn primary_fields(&self, address: &Address) -> Fields {
         let own = self.peer_reports().find(|(at, _)| *at == address).map(|(_, report)| report);
-        let is_down = !self.member.has_route() || self.lossless.protocol().is_vacant();
+        let is_down = !self.proxy_route.has_target() || self.lossless.protocol().is_vacant();
         let flags = if is_down { "s_down,o_down,master" } else { "master" };
         let name = self.config.deployment.name.clone();
         let mut all = fields(name, address, own.map_or("", |it| &it.run), flags);

@@ -5,6 +5,7 @@ use crate::clustering::ClusterState;
 use crate::config;
 use crate::node::Node;
 use crate::statistics::LogType;
+use authority::mode::Requirement;
 use machine::{Detail, Now, Out, Status};
 use replication::Link;
 
@@ -48,9 +49,11 @@ impl Node {
         // A rolling update must not continue after a node that has lost its directory.
         let is_alone = self.clustering.is_some() && topology.is_none_or(|it| it.size == 0);
         let is_down = topology.is_some_and(|it| !it.ok) || self.is_unleased(now);
+        let is_spare = self.requirement() == Requirement::Placement;
         let reasons = [
             (!self.listeners.is_listening(), "starting"),
             (self.shutdown.is_in_progress(), "shutting down"),
+            (self.is_superseded(), "superseded"),
             (self.files.is_loading(), "loading"),
             (
                 self.recovery.blocks_clients() || topology.is_some_and(|it| it.recovering),
@@ -63,7 +66,7 @@ impl Node {
             (is_down, "cluster down"),
             (topology.is_some_and(|it| it.is_unsaved), "cannot save nodes.conf"),
             (self.awaits_place(), "not in its place in the deployment"),
-            (self.lossless.has_timed_out() && !self.withholds_data(), "no lossless lease"),
+            (self.lossless.has_timed_out() && !is_spare, "no lossless lease"),
             (self.scripting.is_slow(), "busy script"),
         ];
         reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))

@@ -5,6 +5,7 @@ use crate::blocked::hold;
 use crate::clustering::ClusterState;
 use crate::node::Node;
 use authority::access::{Authority, Operation, Verdict, WitnessLease};
+use authority::mode::{ModeChange, Position, Requirement};
 use session::gate;
 
 impl Node {
@@ -23,9 +24,12 @@ impl Node {
             role: self.role,
             write_lease_end: clustering.map(ClusterState::lease_end),
             is_failover: self.pause.is_failover(),
-            witness_lease: match self.needs_witness_lease() {
-                true => self.lossless.lease(),
-                false => WitnessLease::NotNeeded,
+            witness_lease: match self.requirement() {
+                Requirement::Nothing => WitnessLease::NotNeeded,
+                Requirement::Lease | Requirement::Shard | Requirement::Placement => {
+                    self.lossless.lease()
+                }
+                Requirement::Operator => WitnessLease::Missing,
             },
             is_settled: topology.is_some_and(|it| it.me().primary.is_none() && !it.recovering)
                 && !self.is_loading(),
@@ -34,13 +38,39 @@ impl Node {
         authority.verdict(operation)
     }
 
-    /// Whether this is a primary in lossless mode, or one that has to found a shard first.
+    /// What this server needs before it may serve data.
+    #[inline]
+    pub(crate) fn requirement(&self) -> Requirement {
+        let clustering = self.clustering.as_ref();
+        self.lossless.mode().requirement(Position {
+            is_replica: self.role.is_replica(),
+            is_clustered: clustering.is_some(),
+            has_slots: clustering.is_some_and(ClusterState::holds_slots)
+                || self.slot_markers.has_imports(),
+        })
+    }
+
+    /// Whether this server serves data only under the witnesses' lease.
     #[inline]
     pub(crate) fn needs_witness_lease(&self) -> bool {
-        match self.lossless.is_enrolled() {
-            true => !self.role.is_replica(),
-            false => self.needs_shard() && !self.lossless.is_enabling() || self.withholds_data(),
-        }
+        self.requirement() != Requirement::Nothing
+    }
+
+    /// Whether this server has stopped for good.
+    #[inline]
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.lossless.mode().supersession().is_some()
+    }
+
+    /// Changes the mode, which the directive `lossless` then shows.
+    pub(crate) fn change_mode(&mut self, change: ModeChange) {
+        self.lossless.change_mode(change);
+        self.show_mode();
+    }
+
+    /// Updates the directive `lossless`, for CONFIG GET and CONFIG REWRITE.
+    pub(crate) fn show_mode(&mut self) {
+        self.config.lossless.on = self.lossless.mode().is_lossless();
     }
 
     /// When the lease from the witnesses ends, if this node needs one. For the simulator.

@@ -7,6 +7,7 @@ use crate::node::Node;
 use crate::recovery::Purpose;
 use authority::access::Operation;
 use authority::discard::Proof;
+use authority::mode::Requirement;
 use authority::restart::StartupData;
 use cluster::message::{Lineage, Lossless, PacketFilter, Promotion, ToCluster, ToNode};
 use cluster::topology::Lease;
@@ -64,6 +65,10 @@ impl Node {
             ToNode::FailoverAborted { reason } => self.record_aborted_failover(&reason, now, out),
             ToNode::Leave => {
                 self.leave_shard("CLUSTER RESET or REPLICATE NO ONE", Proof::by_command(), now, out)
+            }
+            ToNode::GivenUp(nodes) => {
+                clustering.set_given_up(nodes);
+                self.lossless.wake();
             }
             ToNode::Message(it) => {
                 let topic = if it.sharded { Topic::Shard } else { Topic::Channel };
@@ -168,7 +173,7 @@ impl Node {
             clustering.send_to_control_plane(ToCluster::Applied { generation }, out);
         }
         clustering.send_proxy_slots(&self.config, out);
-        if self.needs_shard() && !self.lossless.is_enrolled() {
+        if self.requirement() == Requirement::Shard {
             self.lossless.wake();
         }
         if serves && !served {

@@ -5,10 +5,11 @@ mod report;
 
 use crate::clustering::ClusterState;
 use crate::config::{Change, Config};
-use crate::member::Standing;
+use crate::member::ShardRole;
 use crate::node::Node;
-use cluster::NodeId;
+use authority::mode::{ModeChange, Requirement, Supersession};
 use cluster::message::ToCluster;
+use cluster::{NodeId, NodeView};
 use deployment::{ClusterNode, Manager, Report, Situation};
 use lossless::{Address, DeploymentId, Membership};
 use machine::{Event, Instant, Level, Now, Out};
@@ -22,43 +23,36 @@ impl Node {
         self.lossless.membership().is_some()
     }
 
-    /// Whether this server of a replica set has no shard, and therefore no data to serve.
-    #[inline]
-    pub(crate) fn withholds_data(&self) -> bool {
-        self.member.is_active()
-            && self.clustering.is_none()
-            && self.member.standing() != Standing::InUse
-            && !self.lossless.is_enrolled()
-            && !self.role.is_replica()
-    }
-
     /// Whether a rolling update has to wait for this server.
     pub(crate) fn awaits_place(&self) -> bool {
-        self.member.is_active() && !self.serves_until_adopted() && !self.manager.is_confirmed()
+        self.lossless.mode().is_declared()
+            && !self.serves_until_adopted()
+            && !self.manager.is_confirmed()
     }
 
-    /// Whether clients may be led to this server's data before it has joined. Of several primaries
-    /// with data, all but one will be emptied. Those of a shard that it has left were given up.
+    /// Whether clients may be routed to this server's data before it has joined. They may not if
+    /// there are several primaries with data, because the manager adopts only one.
     fn serves_until_adopted(&self) -> bool {
-        let forgotten = self.lossless.protocol().forgotten();
-        let is_given_up = |it: &Report| it.shard.is_some_and(|shard| forgotten.contains(&shard));
-        let is_primary =
-            |it: &&Report| it.has_data && !it.is_replica && it.slots.is_empty() && !is_given_up(it);
-        let reports = self.manager.reports().map(|(_, report)| report);
-        let peers = reports.filter(|it| it.name == self.config.deployment.name).filter(is_primary);
+        if !self.lossless.mode().awaits_adoption() || self.requirement() == Requirement::Placement {
+            return false;
+        }
+        let is_primary = |peer: &&Report| {
+            let has_same_name = peer.name == self.config.deployment.name;
+            has_same_name && peer.has_data && !peer.is_replica && peer.slots.is_empty()
+        };
+        let peers = self.manager.reports().map(|(_, report)| report).filter(is_primary);
         // An empty primary counts itself, because its clients would give it data.
         let own = (self.role.is_primary() && self.clustering.is_none()).then_some(&self.run_id);
-        let mut primaries = peers.map(|it| &it.run).chain(own);
-        self.member.standing() == Standing::InUse
-            && primaries.next().is_none_or(|first| primaries.all(|run| run == first))
+        let mut runs = peers.map(|peer| &peer.run).chain(own);
+        runs.next().is_none_or(|first| runs.all(|run| run == first))
     }
 
-    /// The error for a data command on a server that [withholds data](Node::withholds_data).
+    /// The error for a data command on a server that has no role in its replica set.
     pub(crate) fn deployment_error(&self, now: Instant) -> String {
-        let (_, text) = self.manager.state(now);
-        let why = match self.member.primary().filter(|_| self.is_member()) {
+        let status = self.manager.status(now);
+        let why = match self.proxy_route.primary().filter(|_| self.is_member()) {
             Some(primary) => format!("This server is a spare. The primary is {primary}"),
-            None => format!("This server has no place in its deployment yet. {text}"),
+            None => format!("This server has no place in its deployment yet. {}", status.text),
         };
         format!("MASTERDOWN {}", wire::words::one_line(&why))
     }
@@ -72,13 +66,16 @@ impl Node {
         config: &mut Config,
         changes: &[Change],
     ) -> Result<(), &'static str> {
-        let changes = |start: &str| changes.iter().any(|(it, _)| it.name.starts_with(start));
+        let changes =
+            |prefix: &str| changes.iter().any(|(directive, _)| directive.name.starts_with(prefix));
         if !config.is_declared() && !changes("deployment") {
             return Ok(());
         }
-        // An earlier CONFIG SET does not contradict a later one.
-        config.lossless.is_declined &= changes("lossless");
-        if self.is_member() && config.deployment.name != self.config.deployment.name {
+        // A `lossless no` from an earlier CONFIG SET does not contradict this one.
+        if !changes("lossless") {
+            config.lossless.is_declined = false;
+        }
+        if self.is_member() && !config.is_declared() {
             Err("this server has joined its deployment. Send LOSSLESS FORGET to leave it")
         } else if self.is_member() && config.lossless.witnesses != self.config.lossless.witnesses {
             Err("the deployment chooses its witnesses")
@@ -89,23 +86,24 @@ impl Node {
 
     /// Applies the directives. `is_running`: they come from CONFIG SET.
     pub(crate) fn configure_deployment(&mut self, is_running: bool, out: &mut Out) {
-        let is_declared = self.config.is_declared();
-        if !self.member.set_active(is_declared) && is_running {
-            self.member.set_standing(Standing::InUse);
-        }
-        if is_declared {
-            self.manager.configure(self.config.declaration(), self.config.witness_link_options());
-            self.lossless.wake();
-        } else {
+        if !self.config.is_declared() {
+            self.lossless.change_mode(ModeChange::Undeclare);
             self.manager.stop(out);
             self.disconnect_proxy_clients(out);
-            self.member.close_route(out);
+            return self.proxy_route.close(out);
         }
+        self.lossless.change_mode(ModeChange::Declare { is_running });
+        self.manager.configure(self.config.declaration(), self.config.witness_link_options());
+        // The ID identifies the deployment, so its name may change.
+        if let Some(membership) = self.lossless.membership_mut() {
+            membership.name.clone_from(&self.config.deployment.name);
+        }
+        self.lossless.wake();
     }
 
     /// The state file has been read, and says whether this server has joined, and in which role.
     pub(crate) fn resume_membership(&mut self, now: Now, out: &mut Out) {
-        let Some(Membership { node, .. }) = self.lossless.membership().cloned() else {
+        let Some(Membership { node, .. }) = self.lossless.membership() else {
             if self.config.is_replica_set() {
                 self.apply_replicaof(now, out);
             }
@@ -114,49 +112,83 @@ impl Node {
         if let Some(id) = NodeId::parse(node.as_bytes()) {
             self.member.set_id(id);
         }
-        self.member.set_standing(Standing::Waiting);
-        self.config.lossless.on = true;
+        self.change_mode(ModeChange::Join { is_founder: false });
         self.start_in_replica_set(now, out);
     }
 
-    /// Takes this server out of its deployment, with its data. A spare goes on rejecting writes,
-    /// as a new server does: they would start a second dataset.
+    /// Takes this server out of its deployment and out of lossless mode, with its data.
     pub(crate) fn leave_deployment(&mut self) {
+        let is_spare =
+            self.clustering.is_none() && !self.lossless.is_enrolled() && !self.role.is_replica();
         if self.is_member() {
-            let standing = if self.withholds_data() { Standing::Unknown } else { Standing::InUse };
             self.lossless.set_membership(None);
-            self.member.set_standing(standing);
             self.manager.leave();
         }
+        self.lossless.forget();
+        self.change_mode(ModeChange::Forget { is_spare });
     }
 
-    /// Whether this node is in a cluster that has no member of a deployment. Joining that would
-    /// merge two clusters, and one would lose its slots and keys.
+    /// Whether this node is in a cluster that has no member of a deployment. Joining that
+    /// deployment would merge two clusters, and one would lose its slots and keys.
     pub(crate) fn is_in_other_cluster(&self, deployment: DeploymentId) -> bool {
         let nodes = self.cluster_nodes();
         let is_known_member = |peer: &Report| {
             peer.deployment == Some(deployment) && nodes.iter().any(|node| node.id == peer.node)
         };
-        (!nodes.is_empty() || self.clustering.as_ref().is_some_and(ClusterState::holds_slots))
+        let holds_slots = self.clustering.as_ref().is_some_and(ClusterState::holds_slots);
+        (!nodes.is_empty() || holds_slots)
             && !self.manager.reports().any(|(_, peer)| is_known_member(peer))
     }
 
     /// Decides whether a server that has not joined goes on serving what it has.
-    fn update_standing(&mut self, own: &Report) {
+    fn update_placement(&mut self, own: &Report) {
+        if self.is_member() || own.is_starting {
+            return;
+        }
+        // The server polls itself too, and that report may be from before LOSSLESS FORGET.
+        let is_serving_member = |peer: &Report| {
+            peer.deployment.is_some()
+                && peer.is_serving
+                && peer.name == own.name
+                && peer.run != own.run
+        };
         let has_history =
             own.has_data || own.is_replica || own.shard.is_some() || !own.slots.is_empty();
-        // It polls itself too, and that report may be from before LOSSLESS FORGET.
-        let is_ours =
-            |it: &Report| it.deployment.is_some() && it.name == own.name && it.run != own.run;
-        // Beside a deployment, its writes would be lost.
-        let is_beside = self.manager.reports().any(|(_, peer)| is_ours(peer) && peer.is_serving);
-        self.member.set_standing(match self.member.standing() {
-            Standing::Founder if own.shard.is_some() => Standing::Waiting,
-            standing if self.is_member() || own.is_starting => standing,
-            _ if is_beside => Standing::Waiting,
-            Standing::Unknown if self.manager.is_surveyed() && has_history => Standing::InUse,
-            standing => standing,
-        });
+        if self.manager.reports().any(|(_, peer)| is_serving_member(peer)) {
+            self.change_mode(ModeChange::MeetDeployment);
+        } else if self.manager.is_surveyed() && has_history {
+            self.change_mode(ModeChange::FindHistory);
+        }
+    }
+
+    /// Stops a member if the reports show a later generation, or its own original.
+    fn check_generation(&mut self, own: &Report, now: Now, out: &mut Out) {
+        if !self.is_member() || own.is_starting {
+            return;
+        }
+        let polled = self.manager.reports().map(|(_, report)| report);
+        let peers = polled.chain(self.manager.announced(now.mono));
+        let is_superseded = peers.clone().any(|peer| peer.supersedes(own));
+        // The witnesses find the clone of a server that is in a shard. A spare contacts none.
+        let is_original =
+            |peer: &Report| peer.node == own.node && peer.run != own.run && peer.clock > own.clock;
+        let is_clone =
+            own.shard.is_none() && self.manager.reports().any(|(_, peer)| is_original(peer));
+        // A later member has to recognise the servers that were given up before it joined.
+        let members = peers.filter(|peer| own.shares_deployment(peer));
+        let former_ids = members.map(|peer| &peer.former_ids).max_by_key(|ids| ids.len());
+        if let Some(ids) = former_ids.filter(|ids| ids.len() > own.former_ids.len()).cloned() {
+            self.lossless.add_former_ids(&ids);
+        }
+        let has_nothing = !own.shape.is_cluster && own.shard.is_none() && !own.has_data;
+        if is_clone {
+            self.supersede(Supersession::Duplicate, out);
+        } else if is_superseded && has_nothing && !own.is_superseded {
+            // The manager of the later generation admits it again.
+            self.leave_deployment();
+        } else if is_superseded {
+            self.supersede(Supersession::Recovery, out);
+        }
     }
 }
 
@@ -165,31 +197,31 @@ impl Node {
     /// Handles an event if it belongs to the manager or the role check. Returns whether it does.
     #[inline]
     pub(crate) fn offer_to_surveys(&mut self, event: &Event<'_>, now: Now, out: &mut Out) -> bool {
-        match *event {
-            Event::Closed { conn, .. } if self.manager.owns(conn) => {
-                self.manager.handle(event, now.mono, out)
-            }
+        let is_for_manager = match *event {
+            Event::Closed { conn, .. } => self.manager.owns(conn),
             Event::Connected { token, .. }
             | Event::ConnectFailed { token, .. }
-            | Event::Resolved { token, .. }
-                if Manager::owns_token(token) =>
-            {
-                self.manager.handle(event, now.mono, out)
-            }
-            _ if self.recovery.role_check().owns(event) => {
-                self.recovery.role_check_mut().handle(event, &self.run_id, out)
-            }
-            _ => return false,
+            | Event::Resolved { token, .. } => Manager::owns_token(token),
+            _ => false,
+        };
+        if is_for_manager {
+            self.manager.handle(event, now.mono, out);
+        } else if self.recovery.role_check().owns(event) {
+            self.recovery.role_check_mut().handle(event, &self.run_id, out);
+        } else {
+            return false;
         }
         true
     }
 
     /// The lossless protocol has taken a step.
     pub(crate) fn on_shard_change(&mut self, now: Now, out: &mut Out) {
-        let term = self.lossless.protocol().record().map_or(0, |record| record.term.number);
-        if self.member.note_role((self.lossless.is_serving(), self.role.is_replica(), term))
-            || self.lossless.has_unknown_replica()
-        {
+        let role = ShardRole {
+            is_serving: self.lossless.is_serving(),
+            is_replica: self.role.is_replica(),
+            term: self.lossless.protocol().record().map_or(0, |record| record.term.number),
+        };
+        if self.member.update_role(role) || self.lossless.has_unknown_replica() {
             self.manager.wake();
         }
         if self.config.is_replica_set() {
@@ -200,7 +232,7 @@ impl Node {
     /// Advances the manager if that is due.
     #[inline]
     pub(crate) fn advance_deployment(&mut self, now: Now, out: &mut Out) {
-        if self.member.is_active() {
+        if self.lossless.mode().is_declared() {
             if self.manager.deadline() <= now.mono {
                 self.run_manager(now, out);
             }
@@ -212,27 +244,43 @@ impl Node {
     fn run_manager(&mut self, now: Now, out: &mut Out) {
         self.witness.prepare(now.mono, out);
         let (own, cluster) = (self.own_report(now), self.cluster_nodes());
-        let members = self.lossless.protocol().record().into_iter().flat_map(|it| &it.members);
-        let others = members.map(|member| member.identity.address.clone());
-        let others = others.chain(cluster.iter().filter_map(|node| node.address.clone()));
-        let announced = self.manager.announced(now.mono).and_then(|it| it.address.clone());
-        let others: Vec<Address> = others.chain(announced).collect();
-        let is_isolated = own.shard.is_some()
-            && !self.lossless.protocol().has_witness_majority(now.mono)
-            || self.clustering.as_ref().and_then(ClusterState::topology).is_some_and(|it| !it.ok)
-            || self.lossless.has_unknown_replica();
+        let others = self.member_addresses(&cluster, now.mono);
+        let is_isolated = self.is_isolated(now.mono);
         let situation = Situation { own: &own, cluster: &cluster, others: &others, is_isolated };
         if let Some(step) = self.manager.advance(situation, now.mono, out) {
             out.log(Level::Notice, format_args!("Deployment '{}': {step}", own.name));
             self.event_log.record(Entry::new("deployment-step", now).with("step", step));
             self.save_history(now, out);
         }
-        self.update_standing(&own);
-        match self.clustering {
-            Some(_) => self.introduce_members(&own, out),
-            None => self.advance_replica_set(now, out),
+        self.update_placement(&own);
+        self.check_generation(&own, now, out);
+        if self.clustering.is_some() {
+            self.introduce_members(&own, out);
+        } else {
+            self.advance_replica_set(now, out);
         }
         self.update_gates();
+    }
+
+    /// The addresses of the members that the record, the cluster and the manager name.
+    fn member_addresses(&self, cluster: &[ClusterNode], now: Instant) -> Vec<Address> {
+        let mut addresses = Vec::new();
+        if let Some(record) = self.lossless.protocol().record() {
+            addresses.extend(record.members.iter().map(|member| member.identity.address.clone()));
+        }
+        addresses.extend(cluster.iter().filter_map(|node| node.address.clone()));
+        addresses.extend(self.manager.announced(now).and_then(|manager| manager.address.clone()));
+        addresses
+    }
+
+    /// See [`Situation::is_isolated`].
+    fn is_isolated(&self, now: Instant) -> bool {
+        let topology = self.clustering.as_ref().and_then(ClusterState::topology);
+        let lacks_witnesses =
+            self.lossless.is_enrolled() && !self.lossless.protocol().has_witness_majority(now);
+        lacks_witnesses
+            || topology.is_some_and(|topology| !topology.ok)
+            || self.lossless.has_unknown_replica()
     }
 
     fn cluster_nodes(&self) -> Vec<ClusterNode> {
@@ -240,36 +288,34 @@ impl Node {
         let Some(topology) = topology else { return Vec::new() };
         let mut has_slots = vec![false; topology.nodes.len()];
         for run in topology.owners.chunk_by(u16::eq) {
-            has_slots.get_mut(usize::from(run[0])).into_iter().for_each(|has| *has = true);
+            if let Some(owner) = has_slots.get_mut(usize::from(run[0])) {
+                *owner = true;
+            }
         }
-        let others =
-            topology.nodes.iter().zip(has_slots).filter(|(it, _)| !it.myself && !it.handshake);
-        let describe = |(node, has_slots): (&cluster::NodeView, bool)| ClusterNode {
+        let describe = |(node, has_slots): (&NodeView, bool)| ClusterNode {
             id: node.id.to_string(),
             address: Address::new(&node.at.ip, node.at.node_port(self.config.tls.replication)),
             has_slots,
         };
-        others.map(describe).collect()
+        let nodes = topology.nodes.iter().zip(has_slots);
+        nodes.filter(|(node, _)| !node.myself && !node.handshake).map(describe).collect()
     }
 
-    /// Tells the control plane of the members that it does not know, or knows at another address.
+    /// Sends the control plane the members that it does not know, or knows at another address.
     fn introduce_members(&self, own: &Report, out: &mut Out) {
-        let Some(clustering) = self.clustering.as_ref().filter(|_| self.is_member()) else {
-            return;
-        };
+        let Some(clustering) = &self.clustering else { return };
         let Some(topology) = clustering.topology() else { return };
-        for (_, peer) in self.manager.reports().filter(|(_, it)| it.deployment == own.deployment) {
+        for (_, peer) in self.manager.reports().filter(|(_, peer)| own.shares_deployment(peer)) {
             let (Some(id), Some(address), &[port, bus_port]) =
                 (NodeId::parse(peer.node.as_bytes()), &peer.address, &peer.cluster_ports[..])
             else {
                 continue;
             };
-            let is_known = |it: &cluster::NodeView| {
-                it.myself
-                    || it.at.ip == address.host() && it.at.bus_port == bus_port
-                    || it.linked && !it.pfail && !it.fail
+            let is_reachable = |node: &NodeView| {
+                let has_address = node.at.ip == address.host() && node.at.bus_port == bus_port;
+                node.myself || has_address || (node.linked && !node.pfail && !node.fail)
             };
-            if !topology.node(id).is_some_and(is_known) {
+            if !topology.node(id).is_some_and(is_reachable) {
                 let (ip, ports) = (address.host().into(), (port, bus_port));
                 clustering.send_to_control_plane(ToCluster::Introduce { id, ip, ports }, out);
             }

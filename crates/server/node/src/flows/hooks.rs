@@ -34,7 +34,7 @@ impl Node {
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
             failover: _, recovery: _, rescue: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
-            slot_claims: _, role: _, manager: _, member: _,
+            slot_claims: _, role: _, manager: _, member: _, proxy_route: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -80,7 +80,8 @@ impl Node {
         #[rustfmt::skip]
         let Node {
             config, primary_link, waits, snapshot, files, recovery, pause, scripting, migrations,
-            blocking, failover, shutdown, switches, next_cron, lossless, manager, member,
+            blocking, failover, shutdown, switches, next_cron, lossless, manager, member: _,
+            proxy_route,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
             statistics: _, certificates: _, event_log: _, held: _, slot_export: _, slot_import: _,
@@ -108,8 +109,12 @@ impl Node {
             shutdown.deadline(),
             lossless.deadline(),
             recovery.role_check().deadline().filter(|_| scripting.paused().is_none()),
-            member.is_active().then(|| manager.deadline()).filter(|_| scripting.paused().is_none()),
-            member.deadline().filter(|_| scripting.paused().is_none()),
+            lossless
+                .mode()
+                .is_declared()
+                .then(|| manager.deadline())
+                .filter(|_| scripting.paused().is_none()),
+            proxy_route.deadline().filter(|_| scripting.paused().is_none()),
             runs_cron.then_some(*next_cron),
         ];
         deadlines.into_iter().flatten().min()

@@ -43,11 +43,13 @@ impl Node {
         })
     }
 
-    /// Whether the link must not connect yet: the data is not loaded, or is being saved first.
+    /// Whether the link must not connect yet: the data is not loaded, is being saved first, or is
+    /// to be kept as it is.
     pub(crate) fn holds_link(&self) -> bool {
         self.files.is_starting()
             || self.rescue.is_pending()
             || self.lossless.is_reading()
+            || self.is_superseded()
             || self.lossless.is_enrolled()
                 && (self.shutdown.is_saving() || self.recovery.is_closing())
     }

@@ -248,8 +248,10 @@ impl Node {
 
     /// Handles the completion of a rescue save.
     pub(super) fn rescue_saved(&mut self, now: Now, out: &mut Out) {
-        if self.rescue.saved(&self.config, out) == Some(Purpose::LateReplica) {
-            self.primary_link.accept_loss(now.mono);
+        match self.rescue.saved(&self.config, out) {
+            Some(Purpose::LateReplica) => self.primary_link.accept_loss(now.mono),
+            Some(Purpose::Overruled) => self.primary_link.retry_now(now.mono),
+            _ => {}
         }
         self.tick_link(now, out);
     }

@@ -8,6 +8,7 @@ use crate::node::Node;
 use crate::slot_jobs::{JobEnd, MARKER_PREFIX, Phase};
 use authority::access::Operation::WriteMarker;
 use authority::discard::Proof;
+use authority::mode::Requirement;
 use cluster::markers::Marker;
 use cluster::message::ToCluster;
 use cluster::{NodeId, Topology};
@@ -198,7 +199,7 @@ impl Node {
         let export = self.slot_export.as_ref().map(|export| export.job().name);
         if let Some(report) = self.slot_markers.report(export) {
             clustering.send_to_control_plane(report, out);
-            if self.needs_shard() && !self.lossless.is_enrolled() {
+            if self.requirement() == Requirement::Shard {
                 self.lossless.wake();
             }
         }

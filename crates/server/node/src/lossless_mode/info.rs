@@ -1,6 +1,8 @@
 //! Reports the state of lossless mode in INFO, in error replies and in the log.
 
 use super::{HeldReplies, LosslessMode};
+use authority::mode::Supersession;
+use cluster::NodeId;
 use lossless::{Address, DataTerm, Member, Record, Tenure, WitnessState};
 use machine::{Instant, Level, Out};
 use std::fmt::Display;
@@ -12,8 +14,8 @@ pub(crate) struct InfoContext<'n> {
     pub(crate) is_primary: bool,
     /// It is a primary that needs the lease to serve.
     pub(crate) needs_lease: bool,
-    /// `lossless yes`.
-    pub(crate) is_configured: bool,
+    /// The cluster nodes that recoveries have given up.
+    pub(crate) given_up: &'n [NodeId],
     /// A restart without any files would not start an asynchronous primary.
     pub(crate) is_saved: bool,
     /// A replica that knows nothing of lossless mode could be promoted automatically.
@@ -34,6 +36,28 @@ const OTHER_SHARD: &str = "The witnesses have a shard that does not name this no
                            was in it at another address, make it a replica of that shard's \
                            primary. To start a new shard, send LOSSLESS TAKEOVER";
 
+/// Why a server has stopped for good, and what the operator can do.
+pub(crate) fn supersession_reason(cause: Supersession) -> &'static str {
+    match cause {
+        Supersession::Recovery => {
+            "This server has been superseded by a recovery, and keeps its files. Run holdfast \
+             lossless recover to add it again, or restart it in an empty directory"
+        }
+        Supersession::GivenUp => {
+            "A recovery has removed this node from its cluster. It keeps its files. To add the \
+             server again, restart it in an empty directory"
+        }
+        Supersession::Duplicate => {
+            "Another running server has this server's node ID, because a directory was copied. \
+             Restart this server in an empty directory"
+        }
+    }
+}
+
+fn comma_separated(items: &[impl ToString]) -> String {
+    items.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+}
+
 impl LosslessMode {
     /// Writes the INFO fields.
     pub(crate) fn info(&self, cx: &InfoContext<'_>, line: &mut dyn FnMut(&str, &dyn Display)) {
@@ -43,6 +67,7 @@ impl LosslessMode {
         if let Some(why) = self.exclusion() {
             line("lossless_excluded", &why);
         }
+        self.generation_lines(cx, line);
         if state == "off" {
             return;
         }
@@ -81,14 +106,40 @@ impl LosslessMode {
         line("lossless_wait_ms", &cx.held.wait(cx.now).as_millis());
     }
 
+    /// The fields that exist only after a recovery.
+    fn generation_lines(&self, cx: &InfoContext<'_>, line: &mut dyn FnMut(&str, &dyn Display)) {
+        if let Some(cause) = self.mode.supersession() {
+            line("lossless_superseded", &cause.name());
+        }
+        if !cx.given_up.is_empty() {
+            line("lossless_given_up", &comma_separated(cx.given_up));
+        }
+        let record = self.protocol.record().filter(|record| record.lineage.is_some());
+        let Some(record) = record else { return };
+        line("lossless_generation", &record.generation());
+        line("lossless_supersedes", &comma_separated(record.superseded()));
+        let mut superseded = record.superseded().iter();
+        if let Some(term) = superseded.find_map(|shard| cx.data_term?.in_shard(*shard)) {
+            line("lossless_earlier_data_term", &term.number);
+        }
+        // Until the shard has other witnesses, a recovery may have yet to reach these servers.
+        let is_unfinished = record.witnesses().len() == 1;
+        let earlier = record.former.iter().filter_map(|name| Address::parse(name));
+        for (index, server) in earlier.filter(|_| is_unfinished).enumerate() {
+            let fields = format_args!("ip={},port={}", server.host(), server.port());
+            line(&format!("lossless_earlier_copy{index}"), &fields);
+        }
+    }
+
     /// Why this replica does not join the in-sync set, however well it keeps up.
     fn exclusion(&self) -> Option<&'static str> {
         let tainted = "It has local writes or evictions. With replica-read-only yes and \
                        replica-ignore-maxmemory yes, it resyncs and joins";
         let declined = "It has received LOSSLESS FORGET. With CONFIG SET lossless yes, it joins";
-        match self.is_enrolled() {
-            true => self.is_tainted().then_some(tainted),
-            false => self.upstream.has_declined().then_some(declined),
+        if self.is_enrolled() {
+            self.is_tainted().then_some(tainted)
+        } else {
+            self.upstream.has_declined().then_some(declined)
         }
     }
 
@@ -117,8 +168,11 @@ impl LosslessMode {
 
     /// The value of `lossless` in INFO, and the reason unless all is well.
     pub(crate) fn state(&self, cx: &InfoContext<'_>) -> (&'static str, Option<String>) {
+        if let Some(cause) = self.mode.supersession() {
+            return ("blocked", Some(supersession_reason(cause).into()));
+        }
         let Some(record) = self.protocol.record() else {
-            return match (cx.needs_lease, cx.is_configured && !cx.is_primary) {
+            return match (cx.needs_lease, self.mode.is_lossless() && !cx.is_primary) {
                 (true, _) if self.protocol.has_met_other_shard() => {
                     ("blocked", Some(OTHER_SHARD.into()))
                 }

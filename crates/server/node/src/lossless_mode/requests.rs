@@ -1,6 +1,6 @@
 //! Commands whose replies wait for the witnesses.
 
-use super::LosslessMode;
+use super::{GenerationOrder, LosslessMode};
 use crate::blocked::DelayedRequest;
 use cluster::message::FailoverCause;
 use lossless::Address;
@@ -35,6 +35,10 @@ pub(crate) enum Goal {
     Shard,
     /// REPLICAOF NO ONE, PSYNC FAILOVER or LOSSLESS TAKEOVER.
     Promotion(FailoverCause),
+    /// LOSSLESS RECOVER, until the server is able to enter the generation.
+    Generation(Box<GenerationOrder>),
+    /// The same from then on, until the state file is saved.
+    SavedGeneration,
 }
 
 impl Goal {
@@ -50,6 +54,8 @@ pub(crate) enum Answer {
     Status,
     /// It ran in a transaction and has had its reply. Only later commands wait.
     None,
+    /// With the shard's record, or an error.
+    Record,
     /// By running this request, or with an error.
     Run(DelayedRequest),
 }
@@ -72,9 +78,9 @@ impl LosslessMode {
         self.requests.0.iter().map(|request| &request.goal)
     }
 
-    /// Whether CONFIG SET is enabling lossless mode. Until it succeeds, the node serves as before.
-    pub(crate) fn is_enabling(&self) -> bool {
-        self.goals().any(|goal| matches!(goal, Goal::Enable { .. }))
+    /// Lets a command that has been removed go on waiting.
+    pub(crate) fn resume_request(&mut self, request: Request) {
+        self.requests.0.push(request);
     }
 
     /// Removes the commands with such a goal.

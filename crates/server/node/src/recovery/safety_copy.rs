@@ -38,12 +38,14 @@ pub(crate) enum Purpose {
     LostSlots,
     /// The manager is to empty this server, and no primary is known to have its data.
     Released,
+    /// A lossless shard has continued from a copy that may lack some of this one's writes.
+    Overruled,
 }
 
 impl Purpose {
     /// Whether the link to the primary stays down until the save has succeeded.
     fn blocks_resync(self) -> bool {
-        matches!(self, Purpose::RepointedReplica | Purpose::LostSlots)
+        matches!(self, Purpose::RepointedReplica | Purpose::LostSlots | Purpose::Overruled)
     }
 }
 
@@ -57,8 +59,8 @@ pub(crate) struct SafetyCopy {
     running: Option<String>,
     /// The last save has failed, and no other starts before this time.
     retry_at: Option<Instant>,
-    /// The data that the running or the last save has for [`Purpose::Released`].
-    released: Option<DataVersion>,
+    /// The data that the running or the last save has, if only the operator deletes its file.
+    kept: Option<DataVersion>,
     /// The operation that gives a copy its final name, and what the copy is.
     naming: Vec<(Ticket, String, &'static str)>,
 }
@@ -118,9 +120,9 @@ impl SafetyCopy {
         self.retry_at.is_some()
     }
 
-    /// Whether this data has been saved for [`Purpose::Released`].
+    /// Whether this data has been saved for [`Purpose::Released`] or [`Purpose::Overruled`].
     pub(crate) fn has_kept(&self, data: DataVersion) -> bool {
-        self.wanted.is_none() && self.released == Some(data)
+        self.wanted.is_none() && self.kept == Some(data)
     }
 
     /// The path for the snapshot of `data` that the caller now starts.
@@ -133,9 +135,9 @@ impl SafetyCopy {
         } else if is_retry && self.retry_at > Some(now.mono) {
             return None;
         }
-        self.released = (purpose == Purpose::Released).then_some(data);
+        self.kept = matches!(purpose, Purpose::Released | Purpose::Overruled).then_some(data);
         let path = match purpose {
-            Purpose::LostSlots | Purpose::Released => kept(config, now),
+            Purpose::LostSlots | Purpose::Released | Purpose::Overruled => kept(config, now),
             Purpose::OperatorAof => name(config, format_args!("kept-aof-{}", now.wall.millis())),
             // The older files move up only when this one is complete.
             _ => discarded(config, 0),
@@ -159,7 +161,7 @@ impl SafetyCopy {
         let (path, purpose) = (self.running.take()?, self.wanted.take()?);
         self.retry_at = None;
         let what = match purpose {
-            Purpose::LostSlots | Purpose::Released => {
+            Purpose::LostSlots | Purpose::Released | Purpose::Overruled => {
                 log_kept("this server's data, which no other server may have,", &path, out);
                 return Some(purpose);
             }
@@ -186,11 +188,14 @@ impl SafetyCopy {
     /// The snapshot has failed.
     pub(crate) fn failed(&mut self, why: &str, now: Instant, out: &mut Out) {
         let Some((path, purpose)) = self.running.take().zip(self.wanted.take()) else { return };
-        (self.retry_at, self.released) = (Some(now + RETRY_PAUSE), None);
+        (self.retry_at, self.kept) = (Some(now + RETRY_PAUSE), None);
         // A late replica and the manager ask again by themselves.
         self.wanted = Some(purpose).filter(|purpose| purpose.blocks_resync());
         let next = match purpose {
-            Purpose::LateReplica | Purpose::RepointedReplica | Purpose::LostSlots => {
+            Purpose::LateReplica
+            | Purpose::RepointedReplica
+            | Purpose::LostSlots
+            | Purpose::Overruled => {
                 "Retrying; CONFIG SET replica-accept-empty-primary yes resyncs without a copy"
             }
             Purpose::Released => {

@@ -14,7 +14,9 @@ impl Node {
         out: &mut Out,
     ) {
         // The route has changed while the proxy was passing it on.
-        if self.config.is_replica_set() && self.is_proxy_client(peer) && !self.member.is_own_route()
+        if self.config.is_replica_set()
+            && self.is_proxy_client(peer)
+            && !self.proxy_route.is_local()
         {
             return out.close(conn);
         }

@@ -1,17 +1,16 @@
-//! `holdfast lossless recover`: finds the copies of each shard that is down, shows a plan, and
+//! `holdfast lossless recover`: finds the servers, shows the [plan](recovery::Plan) for them, and
 //! carries it out on confirmation.
 
 mod execute;
-mod lost_nodes;
-mod plan;
 mod report;
 
 use crate::discard::Proof;
 use crate::doctor::{Access, Deployment, Kind, Node};
 use crate::lossless::error::{Error, Result};
 use client::Address;
-use plan::{Action, Plan};
-use serde_json::{Value, json};
+use client::info::address;
+use recovery::{Choices, Plan, Server, Step};
+use serde_json::json;
 use std::io::{BufRead, Write};
 use std::time::Duration;
 
@@ -28,7 +27,7 @@ pub(crate) struct RecoverOptions {
     /// With 'recover': keep this server's data, even if another copy is better
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
     keep: Option<Address>,
-    /// With 'recover': leave lossless mode if no majority of the witnesses answers
+    /// With 'recover': start a new generation if no majority of the witnesses answers
     #[arg(long)]
     witnesses_lost: bool,
     /// With 'recover': further servers to compare, which the others do not know
@@ -50,72 +49,104 @@ pub(crate) struct Recovery<'r> {
     pub(crate) report: &'r dyn Fn(&str),
 }
 
+/// A survey, and the plan that follows from it.
+struct Situation {
+    deployment: Deployment,
+    /// The running servers, as the survey and as the plan have them.
+    nodes: Vec<Node>,
+    servers: Vec<Server>,
+    plan: Plan,
+}
+
+impl Situation {
+    /// What the operator confirms: the commands, and the servers that get none.
+    fn essence(&self) -> impl PartialEq + use<> {
+        let name = |index: &usize| self.servers[*index].name.clone();
+        let mut steps: Vec<_> = (self.plan.steps.iter())
+            .filter(|(_, step)| *step != Step::Enter)
+            .map(|(index, step)| (name(index), format!("{:?}", std::mem::discriminant(step))))
+            .collect();
+        steps.sort();
+        let shards = self.plan.shards.iter().filter(|shard| shard.is_possible());
+        let unreachable = shards.flat_map(|shard| report::unreachable(self, shard));
+        (steps, std::collections::BTreeSet::from_iter(unreachable), self.plan.given_up.clone())
+    }
+}
+
 impl Recovery<'_> {
     /// Recovers the shards that `survey` finds to be down. Returns whether all shards serve, or in
     /// a dry run, whether all can be recovered.
     pub(crate) fn run(&self, survey: impl Fn() -> Result<Deployment>) -> Result<bool> {
-        let deployment = survey()?;
-        let plans = self.plan(&deployment)?;
-        plans.iter().flat_map(report::lines).for_each(|line| (self.report)(&line));
-        let gone = lost_nodes::shards_without_servers(&deployment);
-        gone.iter().for_each(|line| (self.report)(line));
-        let lost = lost_nodes::to_forget(&deployment, &plans);
-        if !lost.is_empty() {
-            let names = Vec::from_iter(lost.iter().map(|node| node.name())).join(", ");
-            (self.report)(&format!("Plan: the cluster forgets {names} for good."));
-        }
-        let id = lost_nodes::id_to_retire(&plans);
-        if id.is_some() {
-            (self.report)("Plan: all running servers leave the deployment, to form a new one.");
-        }
-        let is_possible = |plan: &&Plan| !matches!(plan.action, Action::None(_));
-        let possible: Vec<&Plan> = plans.iter().filter(is_possible).collect();
-        let is_applied = !possible.is_empty() && !self.options.dry_run;
+        let nonce = getrandom::u64().map_err(|error| Error::Refused(error.to_string()))?;
+        let shown = self.plan(survey()?, nonce)?;
+        self.check_choice(&shown)?;
+        report::lines(&shown).iter().for_each(|line| (self.report)(line));
+        let is_applied = !shown.plan.steps.is_empty() && !self.options.dry_run;
         if is_applied {
-            possible.iter().try_for_each(|plan| self.check_permissions(plan))?;
+            self.check_support(&shown)?;
             let proof = self.confirm()?;
             // The operator may have taken minutes, in which a better copy may have returned.
-            let latest = survey()?;
-            let current = self.plan(&latest)?;
-            let is_back = |it: &Node| !it.is_down() && lost.iter().any(|lost| lost.id == it.id);
-            if latest.nodes.iter().any(is_back)
-                || !possible.iter().all(|plan| current.iter().any(|other| other.is_same(plan)))
-            {
+            let current = self.plan(survey()?, nonce)?;
+            if current.essence() != shown.essence() {
                 let text = "Nothing was changed, because the deployment has changed since the \
                             plan was made. Run the command again.";
                 return Err(Error::Refused(text.into()));
             }
-            possible.iter().try_for_each(|plan| self.execute(plan, &proof))?;
-            let forgotten = self.forget(&latest, &lost);
-            id.map_or(Ok(()), |id| self.retire(id, &plans, latest.nodes, &survey))
-                .and(forgotten)?;
-        } else if plans.is_empty() && gone.is_empty() {
-            (self.report)("No lossless shard is down.");
+            self.execute(&current, &proof)?;
+            self.include_newcomers(&self.plan(survey()?, nonce)?, &proof)?;
         }
         if self.is_json {
-            let shards = Value::from_iter(plans.iter().map(report::json));
-            println!("{:#}", json!({"applied": is_applied, "shards": shards}));
+            println!("{:#}", json!({"applied": is_applied, "shards": report::json(&shown)}));
         }
-        Ok(possible.len() == plans.len() && gone.is_empty())
+        let is_complete = shown.plan.shards.iter().all(|shard| shard.is_possible());
+        Ok(is_complete && report::shards_without_servers(&shown.deployment).is_empty())
     }
 
-    fn plan(&self, deployment: &Deployment) -> Result<Vec<Plan>> {
-        let nodes = self.find_servers(deployment);
-        let plans = plan::plans(deployment, &nodes, self.options);
-        match &self.options.keep {
-            Some(keep) if !plans.iter().any(|plan| plan.copies[plan.chosen].node.is_at(keep)) => {
-                let name = crate::doctor::name(keep);
-                Err(Error::Refused(format!("{name} is no running server of a shard that is down.")))
-            }
-            _ => Ok(plans),
+    /// The manager may have admitted an empty server while the commands were being sent.
+    fn include_newcomers(&self, after: &Situation, proof: &Proof) -> Result<()> {
+        let changes_no_shard = after.plan.steps.iter().all(|(_, step)| *step == Step::Enter);
+        if changes_no_shard { self.send_commands(after, proof) } else { Ok(()) }
+    }
+
+    fn plan(&self, deployment: Deployment, nonce: u64) -> Result<Situation> {
+        let mut nodes = self.find_servers(&deployment);
+        if let Some(node) = nodes.iter().find(|node| node.is_rejecting) {
+            let (name, error) = (node.name(), node.error.as_deref().unwrap_or_default());
+            return Err(Error::Refused(format!("{name} is running, but cannot be read: {error}")));
         }
+        nodes.retain(|node| node.reading().is_some());
+        let servers = nodes.iter().map(read_server).collect::<Result<Vec<Server>>>()?;
+        let keep = self.options.keep.as_ref();
+        let keep = keep.and_then(|keep| nodes.iter().position(|node| node.is_at(keep)));
+        let choices = Choices { keep, witnesses_lost: self.options.witnesses_lost };
+        let plan = Plan::new(&servers, choices, nonce);
+        Ok(Situation { deployment, nodes, servers, plan })
+    }
+
+    /// Refuses a `--keep` that names no copy, so that a typing error does not select the default.
+    fn check_choice(&self, situation: &Situation) -> Result<()> {
+        let Some(keep) = &self.options.keep else { return Ok(()) };
+        let Situation { nodes, plan, .. } = situation;
+        let is_kept = |index: usize| nodes[index].is_at(keep);
+        // After an interrupted run, the chosen server may be serving already.
+        let is_recovered = |node: &Node| {
+            let has_generation =
+                node.reading().and_then(|own| own.info.field("lossless_generation"));
+            let is_serving = node.lossless().is_some_and(|status| status.is_serving);
+            node.is_at(keep) && is_serving && has_generation.is_some()
+        };
+        if plan.shards.iter().any(|shard| is_kept(shard.chosen)) || nodes.iter().any(is_recovered) {
+            return Ok(());
+        }
+        let name = crate::doctor::name(keep);
+        Err(Error::Refused(format!("{name} is no running server of a shard that is down.")))
     }
 
     /// The servers of the deployment, and those that only their records or the operator name. A
     /// primary that does not serve has no replicas, so a survey may miss most of its shard.
     fn find_servers(&self, deployment: &Deployment) -> Vec<Node> {
         let servers = deployment.shards.iter().flat_map(|shard| shard.servers());
-        let mut nodes: Vec<Node> = servers.map(|it| deployment.nodes[it].clone()).collect();
+        let mut nodes: Vec<Node> = servers.map(|index| deployment.nodes[index].clone()).collect();
         if deployment.kind == Kind::Cluster {
             return nodes;
         }
@@ -123,19 +154,15 @@ impl Recovery<'_> {
             self.options.also.iter().chain(&self.options.keep).cloned().collect();
         let mut read = 0;
         loop {
-            let statuses =
-                nodes[read..].iter().filter_map(Node::lossless).filter(|it| !it.is_serving);
-            for status in statuses {
-                // The witnesses of a replica set are its servers, even those that have left it.
-                let witnesses = deployment.is_declared().then(|| status.witness_addresses());
-                wanted.extend(witnesses.into_iter().flatten());
-                wanted.extend(status.copies.into_iter().chain(status.former));
+            for node in &nodes[read..] {
+                wanted.extend(named_servers(node, deployment.is_declared()));
             }
             read = nodes.len();
             let Some(address) = wanted.pop() else { return nodes };
             if !nodes.iter().any(|node| node.is_at(&address)) {
-                let found = crate::doctor::survey(&address, self.access).nodes;
-                found.into_iter().for_each(|node| merge(&mut nodes, node));
+                for node in crate::doctor::survey(&address, self.access).nodes {
+                    merge(&mut nodes, node);
+                }
             }
         }
     }
@@ -159,11 +186,37 @@ fn ask_to_proceed() -> bool {
 
 /// Adds a node unless it is known, perhaps at another address.
 fn merge(nodes: &mut Vec<Node>, node: Node) {
-    let run_id = |it: &Node| Some(it.reading()?.info.field("run_id")?.to_owned());
-    let is_same = |it: &Node| {
-        it.is_at(&node.address) || run_id(it).is_some_and(|id| Some(id) == run_id(&node))
+    let run_id = |node: &Node| Some(node.reading()?.info.field("run_id")?.to_owned());
+    let is_same = |known: &Node| {
+        known.is_at(&node.address) || run_id(known).is_some_and(|id| Some(id) == run_id(&node))
     };
     if !nodes.iter().any(is_same) {
         nodes.push(node);
     }
+}
+
+/// The addresses at which the record of a server names others of its shard.
+fn named_servers(node: &Node, is_declared: bool) -> Vec<Address> {
+    let Some((reading, status)) = node.reading().zip(node.lossless()) else { return Vec::new() };
+    let earlier = reading.info.with_prefix("lossless_earlier_copy");
+    let mut addresses: Vec<Address> = earlier.filter_map(|(_, line)| address(line)).collect();
+    if !status.is_serving {
+        // The witnesses of a replica set are its servers, even those that have left it.
+        if is_declared {
+            addresses.extend(status.witness_addresses());
+        }
+        addresses.extend(status.copies.into_iter().chain(status.former));
+    }
+    addresses
+}
+
+fn read_server(node: &Node) -> Result<Server> {
+    let unreadable = |why: &str| Error::Refused(format!("{} cannot be read: {why}", node.name()));
+    let reading = node.reading().ok_or_else(|| unreadable("it does not answer"))?;
+    if let Some(error) = reading.cluster_error() {
+        return Err(unreadable(&error.to_string()));
+    }
+    let resolved = (node.host.clone(), node.address.1);
+    let addresses = node.addresses().cloned().chain([resolved]).collect();
+    Ok(Server::read(node.name(), addresses, &reading.info.0, &reading.cluster_nodes))
 }

@@ -1,13 +1,16 @@
-//! `--deployments`: servers with the `deployment-*` directives, and no operator.
+//! `--deployments`: servers with the `deployment-*` directives.
 //!
 //! Servers are replaced, restarted at other addresses and scaled, under faults and with stale DNS.
 //! A second deployment of the same name takes addresses that the first has given up. The history
 //! must be linearizable throughout, the two must never mix, and each event must end in the
-//! declared state.
+//! declared state. `--operator` adds lost majorities, their recovery, and an operator's mistakes.
 
 mod checks;
 mod client;
+mod console;
 mod events;
+mod lost_majority;
+mod mistakes;
 mod plan;
 mod pods;
 
@@ -20,8 +23,8 @@ use pods::Site;
 use sim::World;
 
 /// Runs one seed and returns its plan as text, its world and its outcome.
-pub(crate) fn run(seed: u64) -> (String, World, Outcome<RunStats>) {
-    let plan = Plan::new(seed);
+pub(crate) fn run(seed: u64, has_operator: bool) -> (String, World, Outcome<RunStats>) {
+    let plan = if has_operator { Plan::with_operator(seed) } else { Plan::new(seed) };
     let mut site = Site::new(&plan);
     let outcome = events::execute(&mut site, &plan);
     // A violation in the history is the likely cause of any other failure.

@@ -18,6 +18,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --migrations     clusters whose slots are migrated atomically all the time
   --sentinels      a primary and its replicas, monitored by Sentinels, under faults
   --deployments    replica sets and clusters that form themselves, at changing addresses
+  --operator       the same, with an operator who recovers lost majorities and makes mistakes
   --lossless       with lossless mode, checking linearizability; combines with the above
   --replication    with --lossless: a primary and its replicas, without Sentinels
   --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
@@ -40,6 +41,8 @@ pub(crate) enum Mode {
     Usual,
     /// Servers with the `deployment-*` directives.
     Deployments,
+    /// The same, with an operator.
+    Operator,
     /// Clusters under faults, with pub/sub and caching clients.
     PubSub,
     /// Clusters under faults, with atomic slot migration.
@@ -61,6 +64,7 @@ impl Mode {
         match self {
             Mode::Usual => "",
             Mode::Deployments => " --deployments",
+            Mode::Operator => " --operator",
             Mode::PubSub => " --pubsub",
             Mode::Migrations => " --migrations",
             Mode::Outages => " --outages",
@@ -122,6 +126,7 @@ impl Options {
             match name.as_str() {
                 "-h" | "--help" => return Ok(None),
                 "--deployments" => options.variant.mode = Mode::Deployments,
+                "--operator" => options.variant.mode = Mode::Operator,
                 "--migrations" => options.variant.mode = Mode::Migrations,
                 "--outages" => options.variant.mode = Mode::Outages,
                 "--pubsub" => options.variant.mode = Mode::PubSub,
@@ -152,6 +157,7 @@ impl Options {
             Mode::Replication if !lossless => Err("--replication needs --lossless"),
             Mode::Outages if mixed => Err("--mixed does not combine with --outages"),
             Mode::Deployments if mixed || lossless => Err("--deployments combines with no mode"),
+            Mode::Operator if mixed || lossless => Err("--operator combines with no mode"),
             _ => Ok(()),
         }?;
         if options.count.is_none() && options.time.is_none() {

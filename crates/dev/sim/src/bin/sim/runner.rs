@@ -135,8 +135,8 @@ fn run_seed(
     seed: u64,
     Variant { mode, lossless, mixed }: Variant,
 ) -> (String, World, Outcome<RunStats>) {
-    if mode == Mode::Deployments {
-        return declared::run(seed);
+    if matches!(mode, Mode::Deployments | Mode::Operator) {
+        return declared::run(seed, mode == Mode::Operator);
     }
     if mode == Mode::Outages {
         let plan = outage::Plan::new(seed);
@@ -172,7 +172,7 @@ fn failure_message(seed: u64, Variant { mode, lossless, mixed }: Variant, why: &
     let argument: String = flags.iter().filter_map(|(is_set, it)| is_set.then_some(*it)).collect();
     format!(
         "FAILED: seed {seed} {why}\nto play it again:\n  \
-         cargo run --release -p sim --bin sim --{argument} --seed {seed} --transcript"
+         cargo sim{argument} --seed {seed} --transcript"
     )
 }
 

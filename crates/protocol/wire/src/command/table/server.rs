@@ -10,7 +10,7 @@ use crate::command::flag::{
 };
 use crate::command::keys::uses::{OW, RO, UPDATE};
 
-pub(super) const ROWS: [Command; 99] = [
+pub(super) const ROWS: [Command; 100] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
@@ -257,6 +257,9 @@ pub(super) const ROWS: [Command; 99] = [
         .within(Id::Lossless),
     command(Id::LosslessHelp, "help", 2, LOADING | STALE, NONE)
         .about("7.2.4", "O(1)", "Describes the subcommands.")
+        .within(Id::Lossless),
+    command(Id::LosslessRecover, "recover", -3, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
+        .about("7.2.4", "O(1)", "Enters a generation, after the loss of most witnesses.")
         .within(Id::Lossless),
     command(Id::LosslessTakeover, "takeover", -2, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
         .about("7.2.4", "O(1)", "Becomes the primary, discarding what other copies have.")

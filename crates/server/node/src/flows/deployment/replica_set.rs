@@ -1,11 +1,13 @@
-//! A replica set: its members follow the elected primary, and lead their clients to it.
+//! A replica set: its members replicate from the elected primary, and route their clients to it.
 
 use crate::node::Node;
+use crate::proxy_route::Destination;
 use cluster::NodeId;
+use deployment::Report;
 use lossless::Address;
 use machine::{ConnId, Instant, Level, Now, Out, Peer};
 use replication::Target;
-use session::{Session, Topic};
+use session::{Awaited, Session, Topic};
 
 /// The channel on which Sentinel clients learn of a new primary.
 const SWITCH_CHANNEL: &[u8] = b"+switch-master";
@@ -24,10 +26,11 @@ struct Primary {
 impl Node {
     /// Starts as the replica of the record's primary, so that the data is loaded as a replica's.
     pub(super) fn start_in_replica_set(&mut self, now: Now, out: &mut Out) {
-        let primary = self.current_primary(now.mono).filter(|it| it.id != self.member.id());
-        if let Some(Primary { id, address, .. }) = primary.filter(|_| self.clustering.is_none()) {
+        if let Some(primary) = self.other_primary(now.mono)
+            && self.clustering.is_none()
+        {
             self.recovery.start_as_replica();
-            self.replicate_from_node(id, address.target(), now, out);
+            self.replicate_from_node(primary.id, primary.address.target(), now, out);
         }
     }
 
@@ -37,43 +40,50 @@ impl Node {
     }
 
     /// The primary with the latest term. A server whose witnesses have all been replaced while it
-    /// was away learns of it only from the reports.
+    /// was away learns of that primary only from the reports.
     fn current_primary(&self, now: Instant) -> Option<Primary> {
         let deployment = Some(self.lossless.membership()?.deployment);
-        let record = self.lossless.protocol().record();
         let polled = self.manager.reports().map(|(_, report)| report);
-        let reports =
-            polled.chain(self.manager.announced(now)).filter(|it| it.deployment == deployment);
-        let named = record.and_then(|record| record.primary().identity.node_id.as_ref());
-        let is_current = |report: &&deployment::Report| match record {
-            Some(record) if report.shard == Some(record.shard) => {
-                report.term > record.term.number
-                    || named == Some(&report.node) && report.term == record.term.number
-            }
-            Some(_) => false,
-            None => true,
+        let members = polled.chain(self.manager.announced(now));
+        let mut members = members.filter(|member| member.deployment == deployment);
+        let record = self.lossless.protocol().record();
+        let recorded = record.map(|record| &record.primary().identity);
+        let recorded_id = recorded.and_then(|identity| identity.node_id.as_ref());
+        let is_current = |member: &Report| {
+            let Some(record) = record else { return true };
+            let is_recorded =
+                recorded_id == Some(&member.node) && member.term == record.term.number;
+            member.shard == Some(record.shard) && (member.term > record.term.number || is_recorded)
         };
-        let serving =
-            reports.clone().filter(|it| it.is_serving).filter(is_current).max_by_key(|it| it.term);
-        let id = serving.map(|report| &report.node).or(named)?;
-        let reported = serving.or(reports.clone().find(|report| report.node == *id));
-        let recorded = record.map(|record| &record.primary().identity.address);
-        let address = reported.and_then(|report| report.address.as_ref()).or(recorded)?.clone();
+        let serving = members.clone().filter(|member| member.is_serving && is_current(member));
+        let serving = serving.max_by_key(|member| member.term);
+        let id = serving.map(|member| &member.node).or(recorded_id)?;
+        let report = serving.or_else(|| members.find(|member| member.node == *id));
+        let reported_address = report.and_then(|report| report.address.as_ref());
+        let address = reported_address.or(recorded.map(|identity| &identity.address))?.clone();
         Some(Primary { id: NodeId::parse(id.as_bytes())?, address, is_serving: serving.is_some() })
     }
 
+    /// The current primary, unless it is this server.
+    fn other_primary(&self, now: Instant) -> Option<Primary> {
+        self.current_primary(now).filter(|primary| primary.id != self.member.id())
+    }
+
     /// Makes a server that has a copy replicate from the primary. `is_replaced`: the witnesses
-    /// report that this one holds the lease.
+    /// report that the record's primary holds the lease.
     pub(crate) fn follow_replica_set(&mut self, is_replaced: bool, now: Now, out: &mut Out) {
-        let primary = self.current_primary(now.mono).filter(|it| it.id != self.member.id());
-        let Some(Primary { id, address, is_serving }) = primary else { return };
+        let Some(Primary { id, address, is_serving }) = self.other_primary(now.mono) else {
+            return;
+        };
         let is_idle = self.lossless.protocol().electing().is_none()
+            && !self.is_superseded()
             && !self.recovery.is_closing()
             && self.scripting.paused().is_none();
-        let may_follow = match self.role.is_replica() {
-            // With a tenure, it is about to be promoted.
-            true => is_serving || self.lossless.tenure().is_none(),
-            false => self.lossless.is_enrolled() && (is_serving || is_replaced),
+        let may_follow = if self.role.is_replica() {
+            // A replica with a tenure is about to be promoted.
+            is_serving || self.lossless.tenure().is_none()
+        } else {
+            self.lossless.is_enrolled() && (is_serving || is_replaced)
         };
         let target = address.target();
         let is_following = self.role.is_replica()
@@ -89,11 +99,12 @@ impl Node {
         }
     }
 
-    /// The node ID of the member of this replica set's in-sync set that has this address.
+    /// The node ID of the in-sync replica of this replica set that has this address.
     pub(crate) fn member_at(&self, target: &Target) -> Option<NodeId> {
-        let members = &self.lossless.protocol().record().filter(|_| self.is_member())?.members;
-        let member = members[1..].iter().find(|it| it.identity.address.target() == *target)?;
-        NodeId::parse(member.identity.node_id.as_ref()?.as_bytes())
+        let record = self.lossless.protocol().record().filter(|_| self.is_member())?;
+        let mut replicas = record.members[1..].iter().map(|member| &member.identity);
+        let replica = replicas.find(|replica| replica.address.target() == *target)?;
+        NodeId::parse(replica.node_id.as_ref()?.as_bytes())
     }
 }
 
@@ -101,27 +112,36 @@ impl Node {
 impl Node {
     /// Points `proxy-port` and Sentinel clients to the primary.
     fn route_clients(&mut self, now: Now, out: &mut Out) {
-        let primary = match self.primary_link.target() {
-            _ if self.is_member() => self.verified_primary(now.mono),
-            _ if !self.serves_until_adopted() => None,
-            Some(target) => Address::new(&target.host, target.port),
-            None => self.identity().map(|identity| identity.address),
-        };
+        let primary = self.primary_for_clients(now.mono);
         let port = self.config.cluster.ports.proxy;
         let is_own = port != 0
             && !self.role.is_replica()
-            && self.identity().is_some_and(|it| Some(&it.address) == primary.as_ref());
+            && self.identity().is_some_and(|own| Some(&own.address) == primary.as_ref());
         let uses_tls = self.config.replication_port() != self.config.port;
         let listener = self.listeners.for_clients(uses_tls).filter(|_| is_own);
         if listener.is_none() {
             self.disconnect_proxy_clients(out);
         }
         let name = &self.config.deployment.name;
-        let old = self.member.set_primary((primary, listener), (name, port), out);
-        if let Some((old, new)) = old.zip(self.member.primary()) {
+        let old = self.proxy_route.set(Destination { primary, listener }, name, port, out);
+        if let Some((old, new)) = old.zip(self.proxy_route.primary()) {
             let text =
                 format!("{name} {} {} {} {}", old.host(), old.port(), new.host(), new.port());
             self.subscriptions.publish(Topic::Channel, SWITCH_CHANNEL, text.as_bytes(), false);
+        }
+    }
+
+    fn primary_for_clients(&self, now: Instant) -> Option<Address> {
+        if self.is_superseded() {
+            None
+        } else if self.is_member() {
+            self.verified_primary(now)
+        } else if !self.serves_until_adopted() {
+            None
+        } else if let Some(target) = self.primary_link.target() {
+            Address::new(&target.host, target.port)
+        } else {
+            self.identity().map(|identity| identity.address)
         }
     }
 
@@ -132,32 +152,39 @@ impl Node {
 
     /// Disconnects those clients before the route leads elsewhere, as the proxy does with its own.
     pub(super) fn disconnect_proxy_clients(&mut self, out: &mut Out) {
-        if self.member.is_own_route() {
-            let clients = self.sessions.iter().filter(|it| self.is_proxy_client(&it.peer));
-            self.disconnect_all(clients.map(|session| session.conn).collect(), out);
+        if self.proxy_route.is_local() {
+            let clients = self.sessions.iter().filter(|client| self.is_proxy_client(&client.peer));
+            self.disconnect_all(clients.map(|client| client.conn).collect(), out);
         }
     }
 
-    /// The primary's address, unless another server may have taken that.
+    /// The primary's address, unless another server may have taken that address.
     fn verified_primary(&self, now: Instant) -> Option<Address> {
-        let deployment = self.lossless.membership().map(|it| it.deployment);
-        let mut reports = self.manager.reports();
+        let deployment = self.lossless.membership().map(|membership| membership.deployment);
         let primary = self.current_primary(now);
+        let last_known = self.proxy_route.primary();
+        let address = primary.as_ref().map(|primary| &primary.address).or(last_known)?;
+        let reports_itself = primary.as_ref().is_some_and(|primary| primary.is_serving);
         // A primary that is too busy to report keeps its lease.
-        let is_served = primary.as_ref().is_some_and(|it| it.is_serving)
+        let is_served = reports_itself
             || self.lossless.protocol().is_served(now)
-            || reports.clone().any(|(_, it)| it.deployment == deployment && it.is_served);
-        let address = primary.as_ref().map(|it| &it.address).or(self.member.primary())?;
-        // An old record may name an address that a server of another deployment has by now.
-        let is_linked =
-            self.primary_link.is_up() && self.primary_link.target() == Some(&address.target());
-        let is_known = is_linked
-            || primary.as_ref().is_some_and(|it| it.is_serving || it.id == self.member.id());
-        let is_there = match reports.find(|(at, _)| *at == address) {
-            Some((_, report)) => primary
-                .as_ref()
-                .map_or(is_served && report.shard.is_some(), |it| report.node == it.id.as_str()),
-            None => is_served && (is_known || self.member.primary() == Some(address)),
+            || self
+                .manager
+                .reports()
+                .any(|(_, peer)| peer.deployment == deployment && peer.is_served);
+        let at_address = self.manager.all_reports().find(|(polled_at, _)| *polled_at == address);
+        let is_there = match (at_address, &primary) {
+            (Some((_, peer)), Some(primary)) => peer.node == primary.id.as_str(),
+            (Some((_, peer)), None) => {
+                is_served && peer.shard.is_some() && peer.deployment == deployment
+            }
+            // An old record may name an address that a server of another deployment has by now.
+            (None, _) => {
+                let is_own = primary.as_ref().is_some_and(|primary| primary.id == self.member.id());
+                let is_linked = self.primary_link.is_up()
+                    && self.primary_link.target() == Some(&address.target());
+                is_served && (reports_itself || is_own || is_linked || last_known == Some(address))
+            }
         };
         is_there.then(|| address.clone())
     }
@@ -166,21 +193,26 @@ impl Node {
     /// new one. A Sentinel would do that with CLIENT KILL.
     pub(crate) fn disconnect_clients(&mut self, out: &mut Out) {
         let subscribers: Vec<u64> = self.subscriptions.subscribers(SWITCH_CHANNEL).collect();
-        let stays = |it: &&Session| {
-            it.modes.is_observer || it.modes.replica || subscribers.contains(&it.id)
+        let stays = |session: &Session| {
+            session.modes.is_observer
+                || session.modes.replica
+                || session.waiting.is_for(Awaited::Save)
+                || subscribers.contains(&session.id)
         };
-        let is_waiting = |it: &&Session| it.waiting.is_for(session::Awaited::Save);
-        let clients = self.sessions.iter().filter(|it| !stays(it) && !is_waiting(it));
+        let clients = self.sessions.iter().filter(|session| !stays(session));
         self.disconnect_all(clients.map(|session| session.conn).collect(), out);
     }
 
     fn disconnect_all(&mut self, clients: Vec<ConnId>, out: &mut Out) {
         for conn in clients {
-            // The replies that it has been sent are final, unless they wait for a commit.
-            self.sessions.get_mut(conn).into_iter().for_each(|session| session.closing = true);
-            match out.awaits_commit(conn) {
-                true => out.close(conn),
-                false => out.close_after_flush(conn),
+            if let Some(session) = self.sessions.get_mut(conn) {
+                session.closing = true;
+            }
+            // The replies that a client has been sent are final, unless they wait for a commit.
+            if out.awaits_commit(conn) {
+                out.close(conn);
+            } else {
+                out.close_after_flush(conn);
             }
         }
     }
@@ -191,9 +223,9 @@ impl Node {
     /// The best in-sync replica that `accepts` accepts, and that may be promoted.
     pub(crate) fn successor(&self, accepts: impl Fn(&Address) -> bool) -> Option<Address> {
         let is_unfit = |address: &Address| {
-            let mut reports = self.manager.reports().map(|(_, report)| report);
-            reports
-                .any(|it| it.address.as_ref() == Some(address) && (!it.is_electable || it.is_busy))
+            self.manager.reports().any(|(_, peer)| {
+                peer.address.as_ref() == Some(address) && (!peer.is_electable || peer.is_busy)
+            })
         };
         self.lossless.find_replica(|address| accepts(address) && !is_unfit(address)).cloned()
     }
@@ -201,16 +233,19 @@ impl Node {
     /// Has all proxy ports hold their requests, and then runs FAILOVER.
     pub(crate) fn hand_over(&mut self, to: Address, now: Now, out: &mut Out) {
         out.log(Level::Notice, format_args!("Handing the primary role over to {to}"));
-        self.member.begin_handover(to, now.mono);
-        self.member.hold_route(out);
+        self.proxy_route.begin_handover(to, now.mono);
+        self.proxy_route.hold(out);
         self.manager.set_leaving(true, now.mono);
     }
 
     pub(super) fn advance_handover(&mut self, now: Now, out: &mut Out) {
-        if !self.member.is_handing_over() {
+        if !self.proxy_route.is_handing_over() {
             return;
         }
-        if let Some(to) = self.member.take_due_handover(self.manager.is_surveyed(), now.mono) {
+        if self.manager.is_surveyed() {
+            self.proxy_route.on_handover_announced(now.mono);
+        }
+        if let Some(to) = self.proxy_route.take_due_handover(now.mono) {
             let port = to.port().to_string();
             let words =
                 [b"TO", to.host().as_bytes(), port.as_bytes(), b"TIMEOUT", HANDOVER_TIMEOUT_MS];
@@ -218,7 +253,7 @@ impl Node {
                 out.log(Level::Warning, format_args!("Cannot fail over to {to}: {why}"));
             }
         }
-        if self.member.end_handover() {
+        if self.proxy_route.end_handover() {
             self.manager.set_leaving(false, now.mono);
         }
     }

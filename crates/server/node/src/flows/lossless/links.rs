@@ -35,7 +35,8 @@ impl Node {
         let missing: Vec<&WitnessRef> = self.lossless.protocol().missing_witnesses().collect();
         if missing.is_empty() {
             return Vec::new();
-        } else if self.is_member() {
+        }
+        if self.is_member() {
             let is_missing = |id| missing.iter().any(|witness| Some(witness.id) == id);
             let found = self.manager.reports().filter(|(_, report)| is_missing(report.witness));
             return found
@@ -44,14 +45,14 @@ impl Node {
         }
         let hosts = self.known_hosts();
         // A witness that is merely down keeps its address in the cluster.
-        let has_moved = |it: &&WitnessRef| {
-            it.address.host().parse::<IpAddr>().is_ok()
+        let has_moved = |witness: &&WitnessRef| {
+            witness.address.host().parse::<IpAddr>().is_ok()
                 && (self.clustering.is_none()
-                    || !hosts.contains(it.address.host())
-                    || self.lossless.protocol().is_replaced(it))
+                    || !hosts.contains(witness.address.host())
+                    || self.lossless.protocol().is_replaced(witness))
         };
-        let ports: BTreeSet<u16> =
-            missing.into_iter().filter(has_moved).map(|it| it.address.port()).collect();
+        let moved = missing.into_iter().filter(has_moved);
+        let ports: BTreeSet<u16> = moved.map(|witness| witness.address.port()).collect();
         ports
             .iter()
             .flat_map(|port| hosts.iter().filter_map(|host| Address::new(host, *port)))
@@ -87,6 +88,8 @@ impl Node {
         let done = self.lossless.file_done(ticket, result, now.mono, out);
         if was_reading && !self.lossless.is_reading() {
             self.resume_membership(now, out);
+            self.show_mode();
+            self.lossless.configure(&self.config);
         }
         match done {
             Ok(true) => self.finish_startup(now, out),

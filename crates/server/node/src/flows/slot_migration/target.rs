@@ -118,7 +118,7 @@ impl Node {
         if topology.has_open(&job.slots) && !offer.is_given {
             return Err("ERR Slots are being manually imported".into());
         }
-        if offer.is_lossless && !offer.is_given && !self.config.lossless.on {
+        if offer.is_lossless && !offer.is_given && !self.lossless.mode().is_lossless() {
             return Err("ERR The source is in lossless mode, and the target node is not".into());
         }
         let has_keys =

@@ -23,6 +23,7 @@ pub(super) fn check(report: &mut Report<'_>) {
     let status = |shard| Some((shard, deployment.lossless(shard)?));
     let shards: Vec<(&Shard, Status)> = deployment.serving().filter_map(status).collect();
     deployment.serving().for_each(|shard| asynchronous_primary(report, shard));
+    superseded_servers(report);
     if shards.is_empty() {
         return;
     }
@@ -50,6 +51,17 @@ fn asynchronous_primary(report: &mut Report<'_>, shard: &Shard) {
             format!("Lossless mode is off on the primary {primary}, but not on {replicas}.");
         let remedy = "Run holdfast lossless enable, or send LOSSLESS FORGET to those replicas.";
         report.add("lossless-mode", Severity::Critical, message, remedy);
+    }
+}
+
+fn superseded_servers(report: &mut Report<'_>) {
+    for node in &report.deployment.nodes {
+        let Some(info) = node.reading().map(|reading| &reading.info) else { continue };
+        if info.field("lossless_superseded").is_some() {
+            let message = format!("{} has been superseded, and serves no data.", node.name());
+            let remedy = format!("{}.", info.field("lossless_reason").unwrap_or_default());
+            report.add("lossless-state", Severity::Warning, message, &remedy);
+        }
     }
 }
 

@@ -61,7 +61,7 @@ pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
     let risk = match deployment.lossless(shard).is_some_and(|it| it.has_witness_majority()) {
         false => {
             command += " --witnesses-lost";
-            "It leaves lossless mode, and a primary that still runs elsewhere would diverge"
+            "Acknowledged writes that only the unreachable servers have are lost"
         }
         true if shard.servers().any(is_in_sync) => "A copy is in sync, so no write is lost",
         true => "Acknowledged writes that no running server has are lost",

@@ -1,101 +1,72 @@
-//! Sends the commands of a recovery plan.
+//! Sends the commands of a recovery plan, and waits for their effect.
 
-use super::Recovery;
-use super::plan::{Action, Plan, ServerCopy};
+use super::{Recovery, Situation};
 use crate::discard::Proof;
 use crate::doctor::{Kind, Node};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::server;
-use client::{Code, wait_until};
+use client::{Code, retry};
+use recovery::{Action, ShardPlan};
 use std::time::Instant;
 
 impl Recovery<'_> {
-    /// Refuses a plan that the user could carry out only in part: after LOSSLESS FORGET, a second
-    /// run would not find the shard. The commands have invalid arguments, and so no effect.
-    pub(super) fn check_permissions(&self, plan: &Plan) -> Result<()> {
-        let (chosen, is_cluster) = (&plan.copies[plan.chosen], plan.kind == Kind::Cluster);
-        let probes: [(bool, &[&str]); 4] = [
-            (!chosen.is_primary, &["CLIENT", "KILL", "TYPE", "-"]),
-            (!chosen.is_primary && is_cluster, &["CLUSTER", "FAILOVER", "-"]),
-            (is_cluster, &["CLUSTER", "FORGET", "-"]),
-            (
-                !is_cluster && (!chosen.is_primary || plan.copies.len() > 1),
-                &["REPLICAOF", "-", "-"],
-            ),
-        ];
-        let needed = probes.iter().filter(|(is_sent, _)| *is_sent && plan.action == Action::Forget);
-        let send = |words| self.access.servers.query(chosen.node.endpoint(), words).err();
-        match needed.filter_map(|(_, words)| send(*words)).find(|it| it.is(Code::NoPerm)) {
-            Some(error) => Err(Error::Refused(format!("Nothing was changed. {error}"))),
-            None => Ok(()),
-        }
-    }
-
-    /// Carries out a plan, and waits until the shard serves. Its other copies are then discarded.
-    pub(super) fn execute(&self, plan: &Plan, _proof: &Proof) -> Result<()> {
-        let chosen = &plan.copies[plan.chosen];
-        match (&plan.action, plan.kind) {
-            (Action::None(_), _) => return Ok(()),
-            (Action::Forget, _) => return self.leave_mode(plan),
-            (Action::Promote, Kind::Cluster) => {
-                self.send(&chosen.node, &["CLUSTER", "FAILOVER", "FORCE"])?
+    /// Refuses a plan that a server would reject, because of its version or of the user's
+    /// permissions. The probe has an invalid argument, and so no effect.
+    pub(super) fn check_support(&self, situation: &Situation) -> Result<()> {
+        let steps = situation.plan.steps.iter().filter(|(_, step)| step.enters_generation());
+        for node in steps.map(|(index, _)| &situation.nodes[*index]) {
+            let probe = self.access.servers.query(node.endpoint(), &["LOSSLESS", "RECOVER", "-"]);
+            let Err(error) = probe else { continue };
+            if error.is(Code::UnknownSubcommand) {
+                return Err(Error::Refused(format!(
+                    "Nothing was changed. {} runs a version of Holdfast without generations. \
+                     Upgrade it, or run this command with the binary of that version.",
+                    node.name()
+                )));
+            } else if error.is(Code::NoPerm) {
+                return Err(Error::Refused(format!("Nothing was changed. {error}")));
             }
-            (Action::Promote, _) => self.send(&chosen.node, &["REPLICAOF", "NO", "ONE"])?,
-            (Action::Takeover, _) => self.send(&chosen.node, &["LOSSLESS", "TAKEOVER", "FORCE"])?,
         }
-        let (connector, deadline) = (&self.access.servers, Instant::now() + self.timeout);
-        server::wait_for(connector, &chosen.node, deadline, "serving", |status| status.is_serving)?;
-        // The servers of a cluster or replica set find their primary by themselves.
-        if plan.kind != Kind::Cluster && !is_member(chosen) {
-            others(plan).try_for_each(|other| self.attach(other, chosen))?;
-            self.save(plan);
-        }
-        (self.report)(&format!("Shard {} is served by {}.", plan.name, chosen.node.name()));
         Ok(())
     }
 
-    /// The other servers are told last if the chosen one has to replace their primary, which would
-    /// otherwise accept writes meanwhile.
-    fn leave_mode(&self, plan: &Plan) -> Result<()> {
-        let chosen = &plan.copies[plan.chosen];
-        let forget = |copy: &ServerCopy| self.send(&copy.node, &["LOSSLESS", "FORGET"]);
-        if !chosen.is_primary {
-            // A replica that still has a link, if only to a silent host, refuses to take over.
-            self.send(&chosen.node, &["CLIENT", "KILL", "TYPE", "master"])?;
-            forget(chosen)?;
-            match plan.kind {
-                Kind::Cluster => self.send(&chosen.node, &["CLUSTER", "FAILOVER", "TAKEOVER"])?,
-                _ => self.send(&chosen.node, &["REPLICAOF", "NO", "ONE"])?,
+    /// Carries out a plan, and waits until its shards serve.
+    pub(super) fn execute(&self, situation: &Situation, proof: &Proof) -> Result<()> {
+        self.send_commands(situation, proof)?;
+        let mut possible = situation.plan.shards.iter().filter(|shard| shard.is_possible());
+        possible.try_for_each(|shard| self.finish(situation, shard))
+    }
+
+    /// The copies that are not kept are replaced as a consequence.
+    pub(super) fn send_commands(&self, situation: &Situation, _proof: &Proof) -> Result<()> {
+        Ok(situation.plan.carry_out(|index, words| self.send(&situation.nodes[index], words))?)
+    }
+
+    fn finish(&self, situation: &Situation, shard: &ShardPlan) -> Result<()> {
+        let (chosen, kind) = (&situation.nodes[shard.chosen], situation.deployment.kind);
+        let (connector, deadline) = (&self.access.servers, Instant::now() + self.timeout);
+        server::wait_for(connector, chosen, deadline, "serving", |status| status.is_serving)?;
+        let is_member = situation.servers[shard.chosen].deployment.is_some();
+        // The servers of a cluster or replica set find their primary by themselves.
+        if kind != Kind::Cluster && !is_member {
+            for index in shard.copies.iter().filter(|index| **index != shard.chosen) {
+                self.attach(&situation.nodes[*index], chosen)?;
+            }
+            shard.copies.iter().for_each(|index| self.save(&situation.nodes[*index]));
+        }
+        let name = chosen.name();
+        let mut text =
+            format!("Shard {} is served by {name}", super::report::name(situation, shard));
+        if shard.action == Action::NewGeneration {
+            text += ", which is its only witness. Replace the lost servers";
+            if !is_member {
+                text += ", and run holdfast lossless enable --witnesses";
             }
         }
-        for other in others(plan) {
-            if plan.kind != Kind::Cluster {
-                self.attach(other, chosen)?;
-            } else if other.is_primary && !self.wait_for_demotion(&other.node) {
-                (self.report)(&format!(
-                    "[WARNING] {} has not learned of its new primary, and stays blocked. Restore \
-                     its cluster bus links, and send it LOSSLESS FORGET once it is a replica.",
-                    other.node.name()
-                ));
-                continue;
-            }
-            forget(other)?;
-        }
-        if chosen.is_primary {
-            forget(chosen)?;
-        }
-        self.save(plan);
-        let name = chosen.node.name();
-        let next = match is_member(chosen) {
-            true => "the deployment then forms again",
-            false => "run holdfast lossless enable --witnesses",
-        };
-        (self.report)(&format!(
-            "Shard {} is served by {name}, with asynchronous replication. Replace the lost \
-             servers, and {next}.",
-            plan.name
-        ));
-        if plan.kind == Kind::Sentinel && !chosen.is_primary {
+        (self.report)(&format!("{text}."));
+        let has_moved =
+            shard.action == Action::NewGeneration && !situation.servers[shard.chosen].is_primary;
+        if kind == Kind::Sentinel && has_moved {
             (self.report)(&format!(
                 "[WARNING] Point the Sentinels to {name} with SENTINEL REMOVE and SENTINEL MONITOR."
             ));
@@ -103,60 +74,41 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Returns whether a cluster node has given up its slots. Until then, only lossless mode keeps
-    /// it from acknowledging writes.
-    pub(super) fn wait_for_demotion(&self, node: &Node) -> bool {
-        wait_until(self.timeout, || {
-            let text = self.access.servers.query_text(node.endpoint(), &["CLUSTER", "NODES"]);
-            let lines = text.iter().flat_map(|text| text.lines());
-            let mut nodes = lines.filter_map(|line| planner::Node::read(line, &node.address.0));
-            nodes.any(|it| node.id.as_ref() == Some(&it.id) && it.slots.is_empty())
-        })
-    }
-
-    /// Points a server to the new primary, at the address by which the shard knows that.
-    fn attach(&self, replica: &ServerCopy, primary: &ServerCopy) -> Result<()> {
-        let status = server::status(&self.access.servers, &primary.node)?;
+    /// Points a server to the new primary, at the address by which the shard knows that primary.
+    fn attach(&self, replica: &Node, primary: &Node) -> Result<()> {
+        let status = server::status(&self.access.servers, primary)?;
         let known = status.copies.first().filter(|_| status.is_serving);
-        let (host, port) = known.unwrap_or(&primary.node.address);
-        let replicate = ["REPLICAOF", host, &port.to_string()];
-        // A member of a replica set accepts REPLICAOF only once it has left that. A former primary
-        // would acknowledge writes between two separate requests.
-        Ok(match is_member(replica) {
-            true => self.send_all(&replica.node, &[&["LOSSLESS", "FORGET"], &replicate]),
-            false => self.send(&replica.node, &replicate),
-        }?)
+        let (host, port) = known.unwrap_or(&primary.address);
+        self.send(replica, &["REPLICAOF", host, &port.to_string()])?;
+        Ok(())
     }
 
     /// A server that cannot save its configuration has still been recovered.
-    fn save(&self, plan: &Plan) {
-        for copy in &plan.copies {
-            if let Err(error) =
-                server::save_configuration(&self.access.servers, copy.node.endpoint())
-            {
-                (self.report)(&format!("[WARNING] {error}. Update that file before a restart."));
-            }
+    fn save(&self, node: &Node) {
+        if let Err(error) = server::save_configuration(&self.access.servers, node.endpoint()) {
+            (self.report)(&format!("[WARNING] {error}. Update that file before a restart."));
         }
     }
 
-    fn send(&self, node: &Node, words: &[&str]) -> client::Result<()> {
-        self.send_all(node, &[words])
-    }
-
-    fn send_all(&self, node: &Node, pipeline: &[&[&str]]) -> client::Result<()> {
-        for words in pipeline {
-            (self.report)(&format!("{}: {}", node.name(), words.join(" ")));
-        }
+    fn send(&self, node: &Node, words: &[&str]) -> client::Result<String> {
+        // The record and the node IDs would fill the screen.
+        let shown = if words.starts_with(&["LOSSLESS", "RECOVER"]) {
+            words.len().min(4)
+        } else {
+            words.len()
+        };
+        (self.report)(&format!("{}: {}", node.name(), words[..shown].join(" ")));
         let connector = self.access.servers.with_timeout(server::CHANGE_TIMEOUT);
-        connector.connect(node.endpoint())?.query_all(pipeline).map(drop)
+        let send = || match connector.query_text(node.endpoint(), words) {
+            Err(error) if error.is(Code::UnknownNode) => Ok(String::new()),
+            result => result,
+        };
+        // A replica refuses to forget its primary until it has learnt of the successor.
+        let may_pass = |error: &client::Error| {
+            words.starts_with(&["CLUSTER", "FORGET"])
+                && matches!(error, client::Error::Reply(..))
+                && !error.is(Code::NoPerm)
+        };
+        retry(self.timeout, send, may_pass)
     }
-}
-
-fn is_member(copy: &ServerCopy) -> bool {
-    copy.node.reading().is_some_and(|reading| reading.is_member())
-}
-
-pub(super) fn others(plan: &Plan) -> impl Iterator<Item = &ServerCopy> {
-    let copies = plan.copies.iter().enumerate();
-    copies.filter_map(|(index, copy)| (index != plan.chosen).then_some(copy))
 }

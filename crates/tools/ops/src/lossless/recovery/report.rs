@@ -1,145 +1,283 @@
 //! Shows a recovery plan as text or JSON.
 
-use super::plan::{Action, Plan, ServerCopy};
+use super::Situation;
+use crate::doctor::{Deployment, Kind, Shard};
 use client::table::align;
+use recovery::{Action, Server, ShardPlan};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 const NO_TERM: &str = "It has the highest offset. No file records a term, so a replaced primary \
                        may look better than its successor.";
 
 /// The plan for an operator.
-pub(super) fn lines(plan: &Plan) -> Vec<String> {
-    let mut rows = vec![["server", "role", "in sync", "term", "offset", "keys"].map(String::from)];
-    rows.extend(plan.copies.iter().map(|copy| row(plan, copy)));
-    for outsider in &plan.outsiders {
-        let (name, keys) = (outsider.node.name(), outsider.keys.to_string());
-        rows.push([&name, "not in the shard", "no", "-", "-", &keys].map(String::from));
+pub(super) fn lines(situation: &Situation) -> Vec<String> {
+    let Situation { deployment, plan, .. } = situation;
+    let mut lines: Vec<String> = shards(situation).flat_map(|shard| shard.lines()).collect();
+    lines.extend(shards_without_servers(deployment));
+    let lost = deployment.nodes.iter().filter(|node| {
+        !plan.steps.is_empty() && node.id.as_ref().is_some_and(|id| plan.given_up.contains(id))
+    });
+    let lost: Vec<String> = lost.map(|node| node.name()).collect();
+    if !lost.is_empty() {
+        lines.push(format!("Plan: the cluster forgets {} for good.", lost.join(", ")));
     }
-    for (name, is_listed) in &plan.unreachable {
-        let in_sync = if *is_listed { "last known" } else { "no" };
-        rows.push([name, "unreachable", in_sync, "-", "-", "-"].map(String::from));
+    if lines.is_empty() {
+        lines.push("No lossless shard is down.".into());
     }
-    let mut lines = vec![format!("Shard {} is {}.", plan.name, plan.status.state.name())];
-    lines.extend(align(&rows).into_iter().map(|line| format!("  {line}")));
-    if !matches!(plan.action, Action::None(_)) {
-        let chosen = plan.copies[plan.chosen].node.name();
-        lines.push(format!("Copy to keep: {chosen}. {}", reason(plan)));
-        lines.push(format!("May be missing: {}", missing(plan)));
+    if plan.shards.is_empty() && !plan.steps.is_empty() {
+        lines.push(
+            "Plan: complete an earlier recovery on the servers that it has not reached.".into(),
+        );
     }
-    lines.extend([format!("Plan: {}", steps(plan)), String::new()]);
     lines
 }
 
-fn row(plan: &Plan, copy: &ServerCopy) -> [String; 6] {
-    let term = copy.status.data_term;
-    let in_sync = if plan.status.has_witness_majority() { "yes" } else { "last known" };
-    [
-        copy.node.name(),
-        role(copy).into(),
-        if copy.is_in_sync { in_sync } else { "no" }.into(),
-        if term == 0 { "-".into() } else { term.to_string() },
-        copy.offset.to_string(),
-        copy.keys.to_string(),
-    ]
+/// The plans of the shards, for a script.
+pub(super) fn json(situation: &Situation) -> Value {
+    shards(situation).map(|shard| shard.json()).collect()
 }
 
-fn role(copy: &ServerCopy) -> &'static str {
-    if copy.is_primary { "primary" } else { "replica" }
-}
-
-/// The plan for a script.
-pub(super) fn json(plan: &Plan) -> Value {
-    let copy = |it: &ServerCopy| {
-        let term = Some(it.status.data_term).filter(|term| *term > 0);
-        json!({"server": it.node.name(), "role": role(it), "in_sync": it.is_in_sync, "term": term,
-               "offset": it.offset, "keys": it.keys})
+/// A sentence for each shard of a cluster that no plan can cover.
+pub(super) fn shards_without_servers(deployment: &Deployment) -> Vec<String> {
+    let shards = deployment.serving().filter(|_| deployment.kind == Kind::Cluster);
+    let gone =
+        shards.filter(|shard| shard.servers().all(|index| deployment.nodes[index].is_down()));
+    let sentence = |name| {
+        format!(
+            "Shard {name} has no running server that the cluster knows. If it has forgotten one, \
+             add that with CLUSTER MEET. If all are gone for good, holdfast cluster fix \
+             --fix-with-unreachable-masters assigns its slots again, without their keys."
+        )
     };
-    let action = match plan.action {
-        Action::Promote => Some("promote"),
-        Action::Takeover => Some("takeover"),
-        Action::Forget => Some("forget"),
-        Action::None(_) => None,
-    };
-    json!({
-        "name": plan.name,
-        "state": plan.status.state.name(),
-        "copies": Value::from_iter(plan.copies.iter().map(copy)),
-        "unreachable": Value::from_iter(plan.unreachable.iter().map(|(name, _)| name.as_str())),
-        "action": action,
-        "keep": action.map(|_| plan.copies[plan.chosen].node.name()),
-        "reason": action.map(|_| reason(plan)),
-        "missing": action.map(|_| missing(plan)),
-        "may_lose_writes": action.is_some() && plan.action != Action::Promote,
-        "plan": steps(plan),
-    })
+    gone.map(|shard| sentence(&shard.name)).collect()
 }
 
-/// Why the copy was chosen.
-fn reason(plan: &Plan) -> String {
-    let (chosen, term) = (&plan.copies[plan.chosen], plan.copies[plan.chosen].status.data_term);
-    let higher = plan.copies.iter().find(|other| other.offset > chosen.offset);
-    match higher {
-        _ if plan.copies[0].progress() > chosen.progress() => {
-            format!("--keep names it, although {} is better.", plan.copies[0].node.name())
-        }
-        _ if plan.chosen > 0 => "--keep names it.".into(),
-        _ if chosen.is_in_sync => "It is in the last known in-sync set.".into(),
-        _ if plan.copies.len() == 1 => "It is the only one that is running.".into(),
-        _ if chosen.offset == 0 => "No server has any data of the shard.".into(),
-        _ if term == 0 => NO_TERM.into(),
-        Some(other) => format!(
-            "Its data is from term {term}. The higher offset of {} is from an earlier term, and \
-             counts writes that were never acknowledged.",
-            other.node.name()
-        ),
-        None => format!("It has the highest offset in term {term}, the latest of any copy."),
+/// The shards of the survey in which a plan's copies are.
+fn surveyed<'s>(situation: &'s Situation, plan: &ShardPlan) -> Vec<&'s Shard> {
+    let Situation { deployment, nodes, .. } = situation;
+    let found = plan.copies.iter().filter_map(|index| deployment.find(&nodes[*index].address));
+    found.filter_map(|node| deployment.shard_of(node)).collect()
+}
+
+/// The name of a shard in reports.
+pub(super) fn name(situation: &Situation, plan: &ShardPlan) -> String {
+    let shards = surveyed(situation, plan);
+    match shards.iter().find(|shard| situation.deployment.has_keyspace(shard)) {
+        Some(shard) => shard.name.clone(),
+        None => situation.servers[plan.copies[0]].name.clone(),
     }
 }
 
-/// Which acknowledged writes the copy may lack.
-fn missing(plan: &Plan) -> String {
-    let chosen = &plan.copies[plan.chosen];
-    let (term, last) = (chosen.status.data_term, plan.status.term.unwrap_or(0));
-    let mut text = match plan.action {
-        Action::Promote => return "nothing.".into(),
-        _ if chosen.is_in_sync && !chosen.is_primary => format!(
-            "the writes after offset {}. If this replica was disconnected first, its primary may \
-             have continued without it.",
-            chosen.offset
-        ),
-        _ if chosen.is_in_sync => {
+/// A shard's servers that cannot be read, each with whether it was in the last in-sync set.
+pub(super) fn unreachable(situation: &Situation, plan: &ShardPlan) -> BTreeMap<String, bool> {
+    let Situation { deployment, nodes, servers, .. } = situation;
+    let listed = servers[plan.newest].shard.as_ref().map_or(&[][..], |shard| &shard.copies);
+    let known = surveyed(situation, plan).into_iter().flat_map(Shard::servers);
+    let known = known.map(|index| &deployment.nodes[index]);
+    let unlisted =
+        known.filter(|node| node.error.is_some() && !listed.iter().any(|copy| node.is_at(copy)));
+    let running = plan.copies.iter().chain(&plan.outsiders).map(|index| &nodes[*index]);
+    let running: Vec<_> = running.collect();
+    let absent = listed.iter().filter(|copy| !running.iter().any(|node| node.is_at(copy)));
+    let absent = absent.map(|copy| (crate::doctor::name(copy), true));
+    unlisted.map(|node| (node.name(), false)).chain(absent).collect()
+}
+
+/// The plans in the order of the survey.
+fn shards(situation: &Situation) -> impl Iterator<Item = ShardReport<'_>> {
+    let report = |plan| ShardReport {
+        plan,
+        servers: &situation.servers,
+        name: name(situation, plan),
+        unreachable: unreachable(situation, plan),
+    };
+    let mut reports: Vec<ShardReport<'_>> = situation.plan.shards.iter().map(report).collect();
+    let surveyed = &situation.deployment.shards;
+    reports.sort_by_key(|report| surveyed.iter().position(|shard| shard.name == report.name));
+    reports.into_iter()
+}
+
+struct ShardReport<'s> {
+    plan: &'s ShardPlan,
+    servers: &'s [Server],
+    name: String,
+    unreachable: BTreeMap<String, bool>,
+}
+
+fn role(server: &Server) -> &'static str {
+    if server.is_primary { "primary" } else { "replica" }
+}
+
+fn data_term(server: &Server) -> u64 {
+    server.shard.as_ref().map_or(0, |shard| shard.data_term)
+}
+
+impl ShardReport<'_> {
+    fn chosen(&self) -> &Server {
+        &self.servers[self.plan.chosen]
+    }
+
+    fn state(&self) -> &str {
+        self.servers[self.plan.newest].state.as_deref().unwrap_or_default()
+    }
+
+    /// Whether a copy has been chosen to replace the others.
+    fn has_choice(&self) -> bool {
+        !matches!(self.plan.action, Action::None(_) | Action::Complete)
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let mut rows =
+            vec![["server", "role", "in sync", "term", "offset", "keys"].map(String::from)];
+        rows.extend(self.plan.copies.iter().map(|index| self.row(*index)));
+        for outsider in self.plan.outsiders.iter().map(|index| &self.servers[*index]) {
+            let keys = outsider.keys.to_string();
+            rows.push(
+                [&outsider.name, "not in the shard", "no", "-", "-", &keys].map(String::from),
+            );
+        }
+        for (name, is_listed) in &self.unreachable {
+            let in_sync = if *is_listed { "last known" } else { "no" };
+            rows.push([name, "unreachable", in_sync, "-", "-", "-"].map(String::from));
+        }
+        let mut lines = vec![format!("Shard {} is {}.", self.name, self.state())];
+        lines.extend(align(&rows).into_iter().map(|line| format!("  {line}")));
+        if self.has_choice() {
+            lines.push(format!("Copy to keep: {}. {}", self.chosen().name, self.reason()));
+            lines.push(format!("May be missing: {}", self.missing()));
+        }
+        lines.extend([format!("Plan: {}", self.steps()), String::new()]);
+        lines
+    }
+
+    fn row(&self, index: usize) -> [String; 6] {
+        let (server, newest) = (&self.servers[index], &self.servers[self.plan.newest]);
+        let in_sync = if !self.plan.in_sync.contains(&index) {
+            "no"
+        } else if newest.shard.as_ref().is_some_and(|shard| shard.has_witness_majority) {
+            "yes"
+        } else {
+            "last known"
+        };
+        let role = if self.plan.superseded.contains(&index) { "superseded" } else { role(server) };
+        let term = data_term(server);
+        [
+            server.name.clone(),
+            role.into(),
+            in_sync.into(),
+            if term == 0 { "-".into() } else { term.to_string() },
+            server.offset.to_string(),
+            server.keys.to_string(),
+        ]
+    }
+
+    fn json(&self) -> Value {
+        let copy = |index: &usize| {
+            let server = &self.servers[*index];
+            let term = Some(data_term(server)).filter(|term| *term > 0);
+            json!({"server": server.name, "role": role(server), "term": term,
+                   "in_sync": self.plan.in_sync.contains(index),
+                   "offset": server.offset, "keys": server.keys})
+        };
+        let action = match self.plan.action {
+            Action::Promote => Some("promote"),
+            Action::Takeover => Some("takeover"),
+            // Scripts know the action of --witnesses-lost by this name.
+            Action::NewGeneration => Some("forget"),
+            Action::Complete => Some("complete"),
+            Action::None(_) => None,
+        };
+        json!({
+            "name": self.name,
+            "state": self.state(),
+            "copies": Value::from_iter(self.plan.copies.iter().map(copy)),
+            "unreachable": Value::from_iter(self.unreachable.keys().map(String::as_str)),
+            "action": action,
+            "keep": action.map(|_| &self.chosen().name),
+            "reason": self.has_choice().then(|| self.reason()),
+            "missing": self.has_choice().then(|| self.missing()),
+            "may_lose_writes": action.is_some() && self.plan.action != Action::Promote,
+            "plan": self.steps(),
+        })
+    }
+
+    /// Why the copy was chosen.
+    fn reason(&self) -> String {
+        let (plan, chosen) = (self.plan, self.chosen());
+        let (best, term) = (plan.copies[0], data_term(chosen));
+        let mut copies = plan.copies.iter().map(|index| &self.servers[*index]);
+        if plan.progress(best, self.servers) > plan.progress(plan.chosen, self.servers) {
+            format!("--keep names it, although {} is better.", self.servers[best].name)
+        } else if plan.chosen != best {
+            "--keep names it.".into()
+        } else if plan.in_sync.contains(&plan.chosen) {
+            "It is in the last known in-sync set.".into()
+        } else if plan.copies.len() == 1 {
+            "It is the only one that is running.".into()
+        } else if chosen.offset == 0 {
+            "No server has any data of the shard.".into()
+        } else if term == 0 {
+            NO_TERM.into()
+        } else if let Some(other) = copies.find(|other| other.offset > chosen.offset) {
+            format!(
+                "Its data is from term {term}. The higher offset of {} is from an earlier term, \
+                 and counts writes that were never acknowledged.",
+                other.name
+            )
+        } else {
+            format!("It has the highest offset in term {term}, the latest of any copy.")
+        }
+    }
+
+    /// Which acknowledged writes the copy may lack.
+    fn missing(&self) -> String {
+        let (chosen, is_in_sync) = (self.chosen(), self.plan.in_sync.contains(&self.plan.chosen));
+        let (offset, term) = (chosen.offset, data_term(chosen));
+        let last = self.servers[self.plan.newest].shard.as_ref().map_or(0, |shard| shard.term);
+        let mut text = if self.plan.action == Action::Promote {
+            return "nothing.".into();
+        } else if is_in_sync && chosen.is_primary {
             "nothing, unless another primary has been elected that no running server knows of."
                 .into()
+        } else if is_in_sync {
+            format!(
+                "the writes after offset {offset}. If this replica was disconnected first, its \
+                 primary may have continued without it."
+            )
+        } else if offset == 0 {
+            "all writes.".into()
+        } else if term > 0 && term < last {
+            format!(
+                "the writes after offset {offset} of term {term}, and all writes up to term {last}."
+            )
+        } else {
+            format!("the writes after offset {offset}, such as those that had not reached a disk.")
+        };
+        let listed = self.unreachable.iter().filter(|(_, is_listed)| **is_listed);
+        let listed: Vec<&str> = listed.map(|(name, _)| name.as_str()).collect();
+        if !listed.is_empty() {
+            text += &format!(" If {} can be started, do that first.", listed.join(" or "));
         }
-        _ if chosen.offset == 0 => "all writes.".into(),
-        _ if term > 0 && term < last => format!(
-            "the writes after offset {} of term {term}, and all writes up to term {last}.",
-            chosen.offset
-        ),
-        _ => format!(
-            "the writes after offset {}, such as those that had not reached a disk.",
-            chosen.offset
-        ),
-    };
-    let listed = plan.unreachable.iter().filter(|(_, is_listed)| *is_listed);
-    let listed: Vec<&str> = listed.map(|(name, _)| name.as_str()).collect();
-    if !listed.is_empty() {
-        text += &format!(" If {} can be started, do that first.", listed.join(" or "));
+        text
     }
-    text
-}
 
-fn steps(plan: &Plan) -> String {
-    let chosen = plan.copies[plan.chosen].node.name();
-    match &plan.action {
-        Action::Promote => format!("the witnesses elect {chosen}."),
-        Action::Takeover => format!(
-            "{chosen} becomes the primary, and the other servers replace their data with its own."
-        ),
-        Action::Forget => format!(
-            "the shard leaves lossless mode, with {chosen} as its primary. First make sure that \
-             the unreachable servers and witnesses stay down: nothing prevents a second primary."
-        ),
-        Action::None(reason) => format!("none. {}.", reason.trim_end().trim_end_matches('.')),
+    fn steps(&self) -> String {
+        let chosen = &self.chosen().name;
+        match &self.plan.action {
+            Action::Promote => format!("the witnesses elect {chosen}."),
+            Action::Takeover => format!(
+                "{chosen} becomes the primary, and the other servers replace their data with its \
+                 own."
+            ),
+            Action::NewGeneration => format!(
+                "{chosen} starts a new generation, as its primary and only witness. The \
+                 unreachable servers are given up: they stop when they reach the new generation."
+            ),
+            Action::Complete => format!(
+                "the superseded servers save their data to a file, and become replicas of {chosen}."
+            ),
+            Action::None(reason) => format!("none. {}.", reason.trim_end().trim_end_matches('.')),
+        }
     }
 }

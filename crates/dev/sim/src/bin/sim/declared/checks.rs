@@ -8,27 +8,52 @@ use sim::World;
 use std::collections::BTreeSet;
 use wire::slot::SLOTS;
 
-/// Invariant: each set of servers is one deployment for good, and the two are different ones.
+/// Invariant: a set of servers gets another deployment ID only in a recovery, and the two sets
+/// never share one.
 pub(super) fn check_identity(site: &mut Site) -> Outcome<()> {
     for set in &mut site.sets {
         for (number, pod) in set.pods.iter().enumerate() {
             let Some(report) = pod.report(&site.world) else { continue };
             // A founder that crashes before anything is stored has founded nothing.
             let Some(id) = report.deployment.filter(|_| report.shard.is_some()) else { continue };
-            if *set.id.get_or_insert(id.to_string()) != id.to_string() {
+            let id = id.to_string();
+            if set.is_founded() && !set.is_recovering && !set.ids.contains(&id) {
                 return Err(format!(
-                    "server {number} is in the deployment {id}, not in {:?}",
-                    set.id
+                    "server {number} is in the deployment {id}, not {:?}",
+                    set.ids
                 ));
             }
+            set.ids.insert(id);
         }
     }
-    match &site.sets {
-        [Set { id: Some(a), .. }, Set { id: Some(b), .. }] if a == b => {
-            Err("the two deployments have merged".into())
-        }
-        _ => Ok(()),
+    if !site.sets[0].ids.is_disjoint(&site.sets[1].ids) {
+        return Err("the two deployments have merged".into());
     }
+    if site.sets[0].is_recovering {
+        check_one_primary_per_generation(&site.sets[0], &site.world)?;
+    }
+    Ok(())
+}
+
+/// Invariant: no generation serves the same slots in two shards. The check of the history covers
+/// two primaries of one shard. A generation is known by its deployment ID.
+fn check_one_primary_per_generation(set: &Set, world: &World) -> Outcome<()> {
+    let reports = set.pods.iter().filter_map(|pod| pod.report(world));
+    let primaries: Vec<Report> = reports.filter(|report| report.is_serving).collect();
+    for (index, first) in primaries.iter().enumerate() {
+        let is_rival = |second: &&Report| {
+            let shares_keys = !first.shape.is_cluster
+                || first.slots.iter().any(|slot| second.slots.contains(slot));
+            second.deployment == first.deployment && second.shard != first.shard && shares_keys
+        };
+        if let Some(second) = primaries[..index].iter().find(is_rival) {
+            return Err(format!(
+                "{} and {} are primaries of one generation",
+                first.node, second.node
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Succeeds if a server's readiness probe does.
@@ -47,6 +72,9 @@ pub(super) fn check_declared(set: &Set, world: &World) -> Outcome<()> {
     let fail = |what: &str| Err(format!("{what}; {}", describe(set, world)));
     if primaries.len() != set.shape.shards || reports.iter().any(|report| report.is_busy) {
         return fail(&format!("{} shards are serving", primaries.len()));
+    }
+    if reports.iter().any(|report| report.deployment != reports[0].deployment) {
+        return fail("the servers are in different generations");
     }
     for primary in primaries {
         let is_copy = |it: &&Report| {

@@ -1,12 +1,13 @@
 //! A client on a server's host, which uses the shared counters through that server.
 
 use crate::counter_client::TAGS;
+use crate::deployment::Outcome;
 use crate::invariants::History;
 use crate::pubsub::{Connection, ConnectionEvent};
 use machine::{Event, Instant, Machine, Now, Out, Span};
 use sim::SimRng;
 use sim::local_client::show;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 use wire::value::Value;
@@ -22,6 +23,42 @@ pub(super) struct Progress {
     pub(super) written: [u64; TAGS],
     /// Clients do not rest, and prefer the counter that has waited longest.
     pub(super) is_hurried: bool,
+    /// The highest acknowledged value of each counter.
+    pub(super) highest: [i64; TAGS],
+    /// The values that a surviving copy had, below which no recovery may take a counter.
+    pub(super) floor: [i64; TAGS],
+    violation: Option<String>,
+}
+
+impl Progress {
+    /// Invariant: a recovery loses no acknowledged write that a surviving copy had.
+    pub(super) fn check(&self) -> Outcome<()> {
+        self.violation.clone().map_or(Ok(()), Err)
+    }
+
+    fn on_write(&mut self, request: Pending, value: i64) {
+        let Pending { tag, floor, .. } = request;
+        self.writes += 1;
+        self.written[tag] = request.sent;
+        self.highest[tag] = self.highest[tag].max(value);
+        if value <= floor {
+            let text =
+                format!("INCR of counter {tag} returned {value}, but a survivor had {floor}");
+            self.violation = Some(text);
+        }
+    }
+}
+
+/// A request that is part of the history.
+#[derive(Clone, Copy)]
+struct Pending {
+    operation: usize,
+    tag: usize,
+    sent: u64,
+    /// The counter's floor when the request was sent.
+    floor: i64,
+    /// Its server had not been given up. Otherwise a value may be from either generation.
+    is_promised: bool,
 }
 
 /// What the simulation shares with one client.
@@ -31,6 +68,8 @@ pub(super) struct Shared {
     pub(super) progress: Rc<RefCell<Progress>>,
     /// A command to send until it has succeeded.
     pub(super) command: Rc<RefCell<Option<Vec<String>>>>,
+    /// Its server has been given up, so nothing is promised about the values that it returns.
+    pub(super) is_given_up: Rc<Cell<bool>>,
     pub(super) server: usize,
     pub(super) port: u16,
 }
@@ -39,8 +78,8 @@ pub(super) struct Client {
     shared: Shared,
     rng: SimRng,
     connection: Connection,
-    /// The operation in the history, its counter and when it was sent; `None` for a command.
-    pending: Option<(usize, usize, u64)>,
+    /// `None` for a request that is not part of the history.
+    pending: Option<Pending>,
     next: Instant,
 }
 
@@ -61,12 +100,10 @@ impl Client {
             (0..TAGS).min_by_key(|tag| progress.written[*tag]).filter(|_| progress.is_hurried);
         let tag = oldest.unwrap_or(self.rng.between(0, TAGS as u64) as usize);
         let is_write = progress.is_hurried || !self.rng.one_in(3);
-        let mut history = self.shared.history.borrow_mut();
-        self.pending = Some((
-            history.on_request(tag, is_write, self.shared.server, now.mono.0),
-            tag,
-            now.mono.0,
-        ));
+        let (server, sent) = (self.shared.server, now.mono.0);
+        let operation = self.shared.history.borrow_mut().on_request(tag, is_write, server, sent);
+        let (floor, is_promised) = (progress.floor[tag], !self.shared.is_given_up.get());
+        self.pending = Some(Pending { operation, tag, sent, floor, is_promised });
         let (increment, read) =
             (format!("INCR shared:{{t{tag}}}"), format!("GET shared:{{t{tag}}}"));
         // A read counts only on a primary.
@@ -78,16 +115,16 @@ impl Client {
     fn on_last_reply(&mut self, reply: &Value, now: Now) {
         let rest = if self.shared.progress.borrow().is_hurried { REST.0 / 10 } else { REST.0 };
         self.next = now.mono + Span(self.rng.between(1, rest));
-        let Some((operation, tag, sent)) = self.pending.take() else {
+        let Some(request @ Pending { operation, .. }) = self.pending.take() else {
             self.shared.command.borrow_mut().take_if(|_| !matches!(reply, Value::Error(_)));
             return;
         };
         let mut history = self.shared.history.borrow_mut();
         match reply {
+            Value::Integer(_) | Value::Array(_) if !request.is_promised => {}
             Value::Integer(value) => {
                 history.on_value(operation, *value, now.mono.0);
-                let mut progress = self.shared.progress.borrow_mut();
-                (progress.writes, progress.written[tag]) = (progress.writes + 1, sent);
+                self.shared.progress.borrow_mut().on_write(request, *value);
             }
             Value::Array(replies) => match &replies[..] {
                 [Value::Array(role), value @ (Value::Null | Value::Bulk(_))]

@@ -11,7 +11,7 @@ use machine::{Signal, Span};
 
 const TICK: Span = Span::millis(50);
 /// How long a deployment may take to reach a state. It waits for up to 40 s for a flapping server.
-const LIMIT: Span = Span::secs(150);
+pub(super) const LIMIT: Span = Span::secs(150);
 /// How long a pod takes to start at an address that one of another deployment has given up.
 const POD_START: Span = Span::millis(1500);
 
@@ -27,34 +27,45 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             Event::RestartAll => site.restart_all()?,
             Event::Scale { shape, by_restart } => site.scale(shape, by_restart, *has_faults)?,
             Event::Faults => {}
+            Event::LoseMajority => site.lose_majority()?,
+            Event::CloneServer => site.clone_server()?,
+            Event::RestoreSnapshot => site.restore_snapshot()?,
+            Event::ForgetReplica => site.forget_replica()?,
+            Event::Rename => site.rename()?,
         }
         if *has_faults {
             site.inject_faults()?;
         }
         longest = longest.max(site.settle(0)?);
+        if plan.has_operator && plan.shape.is_cluster {
+            site.wait_until_lost_nodes_are_forgotten()?;
+        }
     }
-    site.sets[1].id.is_some().then(|| site.settle(1)).transpose()?;
+    if site.sets[1].is_founded() {
+        site.settle(1)?;
+    }
     Ok(longest)
 }
 
 /// Waiting.
 impl Site {
-    fn run(&mut self, span: Span) -> Outcome<()> {
+    pub(super) fn run(&mut self, span: Span) -> Outcome<()> {
         let end = self.world.time() + span.0;
         while self.world.time() < end {
             self.world.run_for(TICK.min(Span(end - self.world.time())));
             self.advance_dns();
             check_identity(self)?;
+            self.sets[0].progress.borrow().check()?;
         }
         Ok(())
     }
 
-    fn run_up_to(&mut self, millis: u64) -> Outcome<()> {
+    pub(super) fn run_up_to(&mut self, millis: u64) -> Outcome<()> {
         let span = Span::micros(self.rng.between(1, millis * 1000));
         self.run(span)
     }
 
-    fn wait(&mut self, check: impl Fn(&Site) -> Outcome<()>) -> Outcome<Span> {
+    pub(super) fn wait(&mut self, check: impl Fn(&Site) -> Outcome<()>) -> Outcome<Span> {
         let began = self.world.time();
         loop {
             let waited = Span(self.world.time() - began);
@@ -70,14 +81,13 @@ impl Site {
 
     /// Waits for the declared state, removes the servers that are not in it, and waits for a write
     /// to every counter.
-    fn settle(&mut self, set: usize) -> Outcome<Span> {
+    pub(super) fn settle(&mut self, set: usize) -> Outcome<Span> {
         let waited = self.wait(|site| check_declared(&site.sets[set], &site.world))?;
         let surplus = self.sets[set].count..self.sets[set].pods.len();
         for number in surplus.filter(|it| self.sets[set].pods[*it].ip.is_some()).collect::<Vec<_>>()
         {
             self.stop(set, number)?;
-            self.release_address(set, number);
-            self.world.wipe_disk(self.sets[set].pods[number].host);
+            self.destroy(set, number);
         }
         let now = self.world.time();
         self.sets[set].progress.borrow_mut().is_hurried = true;
@@ -112,7 +122,7 @@ impl Site {
         self.run(TICK)
     }
 
-    fn any_server(&mut self) -> usize {
+    pub(super) fn any_server(&mut self) -> usize {
         self.rng.between(0, self.sets[0].count as u64) as usize
     }
 }
@@ -136,8 +146,7 @@ impl Site {
 
     fn replace_host(&mut self, downtime: Span, has_faults: bool) -> Outcome<()> {
         let number = self.any_server();
-        self.release_address(0, number);
-        self.world.wipe_disk(self.sets[0].pods[number].host);
+        self.destroy(0, number);
         self.run(downtime)?;
         if downtime >= POD_START {
             self.move_neighbour()?;
@@ -256,7 +265,7 @@ impl Site {
                 .process
                 .filter(|_| !paused.contains(&number) && !dead.contains(&number));
             let is_durable =
-                self.plan.persistence == Persistence::Always && self.sets[0].id.is_some();
+                self.plan.persistence == Persistence::Always && self.sets[0].is_founded();
             match (self.rng.between(0, 7), process) {
                 (0 | 1, _) => running
                     .iter()

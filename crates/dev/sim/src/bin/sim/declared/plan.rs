@@ -8,6 +8,7 @@ use std::fmt;
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
     pub(super) seed: u64,
+    pub(super) has_operator: bool,
     pub(super) shape: Shape,
     /// Servers beyond those that hold data.
     pub(super) spares: usize,
@@ -37,6 +38,16 @@ pub(super) enum Event {
     Scale { shape: Shape, by_restart: bool },
     /// Only faults occur.
     Faults,
+    /// Most witnesses are lost at once, and the operator runs `holdfast lossless recover`.
+    LoseMajority,
+    /// The operator starts another server from a copy of a running server's directory.
+    CloneServer,
+    /// All hosts lose power, and one of them is restored from an earlier snapshot.
+    RestoreSnapshot,
+    /// The operator sends CLUSTER FORGET for a running replica.
+    ForgetReplica,
+    /// The operator changes `deployment-name`.
+    Rename,
 }
 
 fn draw_shape(is_cluster: bool, rng: &mut SimRng) -> Shape {
@@ -68,6 +79,7 @@ impl Plan {
         }
         Plan {
             seed,
+            has_operator: false,
             shape,
             spares: usize::from(rng.one_in(3)),
             persistence,
@@ -77,6 +89,27 @@ impl Plan {
             dns_delay: [1, 500, 4000][rng.between(0, 3) as usize],
             events,
         }
+    }
+
+    /// The plan of this seed, with one or two of the operator's events in place of later ones.
+    pub(super) fn with_operator(seed: u64) -> Self {
+        let mut plan = Plan::new(seed);
+        let mut rng = SimRng::new(seed ^ 0x6f70_6572_6174);
+        plan.has_operator = true;
+        plan.events.truncate(rng.between(1, 3) as usize);
+        for _ in 0..rng.between(1, 3) {
+            let is_durable = plan.persistence == Persistence::Always;
+            let event = match rng.between(0, 10) {
+                0 | 1 => Event::CloneServer,
+                2 | 3 if is_durable => Event::RestoreSnapshot,
+                4 | 5 if plan.shape.is_cluster => Event::ForgetReplica,
+                6 => Event::Rename,
+                _ => Event::LoseMajority,
+            };
+            let position = rng.between(1, plan.events.len() as u64 + 1) as usize;
+            plan.events.insert(position, (event, rng.one_in(4)));
+        }
+        plan
     }
 
     /// How many servers a shape has.

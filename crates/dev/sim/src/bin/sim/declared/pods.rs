@@ -9,14 +9,16 @@ use deployment::{Report, Shape};
 use machine::{Address, Event, Instant, Machine, Now, Out};
 use node::Node;
 use node::config::Config;
+use sim::local_client::{ClientQueue, LocalClient};
 use sim::{HostId, SimRng, World};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
 const PROXY_PORT: u16 = 7100;
 /// The most servers of a deployment.
-const MAX_SERVERS: usize = 9;
+pub(super) const MAX_SERVERS: usize = 9;
 
 type Directives = Vec<(&'static str, String)>;
 
@@ -36,14 +38,24 @@ pub(super) struct Site {
 /// One deployment.
 pub(super) struct Set {
     name: &'static str,
+    /// `deployment-name`.
+    pub(super) declared_name: String,
     pub(super) shape: Shape,
     pub(super) pods: Vec<Pod>,
     /// How many of them are declared.
     pub(super) count: usize,
-    /// The deployment ID that its servers have reported.
-    pub(super) id: Option<String>,
+    /// The deployment IDs that its servers have reported.
+    pub(super) ids: BTreeSet<String>,
+    /// The operator is recovering it from a lost majority.
+    pub(super) is_recovering: bool,
     pub(super) history: Rc<RefCell<History>>,
     pub(super) progress: Rc<RefCell<Progress>>,
+}
+
+impl Set {
+    pub(super) fn is_founded(&self) -> bool {
+        !self.ids.is_empty()
+    }
 }
 
 /// A host with one server.
@@ -56,6 +68,10 @@ pub(super) struct Pod {
     clients: Vec<Address>,
     directives: Rc<RefCell<Directives>>,
     pub(super) command: Rc<RefCell<Option<Vec<String>>>>,
+    /// The operator's connection to the server, and the machine that drives it.
+    pub(super) console: Option<(Rc<RefCell<ClientQueue>>, Address)>,
+    /// The server has been given up, so nothing is promised to its clients.
+    pub(super) is_given_up: Rc<Cell<bool>>,
     node: NodeCell,
 }
 
@@ -97,6 +113,17 @@ impl Pod {
     pub(super) fn report(&self, world: &World) -> Option<Report> {
         self.inspect(world, Node::own_report)
     }
+
+    fn install_console(&mut self, world: &mut World) {
+        let queue = Rc::<RefCell<ClientQueue>>::default();
+        let (shared, target) = (Rc::clone(&queue), (Ipv4Addr::LOCALHOST, PORT).into());
+        let create = move |_| -> Box<dyn Machine> {
+            Box::new(LocalClient::on_demand(target, Rc::clone(&shared)))
+        };
+        let machine = world.start(self.host, create);
+        self.clients.push(machine);
+        self.console = Some((queue, machine));
+    }
 }
 
 fn config(directives: &RefCell<Directives>) -> Config {
@@ -119,15 +146,29 @@ impl Site {
                 clients: Vec::new(),
                 directives: Rc::default(),
                 command: Rc::default(),
+                console: None,
+                is_given_up: Rc::default(),
                 node: Rc::default(),
             };
             let (pods, history) = ((0..most).map(pod).collect(), Rc::<RefCell<History>>::default());
             history.borrow_mut().restart(0);
-            Set { name, shape, pods, count, id: None, history, progress: Rc::default() }
+            Set {
+                name,
+                declared_name: "shop".into(),
+                shape,
+                pods,
+                count,
+                ids: BTreeSet::new(),
+                is_recovering: false,
+                history,
+                progress: Rc::default(),
+            }
         };
+        // The operator keeps snapshots on further hosts.
+        let hosts = if plan.has_operator { 2 * MAX_SERVERS } else { MAX_SERVERS };
         let small = Shape { shards: 1, replicas: 2, ..plan.shape };
         let sets = [
-            set("db", plan.shape, plan.servers(plan.shape), MAX_SERVERS as u8),
+            set("db", plan.shape, plan.servers(plan.shape), hosts as u8),
             set("other", small, 3, 3),
         ];
         let hosts: Vec<HostId> =
@@ -161,7 +202,7 @@ impl Site {
         let yes = |is_set| String::from(if is_set { "yes" } else { "no" });
         let persistence = self.plan.persistence;
         let mut directives = vec![
-            ("deployment-name", "shop".into()),
+            ("deployment-name", self.sets[set].declared_name.clone()),
             ("deployment-replace-after", "8".into()),
             ("cluster-enabled", yes(self.plan.shape.is_cluster)),
             ("availability-zone", format!("zone-{}", number % self.plan.zones)),
@@ -186,6 +227,14 @@ impl Site {
         }
         self.world.set_address(pod.host, Ipv4Addr::new(10, 8, set as u8, number as u8).into());
         self.publish_addresses();
+    }
+
+    /// Cuts a host's power, and takes its address and its disk.
+    pub(super) fn destroy(&mut self, set: usize, number: usize) {
+        self.release_address(set, number);
+        let pod = &self.sets[set].pods[number];
+        pod.is_given_up.set(false);
+        self.world.wipe_disk(pod.host);
     }
 
     /// Starts a server, on a host that gets a new or a released address if it has none.
@@ -250,10 +299,14 @@ impl Site {
         for port in [PORT].into_iter().chain((!is_cluster).then_some(PROXY_PORT)) {
             let command = if port == PORT { Rc::clone(&pod.command) } else { Rc::default() };
             let (history, progress) = (Rc::clone(history), Rc::clone(progress));
-            let shared = Shared { history, progress, command, server: number, port };
+            let is_given_up = Rc::clone(&pod.is_given_up);
+            let shared = Shared { history, progress, command, is_given_up, server: number, port };
             pod.clients.push(
                 world.start(pod.host, move |seed| Box::new(Client::new(shared.clone(), seed))),
             );
+        }
+        if self.plan.has_operator {
+            pod.install_console(world);
         }
     }
 

@@ -1,0 +1,82 @@
+//! What the manager sends to each member with its polls.
+
+use crate::report::Report;
+
+/// The state of the deployment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum State {
+    /// It is as declared.
+    Ok,
+    /// The manager is changing it.
+    Changing,
+    /// The manager waits for a server, or for the operator.
+    Waiting,
+}
+
+impl State {
+    /// The value in INFO.
+    pub fn name(self) -> &'static str {
+        match self {
+            State::Ok => "ok",
+            State::Changing => "changing",
+            State::Waiting => "waiting",
+        }
+    }
+
+    fn parse(name: &str) -> Option<Self> {
+        [State::Ok, State::Changing, State::Waiting].into_iter().find(|state| state.name() == name)
+    }
+}
+
+/// A state, and a sentence about any state but [`State::Ok`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Status {
+    /// The state.
+    pub state: State,
+    /// The next step, or the problem.
+    pub text: String,
+}
+
+impl Status {
+    pub(super) fn new(state: State, text: impl Into<String>) -> Self {
+        Status { state, text: text.into() }
+    }
+}
+
+/// The arguments of DEPLOYMENT REPORT.
+#[derive(Clone, Debug)]
+pub struct Announcement {
+    /// The manager's own report.
+    pub report: Report,
+    pub(super) status: Status,
+    /// The run ID of the recipient if that is ready, and otherwise empty.
+    pub(super) ready: String,
+    /// The primary is about to be replaced, so proxy ports should hold their requests.
+    pub is_leaving: bool,
+}
+
+impl Announcement {
+    /// Parses the arguments.
+    pub fn parse(words: &[&[u8]]) -> Option<Self> {
+        let words = words.iter().take(5).map(|word| str::from_utf8(word).ok());
+        let words: Vec<&str> = words.collect::<Option<_>>()?;
+        let [report, state, text, ready, is_leaving] = words[..] else { return None };
+        Some(Announcement {
+            report: Report::parse(report)?,
+            status: Status::new(State::parse(state)?, text),
+            ready: ready.into(),
+            is_leaving: is_leaving == "1",
+        })
+    }
+
+    /// The arguments for one recipient.
+    pub(super) fn words(
+        own: &Report,
+        status: &Status,
+        ready: &str,
+        is_leaving: bool,
+    ) -> [String; 5] {
+        let is_leaving = u8::from(is_leaving).to_string();
+        [own.to_string(), status.state.name().into(), status.text.clone(), ready.into(), is_leaving]
+    }
+}

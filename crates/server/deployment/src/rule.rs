@@ -1,0 +1,50 @@
+//! The names of the manager's safety rules. Tests remove one at a time to show that each is needed.
+
+/// A rule of docs/internals/deployments.md.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Rule {
+    /// Founding needs every peer, and one declaration.
+    Unanimity,
+    /// It adopts at most one dataset.
+    OneDataset,
+    /// A witness of a shard that has no copy left blocks it.
+    LostData,
+    /// A new cluster gets no slots while a member has keys.
+    StrayKeys,
+    /// Nothing happens while two servers have one node ID.
+    DistinctIds,
+    /// A server that has been superseded takes no part.
+    CurrentGeneration,
+    /// An automatic takeover needs the whole in-sync set.
+    WholeSet,
+    /// A cluster node with data is not free while any slot is not served.
+    ServedSlots,
+    /// A copy is removed only while every shard is in sync, and all servers agree.
+    Healthy,
+    /// A copy is removed only from a shard that has enough others on servers that stay.
+    AddFirst,
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The rule that the current test has removed.
+    pub(crate) static REMOVED: std::cell::Cell<Option<Rule>> = const { std::cell::Cell::new(None) };
+}
+
+impl Rule {
+    #[cfg(not(test))]
+    pub(crate) const fn applies(self) -> bool {
+        true
+    }
+
+    #[cfg(test)]
+    pub(crate) fn applies(self) -> bool {
+        REMOVED.get() != Some(self)
+    }
+
+    /// Checks a consequence of the rule, in every build.
+    #[track_caller]
+    pub(crate) fn assert(self, holds: bool) {
+        assert!(holds || !self.applies(), "the rule {self:?} is violated");
+    }
+}

@@ -1,0 +1,73 @@
+//! The rule [`Compare`](crate::Rule::Compare): whether a copy that comes from files is current.
+//!
+//! A restored snapshot has a listed copy ID, but lacks writes that were acknowledged under that ID.
+//! Any other in-sync copy has them, so one comparison suffices to find that out.
+
+use crate::facts::Facts;
+use crate::presence::{CopyState, Presence};
+use crate::record::{Member, Record};
+use crate::views::Answer;
+use machine::{Instant, Span};
+
+/// How long a candidate waits for the first other member to contact the witnesses.
+const ARRIVAL_TIME: Span = Span::secs(1);
+
+/// How a candidate's copy compares with those of the other servers of its shard.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Comparison {
+    /// No member has more.
+    Verified,
+    /// A member may have more, but is absent or cannot be elected. If it turns out to have more, it
+    /// saves its data to a file before it resyncs.
+    Unverified,
+    /// The server with this name cannot be compared yet.
+    Awaits(String),
+    /// The server with this name has more.
+    Behind(String),
+}
+
+impl Comparison {
+    /// Compares by the `answers` of the witnesses to an election that began at `began`.
+    pub(super) fn of(
+        record: &Record,
+        answers: &[&Answer],
+        facts: &Facts<'_>,
+        began: Instant,
+    ) -> Self {
+        let own = facts.position(record.shard);
+        let present = answers.iter().flat_map(|answer| answer.others());
+        let ahead = present.clone().filter(|other| other.position > own);
+        // Within a term, a server outside the set may be ahead only by unacknowledged writes.
+        let is_better = |other: &&Presence| match other.state {
+            CopyState::Electable if record.lists(other.copy) => true,
+            CopyState::Electable | CopyState::Unelectable => {
+                other.position.term > own.term && !record.lists(other.copy)
+            }
+            CopyState::Loading | CopyState::Leading => false,
+        };
+        if let Some(other) = ahead.clone().find(is_better) {
+            return Comparison::Behind(other.name.clone());
+        }
+        let is_loading =
+            |other: &&Presence| other.state == CopyState::Loading && record.has_member(&other.name);
+        // A replica that is catching up with its primary may yet get what it lacks.
+        let primary = ahead.clone().find(|other| other.state == CopyState::Leading);
+        if let Some(other) = present.clone().find(is_loading).or(primary) {
+            return Comparison::Awaits(other.name.clone());
+        }
+        let members = record.members.iter().filter(|member| member.copy != facts.copy);
+        let is_present =
+            |member: &&Member| present.clone().any(|other| other.name == member.identity.name());
+        let (compared, absent): (Vec<&Member>, Vec<&Member>) = members.partition(is_present);
+        // Witnesses of release 0.3 report no one.
+        let is_reported = answers.iter().any(|answer| answer.reply.attendance.is_some());
+        let has_waited = answers.iter().any(|answer| answer.asked >= began + ARRIVAL_TIME);
+        match absent.first() {
+            Some(member) if compared.is_empty() && is_reported && !has_waited => {
+                Comparison::Awaits(member.identity.name())
+            }
+            None if ahead.count() == 0 => Comparison::Verified,
+            _ => Comparison::Unverified,
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Whether this process is what its files say: not an old snapshot, not a clone, and not in a shard
+//! that has been superseded.
+
+use super::{Confirmation, Protocol};
+use crate::facts::{Facts, Identity};
+use crate::id::{CopyId, Term};
+use crate::presence::{CopyState, Position, Presence, Twin};
+use authority::mode::Supersession;
+use machine::Instant;
+
+impl Protocol {
+    /// The copy ID comes from the state file. Until the copy has caught up with a primary, it is
+    /// compared with the others before it is elected.
+    pub fn doubt_copy(&mut self) {
+        self.confirmation = Confirmation::Missing;
+    }
+
+    /// Takes the place of [`Protocol::advance`] while the data is being loaded, so that a candidate
+    /// can wait for this copy.
+    pub fn announce_loading(&mut self, identity: Option<&Identity>, copy: CopyId, now: Instant) {
+        self.presence = identity.map(|identity| Presence {
+            name: identity.name(),
+            process: self.process,
+            copy,
+            state: CopyState::Loading,
+            position: Position::default(),
+            is_unconfirmed: true,
+        });
+        self.update_contacts(now);
+    }
+
+    pub(super) fn update_presence(&mut self, facts: &Facts<'_>) {
+        let Some((identity, record)) = facts.identity.zip(self.record.as_ref()) else {
+            self.presence = None;
+            return;
+        };
+        let position = facts.position(record.shard);
+        let mut others = self.views.answers().flat_map(|answer| answer.others());
+        let primary = others.find(|other| other.state == CopyState::Leading);
+        self.confirmation = match (self.confirmation, primary) {
+            (Confirmation::Missing, Some(primary)) => Confirmation::CatchingUp(primary.position),
+            (unchanged, _) => unchanged,
+        };
+        if matches!(self.confirmation, Confirmation::CatchingUp(goal) if position >= goal) {
+            self.confirmation = Confirmation::Confirmed;
+        }
+        let can_stand = facts.acknowledged.is_some() && !facts.is_disk_stalled;
+        let state = if self.tenure().is_some() {
+            CopyState::Leading
+        } else if facts.is_electable && can_stand {
+            CopyState::Electable
+        } else {
+            CopyState::Unelectable
+        };
+        self.presence = Some(Presence {
+            name: identity.name(),
+            process: self.process,
+            copy: facts.copy,
+            state,
+            position: Position { offset: facts.last_write.min(position.offset), ..position },
+            is_unconfirmed: self.confirmation != Confirmation::Confirmed,
+        });
+    }
+
+    /// Whether a witness suspects that this process has started from a running server's files.
+    pub(super) fn may_be_clone(&self) -> bool {
+        self.confirmation != Confirmation::Confirmed
+            && self.views.answers().any(|answer| answer.twin() != Twin::None)
+    }
+
+    /// Why the witnesses' answers end this server's service, if they do.
+    pub(super) fn supersession(&self) -> Option<Supersession> {
+        let record = self.record.as_ref()?;
+        if self.views.answers().any(|answer| answer.reply.promised == Term::LAST) {
+            return Some(Supersession::Recovery);
+        }
+        // Two witnesses may have seen the two processes arrive in different orders.
+        let is_duplicate = self.views.has_quorum(record, |answer| answer.twin() == Twin::Proven);
+        is_duplicate.then_some(Supersession::Duplicate)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,197 @@
+//! Each rule with and without it, on real witnesses whose answers arrive at once.
+
+use crate::rule::REMOVED;
+use crate::*;
+use authority::mode::Supersession;
+use machine::{ConnId, Instant, Span};
+
+const RECORD: &str = "a 1.1 2 on 1@h:1@n1,2@h:2@n2 1@w:1,2@w:2,3@w:3 -";
+
+struct Server {
+    protocol: Protocol,
+    identity: Identity,
+    copy: CopyId,
+    offset: u64,
+    role: Role<'static>,
+    is_loading: bool,
+    events: Vec<Event>,
+}
+
+struct Shard {
+    witnesses: [Witness; 3],
+    servers: Vec<Server>,
+    now: Instant,
+}
+
+fn record() -> Record {
+    Record::parse(RECORD).unwrap()
+}
+
+impl Shard {
+    fn without(rule: Option<Rule>) -> Self {
+        REMOVED.set(rule);
+        let mut witnesses = [1, 2, 3].map(|id| Witness::new(WitnessId(id)));
+        for witness in &mut witnesses {
+            witness.handle(ConnId(0), &Request::Store(record(), Span(0)), Instant(1));
+        }
+        Shard { witnesses, servers: Vec::new(), now: Instant(1) }
+    }
+
+    /// Starts a process from the files of the record's primary (0) or replica (1).
+    fn start(&mut self, member: usize, offset: u64) -> usize {
+        let Member { copy, identity } = record().members[member].clone();
+        let mut protocol = Protocol::new(Some(record()), Vec::new(), self.servers.len() as u64);
+        protocol.doubt_copy();
+        let replica = Role::Replica {
+            primary: "n1",
+            is_linked: false,
+            is_invited: false,
+            watches_lease: false,
+        };
+        let role = [Role::Primary, replica][member];
+        let events = Vec::new();
+        self.servers.push(Server {
+            protocol,
+            identity,
+            copy,
+            offset,
+            role,
+            is_loading: false,
+            events,
+        });
+        self.servers.len() - 1
+    }
+
+    fn run(&mut self, millis: u64) {
+        for _ in 0..millis / 10 {
+            self.now = self.now + Span::millis(10);
+            for (index, server) in self.servers.iter_mut().enumerate() {
+                server.advance(self.now);
+                server.exchange(ConnId(index as u32 + 1), &mut self.witnesses, self.now);
+            }
+        }
+    }
+
+    fn has_event(&self, server: usize, event: &Event) -> bool {
+        self.servers[server].events.contains(event)
+    }
+
+    fn is_elected(&self, server: usize) -> bool {
+        self.has_event(server, &Event::Elected(Motive::Vacancy))
+    }
+}
+
+impl Server {
+    fn advance(&mut self, now: Instant) {
+        if self.is_loading {
+            return self.protocol.announce_loading(Some(&self.identity), self.copy, now);
+        }
+        let facts = Facts {
+            identity: Some(&self.identity),
+            copy: self.copy,
+            final_term: None,
+            data_term: Some(DataTerm::of(&record())),
+            is_clustered: false,
+            is_managed: false,
+            role: self.role,
+            acknowledged: Some(self.offset),
+            end: self.offset,
+            last_write: self.offset,
+            is_electable: true,
+            replicas: &[],
+            min_replicas: 0,
+            has_held_replies: false,
+            needs_shard: false,
+            may_found: false,
+            is_enabling: false,
+            is_paused: false,
+            is_disk_stalled: false,
+        };
+        self.events.extend(self.protocol.advance(&facts, now));
+    }
+
+    fn exchange(&mut self, conn: ConnId, witnesses: &mut [Witness], now: Instant) {
+        for (witness, port) in witnesses.iter_mut().zip(1..) {
+            let address = Address::new("w", port).unwrap();
+            let Some(request) = self.protocol.next_request(&address, now) else { continue };
+            let (mut reply, _) = witness.handle(conn, &request, now).unwrap();
+            let presence = self.protocol.presence().unwrap();
+            reply.attendance = witness.attend(conn, record().shard, presence, now);
+            self.protocol.on_reply(&address, reply, now);
+        }
+    }
+}
+
+#[test]
+fn a_snapshot_waits_for_a_loading_replica_and_is_not_elected() {
+    for rule in [None, Some(Rule::Compare)] {
+        let mut shard = Shard::without(rule);
+        let (restored, replica) = (shard.start(0, 10), shard.start(1, 99));
+        shard.servers[replica].is_loading = true;
+        shard.run(20_000);
+        shard.servers[replica].is_loading = false;
+        shard.run(2000);
+        let refusal = Event::NotElected(Motive::Vacancy, Failure::Behind("n2".into()));
+        assert_eq!(shard.has_event(restored, &refusal), rule.is_none());
+        assert_eq!(shard.is_elected(restored), rule.is_some());
+    }
+}
+
+#[test]
+fn an_election_without_a_comparison_is_marked_in_the_record() {
+    let data_term = DataTerm::of(&record());
+    for is_replica_running in [true, false] {
+        let mut shard = Shard::without(None);
+        let primary = shard.start(0, 10);
+        if is_replica_running {
+            shard.start(1, 10);
+        }
+        shard.run(2000);
+        assert!(shard.is_elected(primary));
+        let record = shard.servers[primary].protocol.record().unwrap();
+        assert_eq!(record.may_lack_writes_of(data_term, 11), !is_replica_running);
+        assert!(!record.may_lack_writes_of(data_term, 10));
+    }
+}
+
+#[test]
+fn a_clone_stops_and_does_not_depose_its_original() {
+    for rule in [None, Some(Rule::OneProcess)] {
+        let mut shard = Shard::without(rule);
+        let original = shard.start(0, 10);
+        shard.run(2000);
+        let clone = shard.start(0, 10);
+        shard.run(5000);
+        let stop = Event::Superseded(Supersession::Duplicate);
+        assert!(!shard.has_event(original, &stop));
+        assert_eq!(shard.has_event(clone, &stop), rule.is_none());
+        assert_eq!(shard.is_elected(clone), rule.is_some());
+    }
+}
+
+#[test]
+fn a_restart_after_a_power_loss_is_not_taken_for_a_clone() {
+    let mut shard = Shard::without(None);
+    let old = shard.start(0, 10);
+    shard.run(2000);
+    let new = shard.start(0, 10);
+    shard.servers.remove(old);
+    shard.run(4000);
+    assert_eq!(shard.servers[new - 1].events, [Event::Elected(Motive::Vacancy)]);
+}
+
+#[test]
+fn one_witness_of_a_later_generation_stops_the_old_shard() {
+    for rule in [None, Some(Rule::Retire)] {
+        let mut shard = Shard::without(rule);
+        let (old, generation) = (record(), Generation { number: 1, nonce: 7 });
+        let (keeper, own) = (old.members[1].clone(), old.witnesses()[1].clone());
+        shard.witnesses[1].learn(&old.successor(generation, ShardId(0xb), keeper, own));
+        shard.witnesses[1] = Witness::parse(&shard.witnesses[1].to_string(), shard.now).unwrap();
+        let returned = shard.start(0, 10);
+        shard.run(3000);
+        let stop = Event::Superseded(Supersession::Recovery);
+        assert_eq!(shard.has_event(returned, &stop), rule.is_none());
+        assert_eq!(shard.is_elected(returned), rule.is_some());
+    }
+}

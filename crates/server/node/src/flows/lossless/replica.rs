@@ -1,0 +1,181 @@
+//! A replica in lossless mode: how it joins and leaves its primary's shard, and when it may give up
+//! its copy for a full resync.
+
+use crate::lossless_mode::{Departure, LosslessMode};
+use crate::node::Node;
+use crate::recovery::Purpose;
+use authority::mode::ModeChange;
+use lossless::{Address, Record, Tenure};
+use machine::{Level, Now, Out};
+use replication::{Link, Target};
+
+/// Joining and leaving a shard.
+impl Node {
+    /// This node is about to replicate from `target`, whose node ID is `node_id` in a cluster.
+    pub(crate) fn follow_in_lossless(&mut self, target: &Target, node_id: Option<&str>) {
+        let address = Address::new(&target.host, target.port).map(|address| address.to_string());
+        let name = node_id.map(String::from).or(address).unwrap_or_default();
+        let was_primary = self.has_served_as_primary();
+        if was_primary && self.lossless.is_enrolled() {
+            self.break_watches();
+        }
+        // In a cluster, a primary leaves for another shard when it has no slots left.
+        let is_leaving = self.lossless.tenure().is_some_and(|tenure| match node_id {
+            Some(id) => self.clustering.is_some() && !tenure.names(id),
+            None => was_primary && !self.failover.is_on() && self.may_abandon_shard(),
+        });
+        let shard = self.lossless.protocol().record().map(|record| record.shard);
+        let abandoned = shard.filter(|_| was_primary && node_id.is_none());
+        match self.lossless.tenure_mut() {
+            Some(tenure) if is_leaving => tenure.disable(),
+            _ => self.lossless.step_down(),
+        }
+        self.lossless.stop_announcing();
+        let departure = Departure { has_begun: is_leaving, abandoned };
+        self.lossless.upstream_mut().follow(name, departure, self.recovery.starts_as_replica());
+    }
+
+    /// Whether this primary is its shard's only copy and has no keys, or no replica has ever
+    /// joined. Sentinels may have promoted a replica that had not learnt of lossless mode yet.
+    pub(crate) fn may_abandon_shard(&self) -> bool {
+        let Some(record) = self.lossless.tenure().map(Tenure::record) else { return false };
+        !self.is_member()
+            && record.members.len() == 1
+            && (record.has_only_had_founder() || self.data.keyspace.is_empty())
+    }
+
+    /// The link is up: takes the record that the primary has sent in the handshake.
+    pub(crate) fn on_synced(&mut self, out: &mut Out) {
+        self.adopt_group(out);
+        self.lossless.upstream_mut().on_synced();
+        self.reconcile();
+        let Some(link) = self.primary_link.link().filter(|_| !self.role.is_copying()) else {
+            return;
+        };
+        match primary_record(link) {
+            Some(record) => self.take_record(record, out),
+            None if self.lossless.is_enrolled() => self.lossless.upstream_mut().on_missing_record(),
+            None => {}
+        }
+    }
+
+    fn take_record(&mut self, record: Record, out: &mut Out) {
+        if self.accepts_generation_of(&record, out) {
+            self.lossless.offer(record);
+        }
+    }
+
+    /// Handles a replicated PING, which may announce the record.
+    pub(crate) fn apply_lossless_note(&mut self, ping: &[&[u8]], now: Now, out: &mut Out) {
+        let note = LosslessMode::parse_note(ping).filter(|_| !self.role.is_copying());
+        let Some(record) = note else { return };
+        match record {
+            Some(record) => self.take_record(record, out),
+            None if self.lossless.is_enrolled() => {
+                self.lossless.upstream_mut().on_disabled(false);
+                self.lossless.forget();
+                // A former primary that is leaving its own shard is to join the new primary's.
+                if !self.lossless.upstream().departure().has_begun {
+                    self.change_mode(ModeChange::DropLossless);
+                }
+                self.end_lossless(now, out);
+            }
+            None => drop(self.lossless.upstream_mut().take_declined()),
+        }
+    }
+
+    /// Leaves a shard that does not need this replica of an asynchronous primary, and repeats a
+    /// declined full resync once the witnesses allow it.
+    pub(super) fn check_primary_shard(&mut self, now: Now, out: &mut Out) {
+        let is_asynchronous = self.lossless.upstream().is_asynchronous();
+        if is_asynchronous && self.primary_link.is_up() && !self.lossless.is_in_sync() {
+            self.lossless.forget();
+            // In a cluster, the primary may have the directives and wait for its first slot.
+            if self.clustering.is_none() {
+                self.change_mode(ModeChange::DropLossless);
+            }
+            self.end_lossless(now, out);
+        }
+        if self.lossless.upstream().awaits_resync() && self.may_discard_copy() {
+            self.lossless.upstream_mut().end_pending();
+            self.primary_link.retry_now(now.mono);
+        }
+    }
+}
+
+/// Full resyncs.
+impl Node {
+    /// Replaces the data of a replica that has had local writes, once it can get no further ones.
+    pub(super) fn resync_if_tainted(&mut self, now: Now, out: &mut Out) {
+        let is_read_only = self.config.replica.read_only && self.config.memory.replica_ignores;
+        let is_tainted = self.lossless.is_enrolled() && self.lossless.is_tainted();
+        if is_tainted && is_read_only && self.primary_link.is_up() {
+            let text = "Requesting a full resync, because this replica has had local writes";
+            out.log(Level::Notice, format_args!("{text} and cannot join the in-sync set"));
+            self.drop_link(now, out);
+            self.stream.mark_unsynced();
+        }
+    }
+
+    fn may_discard_copy(&self) -> bool {
+        let since = self.primary_link.link().and_then(|link| link.down_since());
+        since.is_some_and(|since| self.lossless.may_discard(self.clustering.is_some(), since))
+    }
+
+    /// Gives up this node's copy for a full resync. Returns false if that is not allowed yet.
+    pub(crate) fn discard_copy(&mut self, out: &mut Out) -> bool {
+        if !self.role.is_copying() && !self.prepare_discarding(out) {
+            return false;
+        }
+        self.lossless.renew_copy();
+        true
+    }
+
+    /// Starts whatever has to precede the full resync. Returns whether nothing has to.
+    fn prepare_discarding(&mut self, out: &mut Out) -> bool {
+        let offered = self.primary_link.link().and_then(primary_record);
+        let is_other_generation =
+            offered.as_ref().is_some_and(|record| !self.accepts_generation_of(record, out));
+        if is_other_generation || self.is_superseded() {
+            let text = "Refusing to resync from a primary of another generation";
+            out.log(Level::Warning, format_args!("{text}. See holdfast lossless status"));
+            return false;
+        }
+        if self.lossless.is_engaged() && !self.may_discard_copy() {
+            self.lossless.upstream_mut().defer_resync();
+            // The witnesses that this node knows may all have been replaced.
+            let own_shard = self.lossless.protocol().record().map(|record| record.shard);
+            if let Some(record) = offered.filter(|record| Some(record.shard) == own_shard) {
+                self.lossless.learn(record);
+            }
+            let text = "Delaying the full resync until the witnesses confirm that this copy is not \
+                        in the in-sync set. If the shard no longer exists, send LOSSLESS FORGET";
+            out.log(Level::Warning, format_args!("{text}"));
+            return false;
+        }
+        if offered.is_some_and(|record| self.must_keep_data_from(&record)) {
+            let text = "The primary may lack acknowledged writes that this server has";
+            out.log(
+                Level::Warning,
+                format_args!("{text}. Saving them to a file before the resync"),
+            );
+            self.rescue.request(Purpose::Overruled);
+            return false;
+        }
+        true
+    }
+
+    /// Whether this server may have the last copy of writes that the primary's shard has lost.
+    fn must_keep_data_from(&self, primary: &Record) -> bool {
+        let offset = self.last_write_offset();
+        self.stream.term().is_some_and(|term| primary.may_lack_writes_of(term, offset))
+            && self.data.has_data()
+            && !self.rescue.has_kept(self.data_version())
+            && !self.config.replica.accept_empty_primary
+    }
+}
+
+/// The record that the primary has sent in the handshake.
+fn primary_record(link: &Link) -> Option<Record> {
+    Record::parse(str::from_utf8(&link.shard().record).ok()?)
+}

@@ -1,0 +1,93 @@
+//! Answers the commands that wait for the witnesses or for the state file.
+
+use crate::lossless_mode::{Answer, Goal, Request, supersession_reason};
+use crate::node::Node;
+use authority::mode::ModeChange;
+use machine::{Level, Now, Out};
+use session::Awaited;
+
+impl Node {
+    /// Answers the commands whose witness change is over, or that can no longer succeed.
+    pub(super) fn check_requests(&mut self, now: Now, out: &mut Out) {
+        let tenure = self.lossless.tenure().filter(|tenure| !tenure.is_changing_witnesses());
+        if let Some(tenure) = tenure {
+            let witnesses = tenure.record().witnesses().iter();
+            let reached =
+                Goal::Witnesses(witnesses.map(|witness| witness.address.clone()).collect());
+            let requests = self.lossless.take_requests(|goal| *goal == reached);
+            self.complete_requests(requests, now, out);
+        }
+        if self.lossless.protocol().electing().is_none() {
+            let requests = self.lossless.take_requests(Goal::is_election);
+            let why = if let Some(cause) = self.lossless.mode().supersession() {
+                supersession_reason(cause)
+            } else if self.lossless.is_enrolled() && !self.role.is_replica() {
+                "the witnesses already have a shard with this node. See INFO replication"
+            } else {
+                "the election was interrupted"
+            };
+            self.fail_requests(requests, why, out);
+        }
+        for request in self.lossless.take_expired_requests(now.mono) {
+            let why = if matches!(request.answer, Answer::Record) {
+                "this server has not saved its files in time. It may still take effect"
+            } else {
+                "the witnesses did not confirm the change in time. It may still take effect"
+            };
+            self.fail_requests(vec![request], why, out);
+        }
+    }
+
+    pub(super) fn complete_requests(&mut self, requests: Vec<Request>, now: Now, out: &mut Out) {
+        self.lossless.check_lease(now.mono);
+        for Request { conn, answer, .. } in requests {
+            let Some(conn) = conn else { continue };
+            match answer {
+                Answer::Status | Answer::Record => {
+                    let record = self.lossless.protocol().record();
+                    let record = record.filter(|_| matches!(answer, Answer::Record));
+                    let reply = record.map_or("+OK\r\n".into(), |record| format!("+{record}\r\n"));
+                    self.sessions.reply_deferred(conn, Awaited::Witnesses, reply.as_bytes(), out);
+                }
+                Answer::None => self.sessions.end_wait(conn, Awaited::Witnesses, out),
+                Answer::Run(request) => self.run_held(&request, Awaited::Witnesses, now, out),
+            }
+        }
+    }
+
+    pub(super) fn fail_requests(&mut self, requests: Vec<Request>, why: &str, out: &mut Out) {
+        for Request { conn, goal, answer, .. } in requests {
+            let text = self.lossless.explain(&format!("{} {why}", error_prefix(&goal)));
+            out.log(Level::Warning, format_args!("{text}"));
+            if let Goal::Enable { previous_witnesses } = goal
+                && !self.lossless.is_enrolled()
+            {
+                self.change_mode(ModeChange::DropLossless);
+                self.config.lossless.witnesses = previous_witnesses;
+                self.lossless.step_down();
+            }
+            let Some(conn) = conn else { continue };
+            match answer {
+                Answer::None => self.sessions.end_wait(conn, Awaited::Witnesses, out),
+                Answer::Status | Answer::Record | Answer::Run(_) => {
+                    let reply = format!("-ERR {text}\r\n");
+                    self.sessions.reply_deferred(conn, Awaited::Witnesses, reply.as_bytes(), out);
+                }
+            }
+        }
+    }
+}
+
+fn error_prefix(goal: &Goal) -> &'static str {
+    match goal {
+        Goal::Promotion(_) => "Cannot promote this node:",
+        Goal::Shard => "Cannot take a slot, as founding a lossless shard needs all witnesses:",
+        Goal::Generation(_) | Goal::SavedGeneration => "Cannot enter the generation:",
+        Goal::Witnesses(_) => {
+            "CONFIG SET failed (possibly related to argument 'lossless-witnesses') -"
+        }
+        Goal::Enable { .. } | Goal::Disable => {
+            "CONFIG SET failed (possibly related to argument 'lossless') -"
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! The node's state, as the lossless protocol and INFO need it.
+
+use crate::clustering::ClusterState;
+use crate::lossless_mode::{AofIds, InfoContext, LinkState, Situation};
+use crate::node::Node;
+use authority::mode::Requirement;
+use authority::restart::StartupData;
+use lossless::{Address, DataOffsets, Identity};
+use machine::{Instant, Now, Span};
+use replication::{Link, Replica, ReplicaState};
+use session::{Session, Topic};
+use std::net::IpAddr;
+use wire::sentinel::HELLO_CHANNEL;
+
+/// A Holdfast replica that reports no copy for this long does not support lossless mode.
+const COPY_TIMEOUT: Span = Span::secs(5);
+
+impl Node {
+    pub(crate) fn aof_ids(&self) -> AofIds {
+        let (ids, fsynced) = (self.stream.identity(), self.files.aof().fsynced_offset());
+        let previous = ids.previous.filter(|(_, end)| fsynced.is_none_or(|offset| offset <= *end));
+        [Some(ids.id), previous.map(|(id, _)| id)]
+    }
+
+    pub(super) fn situation(&self, now: Now) -> Situation {
+        let link = self.primary_link.link().filter(|_| !self.role.is_copying());
+        let is_being_replaced =
+            self.files.is_loading() || self.primary_link.link().is_some_and(Link::is_syncing);
+        let aof = &self.config.aof;
+        Situation {
+            link: link.map(|link| LinkState {
+                is_up: link.is_streaming(),
+                is_invited: self.is_invited(link),
+            }),
+            is_clustered: self.clustering.is_some(),
+            data: DataOffsets {
+                applied: (!is_being_replaced).then(|| self.stream.confirmed()),
+                fsynced: self.files.aof().fsynced_offset(),
+                fsyncs_always: aof.on && aof.fsync == "always" && !aof.no_fsync_on_rewrite,
+            },
+            data_term: self.stream.term(),
+            end: self.stream.end(),
+            last_write: self.last_write_offset(),
+            min_replicas: self.min_replicas(),
+            has_held_replies: self.held.is_waiting()
+                || self.clustering.as_ref().is_some_and(ClusterState::awaits_commit),
+            needs_shard: self.needs_shard(),
+            may_found: self.may_found_shard(now.mono),
+            is_paused: self.pause.stops_stream(),
+            is_disk_stalled: self.files.aof().is_stalled(now.mono),
+        }
+    }
+
+    /// Whether this server is to find or found a shard. An enabling goes on after the server has
+    /// copied lost writes from a replica, which ends its election.
+    fn needs_shard(&self) -> bool {
+        let is_enabling = self.lossless.mode().is_enabling() && !self.role.is_replica();
+        is_enabling || self.requirement() == Requirement::Shard
+    }
+
+    /// The offset after the last write, or a later one. Only a replica tells writes from PINGs.
+    pub(super) fn last_write_offset(&self) -> u64 {
+        if self.role.is_replica() && !self.role.is_deposed() {
+            self.stream.last_write_offset()
+        } else {
+            self.stream.end()
+        }
+    }
+
+    /// Whether this replica is to replace a primary that has lost its copy.
+    fn is_invited(&self, link: &Link) -> bool {
+        // A primary without slots that has lost its files does not ask the witnesses, so it cannot
+        // know that it should invite its replicas.
+        let is_orphaned = self.lossless.upstream().awaits_resync()
+            && self.clustering.as_ref().is_some_and(|cluster| cluster.shard_slots().is_empty());
+        let may_take_over =
+            self.config.repl.priority != 0 && !self.config.cluster.replica_no_failover;
+        (link.shard().is_copy_lost || is_orphaned) && may_take_over
+    }
+
+    fn may_found_shard(&self, now: Instant) -> bool {
+        // A replaced primary may not know yet that its slots have moved, but gets no write lease.
+        let has_current_slots =
+            |cluster: &ClusterState| !cluster.is_recovering() && !cluster.lacks_lease(now);
+        !self.recovery.is_undecided()
+            && !self.recovery.role_check().is_on()
+            && !self.recovery.expects_replicas(now)
+            && !self.lossless.is_founding_barred(now)
+            && self.clustering.as_ref().is_none_or(has_current_slots)
+    }
+
+    /// Whether this primary cannot be elected, so that an in-sync replica should replace it.
+    /// Restored data waits for the operator instead.
+    pub(crate) fn invites_replicas(&self) -> bool {
+        self.lossless.is_enrolled()
+            && !self.is_superseded()
+            && (!self.lossless.is_in_sync() || self.lossless.is_unable_to_stand())
+            && self.lossless.protocol().electing().is_none()
+            && self.recovery.startup_data() != StartupData::Restored
+    }
+
+    /// Whether the shard's last primary has restarted with a `replicaof` from before its promotion.
+    /// The servers then replicate from each other, usually without a link.
+    pub(crate) fn has_outdated_role(&self) -> bool {
+        let has_no_primary = !self.primary_link.is_up() || self.lossless.protocol().is_vacant();
+        self.clustering.is_none() && has_no_primary && self.lossless.is_named_primary()
+    }
+
+    /// Whether a recovery has left the shard with its primary as the only witness.
+    pub(crate) fn is_own_witness(&self) -> bool {
+        self.lossless.protocol().record().is_some_and(|record| record.witnesses().len() == 1)
+    }
+
+    pub(crate) fn is_monitored_by_sentinels(&self) -> bool {
+        self.subscriptions.subscriber_count(Topic::Channel, HELLO_CHANNEL.as_bytes()) > 0
+    }
+
+    /// Whether all cluster nodes, or all Sentinels, accept a primary that has stood by itself.
+    /// Without either, clients have a fixed address for the primary.
+    pub(crate) fn has_witness_failover(&self) -> bool {
+        if let Some(clustering) = &self.clustering {
+            return clustering.topology().is_some_and(|topology| topology.has_witness_failover);
+        }
+        let has_sentinels = self.sentinels().next().is_some();
+        let all_follow = self.sentinels().all(|sentinel| sentinel.modes.follows_witnesses);
+        self.is_member() || (has_sentinels && all_follow)
+    }
+
+    /// The Sentinels' connections to the hello channel.
+    pub(crate) fn sentinels(&self) -> impl Iterator<Item = &Session> {
+        let subscribers = self.subscriptions.subscribers(HELLO_CHANNEL.as_bytes());
+        let sessions = subscribers.filter_map(|id| self.sessions.by_id(id));
+        sessions.filter(|session| session.label.name.starts_with("sentinel-"))
+    }
+
+    pub(super) fn is_exiting(&self) -> bool {
+        self.shutdown.is_in_progress() || self.recovery.is_closing()
+    }
+
+    /// How the other members of the shard know this node.
+    pub(crate) fn identity(&self) -> Option<Identity> {
+        let me = match &self.clustering {
+            Some(clustering) => Some(clustering.topology()?.me()),
+            None => None,
+        };
+        let surveyed = self.manager.local_ip().map(|ip| self.reachable_ip(ip));
+        let announced = [
+            Some(&self.config.repl.announce_ip),
+            me.map(|_| &self.config.cluster.announce.ip),
+            surveyed.as_ref(),
+            me.map(|me| &me.at.ip),
+        ];
+        let host = announced.into_iter().flatten().find(|host| !host.is_empty()).cloned();
+        let host = host.or_else(|| Some(self.reachable_ip(self.lossless.local_ip()?)))?;
+        self.identity_at(Address::new(&host, self.config.announced_replication_port())?)
+    }
+
+    /// The identity that this node has at an address.
+    pub(super) fn identity_at(&self, address: Address) -> Option<Identity> {
+        let node_id = match &self.clustering {
+            Some(clustering) => Some(clustering.topology()?.me().id.as_str()),
+            None => self.lossless.membership().map(|membership| membership.node.as_str()),
+        };
+        Identity::new(address, node_id)
+    }
+
+    /// The source address of the witness connections, unless the node does not listen on it.
+    pub(in crate::flows) fn reachable_ip(&self, source: IpAddr) -> String {
+        let bound = self.config.bind.split_whitespace().map(|word| word.trim_start_matches('-'));
+        let covers_source = |word: &str| {
+            word.ends_with('*')
+                || word.parse().is_ok_and(|ip: IpAddr| ip == source || ip.is_unspecified())
+        };
+        let is_remote = |word: &&str| !word.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let preferred = bound.clone().find(is_remote).or(bound.clone().next());
+        match preferred {
+            Some(host) if !bound.clone().any(covers_source) => host.into(),
+            _ => source.to_string(),
+        }
+    }
+
+    /// What the INFO fields of lossless mode depend on.
+    pub(crate) fn lossless_context(&self, now: Instant) -> InfoContext<'_> {
+        InfoContext {
+            held: &self.held,
+            is_primary: !self.role.is_replica(),
+            needs_lease: matches!(self.requirement(), Requirement::Lease | Requirement::Shard),
+            given_up: self.clustering.as_ref().map_or(&[], ClusterState::given_up),
+            is_saved: !self.rewriting.starts_asynchronous_primary(),
+            has_witness_failover: self.has_witness_failover(),
+            has_foreign_replica: self.has_foreign_replica(now),
+            is_disk_stalled: self.files.aof().is_stalled(now),
+            min_replicas: self.min_replicas(),
+            end: self.stream.end(),
+            data_term: self.stream.term(),
+            now,
+        }
+    }
+
+    /// Whether a replica that knows nothing of lossless mode could be promoted automatically.
+    fn has_foreign_replica(&self, now: Instant) -> bool {
+        let is_foreign = |replica: &Replica| {
+            let is_server = replica.stage == ReplicaState::Online && replica.handshake.port != 0;
+            let has_had_time =
+                !replica.holdfast || self.lossless.has_announced_for(COPY_TIMEOUT, now);
+            is_server && replica.handshake.copy.is_none() && has_had_time
+        };
+        let has_voters = match &self.clustering {
+            Some(cluster) => cluster.topology().is_some_and(|topology| topology.has_foreign_voters),
+            None => self.is_monitored_by_sentinels(),
+        };
+        has_voters && self.replica_links.replicas().iter().any(|(_, replica)| is_foreign(replica))
+    }
+}

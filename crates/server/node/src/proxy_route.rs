@@ -1,0 +1,129 @@
+//! Where the `proxy-port` of a replica set's server leads, and the manual failover for which all
+//! proxy ports hold their requests.
+
+use connector::{HoldRoute, Route, Target};
+use lossless::Address;
+use machine::{Instant, Out, Span, Token};
+
+/// How long a primary that is about to be replaced waits for the other members to learn of that.
+const NOTICE_TIMEOUT: Span = Span::millis(20);
+/// The time that the requests which their proxy ports have forwarded until then need to arrive.
+const DRAIN_TIME: Span = Span::millis(2);
+
+pub(crate) struct ProxyRoute {
+    /// The proxy's machine.
+    forwarder: Option<machine::Address>,
+    /// The last primary that was known, which Sentinel clients have been sent.
+    primary: Option<Address>,
+    /// The route that the proxy was last sent.
+    route: Option<Route>,
+    handover: Option<Handover>,
+}
+
+/// Where clients are to go.
+pub(crate) struct Destination {
+    /// The primary, if it is known to be there.
+    pub(crate) primary: Option<Address>,
+    /// This server's listener, if it is that primary.
+    pub(crate) listener: Option<Token>,
+}
+
+/// A manual failover that has been announced to the proxy ports.
+struct Handover {
+    to: Address,
+    /// When to begin it; `None` once it has begun.
+    due: Option<Instant>,
+}
+
+impl ProxyRoute {
+    pub(crate) fn new(forwarder: Option<machine::Address>) -> Self {
+        ProxyRoute { forwarder, primary: None, route: None, handover: None }
+    }
+
+    pub(crate) fn primary(&self) -> Option<&Address> {
+        self.primary.as_ref()
+    }
+
+    /// Routes the proxy port `port` of the deployment `name`. Returns the previous primary if the
+    /// primary has changed.
+    pub(crate) fn set(
+        &mut self,
+        destination: Destination,
+        name: &str,
+        port: u16,
+        out: &mut Out,
+    ) -> Option<Address> {
+        let Destination { primary, listener } = destination;
+        let nowhere = Target { host: String::new(), port: 0 };
+        let target = primary.as_ref().map_or(nowhere, Address::target);
+        // The proxy knows a route by its name, so a renamed deployment keeps that of its open port.
+        let name = self.route.as_ref().map_or(name, |open| &open.name).into();
+        let route = Route { name, port, target, listener };
+        if let Some(forwarder) = self.forwarder
+            && self.route.as_ref() != Some(&route)
+        {
+            out.send_message(forwarder, Box::new(route.clone()));
+        }
+        self.route = Some(route);
+        let new = primary.filter(|new| self.primary.as_ref() != Some(new))?;
+        self.primary.replace(new)
+    }
+
+    /// Whether the server that [`ProxyRoute::primary`] names is known to be there.
+    pub(crate) fn has_target(&self) -> bool {
+        self.route.as_ref().is_some_and(|route| route.target.port != 0)
+    }
+
+    /// Whether the proxy passes its clients to this server.
+    pub(crate) fn is_local(&self) -> bool {
+        self.route.as_ref().is_some_and(|route| route.listener.is_some())
+    }
+
+    /// Closes `proxy-port`.
+    pub(crate) fn close(&mut self, out: &mut Out) {
+        if let Some((forwarder, route)) = self.forwarder.zip(self.route.take()) {
+            out.send_message(forwarder, Box::new(Route { port: 0, ..route }));
+        }
+    }
+
+    /// Has the proxy hold its requests until the primary has changed.
+    pub(crate) fn hold(&self, out: &mut Out) {
+        if let Some((forwarder, route)) = self.forwarder.zip(self.route.as_ref()) {
+            out.send_message(forwarder, Box::new(HoldRoute(route.name.clone())));
+        }
+    }
+}
+
+/// Manual failovers.
+impl ProxyRoute {
+    pub(crate) fn begin_handover(&mut self, to: Address, now: Instant) {
+        self.handover = Some(Handover { to, due: Some(now + NOTICE_TIMEOUT) });
+    }
+
+    pub(crate) fn is_handing_over(&self) -> bool {
+        self.handover.is_some()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.handover.as_ref()?.due
+    }
+
+    /// All members have learnt of the handover.
+    pub(crate) fn on_handover_announced(&mut self, now: Instant) {
+        if let Some(Handover { due: Some(due), .. }) = &mut self.handover {
+            *due = (*due).min(now + DRAIN_TIME);
+        }
+    }
+
+    /// Returns the successor once the failover should begin.
+    pub(crate) fn take_due_handover(&mut self, now: Instant) -> Option<Address> {
+        let handover = self.handover.as_mut()?;
+        handover.due.take_if(|due| *due <= now)?;
+        Some(handover.to.clone())
+    }
+
+    /// Ends a handover that has begun. Returns whether there was one.
+    pub(crate) fn end_handover(&mut self) -> bool {
+        self.handover.take_if(|handover| handover.due.is_none()).is_some()
+    }
+}
