@@ -291,18 +291,31 @@ fn a_failed_add_node_can_be_repeated() {
     for fault in FAULTS {
         cluster.faults.sweep(fault, is_change, |round| {
             let id = nodes.id(3);
-            let is_known = || (0..3).all(|index| nodes.query(index, "CLUSTER NODES").contains(&id));
+            let knows = |index, id: &str| nodes.query(index, "CLUSTER NODES").contains(id);
+            let has_joined = || (0..3).all(|index| knows(index, &id) && knows(3, &nodes.id(index)));
             if round.run(|| nodes.tool(&add)).0 == 0 {
-                assert!(is_known());
+                assert!(has_joined());
             } else {
-                // If only a reply was lost, the node joins by itself.
-                wait_until("the node is added", || is_known() || nodes.tool(&add).0 == 0);
+                // If only a reply was lost, the node may join by itself.
+                wait_until("the node is added", || has_joined() || nodes.tool(&add).0 == 0);
             }
             assert_eq!(cluster.owner_and_other().0, 0);
             nodes.expect(0, &format!("del-node {} {id}", cluster.at(0)), "");
             nodes.query(3, "CLUSTER RESET HARD");
         });
     }
+}
+
+/// A handshake that is under way when `add-node` rolls back leaves this state.
+#[test]
+fn add_node_joins_a_node_that_the_cluster_knows_but_that_has_been_reset() {
+    let cluster = Cluster::start(4);
+    let add = format!("add-node {} {}", cluster.at(3), cluster.at(0));
+    cluster.nodes.expect(0, &add, "");
+    assert_eq!(cluster.nodes.query(3, "CLUSTER RESET SOFT"), "+OK");
+    cluster.nodes.expect(0, &add, "");
+    assert_eq!(cluster.owner_and_other().0, 0);
+    assert!(cluster.nodes.query(3, "CLUSTER INFO").contains("cluster_known_nodes:4"));
 }
 
 #[test]

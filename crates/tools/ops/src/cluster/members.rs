@@ -32,7 +32,12 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
     let (new, seed) = (address(new)?, address(existing)?);
     let (new_text, seed_text) = (text(&new), text(&seed));
     cx.console.line(format!(">>> Adding node {new_text} to cluster {seed_text}"));
-    let topology = inspect::load_checked(cx, &seed, "adding nodes")?;
+    let topology = match inspect::load_checked(cx, &seed, "adding nodes") {
+        Err(_) if forget_if_reset(cx, &seed, &new)? => {
+            inspect::load_checked(cx, &seed, "adding nodes")?
+        }
+        result => result?,
+    };
     let role = match (&cx.options.master_id, cx.options.slave) {
         (Some(id), _) => Role::ReplicaOf(id.clone()),
         (None, true) => Role::Replica,
@@ -69,6 +74,32 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
     }
     cx.console.line("[OK] New node added correctly.");
     cx.result(|| added(&member.node, primary));
+    Ok(true)
+}
+
+/// Makes the cluster forget `new` if it lists that node without slots, and the node knows no other.
+/// A handshake can complete after [`undo_join`] has reset the node. Returns whether it has done so.
+fn forget_if_reset(cx: &mut Context<'_>, seed: &Address, new: &Address) -> Result<bool> {
+    // If either cannot be read, the caller reports the failure of its check.
+    let (Ok(cluster), Ok(own)) = (cx.session.member(seed), cx.session.member(new)) else {
+        return Ok(false);
+    };
+    let id = &own.node.id;
+    let is_unused = |node: &Node| node.id == *id && node.is_primary() && node.slots.is_empty();
+    if cx.options.output.dry_run || !own.others.is_empty() || !cluster.others.iter().any(is_unused)
+    {
+        return Ok(false);
+    }
+    cx.console.line(format!(">>> {} has been reset. Removing its earlier entry.", text(new)));
+    let others = cluster.others.iter().filter(|node| node.id != *id).map(Node::address);
+    for node in others.chain([seed.clone()]) {
+        match cx.session.query_text(&node, &["CLUSTER", "FORGET", id]) {
+            Ok(_) => {}
+            // Gossip may not have reached that node, or may have spread the ban already.
+            Err(Error::Request(error)) if error.is(Code::UnknownNode) => {}
+            Err(error) => return Err(error),
+        }
+    }
     Ok(true)
 }
 
