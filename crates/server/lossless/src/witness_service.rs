@@ -62,7 +62,9 @@ impl WitnessService {
     pub fn prepare(&mut self, now: Instant, out: &mut Out) {
         let (path, id, submit) = (&self.path, self.file_id, self.submit);
         let file = self.file.get_or_insert_with(|| TextFile::open(path.clone(), id, submit, out));
-        self.witness.iter().for_each(|it| file.save(it.revision(), it, now, out));
+        if let Some(witness) = &self.witness {
+            file.save(witness.revision(), witness, now, out);
+        }
     }
 
     /// The witness's ID, once that is in the file.

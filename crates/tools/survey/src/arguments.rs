@@ -58,7 +58,9 @@ impl Target {
         let unreadable = |error| format!("cannot read {}: {}", name(&seed), explain(&error));
         let mut connection = access.connect(&seed).map_err(unreadable)?;
         // A proxy answers INFO with that of one of its servers.
-        if connection.query(&["EVENTLOG", "GET", "1"]).is_err_and(|it| it.is(Code::NotThroughProxy))
+        if connection
+            .query(&["EVENTLOG", "GET", "1"])
+            .is_err_and(|error| error.is(Code::NotThroughProxy))
         {
             return Err(format!("{} is a proxy; give the address of a node", name(&seed)).into());
         }

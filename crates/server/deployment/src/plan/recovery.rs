@@ -15,7 +15,7 @@ pub(super) fn take_over<'o>(seen: &Observation<'o>) -> Planned {
         let copies =
             lost.copies.iter().map(|id| shard.clone().find(|it| it.node == *id).filter(is_back));
         let is_whole = copies.collect::<Option<Vec<_>>>().is_some() || !Rule::WholeSet.applies();
-        if !is_whole || shard.clone().any(|it| !it.is_lost) {
+        if !is_whole || shard.clone().any(|node| !node.is_lost) {
             continue;
         }
         // A server that had left the set may have saved later than those in it.

@@ -44,7 +44,7 @@ fn is_witness(node: Node<'_>, witness: &WitnessRef) -> bool {
 pub(super) fn may_need(seen: &Observation<'_>, node: Node<'_>) -> bool {
     let is_gone = |witness| !seen.members().any(|it| is_witness(it, witness));
     let is_short = current(seen).len() == 1 || current(seen).iter().any(is_gone);
-    is_short && !current(seen).iter().any(|it| is_witness(node, it))
+    is_short && !current(seen).iter().any(|witness| is_witness(node, witness))
 }
 
 /// The best witnesses among `nodes`, with as few changes to `current` as that allows.
