@@ -279,7 +279,7 @@ impl Cluster {
             ToCluster::Noted { number, committed, kept } => {
                 self.noted(now, number, committed, kept, out);
             }
-            ToCluster::Note { text } => self.slots.apply_note(&text, &self.members),
+            ToCluster::Note { text } => self.slots.apply_notes(&text, &self.members),
             ToCluster::Migration { number, report } => {
                 self.migration_reported(now, number, *report, out)
             }

@@ -35,6 +35,7 @@ mod lease;
 pub mod markers;
 mod members;
 pub mod message;
+pub mod notes;
 mod ownership;
 mod recovery;
 mod rule;

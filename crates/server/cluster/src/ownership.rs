@@ -11,13 +11,13 @@ mod inheritance;
 mod next_primary;
 mod open_slots;
 mod setslot;
-mod unknown_peers;
 
 pub(crate) use claims::Claim;
 pub(crate) use handoff::{Handoffs, MAY_BE_REPLACED, Readiness, Release, Verdict, Waiting};
 pub(crate) use next_primary::grand_primary;
 pub(crate) use setslot::{Assignment, SetSlot, SetSlotAction};
 
+use crate::NodeId;
 use crate::members::{MemberKey, Members};
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -78,6 +78,10 @@ impl Slots {
 
     pub(crate) fn owner(&self, slot: u16) -> Option<MemberKey> {
         self.owners.get(usize::from(slot)).copied().filter(|key| *key != NO_OWNER)
+    }
+
+    fn owner_id(&self, slot: u16, members: &Members) -> Option<NodeId> {
+        Some(members.get(self.owner(slot)?)?.id())
     }
 
     fn set(&mut self, slot: u16, owner: Option<MemberKey>, members: &mut Members) {
@@ -173,7 +177,9 @@ impl Slots {
     /// Takes its slots from a member that is being removed, and ends the migrations with it.
     pub(crate) fn forget(&mut self, key: MemberKey, members: &mut Members) {
         self.clear(key, members);
-        self.open.forget(key);
+        if let Some(member) = members.get(key) {
+            self.open.forget(member.id());
+        }
     }
 
     pub(crate) fn of(&self, key: MemberKey) -> SlotSet {
@@ -243,7 +249,6 @@ impl Slots {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::NodeId;
     use crate::members::Member;
     use machine::Instant;
 

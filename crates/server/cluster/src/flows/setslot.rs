@@ -219,7 +219,7 @@ impl Cluster {
         self.handoffs.on_answer(from, step, slots, &header.slots, &self.members);
         self.resume_waiting(now, out);
         for slot in slots.iter().filter(|_| step == Handoff::Released) {
-            if self.slots.imports_from(slot, from) {
+            if self.slots.imports_from(slot, self.members.known(from).id()) {
                 self.assign_internally(now, slot, self.members.me().id(), out);
             }
         }
@@ -228,7 +228,7 @@ impl Cluster {
     fn release(&mut self, now: Now, target: MemberKey, slots: &SlotSet, out: &mut Out) {
         let (id, mut declined) = (self.members.known(target).id(), SlotSet::default());
         for slot in slots.iter() {
-            match self.slots.release(slot, target, &self.members) {
+            match self.slots.release(slot, id, &self.members) {
                 Release::Done => {}
                 Release::Assign => self.assign_internally(now, slot, id, out),
                 Release::Declined => _ = declined.insert(slot),
@@ -250,7 +250,9 @@ impl Cluster {
         for (target, slots) in self.slots.due_releases(|| self.announcer.slots(), now.mono) {
             self.rules
                 .assert(Rule::Release, || slots.intersection(&self.announcer.slots()).is_empty());
-            self.send_handoff(target, Handoff::Released, slots, out);
+            if let Some(target) = self.members.key(target) {
+                self.send_handoff(target, Handoff::Released, slots, out);
+            }
         }
     }
 

@@ -79,7 +79,7 @@ impl Cluster {
             current_epoch: self.epochs.current,
             nodes: order.into_iter().map(|(_, member)| self.view(member)).collect(),
             owners,
-            moving: self.slots.migrations(&self.members),
+            moving: self.slots.migrations(),
             released: self.slots.released(&self.members),
             ok: self.health.is_ok(),
             recovering: self.is_recovering(),

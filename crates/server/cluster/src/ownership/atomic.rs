@@ -146,7 +146,7 @@ impl Slots {
         for slot in slots.iter() {
             // A SETSLOT IMPORTING may have arrived together with the offer.
             self.open.importing.remove(slot);
-            if let Some(from) = self.owner(slot) {
+            if let Some(from) = self.owner_id(slot, members) {
                 self.open.imported.insert(slot, from);
             }
         }

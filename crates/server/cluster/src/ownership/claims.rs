@@ -1,7 +1,8 @@
 //! How another primary's claim changes the slot table.
 
 use super::Slots;
-use crate::members::{Member, MemberKey, Members};
+use crate::NodeId;
+use crate::members::{MemberKey, Members};
 use crate::rule::{Mark, Rule, Rules};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -74,7 +75,7 @@ impl Slots {
             let owner = self.owner(first);
             outcome.losses.push((owner, usize::from(last - first) + 1));
             outcome.is_unexpected |= owner == Some(shard)
-                && !self.open.is_migrating_to(first, sender)
+                && !self.open.is_migrating_to(first, members.known(sender).id())
                 && self.atomic.given_in(first).is_none();
             if let Some(old) = owner.filter(|old| members.share_shard(sender, *old)) {
                 members.on_replaced(old, claim.epoch);
@@ -150,8 +151,8 @@ impl Slots {
                 members.succeeds(owner, sender) || members.is_from_before_failover(sender, epoch);
             return !(is_replaced && rules.applies(Rule::OutdatedClaim));
         }
-        let is_favoured =
-            is_mine && self.open.is_migrating_to(slot, sender) || members.succeeds(sender, owner);
+        let is_target = is_mine && self.open.is_migrating_to(slot, members.known(sender).id());
+        let is_favoured = is_target || members.succeeds(sender, owner);
         let held_in = members.known(owner).config_epoch();
         held_in < epoch || held_in == epoch && is_favoured || !rules.applies(Rule::HigherEpoch)
     }
@@ -176,14 +177,16 @@ impl Slots {
         // So does any claimant, once the source no longer claims the slot.
         let succeeds = self.claimant(slot).is_none() || stands_for(sender, from, members);
         if succeeds {
-            self.open.importing.insert(slot, sender);
+            self.open.importing.insert(slot, members.known(sender).id());
         }
         !succeeds
     }
 
     /// Whether `sender` or its predecessor has migrated this slot to this node.
     fn has_given(&self, slot: u16, sender: MemberKey, members: &Members) -> bool {
-        let is_source = |from: &MemberKey| *from == sender || stands_for(sender, *from, members);
+        let is_source = |from: &NodeId| {
+            *from == members.known(sender).id() || stands_for(sender, *from, members)
+        };
         self.owner(slot) == Some(members.my_key())
             && self.open.imported.get(&slot).is_some_and(is_source)
     }
@@ -193,9 +196,10 @@ impl Slots {
     /// claim agrees with the table.
     pub(crate) fn confirm_claim(&mut self, claim: Claim<'_>, members: &Members) -> bool {
         let Claim { sender, slots, .. } = claim;
-        self.open.released.retain(|slot, to| to != sender || !slots.contains(slot));
+        let id = members.known(sender).id();
+        self.open.released.retain(|slot, to| to != id || !slots.contains(slot));
         if members.me().is_primary() {
-            self.open.imported.retain(|slot, from| from != sender || slots.contains(slot));
+            self.open.imported.retain(|slot, from| from != id || slots.contains(slot));
         }
         let agrees = self.owns_exactly(sender, slots);
         if agrees {
@@ -228,7 +232,7 @@ impl Slots {
 }
 
 /// Whether `new` has taken the place of `old`.
-fn stands_for(new: MemberKey, old: MemberKey, members: &Members) -> bool {
-    members.succeeds(new, old)
-        || members.get(old).and_then(Member::primary) == Some(members.known(new).id())
+fn stands_for(new: MemberKey, old: NodeId, members: &Members) -> bool {
+    let Some(old) = members.key(old) else { return false };
+    members.succeeds(new, old) || members.known(old).primary() == Some(members.known(new).id())
 }

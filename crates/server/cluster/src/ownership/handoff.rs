@@ -106,7 +106,7 @@ impl Waiting {
     ) -> Self {
         let taken = request.filter(|it| it.action == SetSlotAction::Node(members.my_key()));
         let source = taken.and_then(|SetSlot { slot, .. }| {
-            let key = *slots.open.importing.get(&slot)?;
+            let key = members.key(*slots.open.importing.get(&slot)?)?;
             let member =
                 members.get(key).filter(|it| it.status.supports_handoff && !it.is(flag::FAIL))?;
             let (boot, request_at) = (member.boot, Instant(0));
@@ -159,7 +159,7 @@ impl Source {
         if members.announced_primary(self.key) == Some(members.me().id()) {
             return Verdict::Run;
         }
-        let is_unchanged = slots.open.importing.get(&self.slot) == Some(&self.key)
+        let is_unchanged = slots.imports_from(self.slot, member.id())
             && member.boot == self.boot
             && !self.moved_elsewhere
             && !member.is(flag::FAIL);
@@ -251,14 +251,14 @@ impl Handoffs {
 
 impl Slots {
     /// Whether this node is importing a slot from `source`.
-    pub(crate) fn imports_from(&self, slot: u16, source: MemberKey) -> bool {
+    pub(crate) fn imports_from(&self, slot: u16, source: NodeId) -> bool {
         self.open.importing.get(&slot) == Some(&source)
     }
 
     /// Answers a target's request for a slot.
-    pub(crate) fn release(&mut self, slot: u16, target: MemberKey, members: &Members) -> Release {
+    pub(crate) fn release(&mut self, slot: u16, target: NodeId, members: &Members) -> Release {
         let is_free = self.claimant(slot).is_none() && !self.open.released.contains_key(&slot);
-        if self.owner(slot) == Some(target) || is_free {
+        if self.owner_id(slot, members) == Some(target) || is_free {
             self.open.release(slot, target);
             Release::Done
         } else if self.is_mine(slot, members) && self.open.is_migrating_to(slot, target) {
@@ -278,8 +278,8 @@ impl Slots {
         &mut self,
         served: impl FnOnce() -> SlotSet,
         now: Instant,
-    ) -> BTreeMap<MemberKey, SlotSet> {
-        let mut by_target: BTreeMap<MemberKey, SlotSet> = BTreeMap::new();
+    ) -> BTreeMap<NodeId, SlotSet> {
+        let mut by_target: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
         if !self.open.released.is_empty() && self.open.announce_at <= now {
             let served = served();
             for (slot, target) in self.open.released.iter().filter(|it| !served.contains(*it.0)) {

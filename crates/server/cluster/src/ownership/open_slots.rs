@@ -1,9 +1,12 @@
 //! Open slots: those that are migrating or importing, and the peer of each.
+//!
+//! Peers are stored by node ID, because a [note](crate::notes) or nodes.conf can name a node before
+//! gossip does. The data plane looks the peer up when it redirects a request, and replies TRYAGAIN
+//! while the peer is unknown.
 
 use super::Slots;
-use super::unknown_peers::UnknownPeers;
 use crate::NodeId;
-use crate::members::{MemberKey, Members};
+use crate::members::{Member, Members};
 use crate::topology::SlotMigrations;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -15,42 +18,42 @@ use wire::bus::SlotSet;
 /// A map from slot to migration peer that counts its changes.
 #[derive(Debug, Default)]
 pub(super) struct SlotPeers {
-    ends: BTreeMap<u16, MemberKey>,
+    peers: BTreeMap<u16, NodeId>,
     changes: u64,
 }
 
 impl Deref for SlotPeers {
-    type Target = BTreeMap<u16, MemberKey>;
+    type Target = BTreeMap<u16, NodeId>;
 
     fn deref(&self) -> &Self::Target {
-        &self.ends
+        &self.peers
     }
 }
 
 impl SlotPeers {
-    pub(super) fn insert(&mut self, slot: u16, end: MemberKey) {
-        self.changes += u64::from(self.ends.insert(slot, end) != Some(end));
+    pub(super) fn insert(&mut self, slot: u16, peer: NodeId) {
+        self.changes += u64::from(self.peers.insert(slot, peer) != Some(peer));
     }
 
-    pub(super) fn remove(&mut self, slot: u16) -> Option<MemberKey> {
-        let end = self.ends.remove(&slot);
-        self.changes += u64::from(end.is_some());
-        end
+    pub(super) fn remove(&mut self, slot: u16) -> Option<NodeId> {
+        let peer = self.peers.remove(&slot);
+        self.changes += u64::from(peer.is_some());
+        peer
     }
 
     /// Replaces each slot's peer with the result of `now`; `None` removes the slot.
-    pub(super) fn update(&mut self, mut now: impl FnMut(u16, MemberKey) -> Option<MemberKey>) {
+    pub(super) fn update(&mut self, mut now: impl FnMut(u16, NodeId) -> Option<NodeId>) {
         let changes = &mut self.changes;
-        self.ends.retain(|slot, end| {
-            let new = now(*slot, *end);
-            *changes += u64::from(new != Some(*end));
-            *end = new.unwrap_or(*end);
+        self.peers.retain(|slot, peer| {
+            let new = now(*slot, *peer);
+            *changes += u64::from(new != Some(*peer));
+            *peer = new.unwrap_or(*peer);
             new.is_some()
         });
     }
 
-    pub(super) fn retain(&mut self, mut stays: impl FnMut(u16, MemberKey) -> bool) {
-        self.update(|slot, end| stays(slot, end).then_some(end));
+    pub(super) fn retain(&mut self, mut stays: impl FnMut(u16, NodeId) -> bool) {
+        self.update(|slot, peer| stays(slot, peer).then_some(peer));
     }
 }
 
@@ -64,8 +67,6 @@ pub(super) struct OpenSlots {
     pub(super) imported: SlotPeers,
     /// Slots that this node has released, each with its target, until the target claims them.
     pub(super) released: SlotPeers,
-    /// The peers in these maps that are not members.
-    unknown: UnknownPeers,
     /// When the released slots are announced next.
     pub(super) announce_at: Instant,
 }
@@ -76,19 +77,21 @@ impl OpenSlots {
         self.migrating.changes + self.importing.changes
     }
 
-    pub(super) fn all_maps(&mut self) -> [&mut SlotPeers; 4] {
+    fn all_maps(&mut self) -> [&mut SlotPeers; 4] {
         [&mut self.migrating, &mut self.importing, &mut self.imported, &mut self.released]
     }
 
     /// Every slot that something is recorded about.
     pub(super) fn slots(&self) -> SlotSet {
         let all = [&self.migrating, &self.importing, &self.imported, &self.released];
-        all.into_iter().flat_map(|ends| ends.keys().copied()).collect()
+        all.into_iter().flat_map(|peers| peers.keys().copied()).collect()
     }
 
     /// Drops all migrations with a removed member.
-    pub(super) fn forget(&mut self, key: MemberKey) {
-        self.all_maps().into_iter().for_each(|ends| ends.retain(|_, other| other != key));
+    pub(super) fn forget(&mut self, removed: NodeId) {
+        for peers in self.all_maps() {
+            peers.retain(|_, peer| peer != removed);
+        }
     }
 
     /// Ends the migration of a slot that another owner has claimed.
@@ -98,24 +101,20 @@ impl OpenSlots {
         self.released.remove(slot);
     }
 
-    /// Whether a slot is migrating to this member.
-    pub(super) fn is_migrating_to(&self, slot: u16, to: MemberKey) -> bool {
+    /// Whether a slot is migrating to this node.
+    pub(super) fn is_migrating_to(&self, slot: u16, to: NodeId) -> bool {
         self.migrating.get(&slot) == Some(&to)
-    }
-
-    /// The node ID of a peer.
-    pub(super) fn peer_id(&self, peer: MemberKey, members: &Members) -> NodeId {
-        self.unknown.id(peer).unwrap_or_else(|| members.known(peer).id())
     }
 
     /// Closes all open slots.
     pub(super) fn clear(&mut self) {
-        self.all_maps().into_iter().for_each(|ends| ends.retain(|_, _| false));
-        self.unknown = UnknownPeers::default();
+        for peers in self.all_maps() {
+            peers.retain(|_, _| false);
+        }
     }
 
     /// Records that this node has released a slot, to be announced to `target`.
-    pub(super) fn release(&mut self, slot: u16, target: MemberKey) {
+    pub(super) fn release(&mut self, slot: u16, target: NodeId) {
         self.released.insert(slot, target);
         self.announce_at = Instant(0);
     }
@@ -137,10 +136,8 @@ impl Slots {
         !self.open.importing.is_empty() || !self.open.imported.is_empty()
     }
 
-    /// Opens a slot that is open in nodes.conf or on the primary. Its peer is provisional until
-    /// [`Slots::resolve_open_slots`] finds it.
+    /// Opens a slot that is open in nodes.conf.
     pub(crate) fn reopen(&mut self, slot: u16, peer: NodeId, is_migrating: bool) {
-        let peer = self.open.unknown.key(peer);
         let side = if is_migrating { &mut self.open.migrating } else { &mut self.open.importing };
         side.insert(slot, peer);
     }
@@ -150,49 +147,43 @@ impl Slots {
     }
 
     /// The open slots as the data plane sees them; `None` if there are none.
-    pub(crate) fn migrations(&self, members: &Members) -> Option<Box<SlotMigrations>> {
-        let name = |(slot, key): (&u16, &MemberKey)| (*slot, self.open.peer_id(*key, members));
-        let moving = SlotMigrations {
-            to: self.open.migrating.iter().map(name).collect(),
-            from: self.open.importing.iter().map(name).collect(),
-        };
-        (!moving.to.is_empty() || !moving.from.is_empty()).then(|| Box::new(moving))
+    pub(crate) fn migrations(&self) -> Option<Box<SlotMigrations>> {
+        let (to, from) = (&self.open.migrating.peers, &self.open.importing.peers);
+        let is_any_open = !to.is_empty() || !from.is_empty();
+        is_any_open.then(|| Box::new(SlotMigrations { to: to.clone(), from: from.clone() }))
     }
 
     /// The slots that their targets have yet to claim, unless ADDSLOTS has taken them back.
     pub(crate) fn released(&self, members: &Members) -> Vec<(u16, NodeId)> {
         let pending = self.open.released.iter().filter(|(slot, _)| !self.is_mine(**slot, members));
-        pending.map(|(slot, target)| (*slot, self.open.peer_id(*target, members))).collect()
-    }
-
-    /// Replaces the provisional peers that have become known.
-    pub(crate) fn resolve_open_slots(&mut self, members: &Members) {
-        let OpenSlots { migrating, importing, imported, unknown, .. } = &mut self.open;
-        for ends in [migrating, importing, imported].into_iter().filter(|_| !unknown.is_empty()) {
-            ends.update(|_, peer| unknown.resolve(peer, members).or(Some(peer)));
-        }
+        pending.map(|(slot, target)| (*slot, *target)).collect()
     }
 
     /// Redirects open slots to the successors of peers that have been replaced.
     pub(crate) fn retarget_open_slots(&mut self, members: &Members) {
-        self.resolve_open_slots(members);
-        for ends in self.open.all_maps() {
-            // If this node is now both ends, the migration is over.
-            ends.update(|_, end| match current_successor(end, members) {
-                Some(heir) => Some(heir).filter(|heir| *heir != members.my_key()),
-                None => Some(end),
+        for peers in self.open.all_maps() {
+            peers.update(|_, peer| {
+                let peer = successor(peer, members).unwrap_or(peer);
+                // If this node is now both ends, the migration is over.
+                (peer != members.me().id()).then_some(peer)
             });
         }
     }
 }
 
-fn current_successor(old: MemberKey, members: &Members) -> Option<MemberKey> {
-    let member = members.get(old)?;
+/// The primary that has taken the place of a peer, if this node knows of one.
+fn successor(peer: NodeId, members: &Members) -> Option<NodeId> {
+    let old = members.key(peer)?;
+    let member = members.known(old);
     if let Some(primary) = member.primary() {
-        return members.key(primary).filter(|heir| members.known(*heir).is_primary());
+        // A peer that is listed as a sibling has left the shard, which this node has not seen yet.
+        let predecessor = members.predecessor(members.my_key()).and_then(|key| members.get(key));
+        let is_sibling = Some(primary) == members.me().primary().or(predecessor.map(Member::id));
+        return (!is_sibling && members.by_id(primary)?.is_primary()).then_some(primary);
     }
     let is_over = member.is_down() || members.successor_of_empty(old).is_some();
-    members.iter().map(|(key, _)| key).find(|key| is_over && members.succeeds(*key, old))
+    let (_, heir) = members.iter().find(|(key, _)| is_over && members.succeeds(*key, old))?;
+    Some(heir.id())
 }
 
 #[cfg(test)]
@@ -201,33 +192,25 @@ mod tests {
 
     #[test]
     fn the_version_increases_when_a_migration_starts_ends_or_changes() {
+        let [first, second, other] = [b'a', b'b', b'c'].map(|digit| NodeId([digit; 40]));
         let mut open = OpenSlots::default();
-        let mut raised = |change: &dyn Fn(&mut OpenSlots)| {
+        let mut raises = |change: &dyn Fn(&mut OpenSlots)| {
             let before = open.version();
             change(&mut open);
             open.version() > before
         };
-        let turn = |open: &mut OpenSlots| open.migrating.update(|_, _| Some(MemberKey(3)));
-        for (change, expected) in [
-            (
-                &(|open: &mut OpenSlots| open.migrating.insert(5, MemberKey(2)))
-                    as &dyn Fn(&mut OpenSlots),
-                true,
-            ),
-            (&|open| open.migrating.insert(5, MemberKey(2)), false),
-            (&|open| open.importing.insert(6, MemberKey(2)), true),
-            (&turn, true),
-            (&turn, false),
-            (&|open| open.forget(MemberKey(7)), false),
-            (&|open| open.forget(MemberKey(2)), true),
-            (&|open| open.imported.insert(7, MemberKey(2)), false),
-            (&|open| open.claimed(6), false),
-            (&|open| open.claimed(5), true),
-            (&|open| open.importing.insert(6, MemberKey(2)), true),
-            (&OpenSlots::clear, true),
-            (&OpenSlots::clear, false),
-        ] {
-            assert_eq!(raised(change), expected);
-        }
+        assert!(raises(&|open| open.migrating.insert(5, first)));
+        assert!(!raises(&|open| open.migrating.insert(5, first)));
+        assert!(raises(&|open| open.importing.insert(6, first)));
+        assert!(raises(&|open| open.migrating.update(|_, _| Some(second))));
+        assert!(!raises(&|open| open.migrating.update(|_, _| Some(second))));
+        assert!(!raises(&|open| open.forget(other)));
+        assert!(raises(&|open| open.forget(first)));
+        assert!(!raises(&|open| open.imported.insert(7, first)));
+        assert!(!raises(&|open| open.claimed(6)));
+        assert!(raises(&|open| open.claimed(5)));
+        assert!(raises(&|open| open.importing.insert(6, first)));
+        assert!(raises(&OpenSlots::clear));
+        assert!(!raises(&OpenSlots::clear));
     }
 }

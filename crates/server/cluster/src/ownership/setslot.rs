@@ -1,18 +1,13 @@
 //! Slot migration by CLUSTER SETSLOT.
 //!
 //! A tool opens the slot on the source and the target, migrates the keys, and then assigns the slot
-//! on all nodes.
-//!
-//! A promoted replica must know which slots are open, with which peers, and which ones the shard
-//! has just gained or released. Otherwise it would recreate keys that exist at the other end, or
-//! leave slots to a process that restarts without their data. So the replication stream has a
-//! *note* for each SETSLOT. A note holds its arguments, several separated by commas; `none` clears
-//! all earlier notes.
+//! on all nodes. Replicas follow these steps by their primary's [notes](crate::notes).
 
 use super::Slots;
 use crate::NodeId;
 use crate::command::{lossy, slot_number};
-use crate::members::{MemberKey, Members};
+use crate::members::{Member, MemberKey, Members};
+use crate::notes::{Note, SlotState};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -66,7 +61,7 @@ pub(crate) enum Assignment {
 
 /// On a primary.
 impl Slots {
-    /// Parses the arguments of a SETSLOT or of a note.
+    /// Parses the arguments of a SETSLOT.
     pub(crate) fn parse_setslot(
         &self,
         words: &[Vec<u8>],
@@ -74,7 +69,7 @@ impl Slots {
     ) -> Result<SetSlot, String> {
         let [slot, how, rest @ ..] = words else { return Err("wrong number of arguments".into()) };
         let slot = slot_number(slot)?;
-        let (is_primary, is_mine) = (members.me().is_primary(), self.is_mine(slot, members));
+        let is_mine = self.is_mine(slot, members);
         let peer = |id: &[u8], unknown: &str| {
             let key = NodeId::parse(id).and_then(|id| members.key(id));
             match key.ok_or_else(|| format!("{unknown} {}", lossy(id)))? {
@@ -85,15 +80,13 @@ impl Slots {
         let unknown = "I don't know about node";
         let action = match (how.to_ascii_lowercase().as_slice(), rest) {
             // Ownership is checked before the node ID.
-            (b"migrating", [_]) if is_primary && !is_mine => {
+            (b"migrating", [_]) if !is_mine => {
                 return Err(format!("I'm not the owner of hash slot {slot}"));
             }
-            (b"importing", [_]) if is_primary && is_mine => {
+            (b"importing", [_]) if is_mine => {
                 return Err(format!("I'm already the owner of hash slot {slot}"));
             }
-            (b"migrating" | b"importing", [id])
-                if is_primary && NodeId::parse(id) == Some(members.me().id()) =>
-            {
+            (b"migrating" | b"importing", [id]) if NodeId::parse(id) == Some(members.me().id()) => {
                 return Err("Target node is myself".into());
             }
             (b"migrating", [id]) => SetSlotAction::Migrating(peer(id, unknown)?),
@@ -151,12 +144,13 @@ impl Slots {
         let open = &mut self.open;
         // The previous owner may claim it again.
         open.imported.remove(slot);
-        if !matches!(action, SetSlotAction::Node(key) if open.released.get(&slot) == Some(&key)) {
+        let recipient = open.released.get(&slot).and_then(|id| members.key(*id));
+        if recipient.map(SetSlotAction::Node) != Some(action) {
             open.released.remove(slot);
         }
         match action {
-            SetSlotAction::Migrating(to) => open.migrating.insert(slot, to),
-            SetSlotAction::Importing(from) => open.importing.insert(slot, from),
+            SetSlotAction::Migrating(to) => open.migrating.insert(slot, members.known(to).id()),
+            SetSlotAction::Importing(from) => open.importing.insert(slot, members.known(from).id()),
             SetSlotAction::Stable => {
                 open.migrating.remove(slot);
                 open.importing.remove(slot);
@@ -180,7 +174,9 @@ impl Slots {
             self.set(slot, Some(members.my_key()), members);
         }
         let from = self.open.importing.remove(slot);
-        from.into_iter().for_each(|from| self.open.imported.insert(slot, from));
+        if let Some(from) = from {
+            self.open.imported.insert(slot, from);
+        }
         if was_mine && from.is_none() { Assignment::Unchanged } else { Assignment::Taken }
     }
 
@@ -197,7 +193,7 @@ impl Slots {
         let was_mine = self.is_mine(slot, members);
         self.set(slot, Some(to), members);
         if was_mine {
-            self.open.release(slot, to);
+            self.open.release(slot, members.known(to).id());
         }
         // A replica would discard the keys that have been imported.
         let imports = !self.open.importing.is_empty() || self.has_atomic_import();
@@ -210,10 +206,9 @@ impl Slots {
 
     /// The note for the current state of a slot.
     pub(crate) fn note(&self, slot: u16, members: &Members) -> String {
-        let id = |key: &MemberKey| self.open.peer_id(*key, members);
         match (self.open.migrating.get(&slot), self.open.importing.get(&slot)) {
-            (Some(to), _) => format!("{slot} migrating {}", id(to)),
-            (_, Some(from)) => format!("{slot} importing {}", id(from)),
+            (Some(to), _) => format!("{slot} migrating {to}"),
+            (_, Some(from)) => format!("{slot} importing {from}"),
             _ if self.is_mine(slot, members) => format!("{slot} node {}", members.me().id()),
             _ => format!("{slot} stable"),
         }
@@ -222,65 +217,43 @@ impl Slots {
 
 /// On a replica.
 impl Slots {
-    /// Applies a note from the primary's replication stream.
-    pub(crate) fn apply_note(&mut self, text: &str, members: &Members) {
-        for note in text.split(',').filter(|_| members.me().is_replica()) {
-            let words: Vec<Vec<u8>> =
-                note.split_ascii_whitespace().map(|word| word.as_bytes().to_vec()).collect();
-            if words == [b"none"] {
-                self.open.clear();
-            } else if let Ok(request) = self.parse_setslot(&words, members) {
-                self.record_inherited_migration(request, members);
-            } else if let Some(slot) = words.first().and_then(|it| slot_number(it).ok()) {
-                self.record_outdated_note(slot, note, members);
+    /// Applies notes from the primary's replication stream.
+    pub(crate) fn apply_notes(&mut self, text: &str, members: &Members) {
+        for note in Note::parse_list(text).filter(|_| members.me().is_replica()) {
+            match note {
+                Note::Clear => self.open.clear(),
+                Note::Slot(slot, state) => self.record_state(slot, state, members),
             }
         }
-        self.resolve_open_slots(members);
     }
 
-    /// A note may name a node that is no longer a primary, as in the AOF, or that this replica does
-    /// not know as one yet. It still shows that an earlier import is over, that the slot is open,
-    /// or that it may have returned.
-    fn record_outdated_note(&mut self, slot: u16, note: &str, members: &Members) {
-        self.open.importing.remove(slot);
+    /// Records the state of a slot that this replica inherits if its primary fails.
+    fn record_state(&mut self, slot: u16, state: SlotState, members: &Members) {
+        self.atomic.on_setslot(slot);
+        let source = self.open.importing.remove(slot);
+        let target = self.open.migrating.remove(slot);
         self.open.imported.remove(slot);
-        self.atomic.on_setslot(slot);
-        let named = |action| note.split_once(action).and_then(|it| NodeId::parse(it.1.as_bytes()));
-        for (action, is_migrating) in [(" migrating ", true), (" importing ", false)] {
-            if let Some(id) = named(action) {
-                self.open.migrating.remove(slot);
-                self.reopen(slot, id, is_migrating);
-            }
-        }
-        let assignee = named(" node ").and_then(|id| members.key(id));
-        // A former primary of this shard has kept the slot. A node of another shard may have been
-        // promoted just now, and then the redirection has to last until it claims the slot.
-        if assignee.is_some_and(|key| members.known(key).primary() == members.me().primary()) {
-            self.open.migrating.remove(slot);
+        let new_owner = match state {
+            SlotState::Migrating(target) => return self.open.migrating.insert(slot, target),
+            SlotState::Importing(source) => return self.open.importing.insert(slot, source),
+            SlotState::Stable => return,
+            SlotState::Assigned(new_owner) => new_owner,
+        };
+        let owner = self.owner_id(slot, members);
+        let (primary, member) = (members.me().primary(), members.by_id(new_owner));
+        if Some(new_owner) == primary {
+            self.open.imported.insert(slot, source.or(owner).unwrap_or(new_owner));
             self.restore_claim(&SlotSet::from_iter([slot]));
-        }
-    }
-
-    /// Records the migration state that this replica inherits if its primary fails.
-    fn record_inherited_migration(&mut self, SetSlot { slot, action }: SetSlot, members: &Members) {
-        let owner = self.owner(slot);
-        self.atomic.on_setslot(slot);
-        let open = &mut self.open;
-        let from = open.importing.remove(slot);
-        open.migrating.remove(slot);
-        open.imported.remove(slot);
-        match action {
-            SetSlotAction::Migrating(to) => open.migrating.insert(slot, to),
-            SetSlotAction::Importing(from) => open.importing.insert(slot, from),
-            SetSlotAction::Stable => {}
-            SetSlotAction::Node(key) if members.is_my_primary(key) => {
-                open.imported.insert(slot, from.or(owner).unwrap_or(key));
-                self.restore_claim(&SlotSet::from_iter([slot]));
+        } else if member.is_some_and(|member| member.primary() == primary) {
+            // The note is from the AOF, and names a former primary of this shard.
+            self.restore_claim(&SlotSet::from_iter([slot]));
+        } else if owner != Some(new_owner) {
+            // Until the new owner claims the slot, redirect requests for missing keys. A node that
+            // is not known as a primary may be a former one of this shard, so it opens no slot.
+            let is_primary = member.is_some_and(Member::is_primary);
+            if let Some(target) = is_primary.then_some(new_owner).or(target) {
+                self.open.migrating.insert(slot, target);
             }
-            // The new owner has claimed it already.
-            SetSlotAction::Node(key) if owner == Some(key) => {}
-            // Until the new owner claims the slot, redirect requests for missing keys to it.
-            SetSlotAction::Node(key) => open.migrating.insert(slot, key),
         }
     }
 }
@@ -289,7 +262,6 @@ impl Slots {
 mod tests {
     use super::*;
     use crate::markers::Job;
-    use crate::members::Member;
     use crate::message::MigrationReport;
     use crate::topology::SlotMigrations;
     use machine::Instant;
@@ -313,19 +285,13 @@ mod tests {
         }
         let mut slots = Slots::new();
         let notes = format!("1 migrating {PEER},2 importing {PEER},3 migrating {PEER},3 stable");
-        slots.apply_note(&notes, &members);
+        slots.apply_notes(&notes, &members);
         (slots, members)
     }
 
-    fn assert_open(slots: &Slots, members: &Members) {
+    fn assert_open(slots: &Slots) {
         let expected = SlotMigrations { to: [(1, PEER)].into(), from: [(2, PEER)].into() };
-        assert_eq!(slots.migrations(members).as_deref(), Some(&expected));
-    }
-
-    #[test]
-    fn a_replica_that_has_missed_the_peers_promotion_opens_the_slots() {
-        let (slots, members) = replica(Some(member(PEER, Some(OTHER))));
-        assert_open(&slots, &members);
+        assert_eq!(slots.migrations().as_deref(), Some(&expected));
     }
 
     #[test]
@@ -340,7 +306,7 @@ mod tests {
             members.set_predecessor(members.my_key(), Some(old));
             slots.inherit(old, &mut members);
             slots.retarget_open_slots(&members);
-            assert_open(&slots, &members);
+            assert_open(&slots);
             assert_eq!(slots.note(1, &members), format!("1 migrating {PEER}"));
         }
     }
@@ -349,9 +315,9 @@ mod tests {
     fn finished_migrations_with_forgotten_nodes_leave_no_slot_open() {
         let (mut slots, members) = replica(None);
         let former_primary = NodeId([b'e'; 40]);
-        slots.apply_note(&format!("1 node {PEER},2 node {former_primary}"), &members);
+        slots.apply_notes(&format!("1 node {PEER},2 node {former_primary}"), &members);
         slots.follow_stream(&SlotSet::default(), &[1].into_iter().collect(), &members);
-        assert_eq!(slots.migrations(&members), None);
+        assert_eq!(slots.migrations(), None);
     }
 
     #[test]
@@ -368,19 +334,20 @@ mod tests {
             slots.apply_report(MigrationReport::default(), &members);
             match returns_atomically {
                 true => slots.follow_stream(&none, &SlotSet::from_iter([7]), &members),
-                false => slots.apply_note(&format!("7 node {PRIMARY}"), &members),
+                false => slots.apply_notes(&format!("7 node {PRIMARY}"), &members),
             }
-            slots.apply_note("none", &members);
+            slots.apply_notes("none", &members);
             slots.inherit(old, &mut members);
             assert_eq!([7, 8].map(|slot| slots.is_mine(slot, &members)), [true, false]);
         }
     }
 
     #[test]
-    fn a_replica_recognizes_the_peer_once_it_has_met_it() {
-        let (mut slots, mut members) = replica(None);
-        let peer = members.add(member(PEER, None));
-        slots.retarget_open_slots(&members);
-        assert!(slots.open.is_migrating_to(1, peer) && slots.imports_from(2, peer));
+    fn the_open_slots_do_not_depend_on_what_the_replica_knows_of_the_peer() {
+        let listings = [None, Some(OTHER), Some(PRIMARY)].map(|primary| member(PEER, primary));
+        for known in listings.into_iter().map(Some).chain([None]) {
+            let (slots, _) = replica(known);
+            assert_open(&slots);
+        }
     }
 }

@@ -154,7 +154,7 @@ fn line(text: &mut String, key: MemberKey, member: &Member, members: &Members, s
         let _ =
             if first == last { write!(text, " {first}") } else { write!(text, " {first}-{last}") };
     }
-    if let Some(moving) = slots.migrations(members).filter(|_| member.is(flag::MYSELF)) {
+    if let Some(moving) = slots.migrations().filter(|_| member.is(flag::MYSELF)) {
         let _ = write!(text, "{moving}");
     }
     text.push('\n');
@@ -206,7 +206,6 @@ pub(crate) fn parse(
     for (line, words) in variables {
         vars(&words[1..], &mut loaded, tls_bus).ok_or(line)?;
     }
-    loaded.slots.resolve_open_slots(&loaded.members);
     let newest = loaded.members.max_epoch();
     loaded.epochs.current = loaded.epochs.current.max(newest);
     Ok(loaded)
@@ -447,7 +446,7 @@ vars currentEpoch 9 lastVoteEpoch 8
         assert_eq!(text, unknown.replace("1700000000000", "0"));
         let theirs = FILE.replace("3 disconnected", &format!("3 disconnected{open}"));
         let loaded = read(&theirs).expect("it is valid");
-        assert!(loaded.slots.migrations(&loaded.members).is_none());
+        assert!(loaded.slots.migrations().is_none());
         for bad in ["[5->-2]", "[5->-", "[16384-<-22", "[x]", "[5-=-22", "[5->-2222"] {
             let file = FILE.replace(" 16000\n", &format!(" {bad}\n"));
             assert_eq!(read(&file).err(), Some(1), "{bad}");

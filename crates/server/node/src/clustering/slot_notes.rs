@@ -7,8 +7,8 @@ use super::ClusterState;
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
 use authority::commit::migration::{InSyncSet, Outcome, Shard};
-use cluster::NodeId;
 use cluster::message::ToCluster;
+use cluster::notes::{Note, SlotState};
 use machine::{Instant, Level, Out, Span};
 use replication::ReplicaState;
 use session::Sessions;
@@ -176,14 +176,13 @@ impl ClusterState {
     }
 
     fn apply_note(&mut self, text: String, out: &mut Out) {
-        for note in text.split(',') {
-            let mut words = note.split(' ');
-            let (slot, action) = (words.next().and_then(|it| it.parse().ok()), words.next());
-            let target = words.next().and_then(|id| NodeId::parse(id.as_bytes()));
-            match (slot, target.filter(|_| action == Some("migrating"))) {
-                (Some(slot), Some(target)) => drop(self.noted_targets.insert(slot, target)),
-                (Some(slot), None) => drop(self.noted_targets.remove(&slot)),
-                (None, _) => self.noted_targets.clear(),
+        for note in Note::parse_list(&text) {
+            match note {
+                Note::Slot(slot, SlotState::Migrating(to)) => {
+                    _ = self.noted_targets.insert(slot, to);
+                }
+                Note::Slot(slot, _) => _ = self.noted_targets.remove(&slot),
+                Note::Clear => self.noted_targets.clear(),
             }
         }
         self.send_to_control_plane(ToCluster::Note { text }, out);
