@@ -7,15 +7,15 @@ use crate::lossless::{Directives, Lossless, Spec};
 use crate::pubsub::PubSubRecord;
 use crate::resharder::Resharder;
 use crate::server::{NodeView, PORT, Settings, ip, new_ip};
+use crate::setup::{Console, client_host, draw_links};
 use crate::streams::StreamRecord;
 use cluster::topology::Topology;
 use machine::{Address, Instant, Signal, Span};
 use node::LeaseKeeper;
-use sim::local_client::{ClientQueue, LocalClient, encode, request, show};
+use sim::local_client::{encode, request, show};
 use sim::{HostId, World};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -36,11 +36,9 @@ pub(crate) struct Server {
     pub(crate) bus: Address,
     pub(crate) view: Rc<RefCell<NodeView>>,
     pub(crate) health: Health,
-    client: Rc<RefCell<ClientQueue>>,
-    /// A second client, which asks for INFO all the time.
-    pub(crate) info_client: Rc<RefCell<ClientQueue>>,
-    /// The machines behind `desk` and `watch`.
-    client_machines: [Address; 2],
+    console: Console,
+    /// A second connection, which asks for INFO all the time.
+    info_console: Console,
     /// The lossless directives with which it starts.
     pub(crate) directives: Rc<RefCell<Directives>>,
     pub(crate) occupant: Option<Occupant>,
@@ -122,9 +120,11 @@ impl Deployment {
         let count = shape.primaries * (1 + shape.replicas) + shape.spare;
         let servers =
             (0..count + shape.joiners).map(|number| Server::new(&mut world, &shape, number, &told));
+        let servers: Vec<Server> = servers.collect();
+        let clients = (0..shape.clients).map(|number| client_host(&mut world, number)).collect();
         let mut deployment = Deployment {
-            servers: servers.collect(),
-            clients: Vec::new(),
+            servers,
+            clients,
             counters: shape.clients,
             journal: Rc::default(),
             invariants: Invariants::default(),
@@ -139,26 +139,10 @@ impl Deployment {
             world,
             shape,
         };
-        for number in 0..deployment.shape.clients {
-            let address: IpAddr = Ipv4Addr::new(10, 0, 1, number as u8 + 1).into();
-            let host = deployment.world.host(&format!("c{number}"), address);
-            deployment.clients.push(host);
-        }
-        deployment.draw_links();
+        let hosts: Vec<HostId> = deployment.hosts().collect();
+        draw_links(&mut deployment.world, &hosts, deployment.shape.latency.0.max(60_000));
         deployment.start_lossless();
         deployment
-    }
-
-    fn draw_links(&mut self) {
-        let hosts: Vec<HostId> =
-            self.servers.iter().map(|s| s.host).chain(self.clients.iter().copied()).collect();
-        for &from in &hosts {
-            for &to in hosts.iter().filter(|to| **to != from) {
-                let longest = self.shape.latency.0.max(60_000);
-                let latency = self.world.rng().between(50_000, longest);
-                self.world.link(from, to).latency = latency;
-            }
-        }
     }
 
     /// Makes a cluster of the servers as `holdfast cluster create` does, and lets clients write.
@@ -257,44 +241,36 @@ impl Deployment {
         // Double quotes enclose one argument.
         let parts = words.split('"').zip([false, true].into_iter().cycle());
         let words: Vec<&str> = parts
-            .flat_map(|(part, is_quoted)| match is_quoted {
-                true => vec![part],
-                false => part.split_whitespace().collect(),
-            })
+            .flat_map(
+                |(part, is_quoted)| {
+                    if is_quoted { vec![part] } else { part.split_whitespace().collect() }
+                },
+            )
             .collect();
-        self.servers[server].client.borrow_mut().outgoing.push_back(encode(&words));
-        self.world.wake(self.servers[server].client_machines[0]);
+        self.servers[server].console.send(&mut self.world, encode(&words));
     }
 
     /// The oldest reply to [`Deployment::send`] that has not been taken.
     pub(crate) fn take_reply(&mut self, server: usize) -> Option<Value> {
-        self.servers[server].client.borrow_mut().replies.pop_front()
+        self.servers[server].console.take_reply()
     }
 
     /// Sends a command over loopback. Returns `None` if no reply arrives within five seconds.
     pub(crate) fn request(&mut self, server: usize, words: &str) -> Option<Value> {
-        let desk = Rc::clone(&self.servers[server].client);
-        let connected = |_: &Deployment| desk.borrow().connected;
-        if !self.until(Span::secs(5), connected).ok()? {
-            return None;
-        }
-        let connection = desk.borrow().connections;
-        desk.borrow_mut().replies.clear();
+        let console = self.servers[server].console.clone();
+        self.until(Span::secs(5), |_| console.connection().is_some()).ok()?;
+        let connection = console.connection()?;
+        console.discard_replies();
         self.send(server, words);
-        let answered = |_: &Deployment| {
-            let desk = desk.borrow();
-            !desk.replies.is_empty() || !desk.connected || desk.connections != connection
-        };
+        let is_over =
+            |_: &Deployment| console.has_reply() || console.connection() != Some(connection);
         self.checks.asking = Some(server);
-        let waited = self.until(Span::secs(5), answered);
+        let waited = self.until(Span::secs(5), is_over);
         self.checks.asking = None;
         waited.ok()?;
-        let reply = desk.borrow_mut().replies.pop_front();
+        let reply = console.take_reply();
         if reply.is_none() {
-            let mut desk = desk.borrow_mut();
-            desk.outgoing.clear();
-            desk.disconnect = desk.connected;
-            self.world.wake(self.servers[server].client_machines[0]);
+            console.hang_up(&mut self.world);
         }
         reply
     }
@@ -323,25 +299,9 @@ impl Server {
         if keeper.is_some() {
             world.start_companion(bus, |_| Box::new(LeaseKeeper::default()));
         }
-        let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
-        let desks: [Rc<RefCell<ClientQueue>>; 2] = [Rc::default(), Rc::default()];
-        let clerks = desks.clone().map(|desk| {
-            world.start(host, move |_| Box::new(LocalClient::on_demand(target, Rc::clone(&desk))))
-        });
-        let [desk, watch] = desks;
-        let health = Health::Running;
-        Server {
-            host,
-            node,
-            bus,
-            view,
-            health,
-            client: desk,
-            info_client: watch,
-            client_machines: clerks,
-            directives,
-            occupant: None,
-        }
+        let [console, info_console] = [(); 2].map(|()| Console::start(world, host, PORT));
+        let (health, occupant) = (Health::Running, None);
+        Server { host, node, bus, view, health, console, info_console, directives, occupant }
     }
 
     /// Whether a write to `slot` would run here at this time.
@@ -406,14 +366,10 @@ impl Deployment {
         let limit = end.min(self.checks.next_watch);
         let left = Span(limit.saturating_sub(self.world.time()));
         let seen = Cell::new(0);
-        let (mover, asked) = (self.resharder.as_ref(), &self.servers);
-        let answered = || {
-            mover.is_some_and(Resharder::is_answered)
-                || self
-                    .checks
-                    .asking
-                    .is_some_and(|server| !asked[server].client.borrow().replies.is_empty())
-        };
+        let asked = self.checks.asking.map(|server| &self.servers[server].console);
+        let tool = self.resharder.as_ref();
+        let answered =
+            || tool.is_some_and(Resharder::is_answered) || asked.is_some_and(Console::has_reply);
         // Batch steps until a node's view changes, a write is acknowledged or a line is logged:
         // there is nothing to check in between.
         let told = self.checks.told.get();
@@ -454,14 +410,11 @@ impl Deployment {
     fn poll_info(&mut self) -> Outcome<()> {
         for number in 0..self.servers.len() {
             let server = &self.servers[number];
-            let mut replies = std::mem::take(&mut server.info_client.borrow_mut().replies);
-            for reply in replies.drain(..) {
+            while let Some(reply) = server.info_console.take_reply() {
                 self.invariants.on_info(number, &show(&reply))?;
             }
-            let mut desk = server.info_client.borrow_mut();
-            if desk.connected && desk.outgoing.is_empty() {
-                desk.outgoing.push_back(request("INFO server replication"));
-                self.world.wake(server.client_machines[1]);
+            if server.info_console.is_idle() {
+                server.info_console.send(&mut self.world, request("INFO server replication"));
             }
             let ended = |machine| self.world.exit_status(machine).is_some();
             if server.health == Health::Running && (ended(server.node) || ended(server.bus)) {
@@ -577,7 +530,7 @@ impl Deployment {
         }
         server.health = Health::Running;
         // Unread replies belong to the previous process.
-        server.info_client.borrow_mut().replies.clear();
+        server.info_console.discard_replies();
         self.invariants.offsets.on_exit(number);
         if let Some(lossless) = &mut self.lossless {
             lossless.before_restart(&mut self.world, number);
@@ -634,15 +587,10 @@ impl Deployment {
     /// Gives the host power again, and starts what ran on it.
     pub(crate) fn power_on(&mut self, number: usize) {
         self.world.power_on(self.servers[number].host);
-        for desk in [&self.servers[number].client, &self.servers[number].info_client] {
-            *desk.borrow_mut() = ClientQueue::default();
-        }
-        for clerk in self.servers[number].client_machines {
-            self.world.restart(clerk);
-        }
-        if let Some((clerk, desk)) = self.resharder.as_ref().map(|mover| mover.clerk(number)) {
-            *desk.borrow_mut() = ClientQueue::default();
-            self.world.restart(clerk);
+        let Server { console, info_console, .. } = &self.servers[number];
+        let tool = self.resharder.as_ref().map(|tool| tool.console(number));
+        for console in [console, info_console].into_iter().chain(tool) {
+            console.restart(&mut self.world);
         }
         self.restart(number);
     }

@@ -27,6 +27,7 @@ mod runner;
 mod scenario;
 mod sentinels;
 mod server;
+mod setup;
 mod slot_jobs;
 mod streams;
 mod zone_loss;

@@ -4,13 +4,12 @@
 
 use crate::counter_client::{TAGS, slot_of};
 use crate::deployment::{Deployment, Health, Outcome};
+use crate::server::PORT;
+use crate::setup::Console;
 use crate::slot_jobs::{self, Method};
-use machine::{Address, Span};
+use machine::Span;
 use sim::SimRng;
-use sim::local_client::{ClientQueue, LocalClient, request, show};
-use std::cell::RefCell;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::rc::Rc;
+use sim::local_client::{request, show};
 
 /// How long a tool waits for an answer.
 const REPLY_TIMEOUT: Span = Span::secs(6);
@@ -25,7 +24,7 @@ const BOUND: Span = Span::secs(60);
 pub(crate) struct Resharder {
     rng: SimRng,
     method: Method,
-    desks: Vec<(Address, Rc<RefCell<ClientQueue>>)>,
+    consoles: Vec<Console>,
     current: Option<Migration>,
     /// Interrupted migrations.
     abandoned: Vec<Migration>,
@@ -70,20 +69,12 @@ struct PendingRequest {
 impl Resharder {
     /// Creates the tool, with a local client on each server's host.
     pub(crate) fn new(deployment: &mut Deployment, seed: u64, method: Method) -> Self {
-        let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), crate::server::PORT);
-        let hosts: Vec<_> = deployment.servers.iter().map(|server| server.host).collect();
-        let desks = hosts.into_iter().map(|host| {
-            let desk: Rc<RefCell<ClientQueue>> = Rc::default();
-            let shared = Rc::clone(&desk);
-            let clerk = move |_| -> Box<dyn machine::Machine> {
-                Box::new(LocalClient::on_demand(target, Rc::clone(&shared)))
-            };
-            (deployment.world.start(host, clerk), desk)
-        });
+        let Deployment { servers, world, .. } = deployment;
+        let consoles = servers.iter().map(|server| Console::start(world, server.host, PORT));
         Resharder {
             rng: SimRng::new(seed),
             method,
-            desks: desks.collect(),
+            consoles: consoles.collect(),
             current: None,
             abandoned: Vec::new(),
             question: None,
@@ -94,9 +85,8 @@ impl Resharder {
     }
 
     /// Returns the local client of a server, which dies with its host.
-    pub(crate) fn clerk(&self, server: usize) -> (Address, Rc<RefCell<ClientQueue>>) {
-        let (address, desk) = &self.desks[server];
-        (*address, Rc::clone(desk))
+    pub(crate) fn console(&self, server: usize) -> &Console {
+        &self.consoles[server]
     }
 
     fn is_done(&self) -> bool {
@@ -105,24 +95,21 @@ impl Resharder {
 
     /// Whether an unread reply is waiting.
     pub(crate) fn is_answered(&self) -> bool {
-        let asked = self.question.as_ref().map(|question| &self.desks[question.server].1);
-        asked.is_some_and(|desk| !desk.borrow().replies.is_empty())
+        self.question.as_ref().is_some_and(|question| self.consoles[question.server].has_reply())
     }
 
     /// Handles a reply or timeout and sends the next command when due.
     pub(crate) fn poll(&mut self, d: &mut Deployment) {
         if let Some(question) = &self.question {
-            let mut desk = self.desks[question.server].1.borrow_mut();
-            let reply = desk.replies.pop_front();
-            let lost = !desk.connected || desk.connections != question.connection;
-            if reply.is_none() && !lost && d.world.time() < question.until {
-                return;
-            }
+            let console = &self.consoles[question.server];
+            let reply = console.take_reply();
             if reply.is_none() {
-                desk.disconnect = desk.connected;
-                d.world.wake(self.desks[question.server].0);
+                let is_connected = console.connection() == Some(question.connection);
+                if is_connected && d.world.time() < question.until {
+                    return;
+                }
+                console.hang_up(&mut d.world);
             }
-            drop(desk);
             self.question = None;
             let reply = reply.map_or(String::from("-no answer"), |reply| match reply {
                 wire::value::Value::Array(items) => {
@@ -218,17 +205,14 @@ impl Resharder {
     }
 
     fn ask(&mut self, d: &mut Deployment, server: usize, words: &str) {
-        let mut desk = self.desks[server].1.borrow_mut();
-        if !desk.connected {
-            drop(desk);
+        let console = &self.consoles[server];
+        let Some(connection) = console.connection() else {
             return self.abandon(d, "no connection");
-        }
-        desk.replies.clear();
-        desk.outgoing.clear();
-        desk.outgoing.push_back(request(words));
-        d.world.wake(self.desks[server].0);
+        };
+        console.discard_replies();
+        console.send(&mut d.world, request(words));
         let until = d.world.time() + REPLY_TIMEOUT.0;
-        self.question = Some(PendingRequest { server, connection: desk.connections, until });
+        self.question = Some(PendingRequest { server, connection, until });
         d.world.note(&format!("tool at {server}: {words}"));
     }
 

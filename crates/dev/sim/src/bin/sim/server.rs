@@ -3,6 +3,7 @@
 use crate::counter_client::{TAGS, slot_of};
 use crate::coverage::ObservedCluster;
 use crate::lossless::Directives;
+use crate::setup::new_node;
 use cluster::NodeId;
 use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
@@ -208,13 +209,7 @@ impl Settings {
         view: &Rc<RefCell<NodeView>>,
         told: &Rc<Cell<u64>>,
     ) -> Box<dyn Machine> {
-        let node = Node::new(node::Setup {
-            proxy: None,
-            config: self.config(lossless),
-            secret: u128::from(seed).to_le_bytes(),
-            run_id: format!("{seed:040x}"),
-            control,
-        });
+        let node = new_node(self.config(lossless), seed, control, None);
         let node = keeper.into_iter().fold(node, Node::with_lease_keeper);
         let (epoch, share) = (view.borrow().epoch, view.borrow().share);
         let starts = view.borrow().starts + 1;

@@ -3,6 +3,7 @@
 use super::events::LIMIT;
 use super::pods::Site;
 use crate::deployment::Outcome;
+use crate::setup::Console;
 use deployment::Report;
 use machine::Span;
 use sim::local_client::{encode, show};
@@ -21,32 +22,31 @@ impl Site {
         self.sets[0].pods[number].report(&self.world)
     }
 
+    fn console(&self, number: usize) -> Console {
+        self.sets[0].pods[number].console.clone().expect("a run with an operator has consoles")
+    }
+
     /// Sends a command without waiting for its reply.
     pub(super) fn send(&mut self, number: usize, words: &[&str]) {
         self.world.note(&format!("operator to server {number}: {}", words.join(" ")));
-        let (queue, machine) = self.sets[0].pods[number].console.clone().expect("a console");
-        queue.borrow_mut().replies.clear();
-        queue.borrow_mut().outgoing = [encode(words)].into();
-        self.world.wake(machine);
+        let console = self.console(number);
+        console.discard_replies();
+        console.send(&mut self.world, encode(words));
     }
 
     /// Ends the connection, as the end of a tool does.
     pub(super) fn hang_up(&mut self, number: usize) -> Outcome<()> {
-        let (queue, machine) = self.sets[0].pods[number].console.clone().expect("a console");
-        queue.borrow_mut().outgoing.clear();
-        queue.borrow_mut().disconnect = true;
-        self.world.wake(machine);
+        self.console(number).hang_up(&mut self.world);
         self.run(Span::millis(100))
     }
 
     /// Sends a command, and returns its reply unless that is an error or does not arrive.
     pub(super) fn ask(&mut self, number: usize, words: &[&str]) -> Outcome<Option<String>> {
         self.send(number, words);
-        let (queue, _) = self.sets[0].pods[number].console.clone().expect("a console");
         let end = self.world.time() + REPLY_TIMEOUT.0;
         while self.world.time() < end {
             self.run(Span::millis(2))?;
-            let Some(reply) = queue.borrow_mut().replies.pop_front() else { continue };
+            let Some(reply) = self.console(number).take_reply() else { continue };
             let text = show(&reply);
             if text.starts_with('-') {
                 self.world.note(&format!("server {number} replies {text}"));

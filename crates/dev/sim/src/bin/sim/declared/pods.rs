@@ -5,11 +5,11 @@ use super::plan::Plan;
 use crate::invariants::History;
 use crate::lossless::Persistence;
 use crate::server::PORT;
+use crate::setup::{Console, new_node};
 use deployment::{Report, Shape};
 use machine::{Address, Event, Instant, Machine, Now, Out};
 use node::Node;
 use node::config::Config;
-use sim::local_client::{ClientQueue, LocalClient};
 use sim::{HostId, SimRng, World};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -68,8 +68,8 @@ pub(super) struct Pod {
     clients: Vec<Address>,
     directives: Rc<RefCell<Directives>>,
     pub(super) command: Rc<RefCell<Option<Vec<String>>>>,
-    /// The operator's connection to the server, and the machine that drives it.
-    pub(super) console: Option<(Rc<RefCell<ClientQueue>>, Address)>,
+    /// The operator's connection to the server.
+    pub(super) console: Option<Console>,
     /// The server has been given up, so nothing is promised to its clients.
     pub(super) is_given_up: Rc<Cell<bool>>,
     node: NodeCell,
@@ -112,17 +112,6 @@ impl Pod {
 
     pub(super) fn report(&self, world: &World) -> Option<Report> {
         self.inspect(world, Node::own_report)
-    }
-
-    fn install_console(&mut self, world: &mut World) {
-        let queue = Rc::<RefCell<ClientQueue>>::default();
-        let (shared, target) = (Rc::clone(&queue), (Ipv4Addr::LOCALHOST, PORT).into());
-        let create = move |_| -> Box<dyn Machine> {
-            Box::new(LocalClient::on_demand(target, Rc::clone(&shared)))
-        };
-        let machine = world.start(self.host, create);
-        self.clients.push(machine);
-        self.console = Some((queue, machine));
     }
 }
 
@@ -274,9 +263,7 @@ impl Site {
         let (directives, shared) = (Rc::clone(&pod.directives), Rc::clone(&pod.node));
         let (is_cluster, hostname) = (self.plan.shape.is_cluster, format!("{name}-{number}"));
         pod.process = Some(world.start(pod.host, move |seed| {
-            let (secret, run_id) = (u128::from(seed).to_le_bytes(), format!("{seed:040x}"));
-            let (config, proxy) = (config(&directives), (!is_cluster).then_some(third));
-            let node = Node::new(node::Setup { config, secret, run_id, control: third, proxy });
+            let node = new_node(config(&directives), seed, third, (!is_cluster).then_some(third));
             *shared.borrow_mut() =
                 Some((node.with_lease_keeper(keeper).with_hostname(&hostname), None));
             Box::new(SharedNode(Rc::clone(&shared)))
@@ -306,7 +293,9 @@ impl Site {
             );
         }
         if self.plan.has_operator {
-            pod.install_console(world);
+            let console = Console::start(world, pod.host, PORT);
+            pod.clients.push(console.machine);
+            pod.console = Some(console);
         }
     }
 

@@ -7,13 +7,14 @@ use crate::counter_client::Journal;
 use crate::deployment::{Health, Outcome};
 use crate::lossless::{Directives, Lossless};
 use crate::server::{PORT, ip};
+use crate::setup::{Console, client_host, draw_links};
 use machine::{Address, Machine, Span};
 use node::LeaseKeeper;
-use sim::local_client::{ClientQueue, LocalClient, request, show};
+use sim::local_client::{request, show};
 use sim::{HostId, World};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::rc::Rc;
 use wire::value::Value;
 
@@ -27,13 +28,12 @@ pub(super) struct Program {
     pub(super) host: HostId,
     pub(super) health: Health,
     pub(super) process: Address,
-    clerk: Address,
+    console: Console,
     /// Its settings file, and what that says when it starts.
     file: &'static str,
     text: Rc<RefCell<Vec<u8>>>,
     /// In a lossless run, they replace those of the file.
     pub(super) directives: Rc<RefCell<Directives>>,
-    desk: Rc<RefCell<ClientQueue>>,
     /// Its last INFO, and when that came.
     last_info: Option<(u64, String)>,
 }
@@ -101,8 +101,7 @@ impl Deployment {
             sentinels.clear();
         }
         for number in 0..CLIENTS {
-            let address: IpAddr = Ipv4Addr::new(10, 0, 1, number as u8 + 1).into();
-            let host = site.world.host(&format!("c{number}"), address);
+            let host = client_host(&mut site.world, number);
             let (journal, rest) = (Rc::clone(&site.journal), shape.think_time);
             let (sentinels, servers) = (sentinels.clone(), shape.servers);
             site.world.start(host, move |seed| {
@@ -111,19 +110,10 @@ impl Deployment {
             });
             site.clients.push(host);
         }
-        site.draw_links();
+        let hosts = site.hosts();
+        draw_links(&mut site.world, &hosts, shape.latency.0);
         site.start_lossless();
         site
-    }
-
-    fn draw_links(&mut self) {
-        let hosts = self.hosts();
-        for &from in &hosts {
-            for &to in hosts.iter().filter(|to| **to != from) {
-                let latency = self.world.rng().between(50_000, self.shape.latency.0);
-                self.world.link(from, to).latency = latency;
-            }
-        }
     }
 
     fn add_server(&mut self, number: usize, host: HostId) {
@@ -165,16 +155,9 @@ impl Deployment {
         let text = Rc::new(RefCell::new(text.into_bytes()));
         let read = Rc::clone(&text);
         let process = self.world.start(host, move |seed| make(&read.borrow(), seed));
-        let desk = Rc::new(RefCell::new(ClientQueue::default()));
-        let (target, shared) =
-            (SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port), Rc::clone(&desk));
-        let make = move |_| {
-            Box::new(LocalClient::on_demand(target, Rc::clone(&shared))) as Box<dyn Machine>
-        };
-        let clerk = self.world.start(host, make);
+        let console = Console::start(&mut self.world, host, port);
         let (health, directives, last_info) = (Health::Running, Rc::default(), None);
-        let program =
-            Program { host, health, process, clerk, file, text, directives, desk, last_info };
+        let program = Program { host, health, process, console, file, text, directives, last_info };
         self.programs.push(program);
     }
 
@@ -223,16 +206,14 @@ impl Deployment {
             if running && self.world.exit_status(program.process).is_some() {
                 return Err(format!("program {number} ended by itself"));
             }
-            let mut desk = program.desk.borrow_mut();
-            for reply in desk.replies.drain(..) {
+            while let Some(reply) = program.console.take_reply() {
                 if matches!(reply, Value::Bulk(_)) {
                     program.last_info = Some((now, show(&reply)));
                 }
             }
-            if running && desk.connected && desk.outgoing.is_empty() {
+            if running && program.console.is_idle() {
                 let section = if number < self.shape.servers { "replication" } else { "sentinel" };
-                desk.outgoing.push_back(request(&format!("INFO {section}")));
-                self.world.wake(program.clerk);
+                program.console.send(&mut self.world, request(&format!("INFO {section}")));
             }
         }
         self.lossless.as_mut().map_or(Ok(()), |lossless| lossless.poll(&mut self.world))
@@ -240,20 +221,18 @@ impl Deployment {
 
     /// Sends a command without waiting for the reply.
     pub(super) fn send(&mut self, program: usize, words: &str) {
-        self.programs[program].desk.borrow_mut().outgoing.push_back(request(words));
-        self.world.wake(self.programs[program].clerk);
+        self.programs[program].console.send(&mut self.world, request(words));
     }
 
     /// Sends a command over loopback and waits for the reply.
     pub(super) fn request(&mut self, program: usize, words: &str) -> Outcome<Value> {
         // What was asked before is answered first.
         self.world.run_for(ANSWER);
-        let desk = Rc::clone(&self.programs[program].desk);
-        desk.borrow_mut().replies.clear();
+        let console = self.programs[program].console.clone();
+        console.discard_replies();
         self.send(program, words);
-        self.world.run_until(Span::secs(5), |_| !desk.borrow().replies.is_empty());
-        let reply = desk.borrow_mut().replies.pop_front();
-        reply.ok_or_else(|| format!("program {program} does not answer {words}"))
+        self.world.run_until(Span::secs(5), |_| console.has_reply());
+        console.take_reply().ok_or_else(|| format!("program {program} does not answer {words}"))
     }
 }
 
@@ -309,7 +288,7 @@ impl Deployment {
         }
         program.health = Health::Running;
         // Unread replies belong to the previous process.
-        program.desk.borrow_mut().replies.clear();
+        program.console.discard_replies();
         program.last_info = None;
         if number < self.shape.servers && !self.shape.files {
             *program.text.borrow_mut() = programs::server_text(&self.shape, primary).into_bytes();
@@ -346,8 +325,7 @@ impl Deployment {
     pub(super) fn power_on(&mut self, host: HostId) {
         self.world.power_on(host);
         for number in self.on(host) {
-            *self.programs[number].desk.borrow_mut() = ClientQueue::default();
-            self.world.restart(self.programs[number].clerk);
+            self.programs[number].console.restart(&mut self.world);
             self.restart(number);
         }
     }

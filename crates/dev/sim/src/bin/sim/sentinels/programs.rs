@@ -3,6 +3,7 @@
 use super::plan::DeploymentSpec;
 use crate::lossless::Directives;
 use crate::server::{PORT, ip};
+use crate::setup::new_node;
 use machine::{Address, ListenOn, Machine};
 use node::Node;
 use node::config::{self, Config};
@@ -83,14 +84,8 @@ pub(super) fn server(
     if file {
         config.process.source.path = SERVER_FILE.into();
     }
-    let node = Node::new(node::Setup {
-        config,
-        secret: u128::from(seed).to_le_bytes(),
-        run_id: format!("{seed:040x}"),
-        // Outside a cluster it writes to nobody.
-        control: Address(u32::MAX),
-        proxy: None,
-    });
+    // Outside a cluster, a node sends nothing to a control plane.
+    let node = new_node(config, seed, Address(u32::MAX), None);
     Box::new(keeper.into_iter().fold(node, Node::with_lease_keeper))
 }
 
