@@ -1,6 +1,7 @@
 //! When servers have come and gone, so that the manager does not chase one that flaps.
 
 use crate::observation::Observation;
+use crate::report::Report;
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
 
@@ -28,8 +29,14 @@ struct Presence {
 
 impl History {
     pub(super) fn observe(&mut self, seen: &Observation<'_>, now: Instant) {
-        let runs: BTreeMap<&String, &String> =
-            seen.nodes.iter().map(|node| (&node.report.node, &node.report.run)).collect();
+        let mut runs: BTreeMap<&String, &String> = BTreeMap::new();
+        for Report { node, run, .. } in seen.nodes.iter().map(|node| node.report) {
+            // A clone that answers beside its original is no restart of the original.
+            let is_known = self.nodes.get(node).is_some_and(|seen| seen.run.as_ref() == Some(run));
+            if is_known || !runs.contains_key(node) {
+                runs.insert(node, run);
+            }
+        }
         let known = seen.cluster.iter().map(|(node, _)| &node.id);
         for id in known.clone().chain(runs.keys().copied()) {
             if !self.nodes.contains_key(id) {
