@@ -415,6 +415,12 @@ impl Recovery {
         self.disk.wanted
     }
 
+    /// Whether a restart record is on disk. Without one, the next process would take the data
+    /// files for a backup that the operator has restored.
+    pub(crate) fn has_saved_record(&self) -> bool {
+        self.disk.exists()
+    }
+
     /// Whether the node has been a replica since its start, and has yet to use its first link.
     pub(crate) fn starts_as_replica(&self) -> bool {
         self.started_as_replica

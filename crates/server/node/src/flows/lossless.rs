@@ -159,7 +159,12 @@ impl Node {
     /// Keeps the directives in line with the record, so that CONFIG REWRITE saves them.
     fn follow_record(&mut self, now: Now, out: &mut Out) {
         self.show_mode();
-        let Some(record) = self.lossless.protocol().record() else { return };
+        let Some(record) = self.lossless.protocol().record() else {
+            if self.lossless.is_engaged() && self.recovery.keep_record() {
+                self.update_record(now, out);
+            }
+            return;
+        };
         let witnesses = record.witnesses().iter().map(|witness| &witness.address);
         self.config.lossless.set_addresses(witnesses);
         let was_copying = self.role.is_copying();

@@ -38,6 +38,8 @@ pub(super) struct RecordFile {
     pub(super) has_new_dump: bool,
     /// There was a record at startup.
     found: bool,
+    /// This process has written one.
+    is_saved: bool,
     /// How the previous process ended, if cleanly: its complete files.
     previous_shutdown: Option<Vec<DataFile>>,
     /// By [`DataFile`]: it was at startup as the previous process left it.
@@ -94,6 +96,11 @@ impl RecordFile {
     /// Whether there was a record at startup.
     pub(super) fn was_found(&self) -> bool {
         self.found
+    }
+
+    /// Whether the next process would find a record.
+    pub(super) fn exists(&self) -> bool {
+        self.found || self.is_saved
     }
 
     /// Whether the previous process's record has been read, or found to be missing.
@@ -216,7 +223,7 @@ impl RecordFile {
                 let is_unchanged = self.note_version(file, result, false);
                 self.has_new_dump |= file == DataFile::Rdb && result.is_ok() && !is_unchanged;
             }
-            (Operation::Write, Ok(_)) => self.failed = false,
+            (Operation::Write, Ok(_)) => (self.failed, self.is_saved) = (false, true),
             (Operation::Write, Err(error)) => self.write_failed(error, out),
             (Operation::SyncAof, Ok(_)) => {}
             (Operation::SyncAof, Err(_)) => self.aof_failed(),

@@ -26,6 +26,8 @@ impl Node {
         let link = self.primary_link.link().filter(|_| !self.role.is_copying());
         let is_being_replaced =
             self.files.is_loading() || self.primary_link.link().is_some_and(Link::is_syncing);
+        // A copy that looks restored after a crash would stop its shard until an operator acts.
+        let may_acknowledge = !is_being_replaced && self.recovery.has_saved_record();
         let aof = &self.config.aof;
         Situation {
             link: link.map(|link| LinkState {
@@ -34,7 +36,7 @@ impl Node {
             }),
             is_clustered: self.clustering.is_some(),
             data: DataOffsets {
-                applied: (!is_being_replaced).then(|| self.stream.confirmed()),
+                applied: may_acknowledge.then(|| self.stream.confirmed()),
                 fsynced: self.files.aof().fsynced_offset(),
                 fsyncs_always: aof.on && aof.fsync == "always" && !aof.no_fsync_on_rewrite,
             },
