@@ -92,7 +92,7 @@ fuzz_target!(|steps: Vec<Step>| {
     config.apply("databases", &["4"]).expect("a directive");
     let mut bench = Bench::new(config);
     let clients = [ConnId(1), ConnId(2)];
-    clients.iter().for_each(|conn| bench.connect(*conn));
+for conn in clients.iter() { bench.connect(*conn); }
     let all = wire::command::all();
     for step in steps.iter().take(200) {
         match step {

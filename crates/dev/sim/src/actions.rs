@@ -61,7 +61,9 @@ impl Process {
             }
             Action::HalfClose { conn } => self.half_close(conn, core),
             Action::PauseReads { conn } => {
-                self.conn(conn).into_iter().for_each(|it| it.paused = true)
+                if let Some(end) = self.conn(conn) {
+                    end.paused = true;
+                }
             }
             Action::ResumeReads { conn } => self.resume_reads(conn, core),
             Action::File { ticket, op } => self.file(ticket, op, core),

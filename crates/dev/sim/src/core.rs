@@ -121,9 +121,10 @@ impl Core {
     pub(crate) fn link(&mut self, from: HostId, to: HostId) -> &mut Link {
         let rng = &mut self.rng;
         self.network.links.entry((from, to)).or_insert_with(|| {
-            let latency = match from == to {
-                true => rng.between(5_000, 20_000),
-                false => rng.between(50_000, 1_000_000),
+            let latency = if from == to {
+                rng.between(5_000, 20_000)
+            } else {
+                rng.between(50_000, 1_000_000)
             };
             Link { latency, jitter: 0, bandwidth: None }
         })

@@ -201,7 +201,8 @@ fn transfer(
     let conn = sender.conns.get_mut(id.0 as usize).filter(|_| sender.incarnation == life);
     let Some(conn) = conn.and_then(Option::take) else { return };
     sender.receive(Incoming::Closed(id, CloseReason::Local), core);
-    let is_listening = core.network.listeners.values().any(|it| (it.0, it.2) == (to.0, token));
+    let is_listening =
+        core.network.listeners.values().any(|listener| (listener.0, listener.2) == (to.0, token));
     let Some(state) = core.network.streams.get_mut(&conn.stream).filter(|_| is_listening) else {
         return core.close_end(conn.stream, conn.side);
     };

@@ -152,7 +152,9 @@ impl Process {
                     return 0;
                 }
                 None if end.finished && self.out.output_of(id).0.is_gated() => {
-                    self.conn(id).into_iter().for_each(|conn| conn.is_closed_by_peer = true);
+                    if let Some(conn) = self.conn(id) {
+                        conn.is_closed_by_peer = true;
+                    }
                     self.close(id, true, core);
                     return 0;
                 }

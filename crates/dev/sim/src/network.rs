@@ -185,7 +185,7 @@ impl Network {
     /// Whether a packet that a cut has stopped is lost for good. A reset is not, because the next
     /// keepalive probe of the peer would cause another.
     pub(crate) fn is_abandoned(&self, flight: &InFlight) -> bool {
-        let sender = self.streams.get(&flight.stream).map(|it| &it.ends[flight.from]);
+        let sender = self.streams.get(&flight.stream).map(|stream| &stream.ends[flight.from]);
         sender.is_some_and(|end| end.resets_on_close && end.holder == Holder::Closed)
             && !matches!(flight.packet, Packet::Unknown)
     }

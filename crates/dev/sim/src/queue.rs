@@ -71,7 +71,7 @@ mod tests {
         for (time, event) in [(5, 'a'), (3, 'b'), (5, 'c'), (3, 'D'), (1, 'E')] {
             queue.push(time, event);
         }
-        assert_eq!(queue.find_map(|it| it.is_lowercase().then_some(*it)), Some('b'));
+        assert_eq!(queue.find_map(|event| event.is_lowercase().then_some(*event)), Some('b'));
         assert_eq!(queue.extract(char::is_ascii_uppercase), ['E', 'D']);
         queue.push(3, 'f');
         assert_eq!(queue.next_time(), Some(3));

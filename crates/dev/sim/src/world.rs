@@ -90,7 +90,9 @@ impl World {
     }
 
     fn with_companion(&mut self, main: Address, act: fn(&mut World, Address)) {
-        self.companions.get(&main).copied().into_iter().for_each(|it| act(self, it));
+        if let Some(companion) = self.companions.get(&main).copied() {
+            act(self, companion);
+        }
     }
 
     /// The address that the next machine will get.
@@ -145,7 +147,9 @@ impl World {
 
     /// Starts to measure [`World::cpu`], with the log level of production.
     pub fn measure_cpu(&mut self) {
-        self.processes.iter_mut().for_each(|it| it.out.set_log_level(Some(Level::Notice)));
+        self.processes
+            .iter_mut()
+            .for_each(|process| process.out.set_log_level(Some(Level::Notice)));
         self.core.hosts.iter_mut().for_each(|host| host.cpu = Some(Duration::ZERO));
     }
 

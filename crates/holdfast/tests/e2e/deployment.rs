@@ -92,8 +92,9 @@ impl Deployment {
     /// The indexes of the servers that have this role.
     fn with_role(&self, role: &str) -> Vec<usize> {
         let line = format!("deployment_role:{role}");
-        let has_it =
-            |it: &Server| query(it.port, "INFO deployment").is_ok_and(|it| it.contains(&line));
+        let has_it = |server: &Server| {
+            query(server.port, "INFO deployment").is_ok_and(|info| info.contains(&line))
+        };
         (0..self.servers.len()).filter(|index| has_it(&self.servers[*index])).collect()
     }
 
@@ -194,7 +195,9 @@ fn a_primary_serves_its_proxy_port_itself_until_it_is_replaced() {
 #[test]
 fn two_servers_and_a_witness_survive_the_loss_of_the_primary() {
     let mut set = Deployment::declare(3, "deployment-replicas 1");
-    ["deployment-witness-only yes", "", ""].into_iter().for_each(|more| set.add(more));
+    for more in ["deployment-witness-only yes", "", ""] {
+        set.add(more);
+    }
     set.settle();
     assert_eq!(set.with_role("spare"), [0]);
     expect(set.proxy(0), "SET a 1", "OK");
@@ -298,7 +301,9 @@ fn a_primary_and_its_replicas_are_adopted_while_they_serve() {
         format!("requirepass {PASSWORD}\nmasterauth {PASSWORD}\nrepl-diskless-sync-delay 0");
     // The first peer is not the primary.
     let replica = format!("replicaof 127.0.0.1 {}", set.first + 1);
-    [&replica, "", &replica].into_iter().for_each(|more| set.add(more));
+    for more in [&replica, "", &replica] {
+        set.add(more);
+    }
     expect(set.first + 1, "SET a 1", "OK");
     set.servers.iter().for_each(|server| expect(server.port, "GET a", "1"));
     set.configure(&["deployment-name", "shop", "deployment-peers", &peers(set.first, 3)]);
@@ -354,9 +359,14 @@ fn a_deployment_that_cannot_form_names_the_cause() {
     ];
     for (last, text) in rows {
         let mut set = Deployment::declare(3, "");
-        ["", "", last].into_iter().for_each(|more| set.add(more));
+        for more in ["", "", last] {
+            set.add(more);
+        }
         set.expect_problem(text);
-        assert!(query(set.first, "SET a 1").is_err_and(|it| it.to_string().contains("MASTERDOWN")));
+        assert!(
+            query(set.first, "SET a 1")
+                .is_err_and(|error| error.to_string().contains("MASTERDOWN"))
+        );
     }
 }
 

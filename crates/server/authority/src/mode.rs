@@ -266,7 +266,9 @@ mod tests {
 
     fn after(changes: &[ModeChange]) -> Mode {
         let mut mode = Mode::default();
-        changes.iter().for_each(|change| mode.change(*change));
+        for change in changes.iter() {
+            mode.change(*change);
+        }
         mode
     }
 

@@ -95,7 +95,9 @@ mod tests {
 
     fn after(changes: &[RoleChange]) -> State {
         let mut role = Role::default();
-        changes.iter().for_each(|change| role.change(*change));
+        for change in changes.iter() {
+            role.change(*change);
+        }
         role.0
     }
 

@@ -134,7 +134,9 @@ impl Cluster {
     /// Removes a rule, for a test that shows it to be needed. A release build ignores this.
     #[must_use]
     pub fn without(mut self, rule: Option<Rule>) -> Self {
-        rule.into_iter().for_each(|rule| self.rules.remove(rule));
+        if let Some(rule) = rule {
+            self.rules.remove(rule);
+        }
         self
     }
 
@@ -243,7 +245,9 @@ impl Cluster {
 
     fn handle_message(&mut self, now: Now, message: ToCluster, out: &mut Out) {
         match message {
-            ToCluster::Applied { generation: it } => self.view.applied = self.view.applied.max(it),
+            ToCluster::Applied { generation } => {
+                self.view.applied = self.view.applied.max(generation)
+            }
             ToCluster::Frozen { epoch, offset, data_age_ms } => {
                 self.data.record_report(now, offset, data_age_ms);
                 self.with_election(now, out, |election, cx| election.on_frozen(epoch, cx));

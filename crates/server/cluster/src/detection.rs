@@ -41,9 +41,10 @@ impl FailureReports {
         is_failing: bool,
         now: Instant,
     ) -> bool {
-        match is_failing {
-            true => self.received.entry(about).or_default().insert(from, now).is_none(),
-            false => self.received.get_mut(&about).is_some_and(|it| it.remove(&from).is_some()),
+        if is_failing {
+            self.received.entry(about).or_default().insert(from, now).is_none()
+        } else {
+            self.received.get_mut(&about).is_some_and(|reporters| reporters.remove(&from).is_some())
         }
     }
 
@@ -75,7 +76,8 @@ impl FailureReports {
                 && !may_be_restarting(member, timeout, now)
                 && !is_awaited(member, members)
         };
-        let suspect = members.get(key).filter(|it| it.is(flag::PFAIL) && !it.is(flag::FAIL));
+        let suspect =
+            members.get(key).filter(|member| member.is(flag::PFAIL) && !member.is(flag::FAIL));
         suspect.is_some_and(|member| at_most >= members.quorum() && is_due(member))
             && self.count(key, timeout, now) + own >= members.quorum()
     }
@@ -141,15 +143,15 @@ fn may_be_restarting(member: &Member, timeout: Span, now: Instant) -> bool {
 
 /// Whether a primary has working replicas, and all of them are waiting for its restart.
 fn is_awaited(primary: &Member, members: &Members) -> bool {
-    let works = |it: &&Member| !it.is(flag::PFAIL | flag::FAIL);
+    let works = |member: &&Member| !member.is(flag::PFAIL | flag::FAIL);
     let mut replicas = members.replicas_of(primary.id()).filter(works).peekable();
-    replicas.peek().is_some() && replicas.all(|it| it.status.awaits_restart)
+    replicas.peek().is_some() && replicas.all(|member| member.status.awaits_restart)
 }
 
 /// Whether a primary has only just been flagged as FAIL, and a replica is about to replace it. The
 /// other shards keep serving meanwhile.
 pub(crate) fn is_being_replaced(primary: &Member, members: &Members, now: Instant) -> bool {
-    let may_stand = |it: &Member| !it.is(flag::PFAIL | flag::FAIL | flag::NO_FAILOVER);
+    let may_stand = |member: &Member| !member.is(flag::PFAIL | flag::FAIL | flag::NO_FAILOVER);
     now.since(primary.times.failed) < GRACE
         && !primary.has_exited()
         && members.replicas_of(primary.id()).any(may_stand)
@@ -187,7 +189,8 @@ pub(crate) fn mark_reachable(
     out: &mut Out,
 ) {
     let follows = members.is_my_primary(key);
-    let refused = members.get(key).is_some_and(|it| it.is(flag::FAIL)) && can_refuse(key, members);
+    let refused =
+        members.get(key).is_some_and(|member| member.is(flag::FAIL)) && can_refuse(key, members);
     let Some(member) = members.get_mut(key) else { return };
     member.times.ping_sent = None;
     member.times.pong = now.mono;

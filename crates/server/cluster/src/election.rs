@@ -187,9 +187,10 @@ impl Election {
             Stage::AskingWitnesses if waited > WITNESS_TIMEOUT => self.abandon_attempt(cx),
             Stage::Voting(asked) => {
                 let timeout = RETRY.max(Span(self.slowest.0 * 2)).min(cx.config.auth_timeout());
-                match cx.now.since(asked) > timeout {
-                    true => self.abandon_attempt(cx),
-                    false => self.request_votes(cx),
+                if cx.now.since(asked) > timeout {
+                    self.abandon_attempt(cx)
+                } else {
+                    self.request_votes(cx)
                 }
             }
             _ => {}
@@ -300,7 +301,8 @@ impl Election {
         if self.trigger != Trigger::Exit || cx.manual.is_ready() || is_lossless {
             return false;
         }
-        let is_asked = |it: &Member| it.conn().is_some() && it.times.ping_sent.is_some();
+        let is_asked =
+            |member: &Member| member.conn().is_some() && member.times.ping_sent.is_some();
         if cx.now.since(self.since) < SIBLING_TIMEOUT && cx.redis_siblings().any(is_asked) {
             cx.steps.push(Step::WakeAt(cx.now + SIBLING_STEP));
             return true;
@@ -364,7 +366,7 @@ impl Election {
 
     fn start(&mut self, cx: &mut Candidacy<'_>) {
         // A manual failover has saved an epoch ahead, which serves unless a newer one exists.
-        let is_usable = |it: &u64| *it == cx.epochs.current && *it == cx.saved_epoch;
+        let is_usable = |epoch: &u64| *epoch == cx.epochs.current && *epoch == cx.saved_epoch;
         let reserved = cx.manual.take_epoch().filter(is_usable);
         // The current epoch may have risen meanwhile; the pause also covers a newer epoch.
         cx.epochs.observe(self.epoch - 1);
@@ -389,7 +391,8 @@ impl Election {
     /// cannot wait for the next epoch, in which Redis voters that have already voted refuse.
     fn request_votes(&mut self, cx: &mut Candidacy<'_>) {
         debug_assert!(self.is_frozen, "the offset by which this node was ranked may change");
-        let links: Vec<ConnId> = cx.members.links().filter(|it| self.asked.insert(*it)).collect();
+        let links: Vec<ConnId> =
+            cx.members.links().filter(|conn| self.asked.insert(*conn)).collect();
         if !links.is_empty() {
             let is_manual = cx.manual.is_ready();
             let has_exited = !is_manual && cx.primary_has_exited();

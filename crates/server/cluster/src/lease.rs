@@ -156,7 +156,9 @@ impl LeaseHolder {
         self.changed = true;
         self.pending_pings.remove(&conn);
         if self.lasting.remove(&conn) {
-            self.granted.entry(voter).and_modify(|grant| _ = grant.link.take_if(|it| *it == conn));
+            self.granted
+                .entry(voter)
+                .and_modify(|grant| _ = grant.link.take_if(|link| *link == conn));
         } else if rules.applies(Rule::ClosedLink) {
             self.granted.remove(&voter);
         }
@@ -218,9 +220,13 @@ impl LeaseHolder {
         out: &mut Out,
     ) -> Option<Lease> {
         if standing.version != self.standing.version {
-            self.voters = members.iter().filter(|(_, it)| it.is_voter()).map(|it| it.0).collect();
+            self.voters = members
+                .iter()
+                .filter(|(_, member)| member.is_voter())
+                .map(|entry| entry.0)
+                .collect();
         }
-        let voters = || members.iter().filter(|(_, it)| it.is_voter()).count();
+        let voters = || members.iter().filter(|(_, member)| member.is_voter()).count();
         debug_assert_eq!(
             [self.voters.len(), members.voters()],
             [voters(); 2],
@@ -233,7 +239,9 @@ impl LeaseHolder {
             return None;
         }
         let lease = self.compute(now, rules);
-        lease.0.into_iter().for_each(|until| self.check(until, members, now, rules));
+        if let Some(until) = lease.0 {
+            self.check(until, members, now, rules);
+        }
         let is_new = core::mem::replace(&mut self.lease, lease) != lease;
         self.log_absence(is_new, members, now, out);
         is_new.then_some(lease)
@@ -241,9 +249,8 @@ impl LeaseHolder {
 
     fn compute(&self, now: Instant, rules: &Rules) -> Lease {
         let Standing { is_primary, is_recovering, timeout, .. } = self.standing;
-        let duration = |grant: Grant| match rules.applies(Rule::StatedDuration) {
-            true => grant.duration.min(timeout),
-            false => timeout,
+        let duration = |grant: Grant| {
+            if rules.applies(Rule::StatedDuration) { grant.duration.min(timeout) } else { timeout }
         };
         let expiry = |grant: Grant| grant.sent + Span(duration(grant).0.saturating_sub(MARGIN.0));
         let until = self.majority_time(now, rules, expiry);
@@ -278,16 +285,18 @@ impl LeaseHolder {
         let has_majority = |counts: &dyn Fn(&Grant) -> bool| {
             let is_voter = |key: &MemberKey| members.get(*key).is_some_and(Member::is_voter);
             let others =
-                self.granted.iter().filter(|(key, it)| is_voter(key) && counts(it)).count();
+                self.granted.iter().filter(|(key, grant)| is_voter(key) && counts(grant)).count();
             others + usize::from(self.standing.counts_itself) >= members.quorum()
         };
         let timeout = self.standing.timeout;
         rules.assert(Rule::GrantMajority, || has_majority(&|_| true));
-        rules.assert(Rule::SentTime, || has_majority(&|it| until < it.sent + timeout));
-        rules.assert(Rule::StatedDuration, || has_majority(&|it| until < it.sent + it.duration));
+        rules.assert(Rule::SentTime, || has_majority(&|grant| until < grant.sent + timeout));
+        rules.assert(Rule::StatedDuration, || {
+            has_majority(&|grant| until < grant.sent + grant.duration)
+        });
         let is_open = |link| self.pending_pings.contains_key(&link);
-        rules.assert(Rule::ClosedLink, || has_majority(&|it| it.link.is_none_or(is_open)));
-        rules.assert(Rule::FreshGrants, || has_majority(&|it| self.since <= it.sent));
+        rules.assert(Rule::ClosedLink, || has_majority(&|grant| grant.link.is_none_or(is_open)));
+        rules.assert(Rule::FreshGrants, || has_majority(&|grant| self.since <= grant.sent));
         rules.assert(Rule::Acknowledgement, || !self.standing.counts_itself || !self.unconfirmed);
         debug_assert!(until < now + timeout && members.me().is_primary());
     }
@@ -365,7 +374,8 @@ impl LeaseHolder {
         timeout: Span,
         now: Instant,
     ) -> bool {
-        let in_touch = |it: &Member| it.conn().is_some() && it.was_heard_within(timeout, now);
+        let in_touch =
+            |member: &Member| member.conn().is_some() && member.was_heard_within(timeout, now);
         !self.is_held(now) && !members.my_replicas().all(in_touch)
     }
 

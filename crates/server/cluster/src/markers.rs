@@ -164,7 +164,7 @@ impl Markers {
             Marker::Import(job) | Marker::Take(job) | Marker::Give(job) => &job.slots,
             Marker::Drop(slots) | Marker::End(slots) => slots,
             Marker::PeerImport(import) => &import.slots,
-            Marker::Finish(name) => return self.peer_imports.retain(|it| it.name != *name),
+            Marker::Finish(name) => return self.peer_imports.retain(|import| import.name != *name),
         };
         let keeps_any = |job: &mut Job| {
             job.slots = job.slots.without(slots);
@@ -174,8 +174,8 @@ impl Markers {
         self.given.take_if(|job| !keeps_any(job));
         self.taken.retain_mut(keeps_any);
         self.dropped = self.dropped.without(slots);
-        self.peer_imports.iter_mut().for_each(|it| it.slots = it.slots.without(slots));
-        self.peer_imports.retain(|it| !it.slots.is_empty());
+        self.peer_imports.iter_mut().for_each(|import| import.slots = import.slots.without(slots));
+        self.peer_imports.retain(|import| !import.slots.is_empty());
         match marker {
             Marker::Import(job) => self.importing = Some(job),
             Marker::Take(job) => self.taken.push(job),

@@ -74,9 +74,10 @@ impl Members {
     fn borrow_at(&mut self, index: usize) -> &mut Member {
         let (key, member) = &mut self.all[self.last_borrowed];
         self.changes += member.take_changes();
-        match member.is_doubtful() {
-            true => self.doubtful.insert(*key),
-            false => self.doubtful.remove(key),
+        if member.is_doubtful() {
+            self.doubtful.insert(*key)
+        } else {
+            self.doubtful.remove(key)
         };
         self.last_borrowed = index;
         &mut self.all[index].1
@@ -195,8 +196,12 @@ impl Members {
     pub(crate) fn doubtful(&self) -> Vec<MemberKey> {
         let mut keys: Vec<MemberKey> = self.doubtful.iter().copied().collect();
         let last = self.key_at(self.last_borrowed);
-        keys.binary_search(&last).err().into_iter().for_each(|at| keys.insert(at, last));
-        debug_assert!(self.iter().all(|(key, it)| !it.is_doubtful() || keys.contains(&key)));
+        if let Err(at) = keys.binary_search(&last) {
+            keys.insert(at, last);
+        }
+        debug_assert!(
+            self.iter().all(|(key, member)| !member.is_doubtful() || keys.contains(&key))
+        );
         keys
     }
 
@@ -253,7 +258,9 @@ impl Members {
 
     /// The outbound links to the members that have completed their handshake.
     pub(crate) fn links(&self) -> impl Iterator<Item = ConnId> {
-        self.others().filter(|(_, it)| !it.is(flag::HANDSHAKE)).filter_map(|(_, it)| it.conn())
+        self.others()
+            .filter(|(_, member)| !member.is(flag::HANDSHAKE))
+            .filter_map(|(_, member)| member.conn())
     }
 
     /// Whether two members are Holdfast nodes of one shard. A replica that is reset also turns into
@@ -272,7 +279,8 @@ impl Members {
     /// The number of voters: primaries with slots.
     pub(crate) fn voters(&self) -> usize {
         if self.voters.get().1 != self.version() {
-            self.voters.set((self.iter().filter(|it| it.1.is_voter()).count(), self.version()));
+            self.voters
+                .set((self.iter().filter(|entry| entry.1.is_voter()).count(), self.version()));
         }
         self.voters.get().0
     }
@@ -328,7 +336,7 @@ mod tests {
             &|member| assert!(member.become_primary() || member.is_primary()),
         ];
         for (number, set) in setters.iter().enumerate() {
-            let again = |members: &mut Members| members.get_mut(other).into_iter().for_each(set);
+            let again = |members: &mut Members| set(members.known_mut(other));
             assert!(raises(&mut members, again), "{number}");
             assert!(!raises(&mut members, again), "{number}");
             // Its change was counted while it was lent.

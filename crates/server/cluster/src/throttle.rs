@@ -69,12 +69,13 @@ mod tests {
     fn only_a_large_cluster_combines_rounds() {
         let at = |millis| Instant(0) + Span::millis(millis);
         let (mut small, mut large) = (Throttle::default(), Throttle::default());
-        assert_eq!([0, 0, 0].map(|it| small.request(Round::Alarm, 39, at(it))), [true; 3]);
+        assert_eq!([0, 0, 0].map(|millis| small.request(Round::Alarm, 39, at(millis))), [true; 3]);
         assert_eq!(
-            [0, 0, 9].map(|it| large.request(Round::Alarm, 1000, at(it))),
+            [0, 0, 9].map(|millis| large.request(Round::Alarm, 1000, at(millis))),
             [true, false, false]
         );
-        let postponed = [499, 500, 2000].map(|it| large.take_postponed(Round::Alarm, 1000, at(it)));
+        let postponed =
+            [499, 500, 2000].map(|millis| large.take_postponed(Round::Alarm, 1000, at(millis)));
         assert_eq!(postponed, [false, true, false]);
     }
 }

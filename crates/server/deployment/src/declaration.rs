@@ -53,9 +53,10 @@ impl fmt::Display for Shape {
 /// The cause, for the user.
 pub fn check_name(name: &str) -> Result<(), &'static str> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-    match name.len() <= 64 && name.bytes().all(is_allowed) {
-        true => Ok(()),
-        false => Err("the name must be at most 64 letters, digits, dots, hyphens or underscores"),
+    if name.len() <= 64 && name.bytes().all(is_allowed) {
+        Ok(())
+    } else {
+        Err("the name must be at most 64 letters, digits, dots, hyphens or underscores")
     }
 }
 
@@ -67,9 +68,10 @@ pub fn parse_peers(text: &str, port: u16) -> Result<Vec<Address>, String> {
     let mut peers = Vec::new();
     for word in text.split_whitespace() {
         let is_bare_ipv6 = word.matches(':').count() > 1 && !word.contains("]:");
-        let address = match word.contains(':') && !is_bare_ipv6 {
-            true => Address::parse(word),
-            false => Address::new(word, port),
+        let address = if word.contains(':') && !is_bare_ipv6 {
+            Address::parse(word)
+        } else {
+            Address::new(word, port)
         };
         let address = address
             .ok_or_else(|| format!("'{}' is not HOST or HOST:PORT", word.escape_default()))?;

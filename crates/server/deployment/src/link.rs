@@ -118,7 +118,9 @@ impl Link {
 
     /// Ends the connection, and the request with this error.
     pub(crate) fn fail(&mut self, why: String, out: &mut Out) -> Outcome {
-        self.conn().into_iter().for_each(|conn| out.close(conn));
+        if let Some(conn) = self.conn() {
+            out.close(conn);
+        }
         self.state = State::Closed;
         match self.request.take() {
             Some(Request { is_order: true, .. }) => Outcome::Order(Err(why)),

@@ -3,7 +3,7 @@
 
 mod announcement;
 mod attempt;
-mod history;
+pub(crate) mod history;
 
 pub use announcement::{Announcement, State, Status};
 

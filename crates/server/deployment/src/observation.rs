@@ -192,10 +192,11 @@ impl<'o> Observation<'o> {
         }
         let is_ipv6 = |address: &Address| address.host().contains(':');
         let answers =
-            |address: &&Address| peers.get(address).is_some_and(|it| it.failure.is_none());
+            |address: &&Address| peers.get(address).is_some_and(|peer| peer.failure.is_none());
         let families: Vec<bool> = entry.addresses.iter().filter(answers).map(is_ipv6).collect();
         // A host may have an address of each IP version, and listen on only one.
-        let is_used = |it: &&Address| families.is_empty() || families.contains(&is_ipv6(it));
+        let is_used =
+            |address: &&Address| families.is_empty() || families.contains(&is_ipv6(address));
         for address in entry.addresses.iter().filter(is_used) {
             let Some(peer) = peers.get(address) else { continue };
             let Some((why, since)) = &peer.failure else { continue };
@@ -210,19 +211,20 @@ impl<'o> Observation<'o> {
 
     /// Why a server that answers cannot be part of this deployment.
     fn objection(&self, node: &Node<'o>, all: &[Node<'o>]) -> Option<String> {
-        let is_ours = |it: &&Node<'o>| it.is_member() && it.deployment == self.deployment;
+        let is_ours = |other: &&Node<'o>| other.is_member() && other.deployment == self.deployment;
         if is_superseded(node, all) {
             Some("has been superseded, and keeps its files. See lossless_reason in its INFO".into())
         } else if node.name != self.declaration.name && !is_ours(&node) {
             Some(format!("belongs to the deployment '{}'. Correct deployment-peers", node.name))
         } else if node.is_member() && !is_ours(&node) {
             Some("belongs to another deployment of the same name. Correct deployment-peers".into())
-        } else if !node.is_member() && !node.peers.iter().any(|it| self.own.peers.contains(it)) {
+        } else if !node.is_member() && !node.peers.iter().any(|peer| self.own.peers.contains(peer))
+        {
             // It may be a new server of another deployment, at an address from an old lookup.
             Some("has entirely different deployment-peers. Give all servers the same".into())
         } else if node.is_member()
             || !node.has_history()
-            || !all.iter().filter(is_ours).any(|it| it.has_founded())
+            || !all.iter().filter(is_ours).any(|member| member.has_founded())
         {
             // Beside members that have no shard, its data may be all that there is.
             None
@@ -236,12 +238,15 @@ impl<'o> Observation<'o> {
         let is_member = |id: &String| members.iter().any(|member| member.node == *id);
         let is_copy = members.iter().any(|member| node.is_copy_of(member));
         let is_known = |id: &String| {
-            *id == self.own.node || is_member(id) || self.cluster.iter().any(|it| it.0.id == *id)
+            *id == self.own.node
+                || is_member(id)
+                || self.cluster.iter().any(|entry| entry.0.id == *id)
         };
         let has_stray_keys = node.has_data && !node.is_replica && node.slots.is_empty();
-        let is_related = match node.shape.is_cluster {
-            true => node.neighbour.as_ref().is_some_and(is_known) && !has_stray_keys,
-            false => is_copy,
+        let is_related = if node.shape.is_cluster {
+            node.neighbour.as_ref().is_some_and(is_known) && !has_stray_keys
+        } else {
+            is_copy
         };
         let why = "has data or cluster state that is not this deployment's. If that is not needed, \
                    restart it in an empty directory";
@@ -286,8 +291,9 @@ fn is_superseded(node: &Node<'_>, all: &[Node<'_>]) -> bool {
 }
 
 fn label(entry: &Entry, address: &Address) -> String {
-    match entry.name == *address {
-        true => address.to_string(),
-        false => format!("{} ({address})", entry.name.host()),
+    if entry.name == *address {
+        address.to_string()
+    } else {
+        format!("{} ({address})", entry.name.host())
     }
 }

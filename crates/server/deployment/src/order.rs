@@ -47,7 +47,8 @@ impl Order {
     }
 
     pub(crate) fn words(&self) -> Vec<String> {
-        let list = |all: &[Address]| all.iter().map(|it| format!(" {it}")).collect::<String>();
+        let list =
+            |all: &[Address]| all.iter().map(|address| format!(" {address}")).collect::<String>();
         let line = match self {
             Order::Join { deployment, is_founder, balanced_for, witnesses } => {
                 let name = if *is_founder { "FOUND" } else { "JOIN" };

@@ -69,7 +69,7 @@ impl Peer {
             Outcome::Order(result) => return Some(result),
             Outcome::Report(Ok(report)) => (self.report, self.failure) = (Some(report), None),
             Outcome::Report(Err(why)) => {
-                self.failure = Some((why, self.failure.as_ref().map_or(now, |it| it.1)));
+                self.failure = Some((why, self.failure.as_ref().map_or(now, |failure| failure.1)));
             }
         }
         self.answered = self.asked;
@@ -107,9 +107,10 @@ impl Peers {
     /// Whether every name has been looked up, and every address has either failed or reported
     /// since the last [`Peers::refresh`].
     pub(crate) fn is_complete(&self) -> bool {
-        let is_known = |it: &Entry| !it.addresses.is_empty() || it.unresolved_since.is_some();
-        let has_answered = |it: &Peer| {
-            it.failure.is_some() || it.answered.is_some_and(|at| at >= self.outdated_at)
+        let is_known =
+            |entry: &Entry| !entry.addresses.is_empty() || entry.unresolved_since.is_some();
+        let has_answered = |peer: &Peer| {
+            peer.failure.is_some() || peer.answered.is_some_and(|at| at >= self.outdated_at)
         };
         let mut addresses = self.entries.iter().flat_map(|entry| &entry.addresses);
         self.entries.iter().all(is_known)
@@ -119,8 +120,12 @@ impl Peers {
 
     /// When [`Peers::advance`] has something to do.
     pub(crate) fn deadline(&self, period: Span) -> Option<Instant> {
-        let lookups = self.entries.iter().filter(|it| it.lookup.is_none()).map(|it| it.next_lookup);
-        lookups.chain(self.peers.values().map(|it| it.due(period, self.outdated_at))).min()
+        let lookups = self
+            .entries
+            .iter()
+            .filter(|entry| entry.lookup.is_none())
+            .map(|entry| entry.next_lookup);
+        lookups.chain(self.peers.values().map(|peer| peer.due(period, self.outdated_at))).min()
     }
 }
 
@@ -187,8 +192,10 @@ impl Peers {
         now: Instant,
         out: &mut Out,
     ) -> Option<Result<(), String>> {
-        for entry in
-            self.entries.iter_mut().filter(|it| it.lookup.is_none() && it.next_lookup <= now)
+        for entry in self
+            .entries
+            .iter_mut()
+            .filter(|entry| entry.lookup.is_none() && entry.next_lookup <= now)
         {
             self.tokens += 1;
             let token = *entry.lookup.insert(Token(TOKENS | self.tokens));
@@ -230,7 +237,7 @@ impl Peers {
         out: &mut Out,
     ) -> Option<Result<(), String>> {
         if let Event::Resolved { token, addresses } = *event
-            && let Some(entry) = self.entries.iter_mut().find(|it| it.lookup == Some(token))
+            && let Some(entry) = self.entries.iter_mut().find(|entry| entry.lookup == Some(token))
         {
             entry.resolved(addresses, now);
             return None;

@@ -91,11 +91,11 @@ fn check_permission(seen: &Observation<'_>) -> Planned {
 /// Holds back the steps that move or remove anything.
 fn check_health(seen: &Observation<'_>, layout: &Layout<'_>) -> Planned {
     let patience = seen.declaration.replace_after;
-    let awaited = seen.absent.iter().find(|it| it.duration < patience || layout.lacks_nodes());
-    let problem = awaited.map(|it| it.why.clone()).or_else(|| layout.outage(seen));
+    let awaited = seen.absent.iter().find(|peer| peer.duration < patience || layout.lacks_nodes());
+    let problem = awaited.map(|peer| peer.why.clone()).or_else(|| layout.outage(seen));
     let problem = problem.or_else(|| seen.disagreement()).or_else(|| founding::shortage(seen));
     problem.map_or(Ok(()), |why| Err(Next::Problem(why)))?;
-    let is_busy = |it: &Node<'_>| it.is_starting || it.is_busy || it.is_changing_witnesses;
+    let is_busy = |node: &Node<'_>| node.is_starting || node.is_busy || node.is_changing_witnesses;
     let wait = if let Some(node) = layout.shards.iter().find_map(layout::Shard::syncing) {
         format!("Waiting for {node} to be in sync")
     } else if let Some(node) = seen.nodes.iter().copied().find(is_busy) {

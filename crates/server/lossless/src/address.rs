@@ -16,7 +16,7 @@ pub struct Address {
 impl Address {
     /// Returns `None` for port 0, or if `host` is neither a host name nor an IP address.
     pub fn new(host: &str, port: u16) -> Option<Self> {
-        let host = host.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(host);
+        let host = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:%".contains(&byte);
         let is_valid = (1..=MAX_HOST_LEN).contains(&host.len()) && host.bytes().all(is_allowed);
         (is_valid && port != 0).then(|| Address { host: host.into(), port })
@@ -46,9 +46,10 @@ impl Address {
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.host.contains(':') {
-            true => write!(f, "[{}]:{}", self.host, self.port),
-            false => write!(f, "{}:{}", self.host, self.port),
+        if self.host.contains(':') {
+            write!(f, "[{}]:{}", self.host, self.port)
+        } else {
+            write!(f, "{}:{}", self.host, self.port)
         }
     }
 }

@@ -206,7 +206,9 @@ impl Election {
     pub(crate) fn witnesses(&self) -> Vec<&Address> {
         match &self.stage {
             Stage::Find { witnesses, .. } => witnesses.iter().collect(),
-            Stage::Store(record) => record.all_witnesses().map(|it| &it.address).collect(),
+            Stage::Store(record) => {
+                record.all_witnesses().map(|witness| &witness.address).collect()
+            }
             Stage::Read(_) | Stage::Promise(..) => Vec::new(),
         }
     }
@@ -224,15 +226,18 @@ impl Election {
             Stage::Find { request, .. } => request.clone().filter(|_| is_due(REPEAT)),
             Stage::Read(shard) => is_due(REPEAT).then_some(Request::Get(*shard)),
             Stage::Promise(shard, term) => {
-                let answer = view.answer.as_ref().filter(|it| it.promise == Some(*term));
-                let is_over = answer.is_some_and(|it| it.reply.lease_left == Span(0));
+                let answer = view.answer.as_ref().filter(|answer| answer.promise == Some(*term));
+                let is_over = answer.is_some_and(|answer| answer.reply.lease_left == Span(0));
                 let is_due = !is_over && is_due(self.poll_period(now));
                 is_due.then_some(Request::Promise(*shard, *term))
             }
             Stage::Store(record) => {
                 // A witness that has rejected the record will not accept it later.
                 let is_final = view.position() >= Some(record.position())
-                    || view.answer.as_ref().is_some_and(|it| it.reply.promised > record.term);
+                    || view
+                        .answer
+                        .as_ref()
+                        .is_some_and(|answer| answer.reply.promised > record.term);
                 (!is_final).then(|| Request::Store(record.clone(), self.lease))
             }
         }
@@ -246,7 +251,7 @@ impl Election {
         rng: &mut Rng,
         now: Instant,
     ) -> Progress {
-        self.known_terms.get_or_insert_with(|| views.records().map(|it| it.term).collect());
+        self.known_terms.get_or_insert_with(|| views.records().map(|record| record.term).collect());
         let identity = facts.identity.filter(|_| facts.acknowledged.is_some());
         if now.since(self.began) > TIMEOUT {
             let omits_copy = |record: &Record| !self.is_eligible(record, facts);
@@ -296,11 +301,12 @@ impl Election {
             (*request, self.since) = (Some(Request::Find { names, except: except.clone() }), now);
         }
         // An interrupted enabling has left it, and the server has been asynchronous since.
-        let is_abandoned =
-            |it: &Record| facts.is_enabling && it.version == 0 && it.has_member(&me.name());
+        let is_abandoned = |record: &Record| {
+            facts.is_enabling && record.version == 0 && record.has_member(&me.name())
+        };
         let is_any = matches!(request, Some(Request::Find { names, .. }) if names[0] == ANY_NAME);
         // Its founder may yet abandon a first record, which would leave this server behind.
-        let is_foreign = |it: &Record| it.version == 0 && !it.has_member(&me.name());
+        let is_foreign = |record: &Record| record.version == 0 && !record.has_member(&me.name());
         let found = views.records().filter(|record| !is_abandoned(record));
         if let Some(record) = found.min_by_key(|record| is_foreign(record)) {
             if is_any {
@@ -425,7 +431,8 @@ impl Election {
             views.has_stored(witness, record) && views.of(witness).is_some_and(&counts)
         });
         // The witness with an interrupted change that lists this copy may be the slowest one.
-        let is_better = |it: &Record| it.position() > record.position() && it.lists(facts.copy);
+        let is_better =
+            |other: &Record| other.position() > record.position() && other.lists(facts.copy);
         if is_agreed && !views.records().any(is_better) {
             Err(Failure::NotInSync)
         } else {
@@ -474,7 +481,7 @@ impl Election {
             return Ok(None);
         }
         self.was_primary = old.primary().copy == facts.copy;
-        self.was_in_sync_replica = old.members[1..].iter().any(|it| it.copy == facts.copy);
+        self.was_in_sync_replica = old.members[1..].iter().any(|member| member.copy == facts.copy);
         let me = Member { copy: facts.copy, identity: me.clone() };
         let mut record = self.first_record(old, term, me);
         if self.comparison == Comparison::Unverified {
@@ -534,13 +541,13 @@ impl Election {
 
 /// Whether another server may have acknowledged writes after the term of this one's data.
 fn is_outdated(record: &Record, facts: &Facts<'_>) -> bool {
-    let data_term = facts.data_term.and_then(|it| it.in_shard(record.shard));
+    let data_term = facts.data_term.and_then(|data_term| data_term.in_shard(record.shard));
     data_term.is_some_and(|term| term < record.term)
         && facts.identity.is_some_and(|me| me.name() != record.primary().identity.name())
 }
 
 /// A term above all that the witnesses have reported.
 fn next_term(views: &Views, rng: &mut Rng) -> Term {
-    let highest = views.answers().map(|it| it.reply.promised.number).max().unwrap_or(0);
+    let highest = views.answers().map(|answer| answer.reply.promised.number).max().unwrap_or(0);
     Term { number: highest + 1, nonce: rng.next_u64() }
 }

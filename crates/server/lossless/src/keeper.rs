@@ -59,10 +59,12 @@ impl KeptLease {
     /// Starts or ends the renewals. Returns when to be called again.
     fn advance(&mut self, now: Instant) -> Option<Instant> {
         self.kept.take_if(|(_, end)| *end <= now);
-        let start = self.kept.as_ref().map(|(it, _)| it.at + Span(it.duration.0 / 2));
+        let start =
+            self.kept.as_ref().map(|(renewal, _)| renewal.at + Span(renewal.duration.0 / 2));
         let active = self.kept.as_ref().filter(|_| start <= Some(now));
         // Closing a connection releases its grant.
-        self.views.set_contacts(active.map_or(Vec::new(), |(it, _)| it.witnesses.clone()));
+        self.views
+            .set_contacts(active.map_or(Vec::new(), |(renewal, _)| renewal.witnesses.clone()));
         start.map(|start| start.max(now + TICK))
     }
 }
@@ -95,14 +97,16 @@ impl Requester for KeptLease {
     }
 
     fn on_disconnect(&mut self, address: &Address) {
-        self.views.0.get_mut(address).into_iter().for_each(|view| *view = View::default());
+        if let Some(view) = self.views.0.get_mut(address) {
+            *view = View::default();
+        }
     }
 }
 
 impl Machine for LeaseKeeper {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         match event {
-            Event::Message { message, .. } => match message.downcast().map(|it| *it) {
+            Event::Message { message, .. } => match message.downcast().map(|boxed| *boxed) {
                 Ok(Instruction::Keep { renewal, timeout, options }) => {
                     self.links.configure(options);
                     let end = renewal.at + timeout;

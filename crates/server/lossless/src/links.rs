@@ -134,7 +134,9 @@ impl Links {
     pub fn advance(&mut self, protocol: &mut impl Requester, now: Instant, out: &mut Out) {
         self.links.retain(|address, link| {
             let is_needed = protocol.contacts().any(|contact| contact == address);
-            link.conn().filter(|_| !is_needed).into_iter().for_each(|conn| out.close(conn));
+            if let Some(conn) = link.conn().filter(|_| !is_needed) {
+                out.close(conn);
+            }
             is_needed
         });
         for address in protocol.contacts().cloned().collect::<Vec<_>>() {
@@ -175,7 +177,9 @@ impl Links {
     ) {
         let Some(link) = self.links.get_mut(address) else { return };
         protocol.on_disconnect(address);
-        link.conn().into_iter().for_each(|conn| out.close(conn));
+        if let Some(conn) = link.conn() {
+            out.close(conn);
+        }
         // The first failure may be a restart, or a Sentinel's CLIENT KILL.
         if link.retry > FIRST_RETRY
             && link.error.as_deref() != Some(why)

@@ -166,7 +166,11 @@ impl Request {
 fn parse_duration(words: &[&str]) -> Option<Span> {
     match words {
         [] => Some(LEASE),
-        [millis] => millis.parse().ok().filter(|it| LEASE_RANGE_MS.contains(it)).map(Span::millis),
+        [millis] => millis
+            .parse()
+            .ok()
+            .filter(|duration| LEASE_RANGE_MS.contains(duration))
+            .map(Span::millis),
         _ => None,
     }
 }

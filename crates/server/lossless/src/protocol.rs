@@ -190,7 +190,9 @@ impl Protocol {
     /// Sets `lossless-lease`.
     pub fn set_lease(&mut self, duration: Span) {
         self.lease = duration;
-        self.tenure_mut().into_iter().for_each(|tenure| tenure.lease = duration);
+        if let Some(tenure) = self.tenure_mut() {
+            tenure.lease = duration;
+        }
     }
 
     /// The newest record of the server's shard, if it is in one.
@@ -245,7 +247,7 @@ impl Protocol {
     pub fn renewal(&self) -> Option<Renewal> {
         let record = self.tenure()?.record();
         let at = self.views.granted(record, |grant| grant.asked)?;
-        let witnesses = record.all_witnesses().map(|it| it.address.clone()).collect();
+        let witnesses = record.all_witnesses().map(|witness| witness.address.clone()).collect();
         Some(Renewal {
             shard: record.shard,
             term: record.term,
@@ -264,18 +266,18 @@ impl Protocol {
 
     /// Whether the copy is in the in-sync set, as far as this server knows.
     pub fn is_listed(&self, copy: CopyId) -> bool {
-        let newest = || self.views.newest(copy, |it| !it.is_outdated);
+        let newest = || self.views.newest(copy, |answer| !answer.is_outdated);
         let read = self.tenure().is_none().then(newest).flatten();
         // An answer that was on its way may be older than the record from the replication stream.
         let is_current = |read: &&Record| {
             self.record.as_ref().is_some_and(|own| {
                 own.position() <= read.position()
-                    || self.views.records().any(|it| it.position() == own.position())
+                    || self.views.records().any(|held| held.position() == own.position())
             })
         };
         read.filter(is_current)
             .or(self.record.as_ref())
-            .is_some_and(|it| it.admits(copy, self.led_with(copy)))
+            .is_some_and(|record| record.admits(copy, self.led_with(copy)))
     }
 
     fn led_with(&self, copy: CopyId) -> Option<Term> {
@@ -355,7 +357,7 @@ impl Protocol {
     /// copy ID changes.
     pub fn step_down(&mut self) {
         if let Some(first) =
-            self.election().and_then(Election::storing).filter(|it| it.version == 0)
+            self.election().and_then(Election::storing).filter(|record| record.version == 0)
         {
             self.remember_forgotten(first.shard);
         }
@@ -505,7 +507,8 @@ impl Protocol {
                 Some(Event::Elected(motive))
             }
             Progress::Failed(failure) => {
-                self.interrupted = election.storing().filter(|_| is_automatic).map(|it| it.term);
+                self.interrupted =
+                    election.storing().filter(|_| is_automatic).map(|record| record.term);
                 self.step_down();
                 self.has_met_other_shard = failure == Failure::OtherShard;
                 if self.has_met_other_shard {

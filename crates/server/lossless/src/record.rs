@@ -125,8 +125,9 @@ impl Record {
 
     /// Whether a majority of each witness set satisfies `counts`.
     pub(crate) fn has_quorum(&self, counts: impl Fn(&WitnessRef) -> bool) -> bool {
-        let is_majority =
-            |set: &Vec<WitnessRef>| 2 * set.iter().filter(|it| counts(it)).count() > set.len();
+        let is_majority = |set: &Vec<WitnessRef>| {
+            2 * set.iter().filter(|witness| counts(witness)).count() > set.len()
+        };
         self.witness_sets.iter().all(is_majority)
     }
 

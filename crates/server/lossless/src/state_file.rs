@@ -127,7 +127,7 @@ impl StateFile {
     ) -> Option<Result<(), String>> {
         let content = self.file.done(ticket, result, now, out)?;
         let state =
-            content.and_then(|text| text.map_or(Ok(State::default()), |it| State::parse(&it)));
+            content.and_then(|text| text.map_or(Ok(State::default()), |text| State::parse(&text)));
         Some(state.map(|state| self.state = state))
     }
 }

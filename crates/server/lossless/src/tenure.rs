@@ -132,20 +132,24 @@ impl Tenure {
 
     /// The replicas in the set that are connected and not late, or are expected after a failover.
     pub fn responsive_replicas(&self, now: Instant) -> usize {
-        let is_responsive = |it: &Follower| it.lost.is_none() && !it.is_late(self.lease, now);
+        let is_responsive =
+            |follower: &Follower| follower.lost.is_none() && !follower.is_late(self.lease, now);
         let is_expected = now.since(self.began) < LATE;
-        let replicas = self.agreed.members[1..].iter().map(|it| self.replicas.get(&it.copy));
+        let replicas =
+            self.agreed.members[1..].iter().map(|member| self.replicas.get(&member.copy));
         replicas.filter(|replica| replica.map_or(is_expected, is_responsive)).count()
     }
 
     /// The members that have not acknowledged `offset`.
     pub fn lagging(&self, offset: u64) -> impl Iterator<Item = &Member> {
-        self.agreed.members[1..].iter().filter(move |it| self.acknowledged(it.copy) < Some(offset))
+        self.agreed.members[1..]
+            .iter()
+            .filter(move |member| self.acknowledged(member.copy) < Some(offset))
     }
 
     /// Whether the witnesses are being changed.
     pub fn is_changing_witnesses(&self) -> bool {
-        self.new_witnesses.is_some() || self.records().any(|it| it.witness_sets.len() > 1)
+        self.new_witnesses.is_some() || self.records().any(|record| record.witness_sets.len() > 1)
     }
 
     /// Starts to change the witnesses.
@@ -180,13 +184,15 @@ impl Tenure {
         self.track_replicas(facts, now);
         let members = match &self.proposed {
             Some(next) if !Rule::Strike.applies() => [&next.members[..], &[]],
-            next => [&self.agreed.members[..], next.as_ref().map_or(&[], |it| &it.members)],
+            next => [&self.agreed.members[..], next.as_ref().map_or(&[], |next| &next.members)],
         };
         let required = members.into_iter().flatten().map(|member| member.copy);
         let required = required.chain(self.joining.filter(|_| Rule::Join.applies()));
-        let offsets = required.filter(|copy| *copy != facts.copy).map(|it| self.acknowledged(it));
+        let offsets =
+            required.filter(|copy| *copy != facts.copy).map(|copy| self.acknowledged(copy));
         let replicated = if Rule::Reply.applies() { offsets.min() } else { offsets.max() };
-        let reached = replicated.map_or(facts.acknowledged, |it| it.min(facts.acknowledged));
+        let reached =
+            replicated.map_or(facts.acknowledged, |offset| offset.min(facts.acknowledged));
         self.committed = self.committed.max(reached);
     }
 
@@ -216,11 +222,12 @@ impl Tenure {
             }
             follower.lost.is_none()
                 || agreed.lists(*copy)
-                || proposed.iter().any(|it| it.lists(*copy))
+                || proposed.iter().any(|record| record.lists(*copy))
         });
         // The witnesses do not know a joining replica, so it can be dropped without them.
-        self.joining
-            .take_if(|copy| self.replicas.get(copy).is_none_or(|it| it.is_late(self.lease, now)));
+        self.joining.take_if(|copy| {
+            self.replicas.get(copy).is_none_or(|follower| follower.is_late(self.lease, now))
+        });
     }
 }
 
@@ -243,7 +250,9 @@ impl Tenure {
     /// Whether the pending change lacks only witnesses that it drops. They may be gone for good,
     /// and an election does not need them.
     pub(crate) fn awaits_old_witnesses(&self, views: &Views) -> bool {
-        self.proposed.as_ref().is_some_and(|next| next.has_quorum(|it| views.has_stored(it, next)))
+        self.proposed
+            .as_ref()
+            .is_some_and(|next| next.has_quorum(|witness| views.has_stored(witness, next)))
     }
 
     /// Proposes the next change, if one is due and none is pending.
@@ -282,15 +291,18 @@ impl Tenure {
             let identity = own.or(find(facts, member.copy).map(|replica| &replica.identity));
             member.identity = identity.unwrap_or(&member.identity).clone();
         }
-        members.retain(|member| !find(facts, member.copy).is_some_and(|it| it.needs_snapshot));
+        members.retain(|member| {
+            !find(facts, member.copy).is_some_and(|replica| replica.needs_snapshot)
+        });
         members.extend(self.advance_join(facts));
         while members.len() > facts.min_replicas + 1
-            && let Some(index) = members[1..].iter().position(|it| self.has_failed(it, facts, now))
+            && let Some(index) =
+                members[1..].iter().position(|member| self.has_failed(member, facts, now))
         {
             members.remove(index + 1);
         }
         // Replicas stand in this order when the lease lapses.
-        let priority = |member: &Member| find(facts, member.copy).map(|it| it.priority);
+        let priority = |member: &Member| find(facts, member.copy).map(|replica| replica.priority);
         if members[1..].iter().all(|member| priority(member).is_some()) {
             members[1..].sort_by_key(|member| (priority(member) == Some(0), priority(member)));
         }
@@ -308,12 +320,12 @@ impl Tenure {
     /// Lets one replica at a time join. Returns it when it can be proposed.
     fn advance_join(&mut self, facts: &Facts<'_>) -> Option<Member> {
         if self.joining.is_none() && self.agreed.members.len() < MAX_MEMBERS {
-            let may_join = |(copy, it): &(&CopyId, &Follower)| {
-                it.is_caught_up && it.lost.is_none() && !self.agreed.lists(**copy)
+            let may_join = |(copy, follower): &(&CopyId, &Follower)| {
+                follower.is_caught_up && follower.lost.is_none() && !self.agreed.lists(**copy)
             };
             self.joining = self.replicas.iter().find(may_join).map(|(copy, _)| *copy);
         }
-        let replica = find(facts, self.joining?).filter(|it| !it.needs_snapshot)?;
+        let replica = find(facts, self.joining?).filter(|replica| !replica.needs_snapshot)?;
         let needed = self.committed.max(self.base);
         if self.acknowledged(replica.copy) < needed && Rule::Join.applies() {
             return None;
@@ -347,7 +359,8 @@ impl Tenure {
             None => current.iter().map(|old| renewed(old, &current, views, facts)).collect(),
         };
         let is_change = new != current && duplicate(&new).is_none();
-        let has_same_ids = new.iter().map(|it| it.id).eq(current.iter().map(|it| it.id));
+        let has_same_ids =
+            new.iter().map(|witness| witness.id).eq(current.iter().map(|witness| witness.id));
         let is_joint = Rule::Sets.applies() && !has_same_ids;
         Ok(is_change.then(|| if is_joint { vec![current, new] } else { vec![new] }))
     }
@@ -356,7 +369,7 @@ impl Tenure {
 /// A witness with the address at which it answers now, or else the new one at its address.
 fn renewed(old: &WitnessRef, set: &[WitnessRef], views: &Views, facts: &Facts<'_>) -> WitnessRef {
     let there = views.at(&old.address).map(|answer| answer.reply.witness);
-    let is_new = |id: &WitnessId| !facts.is_managed && set.iter().all(|it| it.id != *id);
+    let is_new = |id: &WitnessId| !facts.is_managed && set.iter().all(|witness| witness.id != *id);
     // A name outlasts the address that it has now.
     let is_name = old.address.host().parse::<IpAddr>().is_err();
     match views.find(old.id).next() {
@@ -370,7 +383,7 @@ fn renewed(old: &WitnessRef, set: &[WitnessRef], views: &Views, facts: &Facts<'_
 impl Tenure {
     /// The witnesses to be in contact with.
     pub(crate) fn witnesses(&self) -> impl Iterator<Item = &Address> {
-        let named = self.records().flat_map(Record::all_witnesses).map(|it| &it.address);
+        let named = self.records().flat_map(Record::all_witnesses).map(|witness| &witness.address);
         named.chain(self.new_witnesses.iter().flat_map(|(addresses, _)| addresses))
     }
 

@@ -62,7 +62,9 @@ impl TextFile {
 
     /// Ends the pause after a failed write.
     pub(crate) fn end_pause(&mut self) {
-        self.failure.iter_mut().for_each(|(_, retry)| *retry = Instant(0));
+        if let Some((_, retry)) = &mut self.failure {
+            *retry = Instant(0);
+        }
     }
 
     /// Writes `content` unless this revision is on disk, or the file is busy.

@@ -107,7 +107,10 @@ impl View {
 
     /// When the lease in its last reply ends, if there is one.
     pub(crate) fn lease_end(&self) -> Option<Instant> {
-        self.answer.as_ref().filter(|it| it.reply.lease_left > Span(0)).map(|it| it.lease_end)
+        self.answer
+            .as_ref()
+            .filter(|answer| answer.reply.lease_left > Span(0))
+            .map(|answer| answer.lease_end)
     }
 
     /// Records that a request is being sent.
@@ -140,7 +143,9 @@ impl Views {
 
     /// The last answer of this witness, at any address.
     pub(crate) fn of(&self, witness: &WitnessRef) -> Option<&Answer> {
-        self.find(witness.id).filter_map(|(_, it)| it.answer.as_ref()).max_by_key(|it| it.asked)
+        self.find(witness.id)
+            .filter_map(|(_, view)| view.answer.as_ref())
+            .max_by_key(|answer| answer.asked)
     }
 
     pub(crate) fn answers(&self) -> impl DoubleEndedIterator<Item = &Answer> + Clone {
@@ -160,7 +165,8 @@ impl Views {
         let highest = records.clone().map(Record::position).max();
         let is_newest_of_majority = |record: &Record| {
             let position = Some(record.position());
-            let is_older = |it: &Answer| it.reply.record.as_ref().map(Record::position) <= position;
+            let is_older =
+                |answer: &Answer| answer.reply.record.as_ref().map(Record::position) <= position;
             (Rule::Spare.applies() || position == highest)
                 && self.has_quorum(record, |answer| counts(answer) && is_older(answer))
         };
@@ -185,7 +191,9 @@ impl Views {
 
     /// Whether this is a shard's first record, and one of its witnesses has never stored it.
     pub(crate) fn is_incomplete(&self, record: &Record) -> bool {
-        let lacks_it = |it: &WitnessRef| self.of(it).is_some_and(|it| it.reply.record.is_none());
+        let lacks_it = |witness: &WitnessRef| {
+            self.of(witness).is_some_and(|answer| answer.reply.record.is_none())
+        };
         record.version == 0 && record.all_witnesses().any(lacks_it)
     }
 

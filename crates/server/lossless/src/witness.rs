@@ -171,9 +171,9 @@ impl Witness {
     pub fn closed(&mut self, conn: ConnId, by_peer: bool) {
         for shard in self.shards.values_mut() {
             shard.register.on_closed(conn);
-            shard
-                .grants
-                .retain_mut(|grant| grant.conn.take_if(|it| *it == conn).is_none() || !by_peer);
+            shard.grants.retain_mut(|grant| {
+                grant.conn.take_if(|holder| *holder == conn).is_none() || !by_peer
+            });
         }
     }
 
@@ -189,9 +189,12 @@ impl Witness {
         let latest = matches.clone().map(|(recency, _)| recency).max()?;
         // A server that has moved on from a first record has abandoned it.
         let current = matches.filter(|(at, record)| record.version > 0 || *at == latest || is_any);
-        let usable = current.filter(|(_, it)| it.is_enabled && !except.contains(&it.shard));
+        let usable =
+            current.filter(|(_, record)| record.is_enabled && !except.contains(&record.shard));
         let is_member = |record: &Record| names.iter().any(|name| record.has_member(name));
-        usable.max_by_key(|(recency, record)| (is_member(record), *recency)).map(|(_, it)| it.shard)
+        usable
+            .max_by_key(|(recency, record)| (is_member(record), *recency))
+            .map(|(_, record)| record.shard)
     }
 
     fn make_room(&mut self, id: ShardId) -> Option<()> {

@@ -118,7 +118,9 @@ impl ClusterState {
 
     /// Sends changed settings to this node's proxy.
     pub(crate) fn send_proxy_settings(&self, config: &Config, out: &mut Out) {
-        self.proxy.iter().for_each(|proxy| proxy.send_settings(config, out));
+        if let Some(proxy) = &self.proxy {
+            proxy.send_settings(config, out);
+        }
     }
 
     /// Sends a changed slot map to this node's proxy.
@@ -198,7 +200,7 @@ impl ClusterState {
         if !self.topology.as_ref().is_some_and(same) {
             self.note_replaced_sources(&topology, last_client);
             self.fast_slots = topology.stable_slots();
-            let imports = topology.moving.as_ref().is_some_and(|it| !it.from.is_empty());
+            let imports = topology.moving.as_ref().is_some_and(|moving| !moving.from.is_empty());
             self.has_slots = imports || topology.owners.contains(&0);
             (self.serves, self.shard_slots) = (topology.serves(), topology.shard_slots());
             let (is_replica, slots) = (topology.me().primary.is_some(), &self.shard_slots);
@@ -210,7 +212,7 @@ impl ClusterState {
 
     /// Whether this node owns any slots, even if the cluster is down.
     pub(crate) fn owns_slots(&self) -> bool {
-        self.topology.as_ref().is_some_and(|it| !it.ranges(it.me().id).is_empty())
+        self.topology.as_ref().is_some_and(|topology| !topology.ranges(topology.me().id).is_empty())
     }
 
     /// Whether this node owns or imports any slots.
@@ -267,7 +269,9 @@ impl ClusterState {
                 writers.len()
             ),
         );
-        writers.into_iter().for_each(|conn| out.close(conn));
+        for conn in writers {
+            out.close(conn);
+        }
     }
 }
 

@@ -597,7 +597,9 @@ pub fn rows() -> impl Iterator<Item = &'static Directive> {
 
 /// All directive names and aliases, each with its directive.
 fn names() -> impl Iterator<Item = (&'static str, &'static Directive)> {
-    let named = |it: &'static Directive| [Some(it.name), it.alias].map(|name| Some((name?, it)));
+    let named = |directive: &'static Directive| {
+        [Some(directive.name), directive.alias].map(|name| Some((name?, directive)))
+    };
     rows().flat_map(named).flatten()
 }
 
@@ -624,8 +626,8 @@ fn find_spelled(name: &[u8]) -> Option<(&'static str, &'static Directive)> {
         all
     });
     let lower = || name.iter().map(u8::to_ascii_lowercase);
-    let order = |it: &str| it.len().cmp(&name.len()).then_with(|| it.bytes().cmp(lower()));
-    BY_NAME.binary_search_by(|(it, _)| order(it)).ok().map(|index| BY_NAME[index])
+    let order = |known: &str| known.len().cmp(&name.len()).then_with(|| known.bytes().cmp(lower()));
+    BY_NAME.binary_search_by(|(known, _)| order(known)).ok().map(|index| BY_NAME[index])
 }
 
 /// The names that match a pattern, each with its directive.

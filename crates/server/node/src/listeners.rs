@@ -77,7 +77,9 @@ struct Rebind {
 impl Listeners {
     /// Whether clients can connect.
     pub(crate) fn is_listening(&self) -> bool {
-        self.by_token.values().any(|it| it.is_listening && it.service != Service::Metrics)
+        self.by_token
+            .values()
+            .any(|listener| listener.is_listening && listener.service != Service::Metrics)
     }
 
     /// Whether a DNS lookup belongs to a listener.
@@ -93,8 +95,8 @@ impl Listeners {
     /// A listener for clients with or without TLS.
     pub(crate) fn for_clients(&self, uses_tls: bool) -> Option<Token> {
         let service = if uses_tls { Service::Tls } else { Service::Plain };
-        let mut open = self.by_token.iter().filter(|(_, it)| it.is_listening);
-        open.find(|(_, it)| it.service == service).map(|(token, _)| Token(*token))
+        let mut open = self.by_token.iter().filter(|(_, listener)| listener.is_listening);
+        open.find(|(_, listener)| listener.service == service).map(|(token, _)| Token(*token))
     }
 
     /// Whether a CONFIG SET waits for sockets.
@@ -313,9 +315,9 @@ impl Listeners {
         let wanted = configured_listeners(config);
         let mut closed = Vec::new();
         let gone = |listener: &Listener| {
-            let stays = wanted
-                .iter()
-                .any(|it| it.address == listener.address && it.service == listener.service);
+            let stays = wanted.iter().any(|other| {
+                other.address == listener.address && other.service == listener.service
+            });
             !stays && listener.address != BindAddress::Unix
         };
         // Close first: a wildcard address would keep specific addresses from being bound.
@@ -326,10 +328,14 @@ impl Listeners {
             }
             !gone(listener)
         });
-        let standing: Vec<_> =
-            self.by_token.values().map(|it| (it.address.clone(), it.service)).collect();
-        let new =
-            wanted.into_iter().filter(|it| !standing.contains(&(it.address.clone(), it.service)));
+        let standing: Vec<_> = self
+            .by_token
+            .values()
+            .map(|listener| (listener.address.clone(), listener.service))
+            .collect();
+        let new = wanted
+            .into_iter()
+            .filter(|listener| !standing.contains(&(listener.address.clone(), listener.service)));
         let opened: Vec<Token> = new.map(|new| self.open(new, old, out)).collect();
         if opened.is_empty() {
             return Ok(false);

@@ -224,9 +224,9 @@ impl LosslessMode {
 
     /// Whether a durable copy was stored with this replication ID.
     pub(crate) fn was_stored_with(&self, id: ReplicationId) -> bool {
-        self.file
-            .as_ref()
-            .is_some_and(|it| it.state().replication_ids.iter().any(|it| it == id.as_str()))
+        self.file.as_ref().is_some_and(|file| {
+            file.state().replication_ids.iter().any(|stored| stored == id.as_str())
+        })
     }
 
     /// Resumes the stored copy if it is the one that was loaded.
@@ -401,15 +401,15 @@ impl LosslessMode {
     /// What a replica reports with an acknowledgement. The record has the IDs of listed nodes.
     pub(crate) fn copy_report(&self) -> CopyReport {
         let mut members = self.protocol.record().into_iter().flat_map(|record| &record.members);
-        let is_listed =
-            members.any(|it| it.copy == self.copy.id() && it.identity.node_id.is_some());
+        let is_listed = members
+            .any(|member| member.copy == self.copy.id() && member.identity.node_id.is_some());
         let report = self.handshake_report();
         CopyReport { node_id: report.node_id.filter(|_| !is_listed), ..report }
     }
 
     /// What it reports on a new link, whose primary may have removed this copy from the record.
     pub(crate) fn handshake_report(&self) -> CopyReport {
-        let node_id = self.identity.as_ref().and_then(|it| it.node_id.as_ref());
+        let node_id = self.identity.as_ref().and_then(|identity| identity.node_id.as_ref());
         CopyReport {
             id: self.copy.id().0,
             offset: self.acknowledged.filter(|_| self.protocol.may_acknowledge()),
@@ -435,7 +435,7 @@ impl LosslessMode {
 
     /// The error that invites a replica to replace this node, with its address if that is known.
     pub(crate) fn invitation(&self) -> String {
-        let address = self.identity.as_ref().map(|it| format!(" at {}", it.address));
+        let address = self.identity.as_ref().map(|identity| format!(" at {}", identity.address));
         format!("{}{}", replication::COPY_LOST, address.unwrap_or_default())
     }
 
@@ -573,7 +573,9 @@ impl LosslessMode {
 
     /// Lets the next save of the state file begin at once, even if the last one has just failed.
     pub(crate) fn end_save_pause(&mut self) {
-        self.file.iter_mut().for_each(StateFile::end_pause);
+        if let Some(file) = &mut self.file {
+            file.end_pause();
+        }
     }
 
     /// Whether the last write of the state file has failed.
@@ -693,7 +695,7 @@ impl LosslessMode {
         let is_wanted = self.mode.is_lossless() || self.mode.is_declared();
         self.links.advance(&mut self.protocol, now, out);
         let is_engaged = self.is_engaged();
-        let has_content = self.file.as_ref().is_some_and(|it| *it.state() != State::default());
+        let has_content = self.file.as_ref().is_some_and(|file| *file.state() != State::default());
         if is_engaged
             || has_content
             || self.membership.is_some()
@@ -714,7 +716,7 @@ impl LosslessMode {
         let stored_by = self.provenance.origin.stored_by().map(String::from);
         let server = stored_by.or_else(|| self.identity.as_ref().map(Identity::name));
         let copy = self.copy.to_store().filter(|_| is_engaged);
-        let ids = ids.into_iter().flatten().filter(|_| copy.is_some_and(|it| it.is_durable));
+        let ids = ids.into_iter().flatten().filter(|_| copy.is_some_and(|copy| copy.is_durable));
         let state = State {
             record: self.protocol.record().cloned(),
             copy,

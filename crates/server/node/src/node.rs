@@ -595,11 +595,18 @@ impl Machine for Node {
         parser.downcast().map_or(!0, |parser| self.prefetch_inputs(inputs, parser))
     }
 
-    fn receive_parsed(&mut self, now: Now, input: (ConnId, &[u8]), it: Parsed<'_>, out: &mut Out) {
+    fn receive_parsed(
+        &mut self,
+        now: Now,
+        input: (ConnId, &[u8]),
+        parsed: Parsed<'_>,
+        out: &mut Out,
+    ) {
         let (conn, bytes) = input;
-        match self.primary_link.is_link(conn) {
-            true => self.handle(now, Event::Received { conn, bytes }, out),
-            false => self.received(conn, bytes, ParsedInput::of(it), now, out),
+        if self.primary_link.is_link(conn) {
+            self.handle(now, Event::Received { conn, bytes }, out)
+        } else {
+            self.received(conn, bytes, ParsedInput::of(parsed), now, out)
         }
     }
 

@@ -184,12 +184,16 @@ impl Recovery {
     }
 
     fn classify_files(&mut self, stream: &ReplicationStream, has_keys: bool) -> StartupData {
-        self.loaded.into_iter().for_each(|it| self.disk.recognize(it, stream.restored_position()));
+        if let Some(file) = self.loaded {
+            self.disk.recognize(file, stream.restored_position());
+        }
         if self.new_restore.is_some() {
             let record = &mut self.disk.record;
             record.restore = self.new_restore;
             // If this node has been replaced meanwhile, it keeps a copy of the data.
-            record.files[DataFile::Aof as usize].iter_mut().for_each(|it| it.external = true);
+            if let Some(version) = &mut record.files[DataFile::Aof as usize] {
+                version.external = true;
+            }
             return StartupData::Restored;
         }
         let files =
@@ -245,10 +249,7 @@ impl Recovery {
                 let retained = self.retained_by_files(stream);
                 let (history, own) = (self.disk.record.history, stream.identity().id);
                 self.attempt = Some(Attempt::new(history, retained, own));
-                match is_lossless {
-                    true => self.suspend(),
-                    false => self.begin_wait(now, out),
-                }
+                if is_lossless { self.suspend() } else { self.begin_wait(now, out) }
             }
         }
     }
@@ -257,7 +258,7 @@ impl Recovery {
         let unchanged = self.is_unchanged();
         let shared = |(id, offset): (ReplicationId, u64)| {
             let shares =
-                |it: ReplicationIds| it.shares(id, offset) || it.shares(id.flushed(), offset);
+                |ids: ReplicationIds| ids.shares(id, offset) || ids.shares(id.flushed(), offset);
             self.disk.record.history.is_none_or(shares)
         };
         match stream.identity().previous.filter(|_| stream.is_synced()) {
@@ -566,9 +567,11 @@ impl Recovery {
             Stage::Copying(_) => self.advance_copy(node, now, out),
             // A node without a record has nothing on disk that could mislead its next process.
             Stage::Recording if self.disk.is_settled() || !self.disk.was_found() => {
-                let answered = self.attempt.as_ref().is_some_and(|it| it.answered() > 0);
+                let answered = self.attempt.as_ref().is_some_and(|attempt| attempt.answered() > 0);
                 let hold_writes = answered && self.mode == Mode::Standalone || self.candidates > 0;
-                if let Some(attempt) = self.attempt.as_ref().filter(|it| it.lacks_history()) {
+                if let Some(attempt) =
+                    self.attempt.as_ref().filter(|attempt| attempt.lacks_history())
+                {
                     self.unrecorded = Some((node.stream.identity().id, attempt.retained));
                 }
                 self.stage =

@@ -23,7 +23,9 @@ impl Replays {
     /// after its successor has read the checkpoints.
     pub(crate) fn set_mirror(&mut self, conn: Option<ConnId>, out: &mut Out) {
         let previous = std::mem::replace(&mut self.mirror, conn);
-        previous.filter(|it| Some(*it) != conn).into_iter().for_each(|it| out.close(it));
+        if let Some(old) = previous.filter(|old| Some(*old) != conn) {
+            out.close(old);
+        }
     }
 
     pub(crate) fn forget(&mut self, conn: ConnId) {

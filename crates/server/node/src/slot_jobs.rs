@@ -113,7 +113,9 @@ impl SlotJobs {
     /// Adds an export that starts after the earlier ones.
     pub(crate) fn enqueue(&mut self, job: Job, replaces: bool, now: Now, out: &mut Out) {
         self.begin(&job, Operation::Export, now, out);
-        self.running(job.name).into_iter().for_each(|record| record.replaces = replaces);
+        if let Some(record) = self.running(job.name) {
+            record.replaces = replaces;
+        }
         self.queue.push_back(job);
     }
 

@@ -32,12 +32,13 @@ fn assess(name: &str) -> Option<Finding> {
     let administrative = ADMINISTRATIVE.contains(&first)
         || command.is_some_and(|command| command.flags.has(flag::ADMIN))
         || parent.is_some_and(|parent| matches!(parent.group, Group::Server | Group::Cluster));
-    let (severity, next_step) = match administrative {
-        true => (Severity::Warning, "Check the scripts and monitoring tools that call it."),
-        false => (
+    let (severity, next_step) = if administrative {
+        (Severity::Warning, "Check the scripts and monitoring tools that call it.")
+    } else {
+        (
             Severity::Blocker,
             "Remove it from the application. Calls count until a restart or CONFIG RESETSTAT.",
-        ),
+        )
     };
     let subject = name.to_ascii_uppercase().replace('|', " ");
     Some(Check::Commands.finding(severity, subject, "not implemented", next_step))

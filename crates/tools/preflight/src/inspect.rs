@@ -81,9 +81,11 @@ impl<'i> Inspection<'i> {
         commands::check(info, &self.name, self.report);
         let (connector, address) = (self.connector, self.address);
         let connect = || connector.connect(address);
-        let config = connect().and_then(|mut it| settings::check(&mut it, &self.name, self.report));
+        let config = connect()
+            .and_then(|mut connection| settings::check(&mut connection, &self.name, self.report));
         self.or_report(Check::Settings, "CONFIG GET", config);
-        let users = connect().and_then(|mut it| users::check(&mut it, &self.name, self.report));
+        let users = connect()
+            .and_then(|mut connection| users::check(&mut connection, &self.name, self.report));
         self.or_report(Check::Users, "ACL LIST", users);
         let in_cluster = info.mode() == "cluster";
         if !in_cluster {
@@ -99,7 +101,10 @@ impl<'i> Inspection<'i> {
     }
 
     fn other_nodes(&mut self) -> Vec<Address> {
-        let nodes = self.connector.connect(self.address).and_then(|mut it| cluster_nodes(&mut it));
+        let nodes = self
+            .connector
+            .connect(self.address)
+            .and_then(|mut connection| cluster_nodes(&mut connection));
         let nodes = self.or_report(Check::Node, "CLUSTER NODES", nodes).unwrap_or_default();
         let mut addresses = Vec::new();
         for node in nodes.iter().filter(|node| !node.myself && !node.is("handshake")) {
@@ -180,12 +185,13 @@ impl<'i> Inspection<'i> {
     fn modules(&mut self, info: &Info) {
         let names = info.with_prefix("module").filter_map(|(_, value)| attribute(value, "name"));
         for name in names.filter(|name| !BUILT_IN_MODULES.contains(name)) {
-            let (severity, next_step) = match BUNDLED_MODULES.contains(&name) {
-                true => (Severity::Note, "Holdfast skips it. Any use of it is listed separately."),
-                false => (
+            let (severity, next_step) = if BUNDLED_MODULES.contains(&name) {
+                (Severity::Note, "Holdfast skips it. Any use of it is listed separately.")
+            } else {
+                (
                     Severity::Blocker,
                     "Holdfast cannot load modules. Stop using it, and remove loadmodule.",
-                ),
+                )
             };
             let finding = Check::Modules.finding(severity, name, "is loaded", next_step);
             self.report.add(&self.name, finding);

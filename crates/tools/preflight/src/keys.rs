@@ -32,7 +32,8 @@ impl<'s> Scan<'s> {
     /// Scans the databases, and returns how many keys it examined.
     pub(crate) fn run(mut self, connection: &mut Connection, databases: &[Database]) -> u64 {
         self.expected = databases.iter().map(|database| database.keys.min(self.limit)).sum();
-        if let Err(error) = databases.iter().try_for_each(|it| self.database(connection, it.index))
+        if let Err(error) =
+            databases.iter().try_for_each(|database| self.database(connection, database.index))
         {
             self.report.add(self.node, Check::Keys.failed("SCAN", &error));
         }

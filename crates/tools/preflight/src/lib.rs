@@ -52,9 +52,10 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn Error>> {
     };
     let connector = options.connection.connector(TIMEOUT)?;
     let report = inspect::deployment(&connector, &seed, options.sample);
-    match options.json {
-        true => println!("{:#}", output::json(&report)),
-        false => print!("{}", output::text(&report)),
+    if options.json {
+        println!("{:#}", output::json(&report))
+    } else {
+        print!("{}", output::text(&report))
     }
     Ok(report.verdict() == Verdict::Ready)
 }

@@ -94,8 +94,9 @@ mod tests {
 
     #[test]
     fn a_value_that_works_differently_is_a_warning() {
-        let severity =
-            |name, value| assess(config::find(name).unwrap(), value).map(|it| it.severity);
+        let severity = |name, value| {
+            assess(config::find(name).unwrap(), value).map(|finding| finding.severity)
+        };
         assert_eq!(severity("maxmemory-policy", b"allkeys-lrm"), Some(Severity::Warning));
         assert_eq!(severity("maxmemory-policy", b"allkeys-lru"), None);
         assert_eq!(severity("notify-keyspace-events", b"KEAST"), None);
@@ -103,7 +104,7 @@ mod tests {
 
     #[test]
     fn an_unknown_directive_blocks_unless_it_is_off_or_obsolete() {
-        let severity = |name, value| assess_unknown(name, value).map(|it| it.severity);
+        let severity = |name, value| assess_unknown(name, value).map(|finding| finding.severity);
         assert_eq!(severity("search.timeout", b"500"), Some(Severity::Blocker));
         assert_eq!(severity("future-feature", b"yes"), Some(Severity::Blocker));
         assert_eq!(severity("future-feature", b"no"), Some(Severity::Warning));

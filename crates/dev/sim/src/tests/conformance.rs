@@ -47,5 +47,7 @@ fn the_simulator_passes_the_conformance_suite() {
 
 #[test]
 fn the_simulator_passes_the_conformance_suite_over_tls() {
-    CASES.iter().for_each(|case| run(case, &mut OverTls(Hosts { seed: 0 })));
+    for case in CASES.iter() {
+        run(case, &mut OverTls(Hosts { seed: 0 }));
+    }
 }

@@ -118,7 +118,9 @@ impl Site {
         let named = self.servers.iter_mut().filter(is_named).map(|(_, server)| server);
         let running: Vec<&mut Server> =
             named.filter(|server| server.process.is_running()).collect();
-        running.iter().for_each(|server| server.process.signal(Signal::TERM));
+        for server in running.iter() {
+            server.process.signal(Signal::TERM);
+        }
         for server in running {
             server.process.wait();
         }

@@ -1,5 +1,6 @@
 //! Copied directories, restored snapshots, and other changes to what a server is known as.
 
+use super::mistakes::kept_files;
 use super::{Deployment, expect, query};
 use rustix::process::Signal;
 use std::fs;
@@ -19,6 +20,18 @@ fn snapshot(server: &Server) -> TestDir {
     let dir = TestDir::new();
     copy_files(&server.dir, &dir);
     dir
+}
+
+/// Ends all servers before any of them can react to the end of another.
+fn cut_power(set: &mut Deployment) {
+    set.servers.iter().for_each(|server| server.process.signal(Signal::STOP));
+    set.servers.iter_mut().for_each(|server| server.process.kill());
+}
+
+fn restore(server: &Server, snapshot: &TestDir) {
+    fs::remove_dir_all(server.dir.data()).expect("it is removed");
+    fs::create_dir(server.dir.data()).expect("it is created");
+    copy_files(snapshot, &server.dir);
 }
 
 #[test]
@@ -44,16 +57,34 @@ fn a_primary_that_is_restored_from_a_snapshot_takes_the_writes_of_its_replicas()
     let primary = set.primary();
     let files = snapshot(&set.servers[primary]);
     expect(set.proxy(0), "SET late 1", "OK");
-    set.servers.iter().for_each(|server| server.process.signal(Signal::STOP));
-    set.servers.iter_mut().for_each(|server| server.process.kill());
+    cut_power(&mut set);
 
-    let restored = &set.servers[primary].dir;
-    fs::remove_dir_all(restored.data()).expect("it is removed");
-    fs::create_dir(restored.data()).expect("it is created");
-    copy_files(&files, restored);
+    restore(&set.servers[primary], &files);
     (0..3).for_each(|step| set.servers[(primary + step) % 3].restart());
     set.settle();
     set.servers.iter().for_each(|server| expect(server.port, "EXISTS early late", ":2"));
+}
+
+#[test]
+fn a_replica_that_starts_long_after_a_restored_primary_keeps_its_later_writes_in_a_file() {
+    let mut set = Deployment::start(3, &format!("{DURABLE}\ndeployment-replicas 1"));
+    expect(set.proxy(0), "SET early 1", "OK");
+    let primary = set.primary();
+    let [replica, spare] = ["replica", "spare"].map(|role| set.with_role(role)[0]);
+    let files = snapshot(&set.servers[primary]);
+    expect(set.proxy(0), "SET late 1", "OK");
+    cut_power(&mut set);
+
+    restore(&set.servers[primary], &files);
+    set.servers[primary].restart();
+    set.servers[spare].restart();
+    expect(set.proxy(primary), "EXISTS early late", ":1");
+    set.servers[replica].restart();
+    set.settle();
+    let replica = &set.servers[replica];
+    wait_until("its data is kept", || !kept_files(replica).is_empty());
+    let kept = fs::read(replica.dir.file(&kept_files(replica)[0])).expect("it is read");
+    assert!(String::from_utf8_lossy(&kept).contains("late"));
 }
 
 #[test]

@@ -20,9 +20,14 @@ fn write_until(port: u16, is_done: impl Fn() -> bool) -> Vec<String> {
 impl Deployment {
     /// Kills the other servers so that none reacts to the end of another, and returns them.
     fn kill_all_but(&mut self, survivors: &[usize]) -> Vec<usize> {
-        let others = Vec::from_iter((0..self.servers.len()).filter(|it| !survivors.contains(it)));
-        others.iter().for_each(|index| self.servers[*index].process.signal(Signal::STOP));
-        others.iter().for_each(|index| self.servers[*index].process.kill());
+        let others =
+            Vec::from_iter((0..self.servers.len()).filter(|index| !survivors.contains(index)));
+        for index in others.iter() {
+            self.servers[*index].process.signal(Signal::STOP);
+        }
+        for index in others.iter() {
+            self.servers[*index].process.kill();
+        }
         others
     }
 
@@ -47,14 +52,18 @@ impl Deployment {
     /// Recovers a replica set while clients write to all running servers, and checks that the
     /// survivor has every write that any of them has acknowledged. Returns the tool's output.
     fn recover_under_writes(&self, survivor: usize, options: &str) -> String {
-        let ports = self.servers.iter().map(|it| it.port).filter(|it| query(*it, "PING").is_ok());
+        let ports = self
+            .servers
+            .iter()
+            .map(|server| server.port)
+            .filter(|port| query(*port, "PING").is_ok());
         let (ports, line) = (Vec::from_iter(ports), format!("{RECOVER}{options}"));
         let (output, keys) = thread::scope(|scope| {
             let recovery = scope.spawn(|| self.expect_tool(&line, survivor, "is served by"));
             let write = |port| write_until(port, || recovery.is_finished());
             let keys = thread::scope(|scope| {
-                let writers = Vec::from_iter(ports.iter().map(|it| scope.spawn(|| write(*it))));
-                Vec::from_iter(writers.into_iter().flat_map(|it| it.join().unwrap()))
+                let writers = Vec::from_iter(ports.iter().map(|port| scope.spawn(|| write(*port))));
+                Vec::from_iter(writers.into_iter().flat_map(|writer| writer.join().unwrap()))
             });
             (recovery.join().unwrap(), keys)
         });
@@ -182,7 +191,9 @@ fn a_cluster_that_has_lost_a_shard_forms_again_beside_empty_replacements() {
 fn a_recovered_cluster_keeps_its_writes_when_the_lost_servers_return() {
     let (mut cluster, survivors, lost) = Deployment::cluster_remnant(0);
     cluster.recover_cluster(survivors[0]);
-    lost.iter().for_each(|index| cluster.servers[*index].restart());
+    for index in lost.iter() {
+        cluster.servers[*index].restart();
+    }
     let port = cluster.servers[survivors[0]].port;
     for index in &lost {
         expect(cluster.servers[*index].port, "INFO replication", "lossless_superseded:");
@@ -214,7 +225,9 @@ fn a_lost_spare_that_returns_does_not_take_the_survivor_back() {
 fn a_surviving_spare_does_not_join_the_lost_servers_when_they_return() {
     let (mut cluster, survivors, lost) = Deployment::cluster_remnant(1);
     cluster.expect_tool(RECOVER, survivors[0], "is served by");
-    lost.iter().for_each(|index| cluster.servers[*index].restart());
+    for index in lost.iter() {
+        cluster.servers[*index].restart();
+    }
     expect(cluster.servers[lost[0]].port, "INFO replication", "lossless_superseded:");
     expect(cluster.servers[6].port, "CLUSTER INFO", "cluster_known_nodes:3");
 }
@@ -224,11 +237,46 @@ fn a_user_who_cannot_complete_the_recovery_changes_nothing() {
     let (cluster, survivors, _) = Deployment::cluster_remnant(0);
     let ports = Vec::from_iter(survivors.iter().map(|index| cluster.servers[*index].port));
     let permit = |rules: &str| {
-        ports.iter().for_each(|it| expect(*it, &format!("ACL SETUSER default {rules}"), "OK"));
+        for port in ports.iter() {
+            expect(*port, &format!("ACL SETUSER default {rules}"), "OK");
+        }
     };
     permit("+@all -lossless|recover");
     let output = cluster.expect_tool(RECOVER, survivors[0], "lossless|recover");
     assert!(output.contains("Nothing was changed"), "{output}");
     permit("+@all");
     cluster.recover_cluster(survivors[0]);
+}
+
+#[test]
+fn a_stale_server_that_starts_first_waits_for_a_later_copy() {
+    let mut set = Deployment::start(3, "appendonly yes\nappendfsync always");
+    expect(set.proxy(0), "SET a early", "OK");
+    set.servers[0].process.kill();
+    expect(set.proxy(1), "SET a late", "OK");
+    set.kill_all_but(&[0]);
+
+    set.servers[0].restart();
+    expect(set.first, "INFO", "No majority of the witnesses");
+    assert!(query(set.proxy(0), "SET a stale").is_err());
+    set.servers[1].restart();
+    expect(set.proxy(0), "GET a", "late");
+}
+
+#[test]
+fn a_deployment_is_recovered_twice_and_not_while_it_is_healthy() {
+    let mut set = Deployment::start(3, "");
+    for count in [":1", ":2"] {
+        let survivor = set.with_role("replica")[0];
+        let lost = set.kill_all_but(&[survivor]);
+        set.expect_tool(RECOVER, survivor, "is served by");
+        set.replace(&lost);
+        set.settle();
+        let id = set.id(survivor);
+        let line = format!("{RECOVER} 127.0.0.1:{}", set.servers[survivor].port);
+        Outcome::of(&mut tool(&Vec::from_iter(line.split(' '))));
+        assert_eq!(set.id(survivor), id, "a forgotten script has started a generation");
+        expect(set.proxy(survivor), &format!("SET {count} 1"), "OK");
+        expect(set.proxy(survivor), "EXISTS :1 :2", count);
+    }
 }

@@ -10,7 +10,7 @@ const LIBRARY: &str = "#!lua name=shop\nredis.register_function('one', function(
 const KEYS: usize = 4000;
 const SMALL: &str = "maxmemory 3mb\nmaxmemory-policy allkeys-lru";
 
-fn kept_files(server: &Server) -> Vec<String> {
+pub(super) fn kept_files(server: &Server) -> Vec<String> {
     let names = server.dir.file_names().into_iter();
     names.filter(|name| name.starts_with("dump-kept-")).collect()
 }
@@ -163,7 +163,9 @@ fn a_handover_avoids_the_replica_with_too_little_memory() {
 #[test]
 fn a_small_server_that_has_to_take_over_keeps_the_keys_and_returns_the_role() {
     let mut set = Deployment::declare(3, "deployment-replicas 1\nappendonly yes");
-    ["", "", "deployment-witness-only yes"].into_iter().for_each(|more| set.add(more));
+    for more in ["", "", "deployment-witness-only yes"] {
+        set.add(more);
+    }
     set.settle();
     set.populate();
     let large = set.primary();

@@ -18,7 +18,7 @@ fn shard() -> (Server, Server, [Server; 3]) {
         wait_for(server, "aof_rewrite_in_progress", "0");
         wait_for(server, "aof_rewrite_scheduled", "0");
     }
-    let list = witnesses.each_ref().map(|it| local(it.port)).join(",");
+    let list = witnesses.each_ref().map(|server| local(server.port)).join(",");
     lossless(&format!("enable --witnesses {list}"), primary.port, ON);
     assert_eq!(primary.client().line("SET old 1"), "+OK");
     (primary, replica, witnesses)
@@ -84,7 +84,7 @@ fn the_copy_of_the_latest_term_is_kept_although_another_has_a_higher_offset() {
     lossless("wait --timeout 0", new.port, (1, "lost"));
     lossless("recover --yes", old.port, (0, "is served by"));
     lossless("wait", new.port, ON);
-    assert_eq!([&old, &new].map(|it| it.client().line("MGET old new")), ["[1 1]"; 2]);
+    assert_eq!([&old, &new].map(|server| server.client().line("MGET old new")), ["[1 1]"; 2]);
     lossless("recover", new.port, (0, "No lossless shard is down."));
 }
 
@@ -109,9 +109,9 @@ fn a_shard_without_witnesses_continues_in_a_new_generation() {
             primary.process.kill();
         }
         let survivor = if is_primary_lost { &replica } else { &primary };
-        [survivor, &replica]
-            .iter()
-            .for_each(|it| wait_for(it, "lossless_witnesses_reachable", "1"));
+        for server in [survivor, &replica].iter() {
+            wait_for(server, "lossless_witnesses_reachable", "1");
+        }
         lossless("recover --yes", replica.port, (1, "add --witnesses-lost"));
         lossless("recover --yes --witnesses-lost", replica.port, (0, "is its only witness"));
         assert_eq!(survivor.client().line("INCR old"), ":2");
@@ -202,14 +202,14 @@ fn a_cluster_whose_witnesses_are_silent_continues_in_a_new_generation() {
     nodes.fill(200);
     nodes.nodes[1..3].iter().for_each(|node| node.process.signal(rustix::process::Signal::STOP));
     let survivors = [0, 3, 4, 5];
-    for node in survivors.map(|it| &nodes.nodes[it]) {
+    for node in survivors.map(|index| &nodes.nodes[index]) {
         wait_for(node, "lossless_witnesses_reachable", "1");
         wait_for(node, "lossless", "blocked");
     }
     lossless("recover --yes --witnesses-lost", nodes.port, (0, "is its only witness"));
     let primaries =
-        survivors.iter().filter(|it| nodes.nodes[**it].client().info("role") == "master");
-    assert_eq!(nodes.keys(&Vec::from_iter(primaries.map(|it| *it as u16))), 200);
+        survivors.iter().filter(|index| nodes.nodes[**index].client().info("role") == "master");
+    assert_eq!(nodes.keys(&Vec::from_iter(primaries.map(|index| *index as u16))), 200);
     until("it serves", || nodes.query(0, "CLUSTER INFO").contains("state:ok").then_some(()));
     let has_four_nodes = || nodes.query(0, "CLUSTER INFO").contains("cluster_known_nodes:4");
     until("it has forgotten the lost nodes", || has_four_nodes().then_some(()));
@@ -234,11 +234,11 @@ fn replace_running_primary(filter: i8) -> (Nodes, Client) {
     let all = Vec::from_iter((0..6).map(|node| nodes.at(node))).join(" ");
     nodes.expect(0, &format!("create --yes --replicas 1 {all}"), "covered");
     let witnesses = [(); 3].map(|()| Server::start());
-    let list = witnesses.each_ref().map(|it| local(it.port)).join(",");
+    let list = witnesses.each_ref().map(|witness| local(witness.port)).join(",");
     lossless(&format!("enable --witnesses {list}"), port, ON);
     drop(witnesses);
     nodes.nodes.iter().for_each(|node| wait_for(node, "lossless", "blocked"));
-    let kept = nodes.nodes.iter().find(|it| it.client().info("role") == "slave").unwrap();
+    let kept = nodes.nodes.iter().find(|node| node.client().info("role") == "slave").unwrap();
     let mut old = Client::connect(kept.client().info("master_port").parse().unwrap());
     old.wait_for_info("lossless_serving", "0");
     old.ok(&format!("DEBUG DROP-CLUSTER-PACKET-FILTER {filter}"));

@@ -105,16 +105,21 @@ impl ExitDetector {
         now: Instant,
     ) -> Option<ProbeStep> {
         let evidence = self.evidence.entry(key).or_default();
-        match is_outbound {
-            true => evidence.outbound_ended = Some(now),
-            false => evidence.inbound_ended = Some(now),
+        if is_outbound {
+            evidence.outbound_ended = Some(now);
+        } else {
+            evidence.inbound_ended = Some(now);
         }
         evidence.begin_probing(member, now)
     }
 
     /// The members that are being probed.
     pub(crate) fn probed(&self) -> Vec<MemberKey> {
-        self.evidence.iter().filter(|(_, it)| it.probing.is_some()).map(|it| *it.0).collect()
+        self.evidence
+            .iter()
+            .filter(|(_, evidence)| evidence.probing.is_some())
+            .map(|entry| *entry.0)
+            .collect()
     }
 
     /// When to call [`ExitDetector::advance`] for a member, if it is being probed.
@@ -185,7 +190,9 @@ impl ExitDetector {
 
     /// An attempt has succeeded. If the process is alive, its packets will show that.
     pub(crate) fn on_connected(&mut self, key: MemberKey) {
-        if let Some(probing) = self.evidence.get_mut(&key).and_then(|it| it.probing.as_mut()) {
+        if let Some(probing) =
+            self.evidence.get_mut(&key).and_then(|evidence| evidence.probing.as_mut())
+        {
             (probing.refusals, probing.client_port_refused) = ([None; 3], false);
         }
     }
@@ -265,11 +272,11 @@ impl ExitDetector {
         let validity = MIN_CONFIRMATION_VALIDITY.max(timeout);
         let confirms =
             |by| evidence.confirmed.get(&by).is_some_and(|at| now.since(*at) <= validity);
-        let peers = members.others().filter(|(by, it)| {
+        let peers = members.others().filter(|(by, member)| {
             *by != key
-                && it.boot.is_some()
-                && it.conn().is_some()
-                && !it.is(flag::PFAIL | flag::FAIL)
+                && member.boot.is_some()
+                && member.conn().is_some()
+                && !member.is(flag::PFAIL | flag::FAIL)
         });
         let (all, with) =
             peers.fold((0, 0), |(all, with), (by, _)| (all + 1, with + usize::from(confirms(by))));
@@ -278,9 +285,10 @@ impl ExitDetector {
 
     /// How this node has learnt of a member's exit, if it has.
     pub(crate) fn cause(&self, key: MemberKey, member: &Member) -> Option<FailoverCause> {
-        match self.evidence.get(&key)?.restarted {
-            true => Some(FailoverCause::Restart),
-            false => member.has_exited().then_some(FailoverCause::Crash),
+        if self.evidence.get(&key)?.restarted {
+            Some(FailoverCause::Restart)
+        } else {
+            member.has_exited().then_some(FailoverCause::Crash)
         }
     }
 
@@ -319,5 +327,6 @@ pub(crate) fn has_reachable_majority(members: &Members, now: Instant) -> bool {
         member.is(flag::MYSELF)
             || member.times.last_received.is_some_and(|at| now.since(at) <= PROBE_TIMEOUT)
     };
-    members.iter().filter(|(_, it)| it.is_voter() && is_recent(it)).count() >= members.quorum()
+    members.iter().filter(|(_, member)| member.is_voter() && is_recent(member)).count()
+        >= members.quorum()
 }

@@ -121,13 +121,15 @@ impl Health {
         if is_primary && !self.ok && now.since(self.began) < WRITABLE_DELAY {
             return is_resized;
         }
-        let voters = || members.iter().map(|(_, member)| member).filter(|it| it.is_voter());
+        let voters = || members.iter().map(|(_, member)| member).filter(|member| member.is_voter());
         let reachable = voters()
-            .filter(|it| !it.is(flag::FAIL))
-            .filter(|it| !it.is(flag::PFAIL) || may_be_restarting(it, config.timeout(), now))
+            .filter(|member| !member.is(flag::FAIL))
+            .filter(|member| {
+                !member.is(flag::PFAIL) || may_be_restarting(member, config.timeout(), now)
+            })
             .count();
         // Voters that have exited are not behind a partition, and know nothing newer.
-        if reachable + voters().filter(|it| it.has_exited()).count() < members.quorum() {
+        if reachable + voters().filter(|member| member.has_exited()).count() < members.quorum() {
             self.minority = Some(now);
         }
         let ok = inputs.is_covered && reachable >= members.quorum() && !inputs.is_recovering;
@@ -136,7 +138,7 @@ impl Health {
         let delay = Span::millis(config.node_timeout.clamp(MIN_REJOIN, MAX_REJOIN));
         let awaits_claims = is_primary
             && self.minority.is_some_and(|at| now.since(at) < delay)
-            && !(inputs.has_lease && voters().all(|it| it.boot.is_some()));
+            && !(inputs.has_lease && voters().all(|member| member.boot.is_some()));
         if ok == self.ok || ok && awaits_claims {
             return is_resized;
         }

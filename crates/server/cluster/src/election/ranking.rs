@@ -56,7 +56,8 @@ impl Candidacy<'_> {
     /// How many siblings have the same offset and a lower node ID, and do not count in the rank.
     pub(super) fn tied_siblings(&self) -> u64 {
         let (offset, own) = (self.data.offset, self.members.me().id());
-        let tied = self.siblings().filter(|it| it.data.offset == offset && it.id() < own);
+        let tied =
+            self.siblings().filter(|sibling| sibling.data.offset == offset && sibling.id() < own);
         if self.data.lossless == Lossless::InSync { 0 } else { tied.count() as u64 }
     }
 
@@ -64,10 +65,13 @@ impl Candidacy<'_> {
     /// another, because a voter has one vote per epoch.
     pub(super) fn shard_rank(&self, trigger: Trigger) -> u64 {
         let own = self.members.my_primary().map(|(_, primary)| primary.id());
-        let has_failed = |it: &Member| {
-            it.has_exited() || trigger == Trigger::KnownFail && it.is(flag::PFAIL | flag::FAIL)
+        let has_failed = |sibling: &Member| {
+            sibling.has_exited()
+                || trigger == Trigger::KnownFail && sibling.is(flag::PFAIL | flag::FAIL)
         };
-        let is_earlier = |it: &Member| it.is_voter() && has_failed(it) && Some(it.id()) < own;
+        let is_earlier = |sibling: &Member| {
+            sibling.is_voter() && has_failed(sibling) && Some(sibling.id()) < own
+        };
         self.members.iter().filter(|(_, member)| is_earlier(member)).count() as u64
     }
 
@@ -85,11 +89,13 @@ impl Candidacy<'_> {
     /// Until when this node leaves the election to a better sibling that is requesting votes.
     /// Otherwise whichever of them retries first once the voters are willing would win.
     pub(super) fn yields_until(&self) -> Option<Instant> {
-        let latest = self.better_siblings().filter_map(|it| it.times.requested_votes).max()?;
-        let delay = match self.voters_may_be_waiting(latest) {
-            true => RETRY.as_millis() + RANDOM_DELAY + self.rank() * RANK_DELAY,
+        let latest =
+            self.better_siblings().filter_map(|sibling| sibling.times.requested_votes).max()?;
+        let delay = if self.voters_may_be_waiting(latest) {
+            RETRY.as_millis() + RANDOM_DELAY + self.rank() * RANK_DELAY
+        } else {
             // The sibling cannot win, but the votes that it does get exclude others for a while.
-            false => VOTE_EXCLUSION.as_millis() + TRANSIT,
+            VOTE_EXCLUSION.as_millis() + TRANSIT
         };
         Some(latest + Span::millis(delay))
     }

@@ -26,7 +26,8 @@ impl Takeover {
     pub(crate) fn begin(members: &Members, now: Instant) -> Option<(Takeover, u64)> {
         // Redis, Valkey and older versions accept a claim only with a higher epoch.
         let is_accepted = members.others().all(|(_, member)| member.status.supports_handoff);
-        let (_, primary) = members.my_primary().filter(|(_, it)| is_accepted && it.slots() > 0)?;
+        let (_, primary) =
+            members.my_primary().filter(|(_, primary)| is_accepted && primary.slots() > 0)?;
         Some((Takeover { since: now, answered: None }, primary.config_epoch()))
     }
 
@@ -38,7 +39,8 @@ impl Takeover {
         now: Instant,
     ) -> bool {
         let is_majority = |counts: &dyn Fn(MemberKey, &Member) -> bool| {
-            let others = members.others().filter(|(key, it)| it.is_voter() && counts(*key, it));
+            let others =
+                members.others().filter(|(key, member)| member.is_voter() && counts(*key, member));
             others.count() + 1 >= members.quorum()
         };
         if is_majority(&|_, voter| voter.times.pong > self.since) {

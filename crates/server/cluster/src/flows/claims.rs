@@ -33,7 +33,9 @@ impl Cluster {
                     self.correct_stale_claim(claim, out);
                 }
                 let missed = self.slots.missed_primary(key, header, &self.members);
-                missed.into_iter().for_each(|primary| self.send_claim_of(primary, key, out));
+                if let Some(primary) = missed {
+                    self.send_claim_of(primary, key, out);
+                }
             }
             return;
         }
@@ -72,9 +74,10 @@ impl Cluster {
             if outcome.is_first {
                 self.grantor.on_first_claim(sender, source);
             }
-            match is_failover {
-                true => self.storage.claimed = self.next_save(),
-                false => self.slot_moved(now),
+            if is_failover {
+                self.storage.claimed = self.next_save();
+            } else {
+                self.slot_moved(now)
             }
         }
         if is_failover {
@@ -204,7 +207,7 @@ impl Cluster {
         out: &mut Out,
     ) {
         if let Some((_, primary)) =
-            self.members.my_primary().filter(|it| it.1.config_epoch() == epoch)
+            self.members.my_primary().filter(|entry| entry.1.config_epoch() == epoch)
         {
             let unclaimed = slots.iter().filter(|slot| self.slots.claimant(*slot).is_none());
             self.add_missed_slots(now, primary.id(), &unclaimed.collect(), out);
@@ -235,9 +238,10 @@ impl Cluster {
         };
         let (owner, id) = (self.members.known(key), peer.id());
         // This node announces only a claim that is applied and saved.
-        let claim = match key == self.members.my_key() {
-            true => self.announcer.claim(),
-            false => Some((owner.config_epoch(), self.slots.claimed(key))),
+        let claim = if key == self.members.my_key() {
+            self.announcer.claim()
+        } else {
+            Some((owner.config_epoch(), self.slots.claimed(key)))
         };
         if let Some((config_epoch, slots)) = claim.filter(|(epoch, _)| *epoch > stale.epoch) {
             let text = "has old slots configuration, sending an UPDATE message about";

@@ -49,11 +49,12 @@ impl Cluster {
         let mut text = format!("*{}\r\n", commands.len());
         for (words, held) in commands {
             // A transaction cannot wait.
-            text += &match self
+            text += &if self
                 .lacks_lease_for(now, &Command { number, words: words.clone(), held: *held })
             {
-                true => format!("-ERR {MAY_BE_REPLACED}\r\n"),
-                false => self.reply(now, words, *held, out),
+                format!("-ERR {MAY_BE_REPLACED}\r\n")
+            } else {
+                self.reply(now, words, *held, out)
             };
         }
         self.note_done(commands, out);
@@ -297,7 +298,9 @@ impl Cluster {
         self.stop_replicating(out);
         self.slots.clear(self.members.my_key(), &mut self.members);
         let others: Vec<MemberKey> = self.members.others().map(|(key, _)| key).collect();
-        others.into_iter().for_each(|key| self.drop_member(key, out));
+        for key in others {
+            self.drop_member(key, out);
+        }
         if hard {
             self.epochs = Default::default();
             self.storage.durable_epoch = 0;

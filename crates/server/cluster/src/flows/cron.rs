@@ -47,7 +47,7 @@ impl Cluster {
         if all {
             self.migrate_replica(now, out);
         }
-        let followed = self.view.followed.as_ref().map(|it| (it.id, &it.address));
+        let followed = self.view.followed.as_ref().map(|followed| (followed.id, &followed.address));
         if self.replication_target().is_some_and(|(id, address)| followed != Some((id, &address))) {
             // Its address was not known before.
             self.send_replication_target(out);
@@ -56,7 +56,7 @@ impl Cluster {
         let is_away = |member: &Member| {
             (member.status.is_leaving || member.is(flag::FAIL)) && member.is_voter()
         };
-        if !self.health.is_ok() || self.members.iter().any(|(_, it)| is_away(it)) {
+        if !self.health.is_ok() || self.members.iter().any(|(_, member)| is_away(member)) {
             self.health.invalidate();
         }
         self.view.is_refresh_due |= all;
@@ -70,7 +70,9 @@ impl Cluster {
 
     fn reconnect(&mut self, now: Now, key: MemberKey, out: &mut Out) {
         let timeout = Span::millis(self.config.node_timeout.max(1000));
-        let Some(member) = self.members.get(key).filter(|it| !it.is(flag::MYSELF)) else { return };
+        let Some(member) = self.members.get(key).filter(|member| !member.is(flag::MYSELF)) else {
+            return;
+        };
         if member.conn().is_none() {
             self.look_up(now, key, out);
         }

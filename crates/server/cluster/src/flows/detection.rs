@@ -41,7 +41,9 @@ impl Cluster {
     pub(crate) fn run_probes(&mut self, now: Now, out: &mut Out) {
         for key in self.exits.probed() {
             let step = self.exits.advance(key, self.members.known(key), now.mono);
-            self.exits.deadline(key).into_iter().for_each(|at| self.timers.arm(at));
+            if let Some(at) = self.exits.deadline(key) {
+                self.timers.arm(at);
+            }
             self.take_probe_step(now, key, step, out);
         }
     }
@@ -161,7 +163,7 @@ impl Cluster {
     pub(crate) fn send_throttled(&mut self, now: Now, out: &mut Out) {
         let failed =
             self.reports.take_unannounced(&mut self.rng).map(|key| self.members.known(key));
-        if let Some(id) = failed.filter(|it| it.is(flag::FAIL)).map(Member::id) {
+        if let Some(id) = failed.filter(|member| member.is(flag::FAIL)).map(Member::id) {
             self.broadcast(&self.packet(Body::Fail(id.0)), out);
         }
         if self.throttle.take_postponed(Round::VoterCheck, self.members.len(), now.mono) {
@@ -196,16 +198,19 @@ impl Cluster {
             let id = self.members.known(key).id();
             out.log(Level::Notice, format_args!("Marking node {id} as failing (quorum reached)."));
             self.mark_failed(now, key);
-            match self.throttle.request(Round::Verdict, self.members.len(), now.mono) {
-                true => self.broadcast(&self.packet(Body::Fail(id.0)), out),
-                false => self.reports.postpone_announcement(key),
+            if self.throttle.request(Round::Verdict, self.members.len(), now.mono) {
+                self.broadcast(&self.packet(Body::Fail(id.0)), out)
+            } else {
+                self.reports.postpone_announcement(key)
             }
         }
     }
 
     /// Handles a FAIL packet.
     pub(crate) fn handle_fail(&mut self, now: Now, from: NodeId, about: NodeId, out: &mut Out) {
-        self.members.key(about).into_iter().for_each(|key| self.reports.on_announced(key));
+        if let Some(key) = self.members.key(about) {
+            self.reports.on_announced(key);
+        }
         let is_news = |key: &MemberKey| !self.members.known(*key).is(flag::FAIL | flag::MYSELF);
         if let Some(key) = self.members.key(about).filter(is_news) {
             out.log(Level::Notice, format_args!("FAIL message received from {from} about {about}"));
@@ -222,11 +227,13 @@ impl Cluster {
     pub(crate) fn update_health(&mut self, now: Now, out: &mut Out) {
         let version = self.version();
         if self.health.is_stale(version) {
-            let is_up = |it: &Member| {
-                !it.is(flag::FAIL) || detection::is_being_replaced(it, &self.members, now.mono)
+            let is_up = |member: &Member| {
+                !member.is(flag::FAIL)
+                    || detection::is_being_replaced(member, &self.members, now.mono)
             };
-            let owners = self.members.iter().map(|(_, it)| it).filter(|it| it.slots() > 0);
-            let served: usize = owners.filter(|it| is_up(it)).map(Member::slots).sum();
+            let owners =
+                self.members.iter().map(|(_, member)| member).filter(|member| member.slots() > 0);
+            let served: usize = owners.filter(|member| is_up(member)).map(Member::slots).sum();
             let inputs = HealthInputs {
                 version,
                 is_covered: !self.config.require_full_coverage || served == SLOTS,

@@ -59,7 +59,9 @@ impl Cluster {
                     // their own exit evidence.
                     packet.header.packet_flags[0] |= packet_flag::FORCE_ACK;
                 }
-                links.into_iter().for_each(|conn| self.send(conn, &packet, out));
+                for conn in links {
+                    self.send(conn, &packet, out);
+                }
             }
             Step::Win { epoch, votes } => {
                 self.rules.assert(Rule::VoteMajority, || 2 * votes > self.members.voters());
@@ -139,15 +141,17 @@ impl Cluster {
         self.grantor.on_vote(candidate, primary, epoch, now.mono);
         let grants = || self.grantor.has_no_promise_against(primary, now.mono, &self.rules);
         self.rules.assert(Rule::PendingVote, || !grants());
-        match self.rules.applies(Rule::SavedVote) {
-            true => self.after_save(Deferred::Vote(candidate, epoch)),
-            false => self.send_vote(candidate, epoch, out),
+        if self.rules.applies(Rule::SavedVote) {
+            self.after_save(Deferred::Vote(candidate, epoch))
+        } else {
+            self.send_vote(candidate, epoch, out)
         }
     }
 
     /// Retries a vote request that was waiting for exit evidence about this primary.
     pub(crate) fn reconsider_vote(&mut self, now: Now, primary: MemberKey, out: &mut Out) {
-        let parked = self.parked_request.take_if(|it| it.awaits(primary, &self.members, now.mono));
+        let parked =
+            self.parked_request.take_if(|request| request.awaits(primary, &self.members, now.mono));
         if let Some((from, header)) = parked.map(ParkedRequest::into_parts) {
             self.rules.mark(Mark::ParkedVote);
             self.consider_vote(now, from, &header, out);

@@ -40,7 +40,9 @@ impl Cluster {
             all.push(Extension::Zone(label.zone.clone()));
         }
         // Only Valkey announces light packets. Redis 8 would take an address for its secret.
-        if is_holdfast || to.and_then(|key| self.members.get(key)).is_some_and(|it| it.light) {
+        if is_holdfast
+            || to.and_then(|key| self.members.get(key)).is_some_and(|member| member.light)
+        {
             let ClientAddress { ipv4, ipv6, tcp_port, tls_port } = &label.client;
             all.extend(
                 [ipv4, ipv6].iter().filter_map(|ip| ip.parse().ok()).map(Extension::ClientIp),
@@ -104,7 +106,8 @@ impl Cluster {
             }
         }
         // A primary that changes its shard ID while it serves slots keeps its data.
-        if let Some(followed) = self.view.followed.as_mut().filter(|it| it.id == member.id())
+        if let Some(followed) =
+            self.view.followed.as_mut().filter(|followed| followed.id == member.id())
             && header.primary.is_none()
             && !header.slots.is_empty()
         {

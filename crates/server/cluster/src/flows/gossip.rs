@@ -93,7 +93,7 @@ impl Cluster {
             self.update_failure_report(now, sender, key, ill, out);
         }
         if self.members.me().primary() == Some(NodeId(about.name))
-            && self.members.get(sender).is_some_and(|it| it.boot.is_some())
+            && self.members.get(sender).is_some_and(|member| member.boot.is_some())
         {
             let has_exited = about.holdfast_flags & gossip_flag::GONE != 0;
             self.exits.on_report(key, sender, has_exited, now.mono);

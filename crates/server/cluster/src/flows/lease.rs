@@ -34,7 +34,9 @@ impl Cluster {
             self.rules.assert(Rule::Recovery, || lease == Lease(None) || !self.is_recovering());
             self.send_to_data_plane(ToNode::Lease(lease), out);
         }
-        self.lease.retry_at(&self.members, now.mono).into_iter().for_each(|at| self.timers.arm(at));
+        if let Some(at) = self.lease.retry_at(&self.members, now.mono) {
+            self.timers.arm(at);
+        }
     }
 
     /// Revokes the data plane's write lease.
@@ -89,7 +91,9 @@ impl Cluster {
     pub(crate) fn handle_pong(&mut self, now: Now, conn: ConnId, header: &Header, out: &mut Out) {
         let Some(key) = self.links.get(conn).and_then(|link| link.to) else { return };
         let is_leaving = header.has_own_flag(own_flag::LEAVING);
-        self.members.get_mut(key).into_iter().for_each(|it| it.status.is_leaving = is_leaving);
+        if let Some(member) = self.members.get_mut(key) {
+            member.status.is_leaving = is_leaving;
+        }
         if is_leaving {
             return self.lease.keep_after_close(conn);
         }
@@ -150,7 +154,8 @@ impl Cluster {
     /// Pings replaced Redis or Valkey primaries. They announce their new role only when pinged, and
     /// until then the successor's lease is withheld.
     pub(crate) fn ask_to_concede(&mut self, now: Now, out: &mut Out) {
-        let is_silent = |it: &&Member| it.boot.is_none() && it.times.ping_sent.is_none();
+        let is_silent =
+            |member: &&Member| member.boot.is_none() && member.times.ping_sent.is_none();
         let awaited = self.grantor.awaited(now.mono).filter_map(|old| self.members.get(old));
         let links = awaited.filter(is_silent).filter_map(Member::conn).collect();
         self.ping_all(now, links, out);

@@ -67,7 +67,9 @@ impl Cluster {
             return;
         }
         let mut unknown = core::mem::take(&mut self.links.unidentified);
-        unknown.retain(|it| *it != conn && self.owns_conn(*it) && self.is_unknown_peer(*it));
+        unknown.retain(|other| {
+            *other != conn && self.owns_conn(*other) && self.is_unknown_peer(*other)
+        });
         self.links.unidentified = unknown;
         if self.links.unidentified.len() >= MAX_UNKNOWN_PEERS {
             return out.close(conn);
@@ -250,7 +252,9 @@ impl Cluster {
             (to && link.to == Some(key)) || (from && link.to.is_none() && link.from == Some(id))
         };
         let conns: Vec<ConnId> = self.links.iter().filter(cut).map(|(conn, _)| conn).collect();
-        conns.into_iter().for_each(|conn| self.drop_conn(now, conn, out));
+        for conn in conns {
+            self.drop_conn(now, conn, out);
+        }
     }
 
     /// Starts connecting to a member's bus port.
@@ -258,8 +262,11 @@ impl Cluster {
         self.links.abandon_attempts(Some((key, Probe::Bus)));
         if !self.probe(key, Probe::Bus, out) {
             // A member whose name does not resolve times out like any other.
-            let named = self.members.get_mut(key).filter(|it| it.address().is_name());
-            return named.into_iter().for_each(|member| member.await_pong(now));
+            let named = self.members.get_mut(key).filter(|member| member.address().is_name());
+            if let Some(member) = named {
+                member.await_pong(now);
+            }
+            return;
         }
         if let Some(member) = self.members.get_mut(key) {
             member.link = LinkState::Connecting(now.mono);
@@ -292,9 +299,10 @@ impl Cluster {
     ) {
         let (token, from) = (self.links.token(key, port), self.config.transport.source);
         // A probe of the client port only asks whether the connection is refused.
-        out.act(match self.config.transport.tls && port != Probe::Clients {
-            true => Action::ConnectTls { token, to: alloc::vec![to], from, server_name: None },
-            false => Action::Connect { token, to, from },
+        out.act(if self.config.transport.tls && port != Probe::Clients {
+            Action::ConnectTls { token, to: alloc::vec![to], from, server_name: None }
+        } else {
+            Action::Connect { token, to, from }
         });
     }
 
@@ -454,10 +462,12 @@ impl Cluster {
         let known = to.or(caller.and_then(|id| self.members.key(id)));
         // Voters ping each other for their leases, and a PONG on an outbound link announces a
         // change. With full gossip, that traffic would grow with the square of the cluster's size.
-        let peer = known.and_then(|key| self.members.get(key)).filter(|it| it.boot.is_some());
+        let peer =
+            known.and_then(|key| self.members.get(key)).filter(|member| member.boot.is_some());
         let is_announcement = to.is_some() && touch == HeartbeatKind::Pong;
-        let is_brief =
-            peer.is_some_and(|it| is_announcement || it.is_voter() && self.members.me().is_voter());
+        let is_brief = peer.is_some_and(|member| {
+            is_announcement || member.is_voter() && self.members.me().is_voter()
+        });
         let gossip = self.gossip(to, is_brief);
         let extensions = self.extensions(now, conn, known);
         let body = Body::Touch { touch, gossip, extensions };

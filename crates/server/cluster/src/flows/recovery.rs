@@ -96,18 +96,18 @@ impl Cluster {
         let electable = |replica: &Member| ahead(replica) && !replica.is(flag::NO_FAILOVER);
         // A replica that has answered on the bus needs up to a second to reconnect for the copy,
         // which may be longer than a short timeout.
-        let wait = match self.members.my_replicas().any(ahead) {
-            true => timeout.max(Span::millis(authority::restart::STANDALONE_WAIT_MS)),
-            false => timeout,
+        let wait = if self.members.my_replicas().any(ahead) {
+            timeout.max(Span::millis(authority::restart::STANDALONE_WAIT_MS))
+        } else {
+            timeout
         };
         // An election is preferred to a copy: a replica may also know of slot moves that this
         // node's nodes.conf lacks. Where it is the only way, only time with a majority counts.
-        let election_ends = match report.source {
-            true => since + timeout.max(MIN_ELECTION),
-            false => {
-                let from = self.health.last_in_minority().map_or(since, |at| at.max(since));
-                from + Span(timeout.0 * 5).max(MIN_LAST_ELECTION)
-            }
+        let election_ends = if report.source {
+            since + timeout.max(MIN_ELECTION)
+        } else {
+            let from = self.health.last_in_minority().map_or(since, |at| at.max(since));
+            from + Span(timeout.0 * 5).max(MIN_LAST_ELECTION)
         };
         // A replica that started from a file sends offset 0 over the bus, because it cannot be
         // elected. Only its replication handshake shows what it has.
@@ -133,7 +133,8 @@ impl Cluster {
     /// A replica has newer data. A Holdfast replica takes over by itself; Redis and Valkey replicas
     /// need this node to be marked as failed.
     fn renounce(&mut self, now: Now, since: Instant, out: &mut Out) {
-        let holdfast = |it: &Member| it.data.offset > self.data.offset && it.boot.is_some();
+        let holdfast =
+            |member: &Member| member.data.offset > self.data.offset && member.boot.is_some();
         let delay = if self.members.my_replicas().any(holdfast) { TAKE_OVER } else { Span(0) };
         let renounced = self.recovery.renounced;
         let again = renounced.is_none_or(|at| now.mono.since(at) >= self.config.timeout());

@@ -68,7 +68,9 @@ impl Cluster {
         for key in self.members.keys() {
             let Some(member) = self.members.get(key).filter(|member| member.is_voter()) else {
                 // A replaced primary needs no replica.
-                self.members.get_mut(key).into_iter().for_each(|m| m.times.orphaned = None);
+                if let Some(m) = self.members.get_mut(key) {
+                    m.times.orphaned = None;
+                }
                 continue;
             };
             let replicas = counts.get(&member.id()).copied().unwrap_or(0);

@@ -69,7 +69,8 @@ impl Cluster {
 
     /// Whether a command is a SETSLOT that would have to wait for the lease.
     pub(crate) fn lacks_lease_for(&self, now: Now, command: &Command) -> bool {
-        self.valid_setslot(command).is_some_and(|it| it.needs_lease(&self.slots, &self.members))
+        self.valid_setslot(command)
+            .is_some_and(|request| request.needs_lease(&self.slots, &self.members))
             && self.may_have_successor(now)
     }
 
@@ -124,8 +125,9 @@ impl Cluster {
         let Some(command) = self.handoffs.take_noted(number) else { return };
         let request = self.validate_setslot(&command.words[1..], command.held.keys_in_slot);
         // The lease may have ended while the command waited for the replicas.
-        let is_late =
-            |it: &SetSlot| it.gains(&self.slots, &self.members) && self.may_have_successor(now);
+        let is_late = |request: &SetSlot| {
+            request.gains(&self.slots, &self.members) && self.may_have_successor(now)
+        };
         let is_safe = committed && !request.as_ref().is_ok_and(is_late);
         match request.map(|request| request.action) {
             Ok(SetSlotAction::Migrating(_) | SetSlotAction::Node(_)) if !is_safe => {
@@ -140,7 +142,7 @@ impl Cluster {
             _ => {}
         }
         // A replica's copy of the note counts only if that replica would take over.
-        let kept = kept && self.members.my_replicas().all(|it| !it.is(flag::NO_FAILOVER));
+        let kept = kept && self.members.my_replicas().all(|replica| !replica.is(flag::NO_FAILOVER));
         self.run_command(now, &command, kept, out);
     }
 

@@ -84,7 +84,9 @@ impl Cluster {
         let was_primary = member.is_primary();
         if was_primary || known.is_some() && member.primary() != Some(primary) {
             member.become_replica(known.and(Some(primary)));
-            known.into_iter().for_each(|primary| self.grantor.votes_mut().on_joined(key, primary));
+            if let Some(primary) = known {
+                self.grantor.votes_mut().on_joined(key, primary);
+            }
         }
         if was_primary {
             self.slots.clear(key, &mut self.members);
@@ -102,8 +104,10 @@ impl Cluster {
 
     /// A former primary no longer uses its lease, or competes with its successors.
     pub(crate) fn conceded(&mut self, old: MemberKey) {
-        if self.members.predecessor(self.members.my_key()) == Some(old) {
-            self.members.get(old).into_iter().for_each(|it| self.grantor.inherit_grants(it));
+        if self.members.predecessor(self.members.my_key()) == Some(old)
+            && let Some(predecessor) = self.members.get(old)
+        {
+            self.grantor.inherit_grants(predecessor);
         }
         self.members.on_conceded(old);
         self.grantor.on_conceded(old);

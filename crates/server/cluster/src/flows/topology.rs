@@ -72,7 +72,8 @@ impl Cluster {
         self.links.traffic.connections = self.links.iter().count() as u64;
         let owners = self.owners();
         let order = self.order();
-        let older = self.members.others().filter(|(_, it)| it.status.lacks_atomic_migration);
+        let older =
+            self.members.others().filter(|(_, member)| member.status.lacks_atomic_migration);
         Topology {
             key_by_key_nodes: older.map(|(_, member)| member.id()).collect(),
             generation: self.view.generation,
@@ -86,8 +87,11 @@ impl Cluster {
             has_foreign_voters: self
                 .members
                 .iter()
-                .any(|(_, it)| it.is_voter() && it.boot.is_none()),
-            has_witness_failover: !self.members.iter().any(|it| it.1.status.lacks_witness_failover),
+                .any(|(_, member)| member.is_voter() && member.boot.is_none()),
+            has_witness_failover: !self
+                .members
+                .iter()
+                .any(|entry| entry.1.status.lacks_witness_failover),
             is_unsaved: self.storage.failing,
             size: self.health.size(),
             traffic: self.links.traffic,

@@ -82,6 +82,8 @@ impl Cluster {
 pub(crate) fn swap_client_ports(packet: &mut Packet) {
     swap(&mut packet.header.port, &mut packet.header.plain_port);
     if let Body::Touch { gossip, .. } = &mut packet.body {
-        gossip.iter_mut().for_each(|entry| swap(&mut entry.port, &mut entry.plain_port));
+        for entry in gossip.iter_mut() {
+            swap(&mut entry.port, &mut entry.plain_port);
+        }
     }
 }

@@ -101,9 +101,10 @@ impl Grantor {
         if members.known(sender).is_voter() {
             self.outstanding.insert(sender, now + self.duration.stated());
         }
-        match self.is_direct_successor(sender, members) {
-            true => LeaseReply::GrantedToSuccessor,
-            false => LeaseReply::Granted,
+        if self.is_direct_successor(sender, members) {
+            LeaseReply::GrantedToSuccessor
+        } else {
+            LeaseReply::Granted
         }
     }
 
@@ -129,9 +130,10 @@ impl Grantor {
     /// so they count from the start of this one.
     pub(crate) fn grants_expire(&self, member: &Member, rules: &Rules) -> Instant {
         let last_received = member.times.last_received.unwrap_or(self.started).max(self.started);
-        match rules.applies(Rule::LongestGrant) {
-            true => self.duration.expiry(last_received),
-            false => last_received + self.duration.stated(),
+        if rules.applies(Rule::LongestGrant) {
+            self.duration.expiry(last_received)
+        } else {
+            last_received + self.duration.stated()
         }
     }
 
@@ -167,7 +169,9 @@ impl Grantor {
 
     /// Whether `new` was promoted, and a node that it has replaced has not conceded.
     pub(crate) fn is_contested(&self, new: MemberKey) -> bool {
-        self.waits.get(&new).is_some_and(|it| it.predecessor.is_some() || !it.until.is_empty())
+        self.waits
+            .get(&new)
+            .is_some_and(|wait| wait.predecessor.is_some() || !wait.until.is_empty())
     }
 
     /// The former owners whose concession would let this node grant a lease now.
@@ -212,7 +216,7 @@ impl Grantor {
         rules.assert(Rule::RivalVote, || {
             let candidate = self.votes.against(old).map(|vote| vote.candidate);
             let rival = candidate.filter(|key| *key != new).and_then(|key| members.get(key));
-            let may_win = rival.is_some_and(|it| it.primary() == Some(owner.id()));
+            let may_win = rival.is_some_and(|rival| rival.primary() == Some(owner.id()));
             !(may_win && self.may_be_replaced(old, now)) || self.may_be_replaced(new, now)
         });
         // The owner's own predecessors may still serve the slot, too.
@@ -221,11 +225,11 @@ impl Grantor {
             rules.mark(Mark::InheritedWait);
         }
         let may_serve = !owner.has_exited() && !members.is_stepping_down(old);
-        let granted = self.outstanding.get(&old).copied().filter(|it| may_serve && now < *it);
+        let granted = self.outstanding.get(&old).copied().filter(|end| may_serve && now < *end);
         if may_serve {
             let own = self.grants_expire(owner, rules);
             let inherited = self.inherited.filter(|_| rules.applies(Rule::InheritedGrant));
-            let until = inherited.map_or(own, |it| it.max(own));
+            let until = inherited.map_or(own, |end| end.max(own));
             rules.assert(Rule::InheritedGrant, || self.inherited <= Some(until));
             rules.assert(Rule::LongestGrant, || granted <= Some(own));
             owners.push((old, until));
@@ -242,7 +246,8 @@ impl Grantor {
     /// This node has replaced `voter`, which may have granted leases for as long as it was running.
     pub(crate) fn inherit_grants(&mut self, voter: &Member) {
         let last_alive = voter.times.last_received.max(voter.exited_at);
-        self.inherited = self.inherited.max(last_alive.map(|it| it + voter.status.grant_duration));
+        self.inherited =
+            self.inherited.max(last_alive.map(|alive| alive + voter.status.grant_duration));
     }
 
     /// Witnesses have elected `new`. Its predecessor needs their lease to serve, which has ended,
@@ -262,7 +267,7 @@ impl Grantor {
     /// A former primary has exited or given up its lease: its successors no longer wait for it.
     pub(crate) fn on_conceded(&mut self, old: MemberKey) {
         for wait in self.waits.values_mut() {
-            wait.predecessor.take_if(|it| *it == old);
+            wait.predecessor.take_if(|predecessor| *predecessor == old);
             wait.until.remove(&old);
         }
         self.outstanding.remove(&old);

@@ -93,7 +93,9 @@ impl Votes {
         members: &Members,
         rules: &Rules,
     ) {
-        members.key(primary).into_iter().for_each(|new| self.inherit(old, new, members, rules));
+        if let Some(new) = members.key(primary) {
+            self.inherit(old, new, members, rules);
+        }
         self.against.remove(&old);
     }
 

@@ -197,9 +197,10 @@ impl Slots {
         members: &mut Members,
     ) -> Option<(MemberKey, NodeId)> {
         let key = members.predecessor(new).filter(|old| members.share_shard(*old, new))?;
-        let claimed = match key == members.my_key() {
-            true => self.of(key).without(&self.given_slots()),
-            false => self.claimed(key),
+        let claimed = if key == members.my_key() {
+            self.of(key).without(&self.given_slots())
+        } else {
+            self.claimed(key)
         };
         let is_replaced = |old: &&Member| old.config_epoch() < members.known(new).config_epoch();
         let old = members.get(key).filter(is_replaced)?;

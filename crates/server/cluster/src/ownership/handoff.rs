@@ -104,11 +104,13 @@ impl Waiting {
         members: &Members,
         now: Instant,
     ) -> Self {
-        let taken = request.filter(|it| it.action == SetSlotAction::Node(members.my_key()));
+        let taken =
+            request.filter(|request| request.action == SetSlotAction::Node(members.my_key()));
         let source = taken.and_then(|SetSlot { slot, .. }| {
             let key = members.key(*slots.open.importing.get(&slot)?)?;
-            let member =
-                members.get(key).filter(|it| it.status.supports_handoff && !it.is(flag::FAIL))?;
+            let member = members
+                .get(key)
+                .filter(|member| member.status.supports_handoff && !member.is(flag::FAIL))?;
             let (boot, request_at) = (member.boot, Instant(0));
             Some(Source { slot, key, boot, request_at, moved_elsewhere: false })
         });
@@ -140,15 +142,16 @@ impl Waiting {
         }
         let waited = node.now.since(self.since);
         if request.needs_lease(slots, members) && node.may_have_successor {
-            return match waited < LEASE_TIMEOUT {
-                true => Verdict::Wait,
-                false => Verdict::Refuse(MAY_BE_REPLACED.into()),
+            return if waited < LEASE_TIMEOUT {
+                Verdict::Wait
+            } else {
+                Verdict::Refuse(MAY_BE_REPLACED.into())
             };
         }
         let may_wait = waited.0 < node.timeout.0 + LEASE_TIMEOUT.0;
         self.source
             .filter(|_| gains)
-            .map_or(Verdict::Run, |it| it.verdict(may_wait, slots, members))
+            .map_or(Verdict::Run, |source| source.verdict(may_wait, slots, members))
     }
 }
 
@@ -215,8 +218,9 @@ impl Handoffs {
     ) {
         let boot = members.known(from).boot;
         for waiting in &mut self.waiting {
-            let is_answered =
-                |it: &&mut Source| it.key == from && it.boot == boot && slots.contains(it.slot);
+            let is_answered = |source: &&mut Source| {
+                source.key == from && source.boot == boot && slots.contains(source.slot)
+            };
             let Some(source) = waiting.source.as_mut().filter(is_answered) else { continue };
             if answer == Handoff::Declined && !claimed.contains(source.slot) {
                 source.moved_elsewhere = true;
@@ -282,7 +286,9 @@ impl Slots {
         let mut by_target: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
         if !self.open.released.is_empty() && self.open.announce_at <= now {
             let served = served();
-            for (slot, target) in self.open.released.iter().filter(|it| !served.contains(*it.0)) {
+            for (slot, target) in
+                self.open.released.iter().filter(|entry| !served.contains(*entry.0))
+            {
                 by_target.entry(*target).or_default().insert(*slot);
             }
             self.open.announce_at = now + REPEAT;

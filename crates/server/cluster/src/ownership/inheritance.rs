@@ -76,14 +76,17 @@ impl Slots {
     ) -> Option<(MemberKey, SlotSet)> {
         let (key, primary) = unavailable_primary(candidate, members)?;
         // Otherwise this node may have missed the target's claim, even if the target has failed.
-        let is_known = |(other, it): (MemberKey, &Member)| {
-            other == key || !it.is_primary() || it.times.last_received > primary.times.last_received
+        let is_known = |(other, member): (MemberKey, &Member)| {
+            other == key
+                || !member.is_primary()
+                || member.times.last_received > primary.times.last_received
         };
         let claimed = self.claimed(key);
         // A candidate with the whole replication stream knows better than this node.
-        let given = match header.offset < primary.data.offset && members.others().all(is_known) {
-            true => self.of(key).without(&claimed).without(&header.slots),
-            false => SlotSet::default(),
+        let given = if header.offset < primary.data.offset && members.others().all(is_known) {
+            self.of(key).without(&claimed).without(&header.slots)
+        } else {
+            SlotSet::default()
         };
         let is_behind = !given.is_empty() || !claimed.without(&header.slots).is_empty();
         (is_behind && header.holdfast.is_some() && primary.config_epoch() >= header.config_epoch)

@@ -37,14 +37,18 @@ impl Slots {
     /// free a replica's slots for any claim, so the released ones must be claimed first.
     pub(crate) fn take_next_primary(&mut self, members: &Members) -> Option<NodeId> {
         let (next, me) = (self.next_primary?, members.me());
-        let will_claim =
-            |target: &NodeId| members.by_id(*target).is_some_and(|it| it.status.supports_handoff);
+        let will_claim = |target: &NodeId| {
+            members.by_id(*target).is_some_and(|member| member.status.supports_handoff)
+        };
         let stays = !me.is_primary() || me.slots() > 0 || !self.open.importing.is_empty();
         if !stays && (self.has_atomic_import() || self.open.released.values().any(will_claim)) {
             return None;
         }
         self.next_primary = None;
-        let id = members.get(next).filter(|_| !stays).map(|it| it.primary().unwrap_or(it.id()));
+        let id = members
+            .get(next)
+            .filter(|_| !stays)
+            .map(|member| member.primary().unwrap_or(member.id()));
         id.filter(|id| *id != me.id() && members.key(*id).is_some())
     }
 
@@ -54,9 +58,10 @@ impl Slots {
     /// if it has keys that exist nowhere else. A replica may have been down when they were gained.
     pub(crate) fn is_newer_primary(&self, sender: MemberKey, members: &Members) -> bool {
         let (old, other) = (members.known(members.shard_primary()), members.known(sender));
-        let is_newer = match members.me().is_primary() {
-            true => !self.has_imported_keys() && other.config_epoch() > old.config_epoch(),
-            false => other.slots() > 0,
+        let is_newer = if members.me().is_primary() {
+            !self.has_imported_keys() && other.config_epoch() > old.config_epoch()
+        } else {
+            other.slots() > 0
         };
         is_newer
             && old.slots() == 0

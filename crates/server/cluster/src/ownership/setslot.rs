@@ -159,9 +159,10 @@ impl Slots {
                 if !has_keys {
                     open.migrating.remove(slot);
                 }
-                return match key == members.my_key() {
-                    true => self.take(slot, members),
-                    false => self.give(slot, key, may_change_shard, members),
+                return if key == members.my_key() {
+                    self.take(slot, members)
+                } else {
+                    self.give(slot, key, may_change_shard, members)
                 };
             }
         }
@@ -273,7 +274,9 @@ mod tests {
 
     fn member(id: NodeId, primary: Option<NodeId>) -> Member {
         let mut member = Member::new(id, flag::PRIMARY, Instant(0));
-        primary.into_iter().for_each(|primary| member.become_replica(Some(primary)));
+        if let Some(primary) = primary {
+            member.become_replica(Some(primary));
+        }
         member
     }
 
@@ -332,9 +335,10 @@ mod tests {
             slots.apply_report(MigrationReport { given, ..Default::default() }, &members);
             slots.follow_stream(&both, &none, &members);
             slots.apply_report(MigrationReport::default(), &members);
-            match returns_atomically {
-                true => slots.follow_stream(&none, &SlotSet::from_iter([7]), &members),
-                false => slots.apply_notes(&format!("7 node {PRIMARY}"), &members),
+            if returns_atomically {
+                slots.follow_stream(&none, &SlotSet::from_iter([7]), &members)
+            } else {
+                slots.apply_notes(&format!("7 node {PRIMARY}"), &members)
             }
             slots.apply_notes("none", &members);
             slots.inherit(old, &mut members);

@@ -48,7 +48,7 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs, tls_bus: 
         let (tcp, tls) = member.address().ports(tls_bus);
         (tls != 0).then(|| format!("{tcp}/{tls}"))
     });
-    let zones = named(&|member| Some(escape(&member.label().zone)).filter(|it| !it.is_empty()));
+    let zones = named(&|member| Some(escape(&member.label().zone)).filter(|zone| !zone.is_empty()));
     let clients = named(&|member| {
         let client @ ClientAddress { ipv4, ipv6, tcp_port, tls_port } = &member.label().client;
         (*client != ClientAddress::default())
@@ -83,9 +83,12 @@ pub(crate) fn render_given_up(nodes: &BTreeSet<NodeId>) -> String {
 
 /// A zone is any text, so each byte that could end a field is written as `%XX`.
 fn escape(zone: &str) -> String {
-    let escaped = |byte: u8| match byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {
-        true => char::from(byte).into(),
-        false => format!("%{byte:02X}"),
+    let escaped = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {
+            char::from(byte).into()
+        } else {
+            format!("%{byte:02X}")
+        }
     };
     zone.bytes().map(escaped).collect::<Vec<String>>().concat()
 }

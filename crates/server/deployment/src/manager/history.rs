@@ -13,7 +13,7 @@ const MAX_DOUBLINGS: u32 = 6;
 const MEMORY: Span = Span::secs(600);
 
 #[derive(Debug, Default)]
-pub(super) struct History {
+pub(crate) struct History {
     /// By node ID.
     nodes: BTreeMap<String, Presence>,
     calm_at: Instant,
@@ -28,7 +28,7 @@ struct Presence {
 }
 
 impl History {
-    pub(super) fn observe(&mut self, seen: &Observation<'_>, now: Instant) {
+    pub(crate) fn observe(&mut self, seen: &Observation<'_>, now: Instant) {
         let mut runs: BTreeMap<&String, &String> = BTreeMap::new();
         for Report { node, run, .. } in seen.nodes.iter().map(|node| node.report) {
             // A clone that answers beside its original is no restart of the original.
@@ -56,12 +56,12 @@ impl History {
         });
     }
 
-    pub(super) fn is_calm(&self, now: Instant) -> bool {
+    pub(crate) fn is_calm(&self, now: Instant) -> bool {
         now >= self.calm_at
     }
 
     /// For how long a node has not answered this manager.
-    pub(super) fn silence(&self, id: &str, now: Instant) -> Span {
+    pub(crate) fn silence(&self, id: &str, now: Instant) -> Span {
         let absent = self.nodes.get(id).filter(|node| node.run.is_none());
         absent.map_or(Span(0), |node| now.since(node.since))
     }

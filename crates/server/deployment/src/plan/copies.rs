@@ -17,13 +17,15 @@ pub(super) fn repair(layout: &Layout<'_>) -> Planned {
 }
 
 fn add_replica<'o>(layout: &Layout<'o>, copies: impl Fn(&Shard<'o>) -> usize) -> Planned {
-    let is_short =
-        |it: &&Shard<'o>| it.stage != Stage::Draining && copies(it) <= layout.shape.replicas;
+    let is_short = |shard: &&Shard<'o>| {
+        shard.stage != Stage::Draining && copies(shard) <= layout.shape.replicas
+    };
     let short = layout.shards.iter().filter(is_short);
-    let Some(shard) = short.clone().min_by_key(|it| (it.stage == Stage::New, copies(it))) else {
+    let Some(shard) = short.clone().min_by_key(|shard| (shard.stage == Stage::New, copies(shard)))
+    else {
         return Ok(());
     };
-    let free = layout.free.iter().copied().filter(|it| layout.keeps(*it) && !it.is_starting);
+    let free = layout.free.iter().copied().filter(|node| layout.keeps(*node) && !node.is_starting);
     let best = free.clone().min_by_key(|node| {
         // A server that suits few other shards goes first, or the last shard may get a bad one.
         let rivals = free.clone().chain(short.clone().flat_map(Shard::nodes));
@@ -104,15 +106,17 @@ pub(super) fn relieve_small_primaries(layout: &Layout<'_>) -> Planned {
 
 pub(super) fn fail_over(primary: Node<'_>, replica: Node<'_>) -> Planned {
     let text = format!("Failing over from {primary} to {replica}");
-    match primary.shape.is_cluster {
-        true => step(replica, Order::cluster("FAILOVER"), text),
-        false => step(primary, Order::Failover(replica.address().clone()), text),
+    if primary.shape.is_cluster {
+        step(replica, Order::cluster("FAILOVER"), text)
+    } else {
+        step(primary, Order::Failover(replica.address().clone()), text)
     }
 }
 
 /// Removes from the cluster a node that is gone. Every shard has its copies without it.
 pub(super) fn forget(seen: &Observation<'_>) -> Planned {
-    let gone = seen.cluster.iter().filter(|(it, _)| !it.has_slots && seen.find(&it.id).is_none());
+    let gone =
+        seen.cluster.iter().filter(|(known, _)| !known.has_slots && seen.find(&known.id).is_none());
     let (Some((node, silence)), Some(manager)) =
         (gone.max_by_key(|(_, silence)| *silence), seen.find(&seen.own.node))
     else {

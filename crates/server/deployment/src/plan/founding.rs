@@ -26,11 +26,10 @@ pub(super) fn shortage(seen: &Observation<'_>) -> Option<String> {
     let (shape, all) = (seen.own.shape, seen.declared().count());
     let with_data = seen.declared().filter(|node| !node.is_witness_only).count();
     let needed = shape.data_nodes();
-    let text = match with_data < needed {
-        true => {
-            format!("{needed} servers with data ({shape}), and deployment-peers has {with_data}")
-        }
-        false => format!("3 servers as witnesses, and deployment-peers has {all}"),
+    let text = if with_data < needed {
+        format!("{needed} servers with data ({shape}), and deployment-peers has {with_data}")
+    } else {
+        format!("3 servers as witnesses, and deployment-peers has {all}")
     };
     (with_data < needed || all < 3).then(|| format!("The deployment needs {text}"))
 }
@@ -78,17 +77,20 @@ fn founder<'o>(seen: &Observation<'o>) -> Planned<Node<'o>> {
     let problem = |text: String| Err(Next::Problem(text));
     let primaries = seen.declared().filter(|node| !node.is_replica && !node.is_witness_only);
     let is_source =
-        |it: &Node<'o>| seen.nodes.iter().any(|other| other != it && other.is_copy_of(it));
-    let best = primaries.min_by_key(|it| {
-        let lowest_slot = it.slots.iter().next().unwrap_or(u16::MAX);
-        (lowest_slot, !it.is_serving, !it.has_history(), !is_source(it), !it.is_member())
+        |node: &Node<'o>| seen.nodes.iter().any(|other| other != node && other.is_copy_of(node));
+    let best = primaries.min_by_key(|node| {
+        let lowest_slot = node.slots.iter().next().unwrap_or(u16::MAX);
+        (lowest_slot, !node.is_serving, !node.has_history(), !is_source(node), !node.is_member())
     });
     let Some(founder) = best else {
         return problem("No server in deployment-peers is a primary. Add the primary".into());
     };
-    let is_unrelated = |node: &&Node<'o>| match node.shape.is_cluster {
-        true => node.has_data && !node.is_replica && node.slots.is_empty(),
-        false => **node != founder && node.has_history() && !node.is_copy_of(&founder),
+    let is_unrelated = |node: &&Node<'o>| {
+        if node.shape.is_cluster {
+            node.has_data && !node.is_replica && node.slots.is_empty()
+        } else {
+            **node != founder && node.has_history() && !node.is_copy_of(&founder)
+        }
     };
     match seen.nodes.iter().find(is_unrelated).filter(|_| Rule::OneDataset.applies()) {
         Some(node) if node.is_replica => problem(format!(
@@ -117,10 +119,10 @@ pub(super) fn keys_without_slots(node: Node<'_>) -> String {
 
 /// Checks that an existing cluster, as this founder sees it, is what the directives describe.
 fn check_cluster(seen: &Observation<'_>, founder: Node<'_>, shards: usize) -> Planned {
-    let is_known = |node: &Node<'_>| seen.cluster.iter().any(|(it, _)| it.id == node.node);
-    let is_foreign = |it: &&Node<'_>| **it != founder && it.has_history() && !is_known(it);
+    let is_known = |node: &Node<'_>| seen.cluster.iter().any(|(known, _)| known.id == node.node);
+    let is_foreign = |node: &&Node<'_>| **node != founder && node.has_history() && !is_known(node);
     let missing =
-        seen.cluster.iter().find(|(it, _)| !seen.declared().any(|node| node.node == it.id));
+        seen.cluster.iter().find(|(known, _)| !seen.declared().any(|node| node.node == known.id));
     let declared = seen.own.shape.shards;
     Err(Next::Problem(match (seen.nodes.iter().find(is_foreign), missing) {
         _ if !founder.shape.is_cluster => return Ok(()),

@@ -74,10 +74,10 @@ impl<'o> Layout<'o> {
         if shape.is_cluster {
             layout.add_cluster(seen);
         } else if let Some(primary) =
-            seen.members().filter(|it| it.is_serving).max_by_key(|it| it.term)
+            seen.members().filter(|node| node.is_serving).max_by_key(|node| node.term)
         {
             let others = seen.members().filter(|node| *node != primary);
-            let (replicas, free) = others.partition(|it| it.is_replica || it.shard.is_some());
+            let (replicas, free) = others.partition(|node| node.is_replica || node.shard.is_some());
             (layout.free, layout.is_whole) = (free, true);
             layout.shards.push(Shard { primary, replicas, stage: Stage::Regular });
         }
@@ -85,7 +85,8 @@ impl<'o> Layout<'o> {
     }
 
     fn add_cluster(&mut self, seen: &Observation<'o>) {
-        let replicas = |of: Node<'o>| seen.members().filter(move |it| is_replica_of(seen, *it, of));
+        let replicas =
+            |of: Node<'o>| seen.members().filter(move |node| is_replica_of(seen, *node, of));
         let shard =
             |primary, stage| Shard { primary, replicas: replicas(primary).collect(), stage };
         let owners = seen.members().filter(|node| node.is_serving && !node.slots.is_empty());
@@ -94,11 +95,15 @@ impl<'o> Layout<'o> {
         self.is_whole = served == SLOTS;
         let may_scale = self.is_whole && seen.disagreement().is_none();
         while may_scale && self.shards.len() < self.shape.shards {
-            let is_unused = |it: &Node<'o>| !it.is_replica && self.shard_of(*it).is_none();
+            let is_unused = |node: &Node<'o>| !node.is_replica && self.shard_of(*node).is_none();
             let candidates = self.kept.iter().copied().filter(is_unused);
             let primaries = self.shards.iter().map(|shard| shard.primary);
-            let best = candidates.min_by_key(|it| {
-                (!it.is_busy, Reverse(replicas(*it).count()), crowding(*it, primaries.clone()))
+            let best = candidates.min_by_key(|node| {
+                (
+                    !node.is_busy,
+                    Reverse(replicas(*node).count()),
+                    crowding(*node, primaries.clone()),
+                )
             });
             let Some(primary) = best else { break };
             self.shards.push(shard(primary, Stage::New));
@@ -119,10 +124,10 @@ impl<'o> Layout<'o> {
 
     /// Prefers a shard that has begun to drain, and then one whose servers are leaving anyway.
     fn mark_surplus_shards(&mut self) {
-        let largest = self.shards.iter().map(|it| it.primary.slots.len()).max().unwrap_or(0);
+        let largest = self.shards.iter().map(|shard| shard.primary.slots.len()).max().unwrap_or(0);
         for _ in self.shape.shards..self.shards.len() {
             let regular =
-                self.shards.iter().enumerate().filter(|(_, it)| it.stage == Stage::Regular);
+                self.shards.iter().enumerate().filter(|(_, shard)| shard.stage == Stage::Regular);
             let surplus = regular.rev().min_by_key(|(_, shard)| {
                 let has_begun = shard.primary.slots.len() * 100 < largest * 97;
                 (if has_begun { shard.primary.slots.len() } else { SLOTS }, self.kept_in(shard))
@@ -146,7 +151,7 @@ impl<'o> Layout<'o> {
     }
 
     pub(super) fn shard_of(&self, node: Node<'_>) -> Option<&Shard<'o>> {
-        self.shards.iter().find(|shard| shard.nodes().any(|it| it.run == node.run))
+        self.shards.iter().find(|shard| shard.nodes().any(|member| member.run == node.run))
     }
 
     /// A sentence about keys that are not served.
@@ -165,7 +170,7 @@ impl<'o> Layout<'o> {
 
 /// After a failover, the lossless shard shows this before a server has heard of its new primary.
 fn is_replica_of(seen: &Observation<'_>, node: Node<'_>, primary: Node<'_>) -> bool {
-    let is_in_shard = |it: Node<'_>| it.shard.is_some() && it.shard == primary.shard;
+    let is_in_shard = |server: Node<'_>| server.shard.is_some() && server.shard == primary.shard;
     match &node.primary {
         Some(id) if *id == primary.node => true,
         _ if !is_in_shard(node) || !primary.is_serving || node == primary => false,
@@ -176,7 +181,7 @@ fn is_replica_of(seen: &Observation<'_>, node: Node<'_>, primary: Node<'_>) -> b
 
 /// A missing peer keeps its place for `deployment-replace-after`.
 fn kept<'o>(seen: &Observation<'o>, shape: Shape) -> Vec<Node<'o>> {
-    let awaited = seen.absent.iter().filter(|it| it.duration < seen.declaration.replace_after);
+    let awaited = seen.absent.iter().filter(|peer| peer.duration < seen.declaration.replace_after);
     let present = seen.declared().filter(|node| !node.is_witness_only);
     let mut places: Vec<_> = awaited.map(|absent| (absent.rank(), None)).collect();
     places.extend(present.map(|node| (node.rank(), Some(node))));

@@ -12,15 +12,19 @@ pub(super) fn take_over<'o>(seen: &Observation<'o>) -> Planned {
         let shard = seen.members().filter(|node| node.shard == lost.shard);
         let is_back =
             |node: &Node<'o>| node.is_lost && node.may_take_over && node.term == lost.term;
-        let copies =
-            lost.copies.iter().map(|id| shard.clone().find(|it| it.node == *id).filter(is_back));
+        let copies = lost
+            .copies
+            .iter()
+            .map(|id| shard.clone().find(|node| node.node == *id).filter(is_back));
         let is_whole = copies.collect::<Option<Vec<_>>>().is_some() || !Rule::WholeSet.applies();
         if !is_whole || shard.clone().any(|node| !node.is_lost) {
             continue;
         }
         // A server that had left the set may have saved later than those in it.
         let eligible = shard.filter(|node| node.may_take_over);
-        if let Some(best) = eligible.max_by_key(|it| (it.data_term, it.offset, !it.is_replica)) {
+        if let Some(best) =
+            eligible.max_by_key(|node| (node.data_term, node.offset, !node.is_replica))
+        {
             if best.has_lost_files {
                 return Err(Next::Problem(format!(
                     "{best} has not found its data files, which may have the newest data. Restore \

@@ -19,14 +19,14 @@ const THRESHOLD: f32 = 1.0;
 pub(super) fn assign<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
     let owners = seen.members().filter(|node| !node.slots.is_empty());
     let first =
-        owners.clone().filter_map(|it| Some(usize::from(it.slots.runs().last()?.1) + 1)).max();
+        owners.clone().filter_map(|node| Some(usize::from(node.slots.runs().last()?.1) + 1)).max();
     let first = first.unwrap_or(0);
     let is_new = seen.members().all(|node| node.balanced_for == 0 && !node.is_replica);
     if !layout.shape.is_cluster || !is_new || first == SLOTS {
         return Ok(());
     }
     // A node that does not answer may have been given these slots.
-    let problem = seen.absent.first().map(|it| it.why.clone()).or_else(|| seen.disagreement());
+    let problem = seen.absent.first().map(|peer| peer.why.clone()).or_else(|| seen.disagreement());
     problem.map_or(Ok(()), |why| Err(Next::Problem(why)))?;
     if seen.cluster.iter().any(|(node, _)| node.has_slots && seen.find(&node.id).is_none()) {
         return Ok(());
@@ -56,7 +56,8 @@ pub(super) fn scale<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned 
     }
     let new = shards.iter().filter(|shard| shard.stage == Stage::New);
     // Other steps have to free servers first.
-    if shards.len() < shape.shards || new.clone().any(|it| it.replicas.len() < shape.replicas) {
+    if shards.len() < shape.shards || new.clone().any(|shard| shard.replicas.len() < shape.replicas)
+    {
         return Ok(());
     }
     when_calm(seen, migrate(layout))?;
@@ -72,7 +73,8 @@ fn migrate(layout: &Layout<'_>) -> Planned {
     let options = RebalanceOptions { weights, use_empty: true, threshold: THRESHOLD };
     let transfers = rebalance::plan(&topology, &options).map_err(Next::Problem)?.transfers;
     let Some(transfer) = transfers.first() else { return Ok(()) };
-    let find = |id: &str| layout.shards.iter().map(|it| it.primary).find(|it| it.node == id);
+    let find =
+        |id: &str| layout.shards.iter().map(|shard| shard.primary).find(|node| node.node == id);
     let (Some(from), Some(to)) = (find(&transfer.from.id), find(&transfer.to.id)) else {
         return Ok(());
     };
@@ -110,10 +112,13 @@ fn check_room(from: Node<'_>, to: Node<'_>, slots: usize) -> Planned {
 /// Evens out the primaries over zones and hosts.
 pub(super) fn spread_primaries<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
     let eligible = layout.shards.iter().flat_map(Shard::nodes).filter(|node| layout.keeps(*node));
-    let zones: BTreeMap<_, _> = eligible.map(|it| (it.node.clone(), it.zone.clone())).collect();
+    let zones: BTreeMap<_, _> =
+        eligible.map(|node| (node.node.clone(), node.zone.clone())).collect();
     let topology = topology(&layout.shards);
     let failovers = planner::primaries::plan(&topology, &zones);
-    let first = failovers.first().and_then(|it| seen.find(&it.from.id).zip(seen.find(&it.to.id)));
+    let first = failovers
+        .first()
+        .and_then(|failover| seen.find(&failover.from.id).zip(seen.find(&failover.to.id)));
     first.map_or(Ok(()), |(primary, replica)| when_calm(seen, copies::fail_over(primary, replica)))
 }
 

@@ -2,12 +2,13 @@
 
 use super::{Next, next, ready};
 use crate::declaration::{Declaration, Shape};
+use crate::manager::history::History;
 use crate::observation::{Absent, Node, Observation};
 use crate::order::Order;
 use crate::report::Report;
 use crate::rule::{REMOVED, Rule};
 use lossless::{Address, DeploymentId, ShardId, WitnessId, WitnessRef};
-use machine::Span;
+use machine::{Instant, Span};
 
 /// Server `n` is on the host `hn`, and has the node ID `n`. Server 0 plans.
 #[derive(Clone)]
@@ -41,7 +42,8 @@ impl World {
     /// As declared. Each primary precedes its replicas, and the first servers are witnesses.
     fn formed(count: usize, shards: usize, replicas: usize) -> Self {
         let mut world = World::new(count, shards, replicas);
-        let witness = |it: usize| WitnessRef { id: WitnessId(it as u64 + 1), address: address(it) };
+        let witness =
+            |index: usize| WitnessRef { id: WitnessId(index as u64 + 1), address: address(index) };
         for (index, report) in world.reports.iter_mut().enumerate() {
             (report.deployment, report.balanced_for) = (Some(DeploymentId(1)), shards as u16);
             let witnesses = if shards * (1 + replicas) < 5 { 3 } else { 5 };
@@ -52,11 +54,12 @@ impl World {
                 (report.has_data, report.is_in_sync) = (true, true);
                 (report.is_serving, report.is_leader) = (index == first, index == 0);
                 (report.is_replica, report.is_linked) = (index != first, index != first);
-                report.copies = (first..=first + replicas).map(|it| it.to_string()).collect();
+                report.copies = (first..=first + replicas).map(|index| index.to_string()).collect();
                 report.primary = (index != first && shards > 1).then(|| first.to_string());
                 let is_own = |slot: &u16| usize::from(*slot) * shards / 16384 == shard;
-                report.slots =
-                    (0..16384).filter(|it| index == first && shards > 1 && is_own(it)).collect();
+                report.slots = (0..16384)
+                    .filter(|slot| index == first && shards > 1 && is_own(slot))
+                    .collect();
             }
         }
         world
@@ -79,7 +82,7 @@ impl World {
 
     fn observe<T>(&self, plan: impl FnOnce(&Observation<'_>) -> T) -> T {
         let declaration = Declaration { replace_after: Span::secs(60), ..Declaration::default() };
-        let answers = |(index, _): &(usize, _)| self.silent.iter().all(|it| it.0 != *index);
+        let answers = |(index, _): &(usize, _)| self.silent.iter().all(|silent| silent.0 != *index);
         let nodes = self.reports.iter().enumerate().filter(answers).map(|(index, report)| Node {
             report,
             polled_at: report.address.as_ref().unwrap(),
@@ -129,7 +132,7 @@ fn a_deployment_that_is_as_declared_needs_nothing() {
 fn a_spare_is_not_ready_until_the_server_in_its_place_is_in_sync() {
     let cluster = World::formed(5, 2, 1);
     assert_eq!(cluster.observe(ready), ["0", "1", "2", "3", "4"]);
-    assert_eq!(cluster.with(3, |it| it.is_in_sync = false).observe(ready), ["0", "1", "2"]);
+    assert_eq!(cluster.with(3, |report| report.is_in_sync = false).observe(ready), ["0", "1", "2"]);
 }
 
 #[test]
@@ -137,16 +140,20 @@ fn founding_needs_every_peer_and_one_declaration() {
     let new = World::new(3, 1, 2);
     new.expect("step: Founding the deployment on h0:1");
     new.clone().silent(2, 3600).expect("problem: h2 is silent");
-    new.with(1, |it| it.shape.replicas = 1).expect("problem: h1:1 declares deployment-replicas 1");
+    new.with(1, |report| report.shape.replicas = 1)
+        .expect("problem: h1:1 declares deployment-replicas 1");
     World::new(2, 1, 1).expect("problem: The deployment needs 3 servers as witnesses");
 }
 
 #[test]
 fn founding_never_replaces_data() {
-    let one = World::new(3, 1, 2).with(2, |it| it.has_data = true);
+    let one = World::new(3, 1, 2).with(2, |report| report.has_data = true);
     one.expect("step: Adopting the data of h2:1");
-    one.with(1, |it| it.has_data = true).expect("problem: h1:1 and h2:1 each have their own data");
-    let witness = |it: &mut Report| (it.deployment, it.has_records) = (Some(DeploymentId(1)), true);
+    one.with(1, |report| report.has_data = true)
+        .expect("problem: h1:1 and h2:1 each have their own data");
+    let witness = |report: &mut Report| {
+        (report.deployment, report.has_records) = (Some(DeploymentId(1)), true)
+    };
     World::new(3, 1, 2).with(0, witness).expect("problem: Every copy of this deployment's data");
 }
 
@@ -155,61 +162,70 @@ fn a_witness_is_replaced_before_a_copy() {
     let set = World::formed(4, 1, 2);
     set.clone().silent(2, 5).expect("problem: h2 is silent");
     set.clone().silent(2, 11).expect("step: Making h0:1, h1:1, h3:1 the witnesses");
-    let moved =
-        set.with(0, |it| it.witnesses[2] = WitnessRef { id: WitnessId(4), address: address(3) });
+    let moved = set.with(0, |report| {
+        report.witnesses[2] = WitnessRef { id: WitnessId(4), address: address(3) }
+    });
     moved.clone().silent(2, 59).expect("problem: h2 is silent");
     moved.silent(2, 61).expect("step: Making h3:1 a replica of h0:1");
 }
 
 #[test]
 fn a_copy_is_removed_only_when_all_agree_and_the_rest_is_healthy_and_calm() {
-    let fewer = World::formed(4, 1, 3).with_all(|it| it.shape.replicas = 2);
+    let fewer = World::formed(4, 1, 3).with_all(|report| report.shape.replicas = 2);
     fewer.expect("step: Removing the surplus replica h3:1");
-    fewer.clone().with(1, |it| it.shape.replicas = 3).expect("problem: h1:1 declares");
+    fewer.clone().with(1, |report| report.shape.replicas = 3).expect("problem: h1:1 declares");
     fewer
         .clone()
-        .with(1, |it| it.is_in_sync = false)
+        .with(1, |report| report.is_in_sync = false)
         .expect("wait: Waiting for h1:1 to be in sync");
-    fewer.clone().with(2, |it| it.is_paused = true).expect("problem: h2:1 has deployment-paused");
+    fewer
+        .clone()
+        .with(2, |report| report.is_paused = true)
+        .expect("problem: h2:1 has deployment-paused");
     World { is_calm: false, ..fewer }.expect("wait: Waiting until no server has come or gone");
 }
 
 #[test]
 fn a_replica_that_has_not_heard_of_a_failover_keeps_its_data() {
-    let cluster = World::formed(6, 2, 2).with(4, |it| it.primary = Some("5".into()));
+    let cluster = World::formed(6, 2, 2).with(4, |report| report.primary = Some("5".into()));
     cluster.expect("nothing");
 }
 
 #[test]
 fn the_copies_of_a_shard_that_is_down_keep_their_data() {
-    let cluster = World::formed(4, 2, 1).silent(2, 3600).with(3, |it| it.is_linked = false);
-    let replaced =
-        |it: &mut Report| it.witnesses[2] = WitnessRef { id: WitnessId(4), address: address(3) };
+    let cluster = World::formed(4, 2, 1).silent(2, 3600).with(3, |report| report.is_linked = false);
+    let replaced = |report: &mut Report| {
+        report.witnesses[2] = WitnessRef { id: WitnessId(4), address: address(3) }
+    };
     cluster.with_all(replaced).expect("problem: h2 is silent");
 }
 
 #[test]
 fn slots_move_to_a_new_shard_once_that_has_its_replicas() {
-    let witness = |it: usize| WitnessRef { id: WitnessId(it as u64 + 1), address: address(it) };
-    let larger = World::formed(6, 2, 1).with_all(|it| {
-        (it.shape.shards, it.witnesses) = (3, (0..5).map(witness).collect());
+    let witness =
+        |index: usize| WitnessRef { id: WitnessId(index as u64 + 1), address: address(index) };
+    let larger = World::formed(6, 2, 1).with_all(|report| {
+        (report.shape.shards, report.witnesses) = (3, (0..5).map(witness).collect());
     });
     larger.expect("step: Making h5:1 a replica of h4:1");
-    let linked = |it: &mut Report| {
-        (it.is_replica, it.is_linked, it.primary) = (true, true, Some("4".into()));
+    let linked = |report: &mut Report| {
+        (report.is_replica, report.is_linked, report.primary) = (true, true, Some("4".into()));
     };
     larger.with(5, linked).expect("step: Migrating 512 slots");
 }
 
 #[test]
 fn auto_takeover_needs_the_whole_in_sync_set_and_chooses_the_highest_offset() {
-    let crashed = World::formed(3, 1, 2).with(1, |it| it.offset = 7).with_all(|it| {
-        (it.is_serving, it.is_leader, it.is_in_sync) = (false, false, false);
-        (it.is_lost, it.may_take_over, it.data_term) = (true, true, 1);
+    let crashed = World::formed(3, 1, 2).with(1, |report| report.offset = 7).with_all(|report| {
+        (report.is_serving, report.is_leader, report.is_in_sync) = (false, false, false);
+        (report.is_lost, report.may_take_over, report.data_term) = (true, true, 1);
     });
     crashed.expect("step: Making h1:1 the only copy");
-    crashed.clone().with(2, |it| it.node = "new".into()).expect("problem: No in-sync copy");
-    crashed.clone().with(2, |it| it.may_take_over = false).expect("problem: No in-sync copy");
+    crashed.clone().with(2, |report| report.node = "new".into()).expect("problem: No in-sync copy");
+    crashed
+        .clone()
+        .with(2, |report| report.may_take_over = false)
+        .expect("problem: No in-sync copy");
     let renamed = crashed.clone().with_all(|report| report.has_lost_files = true);
     renamed.expect("problem: h1:1 has not found its data files");
     crashed.silent(2, 3600).expect("problem: h2 is silent");
@@ -217,13 +233,15 @@ fn auto_takeover_needs_the_whole_in_sync_set_and_chooses_the_highest_offset() {
 
 #[test]
 fn a_copied_directory_stops_the_manager() {
-    let copied = World::formed(4, 1, 2).with(3, |it| it.node = "1".into());
+    let copied = World::formed(4, 1, 2).with(3, |report| report.node = "1".into());
     copied.expect("problem: h1:1 and h3:1 have the same node ID");
 }
 
 #[test]
 fn servers_on_one_machine_share_a_host_whatever_their_addresses() {
-    let machine = |it: &mut Report| it.host = if *it.node < *"2" { "a" } else { &it.node }.into();
+    let machine = |report: &mut Report| {
+        report.host = if *report.node < *"2" { "a" } else { &report.node }.into()
+    };
     let set = World::formed(4, 1, 3).with_all(machine);
     set.expect("step: Making h0:1, h2:1, h3:1 the witnesses");
 }
@@ -344,4 +362,21 @@ fn every_rule_is_needed() {
             assert_eq!(is_harmful, removed.is_some(), "{rule:?} without {removed:?}: {next:?}");
         }
     }
+}
+
+#[test]
+fn a_clone_that_comes_and_goes_does_not_delay_the_manager() {
+    let alone = World::formed(3, 1, 2);
+    let cloned = World::formed(4, 1, 2).with(3, |report| report.node = "1".into());
+    let restarted = alone.clone().with(1, |report| report.run = "new".into());
+    let mut history = History::default();
+    let mut is_calm_with = |world: &World, seconds: u64| {
+        let now = Instant(0) + Span::secs(seconds);
+        world.observe(|seen| history.observe(seen, now));
+        history.is_calm(now)
+    };
+    assert!(!is_calm_with(&alone, 0));
+    assert!(is_calm_with(&cloned, 10));
+    assert!(is_calm_with(&alone, 20));
+    assert!(!is_calm_with(&restarted, 30));
 }

@@ -15,7 +15,7 @@ pub(super) const PATIENCE: Span = Span::secs(10);
 /// The witnesses of the manager's shard, or else of any.
 pub(super) fn current<'o>(seen: &Observation<'o>) -> &'o [WitnessRef] {
     let named = seen.members().filter(|node| !node.witnesses.is_empty());
-    let best = named.min_by_key(|it| (!it.is_leader, !it.is_serving, it.shard.is_none()));
+    let best = named.min_by_key(|node| (!node.is_leader, !node.is_serving, node.shard.is_none()));
     best.map_or(&[], |node| &node.report.witnesses)
 }
 
@@ -42,7 +42,7 @@ fn is_witness(node: Node<'_>, witness: &WitnessRef) -> bool {
 
 /// Whether a witness is gone, and `node` is not one itself, so that it may have to replace that.
 pub(super) fn may_need(seen: &Observation<'_>, node: Node<'_>) -> bool {
-    let is_gone = |witness| !seen.members().any(|it| is_witness(it, witness));
+    let is_gone = |witness| !seen.members().any(|node| is_witness(node, witness));
     let is_short = current(seen).len() == 1 || current(seen).iter().any(is_gone);
     is_short && !current(seen).iter().any(|witness| is_witness(node, witness))
 }
@@ -97,20 +97,23 @@ pub(super) fn spread<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned
 /// its own.
 fn apply(seen: &Observation<'_>, witnesses: &[Node<'_>]) -> Planned {
     let has_them = |node: &Node<'_>| {
-        let is_named = |it: &Node<'_>| {
+        let is_named = |chosen: &Node<'_>| {
             node.witnesses
                 .iter()
-                .any(|named| is_witness(*it, named) && named.address == *it.address())
+                .any(|named| is_witness(*chosen, named) && named.address == *chosen.address())
         };
         node.witnesses.len() == witnesses.len() && witnesses.iter().all(is_named)
     };
     // A cluster node without a shard needs them for the day that it gets a slot.
-    let decides = |it: &Node<'_>| it.is_serving || it.shard.is_none() && it.shape.is_cluster;
-    let outdated = seen.members().filter(|it| decides(it) && !it.is_starting && !has_them(it));
+    let decides =
+        |node: &Node<'_>| node.is_serving || node.shard.is_none() && node.shape.is_cluster;
+    let outdated =
+        seen.members().filter(|node| decides(node) && !node.is_starting && !has_them(node));
     match outdated.min_by_key(|node| !node.is_leader) {
         Some(node) if witnesses.len() >= 3 && !node.is_changing_witnesses => {
             let names: Vec<String> = witnesses.iter().map(Node::to_string).collect();
-            let order = Order::Witnesses(witnesses.iter().map(|it| it.address().clone()).collect());
+            let order =
+                Order::Witnesses(witnesses.iter().map(|node| node.address().clone()).collect());
             step(node, order, format!("Making {} the witnesses of {node}", names.join(", ")))
         }
         _ => Ok(()),

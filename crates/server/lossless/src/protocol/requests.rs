@@ -20,7 +20,7 @@ impl Protocol {
     fn named_addresses(&self) -> Vec<&Address> {
         let mut named: Vec<&Address> = match &self.activity {
             Activity::Leading(tenure) => tenure.witnesses().collect(),
-            _ => self.known_witnesses().map(|it| &it.address).collect(),
+            _ => self.known_witnesses().map(|witness| &witness.address).collect(),
         };
         named.extend(self.election().iter().flat_map(|election| election.witnesses()));
         named
@@ -29,9 +29,11 @@ impl Protocol {
     pub(super) fn update_contacts(&mut self, now: Instant) {
         let mut needed = self.named_addresses();
         let moved = self.known_witnesses().filter(|witness| {
-            self.views.at(&witness.address).is_none_or(|it| it.reply.witness != witness.id)
+            self.views.at(&witness.address).is_none_or(|answer| answer.reply.witness != witness.id)
         });
-        needed.extend(moved.flat_map(|it| self.views.find(it.id)).map(|(address, _)| address));
+        needed.extend(
+            moved.flat_map(|witness| self.views.find(witness.id)).map(|(address, _)| address),
+        );
         if self.missing_witnesses().next().is_some() {
             let mut batches = self.candidates.chunks(SEARCH_WIDTH);
             let turn = (now.0 / SEARCH_TIME.0) as usize % batches.len().max(1);
@@ -70,7 +72,7 @@ impl Requester for Protocol {
             (_, Some(shard)) if view.needs_release => Request::Release(shard),
             // Only a witness of the shard may be asked to store anything about it.
             (Activity::Electing(_), Some(shard))
-                if !self.known_witnesses().any(|it| Some(it.id) == view.witness()) =>
+                if !self.known_witnesses().any(|witness| Some(witness.id) == view.witness()) =>
             {
                 Request::Get(Some(shard).filter(|_| view.is_due(FAST_POLL, now))?)
             }
@@ -99,6 +101,8 @@ impl Requester for Protocol {
     }
 
     fn on_disconnect(&mut self, address: &Address) {
-        self.views.0.get_mut(address).into_iter().for_each(|view| *view = View::default());
+        if let Some(view) = self.views.0.get_mut(address) {
+            *view = View::default();
+        }
     }
 }

@@ -29,8 +29,12 @@ impl Protocol {
             }
             return None;
         };
-        if !record.is_enabled && record.has_quorum(|it| self.views.has_stored(it, &record)) {
-            return Some(self.end_shard(record.members.iter().any(|it| it.copy == facts.copy)));
+        if !record.is_enabled
+            && record.has_quorum(|witness| self.views.has_stored(witness, &record))
+        {
+            return Some(
+                self.end_shard(record.members.iter().any(|member| member.copy == facts.copy)),
+            );
         }
         let primary = record.primary();
         let is_own = facts.identity.map(|me| me.name() == primary.identity.name());
@@ -41,9 +45,10 @@ impl Protocol {
         let has_no_lease = |answer: &Answer| is_fresh(answer) && answer.reply.lease_left == Span(0);
         let is_vacant = self.views.has_quorum(&record, has_no_lease);
         self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or(now));
-        let has_lapsed = self.views.has_quorum(&record, |it| is_fresh(it) && it.has_lapsed)
-            || !Rule::Lapse.applies()
-                && matches!(facts.role, Role::Replica { is_linked: false, .. });
+        let has_lapsed =
+            self.views.has_quorum(&record, |answer| is_fresh(answer) && answer.has_lapsed)
+                || !Rule::Lapse.applies()
+                    && matches!(facts.role, Role::Replica { is_linked: false, .. });
         self.lapsed_since = has_lapsed.then(|| self.lapsed_since.unwrap_or(now));
         if record.is_enabled {
             self.adopt(&record);
@@ -103,7 +108,8 @@ impl Protocol {
             (Some(rank), Role::Replica { .. }) => {
                 // A cluster's own failover ranks the replicas differently, and goes first.
                 let delay = rank_delay(rank, if facts.is_clustered { HEAD_START } else { Span(0) });
-                is_vacant_for(delay) && self.invited_since.is_some_and(|it| now.since(it) >= delay)
+                is_vacant_for(delay)
+                    && self.invited_since.is_some_and(|since| now.since(since) >= delay)
             }
         }
     }
@@ -116,12 +122,14 @@ impl Protocol {
         };
         let is_ready =
             |rank: &usize| *rank > 0 && record.is_enabled && facts.acknowledged.is_some();
-        let rank = record.members.iter().position(|it| it.copy == facts.copy).filter(is_ready)?;
+        let rank =
+            record.members.iter().position(|member| member.copy == facts.copy).filter(is_ready)?;
         // A promise ends the lease too, and another candidate is then about to be elected. So is
         // one whose record has reached only a minority.
-        let has_term =
-            |it: &Answer| it.reply.record.as_ref().is_some_and(|held| held.term >= record.term);
-        let has_candidate = self.views.answers().any(|it| it.reply.promised > record.term)
+        let has_term = |answer: &Answer| {
+            answer.reply.record.as_ref().is_some_and(|held| held.term >= record.term)
+        };
+        let has_candidate = self.views.answers().any(|answer| answer.reply.promised > record.term)
             || !self.views.has_quorum(record, has_term);
         let head_start = match has_candidate {
             true => ELECTION_TIME,

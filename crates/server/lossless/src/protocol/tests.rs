@@ -88,7 +88,7 @@ fn an_empty_shard_is_not_taken_from_a_successor() {
 #[test]
 fn only_a_founder_can_know_that_its_shard_is_empty() {
     for (former, is_founder) in [("-", true), ("h:2", true), ("h:2,h:3", false)] {
-        let former = former.split(',').filter(|it| *it != "-").map(String::from).collect();
+        let former = former.split(',').filter(|name| *name != "-").map(String::from).collect();
         let own = Record { former, ..record("2.1 1", "9@h:2,1@h:1") };
         let mut protocol = Protocol::new(Some(own.clone()), Vec::new(), 1);
         protocol.stand(Motive::Empty, Instant(1));

@@ -95,14 +95,17 @@ impl Checker {
     /// A witness has confirmed that it has this record.
     pub(super) fn on_stored(&mut self, witness: WitnessId, record: &Record, now: Instant) {
         self.is_disabling |= !record.is_enabled;
-        let is_older = |it: &&Record| it.shard == record.shard && it.position() < record.position();
-        let Some(was_enabled) = self.agreed.as_ref().filter(is_older).map(|it| it.is_enabled)
+        let is_older = |agreed: &&Record| {
+            agreed.shard == record.shard && agreed.position() < record.position()
+        };
+        let Some(was_enabled) =
+            self.agreed.as_ref().filter(is_older).map(|agreed| agreed.is_enabled)
         else {
             return;
         };
         let acceptors = self.acceptors.entry(record.position()).or_default();
         acceptors.push(witness);
-        if record.has_quorum(|it| acceptors.contains(&it.id)) {
+        if record.has_quorum(|witness| acceptors.contains(&witness.id)) {
             (self.agreed, self.agreed_at) = (Some(record.clone()), now);
             if record.is_enabled && !was_enabled {
                 self.report(Violation::DisagreementOnMode);

@@ -177,7 +177,9 @@ impl World {
                     self.with_process(server, |_, process| process.upstream.close(now));
                 }
             }
-            Fault::WitnessOutage => self.witnesses.iter_mut().for_each(|it| it.crash(until)),
+            Fault::WitnessOutage => {
+                self.witnesses.iter_mut().for_each(|witness| witness.crash(until))
+            }
             Fault::ChangeLease => {
                 let lease = Span::millis([100, 300, 1000, 3000][self.net.pick(4)]);
                 self.with_process(server, |_, process| process.protocol.set_lease(lease));
@@ -217,7 +219,8 @@ impl World {
         let is_replica = self.servers[server].primary.is_some();
         self.with_process(server, |world, process| match (fault, process.protocol.tenure_mut()) {
             (Fault::ChangeWitnesses, Some(tenure)) => {
-                let mut new: Vec<_> = world.witnesses.iter().map(|it| it.address.clone()).collect();
+                let mut new: Vec<_> =
+                    world.witnesses.iter().map(|witness| witness.address.clone()).collect();
                 let len = if world.net.one_in(6) { WITNESSES } else { 3 };
                 while new.len() > len {
                     new.remove(world.net.pick(new.len()));
@@ -309,7 +312,7 @@ impl World {
         self.schedule.has_detector = !self.schedule.is_harmless;
         self.schedule.interrupt_after = None;
         // The model's servers are too slow for the shortest lease.
-        let processes = self.servers.iter_mut().filter_map(|it| it.process.as_mut());
+        let processes = self.servers.iter_mut().filter_map(|server| server.process.as_mut());
         processes.for_each(|process| process.protocol.set_lease(crate::LEASE));
         self.net.heal();
     }

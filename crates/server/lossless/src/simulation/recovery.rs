@@ -79,7 +79,8 @@ impl World {
             let host = self.witnesses.iter().find(|host| host.address == witness.address);
             host.and_then(|host| host.peek(agreed.shard)).is_some_and(|(id, _)| id == witness.id)
         };
-        newer.is_empty() || agreed.has_quorum(|it| is_intact(it) && !newer.contains(&it.id))
+        newer.is_empty()
+            || agreed.has_quorum(|witness| is_intact(witness) && !newer.contains(&witness.id))
     }
 
     /// The witnesses that have a newer record than this one.

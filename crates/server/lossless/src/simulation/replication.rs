@@ -44,7 +44,7 @@ impl Upstream {
 impl Process {
     pub(super) fn detach(&mut self, replica: usize, identity: &Identity) {
         self.replica_conns[replica] = None;
-        self.replicas.retain(|it| it.identity != *identity);
+        self.replicas.retain(|progress| progress.identity != *identity);
     }
 }
 
@@ -96,7 +96,7 @@ impl World {
     pub(super) fn replicate(&mut self, server: usize, process: &mut Process) {
         for (replica, other) in self.servers.iter().enumerate() {
             let Some(conn) = process.replica_conns[replica] else { continue };
-            let link = other.process.as_ref().and_then(|it| it.upstream.link);
+            let link = other.process.as_ref().and_then(|process| process.upstream.link);
             if link != Some((server, conn)) && self.net.connects([server, replica]) {
                 process.detach(replica, &other.identity);
             }
@@ -120,7 +120,10 @@ impl World {
     }
 
     fn contact_primary(&mut self, server: usize, process: &mut Process, primary: usize) {
-        let conn = self.servers[primary].process.as_ref().and_then(|it| it.replica_conns[server]);
+        let conn = self.servers[primary]
+            .process
+            .as_ref()
+            .and_then(|process| process.replica_conns[server]);
         if process.upstream.link.map(|(_, conn)| conn) != conn {
             process.upstream.close(self.net.now);
         }
@@ -185,11 +188,12 @@ impl World {
         }
         // A removal that has reached any witness counts as completed.
         let is_last_copy = |record: &Record| {
-            let is_lost = |it: &Server| {
-                it.process.as_ref().is_some_and(|process| !record.lists(process.copy.id()))
+            let is_lost = |server: &Server| {
+                server.process.as_ref().is_some_and(|process| !record.lists(process.copy.id()))
             };
             record.lists(copy)
-                && self.servers.iter().filter(|it| is_lost(it)).count() == self.servers.len() - 1
+                && self.servers.iter().filter(|server| is_lost(server)).count()
+                    == self.servers.len() - 1
                 && self.checker.agreed_at < since
                 && self.newer_witnesses(record).is_empty()
         };
@@ -203,7 +207,8 @@ impl World {
     pub(super) fn handle_ack(&mut self, Ack { primary, replica, conn, offset }: Ack) {
         self.with_process(primary, |world, process| {
             let identity = &world.servers[replica].identity;
-            let progress = process.replicas.iter_mut().find(|it| it.identity == *identity);
+            let progress =
+                process.replicas.iter_mut().find(|replica| replica.identity == *identity);
             if let (Some(progress), true) = (progress, process.replica_conns[replica] == Some(conn))
             {
                 progress.acknowledged = progress.acknowledged.max(Some(offset));

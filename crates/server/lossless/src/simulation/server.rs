@@ -165,8 +165,10 @@ impl World {
         let mut protocol = Protocol::new(state.record.clone(), state.forgotten.clone(), seed);
         // `lossless-witnesses` follows the record, and the operator has saved it.
         protocol.configure(match &self.checker.agreed {
-            Some(record) => record.witnesses().iter().map(|it| it.address.clone()).collect(),
-            None => self.witnesses[..3].iter().map(|it| it.address.clone()).collect(),
+            Some(record) => {
+                record.witnesses().iter().map(|witness| witness.address.clone()).collect()
+            }
+            None => self.witnesses[..3].iter().map(|witness| witness.address.clone()).collect(),
         });
         if let Some(stored) = state.copy {
             let is_intact = base == stored_base;
@@ -287,7 +289,8 @@ impl World {
                 self.checker.on_elected(server, record, &process.log);
             }
             Event::Replaced(member) => {
-                let primary = self.servers.iter().position(|it| it.identity == member.identity);
+                let primary =
+                    self.servers.iter().position(|server| server.identity == member.identity);
                 self.follow(server, process, primary.unwrap());
             }
             Event::Disabled { .. } => self.checker.on_disabled(),
@@ -300,14 +303,15 @@ impl World {
         let Some(tenure) = process.protocol.tenure() else { return process.held.clear() };
         let (term, committed) = (tenure.record().term, tenure.committed());
         let has_reserve = tenure.has_reserve();
-        let is_due =
-            |it: &mut HeldReply| Some(it.offset) <= committed && !(it.has_write && has_reserve);
+        let is_due = |reply: &mut HeldReply| {
+            Some(reply.offset) <= committed && !(reply.has_write && has_reserve)
+        };
         for reply in process.held.extract_if(.., is_due) {
             if reply.is_stale_read {
                 self.checker.report(Violation::StaleRead);
             }
             self.checker.on_reply(term, &process.log[..reply.offset as usize]);
-            for other in self.servers.iter().filter_map(|it| it.process.as_ref()) {
+            for other in self.servers.iter().filter_map(|server| server.process.as_ref()) {
                 if let Some(tenure) = other.protocol.tenure() {
                     self.checker.check_primary(tenure.record().term, &other.log);
                 }

@@ -150,7 +150,7 @@ impl World {
             is_needed[usize::from(address.port() - FIRST_PORT)] = true;
         }
         for (witness, is_needed) in is_needed.into_iter().enumerate() {
-            let is_over = |it: &mut Link| !is_needed || it.deadline.is_some_and(|at| at <= now);
+            let is_over = |link: &mut Link| !is_needed || link.deadline.is_some_and(|at| at <= now);
             if let Some(Link { call, .. }) = process.links[witness].take_if(is_over) {
                 process.protocol.on_disconnect(&self.witnesses[witness].address);
                 self.net.send(call.hosts(), Message::Close(call));
@@ -158,7 +158,8 @@ impl World {
             if is_needed && process.links[witness].is_none() {
                 process.links[witness] = self.connect(server, witness);
             }
-            if let Some(link) = process.links[witness].as_mut().filter(|it| it.deadline.is_none())
+            if let Some(link) =
+                process.links[witness].as_mut().filter(|link| link.deadline.is_none())
                 && let address = &self.witnesses[witness].address
                 && let Some(request) = process.protocol.next_request(address, now)
             {

@@ -143,9 +143,10 @@ impl BlockedClients {
 impl BlockedClients {
     /// Returns the classes of key events that can unblock a client.
     pub(crate) fn wanted(&self) -> EventClasses {
-        match self.queues.is_empty() {
-            true => EventClasses::NONE,
-            false => EventClasses::CHANGES.and(EventClasses::DATABASE),
+        if self.queues.is_empty() {
+            EventClasses::NONE
+        } else {
+            EventClasses::CHANGES.and(EventClasses::DATABASE)
         }
     }
 

@@ -142,9 +142,10 @@ impl Waits {
     ) -> bool {
         let Some(at) = self.waits.iter().position(|wait| wait.conn == conn) else { return false };
         let goal = self.waits.remove(at).goal;
-        let reply = match failing {
-            true => String::from("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"),
-            false => goal.reply(holders),
+        let reply = if failing {
+            String::from("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n")
+        } else {
+            goal.reply(holders)
         };
         goal.count(reply.as_bytes(), statistics);
         sessions.reply_deferred(conn, Awaited::Replicas, reply.as_bytes(), out);

@@ -110,7 +110,8 @@ impl ClientLimits {
                 session.activity.active = now;
             }
         }
-        let receivers = sessions.iter().map(|it| it.conn).filter(|conn| out.queued(*conn) > 0);
+        let receivers =
+            sessions.iter().map(|session| session.conn).filter(|conn| out.queued(*conn) > 0);
         self.receiving.extend(receivers.map(|conn| (conn, out.sent(conn))));
     }
 
@@ -135,7 +136,9 @@ impl ClientLimits {
                 self.over.remove(&session.conn);
             }
         }
-        over.into_iter().for_each(|conn| self.overflow(conn, clients.sessions, out));
+        for conn in over {
+            self.overflow(conn, clients.sessions, out);
+        }
     }
 
     /// Closes a client right after its requests if their replies exceed the hard limit.
@@ -207,9 +210,14 @@ impl ClientLimits {
     /// Measures all clients, and closes the largest until the total is within `maxmemory-clients`.
     /// Returns the bytes that they used.
     pub(crate) fn evict(&mut self, clients: &mut LimitContext<'_>, out: &mut Out) -> u64 {
-        let mut sizes: Vec<(u64, ConnId)> =
-            clients.sessions.iter().map(|it| (clients.evictable_size(it, out), it.conn)).collect();
-        sizes.iter().for_each(|(size, conn)| self.set_size(*conn, *size));
+        let mut sizes: Vec<(u64, ConnId)> = clients
+            .sessions
+            .iter()
+            .map(|session| (clients.evictable_size(session, out), session.conn))
+            .collect();
+        for (size, conn) in sizes.iter() {
+            self.set_size(*conn, *size);
+        }
         let (limit, before) = (clients.memory_limit(), self.total);
         if before > limit {
             sizes.sort_unstable_by_key(|(size, _)| *size);

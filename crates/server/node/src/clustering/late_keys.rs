@@ -38,10 +38,16 @@ impl ClusterState {
 
     /// Notes the open slots whose source has been replaced by a failover.
     pub(super) fn note_replaced_sources(&mut self, new: &Topology, last_client: u64) {
-        let Some(old) = self.topology.as_ref().and_then(|it| it.moving.as_ref()) else { return };
+        let Some(old) = self.topology.as_ref().and_then(|topology| topology.moving.as_ref()) else {
+            return;
+        };
         let shard = |id| new.node(id).map(|node| node.shard);
-        for (slot, &source) in new.moving.iter().flat_map(|it| &it.from) {
-            if old.from.get(slot).is_some_and(|&it| it != source && shard(it) == shard(source)) {
+        for (slot, &source) in new.moving.iter().flat_map(|moving| &moving.from) {
+            if old
+                .from
+                .get(slot)
+                .is_some_and(|&former| former != source && shard(former) == shard(source))
+            {
                 self.replaced_sources.insert(*slot, last_client);
             }
         }

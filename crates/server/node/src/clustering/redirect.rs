@@ -97,7 +97,7 @@ impl KeyPresence {
         }
         let names_database = spec.id == CommandId::Move
             || spec.id == CommandId::Copy
-                && args[3..].iter().any(|it| it.eq_ignore_ascii_case(b"db"));
+                && args[3..].iter().any(|word| word.eq_ignore_ascii_case(b"db"));
         if names_database && here.keyspace.databases() > 1 {
             // The key in the other database may be on either node.
             (self.several, self.present, self.missing) = (true, true, true);
@@ -159,8 +159,8 @@ impl ClusterState {
             let (spec, args, _) = queue.requests.get(index);
             if spec.id == CommandId::Select {
                 let selected = wire::number::parse_usize(args[1]);
-                let selected = selected.filter(|it| *it < here.keyspace.databases() as usize);
-                db = selected.map_or(db, |it| it as u32);
+                let selected = selected.filter(|index| *index < here.keyspace.databases() as usize);
+                db = selected.map_or(db, |index| index as u32);
             }
             let Some(slot) = common_slot(spec, &args)? else { continue };
             if common.is_some_and(|common| common != slot) {
@@ -206,13 +206,14 @@ impl ClusterState {
         );
         let Some(topology) = self.topology.as_ref().filter(|_| !down) else { return usual };
         let target = self.moving().and_then(|moving| moving.to.get(&slot));
-        let giving = match topology.is_mine(slot) {
-            true => target,
+        let giving = if topology.is_mine(slot) {
+            target
+        } else {
             // A replica that would serve the read lacks the keys that have moved, too.
-            false => self.noted_targets.get(&slot).or(target).filter(|_| usual.is_ok()),
+            self.noted_targets.get(&slot).or(target).filter(|_| usual.is_ok())
         };
         let taking =
-            giving.is_none() && self.moving().is_some_and(|it| it.from.contains_key(&slot));
+            giving.is_none() && self.moving().is_some_and(|moving| moving.from.contains_key(&slot));
         let unleased = spec.flags.has(flag::WRITE) && !here.may_write;
         if spec.id == CommandId::Migrate && (giving.is_some() || taking) {
             // MIGRATE must be able to move keys in either direction.

@@ -83,7 +83,8 @@ impl ClusterState {
             let replicas = to.replica_links.replicas().iter().map(|(_, replica)| replica);
             replicas.filter(|replica| replica.stage == ReplicaState::Online)
         };
-        let acknowledged: Vec<u64> = online().filter(|it| it.holdfast).map(|it| it.acked).collect();
+        let acknowledged: Vec<u64> =
+            online().filter(|replica| replica.holdfast).map(|replica| replica.acked).collect();
         let others = online().count() - acknowledged.len();
         let shard = Shard {
             acknowledged: &acknowledged,

@@ -137,9 +137,9 @@ pub(crate) fn shards(
         topology.nodes.iter().filter(|node| node.primary.is_none() && !node.handshake).collect();
     // A primary that has been replaced stays in its shard until it returns as a replica.
     let (replaced, primaries): (Vec<&NodeView>, Vec<&NodeView>) =
-        primaries.iter().partition(|it| {
-            let succeeds = |new: &&NodeView| new.shard == it.shard && !new.fail;
-            it.fail && topology.ranges(it.id).is_empty() && primaries.iter().any(succeeds)
+        primaries.iter().partition(|node| {
+            let succeeds = |new: &&NodeView| new.shard == node.shard && !new.fail;
+            node.fail && topology.ranges(node.id).is_empty() && primaries.iter().any(succeeds)
         });
     reply.array(primaries.len());
     for primary in primaries {
@@ -152,10 +152,10 @@ pub(crate) fn shards(
             reply.integer(i64::from(last));
         }
         reply.bulk(b"nodes");
-        let former = replaced.iter().copied().filter(|it| it.shard == primary.shard);
+        let former = replaced.iter().copied().filter(|node| node.shard == primary.shard);
         let all = [primary].into_iter().chain(former);
         let nodes: Vec<&NodeView> =
-            all.flat_map(|it| [it].into_iter().chain(topology.replicas(it.id))).collect();
+            all.flat_map(|node| [node].into_iter().chain(topology.replicas(node.id))).collect();
         reply.array(nodes.len());
         for node in nodes {
             let offset = if node.myself { offset } else { node.data.offset };

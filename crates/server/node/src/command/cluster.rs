@@ -129,7 +129,8 @@ impl Node {
 
     /// Whether this node rejects writes to its slots because it has no lease.
     pub(super) fn is_unleased(&self, now: Now) -> bool {
-        let lacks_lease = self.clustering.as_ref().is_some_and(|it| it.lacks_lease(now.mono));
+        let lacks_lease =
+            self.clustering.as_ref().is_some_and(|cluster| cluster.lacks_lease(now.mono));
         lacks_lease && !self.pause.is_failover()
     }
 
@@ -199,7 +200,7 @@ impl Node {
                 (0..self.data.keyspace.databases()).map(|db| self.keys_in(db, slot) as u64).sum()
             }),
             no_replicas: self.replica_links.replicas().is_empty()
-                && self.clustering.as_ref().is_none_or(|it| it.live_replicas() == 0),
+                && self.clustering.as_ref().is_none_or(|cluster| cluster.live_replicas() == 0),
         }
     }
 
@@ -241,7 +242,7 @@ fn gains_slot(args: &[&[u8]], topology: &Topology) -> bool {
     let is_foreign = |slot| topology.owner(slot).is_some() && !topology.is_mine(slot);
     // Once keys may have moved, the slot is better off with them.
     let is_importing =
-        |slot| topology.moving.as_ref().is_some_and(|it| it.from.contains_key(&slot));
+        |slot| topology.moving.as_ref().is_some_and(|moving| moving.from.contains_key(&slot));
     name.eq_ignore_ascii_case(b"setslot")
         && slot_number(slot).is_some_and(|slot| is_foreign(slot) && !is_importing(slot))
         && (how.eq_ignore_ascii_case(b"importing")

@@ -86,7 +86,8 @@ impl Node {
         if implied.zip(options.slot).is_some_and(|(implied, slot)| implied != slot) {
             return Ok(None);
         }
-        let (first, last) = options.slot.or(implied).map_or((0, SLOTS as u16 - 1), |it| (it, it));
+        let (first, last) =
+            options.slot.or(implied).map_or((0, SLOTS as u16 - 1), |slot| (slot, slot));
         let Some(mut at) = at.filter(|at| at.slot >= first) else {
             return Ok(Some(Cursor { slot: first, position: 0 }));
         };

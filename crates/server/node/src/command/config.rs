@@ -130,7 +130,7 @@ impl Node {
         if !alone {
             return Err("not possible inside a transaction");
         }
-        let [old, new] = [&self.config, config].map(|it| str::from_utf8(&it.process.dir));
+        let [old, new] = [&self.config, config].map(|config| str::from_utf8(&config.process.dir));
         let path = Path::new(old.unwrap_or_default()).join(new.map_err(|_| "not valid UTF-8")?);
         let path = path.components().collect::<PathBuf>().to_string_lossy().into_owned();
         for (_, value) in changes.iter_mut().filter(|(directive, _)| directive.name == "dir") {

@@ -135,7 +135,9 @@ impl Node {
         match (word, words) {
             (b"help", []) => {
                 reply.array(HELP.len());
-                HELP.iter().for_each(|line| reply.simple(line));
+                for line in HELP.iter() {
+                    reply.simple(line);
+                }
             }
             (b"log", [message]) => {
                 let message = String::from_utf8_lossy(message);

@@ -99,10 +99,13 @@ impl Node {
                     Ok(None)
                 })
             }
-            (CommandId::FunctionDelete, [name]) => match libraries.delete(name, texts) {
-                true => Ok(None),
-                false => Err("Library not found".into()),
-            },
+            (CommandId::FunctionDelete, [name]) => {
+                if libraries.delete(name, texts) {
+                    Ok(None)
+                } else {
+                    Err("Library not found".into())
+                }
+            }
             (CommandId::FunctionFlush, how) => flushes(how).map(|()| {
                 texts.clear();
                 None
@@ -168,7 +171,9 @@ impl Node {
             reply.field("library_name").bulk(name);
             reply.field("engine").bulk(b"LUA");
             reply.field("functions").array(functions.len());
-            functions.iter().for_each(|function| show(function, reply));
+            for function in functions.iter() {
+                show(function, reply);
+            }
             if with_code {
                 reply.field("library_code").bulk(text);
             }

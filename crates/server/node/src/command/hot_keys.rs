@@ -29,7 +29,7 @@ const HELP: &[&str] = &[
 const TOO_FEW_SLOTS: &str = "ERR not enough slot numbers provided";
 
 fn number(word: &[u8], range: RangeInclusive<i64>, error: &str) -> Result<u64, String> {
-    let number = parse_i64(word).filter(|it| range.contains(it));
+    let number = parse_i64(word).filter(|number| range.contains(number));
     number.map(i64::unsigned_abs).ok_or_else(|| format!("ERR {error}"))
 }
 
@@ -40,7 +40,7 @@ fn parse_metrics<'a>(args: &'a [&'a [u8]], new: &mut HotKeys) -> Result<&'a [&'a
         _ => return Err("ERR METRICS parameter is required".into()),
     };
     let count = number(count, 1..=2, "METRICS count must be > 0 and <= 2")? as usize;
-    for name in rest.iter().take(count).map(|it| it.to_ascii_uppercase()) {
+    for name in rest.iter().take(count).map(|word| word.to_ascii_uppercase()) {
         let ranking = match &name[..] {
             b"CPU" => &mut new.by_time,
             b"NET" => &mut new.by_traffic,
@@ -68,7 +68,7 @@ impl Node {
         reply: &mut Reply<'_>,
     ) {
         let now = now.wall.millis();
-        let active = self.statistics.hot_keys.as_mut().filter(|it| it.is_active(now));
+        let active = self.statistics.hot_keys.as_mut().filter(|hot_keys| hot_keys.is_active(now));
         match (id, active) {
             (CommandId::HotkeysStart, Some(_)) => {
                 reply.error("ERR hotkey tracking session already in progress");
@@ -93,7 +93,9 @@ impl Node {
             }
             (CommandId::HotkeysHelp, _) => {
                 reply.array(HELP.len());
-                HELP.iter().for_each(|line| reply.simple(line));
+                for line in HELP.iter() {
+                    reply.simple(line);
+                }
             }
             _ => match self.statistics.hot_keys.as_ref().filter(|_| id == CommandId::HotkeysGet) {
                 Some(results) => self.reply_hot_keys(results, now, reply),
@@ -105,7 +107,8 @@ impl Node {
 
     /// Every command is measured only while HOTKEYS collects.
     pub(crate) fn track_hot_keys(&mut self, now: u64) {
-        let is_active = self.statistics.hot_keys.as_ref().is_some_and(|it| it.is_active(now));
+        let is_active =
+            self.statistics.hot_keys.as_ref().is_some_and(|hot_keys| hot_keys.is_active(now));
         self.statistics.thresholds.tracks_keys = is_active;
         self.set_slow_ticks();
     }
@@ -148,8 +151,8 @@ impl Node {
     }
 
     fn has_slot(&self, slot: u16) -> bool {
-        let topology = self.clustering.as_ref().map(|it| it.topology());
-        topology.is_none_or(|it| it.is_some_and(|topology| is_in_shard(topology, slot)))
+        let topology = self.clustering.as_ref().map(|cluster| cluster.topology());
+        topology.is_none_or(|known| known.is_some_and(|topology| is_in_shard(topology, slot)))
     }
 
     fn parse_own_slots(&self, words: &[&[u8]]) -> Result<SlotSet, String> {
@@ -171,23 +174,29 @@ impl Node {
         let rankings =
             [("by-cpu-time-us", &results.by_time), ("by-net-bytes", &results.by_traffic)];
         reply.array(1);
-        reply.map(3 + numbers.len() + rankings.iter().filter(|it| it.1.is_some()).count());
+        reply.map(3 + numbers.len() + rankings.iter().filter(|entry| entry.1.is_some()).count());
         reply.field("tracking-active").integer(results.is_active(now).into());
         reply.field("sample-ratio").integer(results.sample_ratio as i64);
         let is_selected = |slot| {
-            results.slots.as_ref().map_or_else(|| self.has_slot(slot), |it| it.contains(slot))
+            results.slots.as_ref().map_or_else(|| self.has_slot(slot), |slots| slots.contains(slot))
         };
-        let slots: Vec<u16> = (0..SLOTS as u16).filter(|it| is_selected(*it)).collect();
+        let slots: Vec<u16> = (0..SLOTS as u16).filter(|slot| is_selected(*slot)).collect();
         let runs: Vec<&[u16]> = slots.chunk_by(|a, b| a + 1 == *b).collect();
         reply.field("selected-slots").array(runs.len());
         for run in runs {
             let ends = &[run[0], run[run.len() - 1]][..run.len().min(2)];
             reply.array(ends.len());
-            ends.iter().for_each(|slot| reply.integer((*slot).into()));
+            for slot in ends.iter() {
+                reply.integer((*slot).into());
+            }
         }
-        numbers.into_iter().for_each(|(name, value)| reply.field(name).integer(value as i64));
+        for (name, value) in numbers {
+            reply.field(name).integer(value as i64);
+        }
         for (name, ranking) in rankings {
-            let Some(top) = ranking.as_ref().map(|it| it.top(results.count)) else { continue };
+            let Some(top) = ranking.as_ref().map(|ranking| ranking.top(results.count)) else {
+                continue;
+            };
             reply.field(name).array(2 * top.len());
             for (key, weight) in top {
                 let micros = || self.statistics.micros(weight) as u64;
@@ -203,7 +212,7 @@ impl Node {
         let is_sampled = has_slots && results.sample_ratio > 1;
         let micros = |ticks| self.statistics.micros(ticks) as u64;
         let ([user, system], cpu) = (results.cpu_before, &self.metrics.cpu);
-        let traffic = results.by_traffic.as_ref().map(|it| it.total);
+        let traffic = results.by_traffic.as_ref().map(|ranking| ranking.total);
         let fields = [
             (is_sampled, "sampled-commands-selected-slots-us", micros(sampled.ticks)),
             (has_slots, "all-commands-selected-slots-us", micros(selected.ticks)),
@@ -217,6 +226,6 @@ impl Node {
             (has_time, "total-cpu-time-sys-ms", cpu.system_us.saturating_sub(system) / 1000),
             (traffic.is_some(), "total-net-bytes", traffic.unwrap_or(0)),
         ];
-        fields.into_iter().filter(|it| it.0).map(|(_, name, value)| (name, value)).collect()
+        fields.into_iter().filter(|field| field.0).map(|(_, name, value)| (name, value)).collect()
     }
 }

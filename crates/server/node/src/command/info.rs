@@ -247,8 +247,8 @@ impl Node {
         field("total_net_input_bytes", &self.metrics.net_input);
         field("total_net_output_bytes", &self.metrics.net_output);
         let threads = || self.metrics.io_threads.iter();
-        field("io_threaded_reads_processed", &threads().map(|it| it.reads).sum::<u64>());
-        field("io_threaded_writes_processed", &threads().map(|it| it.writes).sum::<u64>());
+        field("io_threaded_reads_processed", &threads().map(|thread| thread.reads).sum::<u64>());
+        field("io_threaded_writes_processed", &threads().map(|thread| thread.writes).sum::<u64>());
         field("instantaneous_input_kbps", &kilobytes(1));
         field("instantaneous_output_kbps", &kilobytes(2));
         field("total_net_repl_input_bytes", &statistics.traffic.repl_input);

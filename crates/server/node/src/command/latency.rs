@@ -57,7 +57,9 @@ impl Node {
             }
             _ => {
                 reply.array(HELP.len());
-                HELP.iter().for_each(|line| reply.simple(line));
+                for line in HELP.iter() {
+                    reply.simple(line);
+                }
             }
         }
     }

@@ -227,7 +227,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) -> Result<(), &'static str> {
         let address = Address::new(&target.host, target.port);
-        if self.lossless.find_replica(|it| Some(it) == address.as_ref()).is_none() {
+        if self.lossless.find_replica(|replica| Some(replica) == address.as_ref()).is_none() {
             return Err(
                 "ERR In lossless mode a primary can only replicate from one of its in-sync \
                         replicas. To discard its data, first send CONFIG SET lossless no",
@@ -301,7 +301,7 @@ impl Node {
             return Err("another change of lossless mode is in progress");
         }
         if !self.lossless.is_enrolled() {
-            let has_slots = self.clustering.as_ref().is_none_or(|it| it.holds_slots());
+            let has_slots = self.clustering.as_ref().is_none_or(|cluster| cluster.holds_slots());
             let founds = new.on && !old.on && has_slots && !self.role.is_replica();
             return Ok(founds.then(|| Goal::Enable { previous_witnesses: old.witnesses.clone() }));
         }

@@ -30,9 +30,10 @@ impl Node {
         };
         if session.transaction.running.is_some() {
             // Its reply would arrive too late to be part of EXEC's.
-            let error = match session.modes.script {
-                true => "ERR MIGRATE is not allowed in scripts",
-                false => "ERR Command not allowed inside a transaction",
+            let error = if session.modes.script {
+                "ERR MIGRATE is not allowed in scripts"
+            } else {
+                "ERR Command not allowed inside a transaction"
             };
             return Reply::new(cx.buffer, session.protocol).error(error);
         }

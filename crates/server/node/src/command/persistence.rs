@@ -66,9 +66,10 @@ impl Node {
         }
         self.files.aof_mut().schedule_rewrite();
         let waits = self.snapshot.is_running() || session.transaction.running.is_some();
-        reply.simple(match waits {
-            true => "Background append only file rewriting scheduled",
-            false => "Background append only file rewriting started",
+        reply.simple(if waits {
+            "Background append only file rewriting scheduled"
+        } else {
+            "Background append only file rewriting started"
         });
     }
 
@@ -100,10 +101,7 @@ impl Node {
         {
             let aborted = self.abort_shutdown(cx.out);
             let mut reply = Reply::new(cx.buffer, session.protocol);
-            return match aborted {
-                true => reply.ok(),
-                false => reply.error("ERR No shutdown in progress."),
-            };
+            return if aborted { reply.ok() } else { reply.error("ERR No shutdown in progress.") };
         }
         let Some(exit) = ShutdownOptions::parse(words) else {
             return Reply::new(cx.buffer, session.protocol).error("ERR syntax error");

@@ -145,7 +145,11 @@ impl Node {
             session.waiting.begin(Awaited::Witnesses);
             return Ok(());
         }
-        if self.replica_links.handshake(session).is_some_and(|(_, it)| it.copy.is_some()) {
+        if self
+            .replica_links
+            .handshake(session)
+            .is_some_and(|(_, handshake)| handshake.copy.is_some())
+        {
             return Err("ERR PSYNC FAILOVER from a lossless shard that this node is not in.");
         }
         let remote = session.remote();
@@ -198,7 +202,12 @@ impl Node {
     fn verify_node_id(&self, id: &[u8], session: &mut Session, cx: &mut RequestContext<'_>) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
         let member = self.is_member().then(|| Some(self.member.id()));
-        match self.clustering.as_ref().map(|it| it.topology().map(|it| it.me().id)).or(member) {
+        match self
+            .clustering
+            .as_ref()
+            .map(|cluster| cluster.topology().map(|topology| topology.me().id))
+            .or(member)
+        {
             Some(Some(own)) if own.0 == id => return reply.ok(),
             Some(Some(own)) => reply.error(&format!("ERR This node has the ID {own}")),
             Some(None) => reply.error("LOADING this node has not read its ID yet"),
@@ -275,9 +284,10 @@ impl Node {
         match self.replica_links.psync(session.conn, resume_from, &self.stream, cx.now.mono) {
             PsyncDecision::Continue => {
                 let id = self.stream.identity().id;
-                let line = match self.replica_links.supports_psync2(session.conn) {
-                    true => format!("+CONTINUE {id}\r\n"),
-                    false => String::from("+CONTINUE\r\n"),
+                let line = if self.replica_links.supports_psync2(session.conn) {
+                    format!("+CONTINUE {id}\r\n")
+                } else {
+                    String::from("+CONTINUE\r\n")
                 };
                 cx.buffer.extend_from_slice(line.as_bytes());
                 cx.out.log(
@@ -308,7 +318,7 @@ impl Node {
 
     /// Returns the error reply if this node cannot serve a sync now.
     fn sync_rejection(&self, session: &Session, cx: &RequestContext<'_>) -> Option<String> {
-        let recovering = self.clustering.as_ref().is_some_and(|it| it.is_recovering());
+        let recovering = self.clustering.as_ref().is_some_and(|cluster| cluster.is_recovering());
         let is_unelected = self.needs_witness_lease() && self.lossless.tenure().is_none();
         if (is_unelected || self.has_outdated_role()) && self.invites_replicas() {
             return Some(self.lossless.invitation());
@@ -396,7 +406,9 @@ impl Node {
             line("standby", &1);
         }
         self.recovery.info(&mut line);
-        self.group_id().iter().for_each(|id| line("sentinel_group", &format_args!("{id:016x}")));
+        if let Some(id) = self.group_id() {
+            line("sentinel_group", &format_args!("{id:016x}"));
+        }
         self.lossless.info(&self.lossless_context(now.mono), &mut line);
         line("master_failover_state", &self.failover.name());
         line("master_replid", &self.stream.identity().id);

@@ -42,13 +42,13 @@ impl Node {
         session.modes.is_observer = true;
         let mut reply = Reply::new(cx.buffer, session.protocol);
         let is_named =
-            words.first().is_some_and(|it| *it == self.config.deployment.name.as_bytes());
+            words.first().is_some_and(|name| *name == self.config.deployment.name.as_bytes());
         let primary = self.proxy_route.primary().filter(|_| is_named || words.is_empty());
         match (id, primary) {
             (Id::SentinelMyid, _) => reply.bulk(self.member.id().as_str().as_bytes()),
             (Id::SentinelMasters | Id::SentinelPrimaries, _) => {
                 write_all(
-                    primary.map(|it| self.primary_fields(it)).into_iter().collect(),
+                    primary.map(|primary| self.primary_fields(primary)).into_iter().collect(),
                     &mut reply,
                 );
             }
@@ -67,8 +67,9 @@ impl Node {
             }
             (Id::SentinelSentinels, _) => {
                 let others = self.peer_reports().filter(|(_, report)| report.run != self.run_id);
-                let describe =
-                    |(at, it): (_, &Report)| fields(it.node.clone(), at, &it.node, "sentinel");
+                let describe = |(at, report): (_, &Report)| {
+                    fields(report.node.clone(), at, &report.node, "sentinel")
+                };
                 write_all(others.map(describe).collect(), &mut reply);
             }
             (Id::SentinelFailover, Some(primary)) => match self.successor(|_| true) {
@@ -89,7 +90,7 @@ impl Node {
             (_, Some(primary)) => {
                 let replicas = self.peer_reports().filter(|(_, report)| report.is_replica);
                 write_all(
-                    replicas.map(|(at, it)| replica_fields(at, it, primary)).collect(),
+                    replicas.map(|(at, report)| replica_fields(at, report, primary)).collect(),
                     &mut reply,
                 );
             }
@@ -98,7 +99,7 @@ impl Node {
 
     /// The members that answer, including this one.
     pub(crate) fn peer_reports(&self) -> impl Iterator<Item = (&Address, &Report)> {
-        let deployment = self.lossless.membership().map(|it| it.deployment);
+        let deployment = self.lossless.membership().map(|membership| membership.deployment);
         let reports = self.manager.reports().map(|(_, report)| report);
         let members = reports.filter(move |peer| {
             peer.deployment == deployment
@@ -113,12 +114,15 @@ impl Node {
         let is_down = !self.proxy_route.has_target() || self.lossless.protocol().is_vacant();
         let flags = if is_down { "s_down,o_down,master" } else { "master" };
         let name = self.config.deployment.name.clone();
-        let mut all = fields(name, address, own.map_or("", |it| &it.run), flags);
+        let mut all = fields(name, address, own.map_or("", |report| &report.run), flags);
         let witnesses = self.config.lossless.addresses().len();
         all.extend([
             ("role-reported", "master".into()),
-            ("config-epoch", own.map_or(0, |it| it.term).to_string()),
-            ("num-slaves", self.peer_reports().filter(|(_, it)| it.is_replica).count().to_string()),
+            ("config-epoch", own.map_or(0, |report| report.term).to_string()),
+            (
+                "num-slaves",
+                self.peer_reports().filter(|(_, report)| report.is_replica).count().to_string(),
+            ),
             (
                 "num-other-sentinels",
                 self.config
@@ -170,5 +174,7 @@ fn write(fields: &Fields, reply: &mut Reply<'_>) {
 
 fn write_all(all: Vec<Fields>, reply: &mut Reply<'_>) {
     reply.array(all.len());
-    all.iter().for_each(|fields| write(fields, reply));
+    for fields in all.iter() {
+        write(fields, reply);
+    }
 }

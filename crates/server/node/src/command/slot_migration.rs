@@ -83,7 +83,9 @@ impl Node {
         if topology.recovering {
             return Err("CLUSTERDOWN The cluster is down".into());
         }
-        jobs.into_iter().for_each(|job| self.slot_jobs.enqueue(job, replaces, now, out));
+        for job in jobs {
+            self.slot_jobs.enqueue(job, replaces, now, out);
+        }
         Ok("OK")
     }
 
@@ -144,7 +146,7 @@ impl Node {
         }
         let markers = self.slot_markers.get();
         let is_lost = |job: &Job| {
-            job.slots.contains(slot) && find_target(topology, job).is_none_or(|it| it.fail)
+            job.slots.contains(slot) && find_target(topology, job).is_none_or(|target| target.fail)
         };
         let is_taken = markers.taken.iter().any(|job| job.slots.contains(slot));
         if node_is(topology.me().id) && markers.given.as_ref().is_some_and(is_lost) {

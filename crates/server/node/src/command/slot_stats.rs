@@ -47,7 +47,8 @@ impl Node {
             },
             (b"orderby", [name, options @ ..]) => {
                 let mut metrics = self.enabled_metrics().into_iter();
-                let named = metrics.find(|(it, _)| name.eq_ignore_ascii_case(it.as_bytes()));
+                let named =
+                    metrics.find(|(metric, _)| name.eq_ignore_ascii_case(metric.as_bytes()));
                 let (_, metric) = named.ok_or("ERR Unrecognized sort metric for ORDERBY.")?;
                 let (limit, sign) = parse_order(options)?;
                 let mut slots: Vec<u16> = (0..SLOTS as u16).filter(own).collect();

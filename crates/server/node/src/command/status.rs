@@ -47,8 +47,9 @@ impl Node {
             && link.last_primary_contact().is_some();
         let is_syncing = link.link().is_some_and(Link::is_syncing);
         // A rolling update must not continue after a node that has lost its directory.
-        let is_alone = self.clustering.is_some() && topology.is_none_or(|it| it.size == 0);
-        let is_down = topology.is_some_and(|it| !it.ok) || self.is_unleased(now);
+        let is_alone =
+            self.clustering.is_some() && topology.is_none_or(|topology| topology.size == 0);
+        let is_down = topology.is_some_and(|topology| !topology.ok) || self.is_unleased(now);
         let is_spare = self.requirement() == Requirement::Placement;
         let reasons = [
             (!self.listeners.is_listening(), "starting"),
@@ -56,7 +57,8 @@ impl Node {
             (self.is_superseded(), "superseded"),
             (self.files.is_loading(), "loading"),
             (
-                self.recovery.blocks_clients() || topology.is_some_and(|it| it.recovering),
+                self.recovery.blocks_clients()
+                    || topology.is_some_and(|topology| topology.recovering),
                 "recovering",
             ),
             (self.stream.has_diverged(), "diverged"),
@@ -64,7 +66,7 @@ impl Node {
             (self.role.is_replicating() && !link.is_up() && !may_serve_stale, "primary link down"),
             (is_alone, "not in a cluster"),
             (is_down, "cluster down"),
-            (topology.is_some_and(|it| it.is_unsaved), "cannot save nodes.conf"),
+            (topology.is_some_and(|topology| topology.is_unsaved), "cannot save nodes.conf"),
             (self.awaits_place(), "not in its place in the deployment"),
             (self.lossless.has_timed_out() && !is_spare, "no lossless lease"),
             (self.scripting.is_slow(), "busy script"),
@@ -76,7 +78,7 @@ impl Node {
     pub(super) fn unsaved_state_files(&self) -> Vec<&'static str> {
         let topology = self.clustering.as_ref().and_then(ClusterState::topology);
         let files = [
-            (topology.is_some_and(|it| it.is_unsaved), "cluster"),
+            (topology.is_some_and(|topology| topology.is_unsaved), "cluster"),
             (self.lossless.cannot_save(), "lossless"),
             (self.witness.cannot_save(), "witness"),
         ];
@@ -89,7 +91,8 @@ impl Node {
             let unleased = self.is_unleased(now);
             status.fields += &cluster::info(topology, unleased);
             status.field("write_lease_missing", u8::from(unleased));
-            let open = topology.moving.as_ref().map_or(0, |it| it.to.len() + it.from.len());
+            let open =
+                topology.moving.as_ref().map_or(0, |moving| moving.to.len() + moving.from.len());
             status.field("open_slots", open);
             status.field("owns_slots", u8::from(topology.owners.contains(&0)));
         }
@@ -117,7 +120,9 @@ impl Node {
             status.field(&format!("spike_{event}"), format_args!("time={at},ms={millis}"));
         }
         let is_tracked = self.config.latency.tracked;
-        for (spec, stats) in self.statistics.used().filter(|(_, it)| is_tracked && it.calls > 0) {
+        for (spec, stats) in
+            self.statistics.used().filter(|(_, stats)| is_tracked && stats.calls > 0)
+        {
             let buckets = self.statistics.histogram(stats).into_iter();
             let buckets: Vec<_> = buckets.map(|(upto, calls)| format!("{upto}={calls}")).collect();
             status.field(&format!("histogram_usec_{}", spec.full_name()), buckets.join(","));

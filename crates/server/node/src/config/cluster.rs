@@ -202,9 +202,10 @@ pub fn control(config: &Config) -> cluster::Config {
 /// Validates `cluster-announce-ip`, which every node writes to nodes.conf without quoting.
 pub(super) fn announced_ip(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     let address = one(words)?;
-    match address.bytes().all(|byte| byte.is_ascii_graphic() && !b",=@\"'\\".contains(&byte)) {
-        true => Ok(address.into()),
-        false => Err(String::from("cluster-announce-ip contains an invalid character")),
+    if address.bytes().all(|byte| byte.is_ascii_graphic() && !b",=@\"'\\".contains(&byte)) {
+        Ok(address.into())
+    } else {
+        Err(String::from("cluster-announce-ip contains an invalid character"))
     }
 }
 
@@ -212,9 +213,10 @@ pub(super) fn announced_ip(_: &str, words: &[&str]) -> Result<String, ConfigErro
 pub(super) fn client_ip<const VERSION: u8>(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     let text = one(words)?;
     let is_valid = text.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv4() == (VERSION == 4));
-    match is_valid || text.is_empty() {
-        true => Ok(text.into()),
-        false => Err(format!("Invalid IPv{VERSION} address")),
+    if is_valid || text.is_empty() {
+        Ok(text.into())
+    } else {
+        Err(format!("Invalid IPv{VERSION} address"))
     }
 }
 
@@ -224,28 +226,29 @@ pub(super) fn hostname(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     if name.len() >= 256 {
         return Err(String::from("Hostnames must be less than 256 characters"));
     }
-    match name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.')) {
-        true => Ok(name.into()),
-        false => {
-            Err(String::from("Hostnames may only contain alphanumeric characters, hyphens or dots"))
-        }
+    if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.')) {
+        Ok(name.into())
+    } else {
+        Err(String::from("Hostnames may only contain alphanumeric characters, hyphens or dots"))
     }
 }
 
 /// Validates `cluster-announce-human-nodename`.
 pub(super) fn human_name(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     let name = one(words)?;
-    match wire::bus::is_human_name(name) {
-        true => Ok(name.into()),
-        false => Err(String::from("Announced human node name contained invalid character")),
+    if wire::bus::is_human_name(name) {
+        Ok(name.into())
+    } else {
+        Err(String::from("Announced human node name contained invalid character"))
     }
 }
 
 /// Validates `availability-zone`, which is sent in every heartbeat.
 pub(super) fn zone(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     let zone = one(words)?;
-    match zone.len() < 256 && !zone.contains('\0') {
-        true => Ok(zone.into()),
-        false => Err(String::from("the zone must be text of less than 256 bytes")),
+    if zone.len() < 256 && !zone.contains('\0') {
+        Ok(zone.into())
+    } else {
+        Err(String::from("the zone must be text of less than 256 bytes"))
     }
 }

@@ -104,9 +104,10 @@ pub(super) fn name(_: &str, words: &[&str]) -> Result<String, ConfigError> {
 /// Validates `deployment-host`.
 pub(super) fn host(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     let host = one(words)?;
-    match host.len() < 256 && host.bytes().all(|byte| byte.is_ascii_graphic()) {
-        true => Ok(host.into()),
-        false => Err("the host must be at most 255 ASCII characters, without spaces".into()),
+    if host.len() < 256 && host.bytes().all(|byte| byte.is_ascii_graphic()) {
+        Ok(host.into())
+    } else {
+        Err("the host must be at most 255 ASCII characters, without spaces".into())
     }
 }
 

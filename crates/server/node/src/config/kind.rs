@@ -58,12 +58,10 @@ impl Kind {
             Kind::MemoryOrPercent => memory_or_percent(words),
             Kind::Enum(known) => {
                 let word = one(words)?.to_ascii_lowercase();
-                match known.contains(&word.as_str()) {
-                    true => Ok(word),
-                    false => Err(format!(
-                        "argument(s) must be one of the following: {}",
-                        known.join(", ")
-                    )),
+                if known.contains(&word.as_str()) {
+                    Ok(word)
+                } else {
+                    Err(format!("argument(s) must be one of the following: {}", known.join(", ")))
                 }
             }
             Kind::Text | Kind::Bytes => one(words).map(String::from),

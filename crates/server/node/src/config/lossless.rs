@@ -51,9 +51,10 @@ impl Lossless {
     /// # Errors
     /// The directive to change.
     pub fn check(&self) -> Result<(), &'static str> {
-        match self.on && self.witnesses.is_empty() {
-            true => Err("'lossless yes' requires three or five 'lossless-witnesses'"),
-            false => Ok(()),
+        if self.on && self.witnesses.is_empty() {
+            Err("'lossless yes' requires three or five 'lossless-witnesses'")
+        } else {
+            Ok(())
         }
     }
 

@@ -35,7 +35,7 @@ pub fn reference_page() -> String {
     let is_own = |directive: &&Directive| HOLDFAST_ONLY.contains(&directive.name);
     let mut page = String::from(INTRODUCTION);
     page += &supported_table("Holdfast's own directives", rows().filter(is_own));
-    for (heading, group) in GROUPS.iter().filter(|(_, rows)| !rows.iter().all(|it| is_own(&it))) {
+    for (heading, group) in GROUPS.iter().filter(|(_, rows)| !rows.iter().all(|row| is_own(&row))) {
         page += &supported_table(heading, group.iter().filter(|directive| !is_own(directive)));
     }
     page += "\n## Unsupported directives\n\n| Directive | Default | Support |\n|---|---|---|\n";

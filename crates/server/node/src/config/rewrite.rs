@@ -71,9 +71,10 @@ fn lines(config: &Config, directive: &Directive) -> Vec<Vec<u8>> {
         let mut line = Vec::from(directive.name);
         for word in words {
             line.push(b' ');
-            match wire::words::needs_quotes(word) {
-                true => wire::words::quote(word, &mut line),
-                false => line.extend_from_slice(word),
+            if wire::words::needs_quotes(word) {
+                wire::words::quote(word, &mut line)
+            } else {
+                line.extend_from_slice(word)
             }
         }
         line

@@ -37,5 +37,6 @@ fn public_words(line: &str) -> Option<usize> {
 }
 
 fn split(line: &str) -> impl Iterator<Item = &str> {
-    line.split(|it: char| it.is_whitespace() || it == '=').filter(|word| !word.is_empty())
+    line.split(|character: char| character.is_whitespace() || character == '=')
+        .filter(|word| !word.is_empty())
 }

@@ -34,7 +34,8 @@ impl Tls {
     /// # Errors
     /// Redis's message.
     pub fn check(&self) -> Result<(), &'static str> {
-        let is_missing = self.settings().is_some_and(|it| it.server.cert_file.is_empty());
+        let is_missing =
+            self.settings().is_some_and(|settings| settings.server.cert_file.is_empty());
         if is_missing { Err("No tls-cert-file configured!") } else { Ok(()) }
     }
 }

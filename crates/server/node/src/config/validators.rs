@@ -59,9 +59,10 @@ pub(super) fn save(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     let valid = numbers.iter().enumerate().all(|(i, word)| {
         number::parse_i64(word.as_bytes()).is_some_and(|n| n >= i64::from(i % 2 == 0))
     });
-    match valid && numbers.len().is_multiple_of(2) {
-        true => Ok(numbers.join(" ")),
-        false => Err(String::from("Invalid save parameters")),
+    if valid && numbers.len().is_multiple_of(2) {
+        Ok(numbers.join(" "))
+    } else {
+        Err(String::from("Invalid save parameters"))
     }
 }
 
@@ -104,9 +105,10 @@ pub(super) fn events(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     }
     let has =
         |letter: char| given.contains(letter) || (given.contains('A') && ALL.contains(letter));
-    let mut shown = match ALL.chars().all(has) {
-        true => String::from("A"),
-        false => ALL.chars().chain(['a']).filter(|letter| has(*letter)).collect(),
+    let mut shown = if ALL.chars().all(has) {
+        String::from("A")
+    } else {
+        ALL.chars().chain(['a']).filter(|letter| has(*letter)).collect()
     };
     shown.extend("nocKEmSTIV".chars().filter(|letter| has(*letter)));
     Ok(shown)
@@ -120,11 +122,10 @@ pub(super) fn oom_scores(_: &str, words: &[&str]) -> Result<String, ConfigError>
     let valid = |word: &&str| {
         number::parse_i64(word.as_bytes()).is_some_and(|value| (-2000..=2000).contains(&value))
     };
-    match words.iter().all(valid) {
-        true => Ok(words.join(" ")),
-        false => Err(String::from(
-            "Invalid oom-score-adj-values, elements must be between -2000 and 2000.",
-        )),
+    if words.iter().all(valid) {
+        Ok(words.join(" "))
+    } else {
+        Err(String::from("Invalid oom-score-adj-values, elements must be between -2000 and 2000."))
     }
 }
 

@@ -7,7 +7,9 @@ impl Config {
     pub fn warnings(&self, before: &Config) -> Vec<String> {
         let ignored = self.inactive.keys().copied();
         let may_warn = ["requirepass", "maxmemory-policy"].into_iter().chain(ignored);
-        let changed = may_warn.filter_map(find).filter(|it| self.value(it) != before.value(it));
+        let changed = may_warn
+            .filter_map(find)
+            .filter(|directive| self.value(directive) != before.value(directive));
         let warnings = changed.filter_map(|directive| match (directive.name, directive.support) {
             (name, Support::Ignored) => {
                 Some(format!("The directive '{name}' is accepted, but has no effect"))

@@ -31,7 +31,8 @@ impl Node {
                 }
                 Requirement::Operator => WitnessLease::Missing,
             },
-            is_settled: topology.is_some_and(|it| it.me().primary.is_none() && !it.recovering)
+            is_settled: topology
+                .is_some_and(|topology| topology.me().primary.is_none() && !topology.recovering)
                 && !self.is_loading(),
             is_paused: self.pause.is_on(),
         };

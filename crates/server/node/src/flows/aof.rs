@@ -226,9 +226,10 @@ impl Node {
         if self.snapshot.is_base() {
             self.abandon_snapshot(out);
         }
-        match self.config.aof.on {
-            true => self.files.aof_mut().enable(&self.config.aof, &mut self.file_ids, out),
-            false => self.files.aof_mut().stop(&self.stream, out),
+        if self.config.aof.on {
+            self.files.aof_mut().enable(&self.config.aof, &mut self.file_ids, out)
+        } else {
+            self.files.aof_mut().stop(&self.stream, out)
         }
     }
 
@@ -248,6 +249,8 @@ impl Node {
             .map(|session| session.conn)
             .filter(|conn| out.is_gated(*conn))
             .collect();
-        waiting.into_iter().for_each(|conn| self.sessions.disconnect(conn, out));
+        for conn in waiting {
+            self.sessions.disconnect(conn, out);
+        }
     }
 }

@@ -70,10 +70,10 @@ impl Node {
                 clustering.set_given_up(nodes);
                 self.lossless.wake();
             }
-            ToNode::Message(it) => {
-                let topic = if it.sharded { Topic::Shard } else { Topic::Channel };
-                self.subscriptions.publish(topic, &it.channel, &it.message, false);
-                clustering.delivered(&it, out);
+            ToNode::Message(published) => {
+                let topic = if published.sharded { Topic::Shard } else { Topic::Channel };
+                self.subscriptions.publish(topic, &published.channel, &published.message, false);
+                clustering.delivered(&published, out);
             }
             ToNode::Forwarded { bytes, queued } => clustering.forwarded(bytes, queued),
             ToNode::ResumeGive(job) => self.slot_markers.resume(*job),
@@ -305,7 +305,9 @@ impl Node {
 impl Node {
     /// Reports the replication state to the control plane.
     pub(crate) fn report_replication_state(&mut self, now: Now, out: &mut Out) {
-        self.clustering.iter_mut().for_each(ClusterState::forget_reported_state);
+        if let Some(clustering) = &mut self.clustering {
+            clustering.forget_reported_state();
+        }
         self.refresh_replication_state(now, out);
     }
 
@@ -335,7 +337,9 @@ impl Node {
         if lossless != Lossless::Off {
             // The data is complete exactly if the witnesses have elected this node.
             report = report.filter(|_| self.lossless.tenure().is_some());
-            report.iter_mut().for_each(|report| report.start = StartupData::Clean);
+            if let Some(report) = &mut report {
+                report.start = StartupData::Clean;
+            }
         }
         if let Some(report) = report.filter(|_| clustering.is_recovering()) {
             clustering.send_to_control_plane(ToCluster::Recovery(report), out);

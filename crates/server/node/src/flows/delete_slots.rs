@@ -28,7 +28,7 @@ impl Node {
         };
         for db in 0..self.data.keyspace.databases() {
             for db_slot in slots.iter().map(|slot| DbSlot::new(db, slot)) {
-                if self.data.keyspace.table(db_slot).is_some_and(|it| !it.is_empty()) {
+                if self.data.keyspace.table(db_slot).is_some_and(|table| !table.is_empty()) {
                     select(db, &mut self.data.effects);
                 }
                 self.delete_table(db_slot, proof);
@@ -43,7 +43,9 @@ impl Node {
         let Some(table) = keyspace.table(db_slot) else { return };
         if effects.is_recording() || effects.records_any(Event::DEL.class) {
             for keys in keys_of(table, |_| true).chunks(KEYS_PER_COMMAND) {
-                keys.iter().for_each(|key| effects.notify(Event::DEL, db_slot.db(), key));
+                for key in keys.iter() {
+                    effects.notify(Event::DEL, db_slot.db(), key);
+                }
                 let mut args = vec![&b"UNLINK"[..]];
                 args.extend(keys.iter().map(Vec::as_slice));
                 effects.command(keys.len() as u64, &args);
@@ -71,7 +73,7 @@ impl Node {
     pub(super) fn apply_slot_deletion(&mut self, args: &[&[u8]]) -> Result<(), ApplyError> {
         let slots = match args {
             [_, _, slot, ..] if is_flushslot(args) => {
-                slot_number(slot).map(|it| [it].into_iter().collect())
+                slot_number(slot).map(|slot| [slot].into_iter().collect())
             }
             [_, word, count, ends @ ..] if word.eq_ignore_ascii_case(b"ranges") => {
                 parse_ranges(count, ends)

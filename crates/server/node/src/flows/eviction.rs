@@ -133,7 +133,7 @@ impl Node {
             snapshot: &self.snapshot,
             scripting: &self.scripting,
             aof_buffer: self.files.aof().buffered() as u64,
-            cluster_links: self.clustering.as_ref().map_or(0, |it| it.bus_memory()),
+            cluster_links: self.clustering.as_ref().map_or(0, |cluster| cluster.bus_memory()),
             export_link: self.slot_export.as_ref().and_then(|export| export.link()),
         }
     }

@@ -23,8 +23,10 @@ impl Node {
     /// The saved state has been loaded. The event stays in memory unless the node has a restart
     /// record, so that a server that never replicates creates no file.
     pub(super) fn record_start(&mut self, now: Now) {
-        let previous =
-            self.recovery.was_shut_down().map(|it| if it { "shutdown" } else { "crash" });
+        let previous = self
+            .recovery
+            .was_shut_down()
+            .map(|is_clean| if is_clean { "shutdown" } else { "crash" });
         let entry = Entry::new("started", now).with_some("previous", previous);
         self.event_log.record(with_position(entry, self.stream.restored_position()));
     }
@@ -91,9 +93,8 @@ impl Node {
     fn shard_label(&self) -> Option<String> {
         const SHOWN: usize = 3;
         let slots = self.clustering.as_ref()?.shard_slots();
-        let range = |(first, last): (u16, u16)| match first == last {
-            true => first.to_string(),
-            false => format!("{first}-{last}"),
+        let range = |(first, last): (u16, u16)| {
+            if first == last { first.to_string() } else { format!("{first}-{last}") }
         };
         let shown = slots.runs().take(SHOWN).map(range).collect::<Vec<_>>().join(",");
         match slots.runs().count() {

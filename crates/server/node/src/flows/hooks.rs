@@ -51,7 +51,9 @@ impl Node {
         blocking.forget(conn);
         migrations.forget(conn);
         slot_pause.forget(conn);
-        slot_import.iter_mut().for_each(|import| import.forget(conn));
+        if let Some(import) = slot_import {
+            import.forget(conn);
+        }
         limits.forget(conn);
         listings.forget(conn);
         monitors.forget(conn);

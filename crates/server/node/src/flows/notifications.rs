@@ -75,7 +75,7 @@ impl Node {
             }
         };
         let counted = |text: &[u8]| [format!("{}:", text.len()).as_bytes(), text].concat();
-        let list = fields.iter().map(|it| counted(it)).collect::<Vec<_>>().join(&b',');
+        let list = fields.iter().map(|field| counted(field)).collect::<Vec<_>>().join(&b',');
         emit('S', "subkeyspace", &[key], &[name, b"|", &list]);
         emit('T', "subkeyevent", &[name], &[&counted(key), b"|", &list]);
         for field in fields.iter().filter(|_| !key.contains(&b'\n')) {

@@ -18,7 +18,8 @@ impl Node {
         let primary_id = self.primary_link.unverified_id();
         // The source address of the link may not be one that this node listens on.
         let own = self.is_member().then(|| self.identity()).flatten();
-        let announce_ip = own.map(|it| it.address.host().into()).or(options.announce_ip);
+        let announce_ip =
+            own.map(|identity| identity.address.host().into()).or(options.announce_ip);
         LinkOptions {
             announce_ip,
             group: self.expected_group(),

@@ -53,7 +53,7 @@ impl Node {
         self.recovery.demote();
         self.pause.hold(hold::RECONNECT, false);
         let (primary, persistent) = (self.primary_link.target(), self.config.is_persistent());
-        let relation = primary.and_then(|it| self.recovery.take_relation(it, persistent));
+        let relation = primary.and_then(|primary| self.recovery.take_relation(primary, persistent));
         if let Some(relation) = relation.filter(|_| self.stream.is_synced()) {
             self.primary_link.set_relation(relation);
         }
@@ -98,7 +98,7 @@ impl Node {
                 has_replica: self.replica_links.has_online_replica(),
                 replicas: self.replica_links.replicas().iter().count(),
                 rescuing: self.rescue.is_pending(),
-                released: self.clustering.as_ref().is_some_and(|it| !it.is_recovering()),
+                released: self.clustering.as_ref().is_some_and(|cluster| !cluster.is_recovering()),
             };
             match self.recovery.advance(&node, now.mono, out) {
                 Task::None => return,

@@ -87,12 +87,11 @@ impl Node {
         self.stream.end_transaction();
         self.primary_link.end(now.mono, out);
         self.waits.end_all(&mut self.statistics, out);
-        match self.pause.pauses_replication() {
-            true => self.postpone_waiters(),
-            false => {
-                self.redirect_waiters(&target, out);
-                self.blocking.unblock_all((&mut self.sessions, &mut self.statistics), out);
-            }
+        if self.pause.pauses_replication() {
+            self.postpone_waiters()
+        } else {
+            self.redirect_waiters(&target, out);
+            self.blocking.unblock_all((&mut self.sessions, &mut self.statistics), out);
         }
         self.pause.demote();
         self.stream.revert_to_restored_id(!self.replica_links.has_readers());
@@ -181,7 +180,9 @@ impl Node {
             return Err("ERR FAILOVER is not valid when server is a replica.");
         }
         if self.needs_witness_lease() {
-            let address = self.lossless.find_replica(|it| request.allows(it.host(), it.port()));
+            let address = self
+                .lossless
+                .find_replica(|replica| request.allows(replica.host(), replica.port()));
             let address =
                 address.ok_or("ERR FAILOVER target replica is not in the in-sync set.")?;
             request.set_target(address.host(), address.port());

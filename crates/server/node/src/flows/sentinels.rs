@@ -65,11 +65,15 @@ impl Node {
     fn set_group(&mut self, id: Option<GroupId>, out: &mut Out) {
         self.recovery.group_mut().set_id(id);
         let group = self.recovery.group();
-        let is_foreign = |it: &&Session| {
-            it.modes.expected_group.zip(group).is_some_and(|(id, group)| !group.admits(id))
+        let is_foreign = |session: &&Session| {
+            session.modes.expected_group.zip(group).is_some_and(|(id, group)| !group.admits(id))
         };
-        for conn in
-            self.sessions.iter().filter(is_foreign).map(|it| it.conn).collect::<Vec<ConnId>>()
+        for conn in self
+            .sessions
+            .iter()
+            .filter(is_foreign)
+            .map(|session| session.conn)
+            .collect::<Vec<ConnId>>()
         {
             self.sessions.disconnect(conn, out);
         }

@@ -25,9 +25,10 @@ impl Node {
     /// Handles SIGINT or SIGTERM.
     pub(crate) fn signal(&mut self, signal: Signal, now: Now, out: &mut Out) {
         let paused = self.scripting.paused().is_some();
-        let under_way = match paused {
-            true => self.shutdown.take_signal().is_some(),
-            false => signal == Signal::Interrupt && self.shutdown.take_saving().is_some(),
+        let under_way = if paused {
+            self.shutdown.take_signal().is_some()
+        } else {
+            signal == Signal::Interrupt && self.shutdown.take_saving().is_some()
         };
         if signal == Signal::Interrupt && under_way {
             out.log(Level::Warning, format_args!("You insist... exiting now."));

@@ -54,7 +54,9 @@ impl Node {
     /// The number of keys that this primary holds in slots that it neither serves nor is migrating.
     pub(crate) fn unowned_keys(&self) -> usize {
         let topology = self.clustering.as_ref().and_then(|clustering| clustering.topology());
-        let Some(topology) = topology.filter(|it| it.me().primary.is_none()) else { return 0 };
+        let Some(topology) = topology.filter(|topology| topology.me().primary.is_none()) else {
+            return 0;
+        };
         let arriving = topology.importing_slots().union(&self.slot_markers.get().taken_slots());
         let is_unowned = |slot| !topology.is_mine(slot) && !arriving.contains(slot);
         let keyspace = &self.data.keyspace;
@@ -93,7 +95,9 @@ impl Node {
     #[cold]
     fn advance_slot_jobs(&mut self, units: u32, now: Now, out: &mut Out) {
         self.sync_markers(now, out);
-        let Some(topology) = self.clustering.as_ref().and_then(|it| it.topology().cloned()) else {
+        let Some(topology) =
+            self.clustering.as_ref().and_then(|cluster| cluster.topology().cloned())
+        else {
             return;
         };
         if topology.me().primary.is_some() {
@@ -208,13 +212,18 @@ impl Node {
     /// Closes the slots that the topology lets this shard serve and the markers do not.
     pub(super) fn update_slot_pause(&mut self, now: Now) {
         let Some(clustering) = &self.clustering else { return };
-        let is_primary = clustering.topology().is_none_or(|it| it.me().primary.is_none());
+        let is_primary =
+            clustering.topology().is_none_or(|topology| topology.me().primary.is_none());
         let (mut closed, mut throttled) =
             (self.slot_markers.get().incomplete_slots(), SlotSet::default());
         let mut close = |slots: &SlotSet| closed = closed.union(slots);
         if is_primary {
-            self.slot_markers.given().into_iter().for_each(|job| close(&job.slots));
-            self.slot_claims.pending().into_iter().for_each(&mut close);
+            if let Some(job) = self.slot_markers.given() {
+                close(&job.slots);
+            }
+            if let Some(slots) = self.slot_claims.pending() {
+                close(slots);
+            }
         }
         if let Some(export) = &mut self.slot_export {
             if matches!(export.phase(), Phase::Paused { .. }) {
@@ -223,7 +232,8 @@ impl Node {
                 throttled = export.job().slots.clone();
             }
         }
-        let importing = clustering.topology().map(|it| it.importing_slots()).unwrap_or_default();
+        let importing =
+            clustering.topology().map(|topology| topology.importing_slots()).unwrap_or_default();
         let closed = closed.intersection(&importing.union(clustering.shard_slots()));
         self.slot_pause.update(closed, throttled, is_primary, now.mono);
     }
@@ -268,8 +278,8 @@ impl Node {
         let mut budget = units.min(MAX_PURGE_STEPS) as usize * PURGE_KEYS;
         for slot in slots.iter() {
             loop {
-                let table = self.data.keyspace.tables_of(slot).find(|(_, it)| !it.is_empty());
-                let Some((db, keys)) = table.map(|(db, it)| (db, it.len())) else { break };
+                let table = self.data.keyspace.tables_of(slot).find(|(_, table)| !table.is_empty());
+                let Some((db, keys)) = table.map(|(db, table)| (db, table.len())) else { break };
                 if budget == 0 {
                     out.more_work(25);
                     return false;

@@ -166,13 +166,15 @@ impl HeldReplies {
     /// Disconnects the clients whose replies are held. An error would tell them that their
     /// commands were not executed. Returns their number.
     pub(crate) fn disconnect(&self, sessions: &mut Sessions, out: &mut Out) -> usize {
-        let is_held = |it: &&Session| {
-            it.written.lossless > self.batches.ended() || out.awaits_commit(it.conn)
+        let is_held = |session: &&Session| {
+            session.written.lossless > self.batches.ended() || out.awaits_commit(session.conn)
         };
         let held =
             sessions.iter().filter(|session| !session.closing || out.queued(session.conn) > 0);
         let held: Vec<ConnId> = held.filter(is_held).map(|session| session.conn).collect();
-        held.iter().for_each(|conn| sessions.disconnect(*conn, out));
+        for conn in held.iter() {
+            sessions.disconnect(*conn, out);
+        }
         held.len()
     }
 

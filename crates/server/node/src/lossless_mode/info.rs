@@ -63,7 +63,9 @@ impl LosslessMode {
     pub(crate) fn info(&self, cx: &InfoContext<'_>, line: &mut dyn FnMut(&str, &dyn Display)) {
         let (state, reason) = self.state(cx);
         line("lossless", &state);
-        reason.iter().for_each(|reason| line("lossless_reason", reason));
+        if let Some(reason) = &reason {
+            line("lossless_reason", reason);
+        }
         if let Some(why) = self.exclusion() {
             line("lossless_excluded", &why);
         }
@@ -75,7 +77,7 @@ impl LosslessMode {
         if let Some(record) = record {
             line("lossless_shard", &record.shard);
             line("lossless_term", &record.term.number);
-            let data_term = cx.data_term.and_then(|it| it.in_shard(record.shard));
+            let data_term = cx.data_term.and_then(|data_term| data_term.in_shard(record.shard));
             line("lossless_data_term", &data_term.map_or(0, |term| term.number));
             // In a cluster, the names are node IDs.
             if let Some(former) = record.former.first().and_then(|name| Address::parse(name)) {
@@ -102,7 +104,10 @@ impl LosslessMode {
         }
         self.witness_lines(cx.now, line);
         let committed = self.tenure().and_then(Tenure::committed).filter(|_| cx.held.is_waiting());
-        line("lossless_uncommitted_bytes", &committed.map_or(0, |it| cx.end.saturating_sub(it)));
+        line(
+            "lossless_uncommitted_bytes",
+            &committed.map_or(0, |offset| cx.end.saturating_sub(offset)),
+        );
         line("lossless_wait_ms", &cx.held.wait(cx.now).as_millis());
     }
 
@@ -147,7 +152,7 @@ impl LosslessMode {
         let record = self.protocol.record();
         let witnesses = record.map_or(&[][..], Record::witnesses);
         let states: Vec<_> =
-            witnesses.iter().map(|it| self.protocol.witness_state(it, now)).collect();
+            witnesses.iter().map(|witness| self.protocol.witness_state(witness, now)).collect();
         line("lossless_witnesses", &witnesses.len());
         let reachable = states.iter().filter(|state| **state == WitnessState::Ok).count();
         line("lossless_witnesses_reachable", &reachable);
@@ -246,7 +251,7 @@ impl LosslessMode {
         for (address, why) in self.links.errors() {
             text += &format!("; witness {address}: {why}");
         }
-        if let Some((file, why)) = self.file.as_ref().and_then(|it| Some((it, it.error()?))) {
+        if let Some((file, why)) = self.file.as_ref().and_then(|file| Some((file, file.error()?))) {
             text += &format!("; cannot write '{}': {why}", file.path());
         }
         wire::words::one_line(&text).to_string()
@@ -280,7 +285,8 @@ fn log_record(old: Option<&Record>, new: Option<&Record>, out: &mut Out) {
         );
     };
     let has_shrunk = old.is_some_and(|old| old.members.len() > new.members.len());
-    let witnesses: Vec<String> = new.witnesses().iter().map(|it| it.address.to_string()).collect();
+    let witnesses: Vec<String> =
+        new.witnesses().iter().map(|witness| witness.address.to_string()).collect();
     out.log(
         if has_shrunk { Level::Warning } else { Level::Notice },
         format_args!(
@@ -294,5 +300,5 @@ fn log_record(old: Option<&Record>, new: Option<&Record>, out: &mut Out) {
 }
 
 fn addresses(members: &[Member]) -> String {
-    members.iter().map(|it| it.identity.address.to_string()).collect::<Vec<_>>().join(", ")
+    members.iter().map(|member| member.identity.address.to_string()).collect::<Vec<_>>().join(", ")
 }

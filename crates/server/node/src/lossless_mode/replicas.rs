@@ -65,9 +65,9 @@ impl LosslessMode {
             let Some(report) = replica.handshake.copy else { continue };
             let (copy, host) = (CopyId(report.id), links.host(conn, sessions));
             let mut members = self.protocol.record().into_iter().flat_map(|record| &record.members);
-            let listed = members.find(|it| it.copy == copy);
+            let listed = members.find(|member| member.copy == copy);
             let node_id = report.node_id.as_ref().and_then(|id| str::from_utf8(id).ok());
-            let node_id = node_id.or(listed.and_then(|it| it.identity.node_id.as_deref()));
+            let node_id = node_id.or(listed.and_then(|member| member.identity.node_id.as_deref()));
             // A replica from outside a deployment must never become its primary.
             if self.membership.is_some() && node_id.is_none() && listed.is_none() {
                 continue;
@@ -80,7 +80,9 @@ impl LosslessMode {
             }
             let address = Address::new(&host, replica.handshake.port);
             let identity = address.and_then(|address| Identity::new(address, node_id));
-            if let Some(identity) = identity.filter(|_| progress.iter().all(|it| it.copy != copy)) {
+            if let Some(identity) =
+                identity.filter(|_| progress.iter().all(|other| other.copy != copy))
+            {
                 let needs_snapshot = replica.stage != ReplicaState::Online;
                 // It stands last, and is the last choice for a handover.
                 let is_small = report.priority != 0 && memory.is_too_much_for(replica.max_memory);
@@ -136,8 +138,9 @@ impl LosslessMode {
         if record.is_none() && self.protocol.record().is_some() {
             return;
         }
-        let online =
-            replicas.iter().filter(|(_, it)| it.holdfast && it.stage == ReplicaState::Online);
+        let online = replicas
+            .iter()
+            .filter(|(_, replica)| replica.holdfast && replica.stage == ReplicaState::Online);
         let online: Vec<ConnId> = online.map(|(conn, _)| conn).collect();
         let Followers { announced, audience, announced_at, .. } = &mut self.followers;
         let current = record.map(|record| (record.shard, record.position()));
@@ -175,7 +178,7 @@ impl LosslessMode {
 
     /// Takes the term from a PING of the primary or the AOF, if that is a note.
     pub(crate) fn apply_term(ping: &[&[u8]], stream: &mut ReplicationStream) {
-        if let Some(text) = ping.get(1).and_then(|it| it.strip_prefix(NOTE_PREFIX.as_bytes())) {
+        if let Some(text) = ping.get(1).and_then(|word| word.strip_prefix(NOTE_PREFIX.as_bytes())) {
             stream.set_term(DataTerm::parse(text));
         }
     }

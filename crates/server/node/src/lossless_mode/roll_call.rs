@@ -34,7 +34,7 @@ impl RollCall {
             return;
         }
         let founded = *self.founded.get_or_insert(now);
-        let present = replicas.iter().filter(|(_, it)| it.last_seen > founded).count();
+        let present = replicas.iter().filter(|(_, replica)| replica.last_seen > founded).count();
         if !is_leading || present >= self.expected || now.since(founded) >= TIMEOUT {
             *self = RollCall::default();
         }

@@ -175,7 +175,9 @@ impl Migrations {
     /// Ends every command that is under way with this reply, and discards what it has not sent.
     pub(crate) fn abort_all(&mut self, reply: &str, out: &mut Out) {
         for job in self.jobs.iter_mut().filter(|job| !job.is_finished()) {
-            job.conn().into_iter().for_each(|conn| out.close(conn));
+            if let Some(conn) = job.conn() {
+                out.close(conn);
+            }
             job.state = State::Finished(reply.into());
         }
     }

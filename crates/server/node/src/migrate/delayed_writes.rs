@@ -53,9 +53,6 @@ impl Migrations {
 
     /// Takes the delayed requests for a retry, if a migration or slot assignment has finished.
     pub(crate) fn take_held(&mut self) -> Vec<DelayedRequest> {
-        match std::mem::take(&mut self.over) {
-            true => std::mem::take(&mut self.held),
-            false => Vec::new(),
-        }
+        if std::mem::take(&mut self.over) { std::mem::take(&mut self.held) } else { Vec::new() }
     }
 }

@@ -397,7 +397,9 @@ impl Aof {
 
     /// Takes commands of a replica that are for the file but not in the replication stream.
     pub(crate) fn write_local(&mut self, commands: &[u8]) {
-        self.writer.iter_mut().for_each(|writer| writer.write_local(commands));
+        if let Some(writer) = &mut self.writer {
+            writer.write_local(commands);
+        }
     }
 
     /// Submits local commands before the replication stream continues, to preserve their order.

@@ -78,7 +78,9 @@ impl CommandSink for &mut Checked<'_> {
             *self.restore = number::parse_u64(id);
             // The line is not part of the replication stream.
             let len = (args[0].len() + CRLF.len()) as u64;
-            self.repl_position.iter_mut().for_each(|(_, from)| *from += len);
+            if let Some((_, from)) = &mut self.repl_position {
+                *from += len;
+            }
         }
         self.whole = if command_end.more { self.whole } else { command_end.end };
     }
@@ -285,7 +287,7 @@ mod tests {
         let file = [b"#HISTORY:? 1000 0\r\n", SET, b"#RESTORE:17\r\n"].concat();
         replay.take(&file, &mut sink_fn(|_, _, _| {}));
         assert_eq!(replay.restore(), Some(17));
-        assert_eq!(replay.origin().and_then(|it| it.offset), Some(1000 + SET.len() as u64));
+        assert_eq!(replay.origin().and_then(|origin| origin.offset), Some(1000 + SET.len() as u64));
         replay.take(SET, &mut sink_fn(|_, _, _| {}));
         assert_eq!(replay.restore(), None);
     }

@@ -71,9 +71,10 @@ impl LoadFailure {
     /// Returns repair instructions for the AOF file at `path`.
     pub(crate) fn advice_for_part(&self, path: &str, config: &Config) -> String {
         // A pre-7.0 single-file AOF has no manifest and is outside the AOF directory.
-        let (manifest, dir) = match path == config.aof.filename {
-            true => (path.to_owned(), path),
-            false => (config.aof.manifest(), config.aof.dirname.as_str()),
+        let (manifest, dir) = if path == config.aof.filename {
+            (path.to_owned(), path)
+        } else {
+            (config.aof.manifest(), config.aof.dirname.as_str())
         };
         let fix = format!("holdfast check-aof --fix {manifest}");
         match self.remedy {

@@ -254,9 +254,10 @@ impl Loading {
     fn feed(&mut self, bytes: &[u8], last: bool, out: &mut Out) -> LoadStep {
         if matches!(self.part.format, Format::Unknown) {
             let leads = matches!(self.source, LoadSource::Aof { .. });
-            self.part.format = match is_snapshot(bytes) {
-                true => Format::Snapshot(Box::new(RdbParser::new(self.settings.clone(), leads))),
-                false => Format::Commands(Box::default()),
+            self.part.format = if is_snapshot(bytes) {
+                Format::Snapshot(Box::new(RdbParser::new(self.settings.clone(), leads)))
+            } else {
+                Format::Commands(Box::default())
             };
         }
         self.sizes.read += bytes.len() as u64;

@@ -116,9 +116,10 @@ impl ReplicaLinks {
                 // A Holdfast replica that sends no claim refuses the snapshot if it has writes
                 // beyond this offset, so it is told the true one only when those were lost.
                 let began = if replica.ahead { *began } else { i64::MAX as u64 };
-                let word = match replica.holdfast {
-                    true => format!(" holdfast {began} checked"),
-                    false => String::new(),
+                let word = if replica.holdfast {
+                    format!(" holdfast {began} checked")
+                } else {
+                    String::new()
                 };
                 out.queue(*conn, format!("+FULLRESYNC {id} {position}{word}\r\n").as_bytes());
             }
@@ -129,7 +130,7 @@ impl ReplicaLinks {
     /// Closes a connection that wanted only the snapshot, once that has been sent. Until then,
     /// `repl-timeout` applies to it.
     pub(crate) fn drained(&self, conn: ConnId, out: &mut Out) {
-        if self.replica(conn).is_some_and(|it| it.is_finishing()) {
+        if self.replica(conn).is_some_and(|replica| replica.is_finishing()) {
             match out.queued(conn) {
                 0 => out.close_after_flush(conn),
                 _ => out.notify_when_drained(conn),

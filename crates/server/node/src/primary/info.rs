@@ -102,7 +102,8 @@ impl ReplicaLinks {
 
     /// Returns the address and handshake of a Holdfast replica whose PSYNC is not yet accepted.
     pub(crate) fn handshake(&self, session: &Session) -> Option<(Target, &Handshake)> {
-        let introduced = |it: &&Replica| it.holdfast && it.stage == ReplicaState::Handshake;
+        let introduced =
+            |replica: &&Replica| replica.holdfast && replica.stage == ReplicaState::Handshake;
         let says = &self.replicas.get(session.conn).filter(introduced)?.handshake;
         let host = says.ip.clone().unwrap_or_else(|| without_port(&session.remote()));
         Some((Target { host, port: says.port }, says))
@@ -111,10 +112,14 @@ impl ReplicaLinks {
     /// The replicas that could supply lost writes after a crash.
     pub(crate) fn recovery_sources(&self, sessions: &Sessions) -> Vec<Target> {
         let accepts = |claim: Claim| claim.holding.relation == Relation::Accepting;
-        let source = |it: &Replica| it.holdfast && !it.handshake.claim.is_some_and(accepts);
+        let source =
+            |replica: &Replica| replica.holdfast && !replica.handshake.claim.is_some_and(accepts);
         let replicas = self.replicas.iter().filter(|(_, replica)| source(replica));
         replicas
-            .map(|(conn, it)| Target { host: host_of(conn, it, sessions), port: it.handshake.port })
+            .map(|(conn, replica)| Target {
+                host: host_of(conn, replica, sessions),
+                port: replica.handshake.port,
+            })
             // A session is not in the table while its own command runs.
             .filter(|replica| !replica.host.is_empty())
             .collect()
@@ -133,7 +138,7 @@ impl ReplicaLinks {
     /// Logs the end of a session, if it was a replica's.
     pub(crate) fn log_loss(&self, session: &Session, out: &mut machine::Out) {
         let replica = self.replicas.get(session.conn);
-        if let Some(replica) = replica.filter(|it| it.stage != ReplicaState::Handshake) {
+        if let Some(replica) = replica.filter(|replica| replica.stage != ReplicaState::Handshake) {
             let host =
                 replica.handshake.ip.clone().unwrap_or_else(|| without_port(&session.remote()));
             let port = replica.handshake.port;

@@ -58,7 +58,7 @@ impl Attempt {
         let data = self.usable_data(handshake);
         let earlier = self.answers.iter().position(|answer| answer.replica == replica);
         let earlier: Option<ReplicaReport> =
-            earlier.map(|at| self.answers.remove(at)).filter(|it| it.data == data);
+            earlier.map(|at| self.answers.remove(at)).filter(|answer| answer.data == data);
         if let (None, Some((id, offset))) = (&earlier, data) {
             let Target { host, port } = &replica;
             out.log(
@@ -83,7 +83,10 @@ impl Attempt {
 
     /// The answers of replicas that are ahead of this node, with their IDs and offsets.
     fn ahead(&self) -> impl Iterator<Item = (&ReplicaReport, ReplicationId, u64)> {
-        let all = self.answers.iter().filter_map(|it| it.data.map(|(id, offset)| (it, id, offset)));
+        let all = self
+            .answers
+            .iter()
+            .filter_map(|answer| answer.data.map(|(id, offset)| (answer, id, offset)));
         all.filter(|(.., offset)| self.retained.is_behind(*offset))
     }
 
@@ -99,7 +102,7 @@ impl Attempt {
     /// A copy from this replica has failed.
     pub(super) fn fail(&mut self, replica: &Target) {
         let answers = self.answers.iter_mut();
-        answers.filter(|it| it.replica == *replica).for_each(|answer| answer.failed = true);
+        answers.filter(|answer| answer.replica == *replica).for_each(|answer| answer.failed = true);
     }
 
     /// Whether a replica has newer data that could not be copied.
@@ -120,8 +123,10 @@ impl Attempt {
                 let previous = previous.filter(|(_, upto)| self.retained.is_behind(*upto));
                 ids.extend(previous.map(|(id, _)| id).into_iter().chain([id]));
             }
-            None => ids.extend(self.answers.iter().filter_map(|it| Some(it.data?.0))),
+            None => ids.extend(self.answers.iter().filter_map(|answer| Some(answer.data?.0))),
         }
-        ids.into_iter().for_each(|id| record.add_gap(id, self.retained));
+        for id in ids {
+            record.add_gap(id, self.retained);
+        }
     }
 }

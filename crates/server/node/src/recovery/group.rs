@@ -68,8 +68,9 @@ impl Group {
         let [host, port, id, _, name, primary_host, primary_port, epoch] = words[..] else {
             return None;
         };
-        let is_word =
-            |it: &str| (1..256).contains(&it.len()) && it.bytes().all(|it| it.is_ascii_graphic());
+        let is_word = |word: &str| {
+            (1..256).contains(&word.len()) && word.bytes().all(|byte| byte.is_ascii_graphic())
+        };
         [host, id, name, primary_host].into_iter().all(is_word).then_some(())?;
         let (epoch, address) =
             (epoch.parse().ok()?, Target { host: host.into(), port: port.parse().ok()? });

@@ -18,7 +18,9 @@ impl Recovery {
 
     /// Whether a replica may hold lost writes. Versions that send no claim decide by themselves.
     pub(crate) fn may_have_lost(&self, handshake: &Handshake, own: ReplicationIds) -> bool {
-        let lost = |(id, offset)| self.retained(id, own).is_some_and(|it| it.is_behind(offset));
+        let lost = |(id, offset)| {
+            self.retained(id, own).is_some_and(|retained| retained.is_behind(offset))
+        };
         handshake.claim.is_none() && handshake.data_offset.is_some_and(lost)
     }
 

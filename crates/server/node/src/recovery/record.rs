@@ -221,7 +221,9 @@ impl fmt::Display for Record {
         }
         writeln!(f, "replicas {}", self.replica_count)?;
         let replicas = self.replicas.iter().map(|target| ("replica", target));
-        for (keyword, target) in replicas.chain(self.primary.iter().map(|it| ("primary", it))) {
+        for (keyword, target) in
+            replicas.chain(self.primary.iter().map(|primary| ("primary", primary)))
+        {
             // A peer chooses its host name, which has to stay one word.
             let host = target.host.replace(char::is_whitespace, "?");
             writeln!(f, "{keyword} {} {}", if host.is_empty() { "?" } else { &host }, target.port)?;
@@ -304,7 +306,10 @@ mod tests {
         let record = Record::parse(SECOND.as_bytes()).expect("a record");
         assert_eq!(record.to_string(), SECOND);
         assert_eq!(record.shutdown, Some(DataFile::ALL.to_vec()));
-        assert_eq!(record.files.map(|file| file.map(|it| it.external)), [Some(true), Some(false)]);
+        assert_eq!(
+            record.files.map(|file| file.map(|version| version.external)),
+            [Some(true), Some(false)]
+        );
     }
 
     #[test]

@@ -195,7 +195,9 @@ impl RecordFile {
         result: &Result<FileOutput, FileError>,
         out: &mut Out,
     ) -> bool {
-        let Some(at) = self.pending.iter().position(|(it, _)| *it == ticket) else { return false };
+        let Some(at) = self.pending.iter().position(|(pending, _)| *pending == ticket) else {
+            return false;
+        };
         match (self.pending.remove(at).1, result) {
             (Operation::Open, Err(error)) if error.kind == FileErrorKind::NotFound => {}
             (Operation::Open, _) => (self.found, self.wanted) = (true, true),
@@ -255,8 +257,12 @@ impl RecordFile {
             return false;
         };
         let stamp = Stamp { len, modified_ns };
-        let same = known.filter(|it| it.stamp == stamp || ignores_time && it.stamp.len == len);
-        *known = Some(FileVersion { stamp, external: same.map_or(external, |it| it.external) });
+        let same = known
+            .filter(|version| version.stamp == stamp || ignores_time && version.stamp.len == len);
+        *known = Some(FileVersion {
+            stamp,
+            external: same.map_or(external, |version| version.external),
+        });
         same.is_some()
     }
 

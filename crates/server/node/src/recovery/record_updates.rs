@@ -136,7 +136,9 @@ impl Recovery {
     pub(crate) fn close(&mut self, complete: Vec<DataFile>, end: u64, aof_sync: Option<Ticket>) {
         (self.disk.record.shutdown, self.disk.record.final_offset) = (Some(complete), Some(end));
         self.disk.allow_retry();
-        aof_sync.into_iter().for_each(|ticket| self.disk.await_aof_sync(ticket));
+        if let Some(ticket) = aof_sync {
+            self.disk.await_aof_sync(ticket);
+        }
     }
 
     /// A last write to the AOF has failed.

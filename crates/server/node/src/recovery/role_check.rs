@@ -69,7 +69,9 @@ impl RoleCheck {
     ) {
         let mut request = Vec::new();
         // A wrong password leaves a connection as it is, so all of them can be tried.
-        options.credentials.iter().for_each(|credentials| credentials.encode(&mut request));
+        for credentials in &options.credentials {
+            credentials.encode(&mut request);
+        }
         encode(&["SENTINEL", "MYID"], &mut request);
         encode(&["SENTINEL", "MASTER", &watch.name], &mut request);
         encode(&["SENTINEL", "REPLICAS", &watch.name], &mut request);
@@ -138,8 +140,8 @@ impl RoleCheck {
 
     /// Ends the check if it is over. Returns the successor, if the Sentinels have named one.
     pub(crate) fn finish(&mut self, now: Instant, out: &mut Out) -> Option<Option<Target>> {
-        let is_over = |it: &mut Check| {
-            it.deadline <= now || it.links.iter().all(|link| matches!(link, Link::Done))
+        let is_over = |check: &mut Check| {
+            check.deadline <= now || check.links.iter().all(|link| matches!(link, Link::Done))
         };
         let check = self.check.take_if(is_over)?;
         for link in &check.links {
@@ -197,7 +199,8 @@ impl Check {
         let (epoch, run_id) =
             (field(primary, "config-epoch")?.parse().ok()?, field(primary, "runid")?);
         // An operator who detaches a replica has the Sentinels forget it.
-        let is_listed = replicas.iter().any(|it| field(it, "runid") == Some(&self.watch.run_id));
+        let is_listed =
+            replicas.iter().any(|replica| field(replica, "runid") == Some(&self.watch.run_id));
         let is_replaced = epoch > self.watch.epoch || self.was_replica && is_listed;
         let address = Target {
             host: field(primary, "ip")?.into(),

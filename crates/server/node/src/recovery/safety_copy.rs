@@ -218,7 +218,9 @@ impl SafetyCopy {
         result: &Result<FileOutput, FileError>,
         out: &mut Out,
     ) {
-        let Some(at) = self.naming.iter().position(|(it, ..)| *it == ticket) else { return };
+        let Some(at) = self.naming.iter().position(|(pending, ..)| *pending == ticket) else {
+            return;
+        };
         let (_, path, what) = self.naming.remove(at);
         match result {
             Ok(_) => log_kept(what, &path, out),

@@ -276,7 +276,7 @@ impl PrimaryLink {
     /// state.
     pub(crate) fn finish(&mut self) -> Option<(String, SyncedReplInfo)> {
         let IncomingRdb { offer, origin, sink, .. } =
-            self.incoming.take_if(|it| it.is_switched())?;
+            self.incoming.take_if(|incoming| incoming.is_switched())?;
         match sink {
             Sink::File { path, .. } => Some((path, SyncedReplInfo { offer, origin })),
             Sink::Memory(_) => None,

@@ -21,9 +21,10 @@ impl Node {
             return out.close(conn);
         }
         let admission = &self.config.admission;
-        match admission.accept(&mut self.sessions, usize::MAX, conn, peer, now.mono, out) {
-            true => self.statistics.connections += 1,
-            false => self.statistics.rejected_connections += 1,
+        if admission.accept(&mut self.sessions, usize::MAX, conn, peer, now.mono, out) {
+            self.statistics.connections += 1;
+        } else {
+            self.statistics.rejected_connections += 1;
         }
         if let Some(session) = self.sessions.get_mut(conn) {
             // A client of the Unix socket needs ports that the other nodes have.

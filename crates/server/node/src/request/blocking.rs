@@ -89,14 +89,15 @@ impl Node {
         let mut data =
             self.data.at(db_slot, now, self.config.stamp(now), &self.config.memory.thresholds);
         let value = data.peek(hash, key).map(|entry| entry.view());
-        let held = match value.is_some() || self.blocking.on_removal().contains_key(name) {
-            true => waiting.find_map(|conn| {
+        let held = if value.is_some() || self.blocking.on_removal().contains_key(name) {
+            waiting.find_map(|conn| {
                 // An element that is popped for a disconnected client would be lost.
                 let is_closing = self.sessions.get(conn).is_some_and(|session| session.closing);
                 let is_gone = || is_closing || out.is_disconnected(conn);
                 self.blocking.take_if_met(conn, name, value, now.wall.millis(), is_gone)
-            }),
-            false => None,
+            })
+        } else {
+            None
         };
         if self.data.effects.changes() != 0 {
             self.commit(*db, &[], &[]);

@@ -33,7 +33,7 @@ impl Node {
         let event = if spec.flags.has(flag::FAST) { "fast-command" } else { "command" };
         self.statistics.record_latency(event, ticks, &self.config.latency, now.wall.secs());
         let shared = self.data.splices.iter().rev().take_while(|splice| splice.at > reply.start);
-        let bytes_out = (reply.len() + shared.map(|it| it.range.len()).sum::<usize>()) as u64;
+        let bytes_out = (reply.len() + shared.map(|value| value.range.len()).sum::<usize>()) as u64;
         let bytes_in = encoded_len(args);
         // A script's commands cause no traffic, and their time is part of the script's.
         let is_direct = !session.modes.script;
@@ -67,12 +67,13 @@ impl Node {
 
     fn record_keys(&mut self, spec: &Command, args: &[&[u8]], cost: Cost, now: Now) {
         let now = now.wall.millis();
-        let Some(hot_keys) = self.statistics.hot_keys.as_mut().filter(|it| it.is_active(now))
+        let Some(hot_keys) =
+            self.statistics.hot_keys.as_mut().filter(|hot_keys| hot_keys.is_active(now))
         else {
             return self.track_hot_keys(now);
         };
-        let keys = key_positions(spec, args).into_iter().filter(|it| it.uses & NOT_KEY == 0);
-        let keys: Vec<&[u8]> = keys.filter_map(|it| args.get(it.index).copied()).collect();
+        let keys = key_positions(spec, args).into_iter().filter(|key| key.uses & NOT_KEY == 0);
+        let keys: Vec<&[u8]> = keys.filter_map(|key| args.get(key.index).copied()).collect();
         hot_keys.record(&keys, cost, self.random.number());
     }
 }

@@ -249,7 +249,10 @@ impl Node {
         now: Now,
     ) -> Result<(), CommandRejection> {
         let exists = is_live(&self.data.keyspace, session.db, call.request.args[1], now);
-        if !self.clustering.as_ref().is_some_and(|it| it.is_late_key(call.slot, session.id, exists))
+        if !self
+            .clustering
+            .as_ref()
+            .is_some_and(|cluster| cluster.is_late_key(call.slot, session.id, exists))
         {
             return Ok(());
         }

@@ -58,7 +58,8 @@ impl Parser for RequestParser {
             let Some(raw) = find_request(input, at, &mut self.args) else { break };
             let arg = |index: usize| Some(&input[self.args[first_arg..].get(index)?.range()]);
             let spec = arg(0).and_then(command::lookup);
-            let key = spec.filter(|it| it.first_key > 0).and_then(|it| arg(it.first_key.into()));
+            let key =
+                spec.filter(|spec| spec.first_key > 0).and_then(|spec| arg(spec.first_key.into()));
             self.requests.push(ParsedRequest {
                 spec,
                 hash: key.map_or(Hash::default(), |key| self.hasher.hash(key)),
@@ -82,7 +83,7 @@ impl RequestParser {
 impl<'p> ParsedInput<'p> {
     #[inline]
     pub(crate) fn of(Parsed { parser, index }: Parsed<'p>) -> Self {
-        parser.downcast::<RequestParser>().map_or_else(Self::default, |it| it.input(index))
+        parser.downcast::<RequestParser>().map_or_else(Self::default, |parser| parser.input(index))
     }
 
     #[inline]
@@ -147,13 +148,16 @@ impl Node {
         parser: &RequestParser,
     ) -> u32 {
         let (mut batch, mut ahead) = (Batch::new(), [Lookahead::default(); BATCH]);
-        let is_brief =
-            |it: &ParsedRequest| it.spec.is_some_and(|it| self.specs[it.id as usize].brief);
+        let is_brief = |request: &ParsedRequest| {
+            request.spec.is_some_and(|spec| self.specs[spec.id as usize].brief)
+        };
         let mut slow = 0;
         for (index, (conn, bytes)) in inputs.iter().enumerate() {
             let mut parsed = parser.input(index);
-            let is_complete =
-                parsed.requests.last().is_some_and(|it| it.raw.range().end == bytes.len());
+            let is_complete = parsed
+                .requests
+                .last()
+                .is_some_and(|request| request.raw.range().end == bytes.len());
             slow |= u32::from(!is_complete || !parsed.requests.iter().all(is_brief)) << index;
             if let ([_], true, Some(session)) =
                 (parsed.requests, inputs.len() > 1, self.sessions.get(*conn))

@@ -92,7 +92,7 @@ impl Node {
                 let requests = (0..queue.requests.len()).map(|index| queue.requests.get(index));
                 requests.into_iter().any(|(spec, args, _)| self.may_write(spec, &args))
             });
-        let demands = self.specs[spec.id as usize].demands | queue.map_or(0, |it| it.demands);
+        let demands = self.specs[spec.id as usize].demands | queue.map_or(0, |queue| queue.demands);
         if !self.pause.delays(writes || self.pause.delays_reads() && demands & gate::DATA != 0) {
             return false;
         }

@@ -34,15 +34,17 @@ impl Node {
             _ => is_read(spec),
         };
         let writes = (demands | self.demands_in_queue(spec, args)) & gate::WRITE != 0;
-        match writes || reads && !session.modes.readonly {
-            true => Err(CommandRejection::Redirect(redirect(target))),
-            false => Ok(()),
+        if writes || reads && !session.modes.readonly {
+            Err(CommandRejection::Redirect(redirect(target)))
+        } else {
+            Ok(())
         }
     }
 
     /// Sends the blocked clients that can be redirected to this node's new primary.
     pub(crate) fn redirect_waiters(&mut self, target: &Target, out: &mut Out) {
-        let can_follow = |conn: &_| self.sessions.get(*conn).is_some_and(|it| it.modes.redirect);
+        let can_follow =
+            |conn: &_| self.sessions.get(*conn).is_some_and(|session| session.modes.redirect);
         let waiters = self.blocking.waiters().map(|(conn, _)| conn).filter(can_follow);
         let error = format!("-{}\r\n", redirect(target));
         for conn in waiters.filter(|_| self.clustering.is_none()).collect::<Vec<_>>() {

@@ -173,8 +173,10 @@ impl Node {
     }
 
     fn watch(&mut self, session: &mut Session, key: &[u8], now: Now) {
-        let was_owned =
-            self.clustering.as_ref().is_some_and(|it| it.shard_slots().contains(slot(key)));
+        let was_owned = self
+            .clustering
+            .as_ref()
+            .is_some_and(|cluster| cluster.shard_slots().contains(slot(key)));
         let (db, keyspace) = (session.db, &mut self.data.keyspace);
         let state = || (keyspace.watch(db, key), is_live(keyspace, db, key, now));
         session.transaction.watched.add(db, key, was_owned, state);
@@ -219,9 +221,9 @@ impl Node {
         let (Some(clustering), slot) = (&self.clustering, slot(&watching.key)) else {
             return false;
         };
-        let moving = clustering.topology().and_then(|it| it.moving.as_ref());
+        let moving = clustering.topology().and_then(|topology| topology.moving.as_ref());
         !clustering.shard_slots().contains(slot)
             || self.slot_pause.is_closed(slot)
-            || !watching.live && moving.is_some_and(|it| it.to.contains_key(&slot))
+            || !watching.live && moving.is_some_and(|moving| moving.to.contains_key(&slot))
     }
 }

@@ -79,7 +79,9 @@ impl Libraries {
             (!stays).then(|| name.clone())
         };
         let gone: Vec<_> = self.ready.iter().filter_map(gone).collect();
-        gone.iter().for_each(|name| self.remove(name));
+        for name in gone.iter() {
+            self.remove(name);
+        }
         self.has_failures = false;
         for (name, text) in texts.iter() {
             if self.ready.contains_key(name) {
@@ -236,15 +238,18 @@ impl Libraries {
     /// Unloads the functions of these libraries.
     fn discard(&mut self, libraries: impl IntoIterator<Item = Library>) {
         if let Some(engine) = &mut self.engine {
-            libraries.into_iter().for_each(|library| engine.unload(library.functions));
+            for library in libraries {
+                engine.unload(library.functions);
+            }
         }
     }
 
     /// Looks up a function, ignoring case.
     pub(crate) fn find(&self, name: &[u8]) -> Option<&Callable> {
-        match name.iter().any(u8::is_ascii_uppercase) {
-            true => self.names.get(&name.to_ascii_lowercase()),
-            false => self.names.get(name),
+        if name.iter().any(u8::is_ascii_uppercase) {
+            self.names.get(&name.to_ascii_lowercase())
+        } else {
+            self.names.get(name)
         }
     }
 

@@ -108,7 +108,8 @@ impl SlotClaims {
         self.complete_since = None;
         let is_final = |(_, since): &(Obstacle, Instant)| now.since(*since) >= settle_time;
         let is_due = self.obstacles.get(&job.name).is_some_and(is_final);
-        let obstacle = is_due.then(|| self.obstacles.remove(&job.name)).flatten().map(|it| it.0);
+        let obstacle =
+            is_due.then(|| self.obstacles.remove(&job.name)).flatten().map(|obstacle| obstacle.0);
         if obstacle == Some(Obstacle::Vacant) {
             // The source has seen a claim of this node's predecessor, and no longer offers them.
             self.offered = Some(job.name);
@@ -120,9 +121,10 @@ impl SlotClaims {
         } else if obstacle == Some(Obstacle::Refused) {
             // A TAKE from an old file must not delete the keys of a later key-by-key import.
             let importing = slots.intersection(&topology.importing_slots());
-            ClaimStep::Write(match importing.is_empty() {
-                true => Marker::Drop(slots),
-                false => Marker::End(importing),
+            ClaimStep::Write(if importing.is_empty() {
+                Marker::Drop(slots)
+            } else {
+                Marker::End(importing)
             })
         } else {
             ClaimStep::Claim(Job { slots, ..job.clone() })
@@ -135,7 +137,10 @@ impl SlotClaims {
 
     /// The commit and the replication offset that the attempt waits for.
     pub(crate) fn awaited(&self) -> Option<(u64, u64)> {
-        self.attempt.as_ref().filter(|it| !it.is_requested).map(|it| (it.commit, it.offset))
+        self.attempt
+            .as_ref()
+            .filter(|attempt| !attempt.is_requested)
+            .map(|attempt| (attempt.commit, attempt.offset))
     }
 
     /// Ends an attempt whose commit has failed.
@@ -169,7 +174,7 @@ impl SlotClaims {
         now: Instant,
     ) -> Option<Job> {
         let Attempt { job, .. } =
-            self.attempt.take_if(|it| it.is_requested && number == self.number)?;
+            self.attempt.take_if(|attempt| attempt.is_requested && number == self.number)?;
         self.owned = self.owned.union(&job.slots.intersection(mine));
         let is_complete = job.slots.without(mine).is_empty();
         let obstacle = if is_decided { Obstacle::Refused } else { Obstacle::Vacant };

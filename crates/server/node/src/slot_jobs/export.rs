@@ -139,7 +139,9 @@ impl SlotExport {
     }
 
     pub(crate) fn disconnect(&mut self, keyspace: &mut Keyspace, out: &mut Out) {
-        self.link.take().into_iter().for_each(|link| link.close(keyspace, out));
+        if let Some(link) = self.link.take() {
+            link.close(keyspace, out);
+        }
     }
 
     /// Schedules the next offer, and returns the problem to show meanwhile.
@@ -178,7 +180,8 @@ fn target_shard<'t>(topology: &'t Topology, job: &'t Job) -> impl Iterator<Item 
     let named = topology.node(job.target);
     let is_member = move |node: &&NodeView| {
         node.shard == job.target_shard
-            || named.is_some_and(|it| it.shard == node.shard || it.primary == Some(node.id))
+            || named
+                .is_some_and(|target| target.shard == node.shard || target.primary == Some(node.id))
     };
     topology.nodes.iter().filter(is_member).filter(|node| node.shard != topology.me().shard)
 }

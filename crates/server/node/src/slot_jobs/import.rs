@@ -181,7 +181,9 @@ impl SlotImport {
 
     pub(crate) fn report_ready(&mut self, out: &mut Out) {
         self.stage = Stage::Ready;
-        self.link.iter().for_each(|link| out.queue(link.conn, b"+READY\r\n"));
+        if let Some(link) = &self.link {
+            out.queue(link.conn, b"+READY\r\n");
+        }
     }
 }
 

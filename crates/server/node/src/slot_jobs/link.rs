@@ -79,7 +79,9 @@ impl ExportLink {
     ) -> Self {
         let Destination { peer, target, credentials, source, tls } = to;
         let mut requests = Vec::new();
-        credentials.iter().for_each(|credentials| credentials.encode(&mut requests));
+        if let Some(credentials) = &credentials {
+            credentials.encode(&mut requests);
+        }
         encode(&offer.words().iter().collect::<Vec<_>>(), &mut requests);
         let attempt =
             ConnectAttempt::begin_with(&target, source, tls, Token(TOKENS | random >> 8), out);
@@ -138,7 +140,9 @@ impl ExportLink {
 
     /// Closes the connection.
     pub(crate) fn close(mut self, keyspace: &mut Keyspace, out: &mut Out) {
-        self.conn().into_iter().for_each(|conn| out.close(conn));
+        if let Some(conn) = self.conn() {
+            out.close(conn);
+        }
         self.closed(keyspace);
     }
 
@@ -190,7 +194,8 @@ impl ExportLink {
     fn on_reply(&mut self, reply: &[u8], now: Instant) {
         let error = || wire::words::one_line(&String::from_utf8_lossy(&reply[1..])).to_string();
         if std::mem::take(&mut self.awaits_auth) {
-            return self.auth_error = reply.starts_with(b"-").then(error);
+            self.auth_error = reply.starts_with(b"-").then(error);
+            return;
         }
         match (&mut self.state, reply) {
             (State::Offered(conn), b"+OK") => {

@@ -108,9 +108,10 @@ impl SlotPause {
 
     /// Takes the waiting requests for a retry, if the slots have changed since.
     pub(crate) fn take_requests(&mut self) -> Vec<DelayedRequest> {
-        match std::mem::take(&mut self.is_retry_due) {
-            true => std::mem::take(&mut self.requests),
-            false => Vec::new(),
+        if std::mem::take(&mut self.is_retry_due) {
+            std::mem::take(&mut self.requests)
+        } else {
+            Vec::new()
         }
     }
 

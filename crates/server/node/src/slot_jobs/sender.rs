@@ -125,7 +125,7 @@ impl Sender {
                 self.push_control(&[link_command::COPIED]);
             }
             if let Some(Item::Commands(bytes)) =
-                self.queue.pop_front_if(|it| matches!(it, Item::Commands(_)))
+                self.queue.pop_front_if(|item| matches!(item, Item::Commands(_)))
             {
                 (self.waiting, self.sent) =
                     (self.waiting - bytes.len() as u64, self.sent + bytes.len() as u64);
@@ -226,12 +226,14 @@ impl Sender {
         let mut args = Vec::new();
         while let Some(rest) = split_command(effects, &mut args) {
             match args[..] {
-                [b"SELECT", number] => db = parse_usize(number).map_or(db, |it| it as u32),
+                [b"SELECT", number] => db = parse_usize(number).map_or(db, |index| index as u32),
                 _ => self.forward_command(keyspace, db, &args),
             }
             effects = rest;
         }
-        request.into_iter().for_each(|args| self.forward_command(keyspace, db, args));
+        if let Some(args) = request {
+            self.forward_command(keyspace, db, args);
+        }
     }
 
     fn forward_command(&mut self, keyspace: &Keyspace, db: u32, args: &[&[u8]]) {
@@ -262,7 +264,7 @@ impl Sender {
     /// Adds a command before position `at` of the queue, and returns its length. The link is in
     /// database 0 between any two items, because they can overtake each other.
     fn insert(&mut self, at: usize, db: u32, args: &[&[u8]]) -> u64 {
-        let has_room = |item: &Item| matches!(item, Item::Commands(it) if it.len() < 1 << 20);
+        let has_room = |item: &Item| matches!(item, Item::Commands(bytes) if bytes.len() < 1 << 20);
         let at = at.checked_sub(1).filter(|at| has_room(&self.queue[*at])).unwrap_or_else(|| {
             self.queue.insert(at, Item::Commands(Vec::new()));
             at
@@ -495,7 +497,10 @@ mod tests {
         }
         let words = |parts: Vec<String>| -> Vec<String> {
             let words = parts.iter().flat_map(|part| part.lines());
-            words.filter(|it| it.starts_with("{k}") && *it != "{k}large").map(Into::into).collect()
+            words
+                .filter(|word| word.starts_with("{k}") && *word != "{k}large")
+                .map(Into::into)
+                .collect()
         };
         assert_eq!(words(source.send()), ["{k}a", "{k}a"]);
         let mut later = Vec::new();

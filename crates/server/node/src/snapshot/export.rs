@@ -452,7 +452,9 @@ impl Sink {
             Sink::Replicas { conns, .. } => {
                 let behind = conns.iter().filter(|conn| out.queued(**conn) >= MAX_SINK_BYTES);
                 let behind: Vec<ConnId> = behind.copied().collect();
-                behind.iter().for_each(|conn| out.notify_when_drained(*conn));
+                for conn in behind.iter() {
+                    out.notify_when_drained(*conn);
+                }
                 !behind.is_empty()
             }
         }
@@ -466,7 +468,9 @@ impl Sink {
                 Progress::Pending
             }
             Sink::Replicas { conns, mark, .. } => {
-                conns.iter().for_each(|conn| out.queue(*conn, mark));
+                for conn in conns.iter() {
+                    out.queue(*conn, mark);
+                }
                 Progress::Sent(std::mem::take(conns))
             }
         }

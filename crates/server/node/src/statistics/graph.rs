@@ -64,7 +64,9 @@ mod tests {
     #[test]
     fn columns_are_aligned_with_their_age_labels() {
         let mut series = Series::default();
-        [(100, 10), (200, 45), (290, 80)].iter().for_each(|(at, ms)| series.add(*at, *ms));
+        for (at, ms) in [(100, 10), (200, 45), (290, 80)].iter() {
+            series.add(*at, *ms);
+        }
         let text = latency_graph("command", &series, 300);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[0], "command - high 80 ms, low 10 ms (all time high 80 ms)");

@@ -78,15 +78,20 @@ impl HotKeys {
     /// The keys of a command share its cost. `random` decides whether it is a sample.
     pub(crate) fn record(&mut self, keys: &[&[u8]], cost: Cost, random: u64) {
         let Some(first) = keys.first() else { return };
-        let is_selected = self.slots.as_ref().is_none_or(|it| it.contains(wire::slot::slot(first)));
+        let is_selected =
+            self.slots.as_ref().is_none_or(|slots| slots.contains(wire::slot::slot(first)));
         let is_sampled = is_selected && random.is_multiple_of(self.sample_ratio);
         for total in &mut self.totals[..1 + usize::from(is_selected) + usize::from(is_sampled)] {
             (total.ticks, total.bytes) = (total.ticks + cost.ticks, total.bytes + cost.bytes);
         }
         for key in keys.iter().filter(|_| is_sampled) {
             let count = keys.len() as u64;
-            self.by_time.iter_mut().for_each(|it| it.add(key, cost.ticks / count));
-            self.by_traffic.iter_mut().for_each(|it| it.add(key, cost.bytes / count));
+            if let Some(ranking) = &mut self.by_time {
+                ranking.add(key, cost.ticks / count);
+            }
+            if let Some(ranking) = &mut self.by_traffic {
+                ranking.add(key, cost.bytes / count);
+            }
         }
     }
 }
@@ -98,7 +103,7 @@ mod tests {
     #[test]
     fn a_key_that_becomes_hot_late_displaces_many_earlier_ones() {
         let mut ranking = Ranking::default();
-        (0..1500u32).for_each(|it| ranking.add(&it.to_be_bytes(), 100));
+        (0..1500u32).for_each(|number| ranking.add(&number.to_be_bytes(), 100));
         for cold in 0..200_000u64 {
             ranking.add(if cold % 100 == 0 { b"hot" } else { b"" }, u64::from(cold % 100 == 0));
             ranking.add(&cold.to_be_bytes(), 1);

@@ -44,5 +44,7 @@ impl SlotStats {
 
 /// Whether this node or its primary owns a slot.
 pub(crate) fn is_in_shard(topology: &Topology, slot: u16) -> bool {
-    topology.owner(slot).is_some_and(|it| it.myself || topology.me().primary == Some(it.id))
+    topology
+        .owner(slot)
+        .is_some_and(|owner| owner.myself || topology.me().primary == Some(owner.id))
 }

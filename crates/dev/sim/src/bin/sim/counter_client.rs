@@ -366,7 +366,9 @@ impl Machine for CounterClient {
                 Some((values, taken)) => {
                     out.consumed(taken);
                     if self.conns.get(&self.target) == Some(&conn) {
-                        values.iter().for_each(|value| self.reply(now, value, out));
+                        for value in values.iter() {
+                            self.reply(now, value, out);
+                        }
                     }
                 }
                 None => out.close(conn),

@@ -41,3 +41,39 @@ pub(crate) fn run(seed: u64, has_operator: bool) -> (String, World, Outcome<RunS
     });
     (plan.to_string(), site.world, stats)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lossless::Persistence;
+    use deployment::Shape;
+
+    #[test]
+    fn a_founder_that_loses_power_at_any_step_needs_no_operator() {
+        let shape = Shape { is_cluster: false, shards: 1, replicas: 2 };
+        let persistence = Persistence::Always;
+        for millis in 0..20 {
+            let plan = Plan { shape, persistence, spares: 0, latency: 200, ..Plan::new(millis) };
+            let mut site = Site::new(&plan);
+            for number in 0..3 {
+                site.configure(0, number);
+                site.start(0, number);
+            }
+            let has_joined = |site: &Site, number| {
+                site.report(number).is_some_and(|report| report.deployment.is_some())
+            };
+            let founder = loop {
+                site.run(Span::micros(500)).expect("the servers start");
+                if let Some(founder) = (0..3).find(|number| has_joined(&site, *number)) {
+                    break founder;
+                }
+            };
+            site.run(Span::millis(millis)).expect("the founding begins");
+            site.world.crash(site.sets[0].pods[founder].host);
+            site.start(0, founder);
+            if let Err(why) = site.settle(0) {
+                panic!("a crash after {millis} ms: {why}");
+            }
+        }
+    }
+}

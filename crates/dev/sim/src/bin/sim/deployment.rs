@@ -343,9 +343,10 @@ impl Deployment {
         fits: impl Fn(&Deployment) -> bool,
     ) -> Outcome<Span> {
         let begun = self.world.time();
-        match self.until(bound, fits)? {
-            true => Ok(Span(self.world.time() - begun)),
-            false => Err(format!("not within {} ms: {what}", bound.as_millis())),
+        if self.until(bound, fits)? {
+            Ok(Span(self.world.time() - begun))
+        } else {
+            Err(format!("not within {} ms: {what}", bound.as_millis()))
         }
     }
 
@@ -483,7 +484,7 @@ impl Deployment {
             server.writes(slot, self.world.time()).then_some(shard)
         };
         let shards = Vec::from_iter(self.servers.iter().map(shard));
-        let is_alone = |own| shards.iter().filter(|it| **it == own).count() == 1;
+        let is_alone = |own| shards.iter().filter(|shard| **shard == own).count() == 1;
         (0..shards.len()).filter(|n| shards[*n].is_some() && is_alone(shards[*n])).collect()
     }
 

@@ -43,7 +43,9 @@ impl Deployment {
     pub(crate) fn end_displacement(&mut self, number: usize) {
         let server = &mut self.servers[number];
         let Some(Occupant { host, machines }) = server.occupant.take() else { return };
-        machines.into_iter().for_each(|machine| self.world.kill(machine));
+        for machine in machines {
+            self.world.kill(machine);
+        }
         self.world.set_address(host, unused_ip(host));
         self.world.set_address(server.host, ip(number));
     }

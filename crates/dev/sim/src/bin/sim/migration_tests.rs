@@ -202,8 +202,8 @@ fn after_delayed_key(is_paused: bool, commands: &[&str], is_finished: bool) -> (
     d.run(Span::secs(4)).expect("the invariants hold");
     d.expect_ok(1, &finish).expect("it is accepted");
     let statistics = reply(&mut d, 1, "INFO commandstats").expect("it replies");
-    let restores = statistics.split("cmdstat_").filter(|it| it.starts_with("restore-asking"));
-    let rejected = restores.filter(|it| !it.contains("rejected_calls=0")).count();
+    let restores = statistics.split("cmdstat_").filter(|line| line.starts_with("restore-asking"));
+    let rejected = restores.filter(|line| !line.contains("rejected_calls=0")).count();
     (reply(&mut d, 1, "GET bar").expect("it replies"), rejected)
 }
 
@@ -213,7 +213,10 @@ fn a_connection_does_not_replace_a_key_that_a_later_one_has_imported() {
     d.expect_ok(0, &format!("{} COPY", migrate())).expect("it is copied");
     // The operator's connection to the target is older than the source's.
     let late = reply(&mut d, 1, "RESTORE-ASKING bar 0 payload REPLACE");
-    assert!(late.as_ref().is_some_and(|it| it.contains("without this connection")), "{late:?}");
+    assert!(
+        late.as_ref().is_some_and(|reply| reply.contains("without this connection")),
+        "{late:?}"
+    );
 }
 
 #[test]

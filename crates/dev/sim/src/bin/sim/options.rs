@@ -161,9 +161,10 @@ impl Options {
             _ => Ok(()),
         }?;
         if options.count.is_none() && options.time.is_none() {
-            match alone {
-                true => options.count = Some(1),
-                false => options.time = Some(Duration::from_secs(120)),
+            if alone {
+                options.count = Some(1);
+            } else {
+                options.time = Some(Duration::from_secs(120));
             }
         }
         Ok(Some(options))

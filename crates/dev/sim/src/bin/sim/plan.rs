@@ -157,7 +157,9 @@ impl Plan {
 
     /// Whether an operator discards data on purpose.
     pub(crate) fn replaces_data(&self) -> bool {
-        self.faults.iter().any(|it| matches!(it.kind, FaultKind::Flush { .. } | FaultKind::Restore))
+        self.faults
+            .iter()
+            .any(|fault| matches!(fault.kind, FaultKind::Flush { .. } | FaultKind::Restore))
     }
 
     /// Adds an empty shard, and a fault for it.

@@ -238,7 +238,9 @@ impl Machine for ProxyClient {
             Event::Received { conn, bytes } => match take(bytes) {
                 Some((values, taken)) => {
                     out.consumed(taken);
-                    values.iter().for_each(|value| self.reply(now, value));
+                    for value in values.iter() {
+                        self.reply(now, value);
+                    }
                 }
                 None => out.close(conn),
             },

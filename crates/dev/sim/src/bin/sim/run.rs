@@ -128,7 +128,7 @@ impl Run {
                 let may_fail_over = !plan.shape.settings.tuning.replica_no_failover;
                 if fault.kind == FaultKind::Displace && may_fail_over {
                     let is_served =
-                        |d: &Deployment| d.shards().iter().all(|it| d.writer(*it).is_some());
+                        |d: &Deployment| d.shards().iter().all(|slot| d.writer(*slot).is_some());
                     self.deployment.wait(
                         "the displaced server is replaced",
                         bound(plan),
@@ -155,7 +155,8 @@ impl Run {
         let partition = FaultKind::Partition { shard: false, client: false };
         let kind = [FaultKind::Crash, FaultKind::Pause, partition][seed as usize % 3];
         let target = Target { shard: 0, replica: None };
-        let is_calm = |d: &Deployment| d.lossless.iter().all(|it| it.is_calm(d.world.time()));
+        let is_calm =
+            |d: &Deployment| d.lossless.iter().all(|lossless| lossless.is_calm(d.world.time()));
         self.deployment.until(CALM, is_calm)?;
         self.begin(&Fault { pause: Span(0), kind, target, lasts: FAILOVER_LIMIT })?;
         let is_over = |d: &Deployment| !d.lossless.iter().any(Lossless::awaits_failover);
@@ -249,7 +250,9 @@ impl Run {
             FaultKind::Slow => slowed = between(d, &[host]),
             FaultKind::Reset => {
                 let hosts: Vec<HostId> = d.hosts().filter(|other| *other != host).collect();
-                hosts.into_iter().for_each(|other| d.world.reset(host, other));
+                for other in hosts {
+                    d.world.reset(host, other);
+                }
             }
             FaultKind::Crash => d.crash(server),
             FaultKind::FullDisk => d.world.fill_disk(host, true),
@@ -273,8 +276,12 @@ impl Run {
                 d.world.step_clock(host, if forward { STEP } else { -STEP })
             }
         }
-        cuts.iter().for_each(|(from, to)| d.world.cut_one_way(*from, *to));
-        slowed.iter().for_each(|(from, to)| d.world.link(*from, *to).latency *= SLOWER);
+        for (from, to) in cuts.iter() {
+            d.world.cut_one_way(*from, *to);
+        }
+        for (from, to) in slowed.iter() {
+            d.world.link(*from, *to).latency *= SLOWER;
+        }
         cuts.extend(slowed);
         let until = d.world.time() + fault.lasts.0;
         self.active_faults.push(ActiveFault { until, kind: fault.kind, server, cuts });
@@ -387,7 +394,9 @@ fn kill(d: &mut Deployment, server: usize, dump: bool, writes: u64) -> Outcome<(
     d.kill(server);
     if !dump {
         d.lose_data(server);
-        d.lossless.iter().for_each(|it| it.on_disk_lost(&mut d.world, server));
+        if let Some(lossless) = &d.lossless {
+            lossless.on_disk_lost(&mut d.world, server);
+        }
     }
     Ok(())
 }

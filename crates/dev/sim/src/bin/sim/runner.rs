@@ -169,7 +169,8 @@ fn lock(swarm: &Mutex<Runner>) -> std::sync::MutexGuard<'_, Runner> {
 
 fn failure_message(seed: u64, Variant { mode, lossless, mixed }: Variant, why: &str) -> String {
     let flags = [(lossless, " --lossless"), (mixed, " --mixed"), (true, mode.argument())];
-    let argument: String = flags.iter().filter_map(|(is_set, it)| is_set.then_some(*it)).collect();
+    let argument: String =
+        flags.iter().filter_map(|(is_set, flag)| is_set.then_some(*flag)).collect();
     format!(
         "FAILED: seed {seed} {why}\nto play it again:\n  \
          cargo sim{argument} --seed {seed} --transcript"
@@ -192,10 +193,8 @@ impl Runner {
         let line = format!("{:3.0} % {}", (done * 100.0).min(100.0), self.total.line());
         let mut stderr = std::io::stderr().lock();
         // Progress output is best effort.
-        let _ = match terminal {
-            true => write!(stderr, "\r\x1b[K{line}"),
-            false => writeln!(stderr, "{line}"),
-        };
+        let _ =
+            if terminal { write!(stderr, "\r\x1b[K{line}") } else { writeln!(stderr, "{line}") };
     }
 }
 
@@ -258,7 +257,8 @@ mod tests {
         let listed: Vec<(&str, &str)> = lines.filter_map(|line| line.split_once(' ')).collect();
         let is_reached = |mark: &Mark| {
             let arguments = listed.iter().find(|(name, _)| *name == format!("{mark:?}"));
-            arguments.is_some_and(|(_, it)| coverage::observe(None, || play(it)).1.contains(mark))
+            arguments
+                .is_some_and(|(_, line)| coverage::observe(None, || play(line)).1.contains(mark))
         };
         let missed: Vec<&Mark> = Mark::ALL.iter().filter(|mark| !is_reached(mark)).collect();
         assert!(missed.is_empty(), "marks.txt has no run that reaches {missed:?}");
@@ -314,17 +314,27 @@ mod tests {
     }
 
     #[test]
+    fn seeds_of_deployments_that_once_failed_pass() {
+        let modes = [Mode::Deployments, Mode::Operator];
+        assert!(modes.into_iter().all(|mode| !replay(mode, false).is_empty()));
+    }
+
+    #[test]
     fn lossless_seeds_that_once_failed_pass() {
         let modes = [Mode::Usual, Mode::Outages, Mode::Sentinels, Mode::Replication];
         let mut all = LosslessStats::default();
-        modes.into_iter().flat_map(|mode| replay(mode, true)).for_each(|it| all.add(&it.lossless));
+        modes
+            .into_iter()
+            .flat_map(|mode| replay(mode, true))
+            .for_each(|stats| all.add(&stats.lossless));
         assert!(all.checked > 1000 && all.timed > 0, "little happened: {all}");
     }
 
     #[test]
     fn seeds_with_atomic_migration_that_once_failed_pass() {
-        let runs = [false, true].into_iter().flat_map(|it| replay(Mode::Migrations, it));
-        assert!(runs.map(|it| it.migrations).sum::<u64>() > 20, "little happened");
+        let runs =
+            [false, true].into_iter().flat_map(|lossless| replay(Mode::Migrations, lossless));
+        assert!(runs.map(|stats| stats.migrations).sum::<u64>() > 20, "little happened");
     }
 
     /// What once failed has tests of its own in crate `sentinel`.

@@ -153,9 +153,10 @@ impl Scenario {
             }
             "expect" => {
                 let words: Vec<String> = rest.split_whitespace().map(String::from).collect();
-                match holds(&self.deployment, &words)? {
-                    true => Ok(()),
-                    false => Err(String::from("it is not so")),
+                if holds(&self.deployment, &words)? {
+                    Ok(())
+                } else {
+                    Err(String::from("it is not so"))
                 }
             }
             _ => Err(format!("what is '{word}'?")),
@@ -234,7 +235,7 @@ impl Scenario {
             ["terminate", server] => d.terminate(number(server, count)?)?,
             ["send", server, command @ ..] => {
                 let mut command = command.join(" ");
-                for (number, id) in (0..count).filter_map(|it| Some((it, id(d, it)?))) {
+                for (number, id) in (0..count).filter_map(|index| Some((index, id(d, index)?))) {
                     command = command.replace(&format!("<{number}>"), id.as_str());
                 }
                 d.expect_reply(number(server, count)?, &command)?;
@@ -318,7 +319,9 @@ impl Scenario {
         let lost = d.invariants.acknowledged.lost;
         lines.push(format!("| clients: {} writes acknowledged, {lost} lost", journal.acks.len()));
         drop(journal);
-        lines.iter().for_each(|line| self.deployment.world.note(line));
+        for line in lines.iter() {
+            self.deployment.world.note(line);
+        }
     }
 
     /// How a server takes itself and the others.
@@ -392,7 +395,10 @@ fn holds(d: &Deployment, words: &[String]) -> Outcome<bool> {
         }
         [server, "logged", text @ ..] => {
             let (host, text) = (format!("s{}", number(server, count)?), text.join(" "));
-            Ok(d.world.transcript().iter().any(|it| it.host == host && it.text.contains(&text)))
+            Ok(d.world
+                .transcript()
+                .iter()
+                .any(|entry| entry.host == host && entry.text.contains(&text)))
         }
         ["epoch", epoch] => {
             let epoch: u64 = epoch.parse().map_err(|_| "epoch NUMBER")?;

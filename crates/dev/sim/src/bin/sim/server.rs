@@ -269,7 +269,7 @@ impl ObservedNode {
     fn observe(&self, now: Now) {
         let mut view = self.view.borrow_mut();
         let until = self.node.witness_lease_end();
-        let was_lapsed = view.witnessed_until.is_some_and(|it| it <= now.mono);
+        let was_lapsed = view.witnessed_until.is_some_and(|end| end <= now.mono);
         let is_back = std::mem::replace(&mut view.witnessed_until, until) != until && was_lapsed;
         self.told.set(self.told.get() + u64::from(is_back));
         if view.has_slot_jobs || self.node.has_slot_jobs() {
@@ -277,7 +277,9 @@ impl ObservedNode {
             let closed: Vec<u16> = closed.collect();
             self.told.set(self.told.get() + u64::from(closed != view.closed));
             let epoch = view.epoch;
-            closed.iter().for_each(|slot| _ = view.closed_in.entry(*slot).or_insert(epoch));
+            for slot in closed.iter() {
+                _ = view.closed_in.entry(*slot).or_insert(epoch);
+            }
             (view.closed, view.has_slot_jobs) = (closed, self.node.has_slot_jobs());
         }
         let mut closed_in = std::mem::take(&mut view.closed_in);
@@ -315,8 +317,14 @@ impl Machine for ObservedNode {
         self.node.parser()
     }
 
-    fn receive_parsed(&mut self, now: Now, input: (ConnId, &[u8]), it: Parsed<'_>, out: &mut Out) {
-        self.node.receive_parsed(now, input, it, out);
+    fn receive_parsed(
+        &mut self,
+        now: Now,
+        input: (ConnId, &[u8]),
+        parsed: Parsed<'_>,
+        out: &mut Out,
+    ) {
+        self.node.receive_parsed(now, input, parsed, out);
         self.observe(now);
     }
 

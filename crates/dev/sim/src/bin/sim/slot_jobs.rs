@@ -62,7 +62,8 @@ impl Deployment {
     /// Waits until no node has a job or a marker. Returns the number of successful exports that the
     /// nodes still list.
     pub(crate) fn await_slot_jobs(&mut self) -> Outcome<u64> {
-        let is_idle = |d: &Deployment| d.servers.iter().all(|it| !it.view.borrow().has_slot_jobs);
+        let is_idle =
+            |d: &Deployment| d.servers.iter().all(|server| !server.view.borrow().has_slot_jobs);
         self.wait("all atomic migrations have ended", BOUND, is_idle)?;
         // The reply to a fault's last command may still be on its way.
         self.run(Span::secs(1))?;

@@ -41,11 +41,15 @@ pub(crate) fn run(nodes: usize) -> Outcome<Vec<f64>> {
     println!("per second            sent by a node   CPU   by a witness   CPU");
     zones.measure("at rest", PERIOD, |_| Ok(()))?;
     zones.write_all(STEP)?;
-    let lost: Vec<usize> = (0..2 * zones.shards).filter(|it| zones.zone(*it) == 0).collect();
-    lost.iter().for_each(|server| zones.deployment.crash(*server));
-    let times = zones.measure("the next 3 s", LIMIT, |it| it.write_all(LIMIT))?;
+    let lost: Vec<usize> =
+        (0..2 * zones.shards).filter(|server| zones.zone(*server) == 0).collect();
+    for server in lost.iter() {
+        zones.deployment.crash(*server);
+    }
+    let times = zones.measure("the next 3 s", LIMIT, |zones| zones.write_all(LIMIT))?;
     for (zone, name) in [(0, "its primary"), (2, "its replica"), (1, "no node")] {
-        let longest = times.iter().skip(zone).step_by(ZONES).max().map_or(0, |it| it.as_millis());
+        let longest =
+            times.iter().skip(zone).step_by(ZONES).max().map_or(0, |longest| longest.as_millis());
         println!("  a shard that lost {name} writes within {longest} ms");
     }
     zones.deployment.world.run_for(Span::secs(7));
@@ -53,9 +57,10 @@ pub(crate) fn run(nodes: usize) -> Outcome<Vec<f64>> {
     zones.write_all(STEP)?;
     let failed = |server: &Server| {
         let view = server.view.borrow();
-        view.topology.iter().flat_map(|it| &it.nodes).filter(|node| node.fail).count()
+        view.topology.iter().flat_map(|topology| &topology.nodes).filter(|node| node.fail).count()
     };
-    let mut running = zones.deployment.servers.iter().filter(|it| it.health == Health::Running);
+    let mut running =
+        zones.deployment.servers.iter().filter(|server| server.health == Health::Running);
     if running.any(|server| failed(server) != lost.len()) {
         return Err(String::from("not exactly the lost nodes are marked as failed"));
     }
@@ -66,7 +71,8 @@ impl Zones {
     /// Server `n` is the primary of shard `n`, and server `shards + n` its replica.
     fn start(shards: usize) -> Self {
         let mut shape = gossip_cost::shape(shards);
-        let witnesses: Vec<String> = (0..ZONES).map(|it| format!("{}:{PORT}", ip(it))).collect();
+        let witnesses: Vec<String> =
+            (0..ZONES).map(|zone| format!("{}:{PORT}", ip(zone))).collect();
         let directives = [("lossless-witnesses", witnesses.join(" ")), ("lossless", "yes".into())];
         shape.settings.overrides = vec![directives.into(); 2 * shards];
         let mut keys = vec![(String::new(), 0); shards];
@@ -136,11 +142,13 @@ impl Zones {
             }
             for (shard, (key, slot)) in self.keys.iter().enumerate() {
                 let writes = [shard, self.shards + shard]
-                    .map(|it| d.servers[it].writes(*slot, d.world.time()));
+                    .map(|server| d.servers[server].writes(*slot, d.world.time()));
                 if writes == [true; 2] {
                     return Err(format!("shard {shard} has two writers"));
                 }
-                if let (None, Some(index)) = (asked[shard], writes.iter().position(|it| *it)) {
+                if let (None, Some(index)) =
+                    (asked[shard], writes.iter().position(|is_writable| *is_writable))
+                {
                     asked[shard] = Some(index * self.shards + shard);
                     d.send(index * self.shards + shard, &format!("INCR {key}"));
                 }
@@ -186,8 +194,9 @@ impl Zones {
     fn usage(&self) -> [(u64, Duration); 2] {
         [ZONES..self.shards, 0..ZONES].map(|servers| {
             let world = &self.deployment.world;
-            let hosts =
-                servers.filter(|it| self.zone(*it) != 0).map(|it| self.deployment.servers[it].host);
+            let hosts = servers
+                .filter(|server| self.zone(*server) != 0)
+                .map(|server| self.deployment.servers[server].host);
             let count = hosts.clone().count().max(1) as u32;
             let sent: u64 = hosts.clone().map(|host| world.sent(host)).sum();
             (sent / u64::from(count), hosts.map(|host| world.cpu(host)).sum::<Duration>() / count)

@@ -10,9 +10,12 @@ pub(super) const ROWS: &[Directive] = &[
         Kind::Enum(&["allchannels", "resetchannels"]),
         "resetchannels",
         FieldAccess {
-            get: |config| match config.admission.acl.grants_channels {
-                true => b"allchannels".into(),
-                false => b"resetchannels".into(),
+            get: |config| {
+                if config.admission.acl.grants_channels {
+                    b"allchannels".into()
+                } else {
+                    b"resetchannels".into()
+                }
             },
             set: |config, value| config.admission.acl.grants_channels = value == b"allchannels",
         },

@@ -51,7 +51,7 @@ impl Node {
             self.stream.append_raw(&takeover_request(id));
             id.to_string()
         } else if self.is_member() {
-            let Some(successor) = self.successor(|it| !is_asked(&it.to_string())) else {
+            let Some(successor) = self.successor(|replica| !is_asked(&replica.to_string())) else {
                 return false;
             };
             self.hand_over(successor.clone(), now, out);
@@ -72,26 +72,31 @@ impl Node {
 
     /// The start of a Sentinel's ID. One on this host is asked last, as it may be stopping too.
     fn next_sentinel(&self) -> Option<String> {
-        let is_on_this_host = |it: &&Session| match it.peer {
+        let is_on_this_host = |session: &&Session| match session.peer {
             Peer::Tcp { remote, local } => remote.ip() == local.ip(),
             Peer::Unix { .. } => true,
         };
-        let id = |it: &Session| it.label.name.split('-').nth(1).map(String::from);
-        let remaining =
-            self.sentinels().filter(|it| id(it).is_some_and(|it| !self.shutdown.has_asked(&it)));
+        let id = |session: &Session| session.label.name.split('-').nth(1).map(String::from);
+        let remaining = self.sentinels().filter(|session| {
+            id(session).is_some_and(|sentinel| !self.shutdown.has_asked(&sentinel))
+        });
         remaining.min_by_key(is_on_this_host).and_then(id).filter(|_| self.has_online_replica())
     }
 
     fn has_online_replica(&self) -> bool {
-        self.replica_links.replicas().iter().any(|(_, it)| it.stage == ReplicaState::Online)
+        self.replica_links
+            .replicas()
+            .iter()
+            .any(|(_, replica)| replica.stage == ReplicaState::Online)
     }
 
     /// Continues a shutdown once this node has been replaced, or will not be.
     pub(super) fn check_takeover(&mut self, until: Instant, now: Now, out: &mut Out) {
         let is_replaced = self.role.is_replicating();
-        let is_over = match is_replaced {
-            true => self.has_handed_over(now),
-            false => self.has_no_successor(until, now, out),
+        let is_over = if is_replaced {
+            self.has_handed_over(now)
+        } else {
+            self.has_no_successor(until, now, out)
         };
         if !is_over && now.mono < self.shutdown.deadline().unwrap_or(until) {
             return;

@@ -72,7 +72,9 @@ impl Node {
         if taken_back > 0 {
             let text = format_args!("Taking back {taken_back} slots whose target is not available");
             out.log(Level::Warning, text);
-            self.clustering.iter().for_each(|clustering| clustering.bump_epoch(out));
+            if let Some(clustering) = &self.clustering {
+                clustering.bump_epoch(out);
+            }
         }
     }
 
@@ -147,7 +149,7 @@ impl Node {
         if export.advance_pause(may_give, now.mono) {
             let job = Job { epoch: topology.me().config_epoch, ..export.job().clone() };
             self.write_marker(&Marker::Give(job), now, out);
-            let commit = self.clustering.as_mut().map_or(0, |it| it.request_commit());
+            let commit = self.clustering.as_mut().map_or(0, |cluster| cluster.request_commit());
             export.set_phase(Phase::Withdrawing { commit });
         }
         Ok(())
@@ -169,7 +171,7 @@ impl Node {
             (Some(_), None) => export.set_phase(Phase::Given { commit }),
             (Some(epoch), Some(job)) if self.may(WriteMarker) => {
                 self.write_marker(&Marker::Give(Job { epoch, ..job }), now, out);
-                let commit = self.clustering.as_mut().map_or(0, |it| it.request_commit());
+                let commit = self.clustering.as_mut().map_or(0, |cluster| cluster.request_commit());
                 export.set_phase(Phase::Given { commit });
             }
             _ => {}
@@ -193,8 +195,9 @@ impl Node {
             return Err(failed("The slots were taken back, because the target is not available"));
         };
         export.follow_marker(&job, &mut self.data.keyspace, out);
-        let is_claimed =
-            |slot: &u16| topology.owner(*slot).is_some_and(|it| it.shard != topology.me().shard);
+        let is_claimed = |slot: &u16| {
+            topology.owner(*slot).is_some_and(|owner| owner.shard != topology.me().shard)
+        };
         let claimed: SlotSet = job.slots.iter().filter(is_claimed).collect();
         if !claimed.is_empty() && self.may(WriteMarker) {
             if claimed == job.slots {
@@ -205,10 +208,9 @@ impl Node {
         } else if let Some(target) = find_target(topology, &job).filter(|_| claimed.is_empty()) {
             self.keep_link(export, target, now, out).map_err(JobEnd::Failed)?;
             let is_committed = self.is_give_committed(export, commit, now);
-            export
-                .sender_mut()
-                .into_iter()
-                .for_each(|it| it.end(is_committed.then_some(job.epoch)));
+            if let Some(sender) = export.sender_mut() {
+                sender.end(is_committed.then_some(job.epoch));
+            }
         }
         Ok(())
     }
@@ -239,11 +241,10 @@ impl Node {
 /// A source that has given away its last slot becomes a replica of the target.
 fn outcome_after_demotion(topology: &Topology, job: &Job) -> JobEnd {
     let is_target = |owner: &NodeView| owner.id == job.target || owner.shard == job.target_shard;
-    match job.slots.iter().all(|slot| topology.owner(slot).is_some_and(is_target)) {
-        true => JobEnd::Success,
-        false => {
-            failed("This node is no longer a primary; its successor may complete the migration")
-        }
+    if job.slots.iter().all(|slot| topology.owner(slot).is_some_and(is_target)) {
+        JobEnd::Success
+    } else {
+        failed("This node is no longer a primary; its successor may complete the migration")
     }
 }
 
@@ -261,9 +262,12 @@ impl Node {
         out: &mut Out,
     ) -> Result<(), String> {
         let timeout = self.migration_timeout();
-        let failure = export.link_mut().and_then(|link| match link.peer() == target.id {
-            true => link.check(&self.data.keyspace, timeout, now.mono),
-            false => Some(LinkFailure::Broken("The target node has been replaced".into())),
+        let failure = export.link_mut().and_then(|link| {
+            if link.peer() == target.id {
+                link.check(&self.data.keyspace, timeout, now.mono)
+            } else {
+                Some(LinkFailure::Broken("The target node has been replaced".into()))
+            }
         });
         if let Some(failure) = failure {
             export.disconnect(&mut self.data.keyspace, out);
@@ -339,7 +343,9 @@ impl Node {
             (Event::Received { bytes, .. }, Some(link)) => {
                 link.received(bytes, now.mono, out);
                 let backlog = link.sender().map_or(0, |sender| sender.backlog());
-                name.into_iter().for_each(|name| self.slot_jobs.acknowledged(name, backlog, now));
+                if let Some(name) = name {
+                    self.slot_jobs.acknowledged(name, backlog, now);
+                }
             }
             _ => {}
         }
@@ -371,7 +377,7 @@ impl Node {
         self.slot_export
             .as_ref()
             .and_then(|export| export.sender())
-            .is_some_and(|it| it.is_within_slot())
+            .is_some_and(|sender| sender.is_within_slot())
     }
 
     /// Runs before a command, which may combine keys that the target has with others.

@@ -43,7 +43,7 @@ impl Node {
         if let Some(why) = self.lossless_outage(now.mono) {
             return Err(format!("TRYAGAIN {NOT_LOSSLESS}: {why}"));
         }
-        let topology = self.clustering.as_ref().and_then(|it| it.topology().cloned());
+        let topology = self.clustering.as_ref().and_then(|cluster| cluster.topology().cloned());
         // Without a lease it may have been replaced, and an import would keep it a primary.
         let operation = if offer.is_given { WriteMarker } else { MoveSlots(now.mono) };
         let topology = topology.filter(|_| self.may(operation));
@@ -122,7 +122,7 @@ impl Node {
             return Err("ERR The source is in lossless mode, and the target node is not".into());
         }
         let has_keys =
-            |slot: &u16| self.data.keyspace.tables_of(*slot).any(|(_, it)| !it.is_empty());
+            |slot: &u16| self.data.keyspace.tables_of(*slot).any(|(_, table)| !table.is_empty());
         match job.slots.iter().find(has_keys) {
             // After GIVE they are from an old file, and the source no longer serves the slots.
             Some(_) if offer.is_given || offer.replaces => {
@@ -193,7 +193,8 @@ impl ImportApplier<'_> {
         }
         if spec.id == CommandId::Select {
             self.reply.extend_from_slice(b"-its cluster-databases is too low");
-            let db = wire::number::parse_usize(args.get(1)?).and_then(|it| u32::try_from(it).ok());
+            let db =
+                wire::number::parse_usize(args.get(1)?).and_then(|index| u32::try_from(index).ok());
             self.import.select(db.filter(|db| *db < self.node.data.keyspace.databases())?);
             return Some(());
         }
@@ -228,7 +229,8 @@ impl Node {
         };
         if is_stalled {
             import.stall(out);
-            return self.slot_import = Some(import);
+            self.slot_import = Some(import);
+            return;
         }
         let (mut decoder, mut error) = (import.take_decoder(), None);
         self.data.effects.record(false);
@@ -245,7 +247,11 @@ impl Node {
         match (decoded, error) {
             (_, Some(error)) => self.fail_import(&error, now, out),
             (Err(error), _) => self.fail_import(&format!("ERR Protocol error: {error}"), now, out),
-            (Ok(decoded), None) => decoded.want.into_iter().for_each(|len| out.request_body(len)),
+            (Ok(decoded), None) => {
+                if let Some(len) = decoded.want {
+                    out.request_body(len);
+                }
+            }
         }
     }
 
@@ -276,7 +282,9 @@ impl Node {
                     .or_else(|| self.write_error())
             }
         };
-        error.into_iter().for_each(|error| self.fail_import(&error, now, out));
+        if let Some(error) = error {
+            self.fail_import(&error, now, out);
+        }
     }
 
     /// Ends the import with this error reply. Its marker is dropped in the next step.
@@ -300,7 +308,9 @@ impl Node {
     pub(super) fn advance_import(&mut self, topology: &Topology, now: Now, out: &mut Out) {
         self.check_import(now, out);
         if !self.is_import_stalled() {
-            self.slot_import.iter_mut().for_each(|import| import.resume(now.mono, out));
+            if let Some(import) = &mut self.slot_import {
+                import.resume(now.mono, out);
+            }
         }
         self.acknowledge_import(now, out);
         self.end_orphaned_imports(now, out);

@@ -15,9 +15,10 @@ const PREFIX: &[u8] = b"#HISTORY:";
 
 /// Formats the annotation for replication offset `at`.
 pub(super) fn line(stream: &ReplicationStream, at: u64, db: u32) -> String {
-    let id = match stream.can_partial_resync() {
-        true => stream.identity().id.to_string(),
-        false => String::from("?"),
+    let id = if stream.can_partial_resync() {
+        stream.identity().id.to_string()
+    } else {
+        String::from("?")
     };
     format!("#HISTORY:{id} {at} {db}\r\n")
 }

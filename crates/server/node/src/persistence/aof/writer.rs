@@ -184,7 +184,9 @@ impl AofWriter {
     /// Whether the running sync has taken two seconds; true once for each such sync.
     pub(super) fn sync_is_late(&mut self, now: Instant) -> bool {
         let is_late = now.since(self.since) >= Span::secs(2);
-        self.sync.as_mut().is_some_and(|it| is_late && !std::mem::replace(&mut it.is_late, true))
+        self.sync
+            .as_mut()
+            .is_some_and(|sync| is_late && !std::mem::replace(&mut sync.is_late, true))
     }
 
     /// Notes whether the disk makes progress, at the end of an event-loop iteration.

@@ -67,7 +67,7 @@ pub(super) fn check_ready(set: &Set, number: usize, world: &World) -> Outcome<()
 pub(super) fn check_declared(set: &Set, world: &World) -> Outcome<()> {
     (0..set.count).try_for_each(|number| check_ready(set, number, world))?;
     let reports: Vec<Report> =
-        set.pods[..set.count].iter().filter_map(|it| it.report(world)).collect();
+        set.pods[..set.count].iter().filter_map(|pod| pod.report(world)).collect();
     let primaries: Vec<&Report> = reports.iter().filter(|report| report.is_serving).collect();
     let fail = |what: &str| Err(format!("{what}; {}", describe(set, world)));
     if primaries.len() != set.shape.shards || reports.iter().any(|report| report.is_busy) {
@@ -77,14 +77,19 @@ pub(super) fn check_declared(set: &Set, world: &World) -> Outcome<()> {
         return fail("the servers are in different generations");
     }
     for primary in primaries {
-        let is_copy = |it: &&Report| {
-            it.shard == primary.shard && it.is_in_sync && primary.copies.contains(&it.node)
+        let is_copy = |report: &&Report| {
+            report.shard == primary.shard
+                && report.is_in_sync
+                && primary.copies.contains(&report.node)
         };
         let copies = reports[..set.shape.data_nodes()].iter().filter(is_copy).count();
         let is_there = |witness: &&_| {
-            let is_it = |it: &Report| {
+            let is_it = |report: &Report| {
                 Some(format!("{witness}"))
-                    == it.witness.zip(it.address.as_ref()).map(|(id, at)| format!("{id}@{at}"))
+                    == report
+                        .witness
+                        .zip(report.address.as_ref())
+                        .map(|(id, at)| format!("{id}@{at}"))
             };
             reports.iter().any(is_it)
         };
@@ -106,9 +111,10 @@ pub(super) fn check_declared(set: &Set, world: &World) -> Outcome<()> {
     }
     let states =
         set.pods[..set.count].iter().filter_map(|pod| pod.inspect(world, Node::deployment_state));
-    match states.flatten().collect::<BTreeSet<String>>().is_empty() {
-        true => Ok(()),
-        false => fail("the manager has not finished"),
+    if states.flatten().collect::<BTreeSet<String>>().is_empty() {
+        Ok(())
+    } else {
+        fail("the manager has not finished")
     }
 }
 
@@ -116,7 +122,7 @@ pub(super) fn check_declared(set: &Set, world: &World) -> Outcome<()> {
 pub(super) fn describe(set: &Set, world: &World) -> String {
     let states = set.pods.iter().filter_map(|pod| pod.inspect(world, Node::deployment_state));
     let reports = set.pods.iter().map(|pod| pod.report(world));
-    let slots: Vec<_> = reports.map(|report| report.map(|it| it.slots.plain())).collect();
+    let slots: Vec<_> = reports.map(|report| report.map(|report| report.slots.plain())).collect();
     let states: BTreeSet<String> = states.flatten().collect();
     format!("the servers report {states:?}, and the slots {slots:?}")
 }

@@ -109,7 +109,9 @@ impl Client {
         // A read counts only on a primary.
         let requests =
             if is_write { vec![&*increment] } else { vec!["MULTI", "ROLE", &read, "EXEC"] };
-        requests.into_iter().for_each(|words| self.connection.send(now, words, out));
+        for words in requests {
+            self.connection.send(now, words, out);
+        }
     }
 
     fn on_last_reply(&mut self, reply: &Value, now: Now) {

@@ -84,7 +84,8 @@ impl Site {
     pub(super) fn settle(&mut self, set: usize) -> Outcome<Span> {
         let waited = self.wait(|site| check_declared(&site.sets[set], &site.world))?;
         let surplus = self.sets[set].count..self.sets[set].pods.len();
-        for number in surplus.filter(|it| self.sets[set].pods[*it].ip.is_some()).collect::<Vec<_>>()
+        for number in
+            surplus.filter(|index| self.sets[set].pods[*index].ip.is_some()).collect::<Vec<_>>()
         {
             self.stop(set, number)?;
             self.destroy(set, number);
@@ -106,17 +107,19 @@ impl Site {
 
     /// Sends SIGTERM, and waits for the exit.
     fn stop(&mut self, set: usize, number: usize) -> Outcome<()> {
-        self.sets[set].pods[number]
-            .process
-            .into_iter()
-            .for_each(|it| self.world.signal(it, Signal::Terminate));
+        if let Some(process) = self.sets[set].pods[number].process {
+            self.world.signal(process, Signal::Terminate);
+        }
         self.await_exit(set, number)
     }
 
     fn await_exit(&mut self, set: usize, number: usize) -> Outcome<()> {
-        self.wait(|site| match site.sets[set].pods[number].is_running(&site.world) {
-            true => Err(format!("server {number} does not exit")),
-            false => Ok(()),
+        self.wait(|site| {
+            if site.sets[set].pods[number].is_running(&site.world) {
+                Err(format!("server {number} does not exit"))
+            } else {
+                Ok(())
+            }
         })?;
         // The host's kernel delivers what the process has sent.
         self.run(TICK)
@@ -179,8 +182,9 @@ impl Site {
     }
 
     fn restart_each(&mut self, keeps_disks: bool, has_faults: bool) -> Outcome<()> {
-        let running: Vec<usize> =
-            (0..self.sets[0].pods.len()).filter(|it| self.sets[0].pods[*it].ip.is_some()).collect();
+        let running: Vec<usize> = (0..self.sets[0].pods.len())
+            .filter(|index| self.sets[0].pods[*index].ip.is_some())
+            .collect();
         // A server that is no longer named has nothing to be restarted with.
         let is_named = |number: &usize| self.plan.has_one_name || *number < self.sets[0].count;
         for number in running.into_iter().filter(is_named).rev().collect::<Vec<_>>() {
@@ -210,7 +214,9 @@ impl Site {
         if self.plan.persistence != Persistence::Always || self.rng.one_in(2) {
             for number in all.clone() {
                 let process = self.sets[0].pods[number].process;
-                process.into_iter().for_each(|it| self.world.signal(it, Signal::Terminate));
+                if let Some(process) = process {
+                    self.world.signal(process, Signal::Terminate);
+                }
                 self.run_up_to(10)?;
             }
             all.clone().try_for_each(|number| self.await_exit(0, number))?;
@@ -253,7 +259,7 @@ impl Site {
     /// Faults that destroy no copy. They may overlap.
     fn inject_faults(&mut self) -> Outcome<()> {
         let running: Vec<usize> = (0..self.sets[0].pods.len())
-            .filter(|it| self.sets[0].pods[*it].is_running(&self.world))
+            .filter(|index| self.sets[0].pods[*index].is_running(&self.world))
             .collect();
         let (mut paused, mut dead) = (Vec::new(), Vec::new());
         for _ in 0..self.rng.between(1, 4) {
@@ -269,8 +275,8 @@ impl Site {
             match (self.rng.between(0, 7), process) {
                 (0 | 1, _) => running
                     .iter()
-                    .filter(|it| **it != number)
-                    .for_each(|it| world.cut(host, pods[*it].host)),
+                    .filter(|peer| **peer != number)
+                    .for_each(|peer| world.cut(host, pods[*peer].host)),
                 (2, _) if host != peer => world.cut_one_way(host, peer),
                 (3, _) if host != peer => world.reset(host, peer),
                 (kind @ (5 | 6), Some(process)) if is_durable => {
@@ -293,9 +299,11 @@ impl Site {
         self.world.heal_all();
         paused
             .iter()
-            .filter_map(|it| self.sets[0].pods[*it].process)
-            .for_each(|it| self.world.resume(it));
-        dead.into_iter().for_each(|number| self.start(0, number));
+            .filter_map(|index| self.sets[0].pods[*index].process)
+            .for_each(|process| self.world.resume(process));
+        for number in dead {
+            self.start(0, number);
+        }
         // The servers need a moment to notice the last fault.
         self.run(Span::secs(2))
     }

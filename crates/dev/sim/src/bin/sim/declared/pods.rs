@@ -175,9 +175,10 @@ impl Site {
     /// The directives that change when a deployment is scaled.
     pub(super) fn declaration(&self, set: usize) -> Directives {
         let Set { name, shape, count, .. } = &self.sets[set];
-        let peers: Vec<String> = match self.plan.has_one_name {
-            true => vec![format!("{name}-all")],
-            false => (0..*count).map(|number| format!("{name}-{number}")).collect(),
+        let peers: Vec<String> = if self.plan.has_one_name {
+            vec![format!("{name}-all")]
+        } else {
+            (0..*count).map(|number| format!("{name}-{number}")).collect()
         };
         vec![
             ("deployment-peers", peers.join(" ")),
@@ -233,11 +234,10 @@ impl Site {
             self.next_address += 1;
             let [high, low] = self.next_address.to_be_bytes();
             let count = self.released.len() as u64;
-            let ip = match count > 0 && !self.rng.one_in(3) {
-                true => {
-                    self.released.remove(self.rng.between(count.saturating_sub(3), count) as usize)
-                }
-                false => Ipv4Addr::new(10, 0, high, low).into(),
+            let ip = if count > 0 && !self.rng.one_in(3) {
+                self.released.remove(self.rng.between(count.saturating_sub(3), count) as usize)
+            } else {
+                Ipv4Addr::new(10, 0, high, low).into()
             };
             self.world.set_address(host, ip);
             self.sets[set].pods[number].ip = Some(ip);
@@ -250,7 +250,8 @@ impl Site {
         let pod = &self.sets[set].pods[number];
         let Some(process) = pod.process else { return self.install(set, number) };
         let machines = [process].into_iter().chain(pod.clients.iter().copied());
-        for machine in machines.filter(|it| !self.world.is_alive(*it)).collect::<Vec<_>>() {
+        for machine in machines.filter(|machine| !self.world.is_alive(*machine)).collect::<Vec<_>>()
+        {
             self.world.restart(machine);
         }
     }
@@ -270,18 +271,19 @@ impl Site {
         }));
         world.start_companion(main, |_| Box::new(node::LeaseKeeper::default()));
         let directives = Rc::clone(&pod.directives);
-        world.start_companion(keeper, move |seed| match is_cluster {
-            true => {
+        world.start_companion(keeper, move |seed| {
+            if is_cluster {
                 let config = node::config::cluster::control(&config(&directives));
                 Box::new(cluster::Cluster::new(cluster::Setup { config, seed, node: main }))
+            } else {
+                Box::new(proxy::Forwarder::new(proxy::Setup {
+                    bind: vec![(Ipv4Addr::UNSPECIFIED.into(), true)],
+                    backlog: 511,
+                    source: None,
+                    clients: 100,
+                    moves_clients: true,
+                }))
             }
-            false => Box::new(proxy::Forwarder::new(proxy::Setup {
-                bind: vec![(Ipv4Addr::UNSPECIFIED.into(), true)],
-                backlog: 511,
-                source: None,
-                clients: 100,
-                moves_clients: true,
-            })),
         });
         for port in [PORT].into_iter().chain((!is_cluster).then_some(PROXY_PORT)) {
             let command = if port == PORT { Rc::clone(&pod.command) } else { Rc::default() };
@@ -323,7 +325,7 @@ impl Site {
             self.world.set_dns(
                 host,
                 &format!("{name}-all"),
-                pods.iter().filter_map(|it| it.ip).collect(),
+                pods.iter().filter_map(|pod| pod.ip).collect(),
             );
         }
     }

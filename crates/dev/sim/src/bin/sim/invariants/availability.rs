@@ -20,7 +20,11 @@ pub(crate) fn every_slot_is_served(deployment: &mut Deployment, bound: Span) -> 
         }
         // A client picks its counters at random, and a slow one may not have tried all yet.
         let journal = deployment.journal.borrow();
-        if round >= 40 && unwritten.iter().any(|it| journal.attempts.get(it) != attempts.get(it)) {
+        if round >= 40
+            && unwritten
+                .iter()
+                .any(|counter| journal.attempts.get(counter) != attempts.get(counter))
+        {
             break;
         }
     }

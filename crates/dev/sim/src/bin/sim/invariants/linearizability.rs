@@ -97,7 +97,8 @@ impl History {
     pub(crate) fn check(&self) -> Outcome<u64> {
         let mut checked = 0;
         for (tag, periods) in self.periods.iter().enumerate() {
-            let own: Vec<_> = self.operations.iter().filter(|it| it.tag == tag).copied().collect();
+            let own: Vec<_> =
+                self.operations.iter().filter(|operation| operation.tag == tag).copied().collect();
             for period in periods {
                 let outcome = check_period(&own, period);
                 checked +=
@@ -112,8 +113,12 @@ fn check_period(operations: &[Operation], period: &Range<u64>) -> Outcome<u64> {
     let (mut answered, mut uncertain, mut earlier_writes) = (Vec::new(), Vec::new(), 0);
     for operation in operations.iter().filter(|operation| operation.reply != Reply::Error) {
         match operation.answered() {
-            Some(it) if it.at < period.start => earlier_writes += i64::from(operation.is_write),
-            Some(it) if operation.sent >= period.start && it.at < period.end => answered.push(it),
+            Some(entry) if entry.at < period.start => {
+                earlier_writes += i64::from(operation.is_write)
+            }
+            Some(entry) if operation.sent >= period.start && entry.at < period.end => {
+                answered.push(entry)
+            }
             _ if operation.is_write => uncertain.push(operation.sent),
             _ => {}
         }
@@ -127,12 +132,12 @@ fn check_period(operations: &[Operation], period: &Range<u64>) -> Outcome<u64> {
 /// An operation must see the effect of all that were answered before it was sent.
 fn check_real_time_order(by_request: &[Answered]) -> Outcome<()> {
     let mut by_reply = by_request.to_vec();
-    by_reply.sort_by_key(|it| it.at);
+    by_reply.sort_by_key(|entry| entry.at);
     let mut finished = by_reply.into_iter().peekable();
     let mut highest: Option<Answered> = None;
     for later in by_request {
-        while let Some(it) = finished.next_if(|it| it.at < later.operation.sent) {
-            highest = highest.filter(|highest| highest.value >= it.value).or(Some(it));
+        while let Some(entry) = finished.next_if(|entry| entry.at < later.operation.sent) {
+            highest = highest.filter(|highest| highest.value >= entry.value).or(Some(entry));
         }
         if let Some(earlier) = highest.filter(|earlier| earlier.value > later.value_before()) {
             return Err(format!("{earlier}, and then {later}"));
@@ -144,17 +149,20 @@ fn check_real_time_order(by_request: &[Answered]) -> Outcome<()> {
 /// Every value above `initial` needs an increment of its own. `uncertain` are the times at which
 /// increments without a reply were sent, in ascending order.
 fn check_increments(answered: &[Answered], initial: i64, uncertain: &[u64]) -> Outcome<()> {
-    let mut writes: Vec<&Answered> = answered.iter().filter(|it| it.operation.is_write).collect();
-    writes.sort_by_key(|it| it.value);
+    let mut writes: Vec<&Answered> =
+        answered.iter().filter(|entry| entry.operation.is_write).collect();
+    writes.sort_by_key(|entry| entry.value);
     if let Some(pair) = writes.windows(2).find(|pair| pair[0].value == pair[1].value) {
         return Err(format!("{}, and {}", pair[0], pair[1]));
     }
-    for it in answered {
-        let returned = writes.partition_point(|write| write.value <= it.value);
+    for entry in answered {
+        let returned = writes.partition_point(|write| write.value <= entry.value);
         let possible =
-            initial + (returned + uncertain.partition_point(|sent| *sent <= it.at)) as i64;
-        if it.value > possible {
-            return Err(format!("{it}, but at most {possible} increments can have preceded that"));
+            initial + (returned + uncertain.partition_point(|sent| *sent <= entry.at)) as i64;
+        if entry.value > possible {
+            return Err(format!(
+                "{entry}, but at most {possible} increments can have preceded that"
+            ));
         }
     }
     Ok(())

@@ -53,9 +53,10 @@ impl Deliveries {
 
     /// Checks a NOGROUP reply to a consumer that had created its group.
     pub(crate) fn missed(&self, group: &str) -> Outcome<()> {
-        match self.strict {
-            true => Err(format!("NOGROUP, though nobody has removed '{group}'")),
-            false => Ok(()),
+        if self.strict {
+            Err(format!("NOGROUP, though nobody has removed '{group}'"))
+        } else {
+            Ok(())
         }
     }
 

@@ -259,7 +259,9 @@ impl Machine for Client {
             Some(ConnectionEvent::Up) => self.send_pipeline(now, out),
             Some(ConnectionEvent::Down) => self.abandon(now, out),
             Some(ConnectionEvent::Received(replies)) => {
-                replies.iter().for_each(|reply| self.on_reply(now, reply));
+                for reply in replies.iter() {
+                    self.on_reply(now, reply);
+                }
             }
             None if matches!(event, Event::Wake) && now.mono >= self.next => self.wake(now, out),
             None => {}

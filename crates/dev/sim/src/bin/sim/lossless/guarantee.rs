@@ -68,7 +68,9 @@ pub(super) fn judge(world: &World, servers: &Servers, shard: &str) -> Outcome<Ve
     let is_newest_of_majority = |record: &&Record| {
         let has_none_newer = |witness: &&String| {
             let held = stored.get(*witness);
-            held.is_some_and(|held| held.as_ref().is_none_or(|it| it.position <= record.position))
+            held.is_some_and(|held| {
+                held.as_ref().is_none_or(|stored| stored.position <= record.position)
+            })
         };
         let is_majority =
             |set: &Vec<String>| 2 * set.iter().filter(has_none_newer).count() > set.len();

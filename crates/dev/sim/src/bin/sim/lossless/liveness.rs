@@ -54,18 +54,20 @@ impl Liveness {
             servers
                 .processes()
                 .iter()
-                .any(|it| it.host == host && it.address.to_string() == *address)
+                .any(|process| process.host == host && process.address.to_string() == *address)
         };
         let witnesses = || report.directives.witnesses.split(' ');
-        let copies = report.field("lossless_copies").and_then(|it| it.parse().ok()).unwrap_or(0);
+        let copies =
+            report.field("lossless_copies").and_then(|text| text.parse().ok()).unwrap_or(0);
         let is_replaceable = report.is_set("lossless_serving")
             && copies > 1 + spec.min_replicas
             && 2 * witnesses().filter(is_on_host).count() < witnesses().count()
             && !spec.is_plain
             && !spec.manual_failover_only;
         let Some(shard) = report.shard().filter(|_| is_calm && is_replaceable) else { return };
-        let lease =
-            Span::millis(Some(spec.leases_ms[primary]).filter(|it| *it > 0).unwrap_or(1000));
+        let lease = Span::millis(
+            Some(spec.leases_ms[primary]).filter(|millis| *millis > 0).unwrap_or(1000),
+        );
         self.awaited = Some(Awaited { primary, shard: shard.into(), since: now, lease });
     }
 

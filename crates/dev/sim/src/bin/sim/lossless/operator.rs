@@ -98,7 +98,10 @@ impl Operator {
             }
             if report.shard().is_some_and(|id| self.abandoned.contains(id)) {
                 self.send(world, servers, server, &["LOSSLESS", "FORGET"]);
-            } else if report.field("lossless_reason").is_some_and(|it| it.contains(NEW_SHARD)) {
+            } else if report
+                .field("lossless_reason")
+                .is_some_and(|reason| reason.contains(NEW_SHARD))
+            {
                 // No server changes its address in a run, so it is not a member of that shard.
                 self.send(world, servers, server, &["LOSSLESS", "TAKEOVER"]);
             } else {
@@ -182,7 +185,8 @@ impl Operator {
             return Err(format!("a single fault has left shard {id} to the operator: {verdict:?}"));
         }
         self.was_needed = true;
-        let held = members.iter().fold(servers.shards[id].tags, |all, it| all | servers.tags(*it));
+        let held =
+            members.iter().fold(servers.shards[id].tags, |all, server| all | servers.tags(*server));
         // A shard without the mode can import any slot, and lose it.
         Ok(if verdict == Verdict::WitnessesLost { Tags::MAX } else { held })
     }
@@ -262,7 +266,8 @@ impl Operator {
             return Err(format!("the restore of server {server} is not confirmed"));
         }
         for (server, report) in servers.reports.iter().enumerate() {
-            let is_current = |it: &&Report| it.requested >= since && !servers.is_busy(server);
+            let is_current =
+                |report: &&Report| report.requested >= since && !servers.is_busy(server);
             let Some(report) = report.as_ref().filter(is_current) else {
                 return Err(format!("server {server} has no current report"));
             };
@@ -287,7 +292,8 @@ impl Operator {
             let is_in_sync = report.is_set("lossless_in_sync") && report.shard() == shard;
             return (!is_in_sync).then_some("is not in sync");
         }
-        let replicas = servers.reporting().filter(|(_, it)| it.primary() == Some(server)).count();
+        let replicas =
+            servers.reporting().filter(|(_, other)| other.primary() == Some(server)).count();
         let is_changing = report.is_set("lossless_witness_change") || report.has_replaced_witness();
         if !report.is_set("lossless_serving") {
             Some("does not serve")

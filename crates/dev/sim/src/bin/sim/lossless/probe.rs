@@ -145,7 +145,9 @@ impl Machine for Probe {
                 (state.report, state.command) = (None, None);
             }
             Some(ConnectionEvent::Received(replies)) => {
-                replies.iter().for_each(|_| self.connection.answered());
+                for _ in replies.iter() {
+                    self.connection.answered();
+                }
                 self.replies.extend(replies);
                 if !self.connection.is_busy() {
                     self.on_replies();

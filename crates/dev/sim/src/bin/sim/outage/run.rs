@@ -101,36 +101,54 @@ impl Run {
                 self.lose_power(&victims, outage)
             }
             Kind::Switch => {
-                victims.iter().for_each(|n| d.send(*n, "CONFIG SET appendonly no"));
+                for n in victims.iter() {
+                    d.send(*n, "CONFIG SET appendonly no");
+                }
                 d.run(outage.lasts)?;
-                victims.iter().for_each(|n| d.send(*n, "CONFIG SET appendonly yes"));
+                for n in victims.iter() {
+                    d.send(*n, "CONFIG SET appendonly yes");
+                }
                 d.run(JOINED)?;
                 self.lose_power(&victims, outage)
             }
             Kind::Kill => self.kill(&victims, outage),
             Kind::Full { room, killed } => {
-                hosts.iter().for_each(|host| d.world.fill_disk_after(*host, room));
+                for host in hosts.iter() {
+                    d.world.fill_disk_after(*host, room);
+                }
                 self.run_with_bad_disk(&victims, killed, outage)?;
-                hosts.iter().for_each(|host| self.deployment.world.fill_disk(*host, false));
+                for host in hosts.iter() {
+                    self.deployment.world.fill_disk(*host, false);
+                }
                 Ok(())
             }
             Kind::Failing { killed } => {
-                hosts.iter().for_each(|host| d.world.fail_disk(*host, true));
+                for host in hosts.iter() {
+                    d.world.fail_disk(*host, true);
+                }
                 self.run_with_bad_disk(&victims, killed, outage)?;
-                hosts.iter().for_each(|host| self.deployment.world.fail_disk(*host, false));
+                for host in hosts.iter() {
+                    self.deployment.world.fail_disk(*host, false);
+                }
                 Ok(())
             }
             Kind::Slow => {
-                hosts.iter().for_each(|host| d.world.slow_disk(*host, SLOWER));
+                for host in hosts.iter() {
+                    d.world.slow_disk(*host, SLOWER);
+                }
                 d.run(outage.lasts)?;
-                hosts.iter().for_each(|host| self.deployment.world.slow_disk(*host, 1));
+                for host in hosts.iter() {
+                    self.deployment.world.slow_disk(*host, 1);
+                }
                 Ok(())
             }
         }
     }
 
     fn lose_power(&mut self, victims: &[usize], outage: &Outage) -> Outcome<()> {
-        victims.iter().for_each(|n| self.deployment.crash(*n));
+        for n in victims.iter() {
+            self.deployment.crash(*n);
+        }
         self.deployment.run(outage.lasts)?;
         victims.iter().try_for_each(|n| {
             self.deployment.power_on(*n);
@@ -139,7 +157,9 @@ impl Run {
     }
 
     fn kill(&mut self, victims: &[usize], outage: &Outage) -> Outcome<()> {
-        victims.iter().for_each(|n| self.deployment.kill(*n));
+        for n in victims.iter() {
+            self.deployment.kill(*n);
+        }
         self.deployment.run(outage.lasts)?;
         victims.iter().try_for_each(|n| {
             self.deployment.restart(*n);

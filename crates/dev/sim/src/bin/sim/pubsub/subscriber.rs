@@ -136,9 +136,10 @@ impl Subscriber {
             }
             PushKind::Unsubscribed => {
                 held.remove(&channel);
-                match std::mem::take(&mut self.unsubscribing) {
-                    true => self.connection.answered(),
-                    false => record.tally.redirected += 1,
+                if std::mem::take(&mut self.unsubscribing) {
+                    self.connection.answered()
+                } else {
+                    record.tally.redirected += 1;
                 }
             }
             PushKind::Message(text) => {
@@ -146,11 +147,12 @@ impl Subscriber {
                 record.tally.heard += 1;
             }
         }
-        match record.subscriptions.get(&self.number).map_or(0, |held| held.len())
+        if record.subscriptions.get(&self.number).map_or(0, |held| held.len())
             == self.channels.len()
         {
-            true => record.unsettled.remove(&self.number),
-            false => record.unsettled.insert(self.number),
+            record.unsettled.remove(&self.number)
+        } else {
+            record.unsettled.insert(self.number)
         };
         let (subscriber, connection) = (self.number, self.connection.connection());
         let conn = SubscriberConn { subscriber, connection, server: self.connection.server() };

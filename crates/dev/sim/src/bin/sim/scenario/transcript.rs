@@ -74,12 +74,15 @@ pub(super) fn outline(timeline: &str) -> String {
         logged.sort_by_key(|line| line.split_whitespace().take(2).collect::<String>());
         outline.extend(logged.drain(..).chain(step).map(|line| line + "\n"));
     };
-    for line in timeline.lines().filter(|line| !BANNERS.iter().any(|it| line.contains(it))) {
+    for line in timeline.lines().filter(|line| !BANNERS.iter().any(|banner| line.contains(banner)))
+    {
         let text = line.get(TIME_COLUMNS..).unwrap_or_default();
         match text.split_once(" writes acknowledged, ") {
             Some((_, lost)) => flush(&mut logged, Some(format!("| writes: {lost}"))),
             None if text.starts_with("  ") => {
-                logged.extend(Some(without_numbers(text)).filter(|it| !logged.contains(it)));
+                logged.extend(
+                    Some(without_numbers(text)).filter(|pattern| !logged.contains(pattern)),
+                );
             }
             None => flush(&mut logged, Some(text.into())),
         }
@@ -99,7 +102,8 @@ fn without_numbers(line: &str) -> String {
     for index in 3..words.len() {
         let word = words[index];
         let is_kept = word.contains(['<', '#']) || word.contains("10.0.");
-        let is_epoch = words[index.saturating_sub(3)..index].iter().any(|it| it.ends_with("poch"));
+        let is_epoch =
+            words[index.saturating_sub(3)..index].iter().any(|word| word.ends_with("poch"));
         if word.contains("..") && !word.contains("...")
             || word.contains(|c: char| c.is_ascii_digit()) && !is_kept && !is_epoch
         {

@@ -140,7 +140,9 @@ impl Machine for CounterClient {
             Some(ConnectionEvent::Up) => self.ask(now, out),
             Some(ConnectionEvent::Down) => self.fail(now, out),
             Some(ConnectionEvent::Received(values)) => {
-                values.iter().for_each(|value| self.answered(now, value, out));
+                for value in values.iter() {
+                    self.answered(now, value, out);
+                }
             }
             None if matches!(event, Event::Wake) && now.mono >= self.next => self.wake(now, out),
             None => {}

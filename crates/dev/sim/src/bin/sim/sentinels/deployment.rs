@@ -250,9 +250,10 @@ impl Deployment {
         self.send(number, &format!("SHUTDOWN {option}"));
         let program = &mut self.programs[number];
         program.health = Health::Dead;
-        match self.world.run_until(Span::secs(15), |world| !world.is_alive(program.process)) {
-            true => Ok(()),
-            false => Err(format!("server {number} does not shut down")),
+        if self.world.run_until(Span::secs(15), |world| !world.is_alive(program.process)) {
+            Ok(())
+        } else {
+            Err(format!("server {number} does not shut down"))
         }
     }
 

@@ -55,7 +55,7 @@ fn without_sentinels_no_replica_takes_over() {
     let mut site = three_hosts(1, true);
     lose_power(&mut site, 0);
     site.run(SETTLING).unwrap();
-    assert_eq!([1, 2].map(|it| site.programs[it].field("role")), [Some("slave"); 2]);
+    assert_eq!([1, 2].map(|program| site.programs[program].field("role")), [Some("slave"); 2]);
 }
 
 /// Sends SIGTERM to these programs, the primary with `shutdown-on-sigterm failover`. Returns the
@@ -63,12 +63,17 @@ fn without_sentinels_no_replica_takes_over() {
 fn terminate(site: &mut Deployment, programs: &[usize]) -> Span {
     site.request(0, "CONFIG SET shutdown-on-sigterm failover").unwrap();
     let (since, processes) =
-        (site.world.time(), programs.iter().map(|it| site.programs[*it].process));
+        (site.world.time(), programs.iter().map(|program| site.programs[*program].process));
     let processes: Vec<_> = processes.collect();
-    programs.iter().for_each(|it| site.programs[*it].health = Health::Dead);
-    processes.iter().for_each(|it| site.world.signal(*it, Signal::Terminate));
+    for program in programs.iter() {
+        site.programs[*program].health = Health::Dead;
+    }
+    for process in processes.iter() {
+        site.world.signal(*process, Signal::Terminate);
+    }
     assert!(
-        site.world.run_until(SETTLING, |world| !processes.iter().any(|it| world.is_alive(*it)))
+        site.world
+            .run_until(SETTLING, |world| !processes.iter().any(|process| world.is_alive(*process)))
     );
     Span(site.world.time() - since)
 }
@@ -87,10 +92,10 @@ fn a_primary_that_stops_with_its_sentinel_is_replaced_first() {
         assert!(terminate(&mut site, &[0, 3]) < Span::millis(500));
         // Asked directly, because the polled INFO is up to a second old.
         site.run(Span::secs(1)).unwrap();
-        let [named, other] =
-            [4, 5].map(|it| site.request(it, "SENTINEL GET-MASTER-ADDR-BY-NAME g").unwrap());
+        let [named, other] = [4, 5]
+            .map(|sentinel| site.request(sentinel, "SENTINEL GET-MASTER-ADDR-BY-NAME g").unwrap());
         let Value::Array(address) = &named else { panic!("{named:?}") };
-        let successor = server_at(&show(&address[0])).filter(|it| *it != 0).unwrap();
+        let successor = server_at(&show(&address[0])).filter(|server| *server != 0).unwrap();
         assert_eq!(other, named);
         let saved = site.world.file(site.programs[0].host, programs::SERVER_FILE).unwrap();
         assert!(String::from_utf8_lossy(saved).contains(&format!("replicaof {}", ip(successor))));
@@ -139,7 +144,9 @@ fn hand_over(site: &mut Deployment) {
     site.programs[0].health = Health::Dead;
     site.world.signal(site.programs[0].process, Signal::Terminate);
     let is_promotion = |line: &sim::Entry| line.text.contains("MASTER MODE enabled");
-    assert!(site.world.run_until(BOUND, |it| it.transcript()[from..].iter().any(is_promotion)));
+    assert!(
+        site.world.run_until(BOUND, |world| world.transcript()[from..].iter().any(is_promotion))
+    );
 }
 
 #[test]
@@ -148,7 +155,9 @@ fn a_successor_accepts_writes_while_its_required_replica_reconnects() {
     shape.lossless.as_mut().unwrap().min_replicas = 1;
     let mut site = start(1, &shape);
     hand_over(&mut site);
-    [0, 2].into_iter().for_each(|server| site.pause(server));
+    for server in [0, 2] {
+        site.pause(server);
+    }
     site.run(Span::millis(50)).unwrap();
     site.send(1, "SET k v");
     site.run(Span::millis(50)).unwrap();
@@ -162,7 +171,8 @@ fn a_stalled_disk_is_reported_on_a_primary_and_keeps_a_replica_from_taking_over(
     for fault in [lose_power, Deployment::kill] {
         let aof = Aof { on: true, fsync: "everysec".into(), ..Aof::default() };
         let mut shape = DeploymentSpec { aof, colocated: false, ..lossless_shape(1, false) };
-        let witnesses = [3, 4, 5].map(|it| programs::address(&shape, it).to_string()).join(" ");
+        let witnesses =
+            [3, 4, 5].map(|witness| programs::address(&shape, witness).to_string()).join(" ");
         shape.lossless.as_mut().unwrap().witnesses = vec![witnesses; 3];
         let mut site = start(1, &shape);
         site.request(1, "CONFIG SET replica-priority 10").unwrap();

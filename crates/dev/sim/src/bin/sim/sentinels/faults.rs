@@ -68,7 +68,8 @@ impl Faults {
         };
         let host = site.programs[program].host;
         // Between two slow hosts packets would take a minute, and arrive after the end.
-        let is_slow = |it: &ActiveFault| it.kind == FaultKind::Slow && fault.kind == it.kind;
+        let is_slow =
+            |active: &ActiveFault| active.kind == FaultKind::Slow && fault.kind == active.kind;
         let ill = self.all.iter().any(|trouble| trouble.host == host || is_slow(trouble));
         if ill || site.programs[program].health != Health::Running {
             return site.world.note(&format!("nobody for: {fault}"));
@@ -89,7 +90,9 @@ impl Faults {
                 site.kill(program);
                 if wiped {
                     site.lose_data(program);
-                    site.lossless.iter().for_each(|it| it.on_disk_lost(&mut site.world, program));
+                    if let Some(lossless) = &site.lossless {
+                        lossless.on_disk_lost(&mut site.world, program);
+                    }
                 }
             }
             FaultKind::Restart => site.kill(program),
@@ -160,7 +163,9 @@ impl Faults {
         let now = site.world.time();
         let due: Vec<ActiveFault> =
             self.all.extract_if(.., |trouble| trouble.until <= now).collect();
-        due.iter().for_each(|trouble| self.end(trouble, site));
+        for trouble in due.iter() {
+            self.end(trouble, site);
+        }
         self.cut(site);
         !due.is_empty()
     }
@@ -206,7 +211,9 @@ fn request_failover(site: &mut Deployment, program: usize) {
             0 => &["REPLICAOF NO ONE"],
             _ => &["CLIENT SETNAME sentinel-0-cmd", "MULTI", "REPLICAOF NO ONE", "EXEC"],
         };
-        lines.iter().for_each(|line| site.send(program, line));
+        for line in lines.iter() {
+            site.send(program, line);
+        }
     }
 }
 
@@ -217,5 +224,7 @@ fn flush(site: &mut Deployment, primary: usize) {
         lossless.end_replacing(now + FLUSH_DELAY.0);
     });
     let set = format!("SET {KEPT} 1");
-    ["MULTI", "FLUSHALL", &set, "EXEC"].iter().for_each(|line| site.send(primary, line));
+    for line in ["MULTI", "FLUSHALL", &set, "EXEC"].iter() {
+        site.send(primary, line);
+    }
 }

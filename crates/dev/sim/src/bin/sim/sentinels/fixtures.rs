@@ -28,7 +28,8 @@ pub(super) fn lossless_shape(seed: u64, is_plain: bool) -> DeploymentSpec {
         latency: Span::micros(500),
         ..Plan::new(seed).with_lossless(is_plain).shape
     };
-    let witnesses = [3, 4, 5].map(|it| programs::address(&shape, it).to_string()).join(" ");
+    let witnesses =
+        [3, 4, 5].map(|witness| programs::address(&shape, witness).to_string()).join(" ");
     let spec = shape.lossless.as_mut().unwrap();
     (spec.witnesses, spec.leases_ms) = (vec![witnesses; 3], vec![0; 3]);
     (spec.from_start, spec.min_replicas) = (true, 0);
@@ -54,13 +55,17 @@ pub(super) fn fail(
     let is_announced = |successor: &usize| {
         let event = format!("+switch-master g {} {PORT} {} {PORT}", ip(primary), ip(*successor));
         let lines = &site.world.transcript()[from..];
-        others()
-            .all(|it| lines.iter().any(|l| l.host == format!("s{it}") && l.text.contains(&event)))
+        others().all(|other| {
+            lines.iter().any(|l| l.host == format!("s{other}") && l.text.contains(&event))
+        })
     };
     others().find(is_announced).expect("both Sentinels announce a successor in time")
 }
 
 pub(super) fn partition(site: &mut Deployment, server: usize) {
     let host = site.programs[server].host;
-    site.hosts().into_iter().filter(|it| *it != host).for_each(|it| site.world.cut(host, it));
+    site.hosts()
+        .into_iter()
+        .filter(|other| *other != host)
+        .for_each(|other| site.world.cut(host, other));
 }

@@ -82,9 +82,13 @@ impl Deployment {
             Change::PowerFailure => {
                 let mut hosts = self.hosts();
                 hosts.retain(|host| !self.clients.contains(host));
-                hosts.iter().for_each(|host| self.crash(*host));
+                for host in hosts.iter() {
+                    self.crash(*host);
+                }
                 self.run(POWER_FAILURE)?;
-                hosts.iter().for_each(|host| self.power_on(*host));
+                for host in hosts.iter() {
+                    self.power_on(*host);
+                }
             }
             _ => lossless.configure(&mut self.world, change)?,
         }

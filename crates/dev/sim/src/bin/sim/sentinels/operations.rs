@@ -61,7 +61,7 @@ pub(super) fn flush(
         primary = successor.unwrap_or(primary);
         wait_for_replicas(site, primary)?;
         if successor.is_some()
-            || reply.as_ref().is_ok_and(|it| it.starts_with("-MASTERDOWN Lossless"))
+            || reply.as_ref().is_ok_and(|text| text.starts_with("-MASTERDOWN Lossless"))
         {
             reply = site.request(primary, "FLUSHALL").map(|reply| show(&reply));
         }
@@ -99,7 +99,9 @@ fn restore_lossless(site: &mut Deployment, primary: usize, backup: &[u8]) -> Out
     set_priority(site, 0)?;
     replace_data(site, primary, backup)?;
     site.if_lossless(|lossless, now| lossless.confirm_restore(primary, now));
-    site.until(RESYNC, |site| site.lossless.iter().all(|it| it.check_steady().is_ok()))?;
+    site.until(RESYNC, |site| {
+        site.lossless.iter().all(|lossless| lossless.check_steady().is_ok())
+    })?;
     set_priority(site, 100)
 }
 
@@ -116,9 +118,10 @@ fn wait_for_replicas(site: &mut Deployment, primary: usize) -> Outcome<()> {
         let mut replicas = (0..site.shape.servers).filter(|number| *number != primary);
         replicas.all(|number| site.programs[number].field("master_link_status") == Some("up"))
     };
-    match site.until(RESYNC, are_linked)? {
-        true => Ok(()),
-        false => Err(format!("replicas do not resync with server {primary}")),
+    if site.until(RESYNC, are_linked)? {
+        Ok(())
+    } else {
+        Err(format!("replicas do not resync with server {primary}"))
     }
 }
 

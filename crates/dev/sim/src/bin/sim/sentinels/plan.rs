@@ -132,7 +132,7 @@ impl Plan {
     /// Adds restarts of the primary on a full and on an empty disk, unless faults must come one at
     /// a time, and clients that send WAIT, unless an operator deletes their keys.
     pub(crate) fn with_full_disks_and_waits(mut self) -> Self {
-        self.waits = !self.faults.iter().any(|it| matches!(it.kind, FaultKind::Flush { .. }));
+        self.waits = !self.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Flush { .. }));
         let rng = &mut SimRng::new(self.seed ^ 0x6675_6c6c);
         let quick = Span::millis(rng.between(0, 50));
         let wiped = Fault {

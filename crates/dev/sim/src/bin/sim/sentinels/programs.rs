@@ -37,8 +37,9 @@ pub(super) fn server_text(shape: &DeploymentSpec, primary: Option<usize>) -> Str
 /// Replaces the lossless directives in a server's configuration.
 pub(super) fn with_directives(text: &[u8], directives: &Directives) -> Vec<u8> {
     let kept =
-        text.split_inclusive(|byte| *byte == b'\n').filter(|it| !it.starts_with(b"lossless"));
-    let added: String = directives.lines().map(|(name, it)| format!("{name} \"{it}\"\n")).collect();
+        text.split_inclusive(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"lossless"));
+    let added: String =
+        directives.lines().map(|(name, value)| format!("{name} \"{value}\"\n")).collect();
     kept.flatten().copied().chain(added.into_bytes()).collect()
 }
 

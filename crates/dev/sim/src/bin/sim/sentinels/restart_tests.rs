@@ -44,7 +44,9 @@ fn the_only_copy_stays_in_sync_across_a_shutdown_just_after_a_full_disk() {
     let host = site.programs[0].host;
     site.request(0, "SET k v").unwrap();
     site.world.fill_disk(host, true);
-    [1, 2].into_iter().for_each(|replica| site.kill(replica));
+    for replica in [1, 2] {
+        site.kill(replica);
+    }
     site.run(Span::secs(5)).unwrap();
     site.world.fill_disk(host, false);
     site.shut_down(0, "SAVE").unwrap();

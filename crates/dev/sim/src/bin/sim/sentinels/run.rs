@@ -134,11 +134,12 @@ impl Run {
         }
         let kinds = [FaultKind::Power, FaultKind::Pause, FaultKind::Partition { with: 0 }];
         let (kind, target) = (kinds[seed as usize % 3], Target::Primary);
-        let is_calm = |it: &Deployment| it.lossless.iter().all(|l| l.is_calm(it.world.time()));
+        let is_calm =
+            |site: &Deployment| site.lossless.iter().all(|l| l.is_calm(site.world.time()));
         self.site.until(CALM, is_calm)?;
         let fault = Fault { pause: Span(0), kind, target, lasts: FAILOVER_LIMIT };
         self.faults.begin(&fault, &mut self.site);
-        let is_over = |it: &Deployment| !it.lossless.iter().any(Lossless::awaits_failover);
+        let is_over = |site: &Deployment| !site.lossless.iter().any(Lossless::awaits_failover);
         self.site.until(FAILOVER_LIMIT, is_over).map(drop)
     }
 
@@ -285,7 +286,10 @@ impl Run {
 
 /// Whether writes can resume while a killed primary is down.
 fn can_fail_over(shape: &DeploymentSpec) -> bool {
-    shape.lossless.as_ref().is_none_or(|it| !it.is_plain && shape.servers > it.min_replicas + 1)
+    shape
+        .lossless
+        .as_ref()
+        .is_none_or(|spec| !spec.is_plain && shape.servers > spec.min_replicas + 1)
 }
 
 #[cfg(test)]

@@ -41,7 +41,9 @@ impl WaitClient {
             None => self.connection.send(now, &format!("INCR {key}"), out),
             Some(_) => {
                 let commands = ["MULTI", "WAIT 1 0", &format!("GET {key}"), "EXEC"];
-                commands.iter().for_each(|words| self.connection.send(now, words, out));
+                for words in commands.iter() {
+                    self.connection.send(now, words, out);
+                }
             }
         }
     }
@@ -74,7 +76,9 @@ impl Machine for WaitClient {
             Some(ConnectionEvent::Up) => self.send(now, out),
             Some(ConnectionEvent::Down) => self.next = now.mono + RETRY,
             Some(ConnectionEvent::Received(replies)) => {
-                replies.iter().for_each(|_| self.connection.answered());
+                for _ in replies.iter() {
+                    self.connection.answered();
+                }
                 if let Some(reply) = replies.last().filter(|_| !self.connection.is_busy()) {
                     self.on_last_reply(now, reply);
                 }

@@ -34,13 +34,14 @@ impl Availability {
         let journal = site.journal.borrow();
         let mut recent =
             journal.acks.iter().rev().take_while(|ack| ack.at + WRITE_TIMEOUT.0 >= now);
-        match recent.any(|ack| ack.client == 0) {
-            true => Ok(()),
-            false => Err(format!(
+        if recent.any(|ack| ack.client == 0) {
+            Ok(())
+        } else {
+            Err(format!(
                 "a majority of Sentinels and a good replica have reached each other for {} ms, and \
                  no primary takes writes",
                 bound.as_millis()
-            )),
+            ))
         }
     }
 }
