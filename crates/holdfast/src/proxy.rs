@@ -319,7 +319,8 @@ fn credentials(options: &Options) -> Result<Option<Credentials>, String> {
 
 /// The addresses in `words` or, if there are none, the one in `-u`.
 fn targets(words: &[String], options: &Options) -> Result<Vec<Target>, String> {
-    let addresses = words.iter().map(|word| address::parse(word).map_err(|it| it.to_string()));
+    let addresses =
+        words.iter().map(|word| address::parse(word).map_err(|error| error.to_string()));
     let mut addresses = addresses.collect::<Result<Vec<_>, _>>()?;
     if addresses.is_empty() {
         addresses.extend(options.connection.address().map_err(|error| error.to_string())?);

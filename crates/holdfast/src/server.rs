@@ -94,9 +94,10 @@ fn begin(args: &[Vec<u8>]) -> Result<i32, Box<dyn std::error::Error>> {
     } else if !settings.from_stdin && (is_called_as_redis() || config::has_secret_argument(args)) {
         process::retitle(args, &config);
     }
-    let result = match config.process.system.sentinel {
-        true => sentinel::run(config, &settings.sentinel),
-        false => run(config),
+    let result = if config.process.system.sentinel {
+        sentinel::run(config, &settings.sentinel)
+    } else {
+        run(config)
     };
     result.map_err(|error| format!("holdfast: {error}").into())
 }
@@ -151,9 +152,10 @@ impl Logs {
             })?,
         };
         let face = &self.process.system;
-        Ok(match face.syslog {
-            true => syslog::tee(own.into_sink(), least, &face.syslog_ident, &face.syslog_facility),
-            false => own.into_sink(),
+        Ok(if face.syslog {
+            syslog::tee(own.into_sink(), least, &face.syslog_ident, &face.syslog_facility)
+        } else {
+            own.into_sink()
         })
     }
 }
@@ -219,7 +221,11 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let log = || logs.sink(logs.min_level());
     driver::crash::log_at(logs.file())?;
     driver::crash::report(config.process.crash_log)?;
-    let warn = |why: &String| log().into_iter().for_each(|mut log| log(Level::Warning, why));
+    let warn = |why: &String| {
+        if let Ok(mut log) = log() {
+            log(Level::Warning, why);
+        }
+    };
     acl_file::load(&mut config).inspect_err(warn)?;
     check(&config).map_err(String::from).inspect_err(warn)?;
     let (tls, certificates) = tls::load(&config).inspect_err(warn)?;

@@ -28,8 +28,8 @@ pub(crate) fn prepare(post: &Mailboxes, tls: TlsContext, mut log: LogSink) -> Ad
 fn run(options: Options) {
     driver::affinity::join(driver::affinity::Group::Background);
     driver::allocator::counted(|| {
-        if let Err(error) = Driver::new(LeaseKeeper::default(), options).and_then(|mut it| it.run())
-        {
+        let driver = Driver::new(LeaseKeeper::default(), options);
+        if let Err(error) = driver.and_then(|mut driver| driver.run()) {
             eprintln!("holdfast: the lease keeper failed: {error}");
         }
     });

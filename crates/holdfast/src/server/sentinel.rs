@@ -160,9 +160,10 @@ fn is_public_dir() -> bool {
 /// The path of the event history: in `dir`, unless that is public.
 fn history_path(config: &Config) -> String {
     let name = sentinel::history_file_name(config.main_port());
-    match is_public_dir() {
-        true => Path::new(&config.process.source.path).with_file_name(name).display().to_string(),
-        false => name,
+    if is_public_dir() {
+        Path::new(&config.process.source.path).with_file_name(name).display().to_string()
+    } else {
+        name
     }
 }
 

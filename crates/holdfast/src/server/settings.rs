@@ -51,9 +51,10 @@ pub(crate) fn read(args: &[Vec<u8>]) -> Result<Settings, String> {
     // An empty line before the flags keeps the numbers of lines as Redis counts them.
     text.push(b'\n');
     text.extend(config::lines_of_arguments(rest));
-    let (mut config, sentinel) = match for_sentinel {
-        true => config::read_sentinel(&text, &mut included)?,
-        false => (config::read(&text, &mut included)?, Vec::new()),
+    let (mut config, sentinel) = if for_sentinel {
+        config::read_sentinel(&text, &mut included)?
+    } else {
+        (config::read(&text, &mut included)?, Vec::new())
     };
     config.process.source.path = path;
     Ok(Settings { config, sentinel, from_stdin })
@@ -77,18 +78,18 @@ fn read_file(file: &Path) -> Result<Vec<u8>, String> {
 /// Reads a configuration or ACL file. The path may be that of a dump or a device by mistake.
 pub(crate) fn read_text(path: &Path) -> std::io::Result<Vec<u8>> {
     let file = std::fs::File::open(path)?;
-    match file.metadata()?.len() > MAX_BYTES {
-        true => Err(std::io::Error::other(TOO_LARGE)),
-        false => read_limited(file),
+    if file.metadata()?.len() > MAX_BYTES {
+        return Err(std::io::Error::other(TOO_LARGE));
     }
+    read_limited(file)
 }
 
 fn read_limited(input: impl Read) -> std::io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    match input.take(MAX_BYTES + 1).read_to_end(&mut text)? as u64 > MAX_BYTES {
-        true => Err(std::io::Error::other(TOO_LARGE)),
-        false => Ok(text),
+    if input.take(MAX_BYTES + 1).read_to_end(&mut text)? as u64 > MAX_BYTES {
+        return Err(std::io::Error::other(TOO_LARGE));
     }
+    Ok(text)
 }
 
 /// Reads the files that an `include` pattern matches, sorted by name. A glob may match none.

@@ -3,5 +3,5 @@
 /// Lets a test suite run all its servers with I/O threads, whatever their configuration.
 pub(super) fn least_io_threads() -> usize {
     let count = cfg!(debug_assertions).then(|| std::env::var("HOLDFAST_TEST_IO_THREADS").ok());
-    count.flatten().and_then(|it| it.parse::<u8>().ok()).map_or(1, usize::from)
+    count.flatten().and_then(|text| text.parse::<u8>().ok()).map_or(1, usize::from)
 }

@@ -186,10 +186,10 @@ fn find_command(request: &[u8]) -> Option<&'static command::Command> {
     let lines = request.split(|byte| *byte == b'\n');
     let mut words = lines.skip(2).step_by(2).map(<[u8]>::trim_ascii_end);
     let command = command::lookup(words.next()?)?;
-    match command.subcommands.is_empty() {
-        true => Some(command),
-        false => words.next().map_or(Some(command), |word| command::lookup_sub(command, word)),
+    if command.subcommands.is_empty() {
+        return Some(command);
     }
+    words.next().map_or(Some(command), |word| command::lookup_sub(command, word))
 }
 
 fn change_of(command: &command::Command, request: &[u8]) -> Option<Change> {
@@ -228,7 +228,7 @@ mod tests {
         let mut state = ClientState::new(false);
         for step in steps.split(", ") {
             let (request, reply) = step.split_once('=').unwrap_or((step, ""));
-            encode(request).chunks(piece).for_each(|it| state.on_requests(it).unwrap());
+            encode(request).chunks(piece).for_each(|chunk| state.on_requests(chunk).unwrap());
             for part in reply.replace(';', "\r\n").as_bytes().chunks(piece) {
                 assert_eq!(state.on_replies(part).unwrap(), part);
             }

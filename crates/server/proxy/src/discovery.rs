@@ -89,7 +89,7 @@ impl PrimaryDiscovery {
     }
 
     fn pollers(&mut self) -> impl Iterator<Item = &mut Poller> {
-        self.sentinels.iter_mut().map(|it| &mut it.poller).chain(&mut self.candidates)
+        self.sentinels.iter_mut().map(|sentinel| &mut sentinel.poller).chain(&mut self.candidates)
     }
 
     /// The server that each working Sentinel names. Logs the failures of the others.
@@ -173,7 +173,8 @@ impl Machine for PrimaryDiscovery {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let pollers = self.sentinels.iter().map(|it| &it.poller).chain(&self.candidates);
+        let pollers =
+            self.sentinels.iter().map(|sentinel| &sentinel.poller).chain(&self.candidates);
         pollers.map(|poller| poller.next).min()
     }
 }

@@ -135,7 +135,9 @@ impl Forwarder {
             return;
         }
         for conn in self.pairs.of(&name) {
-            self.pairs.other(conn).into_iter().for_each(|server| out.close(server));
+            if let Some(server) = self.pairs.other(conn) {
+                out.close(server);
+            }
             self.detach(conn, now, out);
         }
         self.holds.remove(&name);
@@ -153,8 +155,10 @@ impl Forwarder {
         }
         for route in self.ports.open_routes().cloned().collect::<Vec<Route>>() {
             for conn in self.pairs.of(&route.name) {
-                if self.pairs.client_mut(conn).is_some_and(|it| it.state.can_move()) {
-                    self.pairs.other(conn).into_iter().for_each(|server| out.close(server));
+                if self.pairs.client_mut(conn).is_some_and(|client| client.state.can_move()) {
+                    if let Some(server) = self.pairs.other(conn) {
+                        out.close(server);
+                    }
                     self.detach(conn, now, out);
                 } else {
                     self.finished(conn, out);
@@ -168,7 +172,9 @@ impl Forwarder {
     fn detach(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
         let is_client = self.pairs.client_mut(conn).is_some();
         let client = self.pairs.remove(conn).filter(|end| !end.finished).and_then(|end| end.client);
-        match client.filter(|it| self.holds.contains_key(&it.route) && it.state.can_move()) {
+        match client
+            .filter(|client| self.holds.contains_key(&client.route) && client.state.can_move())
+        {
             Some(client) => self.wait(conn, WaitingClient::new(client, now), out),
             None => {
                 self.closing.extend(is_client.then_some(conn));
@@ -329,7 +335,8 @@ impl Forwarder {
         out.consumed(bytes.len());
         let Ok(bytes) = forwarded else {
             self.pairs.remove(conn);
-            return [conn, other].into_iter().for_each(|end| out.close_after_flush(end));
+            out.close_after_flush(conn);
+            return out.close_after_flush(other);
         };
         out.queue(other, bytes);
         if out.queued(other) > MAX_QUEUED {
@@ -368,10 +375,13 @@ impl Forwarder {
 
     fn drained(&mut self, conn: ConnId, out: &mut Out) {
         let Some(sender) = self.pairs.other(conn) else { return };
-        match self.pairs.end_mut(sender).is_some_and(|end| end.finished) {
-            true if out.queued(conn) > 0 => out.notify_when_drained(conn),
-            true => out.act(Action::HalfClose { conn }),
-            false => out.act(Action::ResumeReads { conn: sender }),
+        let has_finished = self.pairs.end_mut(sender).is_some_and(|end| end.finished);
+        if !has_finished {
+            out.act(Action::ResumeReads { conn: sender });
+        } else if out.queued(conn) > 0 {
+            out.notify_when_drained(conn);
+        } else {
+            out.act(Action::HalfClose { conn });
         }
     }
 
@@ -387,10 +397,9 @@ impl Forwarder {
 
     fn wake(&mut self, now: Instant, out: &mut Out) {
         for (route, _) in self.holds.extract_if(.., |_, until| *until <= now) {
-            self.pairs
-                .of(&route)
-                .into_iter()
-                .for_each(|conn| out.act(Action::ResumeReads { conn }));
+            for conn in self.pairs.of(&route) {
+                out.act(Action::ResumeReads { conn });
+            }
         }
         while let Some((next, conn)) = self.due.first().copied()
             && next <= now

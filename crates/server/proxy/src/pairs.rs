@@ -72,7 +72,8 @@ impl Pairs {
 
     /// Returns the clients of a route.
     pub(crate) fn of(&self, route: &str) -> Vec<ConnId> {
-        let is_client = |end: &&End| end.client.as_ref().is_some_and(|it| it.route == route);
+        let is_client =
+            |end: &&End| end.client.as_ref().is_some_and(|client| client.route == route);
         let clients = self.ends.iter().flatten().filter(is_client);
         clients.filter_map(|end| self.other(end.other)).collect()
     }

@@ -35,7 +35,9 @@ enum Link {
 impl Poller {
     pub(crate) fn new(target: Target, config: &DiscoveryConfig, words: &[&str]) -> Self {
         let (mut greeting, mut request) = (Vec::new(), Vec::new());
-        config.credentials.iter().for_each(|credentials| credentials.encode(&mut greeting));
+        if let Some(credentials) = &config.credentials {
+            credentials.encode(&mut greeting);
+        }
         wire::request::encode(words, &mut request);
         Poller {
             target,
@@ -128,7 +130,8 @@ impl Poller {
                 Ok(Some((value, len))) => {
                     at += len;
                     self.link = Link::Open(conn, missing - 1);
-                    let wrong = matches!(&value, Value::Error(it) if it.starts_with(b"WRONGPASS"));
+                    let wrong =
+                        matches!(&value, Value::Error(text) if text.starts_with(b"WRONGPASS"));
                     if missing == 1 || wrong {
                         // The password may have changed: the next connection sends AUTH again.
                         if matches!(value, Value::Error(_)) && !self.greeting.is_empty() {

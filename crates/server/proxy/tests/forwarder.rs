@@ -349,7 +349,7 @@ fn before_an_exit_a_client_gets_its_replies_and_sends_no_further_request() {
     for unanswered in ["", INCR] {
         let mut bench = Bench::holding(unanswered);
         bench.call(Event::Message { from: Address(0), message: Box::new(CloseClients) });
-        assert!(bench.actions.iter().any(|it| matches!(it, Action::Unlisten { .. })));
+        assert!(bench.actions.iter().any(|action| matches!(action, Action::Unlisten { .. })));
         assert_eq!(bench.closes(CLIENT), unanswered.is_empty());
         if !unanswered.is_empty() {
             assert_eq!(bench.pass_on(CLIENT, SERVER, INCR), "");

@@ -26,7 +26,7 @@ impl CopyReport {
             id: u64::from_str_radix(parts.next()?, 16).ok()?,
             offset: parts.next()?.parse().ok(),
             node_id: parts.next().and_then(|id| id.as_bytes().try_into().ok()),
-            priority: parts.next().and_then(|it| it.parse().ok()).unwrap_or(DEFAULT_PRIORITY),
+            priority: parts.next().and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_PRIORITY),
         })
     }
 }

@@ -50,7 +50,7 @@ impl Claim {
         let last_write = wire::number::parse_u64(fields.next()?)?;
         let has_keys = fields.next()? == b"keys";
         let name = fields.next()?;
-        let (mut relation, _) = *RELATIONS.iter().find(|(_, it)| it.as_bytes() == name)?;
+        let (mut relation, _) = *RELATIONS.iter().find(|(_, known)| known.as_bytes() == name)?;
         if fields.next() == Some(REPOINTED.as_bytes()) {
             relation = Relation::Repointed;
         }

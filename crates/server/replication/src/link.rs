@@ -77,7 +77,7 @@ impl ShardReport {
     fn on_answer(&mut self, line: &[u8]) {
         let after = |error: &str| line.strip_prefix(b"-")?.strip_prefix(error.as_bytes());
         self.address =
-            after(COPY_LOST).and_then(|it| it.strip_prefix(b" at ")).unwrap_or(&[]).into();
+            after(COPY_LOST).and_then(|rest| rest.strip_prefix(b" at ")).unwrap_or(&[]).into();
         // A promoted server that restarts without its files knows only its old `replicaof`.
         self.is_copy_lost =
             after(COPY_LOST).is_some() || after(NO_PRIMARY_LINK).is_some() && self.record == b"OK";

@@ -423,14 +423,17 @@ impl Replicas {
     /// old. As in Redis, that includes one that is loading the snapshot it has just been sent.
     pub fn count_good(&self, lag: u64, now: Instant) -> usize {
         let seconds = |replica: &Replica| now.since(replica.last_seen).as_millis() / 1000;
-        let is_online = |it: &&Replica| {
-            matches!(it.stage, ReplicaState::Loading | ReplicaState::Online) && !it.is_finishing()
+        let is_online = |replica: &Replica| {
+            matches!(replica.stage, ReplicaState::Loading | ReplicaState::Online)
+                && !replica.is_finishing()
         };
-        self.iter().map(|(_, it)| it).filter(is_online).filter(|it| seconds(it) <= lag).count()
+        self.iter().filter(|(_, replica)| is_online(replica) && seconds(replica) <= lag).count()
     }
 
     fn online(&self) -> impl Iterator<Item = &Replica> {
-        self.iter().map(|(_, it)| it).filter(|replica| replica.stage == ReplicaState::Online)
+        self.iter()
+            .map(|(_, replica)| replica)
+            .filter(|replica| replica.stage == ReplicaState::Online)
     }
 
     /// Returns the replicas that have neither sent an ACK nor consumed snapshot data within

@@ -54,9 +54,10 @@ impl Address {
     /// Formats it as `host:port`, with brackets around an IPv6 address.
     pub(crate) fn host_port(&self, names: bool) -> String {
         let host = self.announced_host(names);
-        match host.contains(':') {
-            true => format!("[{host}]:{}", self.port),
-            false => format!("{host}:{}", self.port),
+        if host.contains(':') {
+            format!("[{host}]:{}", self.port)
+        } else {
+            format!("{host}:{}", self.port)
         }
     }
 }

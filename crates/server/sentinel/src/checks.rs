@@ -66,11 +66,10 @@ impl Sentinel {
             return true;
         }
         let words: Vec<&[u8]> = check.words.iter().map(Vec::as_slice).collect();
-        let outcome = match found {
-            true => self.change_group(&words, true, out),
-            false => {
-                Outcome::Refused(format!("ERR {kind} script seems non existing or non executable"))
-            }
+        let outcome = if found {
+            self.change_group(&words, true, out)
+        } else {
+            Outcome::Refused(format!("ERR {kind} script seems non existing or non executable"))
         };
         match outcome {
             Outcome::Refused(text) => self.refuse_checked(check.conn, &text, out),

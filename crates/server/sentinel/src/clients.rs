@@ -29,16 +29,10 @@ impl Sentinel {
         let has_proxy = self.groups.values().any(|group| group.settings.proxy_port > 0);
         let limit = self.server_config.clients_with_proxy.filter(|_| has_proxy);
         let capacity = limit.map_or(usize::MAX, |limit| limit as usize);
-        match self.server_config.admission.accept(
-            &mut self.sessions,
-            capacity,
-            conn,
-            peer,
-            now,
-            out,
-        ) {
-            true => self.stats.connections += 1,
-            false => self.stats.rejected += 1,
+        if self.server_config.admission.accept(&mut self.sessions, capacity, conn, peer, now, out) {
+            self.stats.connections += 1;
+        } else {
+            self.stats.rejected += 1;
         }
     }
 
@@ -261,10 +255,10 @@ impl Sentinel {
         let mut reply = Reply::new(cx.buffer, session.protocol);
         if let Some(expected) = wire::sentinel::expected_id(id, args) {
             session.closing = expected != self.settings.id.as_bytes();
-            return match session.closing {
-                true => reply.error("WRONGGROUP This Sentinel has another ID"),
-                false => reply.ok(),
-            };
+            if session.closing {
+                return reply.error("WRONGGROUP This Sentinel has another ID");
+            }
+            return reply.ok();
         }
         match session::connection_command(id, args, session, login, &mut reply) {
             Handled::Yes => {}

@@ -174,7 +174,9 @@ impl Sentinel {
             let text = format_args!("Executing user requested FAILOVER of '{name}'");
             out.log(Level::Warning, text);
             sentinel.start_failover(group, true, now, out);
-            group.failover.iter_mut().for_each(|failover| failover.coordinated = coordinated);
+            if let Some(failover) = &mut group.failover {
+                failover.coordinated = coordinated;
+            }
             reply.ok();
         });
     }
@@ -333,10 +335,8 @@ pub(crate) fn quorum_verdict(group: &Group) -> Result<String, String> {
         missing
             .push("Not enough available Sentinels to reach the majority and authorize a failover");
     }
-    match missing.is_empty() {
-        true => Ok(format!(
-            "OK {usable} usable Sentinels. Quorum and failover authorization can be reached"
-        )),
-        false => Err(format!("NOQUORUM {usable} usable Sentinels. {}", missing.join(". "))),
+    if !missing.is_empty() {
+        return Err(format!("NOQUORUM {usable} usable Sentinels. {}", missing.join(". ")));
     }
+    Ok(format!("OK {usable} usable Sentinels. Quorum and failover authorization can be reached"))
 }

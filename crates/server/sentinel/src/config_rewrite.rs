@@ -123,9 +123,10 @@ impl StateFile {
 
     fn replace(&mut self, out: &mut Out) {
         let (path, data) = (self.path.clone(), self.content.clone());
-        match self.in_place {
-            true => self.ask(FileOp::Overwrite { path, data }, Step::Overwrite, out),
-            false => self.ask(FileOp::Replace { path, data }, Step::Replace, out),
+        if self.in_place {
+            self.ask(FileOp::Overwrite { path, data }, Step::Overwrite, out);
+        } else {
+            self.ask(FileOp::Replace { path, data }, Step::Replace, out);
         }
     }
 
@@ -206,9 +207,10 @@ impl Lines {
         let group = (!key.1.is_empty()).then_some(key.1.as_bytes());
         for word in group.into_iter().chain(values.iter().copied()) {
             text.push(b' ');
-            match words::needs_quotes(word) {
-                true => words::quote(word, &mut text),
-                false => text.extend_from_slice(word),
+            if words::needs_quotes(word) {
+                words::quote(word, &mut text);
+            } else {
+                text.extend_from_slice(word);
             }
         }
         self.0.push(Line { key, text, needed });

@@ -70,9 +70,10 @@ impl Sentinel {
             && (server.info.link_down > Span(0) || server.role == Role::Primary);
         // A lossless server may change its own role.
         let apart = apart || server.info.lossless.is_some();
-        let info = match urgent || apart || server.info.dataset.loading {
-            true => self.periods.info.min(Span::secs(1)),
-            false => self.periods.info,
+        let info = if urgent || apart || server.info.dataset.loading {
+            self.periods.info.min(Span::secs(1))
+        } else {
+            self.periods.info
         };
         let needed_since = needed_since.unwrap_or_default().max(server.link.since());
         let is_old = |at| now.since(at) > info || at < needed_since;
@@ -106,10 +107,8 @@ impl Sentinel {
         let (after, reboot) = (settings.down_after, settings.reboot_down_after);
         let has_ended = leads && settings.down_when_refused && server.link.has_crashed();
         server.link.close_stale(after, &self.periods, now, &mut self.connections, out);
-        let timeout = match server.demoted_at_start {
-            true => Span(0),
-            false => Span(after.0 + self.periods.info.0 * 2),
-        };
+        let timeout =
+            if server.demoted_at_start { Span(0) } else { Span(after.0 + self.periods.info.0 * 2) };
         // While it loads, a restarted primary may replicate from its own replica to recover data.
         let is_replica = server.role == Role::Replica && !server.info.dataset.loading;
         let strayed = is_replica && now.since(server.role_since) > timeout;
@@ -224,7 +223,9 @@ impl Sentinel {
         let command = group.settings.name("SENTINEL");
         let question = "is-master-down-by-addr";
         let words = [command, question, primary.announced_host(names), &port, &epoch, candidate];
-        let is_electing = |it: &Failover| it.coordinated && it.stage == FailoverStage::WaitStart;
+        let is_electing = |failover: &Failover| {
+            failover.coordinated && failover.stage == FailoverStage::WaitStart
+        };
         let asks =
             group.primary.sdown.now.is_some() || group.failover.as_ref().is_some_and(is_electing);
         for (id, fellow) in &mut group.peers {

@@ -150,7 +150,10 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
             && now.since(server.link.last_ok_reply) <= Span(periods.ping.0 * 5)
             && server.info.priority != 0
             && server.refreshed.is_some_and(|at| now.since(at) <= Span(fresh))
-            && server.info.lossless.map_or(server.info.link_down <= cut_off, |it| it.is_in_sync)
+            && server
+                .info
+                .lossless
+                .map_or(server.info.link_down <= cut_off, |lossless| lossless.is_in_sync)
     };
     // A replica that was disconnected while lossless mode was enabled knows nothing of it.
     let lossless_at = group.primary.refreshed.filter(|_| group.primary.info.lossless.is_some());
@@ -175,7 +178,8 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
         // A replica that reports the primary role may have diverged from the others.
         let strayed = server.role == Role::Primary;
         // A running primary's FAILOVER needs a replica of its own that responds.
-        let is_silent = group.failover.as_ref().is_some_and(|it| server.refreshed < Some(it.began));
+        let is_silent =
+            group.failover.as_ref().is_some_and(|failover| server.refreshed < Some(failover.began));
         let is_detached = is_silent || !server.replicates_from(&group.primary.address);
         // A planned failover loses no write, so it need not accept evictions for a higher offset.
         let is_small =
@@ -183,7 +187,7 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
         let last_resort = (down.is_none() && is_detached, info.diverged, strayed, is_small);
         (
             // One that the witnesses have already elected, or at least one that they can elect.
-            Reverse(info.lossless.map(|it| it.is_serving)),
+            Reverse(info.lossless.map(|lossless| lossless.is_serving)),
             last_resort,
             info.priority,
             Reverse(info.offset),
@@ -258,9 +262,9 @@ impl Sentinel {
             FailoverStage::Over => {}
         }
         // The clients of the proxy ports are waiting, so the next stage does not wait for a tick.
-        let is_next = |it: &Failover| {
-            it.stage != stage
-                && matches!(it.stage, FailoverStage::SelectReplica | FailoverStage::Promote)
+        let is_next = |failover: &Failover| {
+            failover.stage != stage
+                && matches!(failover.stage, FailoverStage::SelectReplica | FailoverStage::Promote)
         };
         if coordinated && group.failover.as_ref().is_some_and(is_next) {
             self.advance_failover(group, now, out);
@@ -337,10 +341,10 @@ impl Sentinel {
             let is_drained =
                 group.failover.as_ref().is_some_and(|f| f.manual == ManualFailover::Drained);
             // The offsets would be out of date by the time the replica is connected again.
-            return match is_drained {
-                true => self.abort_failover(group, "-failover-abort-slave-timeout", out),
-                false => self.abort_on_timeout(group, now, out),
-            };
+            if is_drained {
+                return self.abort_failover(group, "-failover-abort-slave-timeout", out);
+            }
+            return self.abort_on_timeout(group, now, out);
         }
         if let Some(failover) = &mut group.failover {
             let link = &group.primary.link;

@@ -228,9 +228,9 @@ impl Sentinel {
     /// would otherwise count as voters until no majority is left. One that returns joins again.
     pub(crate) fn forget_replaced_peer(&mut self, group: &mut Group, out: &mut Out) {
         let (down, up): (Vec<_>, Vec<_>) =
-            group.peers.iter().partition(|(_, it)| it.sdown.now.is_some());
+            group.peers.iter().partition(|(_, peer)| peer.sdown.now.is_some());
         let pair = down.iter().find_map(|(old, peer)| {
-            let (new, _) = up.iter().find(|(_, it)| it.joined > Some(peer.hello_received))?;
+            let (new, _) = up.iter().find(|(_, newer)| newer.joined > Some(peer.hello_received))?;
             Some(((*old).clone(), (*new).clone()))
         });
         let Some((old, new)) = pair else { return };

@@ -83,7 +83,9 @@ impl Sentinel {
         field("uptime_in_days", &(uptime / 86_400));
         field("executable", &metrics.executable);
         field("config_file", &self.server_config.path);
-        self.server_config.tls.iter().for_each(|tls| tls.certificates.info(now, field));
+        if let Some(tls) = &self.server_config.tls {
+            tls.certificates.info(now, field);
+        }
     }
 
     fn cpu_section(&self, field: &mut Field<'_>) {

@@ -28,7 +28,8 @@ impl Sentinel {
         out: &mut Out,
     ) -> bool {
         // A failover that has chosen a replica announces it, or selects again.
-        let has_chosen = |it: &Failover| it.promoted.is_some() && !it.is_decided();
+        let has_chosen =
+            |failover: &Failover| failover.promoted.is_some() && !failover.is_decided();
         if !group.is_elected(key, now) || group.failover.as_ref().is_some_and(has_chosen) {
             return false;
         }
@@ -87,7 +88,7 @@ impl Group {
     pub(crate) fn note_shard(&mut self, member: &Member) {
         let Some(server) = self.server(member) else { return };
         let is_own = *member == Member::Primary || self.is_promoted(member);
-        let has_shard = |it: &LosslessInfo| it.shard.is_some();
+        let has_shard = |info: &LosslessInfo| info.shard.is_some();
         match server.info.lossless.filter(has_shard) {
             // A primary that has been replaced reports the term of its successor.
             Some(info) if is_own && info.is_serving => self.shard = Some(info),
@@ -103,7 +104,7 @@ impl Group {
     pub(crate) fn reinstate_primary(&mut self, out: &mut Out) {
         let info = &self.primary.info;
         let is_orphan = self.primary.role == Role::Replica && !info.link_up;
-        if is_orphan && info.lossless.is_some_and(|it| it.is_in_sync) {
+        if is_orphan && info.lossless.is_some_and(|lossless| lossless.is_in_sync) {
             send_replicaof(&self.settings, &mut self.primary, None, out);
         }
     }

@@ -55,9 +55,8 @@ impl Group {
     /// Has a replica that FAILOVER or the witnesses promoted save its role. It would otherwise
     /// restart as a replica of the old primary, which is its own replica by then.
     pub(crate) fn persist_promotion(&mut self, out: &mut Out) {
-        let Some(failover) = self.failover.as_ref().filter(|it| it.forced || it.is_adopted) else {
-            return;
-        };
+        let is_unsaved = |failover: &&Failover| failover.forced || failover.is_adopted;
+        let Some(failover) = self.failover.as_ref().filter(is_unsaved) else { return };
         if let Some(server) = failover.promoted.as_ref().and_then(|key| self.replicas.get_mut(key))
         {
             server.link.send(&[self.settings.name("CONFIG"), "REWRITE"], Request::Rewrite, out);

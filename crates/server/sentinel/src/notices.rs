@@ -26,10 +26,8 @@ impl Sentinel {
             }
             return;
         }
-        let group = self.groups.get_mut(name);
-        let Some((settings, server)) = group.and_then(|it| it.settings_and_server(member)) else {
-            return;
-        };
+        let Some(group) = self.groups.get_mut(name) else { return };
+        let Some((settings, server)) = group.settings_and_server(member) else { return };
         if text == SHUTDOWN_NOTICE {
             server.link.shuts_down = true;
         } else if [ELECTION_NOTICE, STANDING_NOTICE].contains(&text)
@@ -51,7 +49,9 @@ impl Sentinel {
                 format_args!("The primary of '{name}' is shutting down and requests a failover");
             out.log(Level::Warning, text);
             self.start_failover(group, true, now, out);
-            group.failover.iter_mut().for_each(|failover| failover.coordinated = true);
+            if let Some(failover) = &mut group.failover {
+                failover.coordinated = true;
+            }
             self.timer.wake(now);
         }
     }

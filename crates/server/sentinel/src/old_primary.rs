@@ -81,9 +81,10 @@ impl Sentinel {
     pub(crate) fn verify_promotion(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(failover) = &group.failover else { return };
         let (since, pause, primary) = (failover.since, failover.pause, &group.primary);
-        let is_down = match primary.link.has_exited() {
-            true => primary.link.was_refused_since(since),
-            false => primary.sdown.now.is_some(),
+        let is_down = if primary.link.has_exited() {
+            primary.link.was_refused_since(since)
+        } else {
+            primary.sdown.now.is_some()
         };
         if is_down || now.since(since) > VERIFY_TIMEOUT {
             return self.promoted(group, now, out);
@@ -96,9 +97,10 @@ impl Sentinel {
         };
         let serves = primary.role == Role::Primary && !primary.info.dataset.loading;
         let is_complete = contains(&primary.info.dataset, &promoted.info.dataset);
-        match serves && is_complete && !primary.is_same_process(promoted) {
-            true => self.undo_promotion(group, PRIMARY_IS_BACK, out),
-            false => self.promoted(group, now, out),
+        if serves && is_complete && !primary.is_same_process(promoted) {
+            self.undo_promotion(group, PRIMARY_IS_BACK, out);
+        } else {
+            self.promoted(group, now, out);
         }
     }
 

@@ -203,7 +203,9 @@ impl Sentinel {
             }
             None => {}
         }
-        self.server_config.tls.iter_mut().for_each(|tls| tls.refresh(now, out));
+        if let Some(tls) = &mut self.server_config.tls {
+            tls.refresh(now, out);
+        }
         self.poll_peers(now, out);
         for name in self.groups.keys().cloned().collect::<Vec<String>>() {
             self.with_group(&name, |sentinel, group| sentinel.monitor_group(group, now, out));
@@ -412,10 +414,9 @@ impl Machine for Sentinel {
         self.state.history.now = now;
         match event {
             Event::Started => {
-                self.server_config
-                    .tls
-                    .iter()
-                    .for_each(|tls| tls.certificates.log_warnings(now, out));
+                if let Some(tls) = &self.server_config.tls {
+                    tls.certificates.log_warnings(now, out);
+                }
                 self.start(mono, out);
             }
             Event::Listening { .. } if !self.stats.ready => {

@@ -119,14 +119,12 @@ impl Settings {
     /// for another primary is ignored: the operator has edited `sentinel monitor` since.
     pub fn read_group_ids(&mut self, text: &[u8]) {
         for [name, host, port, id] in crate::saved_state::group_ids(text) {
-            let is_same = |it: &&mut GroupConfig| {
-                it.address.host == host && it.address.port.to_string() == port
-            };
-            self.groups
-                .get_mut(&name)
-                .filter(is_same)
-                .into_iter()
-                .for_each(|it| it.id = Some(id.clone()));
+            if let Some(group) = self.groups.get_mut(&name)
+                && group.address.host == host
+                && group.address.port.to_string() == port
+            {
+                group.id = Some(id);
+            }
         }
     }
 
@@ -309,10 +307,10 @@ fn span(word: &[u8], least: i64) -> Result<Span, String> {
 
 fn script(path: &[u8], kind: &str, may_run: &dyn Fn(&str) -> bool) -> Result<String, String> {
     let path = text(path)?;
-    match may_run(path) {
-        true => Ok(path.into()),
-        false => Err(format!("{kind} script seems non existing or non executable.")),
+    if !may_run(path) {
+        return Err(format!("{kind} script seems non existing or non executable."));
     }
+    Ok(path.into())
 }
 
 impl Sentinel {

@@ -62,9 +62,10 @@ impl Lock {
         let ports = lines.next().unwrap_or_default().split(' ');
         let ports = ports.filter_map(|port| port.parse().ok()).collect();
         let leaves = lines.next() == Some(EXIT_MARKER);
-        match held {
-            true => LockOutcome::HeldBy(Holder { pid, ports, exiting: leaves }),
-            false => LockOutcome::Acquired(Lock { file, path, ports, previous_pid: pid }),
+        if held {
+            LockOutcome::HeldBy(Holder { pid, ports, exiting: leaves })
+        } else {
+            LockOutcome::Acquired(Lock { file, path, ports, previous_pid: pid })
         }
     }
 

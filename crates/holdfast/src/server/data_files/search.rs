@@ -163,9 +163,10 @@ impl<'f> Search<'f> {
         }
         let pid = holder.pid.clone();
         let why = claim.refusal(self.dir, &format!("Another server (pid {pid})"));
-        Err(match holder.is_predecessor_of(self.port) {
-            true => Obstacle::Predecessor { pid, why },
-            false => Obstacle::Refused(why),
+        Err(if holder.is_predecessor_of(self.port) {
+            Obstacle::Predecessor { pid, why }
+        } else {
+            Obstacle::Refused(why)
         })
     }
 }

@@ -54,13 +54,13 @@ fn a_primary_without_slots_has_a_lease_for_its_first_keys() {
 #[test]
 fn a_replica_that_has_left_its_shard_imports_without_waiting_for_a_lease() {
     for (command, source) in
-        ["REPLICATE NO ONE", "RESET"].into_iter().flat_map(|it| [(it, 0), (it, 1)])
+        ["REPLICATE NO ONE", "RESET"].into_iter().flat_map(|command| [(command, 0), (command, 1)])
     {
         let mut rig = Rig::formed(1);
         assert_eq!(rig.say(3, command), "+OK");
         assert_eq!(rig.say(3, "MEET 10.0.0.1 7000"), "+OK");
         rig.run(Span::secs(5));
-        for slot in [7, 8].map(|it| it + 6000 * source as u16) {
+        for slot in [7, 8].map(|offset| offset + 6000 * source as u16) {
             move_slot(&mut rig, slot, source, 3);
             let has_paused = rig.until(Span::millis(TIMEOUT), |rig| rig.writer(slot) != Some(3));
             assert!(!has_paused, "{command}, slot {slot}");

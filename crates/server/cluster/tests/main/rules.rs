@@ -219,8 +219,9 @@ fn two_shards_fail_over_at_once() {
     }
     let epoch = |rig: &Rig, index: usize| {
         let (host, mut entries) = (format!("s{index}"), rig.world.transcript().iter());
-        let entry = entries.find(|it| it.host == host && it.text.contains("successful failover"));
-        entry.and_then(|it| Some(it.text.split_once("configEpoch")?.1.to_owned()))
+        let entry =
+            entries.find(|line| line.host == host && line.text.contains("successful failover"));
+        entry.and_then(|line| Some(line.text.split_once("configEpoch")?.1.to_owned()))
     };
     rig.wait("two failovers", BOUND, |rig| !rig.is_replica(3) && !rig.is_replica(4));
     assert_ne!(epoch(&rig, 3), epoch(&rig, 4), "two winners in one epoch");

@@ -19,7 +19,11 @@ fn a_meet_that_is_lost_with_its_link_is_repeated() {
     const MEET: u16 = 2;
     let known = |rig: &Rig, index: usize| {
         let seen = rig.servers[index].seen.borrow();
-        seen.topology.iter().flat_map(|it| &it.nodes).filter(|node| !node.handshake).count()
+        seen.topology
+            .iter()
+            .flat_map(|topology| &topology.nodes)
+            .filter(|node| !node.handshake)
+            .count()
     };
     let mut rig = Rig::apart(1);
     let filter = PacketFilter { packet_type: Some(MEET), drops_all: false, closes: true };
@@ -52,7 +56,8 @@ fn a_killed_primary_is_replaced_within_half_a_second() {
 fn an_exit_is_detected_by_voters_that_had_no_link_to_the_primary() {
     let mut rig = Rig::formed(1);
     let id = rig.topology(0).me().id;
-    let is_linked = |rig: &Rig| rig.topology(1).nodes.iter().any(|it| it.id == id && it.linked);
+    let is_linked =
+        |rig: &Rig| rig.topology(1).nodes.iter().any(|node| node.id == id && node.linked);
     rig.send(1, ToCluster::Unlink { id, to: true, from: false });
     rig.wait("the link is closed", BOUND, |rig| !is_linked(rig));
     rig.kill(0);
@@ -119,7 +124,10 @@ fn a_silent_primary_is_replaced_right_after_fail_and_the_other_shards_keep_servi
         rig.wait("an election", Span::millis(100), is_replaced);
         rig.run(BOUND);
         assert!(rig.is_replica(3) || rig.is_replica(4), "seed {seed}");
-        assert!((1..6).all(|it| rig.logged(it, "Cluster state changed: fail") == 0), "seed {seed}");
+        assert!(
+            (1..6).all(|index| rig.logged(index, "Cluster state changed: fail") == 0),
+            "seed {seed}"
+        );
     }
 }
 

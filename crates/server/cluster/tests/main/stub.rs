@@ -133,7 +133,9 @@ impl Stub {
                 failed: false,
             })),
         );
-        seen.outbox.drain(..).for_each(|it| out.send_message(self.cluster, Box::new(it)));
+        for message in seen.outbox.drain(..) {
+            out.send_message(self.cluster, Box::new(message));
+        }
         while let Some(words) = seen.commands.pop_front() {
             let words = words.into_iter().map(String::into_bytes).collect();
             let held =

@@ -13,7 +13,7 @@ use node::config::Config;
 const WITNESSES: [usize; 3] = [2, 3, 4];
 
 fn addresses(servers: &[usize]) -> String {
-    servers.iter().map(|it| format!("{}:6379", ip(*it))).collect::<Vec<_>>().join("\t")
+    servers.iter().map(|server| format!("{}:6379", ip(*server))).collect::<Vec<_>>().join("\t")
 }
 
 fn enable(witnesses: &[usize]) -> String {

@@ -261,7 +261,9 @@ fn only_three_files_of_discarded_writes_are_kept() {
         d.wait(0, "connected_slaves", "1");
     }
     let file = |number| d.world.file(d.hosts[0], &format!("dump-discarded-{number}.rdb"));
-    assert!((1..=3).all(|n| file(n).is_some_and(|it| contains(it, &format!("round{}", 4 - n)))));
+    assert!(
+        (1..=3).all(|n| file(n).is_some_and(|data| contains(data, &format!("round{}", 4 - n))))
+    );
     assert_eq!((file(0), file(4)), (None, None));
 }
 

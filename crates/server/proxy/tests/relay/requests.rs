@@ -147,7 +147,8 @@ fn a_silent_node_does_not_stall_the_requests_that_the_proxy_answers() {
     let range = |first, last, port| format!("*3\r\n:{first}\r\n:{last}\r\n*2\r\n$0\r\n\r\n:{port}");
     let slots = format!("*2\r\n{}\r\n{}", range(0, 8000, 1), range(8001, 16383, 2));
     let cases = [("", "PING", "PONG"), ("", "MULTI", "OK"), ("MULTI", "GET a", "QUEUED")];
-    for (silent, (before, line, reply)) in cases.into_iter().flat_map(|it| [(1, it), (2, it)]) {
+    for (silent, (before, line, reply)) in cases.into_iter().flat_map(|case| [(1, case), (2, case)])
+    {
         let mut rig = Rig::cluster();
         (1..=2).for_each(|server| rig.answers(server, "CLUSTER", &slots));
         let client = rig.client();

@@ -92,7 +92,8 @@ fn clients_beyond_the_file_descriptors_are_refused_and_others_are_served() {
     let mut rig = Rig::cluster();
     rig.answers(1, "BLPOP", "");
     let clients: Vec<_> = (0..12).map(|_| rig.client()).collect();
-    let replies: Vec<_> = clients.iter().map(|it| rig.ask(it, "GET a; BLPOP a 0")).collect();
+    let replies: Vec<_> =
+        clients.iter().map(|client| rig.ask(client, "GET a; BLPOP a 0")).collect();
     assert_eq!(replies[0], "1");
     assert_eq!(replies[11], "1; -ERR max number of clients reached");
 }

@@ -130,7 +130,8 @@ fn a_slow_command_and_a_paused_witness_fail_no_request() {
 #[test]
 fn a_message_waits_only_for_the_writes_of_its_publisher() {
     let mut d = shard(with_replica);
-    let subscribers = ["a", "b", "c", "d"].map(|it| send(&mut d, 0, &[&format!("SUBSCRIBE {it}")]));
+    let subscribers =
+        ["a", "b", "c", "d"].map(|channel| send(&mut d, 0, &[&format!("SUBSCRIBE {channel}")]));
     let received = || subscribers.each_ref().map(|client| replies(client).len() - 1);
     d.world.pause(d.machines[1]);
     send(&mut d, 0, &["MULTI", "PUBLISH a 1", "SET new 1", "EXEC"]);
@@ -151,7 +152,8 @@ fn an_uncommitted_library_is_not_revealed() {
     let loader = send(&mut d, 0, &[]);
     loader.borrow_mut().outgoing.push_back(request(&[b"FUNCTION", b"LOAD", code]));
     d.world.run_for(Span::millis(100));
-    let clients = ["FUNCTION LIST", "FUNCTION DUMP", "FCALL f 0"].map(|it| send(&mut d, 0, &[it]));
+    let clients =
+        ["FUNCTION LIST", "FUNCTION DUMP", "FCALL f 0"].map(|command| send(&mut d, 0, &[command]));
     assert!(clients.iter().all(|client| replies(client).is_empty()));
     d.world.resume(d.machines[1]);
     d.world.run_for(Span::millis(100));

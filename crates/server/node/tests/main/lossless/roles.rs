@@ -286,7 +286,9 @@ fn a_primary_that_restarts_on_a_full_disk_is_replaced() {
         [(with_replica, Some("SHUTDOWN SAVE")), (with_replica, None), (with_aof, None)];
     for (adjust, shutdown) in cases {
         let mut d = shard(adjust);
-        shutdown.iter().for_each(|command| d.shut_down(0, command));
+        if let Some(command) = shutdown {
+            d.shut_down(0, command);
+        }
         d.world.fill_disk(d.hosts[0], true);
         d.restart(0);
         assert_serves(&mut d, 1, "INCR old", ":2");
@@ -319,7 +321,7 @@ fn a_restore_outlasts_a_crash_until_the_takeover() {
 /// Server 0 is paused, and server 1 has replaced it. Both need a replica to write.
 fn with_paused_primary() -> Deployment {
     let mut d = shard(with_replica);
-    (0..2).for_each(|it| assert_eq!(d.ask(it, "CONFIG SET min-replicas-to-write 1"), "OK"));
+    (0..2).for_each(|server| assert_eq!(d.ask(server, "CONFIG SET min-replicas-to-write 1"), "OK"));
     d.world.pause(d.machines[0]);
     assert_eq!([d.ask(1, "REPLICAOF NO ONE"), d.ask(1, "GET old")], ["OK", "1"]);
     assert_error(&mut d, 1, "INCR old", "NOREPLICAS");
@@ -366,7 +368,7 @@ fn every_kind_of_data_file_records_its_term() {
             commands.iter().for_each(|command| assert!(!d.ask(server, command).starts_with('-')));
         }
         d.world.run_for(Span::secs(1));
-        [0, 1].iter().chain(&WITNESSES).for_each(|it| d.world.kill(d.machines[*it]));
+        [0, 1].iter().chain(&WITNESSES).for_each(|server| d.world.kill(d.machines[*server]));
         for server in [0, 1] {
             d.restart(server);
             assert_eq!(d.info(server, "lossless_data_term"), "2", "{commands:?}");
