@@ -12,12 +12,7 @@ fn manual_failover_of_a_single_shard_never_has_two_writers() {
         rig.command(0, &["ADDSLOTSRANGE", "0", "16383"]);
         rig.wait("a lease", Span::secs(4), |rig| rig.writer(0) == Some(0));
         rig.command(1, &["MEET", "10.0.0.1", "7000"]);
-        let known = |rig: &Rig| {
-            let seen = rig.servers[1].seen.borrow();
-            let nodes = seen.topology.as_ref().map(|t| t.nodes.clone()).unwrap_or_default();
-            nodes.len() == 2 && nodes.iter().all(|n| !n.handshake && n.linked)
-        };
-        rig.wait("they know each other", Span::secs(5), known);
+        rig.wait("they know each other", Span::secs(5), |rig| rig.has_met(1, 2));
         let id = rig.id(0);
         rig.command(1, &["REPLICATE", &id]);
         rig.wait("it is a replica", Span::secs(5), |rig| rig.is_replica(1));
@@ -92,15 +87,14 @@ pub(crate) fn an_election_winner_that_announces_late_waits_for_its_rival() {
     rig.kill(0);
     rig.wait("a vote", Span::secs(5), |rig| granted(rig, 3) || granted(rig, 4));
     let (first, second) = if granted(&rig, 3) { (3, 4) } else { (4, 3) };
-    let (slow, rival) = (rig.servers[first].host, rig.servers[second].host);
-    rig.world.fill_disk(slow, true);
+    rig.fill_disk(first, true);
     rig.wait("another vote", Span::secs(5), |rig| granted(rig, second));
-    rig.world.fill_disk(rival, true);
-    rig.world.fill_disk(slow, false);
+    rig.fill_disk(second, true);
+    rig.fill_disk(first, false);
     let claimed = rig.until(Span::secs(1), |rig| rig.servers[first].seen.borrow().promotions > 0);
     assert!(claimed, "the first winner was never promoted");
     assert!(!rig.until(Span::secs(1), |rig| rig.writer(0).is_some()), "it writes");
-    rig.world.fill_disk(rival, false);
+    rig.fill_disk(second, false);
     rig.wait("one of them writes", Span::secs(10), |rig| rig.writer(0) == Some(second));
     rig.wait("the other follows", Span::secs(5), |rig| rig.is_replica(first));
 }
@@ -276,8 +270,7 @@ fn a_replication_link_that_never_closes_is_waited_for_only_once() {
 #[test]
 fn concurrent_manual_failovers_do_not_wait_for_a_timeout() {
     for seed in 0..20 {
-        let mut rig = Rig::formed(seed);
-        rig.run(Span::secs(1));
+        let mut rig = Rig::running(seed);
         [3, 4].into_iter().for_each(|replica| rig.command(replica, &["FAILOVER"]));
         rig.wait("two failovers", Span::millis(300), |rig| {
             !rig.is_replica(3) && !rig.is_replica(4)

@@ -1,14 +1,11 @@
 //! Leases while a third of the cluster is dead, and elections that must not wait.
 
-use crate::rig::{BOUND, Rig, TIMEOUT};
+use crate::rig::{BOUND, Rig, SECOND, TIMEOUT};
 use machine::Span;
-
-const SECOND: Span = Span::secs(1);
 
 /// The third shard is dead, so no claim is acknowledged by all voters any more.
 fn with_dead_shard(seed: u64) -> Rig {
-    let mut rig = Rig::formed(seed);
-    rig.run(SECOND);
+    let mut rig = Rig::running(seed);
     rig.kill(2);
     rig.kill(5);
     rig.run(Span::millis(2 * TIMEOUT));
@@ -52,8 +49,7 @@ fn a_shard_writes_after_its_primary_was_killed_and_has_returned() {
 /// Each of the two has a majority if it counts itself.
 #[test]
 pub(crate) fn a_takeover_without_a_concession_gets_no_lease_from_a_plain_majority() {
-    let mut rig = Rig::formed(3);
-    rig.run(SECOND);
+    let mut rig = Rig::running(3);
     rig.cut(&[0, 2, 5]);
     assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
     rig.run(Span::millis(4 * TIMEOUT));
@@ -85,8 +81,7 @@ fn a_replaced_primary_passes_on_no_acknowledgement() {
 /// The third node receives the former primary's packet before its successor's.
 #[test]
 fn a_third_node_keeps_an_owner_for_the_slots_during_a_manual_failover() {
-    let mut rig = Rig::formed(5);
-    rig.run(SECOND);
+    let mut rig = Rig::running(5);
     let (successor, third) = (rig.servers[3].host, rig.servers[5].host);
     rig.world.link(successor, third).latency = 300_000_000;
     rig.command(3, &["FAILOVER"]);
@@ -131,8 +126,7 @@ pub(crate) fn an_elected_replica_wins_a_tie_against_a_primary_that_once_replaced
 #[test]
 fn a_partitioned_takeover_does_not_take_back_a_migrated_slot() {
     for seed in 0..10 {
-        let mut rig = Rig::formed(seed);
-        rig.run(SECOND);
+        let mut rig = Rig::running(seed);
         rig.cut(&[3]);
         let one = rig.id(1);
         rig.open_slot(7, 0, 1);

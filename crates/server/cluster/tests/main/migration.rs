@@ -1,9 +1,7 @@
 //! Slot migration with CLUSTER SETSLOT.
 
-use crate::rig::{Rig, TIMEOUT};
+use crate::rig::{Rig, SECOND, TIMEOUT};
 use machine::Span;
-
-const SECOND: Span = Span::secs(1);
 
 impl Rig {
     /// Sends a CLUSTER subcommand to a server and returns the reply.

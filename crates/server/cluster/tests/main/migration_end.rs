@@ -1,14 +1,12 @@
 //! The end of a slot migration, and primaries that have no slot yet.
 
 use crate::migration::opened;
-use crate::rig::{Rig, TIMEOUT};
+use crate::rig::{Rig, SECOND, TIMEOUT};
 use crate::stub::Link;
 use cluster::NodeId;
 use cluster::markers::Job;
 use cluster::message::{DataPlaneState, MigrationReport, ToCluster};
 use machine::{Instant, Span};
-
-const SECOND: Span = Span::secs(1);
 
 fn all_agree(rig: &mut Rig, slot: u16, owner: usize) {
     let id = rig.id(owner);

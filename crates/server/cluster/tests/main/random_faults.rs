@@ -35,8 +35,7 @@ fn disturb(rig: &mut Rig, troubles: &mut Troubles) {
         6 => heal_one(rig, troubles),
         _ => {
             let other = (victim + 1) % 6;
-            let (a, b) = (rig.servers[victim].host, rig.servers[other].host);
-            rig.world.reset(a, b);
+            rig.world.reset(rig.servers[victim].host, rig.servers[other].host);
         }
     }
 }

@@ -12,6 +12,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 use std::sync::Arc;
 
+pub(crate) const SECOND: Span = Span::secs(1);
 /// `cluster-node-timeout` of all servers.
 pub(crate) const TIMEOUT: u64 = 2000;
 /// From the death of a primary to its successor's lease.
@@ -87,21 +88,15 @@ impl Rig {
         for index in 0..6 {
             rig.command(index, &["SET-CONFIG-EPOCH", &format!("{}", index + 1)]);
         }
-        for (index, range) in [(0, "0 5460"), (1, "5461 10922"), (2, "10923 16383")] {
-            let words: Vec<&str> = ["ADDSLOTSRANGE"].into_iter().chain(range.split(' ')).collect();
-            rig.command(index, &words);
+        for (index, from, to) in [(0, "0", "5460"), (1, "5461", "10922"), (2, "10923", "16383")] {
+            rig.command(index, &["ADDSLOTSRANGE", from, to]);
         }
         rig.run(Span::millis(200));
         for index in 1..6 {
             rig.command(0, &["MEET", &ip(index).to_string(), "7000"]);
         }
         rig.wait("all nodes have met", Span::secs(20), |rig| {
-            rig.servers.iter().all(|s| {
-                let seen = s.seen.borrow();
-                seen.topology.as_ref().is_some_and(|t| {
-                    t.nodes.len() == 6 && t.nodes.iter().all(|n| !n.handshake && n.linked)
-                })
-            })
+            (0..6).all(|index| rig.has_met(index, 6))
         });
         for index in 3..6 {
             let id = rig.id(index - 3);
@@ -112,6 +107,13 @@ impl Rig {
             let seen = server.seen.borrow();
             assert!(seen.replies.iter().all(|r| r == "+OK\r\n"), "{:?}", seen.replies);
         }
+        rig
+    }
+
+    /// A formed cluster whose claims are acknowledged.
+    pub(crate) fn running(seed: u64) -> Self {
+        let mut rig = Self::formed(seed);
+        rig.run(SECOND);
         rig
     }
 
@@ -202,6 +204,14 @@ impl Rig {
             !server.alive || seen.topology.as_ref().is_some_and(|t| t.ok)
         };
         self.servers.iter().all(ok) && PROBES.iter().all(|slot| self.writer(*slot).is_some())
+    }
+
+    /// Whether a server knows `count` nodes, itself included, and has a link to each.
+    pub(crate) fn has_met(&self, index: usize, count: usize) -> bool {
+        self.servers[index].seen.borrow().topology.as_ref().is_some_and(|topology| {
+            let nodes = &topology.nodes;
+            nodes.len() == count && nodes.iter().all(|node| !node.handshake && node.linked)
+        })
     }
 
     pub(crate) fn is_replica(&self, index: usize) -> bool {

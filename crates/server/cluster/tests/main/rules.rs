@@ -1,7 +1,7 @@
 //! Shows that every [`Rule`] is needed: each has a scenario that passes with it and fails without.
 
 use crate::migration_end::{has_lease, move_slot, with_empty_shard};
-use crate::rig::{BOUND, REMOVED, Rig, TIMEOUT};
+use crate::rig::{BOUND, REMOVED, Rig, SECOND, TIMEOUT};
 use crate::stub::Link;
 use crate::{best_replica, failover_races, leases, migration, migration_end, single_faults};
 use cluster::Rule;
@@ -9,7 +9,6 @@ use cluster::message::{Lossless, PacketFilter, ToCluster};
 use machine::Span;
 use sim::InboundPolicy;
 
-const SECOND: Span = Span::secs(1);
 const LONG_TIMEOUT: u64 = 10_000;
 /// What the checker says when two servers accept writes to a slot.
 const TWO_WRITERS: &str = "may write";
@@ -96,13 +95,6 @@ fn every_rule_is_needed() {
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
-/// A cluster whose claims are acknowledged.
-fn running() -> Rig {
-    let mut rig = Rig::formed(1);
-    rig.run(SECOND);
-    rig
-}
-
 /// Breaks the links between server 0 and these servers, and makes new ones be refused.
 fn refuse_links(rig: &mut Rig, peers: &[usize]) {
     let primary = rig.servers[0].host;
@@ -127,7 +119,7 @@ fn grants_arrive_late() {
 }
 
 fn grants_arrive_late_after(delay: Span) {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     for voter in [1, 2] {
         rig.world.link(rig.servers[voter].host, rig.servers[0].host).latency = 450_000_000;
     }
@@ -141,7 +133,7 @@ fn grants_arrive_late_after(delay: Span) {
 }
 
 fn the_primary_has_a_longer_timeout() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     rig.set_timeout(0, LONG_TIMEOUT);
     rig.run(Span::secs(5));
     rig.cut(&[0]);
@@ -157,7 +149,7 @@ fn the_voters_lower_their_timeout() {
 }
 
 fn a_voter_with_a_longer_timeout_is_replaced() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     (0..2).for_each(|index| rig.set_timeout(index, LONG_TIMEOUT));
     rig.run(Span::millis(LONG_TIMEOUT));
     rig.cut(&[0]);
@@ -166,13 +158,13 @@ fn a_voter_with_a_longer_timeout_is_replaced() {
 }
 
 fn a_firewall_imitates_an_exit() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     refuse_links(&mut rig, &[1, 2, 3, 4, 5]);
     await_successor(&mut rig);
 }
 
 fn only_the_replicas_see_an_exit() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     refuse_links(&mut rig, &[3, 4, 5]);
     rig.run(SECOND);
     assert_eq!(rig.logged(3, "Starting a failover election"), 1);
@@ -180,7 +172,7 @@ fn only_the_replicas_see_an_exit() {
 }
 
 fn a_takeover_follows_a_partition_at_once() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     rig.cut(&[0]);
     assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
     await_successor(&mut rig);
@@ -189,7 +181,7 @@ fn a_takeover_follows_a_partition_at_once() {
 /// After its restart, server 1 would form a majority with the old primary, and server 2 with the
 /// new one.
 fn a_voter_forgets_a_takeover() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     rig.cut(&[0]);
     rig.fill_disk(1, true);
     assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
@@ -213,7 +205,7 @@ fn an_empty_primary_misses_its_successor() {
 }
 
 fn two_shards_fail_over_at_once() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     for replica in [3, 4] {
         rig.command(replica, &["FAILOVER", "FORCE"]);
     }
@@ -228,7 +220,7 @@ fn two_shards_fail_over_at_once() {
 }
 
 fn a_minority_forces_a_failover() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     rig.cut(&[0, 2, 5]);
     assert_eq!(rig.say(3, "FAILOVER FORCE"), "+OK");
     rig.run(Span::secs(6));
@@ -239,7 +231,7 @@ fn a_minority_forces_a_failover() {
 
 fn a_replica_has_missed_a_failover() {
     const UPDATE: u16 = 7;
-    let mut rig = running().with_two_replicas();
+    let mut rig = Rig::running(1).with_two_replicas();
     let filter = PacketFilter { packet_type: Some(UPDATE), ..PacketFilter::default() };
     rig.send(4, ToCluster::Filter(filter));
     rig.cut(&[4]);
@@ -253,7 +245,7 @@ fn a_replica_has_missed_a_failover() {
 }
 
 fn a_replica_has_missed_lossless_mode() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     rig.servers[0].seen.borrow_mut().lossless = Lossless::InSync;
     rig.run(Span::secs(2));
     rig.kill(0);
@@ -262,7 +254,7 @@ fn a_replica_has_missed_lossless_mode() {
 }
 
 fn a_replica_brings_another_shards_offset() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     rig.servers[1].seen.borrow_mut().offset += 1_000_000;
     rig.run(SECOND);
     rig.servers[4].seen.borrow_mut().link = Link::Down;
@@ -273,7 +265,7 @@ fn a_replica_brings_another_shards_offset() {
 }
 
 fn a_primary_restarts_empty() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     rig.kill(0);
     let written = std::mem::take(&mut rig.servers[0].seen.borrow_mut().offset);
     rig.restart(0);
@@ -289,7 +281,7 @@ fn assert_migrated(rig: &mut Rig) {
 }
 
 fn a_takeover_has_missed_a_migration() {
-    let mut rig = running();
+    let mut rig = Rig::running(1);
     rig.cut(&[3]);
     move_slot(&mut rig, 7, 0, 1);
     // Each attempt raises its epoch.

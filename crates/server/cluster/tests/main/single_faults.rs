@@ -90,8 +90,7 @@ fn without_fast_failover_a_killed_primary_is_not_replaced_before_node_timeout() 
 fn a_primary_whose_links_are_reset_stays() {
     let mut rig = Rig::formed(6);
     for other in 1..6 {
-        let (a, b) = (rig.servers[0].host, rig.servers[other].host);
-        rig.world.reset(a, b);
+        rig.world.reset(rig.servers[0].host, rig.servers[other].host);
     }
     rig.run(Span::secs(3));
     assert_eq!(rig.writer(0), Some(0));

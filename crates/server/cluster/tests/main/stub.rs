@@ -31,7 +31,6 @@ pub(crate) struct Seen {
     /// Messages to send to the control plane at the next tick.
     pub(crate) outbox: Vec<ToCluster>,
     pub(crate) promotions: usize,
-    pub(crate) freezes: usize,
     /// The replication stream is not being applied.
     pub(crate) frozen: bool,
     /// If set, the replication stream never reaches EOF, and last carried data this many
@@ -44,8 +43,6 @@ pub(crate) struct Seen {
     pub(crate) offset: u64,
     /// The key count to report for any slot.
     pub(crate) keys: u64,
-    /// How many times the stub has started.
-    pub(crate) lives: usize,
 }
 
 impl Seen {
@@ -83,12 +80,7 @@ const TICK: Span = Span::millis(50);
 
 impl Stub {
     pub(crate) fn new(seen: Rc<RefCell<Seen>>, streams: Streams, cluster: Address) -> Self {
-        {
-            let mut seen = seen.borrow_mut();
-            let offset = seen.offset;
-            let lives = seen.lives + 1;
-            *seen = Seen { offset, lives, ..Seen::default() };
-        }
+        seen.replace_with(|old| Seen { offset: old.offset, ..Seen::default() });
         Stub {
             seen,
             streams,
@@ -194,7 +186,6 @@ impl Stub {
                     self.move_on(now, &mut seen, out);
                 }
                 seen.frozen = true;
-                seen.freezes += 1;
                 let offset = seen.offset;
                 let message = ToCluster::Frozen { epoch, offset, data_age_ms: Some(0) };
                 out.send_message(from, Box::new(message));
