@@ -99,9 +99,7 @@ fn a_replica_restores_the_selected_database_from_its_aof() {
         }
     });
     d.wait(1, "master_link_status", "up");
-    d.ask(0, "SET first 1");
-    d.ask(0, "SELECT 2");
-    d.ask(0, "SET second 1");
+    d.ask_all(0, &["SET first 1", "SELECT 2", "SET second 1"]);
     d.world.run_for(Span::millis(100));
     d.restart(1);
     d.wait(1, "master_link_status", "up");
@@ -163,9 +161,7 @@ fn writes_after_a_full_resync_are_not_appended_to_the_old_aof() {
         assert_eq!(d.ask(server, words), "OK");
     }
     // A scheduled rewrite has to wait for a save. Meanwhile a full sync arrives.
-    d.ask(1, "CONFIG SET rdb-key-save-delay 60000000");
-    d.ask(1, "BGREWRITEAOF");
-    d.ask(1, "BGSAVE");
+    d.ask_all(1, &["CONFIG SET rdb-key-save-delay 60000000", "BGREWRITEAOF", "BGSAVE"]);
     d.attach(1, 0);
     d.ask(0, "SET more 1");
     d.world.run_for(Span::secs(2));

@@ -76,8 +76,7 @@ fn a_blocked_request_counts_toward_client_memory() {
 
 #[test]
 fn a_client_of_a_writable_replica_is_served_by_what_the_primary_writes() {
-    let mut d = Deployment::with(54, 2, |config| config.replica.read_only = false);
-    d.attach(1, 0);
+    let mut d = Deployment::pair(54, |config| config.replica.read_only = false);
     let desk = d.sent(1, "BLPOP k 0");
     // Blocked clients are not served within a transaction, and the list is gone at its end.
     d.ask_all(0, &["MULTI", "RPUSH k a", "DEL k", "EXEC", "RPUSH k b"]);

@@ -141,8 +141,7 @@ fn a_script_replies_only_after_its_writes_are_fsynced() {
 
 #[test]
 fn a_key_that_expires_in_a_script_also_expires_on_replicas() {
-    let mut d = Deployment::with(9, 2, |config| config.admission.debug_command = Allowed::Yes);
-    d.attach(1, 0);
+    let mut d = Deployment::pair(9, |config| config.admission.debug_command = Allowed::Yes);
     d.ask(0, "DEBUG SET-ACTIVE-EXPIRE 0");
     d.ask_all(0, &["SADD old x", "SADD new y", "PEXPIRE old 10"]);
     sent(&mut d, 0, &[eval("rest(2) redis.call('sunionstore', 'all', 'old', 'new')")]);
@@ -188,8 +187,7 @@ fn shutdown_save_includes_all_writes_of_a_running_script() {
 
 #[test]
 fn a_busy_server_shuts_down_although_a_replica_lags() {
-    let mut d = Deployment::with(13, 2, |config| config.process.shutdown_timeout = 1);
-    d.attach(1, 0);
+    let mut d = Deployment::pair(13, |config| config.process.shutdown_timeout = 1);
     d.ask(0, "WAIT 1 0");
     d.world.pause(d.machines[1]);
     d.ask(0, "SET a 1");

@@ -40,11 +40,10 @@ fn a_client_killed_during_a_pause_does_not_write_after_it() {
 
 #[test]
 fn a_replica_over_its_output_buffer_limit_is_disconnected() {
-    let mut d = Deployment::with(42, 2, |config| {
+    let mut d = Deployment::pair(42, |config| {
         config.clients.output.replica.hard = 4 << 20;
         config.repl_timeout = 3600;
     });
-    d.attach(1, 0);
     d.world.link(d.hosts[0], d.hosts[1]).bandwidth = Some(10 << 10);
     let value = "v".repeat(100_000);
     for n in 0..70 {
@@ -72,8 +71,7 @@ fn client_no_touch_leaves_the_idle_time_unchanged() {
 
 #[test]
 fn a_writable_replica_expires_its_own_keys_and_no_others() {
-    let mut d = Deployment::with(44, 2, |config| config.replica.read_only = false);
-    d.attach(1, 0);
+    let mut d = Deployment::pair(44, |config| config.replica.read_only = false);
     d.ask(0, "SET theirs 1 PX 300");
     assert_eq!(d.ask(0, "WAIT 1 1000"), ":1");
     d.world.cut(d.hosts[0], d.hosts[1]);
@@ -107,8 +105,7 @@ fn client_kill_closes_the_primary_link_by_type_or_address() {
 
 #[test]
 fn a_paused_replica_with_a_full_buffer_stays_connected() {
-    let mut d = Deployment::with(46, 2, |config| config.repl_backlog_size = 64 << 20);
-    d.attach(1, 0);
+    let mut d = Deployment::pair(46, |config| config.repl_backlog_size = 64 << 20);
     assert_eq!(d.ask(1, "CLIENT PAUSE 60000 WRITE"), "OK");
     let value = vec![b'v'; 1 << 20];
     for n in 0..24 {

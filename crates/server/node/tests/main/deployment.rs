@@ -11,6 +11,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use wire::value::Value;
 
+pub(crate) use sim::local_client::request as line;
+
 /// The requests and replies of a simulated client.
 pub(crate) type Client = Rc<RefCell<ClientQueue>>;
 
@@ -68,10 +70,6 @@ pub(crate) fn request(words: &[&[u8]]) -> Vec<u8> {
     bytes
 }
 
-pub(crate) fn line(words: &str) -> Vec<u8> {
-    request(&words.split(' ').map(str::as_bytes).collect::<Vec<_>>())
-}
-
 pub(crate) fn show(value: &Value) -> String {
     match value {
         Value::Integer(n) => format!(":{n}"),
@@ -105,6 +103,13 @@ impl Deployment {
     pub(crate) fn chain(seed: u64, count: usize) -> Self {
         let mut d = Self::new(seed, count);
         (1..count).for_each(|server| d.attach(server, server - 1));
+        d
+    }
+
+    /// Starts two servers with these settings, and attaches server 1 as the replica of server 0.
+    pub(crate) fn pair(seed: u64, adjust: fn(&mut Config)) -> Self {
+        let mut d = Self::with(seed, 2, adjust);
+        d.attach(1, 0);
         d
     }
 

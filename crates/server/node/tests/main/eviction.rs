@@ -71,9 +71,7 @@ fn noeviction_evicts_nothing_and_rejects_writes() {
     d.ask(0, "CONFIG SET maxmemory 0");
     d.ask_all(0, &["MULTI", "SET a 1", "CONFIG SET maxmemory 1", "SET b 1"]);
     assert_eq!(d.ask(0, "EXEC"), "OK OK OK", "what runs is not refused half-way");
-    d.ask(0, "CONFIG SET maxmemory 0");
-    d.ask(0, "MULTI");
-    d.ask(0, "SET c 1");
+    d.ask_all(0, &["CONFIG SET maxmemory 0", "MULTI", "SET c 1"]);
     d.sent(0, "CONFIG SET maxmemory 1");
     let exec = d.ask(0, "EXEC");
     assert_eq!(exec, format!("-EXECABORT Transaction discarded because of: {}", &OOM[1..]));
@@ -139,8 +137,7 @@ fn an_idle_server_evicts_down_to_a_lowered_maxmemory() {
 #[test]
 fn an_evicted_key_is_deleted_or_unlinked_in_the_stream() {
     let added = |lazy: &str| {
-        let mut d = Deployment::with(11, 2, |config| config.repl_ping_period = 3600);
-        d.attach(1, 0);
+        let mut d = Deployment::pair(11, |config| config.repl_ping_period = 3600);
         d.ask(0, "SET a 1");
         d.ask(0, &format!("CONFIG SET lazyfree-lazy-eviction {lazy}"));
         let before = d.count(0, "master_repl_offset");

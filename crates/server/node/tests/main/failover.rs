@@ -1,12 +1,15 @@
 //! The FAILOVER command between Holdfast servers.
 
-use crate::deployment::{Deployment, ip, line};
+use crate::deployment::{Client, Deployment, ip, line};
 use crate::replication::writer;
 use machine::Span;
-use sim::local_client::ClientQueue;
-use std::cell::RefCell;
-use std::rc::Rc;
 use wire::value::Value;
+
+/// Whether the client's first reply is a READONLY error.
+fn is_refused(client: &Client) -> bool {
+    let queue = client.borrow();
+    matches!(queue.replies.front(), Some(Value::Error(text)) if text.starts_with(b"READONLY "))
+}
 
 fn roles(d: &mut Deployment, count: usize) -> Vec<String> {
     (0..count).map(|server| d.info(server, "role")).collect()
@@ -57,9 +60,7 @@ fn client_pause_defers_readonly_errors_after_a_failover() {
     assert_eq!(d.ask(0, "CLIENT UNPAUSE"), "OK");
     d.world.run_for(Span::millis(50));
     for client in [&waiting, &writing, &late] {
-        let reply = client.borrow_mut().replies.pop_front();
-        let is_refused = |text: &[u8]| text.starts_with(b"READONLY ");
-        assert!(matches!(&reply, Some(Value::Error(text)) if is_refused(text)), "{reply:?}");
+        assert!(is_refused(client), "{:?}", client.borrow().replies);
     }
     // Replication resumes too. A later pause does not defer the error.
     d.assert_equal(0, 1);
@@ -72,33 +73,28 @@ fn writes_get_readonly_only_after_the_target_is_promoted() {
     for seed in 0..10 {
         let mut d = Deployment::chain(seed, 2);
         let clients: Vec<_> = (0..100).map(|_| d.client(0)).collect();
-        clients
-            .iter()
-            .for_each(|client| client.borrow_mut().poll_interval = Some(Span::micros(50)));
+        for client in &clients {
+            client.borrow_mut().poll_interval = Some(Span::micros(50));
+        }
         d.world.run_for(Span::millis(100));
         assert_eq!(d.ask(0, "FAILOVER"), "OK");
-        let refused = |client: &Rc<RefCell<ClientQueue>>| match client.borrow().replies.front() {
-            Some(Value::Error(text)) => text.starts_with(b"READONLY "),
-            _ => false,
-        };
         // One write after the other, so that some come while the roles change.
         for client in &clients {
             client.borrow_mut().outgoing.push_back(line("SET a 1"));
             d.world.run_for(Span::micros(100));
             let promoted = d.logged(1, "failover request from") > 0;
-            assert!(promoted || !clients.iter().any(refused), "{seed}: {}", d.tail());
+            assert!(promoted || !clients.iter().any(is_refused), "{seed}: {}", d.tail());
         }
         d.wait(0, "master_failover_state", "no-failover");
         d.world.run_for(Span::millis(50));
-        assert!(clients.iter().any(refused));
+        assert!(clients.iter().any(is_refused));
         assert!(clients.iter().all(|client| client.borrow().replies.len() == 1));
     }
 }
 
 #[test]
 fn failover_is_aborted_if_the_replica_does_not_catch_up_in_time() {
-    let mut d = Deployment::with(2, 2, |config| config.repl_timeout = 60);
-    d.attach(1, 0);
+    let mut d = Deployment::pair(2, |config| config.repl_timeout = 60);
     d.world.pause(d.machines[1]);
     d.ask(0, "SET a 1");
     assert_eq!(d.ask(0, "FAILOVER TIMEOUT 500"), "OK");
@@ -125,8 +121,7 @@ fn failover_is_aborted_if_the_replica_does_not_catch_up_in_time() {
 #[test]
 fn a_forced_failover_waits_for_its_target_and_never_has_two_primaries() {
     for seed in 0..6 {
-        let mut d = Deployment::with(seed, 2, |config| config.repl_timeout = 60);
-        d.attach(1, 0);
+        let mut d = Deployment::pair(seed, |config| config.repl_timeout = 60);
         d.world.pause(d.machines[1]);
         d.ask(0, "SET a 1");
         let command = format!("FAILOVER TO {} 6379 TIMEOUT 100 FORCE", ip(1));
@@ -151,8 +146,7 @@ fn a_forced_failover_waits_for_its_target_and_never_has_two_primaries() {
 fn a_lost_answer_makes_no_second_primary() {
     let mut lost = 0;
     for step in 0..60 {
-        let mut d = Deployment::with(step, 2, |config| config.repl_timeout = 60);
-        d.attach(1, 0);
+        let mut d = Deployment::pair(step, |config| config.repl_timeout = 60);
         d.ask(0, "SET a 1");
         assert_eq!(d.ask(0, "FAILOVER"), "OK");
         let promoted = |d: &Deployment| d.logged(1, "failover request from") > 0;

@@ -50,11 +50,10 @@ fn a_full_sync_under_writes_brings_everything() {
 
 #[test]
 fn an_idle_replica_acknowledges_once_a_second() {
-    let mut d = Deployment::with(1, 2, |config| {
+    let mut d = Deployment::pair(1, |config| {
         config.repl_ping_period = 30;
         config.repl_timeout = 60;
     });
-    d.attach(1, 0);
     for _ in 0..16 {
         d.world.run_for(Span::millis(700));
         let replica = d.info(0, "slave0");

@@ -373,7 +373,7 @@ fn a_late_replica_that_is_promoted_and_pointed_back_saves_its_data() {
     d.attach(1, 0);
     assert_eq!(d.ask(1, "GET new"), "(null)");
     let saved = d.world.file(d.hosts[1], "dump-discarded-1.rdb").expect("a copy of the data");
-    assert!(saved.windows(3).any(|bytes| bytes == b"new"));
+    assert!(contains(saved, "new"));
 }
 
 #[test]

@@ -92,9 +92,7 @@ fn a_restarted_primary_accepts_partial_resyncs_up_to_its_rdb_offset() {
 #[test]
 fn keys_that_expired_while_the_primary_was_down_go_from_its_replicas() {
     let mut d = Deployment::chain(3, 2);
-    d.ask(0, "SELECT 2");
-    d.ask(0, "SET gone 1 PX 1500");
-    d.ask(0, "SET stays 1");
+    d.ask_all(0, &["SELECT 2", "SET gone 1 PX 1500", "SET stays 1"]);
     assert_eq!(d.ask(0, "WAIT 1 1000"), ":1");
     assert_eq!(d.ask(0, "SAVE"), "OK");
     d.world.kill(d.machines[0]);
@@ -136,8 +134,7 @@ fn a_primary_with_a_stale_rdb_is_refused_even_at_a_higher_offset() {
 
 #[test]
 fn a_primary_that_lost_nothing_is_accepted_after_its_backlog_expired() {
-    let mut d = Deployment::with(12, 2, |config| config.repl.backlog_ttl = 1);
-    d.attach(1, 0);
+    let mut d = Deployment::pair(12, |config| config.repl.backlog_ttl = 1);
     d.ask(0, "SET a 1");
     d.assert_equal(1, 0);
     d.world.cut(d.hosts[0], d.hosts[1]);
@@ -151,8 +148,7 @@ fn a_primary_that_lost_nothing_is_accepted_after_its_backlog_expired() {
 
 #[test]
 fn reused_offsets_do_not_allow_a_partial_resync() {
-    let mut d = Deployment::with(11, 2, |config| config.repl_timeout = 3600);
-    d.attach(1, 0);
+    let mut d = Deployment::pair(11, |config| config.repl_timeout = 3600);
     d.ask(0, "SET a 1");
     assert_eq!(d.ask(0, "SAVE"), "OK");
     d.ask(0, "SET lost 1");
@@ -208,8 +204,7 @@ fn an_empty_primary_does_not_wipe_its_replica_when_both_restart() {
 
 #[test]
 fn the_backlog_is_freed_after_repl_backlog_ttl() {
-    let mut d = Deployment::with(7, 2, |config| config.repl.backlog_ttl = 5);
-    d.attach(1, 0);
+    let mut d = Deployment::pair(7, |config| config.repl.backlog_ttl = 5);
     d.ask(0, "SET a 1");
     d.assert_equal(1, 0);
     let old = d.info(0, "master_replid");
@@ -287,11 +282,10 @@ fn ended(d: &mut Deployment) -> u64 {
 
 /// A replica that has stopped, and a SHUTDOWN of its primary, with the client that asked for it.
 fn leaving() -> (Deployment, Client) {
-    let mut d = Deployment::with(9, 2, |config| {
+    let mut d = Deployment::pair(9, |config| {
         config.repl_timeout = 60;
         config.process.shutdown_timeout = 5;
     });
-    d.attach(1, 0);
     d.world.pause(d.machines[1]);
     d.ask(0, "SET k 1");
     let desk = d.send(0, line("SHUTDOWN NOSAVE"));

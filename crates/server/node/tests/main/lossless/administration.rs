@@ -178,11 +178,7 @@ fn an_interrupted_enabling_can_be_repeated() {
 
 #[test]
 fn enabling_does_not_empty_a_replica_that_holds_lost_writes() {
-    let mut d = Deployment::loaded(1, 5, with_replica);
-    d.wait(1, "master_link_status", "up");
-    assert_eq!(d.ask(0, "SET old 1"), "OK");
-    assert_eq!(d.ask(0, "WAIT 1 5000"), ":1");
-    d.world.run_for(Span::secs(2));
+    let mut d = asynchronous_primary();
     d.world.cut(d.hosts[0], d.hosts[1]);
     d.restart(0);
     d.world.heal_all();
@@ -201,12 +197,18 @@ fn enabling_does_not_empty_a_replica_that_holds_lost_writes() {
     d.wait(1, "lossless_in_sync", "1");
 }
 
-/// An asynchronous primary with the key `old`, which has been killed and has lost all its files.
-fn wiped_primary(adjust: fn(&mut node::config::Config)) -> Deployment {
-    let mut d = Deployment::loaded(1, 5, adjust);
+/// An asynchronous primary whose replica has the key `old`.
+fn asynchronous_primary() -> Deployment {
+    let mut d = Deployment::loaded(1, 5, with_replica);
     d.wait(1, "master_link_status", "up");
     assert_eq!([d.ask(0, "SET old 1"), d.ask(0, "WAIT 1 5000")], ["OK", ":1"]);
     d.world.run_for(Span::secs(2));
+    d
+}
+
+/// The same, after the primary has been killed and has lost all its files.
+fn wiped_primary() -> Deployment {
+    let mut d = asynchronous_primary();
     d.world.kill(d.machines[0]);
     d.world.remove_file(d.hosts[0], "replicas-6379.conf");
     d
@@ -215,7 +217,7 @@ fn wiped_primary(adjust: fn(&mut node::config::Config)) -> Deployment {
 #[test]
 fn enabling_does_not_empty_a_replica_that_a_wiped_primary_has_not_met() {
     for pause in [Span(0), Span::secs(5)] {
-        let mut d = wiped_primary(with_replica);
+        let mut d = wiped_primary();
         d.world.cut(d.hosts[0], d.hosts[1]);
         d.restart(0);
         d.world.run_for(pause);
@@ -228,7 +230,7 @@ fn enabling_does_not_empty_a_replica_that_a_wiped_primary_has_not_met() {
 
 #[test]
 fn a_wiped_primary_recovers_from_a_running_replica_before_it_founds_a_shard() {
-    let mut d = wiped_primary(with_replica);
+    let mut d = wiped_primary();
     // The replica then retries once a second.
     d.world.run_for(Span::secs(5));
     d.restart(0);
