@@ -71,3 +71,16 @@ fn the_switch_keeps_authentication_and_aborts_watched_transactions() {
     rig.world.restart(rig.servers[2]);
     assert_eq!([rig.ask(&client, "GET a"), rig.ask(&anonymous, "GET a")], ["-WRONGPASS", "3"]);
 }
+
+#[test]
+fn a_reload_applies_the_pools_client_limit_to_the_cluster() {
+    let (mut rig, client, mover) = moving("");
+    assert_eq!(rig.ask(&mover, "PROXY HOLD"), "OK");
+    rig.answers(3, "EXISTS", ":1");
+    mover.borrow_mut().disconnect = true;
+    assert_eq!(rig.ask(&client, "GET a"), "3");
+    rig.reload_pool("cluster: 127.0.0.1:3\n  timeout: 5000", 1);
+    let newcomer = rig.client();
+    assert!(rig.after(0, &newcomer).starts_with("-ERR max number of clients reached"));
+    assert_eq!(rig.ask(&client, "GET a"), "3");
+}

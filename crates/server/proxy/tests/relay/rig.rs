@@ -79,6 +79,25 @@ impl Machine for Server {
     }
 }
 
+/// Sends the relay a new configuration, as the SIGHUP handler does.
+struct Reloader {
+    relay: Address,
+    frontend: Frontend,
+}
+
+impl Machine for Reloader {
+    fn handle(&mut self, _: Now, event: Event<'_>, out: &mut Out) {
+        if let Event::Started = event {
+            let settings: Result<Vec<Frontend>, String> = Ok(vec![self.frontend.clone()]);
+            out.send_message(self.relay, Box::new(settings));
+        }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        None
+    }
+}
+
 pub(crate) type Client = Rc<RefCell<ClientQueue>>;
 
 /// The test fixture. By default a server replies with its port.
@@ -101,13 +120,17 @@ impl Rig {
 
     /// A relay for a pool of servers 1 and 2, with extra configuration lines.
     pub(crate) fn pool(lines: &str) -> Self {
-        let file = format!(
-            "p:\n  listen: a:1\n  redis: true\n  {lines}\n  servers:\n   - 127.0.0.1:1:1\n   - \
-             127.0.0.1:2:1\n"
-        );
-        Rig::new(BackendConfig::Pool(
-            NutcrackerConfig::read(file.as_bytes()).expect("a pool").pools.remove(0),
-        ))
+        Rig::new(pool_config(lines))
+    }
+
+    /// Reloads the relay's configuration with these extra lines for the pool, and a client limit.
+    pub(crate) fn reload_pool(&mut self, lines: &str, max_clients: u32) {
+        let mut frontend = frontend(pool_config(lines));
+        frontend.admission.max_clients = max_clients;
+        let relay = self.relay;
+        self.world
+            .start(self.host, move |_| Box::new(Reloader { relay, frontend: frontend.clone() }));
+        self.world.run_for(Span::millis(100));
     }
 
     fn new(behind: BackendConfig) -> Self {
@@ -121,15 +144,12 @@ impl Rig {
         });
         let servers = servers.collect();
         let relay = world.start(host, move |_| {
-            let listen = vec![(ListenOn::Tcp(at(ENTRY)), true)];
-            let front = Frontend::new(listen, 9, behind.clone());
-            let (fronts, host) = (vec![front], String::new());
             Box::new(Relay::new(RelaySetup {
-                frontends: fronts,
+                frontends: vec![frontend(behind.clone())],
                 files: 20,
                 version: "",
                 statistics: None,
-                host,
+                host: String::new(),
             }))
         });
         Rig { world, host, relay, servers, scripts }
@@ -165,7 +185,7 @@ impl Rig {
 
     /// How many requests with this prefix a server has received.
     pub(crate) fn heard(&self, server: usize, head: &str) -> usize {
-        self.scripts[server - 1].borrow().heard.iter().filter(|line| line.starts_with(head)).count()
+        self.log(server, &[head]).len()
     }
 
     pub(crate) fn client(&mut self) -> Client {
@@ -190,6 +210,18 @@ impl Rig {
             client.borrow_mut().replies.drain(..).map(|r| words(&r)).collect();
         replies.join("; ")
     }
+}
+
+fn pool_config(lines: &str) -> BackendConfig {
+    let file = format!(
+        "p:\n  listen: a:1\n  redis: true\n  {lines}\n  servers:\n   - 127.0.0.1:1:1\n   - \
+         127.0.0.1:2:1\n"
+    );
+    BackendConfig::Pool(NutcrackerConfig::read(file.as_bytes()).expect("a pool").pools.remove(0))
+}
+
+fn frontend(servers: BackendConfig) -> Frontend {
+    Frontend::new(vec![(ListenOn::Tcp(at(ENTRY)), true)], 9, servers)
 }
 
 fn at(port: u16) -> SocketAddr {
