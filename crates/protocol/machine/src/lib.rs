@@ -156,8 +156,14 @@ impl<M: Machine + ?Sized> Machine for Box<M> {
         (**self).prefetch_parsed(inputs, parser)
     }
 
-    fn receive_parsed(&mut self, now: Now, input: (ConnId, &[u8]), it: Parsed<'_>, out: &mut Out) {
-        (**self).receive_parsed(now, input, it, out);
+    fn receive_parsed(
+        &mut self,
+        now: Now,
+        input: (ConnId, &[u8]),
+        parsed: Parsed<'_>,
+        out: &mut Out,
+    ) {
+        (**self).receive_parsed(now, input, parsed, out);
     }
 
     fn status(&mut self, now: Now, detail: Detail, out: &mut Out) -> Status {

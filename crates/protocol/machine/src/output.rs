@@ -208,7 +208,7 @@ impl Output {
             return;
         }
         let written = core::mem::take(&mut self.written);
-        match self.segments.iter_mut().find(|it| !matches!(it, Segment::Gate(_))) {
+        match self.segments.iter_mut().find(|segment| !matches!(segment, Segment::Gate(_))) {
             Some(Segment::Shared(_, range)) => range.start += written,
             Some(Segment::Own(first)) => drop(first.drain(..written)),
             _ => drop(self.tail.drain(..written)),

@@ -64,7 +64,7 @@ impl ClientStats {
             + input
             + session.transaction.footprint()
             + session.waiting.footprint()
-            + session.fieldsets.as_ref().map_or(0, |it| it.footprint())
+            + session.fieldsets.as_ref().map_or(0, |fieldsets| fieldsets.footprint())
             + session.push.subscribed.as_ref().map_or(0, |subscribed| subscribed.footprint())
             + session.push.tracked.as_ref().map_or(0, |tracked| tracked.footprint())
             + self.held

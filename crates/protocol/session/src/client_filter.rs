@@ -77,7 +77,7 @@ impl ClientFilter {
         while let [option, value, rest @ ..] = words {
             let option = option.to_ascii_lowercase();
             let (name, wanted) =
-                option.strip_prefix(b"not-").map_or((&*option, true), |it| (it, false));
+                option.strip_prefix(b"not-").map_or((&*option, true), |name| (name, false));
             if name == b"id" {
                 let given = parse_ids(&words[1..], lists && wanted)?;
                 words = &words[1 + given.len()..];
@@ -117,7 +117,9 @@ impl ClientFilter {
 
     /// Whether a session matches.
     pub fn matches(&self, session: &Session, stats: &ClientStats, now: Instant) -> bool {
-        self.conditions.iter().all(|(it, wanted)| it.holds(session, stats, now) == *wanted)
+        self.conditions
+            .iter()
+            .all(|(condition, wanted)| condition.holds(session, stats, now) == *wanted)
     }
 
     /// Whether a replica's link to the primary at `address` matches. The link has no session, so
@@ -141,11 +143,13 @@ impl ClientFilter {
 /// Parses the IDs that `words` begins with. As in Redis, CLIENT LIST ID accepts any integer.
 fn parse_ids(words: &[&[u8]], any: bool) -> Result<Vec<u64>, &'static str> {
     let ids: Vec<i64> = words.iter().map_while(|word| parse_i64(word)).collect();
-    match any {
-        true if ids.is_empty() => Err("ERR Invalid client ID"),
-        false if ids.is_empty() || ids.iter().any(|id| *id < 1) => Err(BAD_ID),
-        _ => Ok(ids.into_iter().map(|id| id as u64).collect()),
+    if any && ids.is_empty() {
+        return Err("ERR Invalid client ID");
     }
+    if !any && (ids.is_empty() || ids.iter().any(|id| *id < 1)) {
+        return Err(BAD_ID);
+    }
+    Ok(ids.into_iter().map(|id| id as u64).collect())
 }
 
 impl Condition {
@@ -166,9 +170,10 @@ impl Condition {
         let letters = |name: &str, known: &[u8]| {
             let option =
                 if wanted { "provided".into() } else { format!("NOT-{}", name.to_uppercase()) };
-            match value.iter().all(|letter| known.contains(letter)) {
-                true => Ok(value.to_vec()),
-                false => Err(format!("ERR Unknown {name} found in the {option} filter: {text}")),
+            if value.iter().all(|letter| known.contains(letter)) {
+                Ok(value.to_vec())
+            } else {
+                Err(format!("ERR Unknown {name} found in the {option} filter: {text}"))
             }
         };
         Ok(match name {

@@ -17,7 +17,7 @@ pub struct Fieldsets {
 
 fn size(name: &[u8], fields: &Fieldset) -> usize {
     let each = size_of::<(Box<[u8]>, Fieldset)>();
-    each + name.len() + fields.iter().map(|(it, _)| each + it.len()).sum::<usize>()
+    each + name.len() + fields.iter().map(|(field, _)| each + field.len()).sum::<usize>()
 }
 
 impl Fieldsets {
@@ -33,7 +33,7 @@ impl Fieldsets {
     }
 
     fn prepare(&mut self, name: &[u8], fields: &[&[u8]], reply: &mut Reply<'_>) {
-        let mut fields: Fieldset = fields.iter().map(|it| Box::from(*it)).zip(0..).collect();
+        let mut fields: Fieldset = fields.iter().map(|field| Box::from(*field)).zip(0..).collect();
         fields.sort_by(|(a, _), (b, _)| (a.len(), a).cmp(&(b.len(), b)));
         if fields.windows(2).any(|two| two[0].0 == two[1].0) {
             return reply.error("ERR duplicate field name in fieldset");

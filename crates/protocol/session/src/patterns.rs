@@ -93,7 +93,9 @@ mod tests {
                 all.sort_unstable();
                 assert_eq!(found, all, "{channel}");
             }
-            texts.get(gone).into_iter().for_each(|text| patterns.remove(text.as_bytes()));
+            if let Some(text) = texts.get(gone) {
+                patterns.remove(text.as_bytes());
+            }
         }
         assert!(patterns.lengths.prefixes(b"abc").next().is_none());
         assert!(patterns.by_prefix.is_empty());

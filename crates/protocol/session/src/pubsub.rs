@@ -53,7 +53,7 @@ impl Subscribed {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Topic, &[u8])> {
         let topics = [Topic::Channel, Topic::Pattern, Topic::Shard].into_iter();
-        topics.flat_map(|topic| self.names[topic as usize].iter().map(move |it| (topic, &**it)))
+        topics.flat_map(|topic| self.names[topic as usize].iter().map(move |name| (topic, &**name)))
     }
 
     /// Returns the count in a confirmation, where channels and patterns count together.
@@ -421,7 +421,7 @@ impl Subscriptions {
     /// Returns the client IDs of a channel's subscribers.
     pub fn subscribers(&self, channel: &[u8]) -> impl Iterator<Item = u64> {
         let subscribers = self.topics[Topic::Channel as usize].get(channel);
-        subscribers.into_iter().flat_map(|it| it.0.iter().flatten().copied())
+        subscribers.into_iter().flat_map(|ids| ids.0.iter().flatten().copied())
     }
 
     /// Returns the names that have subscribers, optionally filtered by a glob pattern.

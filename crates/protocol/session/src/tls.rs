@@ -106,7 +106,8 @@ impl<R> Certificates<R> {
     pub fn log_warnings(&self, now: Now, out: &mut Out) {
         self.info.warnings.iter().for_each(|text| out.log(Level::Warning, format_args!("{text}")));
         for (name, certificate) in self.named(now) {
-            let Some((serial, left)) = certificate.filter(|it| it.1 < EXPIRY_WARNING_S) else {
+            let Some((serial, left)) = certificate.filter(|(_, left)| *left < EXPIRY_WARNING_S)
+            else {
                 continue;
             };
             let when = match left {
@@ -133,7 +134,7 @@ impl<R> Certificates<R> {
         let TlsInfo { server, client, ca, .. } = &self.info;
         [("server", server), ("client", client), ("CA", ca)].map(|(name, certificate)| {
             let left = |not_after_s: i64| not_after_s.saturating_sub_unsigned(now.wall.secs());
-            (name, certificate.as_ref().map(|it| (it.serial.as_str(), left(it.not_after_s))))
+            (name, certificate.as_ref().map(|info| (info.serial.as_str(), left(info.not_after_s))))
         })
     }
 }

@@ -263,7 +263,8 @@ impl Tracking {
                     .is_some_and(|tracked| tracked.no_loop);
                 let keys = changed.iter().filter(|(_, by)| !no_loop || *by != id);
                 // A prefix may cover keys whose names the user must not learn.
-                let is_visible = |key: &&[u8]| session.is_some_and(|it| it.user.may_read(key));
+                let is_visible =
+                    |key: &&[u8]| session.is_some_and(|session| session.user.may_read(key));
                 let keys: Vec<&[u8]> = keys.map(|(key, _)| &key[..]).filter(is_visible).collect();
                 if !keys.is_empty() {
                     send_invalidation(*id, Some(&keys), sessions, out);

@@ -220,12 +220,14 @@ impl Decoder {
     /// allocated before it arrives.
     pub fn input_bytes(&self) -> usize {
         // The unconsumed bytes are the beginning of that body.
-        self.assembly.as_ref().map_or(self.unread, |it| it.held + it.want.unwrap_or(self.unread))
+        self.assembly
+            .as_ref()
+            .map_or(self.unread, |partial| partial.held + partial.want.unwrap_or(self.unread))
     }
 
     /// Returns the memory used by an incomplete request, including unconsumed bytes.
     pub fn held_bytes(&self) -> usize {
-        let args = self.assembly.as_ref().map_or(0, |it| it.args.capacity());
+        let args = self.assembly.as_ref().map_or(0, |partial| partial.args.capacity());
         let lists = self.spans.capacity() * size_of::<(usize, usize)>();
         self.input_bytes() + lists + args * size_of::<Arc<[u8]>>()
     }

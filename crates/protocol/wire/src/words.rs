@@ -150,10 +150,7 @@ pub fn one_line(text: &str) -> alloc::borrow::Cow<'_, str> {
     }
     let mut line = alloc::string::String::new();
     for letter in text.chars() {
-        match letter.is_control() {
-            true => line.extend(letter.escape_default()),
-            false => line.push(letter),
-        }
+        if letter.is_control() { line.extend(letter.escape_default()) } else { line.push(letter) }
     }
     line.into()
 }

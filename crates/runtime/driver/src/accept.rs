@@ -72,7 +72,8 @@ impl<M: Machine> Executor<M> {
     /// Binds an address of the metrics port, and hands the socket to the HTTP server.
     fn listen_for_metrics(&mut self, token: Token, address: SocketAddr, backlog: u32) {
         let server = net::tcp_listener(address, backlog).and_then(|listener| {
-            (self.callbacks.serve_metrics)(listener).map_err(|it| net::net_error(net::errno(&it)))
+            (self.callbacks.serve_metrics)(listener)
+                .map_err(|error| net::net_error(net::errno(&error)))
         });
         self.pending.later.push_back(match server {
             Ok(server) => {
@@ -170,7 +171,8 @@ impl<M: Machine> Executor<M> {
     }
 
     pub(crate) fn accept_transferred(&mut self, token: Token, fd: OwnedFd) {
-        let has_token = |it: &Option<Listener>| it.as_ref().is_some_and(|it| it.token == token);
+        let has_token =
+            |slot: &Option<Listener>| slot.as_ref().is_some_and(|open| open.token == token);
         if let Some(index) = self.sockets.listeners.iter().position(has_token) {
             self.accepted(index, fd);
         }
@@ -206,7 +208,9 @@ impl<M: Machine> Executor<M> {
         }
         self.out.set_socket(id, Some(conn.fd));
         self.conns.insert(conn);
-        thread.into_iter().for_each(|thread| self.hand_over(id, thread));
+        if let Some(thread) = thread {
+            self.hand_over(id, thread);
+        }
         Some(id)
     }
 }

@@ -82,7 +82,9 @@ impl<M: Machine> Executor<M> {
             }
             Action::Ready => (self.callbacks.ready)(),
             Action::LogAs { role } => {
-                self.callbacks.log_style.iter().for_each(|style| style.set_role(role))
+                if let Some(style) = &self.callbacks.log_style {
+                    style.set_role(role);
+                }
             }
             Action::Stall { span } => std::thread::sleep(Duration::from_nanos(span.0)),
             Action::Crash { how } => crash::trigger(how),

@@ -63,7 +63,7 @@ impl Plan {
             && let Ok(inherited) = sched_getaffinity(None)
         {
             SETS.get_or_init(|| {
-                self.0.map(|it| if it.is_empty() { inherited } else { set_of(&it) })
+                self.0.map(|cpus| if cpus.is_empty() { inherited } else { set_of(&cpus) })
             });
         }
     }

@@ -130,7 +130,8 @@ impl<M: Machine> Executor<M> {
 
     /// Takes a connected socket out of the event loop. It gets a new ID after the handshake.
     fn move_to_handshake(&mut self, id: ConnId, side: Side, peer: Peer) {
-        let Some(Link::Local(AnyStream::Socket(socket))) = self.conns.remove(id).map(|it| it.link)
+        let Some(Link::Local(AnyStream::Socket(socket))) =
+            self.conns.remove(id).map(|conn| conn.link)
         else {
             return;
         };

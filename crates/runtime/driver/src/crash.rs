@@ -65,10 +65,8 @@ fn install(signal: i32, wanted: bool) -> io::Result<()> {
     // handler has the signature that SA_SIGINFO asks for. One signal only: the second ends it all.
     let status = unsafe {
         let action = action.assume_init_mut();
-        action.sa_sigaction = match wanted {
-            true => handle as *const () as libc::sighandler_t,
-            false => libc::SIG_DFL,
-        };
+        action.sa_sigaction =
+            if wanted { handle as *const () as libc::sighandler_t } else { libc::SIG_DFL };
         action.sa_flags =
             libc::SA_SIGINFO | libc::SA_RESETHAND | libc::SA_NODEFER | libc::SA_ONSTACK;
         libc::sigemptyset(&raw mut action.sa_mask);

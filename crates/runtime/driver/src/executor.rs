@@ -154,7 +154,9 @@ impl<M: Machine> Executor<M> {
         let mut out = Out::new(stopwatch());
         out.set_memory(options.memory.map(|allocator| allocator.allocated));
         out.set_socket_probe(sys::is_closed_by_peer);
-        options.memory.iter().for_each(|it| out.set_thread_cache_switch(it.set_thread_cache));
+        if let Some(allocator) = options.memory {
+            out.set_thread_cache_switch(allocator.set_thread_cache);
+        }
         Ok(Executor {
             machine,
             out,
@@ -548,7 +550,9 @@ impl<M: Machine> Executor<M> {
         }
         self.sockets.keepalive = settings.keepalive.map(|idle| Duration::from_nanos(idle.0));
         self.sockets.tls.max_connections = settings.connections as usize;
-        self.callbacks.log_style.iter().for_each(|style| style.set_format(settings.log_format));
+        if let Some(style) = &self.callbacks.log_style {
+            style.set_format(settings.log_format);
+        }
         let _ = crash::report(settings.crash_log);
         if let Some(text) = settings.title {
             title::show(&text);

@@ -163,7 +163,7 @@ impl Worker {
                 let created = metadata
                     .created()
                     .ok()
-                    .and_then(|it| it.duration_since(std::time::UNIX_EPOCH).ok());
+                    .and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
                 let identity = metadata.ino() ^ created.map_or(0, |since| since.as_nanos() as u64);
                 return Ok(FileOutput::Metadata { len: metadata.len(), modified_ns, identity });
             }

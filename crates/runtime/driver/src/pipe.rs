@@ -146,7 +146,7 @@ mod tests {
             let sent: Vec<u8> = (0..10 * CAPACITY as u32).map(|n| (n % 251) as u8).collect();
             let ([writer, reader], mut rest, mut got) = (Pipe::pair().unwrap(), &sent[..], vec![]);
             let write = move |stream: &mut AnyStream| loop {
-                match stream.write(&rest[..written.min(rest.len())]).map_err(|it| it.kind()) {
+                match stream.write(&rest[..written.min(rest.len())]).map_err(|error| error.kind()) {
                     Ok(n) if n == rest.len() => return true,
                     Ok(n) => rest = &rest[n..],
                     Err(ErrorKind::Interrupted) => {}

@@ -40,11 +40,14 @@ impl<M: Machine> Executor<M> {
         if conn.ending && !may_end {
             return self.conns.defer_close(id);
         }
-        match conn.is_read_alone() {
-            _ if conn.is_threaded() => self.read_threaded(id),
-            true => self.read_alone(id),
-            false if mem::take(&mut conn.expects_body) => self.take_in(id, HEAD),
-            false => self.take_in(id, TURN_INPUT),
+        if conn.is_threaded() {
+            self.read_threaded(id);
+        } else if conn.is_read_alone() {
+            self.read_alone(id);
+        } else if mem::take(&mut conn.expects_body) {
+            self.take_in(id, HEAD);
+        } else {
+            self.take_in(id, TURN_INPUT);
         }
     }
 

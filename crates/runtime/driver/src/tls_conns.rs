@@ -150,11 +150,10 @@ impl<M: Machine> Executor<M> {
             _ if is_hangup(error) => format!("the peer closed it during the TLS handshake{advice}"),
             _ => error.to_string(),
         };
-        let mut line = match is_incoming {
-            true => format!(
-                "Error accepting a client connection: {cause} (addr={remote} laddr={local})"
-            ),
-            false => format!("TLS connection to {remote} failed: {cause}"),
+        let mut line = if is_incoming {
+            format!("Error accepting a client connection: {cause} (addr={remote} laddr={local})")
+        } else {
+            format!("TLS connection to {remote} failed: {cause}")
         };
         if let count @ 1.. = std::mem::take(&mut direction.unlogged) {
             line += &format!(" ({count} earlier failures were not logged)");

@@ -55,7 +55,8 @@ fn idle_and_slow_clients_displace_neither_new_clients_nor_running_handlers() {
     let job = request(address, "GET /job", "");
     barrier.wait();
     let texts = ["", PARTIAL_HEAD, PARTIAL_BODY].into_iter().cycle();
-    let mut slow: Vec<_> = texts.take(3 * LIMITS.connections).map(|it| send(address, it)).collect();
+    let mut slow: Vec<_> =
+        texts.take(3 * LIMITS.connections).map(|text| send(address, text)).collect();
     assert!(response(request(address, "GET /peer", "")).ends_with("\r\n127.0.0.1"));
     for displaced in slow.drain(..2 * LIMITS.connections) {
         assert_eq!(response(displaced), "");

@@ -120,8 +120,8 @@ impl TrustStore {
     /// length of a self-issued CA.
     fn check_path(&self, role: Role, path: &[Certificate]) -> Result<(), Rejection> {
         for (depth, certificate) in path.iter().enumerate() {
-            let is_rejected = |it: &Entry| {
-                it.trust[role as usize] == Trust::Rejected && it.certificate == *certificate
+            let is_rejected = |entry: &Entry| {
+                entry.trust[role as usize] == Trust::Rejected && entry.certificate == *certificate
             };
             let cas_below = path[..depth].iter().skip(1).filter(|ca| !ca.names_issuer_of(ca));
             let (kind, reason) = if self.0.iter().any(is_rejected) {
@@ -167,9 +167,10 @@ fn explain(
         | lc::X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN => {
             let mut all = candidates.anchors.iter().chain(&candidates.intermediates);
             let issuer = describe(subject.issuer_name());
-            let reason = match all.any(|ca| *ca != subject && ca.names_issuer_of(subject)) {
-                true => NOT_SIGNED.into(),
-                false => format!("is issued by {issuer}, which is not a trusted CA"),
+            let reason = if all.any(|ca| *ca != subject && ca.names_issuer_of(subject)) {
+                NOT_SIGNED.into()
+            } else {
+                format!("is issued by {issuer}, which is not a trusted CA")
             };
             (Kind::UnknownIssuer, reason)
         }

@@ -54,11 +54,11 @@ impl Identity {
         if key.public_key().is_some_and(|public| *public != leaf.key_info()) {
             return Err(failed(&format!("it does not match the first certificate in {cert_file}")));
         }
-        let is_verifiable = !leaf.has_weak_digest() || trusted.certificates().any(|it| it == leaf);
+        let is_verifiable = !leaf.has_weak_digest() || trusted.certificates().any(|ca| ca == leaf);
         let warning = (!is_verifiable).then(|| {
             format!("Holdfast nodes and tools will reject {cert_file}: it {UNSUPPORTED_SIGNATURE}")
         });
-        let key = CertifiedKey::new(chain.iter().map(|it| it.der().into()).collect(), key);
+        let key = CertifiedKey::new(chain.iter().map(|link| link.der().into()).collect(), key);
         Ok(Some(Identity { info: info(leaf), warning, key: Arc::new(key) }))
     }
 }

@@ -81,12 +81,10 @@ impl Verifier {
             _ => algorithms.len(),
         };
         let mut algorithms = algorithms.iter().take(allowed);
-        match algorithms
-            .any(|each| key.verify_signature(*each, message, signed.signature()).is_ok())
-        {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
+        if algorithms.any(|each| key.verify_signature(*each, message, signed.signature()).is_ok()) {
+            return Ok(HandshakeSignatureValid::assertion());
         }
+        Err(CertificateError::BadSignature.into())
     }
 }
 

@@ -446,11 +446,17 @@ mod tests {
             for byte in [0, 1, 0x30, 0x7f, 0x83, 0xff] {
                 let mut corrupt = der.clone();
                 corrupt[at] = byte;
-                let Some((it, _)) = Certificate::parse_with_trust(&corrupt) else { continue };
-                let _ = (it.common_name(), it.issuer_name(), it.uris(), it.serial());
-                let _ = (it.validity_s(), it.key_info(), it.key_strength(), it.has_weak_digest());
-                let candidates = Candidates { anchors: Vec::new(), intermediates: vec![&it] };
-                assert!(verify(&it, &candidates, Role::Client, 0).1.is_some());
+                let Some((parsed, _)) = Certificate::parse_with_trust(&corrupt) else { continue };
+                let _ =
+                    (parsed.common_name(), parsed.issuer_name(), parsed.uris(), parsed.serial());
+                let _ = (
+                    parsed.validity_s(),
+                    parsed.key_info(),
+                    parsed.key_strength(),
+                    parsed.has_weak_digest(),
+                );
+                let candidates = Candidates { anchors: Vec::new(), intermediates: vec![&parsed] };
+                assert!(verify(&parsed, &candidates, Role::Client, 0).1.is_some());
             }
         }
     }

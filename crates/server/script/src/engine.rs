@@ -158,9 +158,10 @@ impl Engine {
 
     /// Makes the paused script fail when it is resumed, even if it catches errors.
     pub fn kill(&mut self) {
-        self.shared.budget.set_killed(Some(match self.functions {
-            true => "Script killed by user with FUNCTION KILL...",
-            false => "Script killed by user with SCRIPT KILL...",
+        self.shared.budget.set_killed(Some(if self.functions {
+            "Script killed by user with FUNCTION KILL..."
+        } else {
+            "Script killed by user with SCRIPT KILL..."
         }));
     }
 

@@ -33,7 +33,8 @@ fn shown(name: &str) -> String {
     if let Some(name) = name.strip_prefix(['@', '=']) {
         return name.into();
     }
-    let start: String = name.chars().take_while(|it| !matches!(it, '\r' | '\n')).take(63).collect();
+    let start: String =
+        name.chars().take_while(|letter| !matches!(letter, '\r' | '\n')).take(63).collect();
     let more = if start.len() < name.len() { "..." } else { "" };
     format!("[string \"{start}{more}\"]")
 }

@@ -144,9 +144,12 @@ fn general(value: f64) -> String {
     let scientific = format!("{:.1$e}", value, DIGITS as usize - 1);
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
     let exponent: i32 = exponent.parse().unwrap_or(0);
-    let short = |text: &str| match text.contains('.') {
-        true => text.trim_end_matches('0').trim_end_matches('.').to_owned(),
-        false => text.to_owned(),
+    let short = |text: &str| {
+        if text.contains('.') {
+            text.trim_end_matches('0').trim_end_matches('.').to_owned()
+        } else {
+            text.to_owned()
+        }
     };
     if (-4..DIGITS).contains(&exponent) {
         return short(&format!("{:.1$}", value, (DIGITS - 1 - exponent) as usize));

@@ -54,7 +54,8 @@ impl Effects {
     #[inline(always)]
     pub fn name_fields(&mut self, event: Event, fields: impl IntoIterator<Item: AsRef<[u8]>>) {
         if self.records_any(EventClasses::FIELDS) {
-            self.key_events.name_fields(event, fields.into_iter().map(|it| it.as_ref().to_vec()));
+            self.key_events
+                .name_fields(event, fields.into_iter().map(|field| field.as_ref().to_vec()));
         }
     }
 

@@ -191,15 +191,15 @@ impl KeyEvents {
     /// Adds fields to the last event of this type.
     #[cold]
     pub(crate) fn name_fields(&mut self, event: Event, fields: impl Iterator<Item = Vec<u8>>) {
-        if let Some(index) = self.list.iter().rposition(|it| it.event == event) {
+        if let Some(index) = self.list.iter().rposition(|queued| queued.event == event) {
             self.fields.extend(fields.map(|field| (index, field)));
         }
     }
 
     /// The fields that the event at this index concerns.
     pub fn fields(&self, index: usize) -> Vec<&[u8]> {
-        let rest = &self.fields[self.fields.partition_point(|it| it.0 < index)..];
-        rest.iter().take_while(|it| it.0 == index).map(|it| &it.1[..]).collect()
+        let rest = &self.fields[self.fields.partition_point(|field| field.0 < index)..];
+        rest.iter().take_while(|field| field.0 == index).map(|field| &field.1[..]).collect()
     }
 
     /// Whether there are no events.

@@ -137,7 +137,9 @@ impl<'a> HashRef<'a> {
                 Some(pack.get(at).into())
             }
             HashRef::Map(map) => map.get(hasher.hash(field), field).map(Value::from),
-            HashRef::Expiring(hash, cutoff) => hash.get(field).filter(|it| !it.is_expired(cutoff)),
+            HashRef::Expiring(hash, cutoff) => {
+                hash.get(field).filter(|value| !value.is_expired(cutoff))
+            }
         }
     }
 
@@ -155,7 +157,7 @@ impl<'a> HashRef<'a> {
                 Some(pack.get(pack.next(pack.find_next(from, field, 1)?)?).into())
             }
             HashRef::Expiring(ExpiringRef::Packed(packed), cutoff) => {
-                packed.get_next(field, from).filter(|it| !it.is_expired(cutoff))
+                packed.get_next(field, from).filter(|value| !value.is_expired(cutoff))
             }
             _ => self.get(hasher, field),
         }
@@ -308,7 +310,7 @@ pub fn set_expiries_in_order(
     let hash = edit.entry().and_then(|entry| ExpiringRef::of(entry.view()));
     let Some(ExpiringRef::Packed(packed)) = hash else { return false };
     let Some(found) = packed.find_in_order(fields) else { return false };
-    let accepted = found.into_iter().enumerate().filter(|(index, it)| decide(*index, it.0));
+    let accepted = found.into_iter().enumerate().filter(|(index, (old, _))| decide(*index, *old));
     let offsets: Vec<EntryOffset> = accepted.map(|(_, (_, at))| at).collect();
     if !offsets.is_empty() {
         let mut triples = packed.to_triples();
@@ -328,12 +330,15 @@ fn change_expiring(
 ) -> bool {
     let mut hash = match edit.entry().map(|entry| entry.view()) {
         None => ExpiringHash::default(),
-        Some(View::Packed(Packing::Hash, it)) => ExpiringHash::from_pack(Pack::new(it), hasher),
+        Some(View::Packed(Packing::Hash, bytes)) => {
+            ExpiringHash::from_pack(Pack::new(bytes), hasher)
+        }
         Some(View::Packed(Packing::ExpiringHash, bytes)) => {
             ExpiringHash::Packed(PackedExpiring::new(bytes).to_triples())
         }
         Some(_) => {
-            return edit.change_large(|it| change_map(it, hasher, field, change)) == Some(true);
+            return edit.change_large(|large| change_map(large, hasher, field, change))
+                == Some(true);
         }
     };
     let is_new = hash.apply(hasher, field, change);
@@ -354,7 +359,9 @@ fn change_map(large: &mut Large, hasher: Hasher, field: &[u8], change: FieldChan
 }
 
 fn store(edit: &mut Edit<'_, '_>, hash: ExpiringHash) {
-    hash.finish().as_new().into_iter().for_each(|value| edit.put_keeping_expiry(value));
+    if let Some(value) = hash.finish().as_new() {
+        edit.put_keeping_expiry(value);
+    }
 }
 
 fn set_in_pack(

@@ -782,7 +782,8 @@ impl Database {
             Database::Single(_) => 0,
             Database::Slotted(slots) => {
                 let first = slots.counts.next_used(usize::from(from));
-                let rest = slots.tables[first..].iter().take(64).take_while(|it| it.is_none());
+                let rest =
+                    slots.tables[first..].iter().take(64).take_while(|table| table.is_none());
                 (first - usize::from(from) + rest.count()) as u32
             }
         }

@@ -43,9 +43,10 @@ const OVERSIZED_BYTES: usize = 16 << 10;
 /// Whether so many members or fields of so many bytes can be a pack.
 #[inline]
 pub fn can_hold(is_oversized: bool, items: usize, bytes: usize) -> bool {
-    match is_oversized {
-        true => items <= OVERSIZED_ITEMS && bytes <= OVERSIZED_BYTES,
-        false => bytes <= PACKED_MAX,
+    if is_oversized {
+        items <= OVERSIZED_ITEMS && bytes <= OVERSIZED_BYTES
+    } else {
+        bytes <= PACKED_MAX
     }
 }
 

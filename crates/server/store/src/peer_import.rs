@@ -10,7 +10,7 @@ pub fn marker_of_command(args: &[&[u8]]) -> Option<String> {
     if !subcommand.eq_ignore_ascii_case(b"syncslots") {
         return None;
     }
-    let words: Vec<&str> = words.iter().map(|it| str::from_utf8(it).unwrap_or("")).collect();
+    let words: Vec<&str> = words.iter().map(|word| str::from_utf8(word).unwrap_or("")).collect();
     let after = |option: &str| {
         let at = words.iter().position(|word| word.eq_ignore_ascii_case(option))?;
         words.get(at + 1..).filter(|rest| !rest.is_empty())

@@ -177,7 +177,7 @@ pub fn create_integers(
         return None;
     }
     let mut values: Vec<i64> =
-        members.iter().map(|it| number::parse_i64(it)).collect::<Option<_>>()?;
+        members.iter().map(|member| number::parse_i64(member)).collect::<Option<_>>()?;
     values.sort_unstable();
     values.dedup();
     edit.put(NewEntryValue::Packed(Packing::Integers, &intset::from_sorted(&values)), None);

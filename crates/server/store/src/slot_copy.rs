@@ -122,9 +122,10 @@ mod tests {
     fn write(keyspace: &mut Keyspace, key: &[u8], exists: bool) {
         let (db_slot, hash) = (DbSlot::new(0, wire::slot::slot(key)), keyspace.hash(key));
         let mut edit = keyspace.edit(db_slot, hash, key);
-        match exists {
-            true => edit.put(NewEntryValue::Int(1), None),
-            false => drop(edit.remove()),
+        if exists {
+            edit.put(NewEntryValue::Int(1), None);
+        } else {
+            drop(edit.remove());
         }
     }
 
@@ -151,10 +152,13 @@ mod tests {
                     let is_forwarded = copy.covers(&keyspace, keys[0]);
                     for key in keys {
                         write(&mut keyspace, key, grows);
-                        for set in [Some(&mut source), is_forwarded.then_some(&mut target)] {
-                            set.map(
-                                |it| if grows { it.insert(key.to_vec()) } else { it.remove(*key) },
-                            );
+                        let sets = [Some(&mut source), is_forwarded.then_some(&mut target)];
+                        for set in sets.into_iter().flatten() {
+                            if grows {
+                                set.insert(key.to_vec());
+                            } else {
+                                set.remove(*key);
+                            }
                         }
                     }
                 }

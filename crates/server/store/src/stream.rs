@@ -77,7 +77,9 @@ impl Stream {
 
     /// Whether a group has yet to read or acknowledge this ID.
     pub fn is_referenced(&self, id: Id) -> bool {
-        self.groups.iter().any(|(_, it)| it.last_id < id || it.pending().get(&id).is_some())
+        self.groups
+            .iter()
+            .any(|(_, group)| group.last_id < id || group.pending().get(&id).is_some())
     }
 
     /// Whether XNACK has released an entry that is still unclaimed.

@@ -367,10 +367,13 @@ impl Table {
             slot += 1 << (self.depth - segment.depth());
             let buckets = (0..1 << self.bits).map(|index| self.bucket(segment, index));
             let mut ahead = buckets.clone();
-            let fetch = |it: &Bucket| it.occupied().for_each(|lane| prefetch(it.address(lane)));
+            let fetch =
+                |bucket: &Bucket| bucket.occupied().for_each(|lane| prefetch(bucket.address(lane)));
             ahead.by_ref().take(PREFETCH_BUCKETS).for_each(fetch);
             for bucket in buckets {
-                ahead.next().into_iter().for_each(fetch);
+                if let Some(later) = ahead.next() {
+                    fetch(later);
+                }
                 let entries = bucket.occupied().filter_map(|lane| bucket.entry(lane));
                 entries.map(EntryRef::new).for_each(&mut visit);
             }

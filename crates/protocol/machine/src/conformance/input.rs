@@ -240,7 +240,9 @@ pub(super) fn others(ips: &[IpAddr]) -> Machines {
                 got.insert(conn, None);
                 out.close(conn);
             }
-            paused.take().into_iter().for_each(|conn| out.act(Action::ResumeReads { conn }));
+            if let Some(conn) = paused.take() {
+                out.act(Action::ResumeReads { conn });
+            }
             let mut next = got.range_mut(ConnId(conn.0 + 1)..).filter(|(_, got)| got.is_some());
             if let Some((conn, got)) = next.next() {
                 if conn.0.is_multiple_of(3) && got.is_some_and(|got| got > LEN / 2) {
@@ -254,7 +256,9 @@ pub(super) fn others(ips: &[IpAddr]) -> Machines {
             }
         }
         Event::Wake => {
-            paused.take().into_iter().for_each(|conn| out.act(Action::ResumeReads { conn }));
+            if let Some(conn) = paused.take() {
+                out.act(Action::ResumeReads { conn });
+            }
         }
         Event::Closed { .. } => {
             ended += 1;

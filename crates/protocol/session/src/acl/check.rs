@@ -54,9 +54,9 @@ impl User {
 
     /// Whether a request may also read keys that it does not name, as SORT with BY or GET does.
     pub fn may_read_any_key(&self, spec: &Command, args: &[&[u8]], databases: Databases) -> bool {
-        self.selectors
-            .iter()
-            .any(|it| it.allows_every_key(READ) && check(it, spec, args, databases).is_ok())
+        self.selectors.iter().any(|selector| {
+            selector.allows_every_key(READ) && check(selector, spec, args, databases).is_ok()
+        })
     }
 
     /// Whether the user may write every key, as the source of a slot migration must.

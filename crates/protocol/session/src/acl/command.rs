@@ -197,7 +197,8 @@ fn write_category(name: &[u8], mode: Mode, reply: &mut Reply<'_>) {
         let name = String::from_utf8_lossy(&name[..name.len().min(128)]);
         return reply.error(&format!("ERR Unknown category '{name}'"));
     };
-    let members = command::all().iter().filter(|it| it.categories.has(bit) && exists(it, mode));
+    let members =
+        command::all().iter().filter(|spec| spec.categories.has(bit) && exists(spec, mode));
     reply.array(members.clone().count());
     members.for_each(|spec| reply.bulk(spec.full_name().to_string().as_bytes()));
 }

@@ -44,9 +44,10 @@ impl Pattern {
 
     #[inline]
     fn matches(&self, name: &[u8]) -> bool {
-        match self.is_prefix {
-            true => name.starts_with(&self.text[..self.text.len() - 1]),
-            false => glob::matches(&self.text, name),
+        if self.is_prefix {
+            name.starts_with(&self.text[..self.text.len() - 1])
+        } else {
+            glob::matches(&self.text, name)
         }
     }
 }
@@ -202,7 +203,8 @@ impl Selector {
         let reset = self.channels.is_some().then(|| b"resetchannels".to_vec());
         let patterns = self.key_rules().into_iter().chain(reset).chain(self.channel_rules());
         // Redis rejects `alldbs`, which is the default.
-        let databases = self.databases.iter().map(|it| it.rule().unwrap_or(b"resetdbs".into()));
+        let databases =
+            self.databases.iter().map(|databases| databases.rule().unwrap_or(b"resetdbs".into()));
         patterns.chain(databases).chain(self.command_rules.iter().cloned())
     }
 

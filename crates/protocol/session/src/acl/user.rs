@@ -96,9 +96,10 @@ impl InvalidRule {
 impl User {
     /// A disabled user without passwords or commands.
     pub(super) fn new(name: &[u8], all_channels: bool) -> Result<Self, InvalidRule> {
-        match has_spaces(name) {
-            true => Err(InvalidRule { rule: Vec::new(), error: RuleError::UserName }),
-            false => Ok(User::disabled(name, Selector::new(all_channels))),
+        if has_spaces(name) {
+            Err(InvalidRule { rule: Vec::new(), error: RuleError::UserName })
+        } else {
+            Ok(User::disabled(name, Selector::new(all_channels)))
         }
     }
 
@@ -248,9 +249,10 @@ impl User {
 fn join_selectors(mut arguments: &[&[u8]]) -> Result<Vec<Vec<u8>>, InvalidRule> {
     let mut rules = Vec::new();
     while let Some(first) = arguments.first() {
-        let last = match first.starts_with(b"(") {
-            true => arguments.iter().position(|word| word.ends_with(b")")),
-            false => Some(0),
+        let last = if first.starts_with(b"(") {
+            arguments.iter().position(|word| word.ends_with(b")"))
+        } else {
+            Some(0)
         };
         let error = RuleError::UnmatchedParenthesis;
         let last = last.ok_or_else(|| InvalidRule { rule: first.to_vec(), error })?;

@@ -71,9 +71,10 @@ impl Entry {
         text.extend_from_slice(format!("{} {}", self.time_ms, self.event).as_bytes());
         for (name, value) in &self.fields {
             text.extend_from_slice(format!(" {name}=").as_bytes());
-            match words::needs_quotes(value) {
-                true => words::quote(value, text),
-                false => text.extend_from_slice(value),
+            if words::needs_quotes(value) {
+                words::quote(value, text)
+            } else {
+                text.extend_from_slice(value)
             }
         }
         text.push(b'\n');

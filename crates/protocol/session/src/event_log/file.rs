@@ -81,7 +81,8 @@ impl HistoryFile {
 
     /// Appends the `new` entries, or replaces the file with `all` of them if that is due.
     pub(super) fn save(&mut self, all: &[Entry], new: &[Entry], now: Instant, out: &mut Out) {
-        let is_replacing = self.pending.iter().any(|(_, it)| *it == Operation::Replace);
+        let is_replacing =
+            self.pending.iter().any(|(_, operation)| *operation == Operation::Replace);
         if self.replace_at.take_if(|at| *at <= now && !is_replacing).is_some() {
             self.lines = Some(all.len());
             let replace = FileOp::Replace { path: self.path.clone(), data: encode(all) };

@@ -12,10 +12,9 @@ static ARENA: OnceLock<Option<Arena>> = OnceLock::new();
 
 /// Runs a thread's `work`, whose allocations are not part of `used_memory`.
 pub fn excluded<T>(work: impl FnOnce() -> T) -> T {
-    ARENA
-        .get_or_init(|| read_setting(c"arenas.create").map(Arena))
-        .iter()
-        .for_each(|it| it.enter());
+    if let Some(arena) = ARENA.get_or_init(|| read_setting(c"arenas.create").map(Arena)) {
+        arena.enter();
+    }
     work()
 }
 

@@ -77,7 +77,9 @@ pub(super) fn allocated() -> u64 {
 /// Requests a report from the memory thread.
 fn want_report() {
     WANTED.store(true, Relaxed);
-    THREAD.get().into_iter().for_each(Thread::unpark);
+    if let Some(thread) = THREAD.get() {
+        thread.unpark();
+    }
 }
 
 /// Returns the last report, brought up to date, and requests the next. `None` without the memory
@@ -118,7 +120,8 @@ pub(crate) fn purge() {
 /// huge pages stay, and so does their use for further growth.
 pub(super) fn purge_for_good() {
     let current = REGION_IN_USE.lock().map_or(0, |region| region.start);
-    for start in REGION_STARTS.iter().map(|it| it.load(Relaxed)).take_while(|it| *it != 0) {
+    let starts = REGION_STARTS.iter().map(|slot| slot.load(Relaxed));
+    for start in starts.take_while(|start| *start != 0) {
         let used = USED.load(Relaxed).saturating_sub(start).next_multiple_of(PAGE);
         let len = if start == current { used.min(REGION - PAGE) } else { REGION - PAGE };
         let at = std::ptr::with_exposed_provenance_mut(start);
@@ -439,7 +442,7 @@ impl Region {
         self.start = start.next_multiple_of(PAGE);
         self.end = start + REGION;
         self.ready = self.start;
-        if let Some(free) = REGION_STARTS.iter().find(|it| it.load(Relaxed) == 0) {
+        if let Some(free) = REGION_STARTS.iter().find(|slot| slot.load(Relaxed) == 0) {
             free.store(self.start, Relaxed);
         }
         END.store(self.start, Relaxed);

@@ -64,7 +64,9 @@ impl Batch {
     pub(super) fn parse(&mut self) {
         if let Some(parser) = &mut self.parser {
             parser.clear();
-            self.segments.iter().for_each(|it| parser.parse(&self.bytes[it.range.clone()]));
+            self.segments
+                .iter()
+                .for_each(|segment| parser.parse(&self.bytes[segment.range.clone()]));
         }
     }
 

@@ -122,7 +122,7 @@ impl<M: Machine> Executor<M> {
         if self.conns.get(id).is_some_and(|conn| conn.offer || conn.body.is_some()) {
             self.deliver_buffered(id);
         }
-        let Some(conn) = self.conns.get(id).filter(|it| it.is_reading() && !it.offer) else {
+        let Some(conn) = self.conns.get(id).filter(|conn| conn.is_reading() && !conn.offer) else {
             return;
         };
         let Link::Threaded(link) = &mut conn.link else { return };
@@ -144,7 +144,7 @@ impl<M: Machine> Executor<M> {
     fn conn_of(&mut self, Origin { id, serial }: Origin) -> Option<&mut Conn> {
         self.conns
             .get(id)
-            .filter(|it| matches!(&it.link, Link::Threaded(it) if it.serial == serial))
+            .filter(|conn| matches!(&conn.link, Link::Threaded(link) if link.serial == serial))
     }
 
     #[cold]

@@ -85,7 +85,12 @@ mod tests {
                 }
                 inbox.receive(&mut received);
             }
-            assert!(received.list.iter().all(|it| matches!(it, Command::Write { len: 1, .. })));
+            assert!(
+                received
+                    .list
+                    .iter()
+                    .all(|command| matches!(command, Command::Write { len: 1, .. }))
+            );
             assert_eq!(received.bytes, b"ab");
             executor.join().unwrap();
         });

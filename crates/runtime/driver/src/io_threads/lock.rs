@@ -130,7 +130,8 @@ mod tests {
             assert_eq!(lock.release(Vec::new()), Ok(()));
             let threads = [&[1, 2][..], &[3]].map(|works| {
                 let lock = lock.clone();
-                let wakes = move || works.iter().filter(|it| submit(&lock, **it, rounds)).count();
+                let wakes =
+                    move || works.iter().filter(|work| submit(&lock, **work, rounds)).count();
                 thread::spawn(wakes)
             });
             if has_timer {

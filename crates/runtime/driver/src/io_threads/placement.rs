@@ -131,8 +131,8 @@ impl<M: Machine> Executor<M> {
     pub(crate) fn set_option(&mut self, id: ConnId, option: SocketOption) {
         match self.conns.get(id).map(|conn| &mut conn.link) {
             Some(Link::Local(stream)) => stream.set_option(option),
-            Some(Link::Threaded(it)) => {
-                self.threads.command(it.thread, Command::SetOption(id, option))
+            Some(Link::Threaded(link)) => {
+                self.threads.command(link.thread, Command::SetOption(id, option))
             }
             None => {}
         }

@@ -217,7 +217,9 @@ impl<M: Machine + Send + 'static> Executor<M> {
         let builder = thread::Builder::new().name(format!("io-{index}")).stack_size(STACK_BYTES);
         builder.spawn(move || {
             let _guard = AbortOnPanic;
-            arena.into_iter().for_each(Arena::join);
+            if let Some(arena) = arena {
+                arena.join();
+            }
             counted(|| worker.run());
         })?;
         let (outbox, metrics) = (Commands::default(), IoThreadMetrics::default());

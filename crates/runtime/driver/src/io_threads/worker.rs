@@ -210,10 +210,14 @@ impl<M: Machine> Worker<M> {
             }
             Command::Flush(id) => clients.flush(id),
             Command::HalfClose(id) => {
-                clients.get(id).into_iter().for_each(|client| client.stream.half_close());
+                if let Some(client) = clients.get(id) {
+                    client.stream.half_close();
+                }
             }
             Command::SetOption(id, option) => {
-                clients.get(id).into_iter().for_each(|client| client.stream.set_option(option));
+                if let Some(client) = clients.get(id) {
+                    client.stream.set_option(option);
+                }
             }
             Command::Close(id) => clients.close(id),
             Command::Recall(id) => clients.recall(id, registry),

@@ -49,9 +49,10 @@ fn operation(text: &str) -> Option<String> {
         format!("concatenate a {wrong} value")
     } else if let Some(types) = text.strip_prefix("compare ") {
         let (left, right) = types.split_once(" < ").or_else(|| types.split_once(" <= "))?;
-        match left == right {
-            true => format!("compare two {left} values"),
-            false => format!("compare {left} with {right}"),
+        if left == right {
+            format!("compare two {left} values")
+        } else {
+            format!("compare {left} with {right}")
         }
     } else if let Some(rest) = text.strip_prefix("call missing method ") {
         let (name, _) = rest.rsplit_once(" of ")?;

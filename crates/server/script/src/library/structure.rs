@@ -125,10 +125,7 @@ fn counted(arguments: &Arguments, value: Option<Value>) -> Result<usize> {
 /// A number as C casts it to 64 bits, a negative one by way of the signed ones.
 fn unsigned(number: f64) -> u64 {
     const HALF: f64 = (1u64 << 63) as f64;
-    match number >= HALF {
-        true => truncate(number - HALF) as u64 ^ 1 << 63,
-        false => truncate(number) as u64,
-    }
+    if number >= HALF { truncate(number - HALF) as u64 ^ 1 << 63 } else { truncate(number) as u64 }
 }
 
 /// `struct.size`: returns the packed length of a format.

@@ -99,10 +99,8 @@ impl<'a> Plan<'a> {
     pub(crate) fn end(&mut self) {
         let table = self.open.pop().expect("what ends was begun");
         assert!(!table.map || table.count.is_multiple_of(2), "a key has a value");
-        self.steps[table.step] = match table.map {
-            true => Step::Map(table.count / 2),
-            false => Step::Array(table.count),
-        };
+        self.steps[table.step] =
+            if table.map { Step::Map(table.count / 2) } else { Step::Array(table.count) };
         self.steps.push(Step::End);
     }
 

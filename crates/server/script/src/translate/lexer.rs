@@ -161,7 +161,8 @@ impl<'s> Lexer<'s> {
         let rest = &self.source[self.at..];
         let digits = rest.iter().take(3).take_while(|byte| byte.is_ascii_digit()).count();
         if digits > 0 {
-            let code = rest[..digits].iter().fold(0, |code, it| code * 10 + u32::from(it - b'0'));
+            let code =
+                rest[..digits].iter().fold(0, |code, digit| code * 10 + u32::from(digit - b'0'));
             let large =
                 |_| self.error("escape sequence too large", &self.source[start..self.at - 1]);
             let byte = u8::try_from(code).map_err(large)?;

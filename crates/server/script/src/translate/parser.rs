@@ -306,7 +306,8 @@ impl Parser<'_> {
             // Where the operands of a run of `and`, or of `or`, begin.
             let (first, mut run) = (parser.at(), (&b""[..], Vec::new()));
             parser.operand()?;
-            while let Some((_, right)) = priority(parser.symbol()).filter(|it| it.0 > limit) {
+            while let Some((_, right)) = priority(parser.symbol()).filter(|(left, _)| *left > limit)
+            {
                 if parser.symbol() != run.0 {
                     let ended = std::mem::replace(&mut run, (parser.symbol(), vec![first]));
                     parser.group(ended);

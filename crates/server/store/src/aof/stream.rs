@@ -11,9 +11,8 @@ pub(super) fn is_deleted(log: &Log, part: &Part<'_>) -> bool {
 /// Appends the commands for one part of a stream. `is_deleted` adds the option DELETED, which keeps
 /// such a pending entry, and which Redis does not have.
 pub(super) fn put(key: &[u8], log: &Log, part: Part<'_>, is_deleted: bool, out: &mut Vec<u8>) {
-    let mut emit = |words: &[&[u8]]| match is_deleted {
-        true => encode(&[words, &[b"DELETED"]].concat(), out),
-        false => encode(words, out),
+    let mut emit = |words: &[&[u8]]| {
+        if is_deleted { encode(&[words, &[b"DELETED"]].concat(), out) } else { encode(words, out) }
     };
     let digits = |number: i64| number.to_string().into_bytes();
     match part {

@@ -65,11 +65,12 @@ impl WakeCondition {
             }
             WakeCondition::After(id) => stream.is_some_and(|stream| stream.log.has_after(*id)),
             WakeCondition::NewTo(name) | WakeCondition::Claimable(name, _) => {
-                let group = stream.and_then(|it| Some((it.groups().get(&name[..])?, &it.log)));
+                let group =
+                    stream.and_then(|stream| Some((stream.groups().get(&name[..])?, &stream.log)));
                 group.is_none_or(|(group, log)| match self {
                     _ if log.has_after(group.last_id) => true,
                     WakeCondition::Claimable(_, idle) => {
-                        group.claimable(log, *idle, now).is_none_or(|mut it| it.next().is_some())
+                        group.claimable(log, *idle, now).is_none_or(|mut ids| ids.next().is_some())
                     }
                     _ => false,
                 })

@@ -40,15 +40,14 @@ impl Comparison {
     ) -> Result<bool, &'static str> {
         let Some(value) = value else { return Ok(!self.equal) };
         let string = StringRef::of(value).ok_or(text::WRONG_TYPE)?;
-        let equal = match self.of_digest {
-            true if argument.len() != 16 => {
-                return Err("ERR must be exactly 16 hexadecimal characters");
-            }
-            true => is(argument, &hex_digest(&string)),
-            false => {
-                string.len() == argument.len()
-                    && string.runs(0..string.len()).all(|(at, run)| argument[at..].starts_with(run))
-            }
+        if self.of_digest && argument.len() != 16 {
+            return Err("ERR must be exactly 16 hexadecimal characters");
+        }
+        let equal = if self.of_digest {
+            is(argument, &hex_digest(&string))
+        } else {
+            string.len() == argument.len()
+                && string.runs(0..string.len()).all(|(at, run)| argument[at..].starts_with(run))
         };
         Ok(equal == self.equal)
     }

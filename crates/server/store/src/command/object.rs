@@ -68,25 +68,31 @@ fn refcount(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn idletime(cx: &mut Context<'_>, request: &Request<'_>) {
     let now = cx.data.access;
-    inspect(cx, request, |entry, reply| match now.is_lfu() {
-        false => reply.integer(i64::from(now.idle(entry.access()))),
-        true => reply.error(
-            "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that \
+    inspect(cx, request, |entry, reply| {
+        if now.is_lfu() {
+            reply.error(
+                "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that \
              when switching between policies at runtime LRU and LFU data will take some time to \
              adjust.",
-        ),
+            )
+        } else {
+            reply.integer(i64::from(now.idle(entry.access())))
+        }
     });
 }
 
 fn freq(cx: &mut Context<'_>, request: &Request<'_>) {
     let (now, decay) = (cx.data.access, cx.data.counters.frequency.decay);
-    inspect(cx, request, |entry, reply| match now.is_lfu() {
-        true => reply.integer(i64::from(now.frequency(entry.access(), decay))),
-        false => reply.error(
-            "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
+    inspect(cx, request, |entry, reply| {
+        if now.is_lfu() {
+            reply.integer(i64::from(now.frequency(entry.access(), decay)))
+        } else {
+            reply.error(
+                "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
              note that when switching between policies at runtime LRU and LFU data will take \
              some time to adjust.",
-        ),
+            )
+        }
     });
 }
 

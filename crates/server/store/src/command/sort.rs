@@ -173,9 +173,10 @@ fn elements(
 fn in_place(view: View<'_>, options: &SortOptions<'_>) -> Option<Vec<Vec<u8>>> {
     if let Some(list) = ListRef::of(view) {
         let (range, len) = (options.range(list.len()), list.len());
-        return Some(match options.descending {
-            false => texts(list, range, Side::Left),
-            true => texts(list, len - range.end..len - range.start, Side::Right),
+        return Some(if options.descending {
+            texts(list, len - range.end..len - range.start, Side::Right)
+        } else {
+            texts(list, range, Side::Left)
         });
     }
     if let Some(sorted) = ZsetRef::of(view) {
@@ -358,7 +359,7 @@ fn store(cx: &mut Context<'_>, key: &[u8], options: &SortOptions<'_>, elements: 
         // The target of a slot migration may not have the keys of the patterns yet.
         cx.data.effects.command(changes, &[b"DEL", key]);
         let words: Vec<&[u8]> =
-            [b"RPUSH", key].into_iter().chain(texts.iter().map(|it| &it[..])).collect();
+            [b"RPUSH", key].into_iter().chain(texts.iter().map(|text| &text[..])).collect();
         if !texts.is_empty() {
             cx.data.effects.command(0, &words);
         }

@@ -29,9 +29,9 @@ impl Cell {
     pub(super) fn covering(low: Point, high: Point, step: u32) -> impl Iterator<Item = Cell> {
         let cells = 1i64 << step;
         let index = |at: f64, max: f64| ((at + max) / (2.0 * max) * cells as f64).floor() as i64;
-        let [west, east] = [low, high].map(|it| index(it.longitude, MAX_LONGITUDE));
+        let [west, east] = [low, high].map(|corner| index(corner.longitude, MAX_LONGITUDE));
         let [south, north] =
-            [low, high].map(|it| index(it.latitude, MAX_LATITUDE).clamp(0, cells - 1));
+            [low, high].map(|corner| index(corner.latitude, MAX_LATITUDE).clamp(0, cells - 1));
         let span = |shift: &u32| {
             ((east >> shift) - (west >> shift)).max((north >> shift) - (south >> shift))
         };

@@ -192,10 +192,10 @@ impl<'a> Area<'a> {
 fn add_uncovered(new: Range<f64>, ranges: &mut Ranges) {
     let mut start = new.start;
     while start < new.end {
-        start = match ranges.iter().find(|it| it.contains(&start)) {
+        start = match ranges.iter().find(|range| range.contains(&start)) {
             Some(known) => known.end,
             None => {
-                let later = ranges.iter().map(|it| it.start).filter(|it| *it > start);
+                let later = ranges.iter().map(|range| range.start).filter(|next| *next > start);
                 let end = later.fold(new.end, f64::min);
                 ranges.push(start..end);
                 end

@@ -114,7 +114,9 @@ impl<'a> ExpiringRef<'a> {
     pub fn count_expired(self, now: u64) -> usize {
         match self {
             _ if self.next_expiry().is_none_or(|at| at >= now) => 0,
-            Self::Packed(packed) => packed.iter().filter(|it| it.1.is_expired(now)).count(),
+            Self::Packed(packed) => {
+                packed.iter().filter(|(_, value)| value.is_expired(now)).count()
+            }
             Self::Map(map) => map.fields.count_expired(now),
         }
     }
@@ -127,7 +129,7 @@ impl<'a> ExpiringRef<'a> {
                 expired.take(most).map(|(field, _)| field.to_vec()).collect()
             }
             Self::Map(map) => {
-                map.fields.expired(now, most).iter().map(|it| it.key.to_vec()).collect()
+                map.fields.expired(now, most).iter().map(|item| item.key.to_vec()).collect()
             }
         }
     }
@@ -197,8 +199,10 @@ impl ExpiringHash {
     /// RDB version 10.
     pub(crate) fn finish(self) -> Loaded {
         match (self.view().next_expiry(), self) {
-            (Some(_), Self::Packed(it)) => Loaded::Packed(Packing::ExpiringHash, it.into_bytes()),
-            (None, Self::Packed(it)) => Loaded::Packed(Packing::Hash, it.to_pairs()),
+            (Some(_), Self::Packed(packed)) => {
+                Loaded::Packed(Packing::ExpiringHash, packed.into_bytes())
+            }
+            (None, Self::Packed(packed)) => Loaded::Packed(Packing::Hash, packed.to_pairs()),
             (Some(_), Self::Map(map)) => Loaded::Large(Large::ExpiringHash(map)),
             (None, Self::Map(map)) => Loaded::Large(Large::Hash(map.fields)),
         }

@@ -292,9 +292,10 @@ impl Triples {
 
     /// Updates the earliest expiry after one field's has changed.
     fn update_next(&mut self, old: Option<u64>, new: Option<u64>) {
-        let next = match old == Some(self.next) {
-            true => self.earliest(),
-            false => self.view().next_expiry().into_iter().chain(new).min(),
+        let next = if old == Some(self.next) {
+            self.earliest()
+        } else {
+            self.view().next_expiry().into_iter().chain(new).min()
         };
         self.next = next.unwrap_or(0);
     }

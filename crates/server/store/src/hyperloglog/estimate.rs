@@ -85,7 +85,9 @@ mod tests {
         let mut rng = Rng::new(1);
         for (least, values) in [(0, 1), (63, 1), (0, 64), (5, 2), (40, 24)] {
             let registers: Registers = std::array::from_fn(|_| least + rng.below(values) as u8);
-            let count = |value| registers.iter().filter(|it| usize::from(**it) == value).count();
+            let count = |value| {
+                registers.iter().filter(|register| usize::from(**register) == value).count()
+            };
             assert_eq!(histogram(&registers), std::array::from_fn(|value| count(value) as u32));
         }
     }

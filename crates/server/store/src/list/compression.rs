@@ -42,10 +42,7 @@ impl CompressedChunk {
     pub(super) fn decompress(&self) -> ListChunk {
         let mut bytes = vec![0; self.len as usize];
         decompress(&self.bytes, &mut bytes).expect("the compressor's output is valid");
-        match self.is_plain {
-            true => ListChunk::Plain(bytes.into()),
-            false => ListChunk::Pack(bytes.into()),
-        }
+        if self.is_plain { ListChunk::Plain(bytes.into()) } else { ListChunk::Pack(bytes.into()) }
     }
 }
 

@@ -58,9 +58,10 @@ impl GapBuffer {
             _ => size_class((need + spare).min(need.next_power_of_two()).min(USUAL).max(need)),
         };
         let free = capacity - self.len();
-        let gap = match front {
-            true => (free - free / 4).max(more),
-            false => (free / 4).min(free - more).min(self.gap),
+        let gap = if front {
+            (free - free / 4).max(more)
+        } else {
+            (free / 4).min(free - more).min(self.gap)
         };
         self.rearrange(capacity, gap);
     }
@@ -177,9 +178,10 @@ mod tests {
             let before = strip.as_ptr_range();
             let front = change(strip, index);
             let after = strip.as_ptr_range();
-            moved += usize::from(match front {
-                true => before.end != after.end,
-                false => before.start != after.start,
+            moved += usize::from(if front {
+                before.end != after.end
+            } else {
+                before.start != after.start
             });
         }
         moved
@@ -197,9 +199,10 @@ mod tests {
         assert!(strip.len() == 8002 && strip.capacity() == 8192);
         let moved = moves(&mut strip, 1600, |strip, index| {
             let front = index % 2 == 0;
-            match front {
-                true => strip.splice(0..5, b""),
-                false => strip.splice(strip.len()..strip.len(), b"67890"),
+            if front {
+                strip.splice(0..5, b"")
+            } else {
+                strip.splice(strip.len()..strip.len(), b"67890")
             }
             front
         });

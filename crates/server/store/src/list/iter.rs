@@ -131,7 +131,7 @@ impl<'a> ListRef<'a> {
             (chunk, start) = match from {
                 Side::Left if end < ranks.end => (walk.next()?, end),
                 Side::Right if start > ranks.start => {
-                    walk.back().map(|it| (it, start - it.len()))?
+                    walk.back().map(|chunk| (chunk, start - chunk.len()))?
                 }
                 _ => return None,
             };

@@ -14,7 +14,7 @@ impl Map {
             |(Hash(hash), Item { key, value, shared, .. })| Element { hash, key, value, shared };
         let elements: Vec<Element<'a>> = items.map(element).collect();
         let mut order: Vec<(u64, usize)> =
-            elements.iter().map(|it| position(it.hash)).zip(0..).collect();
+            elements.iter().map(|element| position(element.hash)).zip(0..).collect();
         order.sort_unstable_by_key(|(position, _)| *position);
         if order.windows(2).any(|pair| pair[0].0 == pair[1].0) {
             return None;
@@ -49,7 +49,8 @@ fn fill(
         return inner.children.push(node(elements, order, level + 1));
     }
     let middle = slots.start.midpoint(slots.end);
-    let (low, high) = order.split_at(order.partition_point(|it| child_slot(it.0, level) < middle));
+    let (low, high) =
+        order.split_at(order.partition_point(|entry| child_slot(entry.0, level) < middle));
     fill(inner, slots.start..middle, (elements, low), level);
     fill(inner, middle..slots.end, (elements, high), level);
 }

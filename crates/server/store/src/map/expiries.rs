@@ -175,7 +175,7 @@ mod tests {
                 model.insert(key.clone(), expires);
             }
             if step >= 9000 {
-                model.entry(key.clone()).and_modify(|it| *it = expires);
+                model.entry(key.clone()).and_modify(|expiry| *expiry = expires);
                 map.set_expiry(hasher, (hash, &key), expires);
             }
             if step % 1999 == 0 {

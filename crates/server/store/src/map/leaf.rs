@@ -287,7 +287,9 @@ impl Leaf {
             if old.value.len() == element.value.len() && old.shared.is_none() {
                 let at = old.value.as_ptr().addr() - self.0.slice.as_ptr().addr();
                 let range = at..at + element.value.len();
-                self.change(copied, |it| it.slice_mut()[range].copy_from_slice(element.value));
+                self.change(copied, |whole| {
+                    whole.slice_mut()[range].copy_from_slice(element.value)
+                });
                 return Put::Replaced;
             }
             self.change(copied, |whole| detach(whole, lane));
@@ -389,7 +391,7 @@ impl Leaf {
         if counts.count(ThinArc::strong_count(&self.0) == 1) {
             self.0 = ThinArc::from_header_and_slice(self.header().clone(), &self.0.slice);
             self.change(&mut 0, |whole| {
-                whole.header_mut().long.iter_mut().flatten().for_each(|it| counts.relocate(it));
+                whole.header_mut().long.iter_mut().flatten().for_each(|long| counts.relocate(long));
             });
         }
     }

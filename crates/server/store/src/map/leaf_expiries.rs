@@ -27,8 +27,12 @@ impl LeafExpiries {
     pub(super) fn get(&self, lane: usize) -> Option<u64> {
         let (base, words) = self.0.split_first_chunk()?;
         match join(*base) {
-            WIDE => words.as_chunks().0.get(lane).filter(|it| **it != [NONE; 2]).copied().map(join),
-            base => words.get(lane).filter(|it| **it != NONE).map(|it| base + u64::from(*it)),
+            WIDE => {
+                words.as_chunks().0.get(lane).filter(|pair| **pair != [NONE; 2]).copied().map(join)
+            }
+            base => {
+                words.get(lane).filter(|word| **word != NONE).map(|word| base + u64::from(*word))
+            }
         }
     }
 
@@ -43,9 +47,9 @@ impl LeafExpiries {
             return self.iter().map(|(_, at)| Summary::of(at)).fold(Summary::NONE, Summary::and);
         };
         // Without branches, so that the loops are vectorised. NONE + 1 wraps to the least value.
-        let count = offsets.iter().filter(|it| **it != NONE).count();
-        let least = offsets.iter().fold(NONE, |least, it| least.min(*it));
-        let after = offsets.iter().fold(0, |most, it| most.max(it.wrapping_add(1)));
+        let count = offsets.iter().filter(|word| **word != NONE).count();
+        let least = offsets.iter().fold(NONE, |least, word| least.min(*word));
+        let after = offsets.iter().fold(0, |most, word| most.max(word.wrapping_add(1)));
         let at = |offset| join(*base) + u64::from(offset);
         match count {
             0 => Summary::NONE,
@@ -80,7 +84,7 @@ impl LeafExpiries {
         match (join(*base), expires) {
             (WIDE, _) => *words.as_chunks_mut().0.get_mut(lane)? = expires.map_or([NONE; 2], split),
             (_, None) => *words.get_mut(lane)? = NONE,
-            (_, Some(at)) => *words.get_mut(lane)? = offset(at).filter(|it| *it != NONE)?,
+            (_, Some(at)) => *words.get_mut(lane)? = offset(at).filter(|word| *word != NONE)?,
         }
         Some(())
     }

@@ -77,9 +77,13 @@ impl KeyRead<'_> {
         Some(match &self.value {
             ValueRead::Loaded(value) => return value.view(),
             ValueRead::Small(NewEntryValue::Int(n)) => View::Int(*n),
-            ValueRead::Small(NewEntryValue::Bytes(it) | NewEntryValue::Raw(it)) => View::Bytes(it),
+            ValueRead::Small(NewEntryValue::Bytes(bytes) | NewEntryValue::Raw(bytes)) => {
+                View::Bytes(bytes)
+            }
             ValueRead::Small(NewEntryValue::Big(big)) => View::Big(big),
-            ValueRead::Small(NewEntryValue::Packed(packing, it)) => View::Packed(*packing, it),
+            ValueRead::Small(NewEntryValue::Packed(packing, bytes)) => {
+                View::Packed(*packing, bytes)
+            }
             ValueRead::Small(NewEntryValue::Large(large)) => View::Large(large),
         })
     }

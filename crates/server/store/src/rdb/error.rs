@@ -70,9 +70,10 @@ pub enum ErrorKind {
 
 impl ErrorKind {
     pub(super) fn unknown(code: u8, version: u32) -> Self {
-        match is_future_version(version) {
-            true => ErrorKind::FutureType { version, code },
-            false => ErrorKind::UnknownOpcode(code),
+        if is_future_version(version) {
+            ErrorKind::FutureType { version, code }
+        } else {
+            ErrorKind::UnknownOpcode(code)
         }
     }
 

@@ -252,7 +252,8 @@ mod tests {
     #[test]
     fn copies_of_every_short_distance_and_length_repeat_the_output() {
         let start: Vec<u8> = (1..=40).collect();
-        for (distance, len) in (1..=40).flat_map(|it| (3..70).map(move |len| (it, len))) {
+        for (distance, len) in (1..=40).flat_map(|distance| (3..70).map(move |len| (distance, len)))
+        {
             for tail in [0, 1, STRIDE, 40] {
                 let (mut packed, mut expected) = (Vec::new(), start.clone());
                 put_literals(&start, &mut packed);

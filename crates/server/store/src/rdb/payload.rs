@@ -52,7 +52,7 @@ pub fn encode_with_pauses(
         pause();
         left = put_value(value, left, PIECE, &mut tools, &mut out);
     }
-    let extensions = value.tracking().map(|it| it.extension.into()).unwrap_or_default();
+    let extensions = value.tracking().map(|tracking| tracking.extension.into()).unwrap_or_default();
     seal(out, Format { extensions, vendor }.version(), pause)
 }
 

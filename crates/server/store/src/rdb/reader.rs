@@ -465,9 +465,10 @@ impl Reader {
                     operation(code, self.version).map(Step::Next)
                 }
             },
-            State::Template(mut it) => Ok(match it.define(&mut self.fields, input)? {
-                true => Step::Next(State::Opcode),
-                false => self.need_input(State::Template(it)),
+            State::Template(mut decoder) => Ok(if decoder.define(&mut self.fields, input)? {
+                Step::Next(State::Opcode)
+            } else {
+                self.need_input(State::Template(decoder))
             }),
             State::UnsupportedKey(code) => self.foreign(code, input),
             State::ModuleType(key) => match self.fields.number(input)? {
@@ -529,9 +530,10 @@ impl Reader {
             }
             State::RangeEnds { name, mut ends, count } => {
                 ends.push(n);
-                match ends.len() == count {
-                    true => Step::Item(Item::SlotImport { name, ends }),
-                    false => Step::Next(State::RangeEnds { name, ends, count }),
+                if ends.len() == count {
+                    Step::Item(Item::SlotImport { name, ends })
+                } else {
+                    Step::Next(State::RangeEnds { name, ends, count })
                 }
             }
             State::Lengths(left @ 2..) => Step::Next(State::Lengths(left - 1)),

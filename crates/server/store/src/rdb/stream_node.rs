@@ -66,7 +66,9 @@ pub(super) fn read((base, listpack): (Id, &[u8]), log: &mut Log, stores: bool) -
         }
     }
     let is_valid = elements.is_complete() && found == live;
-    node.into_iter().filter(|_| is_valid).for_each(|node| log.push_node(node));
+    if is_valid && let Some(node) = node {
+        log.push_node(node);
+    }
     is_valid.then_some(live)
 }
 

@@ -46,7 +46,7 @@ pub(super) fn type_of(value: View<'_>, vendor: Vendor) -> u8 {
                 Vendor::Valkey => code::HASH_EXPIRING_VALKEY,
             }
         }
-        View::Large(Large::Stream(it)) if stream::is_extended(it, vendor) => code::STREAM_5,
+        View::Large(Large::Stream(value)) if stream::is_extended(value, vendor) => code::STREAM_5,
         View::Large(large) => match large.kind() {
             Kind::String => code::STRING,
             Kind::List => code::LIST_QUICKLIST_2,

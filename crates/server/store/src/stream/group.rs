@@ -280,7 +280,8 @@ impl Group {
     ) -> Option<impl Iterator<Item = (Id, &'g Pending)>> {
         let ranks = self.claim_order.as_ref()?.entries.iter();
         let all = ranks.filter_map(|((.., id), ())| Some((*id, self.pending.get(id)?)));
-        let idle = all.take_while(move |(_, it)| now.saturating_sub(it.delivered()) >= least_idle);
+        let idle =
+            all.take_while(move |(_, entry)| now.saturating_sub(entry.delivered()) >= least_idle);
         Some(idle.filter(|(id, _)| log.get(*id).is_some()))
     }
 

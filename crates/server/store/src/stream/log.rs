@@ -128,11 +128,13 @@ impl Log {
             return None;
         }
         let (first, gone) = (self.first_id(), self.added.wrapping_sub(self.len() as u64));
-        match id == self.last_id {
-            true => Some(self.added),
-            false if id > first || self.has_gaps_from(first) => None,
-            false => Some(gone.wrapping_add(u64::from(id == first))),
+        if id == self.last_id {
+            return Some(self.added);
         }
+        if id > first || self.has_gaps_from(first) {
+            return None;
+        }
+        Some(gone.wrapping_add(u64::from(id == first)))
     }
 
     /// How many of the oldest entries are not to be kept.

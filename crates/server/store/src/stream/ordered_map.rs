@@ -94,7 +94,7 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
     /// Iterates in order from `key`.
     pub fn from(&self, key: K) -> impl Iterator<Item = &(K, V)> {
         let chunks =
-            self.tree().map_or_else(Walk::default, |it| it.walk_where(|mark| *mark <= key));
+            self.tree().map_or_else(Walk::default, |tree| tree.walk_where(|mark| *mark <= key));
         chunks.flat_map(|pairs| &pairs.0).skip_while(move |(other, _)| *other < key)
     }
 
@@ -152,11 +152,13 @@ impl<K: HeapSize + Ord, V: HeapSize> OrderedMap<K, V> {
     }
 
     pub(crate) fn footprint(&self) -> usize {
-        self.0.as_ref().map_or(0, |it| size_of::<Content<K, V>>() + it.tree.footprint() + it.held)
+        self.0.as_ref().map_or(0, |content| {
+            size_of::<Content<K, V>>() + content.tree.footprint() + content.held
+        })
     }
 
     pub(crate) fn take_copied(&mut self) -> usize {
-        self.0.as_mut().map_or(0, |it| it.tree.take_copied())
+        self.0.as_mut().map_or(0, |content| content.tree.take_copied())
     }
 
     pub(crate) fn free(self, pause: &mut dyn FnMut()) -> usize {

@@ -43,10 +43,7 @@ impl Table {
             pair.into_iter().for_each(|position| self.capture_segment(position, snapshot));
         }
         // The merged segment may merge again.
-        match self.join(halves, pair[0], snapshot.number()) {
-            true => (pair[0], true),
-            false => (next, false),
-        }
+        if self.join(halves, pair[0], snapshot.number()) { (pair[0], true) } else { (next, false) }
     }
 
     /// Merges two segments; fails if an entry finds no free lane. A running snapshot (generation

@@ -85,9 +85,8 @@ impl<'t, C: Chunk> Walk<'t, C> {
 
     /// Makes `path` lead to the next chunk; whether there is one.
     fn step(&mut self, forward: bool) -> bool {
-        let more = |(children, index): (&[Child<C>], usize)| match forward {
-            true => index + 1 < children.len(),
-            false => index > 0,
+        let more = |(children, index): (&[Child<C>], usize)| {
+            if forward { index + 1 < children.len() } else { index > 0 }
         };
         let turn = self.path[..self.height].iter().rposition(|step| more(*step));
         let Some(level) = turn else { return false };

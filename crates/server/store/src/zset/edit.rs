@@ -203,7 +203,8 @@ pub fn new<M: AsRef<[u8]>>(
     hasher: Hasher,
     store: impl FnOnce(NewEntryValue<'_>),
 ) {
-    let (count, lengths) = (elements.len(), elements.iter().map(|it| it.0.as_ref().len()));
+    let (count, lengths) =
+        (elements.len(), elements.iter().map(|element| element.0.as_ref().len()));
     let is_long = count <= limits.entries && lengths.clone().any(|len| len > limits.value);
     if count <= limits.entries && pack::can_hold(is_long, count, lengths.sum()) {
         elements.sort_unstable_by(|a, b| large::compare((a.1, a.0.as_ref()), (b.1, b.0.as_ref())));

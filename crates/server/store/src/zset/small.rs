@@ -55,10 +55,8 @@ pub(super) fn range<'a>(
         let Some(at) = position else { return };
         let Some(next) = pack.next(at) else { return };
         each(pack.get(at), score(pack.get(next)));
-        position = match reverse {
-            true => pack.prev(at).and_then(|at| pack.prev(at)),
-            false => pack.next(next),
-        };
+        position =
+            if reverse { pack.prev(at).and_then(|at| pack.prev(at)) } else { pack.next(next) };
     }
 }
 

@@ -139,7 +139,9 @@ proptest! {
         bounds in prop::collection::vec(("[a-c]{0,3}", any::<bool>()), 8),
     ) {
         let mut zset = Zset::new(Hasher::new([7; 16]));
-        members.iter().for_each(|member| { zset.put(member.as_bytes(), 1.0); });
+        for member in &members {
+            zset.put(member.as_bytes(), 1.0);
+        }
         let bytes = small::pack(members.iter().map(|member| (member.as_bytes(), 1.0)));
         for (at, after) in &bounds {
             let before = |member: &&String| *member < at || (*after && *member == at);

@@ -80,7 +80,7 @@ fn data_that_changes_or_is_shared_during_a_pass_stays_correct() {
             assert!(stores[0].say(&line) == stores[1].say(&line), "{line}");
         }
         let volatile =
-            stores[0].keyspace.tables(0).filter_map(|(_, it)| it.random_volatile(7 << 60));
+            stores[0].keyspace.tables(0).filter_map(|(_, table)| table.random_volatile(7 << 60));
         assert!(volatile.into_iter().all(|entry| entry.key().starts_with(b"key:")));
     }
 }

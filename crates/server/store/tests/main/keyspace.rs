@@ -284,7 +284,9 @@ fn a_scan_misses_no_key_that_stays_while_the_table_shrinks() {
         if position == 0 {
             break;
         }
-        going.next().into_iter().flatten().for_each(|key| pair.remove(0, key));
+        for key in going.next().into_iter().flatten() {
+            pair.remove(0, key);
+        }
         pair.keyspace.shrink(2, true);
     }
     assert!(going.next().is_none(), "the scan was too short");

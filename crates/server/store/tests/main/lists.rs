@@ -200,8 +200,8 @@ fn contents(store: &Store) -> Lists {
         match ListRef::of(entry.view()) {
             Some(list) => {
                 assert!(!list.is_empty(), "an empty list stays");
-                list.each(0..list.len(), Side::Left, |it| {
-                    elements.push(text(&it.element().to_vec()))
+                list.each(0..list.len(), Side::Left, |entry| {
+                    elements.push(text(&entry.element().to_vec()))
                 });
             }
             None => elements.push(text(&entry.view().to_vec())),

@@ -34,7 +34,7 @@ fn contents(store: &mut Store, kind: &str, key: &str, first: &str) -> Vec<String
         _ => format!("hgetall {key}"),
     };
     let reply = String::from_utf8(store.line(&read).reply).expect("text");
-    let lines: Vec<&str> = reply.lines().skip(1).filter(|it| !it.starts_with('$')).collect();
+    let lines: Vec<&str> = reply.lines().skip(1).filter(|line| !line.starts_with('$')).collect();
     let mut items: Vec<String> = lines.chunks(2).map(|pair| pair.join(" ")).collect();
     if kind.starts_with('h') {
         items.sort();
@@ -52,7 +52,7 @@ fn one_command_gives_the_same_value_as_many() {
         let first = elements[0].split(' ').next().expect("a word");
         // The second round overwrites, and the third changes what has been built.
         for elements in [&elements[..], &elements, &self::elements(&mut random, kind)] {
-            let added: i64 = elements.chunks(1).map(|it| write(&mut store, kind, "b", it)).sum();
+            let added: i64 = elements.chunks(1).map(|one| write(&mut store, kind, "b", one)).sum();
             let replied = write(&mut store, kind, "a", elements);
             assert_eq!(replied, if kind == "hsetex" { 1 } else { added }, "{kind}");
             let [built, grown] = ["a", "b"].map(|key| contents(&mut store, kind, key, first));

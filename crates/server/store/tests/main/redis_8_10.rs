@@ -9,7 +9,9 @@ use store::thresholds::VersionCheck;
 
 #[track_caller]
 fn check(store: &mut Store, lines: &[(&str, &str)]) {
-    lines.iter().for_each(|(line, reply)| assert_eq!(store.show(line), *reply, "{line}"));
+    for (line, reply) in lines {
+        assert_eq!(store.show(line), *reply, "{line}");
+    }
 }
 
 #[test]

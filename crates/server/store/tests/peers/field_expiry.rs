@@ -30,9 +30,11 @@ fn unusual(lines: &mut HashLines) -> String {
     let (name, fields) = (pick(COMMANDS), pick(FIELDS));
     let options = [pick(OPTIONS), pick(OPTIONS)].concat();
     // Valkey 9.1.0 does not check the keyword FIELDS of the commands without options.
-    match ["hexpiretime", "hpersist", "httl", "hgetdel"].iter().any(|it| name.starts_with(it)) {
-        true => format!("{name} {}", fields.replace("field ", "fields ")),
-        false => format!("{name}{options} {fields}"),
+    let without_options = ["hexpiretime", "hpersist", "httl", "hgetdel"];
+    if without_options.iter().any(|prefix| name.starts_with(prefix)) {
+        format!("{name} {}", fields.replace("field ", "fields "))
+    } else {
+        format!("{name}{options} {fields}")
     }
 }
 

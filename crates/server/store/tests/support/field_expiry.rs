@@ -31,9 +31,12 @@ impl HashLines {
     /// `FIELDS n field ...`, with values or without.
     fn fields(&mut self, with_values: bool) -> String {
         let count = 1 + self.rng.below(4);
-        (0..count).fold(format!("fields {count}"), |text, _| match with_values {
-            true => format!("{text} {} {}", self.field(), self.value()),
-            false => format!("{text} {}", self.field()),
+        (0..count).fold(format!("fields {count}"), |text, _| {
+            if with_values {
+                format!("{text} {} {}", self.field(), self.value())
+            } else {
+                format!("{text} {}", self.field())
+            }
         })
     }
 

@@ -11,9 +11,10 @@ pub(crate) fn without(reply: &[u8], names: &[&str]) -> String {
     let text = show(&value(reply));
     let (mut words, mut kept) = (text.split(' '), Vec::new());
     while let Some(word) = words.next() {
-        match names.iter().any(|name| word.starts_with(name)) {
-            true => drop(words.next()),
-            false => kept.push(word),
+        if names.iter().any(|name| word.starts_with(name)) {
+            words.next();
+        } else {
+            kept.push(word);
         }
     }
     kept.join(" ")

@@ -119,9 +119,10 @@ impl Decoder<'_> {
         }
         self.slots += needed - 1;
         self.open.push(object);
-        match object {
-            true => self.plan.map(),
-            false => self.plan.array(),
+        if object {
+            self.plan.map()
+        } else {
+            self.plan.array()
         }
         Ok(())
     }

@@ -137,10 +137,12 @@ impl Encoder<'_, '_> {
         let dense = ratio == 0
             || len <= count.wrapping_mul(ratio)
             || len <= self.settings.sparse_safe.get();
-        match dense {
-            true => Ok(len),
-            false if self.settings.sparse_convert.get() == 1 => Ok(0),
-            false => Err(fault("table", "excessively sparse array")),
+        if dense {
+            Ok(len)
+        } else if self.settings.sparse_convert.get() == 1 {
+            Ok(0)
+        } else {
+            Err(fault("table", "excessively sparse array"))
         }
     }
 

@@ -54,9 +54,10 @@ pub(super) fn open(lua: &Lua, table: &Table, settings: &Rc<Settings>) -> Result<
         let settings = Rc::clone(settings);
         let call = move |lua: &Lua, values: MultiValue| {
             let given = Arguments::new(lua, name, values);
-            match given.len() > arguments {
-                true => Err(given.bad(arguments + 1, "found too many arguments")),
-                false => set(&settings, &given),
+            if given.len() > arguments {
+                Err(given.bad(arguments + 1, "found too many arguments"))
+            } else {
+                set(&settings, &given)
             }
         };
         table.raw_set(name, lua.create_function(call)?)

@@ -141,9 +141,10 @@ impl Reader<'_> {
     }
 
     fn table(&mut self, len: u64, map: bool) -> Result<Key> {
-        match map {
-            true => self.plan.map(),
-            false => self.plan.array(),
+        if map {
+            self.plan.map()
+        } else {
+            self.plan.array()
         }
         self.slots += 1;
         if !map {
@@ -161,10 +162,7 @@ impl Reader<'_> {
 
     /// Fails with a stack overflow if Lua 5.1's stack would be full.
     fn reserve(&self, what: &str) -> Result<()> {
-        match self.slots < SLOTS_MAX {
-            true => Ok(()),
-            false => Err(error(format!("stack overflow ({what})"))),
-        }
+        if self.slots < SLOTS_MAX { Ok(()) } else { Err(error(format!("stack overflow ({what})"))) }
     }
 
     fn take<const N: usize>(&mut self) -> Result<[u8; N]> {

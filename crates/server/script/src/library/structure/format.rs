@@ -142,10 +142,8 @@ impl Field {
     /// The integer in these bytes.
     pub(super) fn get(&self, bytes: &[u8], signed: bool) -> f64 {
         let join = |sum: u64, &byte: &u8| sum << 8 | u64::from(byte);
-        let value = match self.little {
-            true => bytes.iter().rev().fold(0, join),
-            false => bytes.iter().fold(0, join),
-        };
+        let value =
+            if self.little { bytes.iter().rev().fold(0, join) } else { bytes.iter().fold(0, join) };
         if !signed {
             return value as f64;
         }

@@ -33,12 +33,13 @@ pub(super) fn search(
     let matches = zset.map(|zset| find(zset, &options)).unwrap_or_default();
     let Some(destination) = options.destination else {
         cx.reply.array(matches.len());
-        with_members(zset, &matches, |member, it| reply(&mut cx.reply, member, it, &options));
+        with_members(zset, &matches, |member, found| reply(&mut cx.reply, member, found, &options));
         return Ok(());
     };
     let mut elements = Vec::with_capacity(matches.len());
-    with_members(zset, &matches, |member, it| {
-        let score = if options.store_distance { it.distance_m / options.unit_m } else { it.score };
+    with_members(zset, &matches, |member, found| {
+        let score =
+            if options.store_distance { found.distance_m / options.unit_m } else { found.score };
         elements.push((member.to_vec(), score));
     });
     let event = if form.is_search() { Event::GEOSEARCHSTORE } else { Event::GEORADIUSSTORE };
@@ -74,7 +75,7 @@ fn find<'a>(zset: ZsetRef<'a>, options: &SearchOptions<'_>) -> Vec<Match<'a>> {
         None if options.any || options.count.is_none() => return matches,
         _ => 1.0,
     };
-    let key = |it: &Match<'_>| sign * it.distance_m;
+    let key = |found: &Match<'_>| sign * found.distance_m;
     if count < matches.len() {
         partial_sort(&mut matches, count, key);
         matches.truncate(count);
@@ -90,22 +91,27 @@ fn with_members<'a>(
     each: impl FnMut(Element<'a>, &Match<'a>),
 ) {
     if let Some(zset) = zset {
-        zset.resolve(matches, |it| it.member, each);
+        zset.resolve(matches, |found| found.member, each);
     }
 }
 
-fn reply(reply: &mut Reply<'_>, member: Element<'_>, it: &Match<'_>, options: &SearchOptions<'_>) {
+fn reply(
+    reply: &mut Reply<'_>,
+    member: Element<'_>,
+    found: &Match<'_>,
+    options: &SearchOptions<'_>,
+) {
     if options.details() > 0 {
         reply.array(1 + options.details());
     }
     member.reply(reply);
     if options.with_distance {
-        reply_distance(reply, it.distance_m / options.unit_m);
+        reply_distance(reply, found.distance_m / options.unit_m);
     }
     if options.with_hash {
-        reply.integer(it.score as i64);
+        reply.integer(found.score as i64);
     }
     if options.with_coordinates {
-        reply_point(reply, Point::from_score(it.score));
+        reply_point(reply, Point::from_score(found.score));
     }
 }

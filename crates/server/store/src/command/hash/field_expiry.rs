@@ -76,7 +76,7 @@ impl Change {
             // The first field may have converted the hash.
             if let (Change::ExpireAt(at), 1, rest @ [_, _, ..]) = (self, index, &fields[index..])
                 && hash::set_expiries_in_order(&mut edit, (rest, at), |index, value| {
-                    let live = Some(value).filter(|it| !it.is_expired(cutoff));
+                    let live = Some(value).filter(|value| !value.is_expired(cutoff));
                     let is_changed = decide(live, &mut cx.reply);
                     changed.extend(is_changed.then_some(rest[index]));
                     is_changed

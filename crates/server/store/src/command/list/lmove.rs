@@ -52,9 +52,10 @@ fn move_or_wait(
     effect: &[&[u8]],
 ) -> Result<(), &'static str> {
     let millis = timeout::parse(request.arg(effect.len()), cx.data.now)?;
-    match move_element(cx, request, from, to)? {
-        true => cx.data.effects.command(1, effect),
-        false => *cx.block = Some(Block::new(1..2, Kind::List, millis)),
+    if move_element(cx, request, from, to)? {
+        cx.data.effects.command(1, effect)
+    } else {
+        *cx.block = Some(Block::new(1..2, Kind::List, millis))
     }
     Ok(())
 }

@@ -72,13 +72,13 @@ struct Budget {
 
 impl Budget {
     fn parse(word: &[u8], error: &'static str) -> Result<Option<usize>, ErrorReply> {
-        let limit = usize::try_from(arguments::integer(word)?).ok().filter(|it| *it > 0);
+        let limit = usize::try_from(arguments::integer(word)?).ok().filter(|limit| *limit > 0);
         Ok(Some(limit.ok_or(error)?))
     }
 
     fn has_room(&self) -> bool {
-        self.entries.is_none_or(|it| self.used.get() < it)
-            && self.bytes.is_none_or(|it| self.size.get() < it)
+        self.entries.is_none_or(|most| self.used.get() < most)
+            && self.bytes.is_none_or(|most| self.size.get() < most)
     }
 
     /// Calls `write` for each item for which there is room, and returns their number.
@@ -153,7 +153,11 @@ impl<'a> XreadOptions<'a> {
     fn check(self, grouped: bool) -> Result<Self, ErrorReply> {
         if grouped && self.member.is_none() {
             Err("ERR Missing GROUP option for XREADGROUP".into())
-        } else if self.budget.entries.is_some_and(|it| it < self.count && self.count < usize::MAX) {
+        } else if self
+            .budget
+            .entries
+            .is_some_and(|most| most < self.count && self.count < usize::MAX)
+        {
             Err("ERR MAXCOUNT must be greater than or equal to COUNT".into())
         } else {
             Ok(self)
@@ -267,7 +271,9 @@ fn read_streams(
                     let count = deliver_again(delivery, member[1], from, options, reply);
                     end(reply, start, count);
                 } else if let Some(least_idle) = options.claim {
-                    claim_and_deliver(delivery, least_idle, options, reply, |it| begin(it, key));
+                    claim_and_deliver(delivery, least_idle, options, reply, |reply| {
+                        begin(reply, key)
+                    });
                 } else if let Some(from) = next(delivery.log, delivery.group.last_id) {
                     let start = begin(reply, key);
                     let count = deliver(delivery, from, options.count, options, reply);
@@ -323,7 +329,7 @@ fn claim_and_deliver(
     let (log, now) = (delivery.log, delivery.now);
     delivery.group.prepare_claims();
     let idle = delivery.group.claimable(log, least_idle, now).into_iter().flatten();
-    let idle: Vec<_> = idle.take(options.count).map(|(id, it)| (id, it.clone())).collect();
+    let idle: Vec<_> = idle.take(options.count).map(|(id, entry)| (id, entry.clone())).collect();
     let from = next(log, delivery.group.last_id);
     if idle.is_empty() && from.is_none() {
         return;

@@ -89,10 +89,12 @@ pub(super) fn xdelex(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let exists = find(&mut cx.data, key)?.is_some();
     let (references, words) = options(&request.args[2..])?;
     delete_each(cx, key, exists, words, |stream, id, effects| {
-        match references.release(stream, key.1, id, effects) {
-            false => status::REFERENCED,
-            true if stream.log.get(id).is_some() => status::DELETED,
-            true => status::NO_ID,
+        if !references.release(stream, key.1, id, effects) {
+            status::REFERENCED
+        } else if stream.log.get(id).is_some() {
+            status::DELETED
+        } else {
+            status::NO_ID
         }
     })
 }
@@ -105,9 +107,10 @@ pub(super) fn xackdel(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         if !acknowledge(stream, [key.1, name], id, effects) {
             return status::NO_ID;
         }
-        match references.release(stream, key.1, id, effects) {
-            true => status::DELETED,
-            false => status::REFERENCED,
+        if references.release(stream, key.1, id, effects) {
+            status::DELETED
+        } else {
+            status::REFERENCED
         }
     })
 }

@@ -114,9 +114,10 @@ impl TrimOptions {
         let last_read = stream.groups().iter().map(|(_, group)| group.last_id).min();
         let last = last_read.filter(|_| is_careful).unwrap_or(Id::MAX);
         let ids = log.excess_where(keep, most, last, |id| !is_careful || !stream.is_referenced(id));
-        match log.from(Id::MIN).zip(&ids).all(|(entry, id)| entry.id == *id) {
-            true => Excess::Oldest(ids.len()),
-            false => Excess::Scattered(ids),
+        if log.from(Id::MIN).zip(&ids).all(|(entry, id)| entry.id == *id) {
+            Excess::Oldest(ids.len())
+        } else {
+            Excess::Scattered(ids)
         }
     }
 

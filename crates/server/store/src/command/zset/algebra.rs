@@ -212,7 +212,7 @@ fn unite(data: &Data<'_>, inputs: &[(Source<'_>, f64)], aggregate: Aggregate) ->
     let mut indexes = HashTable::<(u64, usize)>::with_capacity(largest);
     let mut add = |member: &[u8], score| {
         let hash = hasher.hash(member).0;
-        match indexes.entry(hash, |it| elements[it.1].0 == member, |it| it.0) {
+        match indexes.entry(hash, |(_, at)| elements[*at].0 == member, |(hash, _)| *hash) {
             Entry::Occupied(entry) => {
                 let sum = &mut elements[entry.get().1].1;
                 *sum = aggregate.of(*sum, score);

@@ -168,7 +168,8 @@ impl ExpiringHashDecoder {
         let builder = Builder::new(code::HASH, hash.len() as u64, settings);
         let (mut builder, mut result) = (builder.ok_or(CollectionError::Encoding)?, Ok(()));
         hash.each(|field, value| {
-            let add = |field: &[u8]| value.element.with(|it| builder.add_pair(field, it, settings));
+            let add =
+                |field: &[u8]| value.element.with(|text| builder.add_pair(field, text, settings));
             result = result.and(field.with(add));
         });
         result.and(builder.finish(settings))

@@ -75,7 +75,8 @@ impl IdempotencyDecoder {
 
     /// The result, unless the stream has never used Redis 8's additions.
     pub(super) fn finish(self, has_released: bool) -> Option<Idempotency> {
-        let it = self.decoded;
-        (has_released || it.is_custom || it.added > 0 || !it.is_empty()).then_some(it)
+        let decoded = self.decoded;
+        (has_released || decoded.is_custom || decoded.added > 0 || !decoded.is_empty())
+            .then_some(decoded)
     }
 }

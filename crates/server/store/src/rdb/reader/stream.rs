@@ -236,7 +236,7 @@ impl StreamDecoder {
         let decoder = self.idempotency.get_or_insert_with(|| IdempotencyDecoder::new(default));
         let next = decoder.take(record, &self.numbers, &self.texts)?;
         let finished = self.idempotency.take_if(|_| next.is_none());
-        if let Some(decoded) = finished.and_then(|it| it.finish(self.stream.has_released())) {
+        if let Some(decoded) = finished.and_then(|done| done.finish(self.stream.has_released())) {
             *self.stream.idempotency_mut(default) = decoded;
         }
         Ok(next.map(Record::Idempotency))

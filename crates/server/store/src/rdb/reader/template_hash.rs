@@ -69,9 +69,10 @@ impl TemplateDecoder {
         input: &mut &[u8],
     ) -> Result<bool, ErrorKind> {
         let is_complete = self.read(fields, input)?;
-        match is_complete && fields.templates.insert(self.id, Arc::clone(&self.names)).is_some() {
-            true => Err(CollectionError::Template.of_type(self.code)),
-            false => Ok(is_complete),
+        if is_complete && fields.templates.insert(self.id, Arc::clone(&self.names)).is_some() {
+            Err(CollectionError::Template.of_type(self.code))
+        } else {
+            Ok(is_complete)
         }
     }
 
@@ -94,11 +95,11 @@ impl TemplateDecoder {
                     return Ok(true);
                 }
                 Step::Id | Step::Format | Step::NameCount => {
-                    fields.number(input)?.map(|it| self.take_number(it, &fields.templates))
+                    fields.number(input)?.map(|number| self.take_number(number, &fields.templates))
                 }
                 _ => {
                     let text = fields.text(Target::Bytes, input)?.map(Loaded::into_bytes);
-                    text.map(|it| self.take_text(it, &fields.templates))
+                    text.map(|text| self.take_text(text, &fields.templates))
                 }
             };
             let Some(next) = next else { return Ok(false) };
@@ -137,7 +138,7 @@ impl TemplateDecoder {
     }
 
     fn take_values(&mut self, mut all: Vec<Vec<u8>>, templates: &Templates) -> Next {
-        let id = all.first().and_then(|it| parse_u64(it)).ok_or(CollectionError::Template)?;
+        let id = all.first().and_then(|id| parse_u64(id)).ok_or(CollectionError::Template)?;
         if self.code == code::HASH_TEMPLATE_LISTPACK_REF {
             self.look_up(id, templates)?;
         }

@@ -286,11 +286,15 @@ impl ValueDecoder {
         let Some(text) = fields.text(self.target(Target::Bytes), input)? else { return Ok(None) };
         let (text, code) = (text.into_bytes(), self.code);
         let plain = matches!(self.step, Step::Node { plain: true });
-        self.element(settings, |builder| match plain {
-            // An empty plain node is invalid.
-            true if text.is_empty() => Err(CollectionError::Encoding),
-            true => builder.add(&text, settings),
-            false => builder.take(code, &text, settings),
+        self.element(settings, |builder| {
+            if !plain {
+                builder.take(code, &text, settings)
+            } else if text.is_empty() {
+                // An empty plain node is invalid.
+                Err(CollectionError::Encoding)
+            } else {
+                builder.add(&text, settings)
+            }
         })
     }
 

@@ -30,7 +30,7 @@ impl Model {
         match (words[0], old) {
             ("hget", old) => old.map_or("(null)".into(), |(value, _)| value),
             ("hdel", _) => {
-                let removed = words[2..].iter().filter_map(|it| self.fields.remove(&name(it)));
+                let removed = words[2..].iter().filter_map(|word| self.fields.remove(&name(word)));
                 format!(":{}", removed.count())
             }
             ("hsetnx", Some(_)) => ":0".into(),
@@ -70,10 +70,11 @@ impl Model {
         let is_deleted = reply == ":2"
             || new == Some(0)
             || command == "hgetex" && at.is_some_and(|at| at <= now);
-        match is_deleted {
-            true => self.fields.remove(&name),
-            false => self.fields.insert(name, (value, new)),
-        };
+        if is_deleted {
+            self.fields.remove(&name);
+        } else {
+            self.fields.insert(name, (value, new));
+        }
         reply
     }
 
@@ -83,8 +84,8 @@ impl Model {
         let is_allowed = match options.first().copied() {
             Some("nx") => !exists,
             Some("xx") => exists,
-            Some("fnx") => !present.any(|it| it),
-            Some("fxx") => present.all(|it| it),
+            Some("fnx") => !present.any(|exists| exists),
+            Some("fxx") => present.all(|exists| exists),
             _ => true,
         };
         for pair in pairs.chunks(2).filter(|_| is_allowed) {

@@ -134,8 +134,8 @@ fn oversized(file: &[u8], limit: usize) -> (Vec<Vec<u8>>, usize) {
         while let Some(item) = reader.next(&mut input).unwrap() {
             match item {
                 Item::PayloadPart(part) => parts.extend(part),
-                Item::Oversized(it) => {
-                    parts.extend(it.value.into_bytes());
+                Item::Oversized(oversized) => {
+                    parts.extend(oversized.value.into_bytes());
                     payloads.push(std::mem::take(&mut parts));
                 }
                 Item::Key(_) => decoded += 1,
@@ -153,7 +153,7 @@ fn a_value_above_any_limit_becomes_its_payload() {
         let file = around(&body);
         for limit in 2..body.len().saturating_sub(1) {
             let (payloads, decoded) = oversized(&file, limit);
-            let last = payloads.iter().find(|it| it.starts_with(&body));
+            let last = payloads.iter().find(|bytes| bytes.starts_with(&body));
             let last = last.unwrap_or_else(|| panic!("{line} with the limit {limit}"));
             assert_eq!((payloads.len() + decoded, last.len()), (3, body.len() + 10), "{line}");
             assert!(payload::decode(last, &settings()).is_ok(), "{line}");
@@ -164,6 +164,9 @@ fn a_value_above_any_limit_becomes_its_payload() {
         let file = fixture(version);
         let (payloads, decoded) = oversized(&file, 0);
         assert_eq!((payloads.len(), decoded), (oversized(&file, 1 << 20).1, 0));
-        assert!(payloads.iter().all(|it| payload::decode(it, &settings()).is_ok()), "{version}");
+        assert!(
+            payloads.iter().all(|bytes| payload::decode(bytes, &settings()).is_ok()),
+            "{version}"
+        );
     }
 }

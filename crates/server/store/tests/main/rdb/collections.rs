@@ -72,9 +72,10 @@ fn the_config_at_load_time_chooses_the_encoding() {
         assert_eq!(Digest::of_all(&keyspace), digest);
         let forms = encodings(&keyspace);
         let name = |key: &str| forms.iter().find(|(other, _)| other == key).expect("a key").1;
-        let wanted = match packed {
-            false => ["hashtable", "hashtable", "skiplist", "quicklist"],
-            true => ["intset", "listpack", "listpack", "listpack"],
+        let wanted = if packed {
+            ["intset", "listpack", "listpack", "listpack"]
+        } else {
+            ["hashtable", "hashtable", "skiplist", "quicklist"]
         };
         let keys = ["set:small:128", "hash:small:511", "zset:small:129", "list:small:512"];
         assert_eq!(keys.map(name), wanted);
