@@ -200,10 +200,10 @@ unsafe extern "C-unwind" fn put(state: *mut lua_State, table: &mut Open) {
     table.count += 1;
     // SAFETY: below the value is the table, or a key and the table.
     unsafe {
-        match table.map {
-            false => ffi::lua_rawseti_(state, -2, table.count as c_int),
-            true if table.count.is_multiple_of(2) => ffi::lua_rawset(state, -3),
-            true => {}
+        if !table.map {
+            ffi::lua_rawseti_(state, -2, table.count as c_int);
+        } else if table.count.is_multiple_of(2) {
+            ffi::lua_rawset(state, -3);
         }
     }
 }
