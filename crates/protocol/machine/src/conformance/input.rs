@@ -6,11 +6,18 @@ use crate::{Action, ConnId, Event, Machine, Out, Span, TURN_INPUT};
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 use core::net::IpAddr;
 
-/// A client that sends the first `len` bytes of the stream and passes when its end is closed.
-fn sender(len: usize) -> Box<dyn Machine + Send> {
-    client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+/// A client that sends the first `len` bytes of the stream on each of `count` connections, and
+/// passes when all of them are closed.
+fn sender(count: usize, len: usize) -> Box<dyn Machine + Send> {
+    let mut open = count;
+    client(count as u64, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
         Event::Connected { conn, .. } => send(conn, 0, len, out),
-        Event::Closed { .. } => cx.pass(),
+        Event::Closed { .. } => {
+            open -= 1;
+            if open == 0 {
+                cx.pass();
+            }
+        }
         _ => {}
     })
 }
@@ -37,7 +44,7 @@ pub(super) fn order(ips: &[IpAddr]) -> Machines {
         }
         _ => {}
     };
-    alloc::vec![server(ips[0], taker), sender(LEN)]
+    alloc::vec![server(ips[0], taker), sender(1, LEN)]
 }
 
 pub(super) fn keep(ips: &[IpAddr]) -> Machines {
@@ -58,7 +65,7 @@ pub(super) fn keep(ips: &[IpAddr]) -> Machines {
             }
         }
     };
-    alloc::vec![server(ips[0], taker), sender(LEN)]
+    alloc::vec![server(ips[0], taker), sender(1, LEN)]
 }
 
 pub(super) fn offer(ips: &[IpAddr]) -> Machines {
@@ -87,7 +94,7 @@ pub(super) fn offer(ips: &[IpAddr]) -> Machines {
         }
         _ => {}
     };
-    alloc::vec![server(ips[0], taker), sender(LEN)]
+    alloc::vec![server(ips[0], taker), sender(1, LEN)]
 }
 
 pub(super) fn bodies(ips: &[IpAddr]) -> Machines {
@@ -121,7 +128,7 @@ pub(super) fn bodies(ips: &[IpAddr]) -> Machines {
         }
         _ => {}
     };
-    alloc::vec![server(ips[0], taker), sender(total + GAP)]
+    alloc::vec![server(ips[0], taker), sender(1, total + GAP)]
 }
 
 pub(super) fn pause(ips: &[IpAddr]) -> Machines {
@@ -268,17 +275,5 @@ pub(super) fn others(ips: &[IpAddr]) -> Machines {
         }
         _ => {}
     };
-    let mut left = COUNT;
-    let sender =
-        client(COUNT as u64, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
-            Event::Connected { conn, .. } => send(conn, 0, LEN, out),
-            Event::Closed { .. } => {
-                left -= 1;
-                if left == 0 {
-                    cx.pass();
-                }
-            }
-            _ => {}
-        });
-    alloc::vec![server(ips[0], taker), sender]
+    alloc::vec![server(ips[0], taker), sender(COUNT, LEN)]
 }

@@ -1,7 +1,9 @@
 //! Ends of connections, refusals, deadlines, messages.
 
 use super::Machines;
-use super::probe::{Cx, Note, client, listen, matches, probe, say, send, server, word};
+use super::probe::{
+    Cx, Note, client, closing_sender, listen, matches, probe, receiver, say, send, server, word,
+};
 use crate::{Action, Address, CloseReason, Event, Machine, NetError, Out, Span, TURN_CONNS, Token};
 use alloc::{boxed::Box, vec::Vec};
 use core::net::IpAddr;
@@ -104,15 +106,7 @@ pub(super) fn half_open(ips: &[IpAddr]) -> Machines {
         }
         _ => {}
     });
-    let leaver = client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
-        Event::Connected { conn, .. } => {
-            send(conn, 0, LEN, out);
-            out.close_after_flush(conn);
-        }
-        Event::Closed { .. } => cx.pass(),
-        _ => {}
-    });
-    alloc::vec![host, leaver]
+    alloc::vec![host, closing_sender(LEN)]
 }
 
 /// Resumes reads at every distance from the turn in which the driver reads the end of input.
@@ -142,15 +136,7 @@ pub(super) fn resume_at_eof(ips: &[IpAddr]) -> Machines {
         Event::Closed { .. } => cx.pass(),
         _ => {}
     });
-    let sender = client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
-        Event::Connected { conn, .. } => {
-            out.queue(conn, b"x");
-            out.close_after_flush(conn);
-        }
-        Event::Closed { .. } => cx.pass(),
-        _ => {}
-    });
-    alloc::vec![host, sender]
+    alloc::vec![host, closing_sender(1)]
 }
 
 pub(super) fn half_close(ips: &[IpAddr]) -> Machines {
@@ -163,20 +149,7 @@ pub(super) fn half_close(ips: &[IpAddr]) -> Machines {
         Event::Closed { .. } => cx.pass(),
         _ => {}
     });
-    let mut got = 0;
-    let requester = client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
-        Event::Connected { conn, .. } => out.act(Action::HalfClose { conn }),
-        Event::Received { bytes, .. } => {
-            got += bytes.len();
-            out.consumed(bytes.len());
-        }
-        Event::Closed { .. } => {
-            cx.check(got == 3, "the reply was lost");
-            cx.pass();
-        }
-        _ => {}
-    });
-    alloc::vec![host, requester]
+    alloc::vec![host, receiver(b"bye".len(), true)]
 }
 
 pub(super) fn closed_once(ips: &[IpAddr]) -> Machines {

@@ -1,8 +1,8 @@
 //! Output: order among connections, gates, drained queues.
 
 use super::Machines;
-use super::probe::{Cx, client, say, server, word};
-use crate::{Action, CloseReason, Event, FileOp, Machine, Out, OutputBarrier, Span};
+use super::probe::{Cx, client, receiver, say, server, word};
+use crate::{CloseReason, Event, FileOp, Machine, Out, OutputBarrier, Span};
 use alloc::{boxed::Box, vec::Vec};
 use core::net::IpAddr;
 
@@ -136,20 +136,7 @@ pub(super) fn gate_at_eof(ips: &[IpAddr]) -> Machines {
         }
         _ => {}
     });
-    let mut got = 0;
-    let requester = client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
-        Event::Connected { conn, .. } => out.act(Action::HalfClose { conn }),
-        Event::Received { bytes, .. } => {
-            got += bytes.len();
-            out.consumed(bytes.len());
-        }
-        Event::Closed { .. } => {
-            cx.check(got == 4, "the held output was lost");
-            cx.pass();
-        }
-        _ => {}
-    });
-    alloc::vec![host, requester]
+    alloc::vec![host, receiver(b"held".len(), true)]
 }
 
 pub(super) fn failed_gate(ips: &[IpAddr]) -> Machines {
@@ -201,17 +188,5 @@ pub(super) fn drained(ips: &[IpAddr]) -> Machines {
         }
         _ => {}
     };
-    let mut got = 0;
-    let reader = client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
-        Event::Received { bytes, .. } => {
-            got += bytes.len();
-            out.consumed(bytes.len());
-        }
-        Event::Closed { .. } => {
-            cx.check(got == LEN, "bytes were lost");
-            cx.pass();
-        }
-        _ => {}
-    });
-    alloc::vec![server(ips[0], script), reader]
+    alloc::vec![server(ips[0], script), receiver(LEN, false)]
 }

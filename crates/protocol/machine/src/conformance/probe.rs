@@ -171,6 +171,36 @@ pub(super) fn client(times: u64, mut script: impl Script + 'static) -> Box<dyn M
     })
 }
 
+/// A client that passes if it receives `len` bytes before its connection ends. With `half_closes`,
+/// it ends its own output as soon as it has connected.
+pub(super) fn receiver(len: usize, half_closes: bool) -> Box<dyn Machine + Send> {
+    let mut got = 0;
+    client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+        Event::Connected { conn, .. } if half_closes => out.act(Action::HalfClose { conn }),
+        Event::Received { bytes, .. } => {
+            got += bytes.len();
+            out.consumed(bytes.len());
+        }
+        Event::Closed { .. } => {
+            cx.check(got == len, "bytes were lost");
+            cx.pass();
+        }
+        _ => {}
+    })
+}
+
+/// A client that sends `len` bytes and then closes its connection.
+pub(super) fn closing_sender(len: usize) -> Box<dyn Machine + Send> {
+    client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+        Event::Connected { conn, .. } => {
+            send(conn, 0, len, out);
+            out.close_after_flush(conn);
+        }
+        Event::Closed { .. } => cx.pass(),
+        _ => {}
+    })
+}
+
 pub(super) fn listen(ip: IpAddr, out: &mut Out) {
     let on = ListenOn::Tcp(SocketAddr::new(ip, 0));
     out.act(Action::Listen { token: Token(0), on, backlog: 512 });
