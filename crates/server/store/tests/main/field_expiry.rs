@@ -65,12 +65,10 @@ fn replies_match_a_model_and_a_replica_with_another_clock_has_the_same_fields() 
             primary.now += step % 3;
             let line = lines.valid(primary.now);
             let expected = model.say(&line, primary.now);
-            let outcome = primary.line(&line);
+            let outcome = primary.replicate(&line, &mut replica);
             assert_eq!(show(&value(&outcome.reply)), expected, "{seed}: {line}");
-            assert_eq!(outcome.changes == 0, outcome.effects.is_empty(), "{line}");
-            let reclaimed = if step % 97 == 0 { reclaim(&mut primary, 1) } else { Vec::new() };
-            for effect in outcome.effects.iter().chain(&reclaimed) {
-                assert!(!replica.say(effect).starts_with('-'), "{seed}: {effect}");
+            if step % 97 == 0 {
+                replica.apply(&reclaim(&mut primary, 1));
             }
             if step % 10 == 9 {
                 assert_eq!(

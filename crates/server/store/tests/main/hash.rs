@@ -1,8 +1,9 @@
 //! Hashes against a naive model, in all encodings.
 
-use crate::support::harness::Store;
+use crate::support::harness::{self, Store, integer, strings};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
+use wire::value::Value;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -38,12 +39,8 @@ fn value(n: u8, len: usize) -> Vec<u8> {
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
-fn integer(n: usize) -> Vec<u8> {
-    format!(":{n}\r\n").into_bytes()
-}
-
 /// The step's reply as the model has it.
-fn play(step: &Step, model: &mut Model) -> (Vec<Vec<u8>>, Vec<u8>) {
+fn play(step: &Step, model: &mut Model) -> (Vec<Vec<u8>>, String) {
     let words = |words: &[&[u8]]| words.iter().map(|word| word.to_vec()).collect();
     match *step {
         Step::Set(n, len) => {
@@ -69,10 +66,10 @@ fn play(step: &Step, model: &mut Model) -> (Vec<Vec<u8>>, Vec<u8>) {
             let request = words(&[b"HINCRBY", b"h", &field, by.to_string().as_bytes()]);
             let old = model.get(&field).map_or(Some(0), |value| wire::number::parse_i64(value));
             let Some(old) = old else {
-                return (request, b"-ERR hash value is not an integer\r\n".to_vec());
+                return (request, "-ERR hash value is not an integer\r\n".into());
             };
             model.insert(field, (old + by).to_string().into_bytes());
-            (request, format!(":{}\r\n", old + by).into_bytes())
+            (request, integer(old + by))
         }
     }
 }
@@ -82,16 +79,9 @@ fn all(store: &mut Store) -> Model {
     let mut cursor = b"0".to_vec();
     loop {
         let reply = store.run(&[b"HSCAN", b"h", &cursor, b"COUNT", b"7"]).reply;
-        let mut lines = reply
-            .split(|&byte| byte == b'\n')
-            .map(|line| line.strip_suffix(b"\r").unwrap_or(line).to_vec());
-        cursor = lines.nth(2).unwrap_or_default();
-        let mut rest = lines.skip(1);
-        while let (Some(_), Some(field), Some(_), Some(value)) =
-            (rest.next(), rest.next(), rest.next(), rest.next())
-        {
-            model.insert(field, value);
-        }
+        let Value::Array(page) = harness::value(&reply) else { panic!("not an array") };
+        cursor = page[0].as_bytes().expect("a cursor").to_vec();
+        model.extend(strings(&page[1]).chunks(2).map(|pair| (pair[0].clone(), pair[1].clone())));
         if cursor == b"0" {
             return model;
         }
@@ -115,20 +105,15 @@ proptest! {
             let (request, want) = play(step, &mut model);
             let request: Vec<&[u8]> = request.iter().map(Vec::as_slice).collect();
             let got = store.run(&request);
-            assert_eq!(got.reply.escape_ascii().to_string(), want.escape_ascii().to_string());
+            assert_eq!(String::from_utf8_lossy(&got.reply), want);
             assert_eq!(store.say("HLEN h"), format!(":{}\r\n", model.len()));
             assert_eq!(store.say("EXISTS h"), format!(":{}\r\n", u8::from(!model.is_empty())));
         }
         assert_eq!(all(&mut store), model);
         for n in 0..=255 {
             let field = field(n);
-            let got = store.run(&[b"HGET", b"h", &field]).reply;
-            let want = match model.get(&field) {
-                None => b"$-1\r\n".to_vec(),
-                Some(value) => {
-                    [format!("${}\r\n", value.len()).as_bytes(), value, b"\r\n"].concat()
-                }
-            };
+            let got = harness::value(&store.run(&[b"HGET", b"h", &field]).reply);
+            let want = model.get(&field).cloned().map_or(Value::Null, Value::Bulk);
             assert!(got == want, "field {n}");
         }
         let packed = store.say("OBJECT ENCODING h") == "$8\r\nlistpack\r\n";

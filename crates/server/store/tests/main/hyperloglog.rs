@@ -59,9 +59,7 @@ fn malformed_values_cause_no_panic_and_no_divergence() {
         for line in ["pfdebug decode k", "pfcount k valid"].into_iter().chain(writes) {
             let outcome = store.line(line);
             rejected += u32::from(outcome.reply.starts_with(b"-INVALIDOBJ"));
-            for effect in outcome.effects {
-                assert!(!replica.say(&effect).starts_with('-'), "{effect}");
-            }
+            replica.apply(&outcome.effects);
             assert!(value(&store, b"k") == value(&replica, b"k"), "{line}");
         }
     }

@@ -240,12 +240,7 @@ proptest! {
         replica.expired = Expired::Ignore;
         primary.thresholds.list_size = size;
         for line in script {
-            let outcome = primary.line(&line);
-            prop_assert_eq!(outcome.changes == 0, outcome.effects.is_empty(), "{}", line);
-            for effect in outcome.effects {
-                let reply = replica.say(&effect);
-                prop_assert!(!reply.starts_with('-'), "{:.99}: {:.99}", effect, reply);
-            }
+            primary.replicate(&line, &mut replica);
             prop_assert!(contents(&primary) == contents(&replica), "{:.99}", line);
         }
     }

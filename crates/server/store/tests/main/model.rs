@@ -230,17 +230,7 @@ proptest! {
         for (line, pause) in script {
             primary.now += pause;
             replica.now = primary.now + 5000;
-            let outcome = primary.line(&line);
-            prop_assert_eq!(outcome.changes == 0, outcome.effects.is_empty(), "{}", line);
-            for effect in outcome.effects {
-                match effect.strip_prefix("SELECT ") {
-                    Some(db) => replica.db = db.parse().expect("a number"),
-                    None => {
-                        let reply = replica.say(&effect);
-                        prop_assert!(!reply.starts_with('-'), "{:.99}: {:.99}", effect, reply);
-                    }
-                }
-            }
+            primary.replicate(&line, &mut replica);
         }
         for db in 0..16 {
             prop_assert!(contents(&primary.keyspace, db) == contents(&replica.keyspace, db));

@@ -7,13 +7,6 @@ use crate::support::rdb::{items, load, settings};
 use store::rdb::{ErrorKind, LoadOptions, Reader, crc64};
 use store::thresholds::VersionCheck;
 
-#[track_caller]
-fn check(store: &mut Store, lines: &[(&str, &str)]) {
-    for (line, reply) in lines {
-        assert_eq!(store.show(line), *reply, "{line}");
-    }
-}
-
 #[test]
 fn lmovem_orders_the_elements_and_its_effects_do_the_same() {
     for (arguments, reply, lists) in [
@@ -59,7 +52,7 @@ fn unions_and_differences_are_counted() {
         ("SDIFFCARD 2 none a", ":0"),
         ("SDIFFCARD 1 a APPROX", "-ERR syntax error"),
     ];
-    check(&mut store, &lines);
+    store.check_shown(&lines);
 }
 
 #[test]
@@ -83,7 +76,7 @@ fn maxcount_and_maxsize_limit_all_streams_together() {
             "-ERR MAXCOUNT must be greater than or equal to COUNT",
         ),
     ];
-    check(&mut store, &lines);
+    store.check_shown(&lines);
 }
 
 fn string(bytes: &[u8]) -> Vec<u8> {

@@ -1,6 +1,6 @@
 //! Sets against a naive model, in all encodings.
 
-use crate::support::harness::Store;
+use crate::support::harness::{Store, strings, value};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 
@@ -17,9 +17,7 @@ fn member(n: i16) -> Vec<u8> {
 }
 
 fn set_of(reply: &[u8]) -> Model {
-    let lines: Vec<&[u8]> = reply.split(|&byte| byte == b'\n').collect();
-    let members = lines.iter().skip(2).step_by(2);
-    members.map(|line| line.strip_suffix(b"\r").unwrap_or(line).to_vec()).collect()
+    strings(&value(reply)).into_iter().collect()
 }
 
 fn run(store: &mut Store, words: &[&str], members: &[Vec<u8>]) -> Vec<u8> {
@@ -107,10 +105,7 @@ proptest! {
 #[test]
 fn encodings_match_redis() {
     let mut store = Store::new(false);
-    let encoding = |store: &mut Store, key: &str| {
-        let reply = store.say(&format!("OBJECT ENCODING {key}"));
-        reply.split("\r\n").nth(1).unwrap_or_default().to_owned()
-    };
+    let encoding = |store: &mut Store, key: &str| store.show(&format!("OBJECT ENCODING {key}"));
     store.line("SADD ints 1 2 3");
     assert_eq!(encoding(&mut store, "ints"), "intset");
     store.line("SADD ints word");
@@ -124,7 +119,7 @@ fn encodings_match_redis() {
     store.line(&format!("SADD long {}", "x".repeat(65)));
     assert_eq!(encoding(&mut store, "long"), "hashtable");
     for n in 0..129 {
-        assert_eq!(encoding(&mut store, "words"), if n == 0 { "" } else { "listpack" });
+        assert_eq!(encoding(&mut store, "words"), if n == 0 { "(null)" } else { "listpack" });
         store.line(&format!("SADD words w{n}"));
     }
     assert_eq!(encoding(&mut store, "words"), "hashtable");

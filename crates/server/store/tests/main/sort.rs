@@ -1,22 +1,17 @@
 //! SORT and SORT_RO.
 
-use crate::support::harness::Store;
+use crate::support::harness::{Store, value};
 use store::command::Expired;
+use wire::value::Value;
 
 /// The elements of a reply, joined by spaces; a null is shown as `nil`.
 fn words(store: &mut Store, line: &str) -> String {
-    let reply = store.say(line);
-    let mut lines = reply.split("\r\n");
-    let count = lines.next().and_then(|head| head.strip_prefix('*'));
-    let count: usize = count.unwrap_or_else(|| panic!("{line}: {reply}")).parse().unwrap();
-    let mut words = Vec::new();
-    for _ in 0..count {
-        match lines.next() {
-            Some("$-1") => words.push("nil"),
-            _ => words.push(lines.next().unwrap()),
-        }
-    }
-    words.join(" ")
+    let Value::Array(items) = value(&store.line(line).reply) else { panic!("{line}: no array") };
+    let word = |item: &Value| match item {
+        Value::Null => "nil".to_owned(),
+        _ => String::from_utf8_lossy(item.as_bytes().expect("a string")).into_owned(),
+    };
+    items.iter().map(word).collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]

@@ -51,11 +51,7 @@ fn a_replica_with_another_clock_and_node_size_has_the_same_stream() {
             } else {
                 lines.newest()
             };
-            let outcome = primary.line(&line);
-            assert_eq!(outcome.changes == 0, outcome.effects.is_empty(), "{line}");
-            for effect in outcome.effects {
-                assert!(!replica.say(&effect).starts_with('-'), "{seed}: {effect}");
-            }
+            primary.replicate(&line, &mut replica);
             if step % 20 == 19 {
                 assert_eq!(state(&mut replica), state(&mut primary), "{seed}: {line}");
             }

@@ -12,12 +12,7 @@ proptest! {
         let (mut one, mut other) = (Store::new(false), Store::new(false));
         other.thresholds.zset_entries = 4;
         for line in &script {
-            let outcome = one.line(line);
-            prop_assert_eq!(outcome.effects.is_empty(), outcome.changes == 0, "{}", line);
-            for effect in outcome.effects {
-                let reply = other.say(&effect);
-                prop_assert!(!reply.starts_with('-'), "{} says {}", effect, reply);
-            }
+            one.replicate(line, &mut other);
         }
         for key in ["a", "b", "c", "d", "l"] {
             let read = format!("zrange {key} 0 -1 withscores");

@@ -66,12 +66,7 @@ fn same(line: &str, theirs: &[u8], ours: &[u8]) -> bool {
 }
 
 fn shown(bytes: &[u8]) -> String {
-    bytes
-        .iter()
-        .take(300)
-        .flat_map(|byte| std::ascii::escape_default(*byte))
-        .map(char::from)
-        .collect()
+    bytes[..bytes.len().min(300)].escape_ascii().to_string()
 }
 
 #[test]

@@ -87,6 +87,36 @@ impl Store {
         }
     }
 
+    /// Checks the reply to each line, as [`Store::show`] abbreviates it.
+    #[track_caller]
+    pub(crate) fn check_shown(&mut self, lines: &[(&str, &str)]) {
+        for (line, reply) in lines {
+            assert_eq!(self.show(line), *reply, "{line}");
+        }
+    }
+
+    /// Runs the effects of a primary, none of which may fail.
+    #[track_caller]
+    pub(crate) fn apply(&mut self, effects: &[String]) {
+        for effect in effects {
+            if let Some(db) = effect.strip_prefix("SELECT ") {
+                self.db = db.parse().expect("a number");
+            } else {
+                let reply = self.say(effect);
+                assert!(!reply.starts_with('-'), "{effect:.99}: {reply:.99}");
+            }
+        }
+    }
+
+    /// Runs a line, and its effects on `replica`. Only a line that changes data may have effects.
+    #[track_caller]
+    pub(crate) fn replicate(&mut self, line: &str, replica: &mut Store) -> Outcome {
+        let outcome = self.line(line);
+        assert_eq!(outcome.changes == 0, outcome.effects.is_empty(), "{line}");
+        replica.apply(&outcome.effects);
+        outcome
+    }
+
     /// The payload that DUMP gives for a key.
     pub(crate) fn dump(&mut self, key: &[u8]) -> Vec<u8> {
         value(&self.run(&[b"dump", key]).reply).as_bytes().expect("a payload").to_vec()
@@ -180,19 +210,19 @@ pub(crate) fn entries(keyspace: &Keyspace, db: u32) -> Vec<EntryRef<'_>> {
 
 /// Decodes commands into their arguments.
 fn commands(mut encoded: &[u8]) -> Vec<Vec<Vec<u8>>> {
-    let mut commands: Vec<Vec<Vec<u8>>> = Vec::new();
-    while let Some(end) = encoded.iter().position(|byte| *byte == b'\n') {
-        let (header, rest) = encoded.split_at(end + 1);
-        encoded = rest;
-        if header[0] == b'*' {
-            commands.push(Vec::new());
-            continue;
-        }
-        let len = wire::number::parse_usize(&header[1..end - 1]).expect("a length");
-        commands.last_mut().expect("a command").push(rest[..len].to_vec());
-        encoded = &rest[len + 2..];
+    let mut commands = Vec::new();
+    while let Some((command, len)) = decode(encoded).expect("a command") {
+        commands.push(strings(&command));
+        encoded = &encoded[len..];
     }
+    assert!(encoded.is_empty(), "the last command is incomplete");
     commands
+}
+
+/// The elements of an array of strings.
+pub(crate) fn strings(array: &Value) -> Vec<Vec<u8>> {
+    let Value::Array(items) = array else { panic!("not an array: {array:?}") };
+    items.iter().map(|item| item.as_bytes().expect("a string").to_vec()).collect()
 }
 
 /// Encoded commands as lines of words.

@@ -15,9 +15,7 @@ const VERSION_80: &[u8] = include_bytes!("../../fixtures/fd2ae208/80.rdb");
 fn assert_replies(file: &[u8], expected: &[(&str, &str)]) {
     let mut store = Store::new(false);
     (store.keyspace, store.now) = (load(file, &[7], LoadOptions::default()).0, WRITTEN);
-    for (line, reply) in expected {
-        assert_eq!(store.show(line), *reply, "{line}");
-    }
+    store.check_shown(expected);
 }
 
 #[test]
