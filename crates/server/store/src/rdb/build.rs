@@ -15,6 +15,7 @@ use super::ziplist::{Ziplist, Zipmap};
 use crate::map::Map;
 use crate::pack::{self, Element, Pack, PackMut};
 use crate::table::Hasher;
+use crate::value::Packing;
 use hash::HashBuilder;
 use list::ListBuilder;
 use set::SetBuilder;
@@ -252,6 +253,24 @@ impl<'a> Packed<'a> {
 /// Whether a pack of so many members or fields has room for another, of `more` bytes.
 fn has_room(pack: Pack<'_>, items: usize, is_long: bool, more: usize) -> bool {
     pack::can_hold(is_long || pack.is_oversized(), items + 1, pack.bytes().len() + more)
+}
+
+/// Returns the value of a finished pack of a set, sorted set or hash, unless it has duplicates.
+fn finish_pack(
+    packing: Packing,
+    bytes: Vec<u8>,
+    hasher: Hasher,
+) -> Result<Loaded, CollectionError> {
+    let pack = Pack::new(&bytes);
+    if pack.is_empty() {
+        return Ok(Loaded::Empty(packing.kind()));
+    }
+    // A score follows each member of a sorted set, and a value each field of a hash.
+    let step = if matches!(packing, Packing::Set) { 1 } else { 2 };
+    if !are_different(pack.iter().step_by(step), hasher) {
+        return Err(CollectionError::Duplicate);
+    }
+    Ok(Loaded::Packed(packing, bytes))
 }
 
 /// Whether no two elements are the same.

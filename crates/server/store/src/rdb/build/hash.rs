@@ -1,6 +1,6 @@
 //! Builds hashes from RDB data.
 
-use super::{CollectionError, Packed, are_different, has_room, put_new};
+use super::{CollectionError, Packed, finish_pack, has_room, put_new};
 use crate::map::Map;
 use crate::pack::{self, Element, Pack, PackMut, size_of_entry};
 use crate::rdb::reader::{Loaded, Settings};
@@ -85,16 +85,7 @@ impl HashBuilder {
         Ok(match self {
             HashBuilder::Large(map) if map.is_empty() => Loaded::Empty(Kind::Hash),
             HashBuilder::Large(map) => Loaded::Large(Large::Hash(map)),
-            HashBuilder::Small(bytes) => {
-                let pack = Pack::new(&bytes);
-                if pack.is_empty() {
-                    return Ok(Loaded::Empty(Kind::Hash));
-                }
-                if !are_different(pack.iter().step_by(2), settings.hasher) {
-                    return Err(CollectionError::Duplicate);
-                }
-                Loaded::Packed(Packing::Hash, bytes)
-            }
+            HashBuilder::Small(bytes) => finish_pack(Packing::Hash, bytes, settings.hasher)?,
         })
     }
 

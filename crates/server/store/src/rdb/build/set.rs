@@ -1,6 +1,6 @@
 //! Builds sets from RDB data.
 
-use super::{CollectionError, Packed, are_different, has_room, put_new};
+use super::{CollectionError, Packed, finish_pack, has_room, put_new};
 use crate::intset::{self, Intset};
 use crate::map::Map;
 use crate::pack::{self, Pack, PackMut, size_of_entry};
@@ -130,16 +130,7 @@ impl SetBuilder {
                 Loaded::Empty(Kind::Set)
             }
             SetBuilder::Integers(bytes) => Loaded::Packed(Packing::Integers, bytes),
-            SetBuilder::Small(bytes) => {
-                let pack = Pack::new(&bytes);
-                if pack.is_empty() {
-                    return Ok(Loaded::Empty(Kind::Set));
-                }
-                if !are_different(pack.iter(), settings.hasher) {
-                    return Err(CollectionError::Duplicate);
-                }
-                Loaded::Packed(Packing::Set, bytes)
-            }
+            SetBuilder::Small(bytes) => finish_pack(Packing::Set, bytes, settings.hasher)?,
         })
     }
 

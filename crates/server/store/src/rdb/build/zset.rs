@@ -1,6 +1,6 @@
 //! Builds sorted sets from RDB data.
 
-use super::{CollectionError, Packed, are_different};
+use super::{CollectionError, Packed, are_different, finish_pack};
 use crate::pack::{Element, Pack};
 use crate::rdb::reader::{Loaded, Settings};
 use crate::table::Hasher;
@@ -103,14 +103,7 @@ impl ZsetBuilder {
     pub(super) fn finish(self, settings: &Settings) -> Result<Loaded, CollectionError> {
         let elements = match self {
             ZsetBuilder::Packed(bytes) => {
-                let pack = Pack::new(&bytes);
-                if pack.is_empty() {
-                    return Ok(Loaded::Empty(Kind::Zset));
-                }
-                if !are_different(pack.iter().step_by(2), settings.hasher) {
-                    return Err(CollectionError::Duplicate);
-                }
-                return Ok(Loaded::Packed(Packing::Zset, bytes));
+                return finish_pack(Packing::Zset, bytes, settings.hasher);
             }
             ZsetBuilder::Large(zset) if zset.is_empty() => return Ok(Loaded::Empty(Kind::Zset)),
             ZsetBuilder::Large(zset) => return Ok(Loaded::Large(Large::Zset(Box::new(zset)))),
