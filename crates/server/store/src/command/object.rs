@@ -72,8 +72,8 @@ fn idletime(cx: &mut Context<'_>, request: &Request<'_>) {
         if now.is_lfu() {
             reply.error(
                 "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that \
-             when switching between policies at runtime LRU and LFU data will take some time to \
-             adjust.",
+                 when switching between policies at runtime LRU and LFU data will take some time \
+                 to adjust.",
             )
         } else {
             reply.integer(i64::from(now.idle(entry.access())))
@@ -89,8 +89,8 @@ fn freq(cx: &mut Context<'_>, request: &Request<'_>) {
         } else {
             reply.error(
                 "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
-             note that when switching between policies at runtime LRU and LFU data will take \
-             some time to adjust.",
+                 note that when switching between policies at runtime LRU and LFU data will take \
+                 some time to adjust.",
             )
         }
     });
