@@ -61,7 +61,7 @@ fn main() {
 /// Returns the files to compile, sorted so that builds are reproducible.
 fn sources(luau: &Path, parts: &[&str]) -> Vec<PathBuf> {
     let list = |part| fs::read_dir(luau.join(part).join("src")).expect("cannot list Luau's source");
-    let mut files: Vec<_> = parts.iter().flat_map(list).flatten().map(|it| it.path()).collect();
+    let mut files: Vec<_> = parts.iter().flat_map(list).flatten().map(|file| file.path()).collect();
     files.retain(|file| file.extension().is_some_and(|extension| extension == "cpp"));
     files.retain(|file| !OMITTED.iter().any(|name| file.ends_with(name)));
     files.sort();

@@ -199,7 +199,9 @@ pub(crate) fn adjust_open_files_limit(
             config.admission.max_clients
         ),
     ];
-    lines.iter().for_each(|line| log(Level::Warning, line));
+    for line in lines.iter() {
+        log(Level::Warning, line);
+    }
     Ok(limit)
 }
 

@@ -199,7 +199,9 @@ pub(crate) fn tracking_info(session: &Session, reply: &mut Reply<'_>) {
     flags.extend(rules.into_iter().filter(|(is, _)| *is).map(|(_, flag)| flag));
     reply.map(3);
     reply.field("flags").set(flags.len());
-    flags.iter().for_each(|flag| reply.bulk(flag.as_bytes()));
+    for flag in &flags {
+        reply.bulk(flag.as_bytes());
+    }
     reply.field("redirect").integer(redirect(session));
     reply.field("prefixes").bulks(tracked.prefixes.iter());
 }

@@ -29,7 +29,9 @@ pub fn command(id: CommandId, args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>)
         CommandId::CommandGetkeys => match keys_of(names, mode) {
             Ok(keys) => {
                 reply.array(keys.len());
-                keys.iter().for_each(|key| reply.bulk(names[key.index]));
+                for key in &keys {
+                    reply.bulk(names[key.index]);
+                }
             }
             Err(error) => reply.error(error),
         },
@@ -136,14 +138,18 @@ fn info(row: &Command, mode: Mode, reply: &mut Reply<'_>) {
     reply.integer(i64::from(row.arity));
     let flags: Vec<_> = row.flags.names().collect();
     reply.set(flags.len());
-    flags.iter().for_each(|name| reply.simple(name));
+    for name in &flags {
+        reply.simple(name);
+    }
     let (first, last, step) = row.legacy_keys;
     for n in [first, last, step] {
         reply.integer(i64::from(n));
     }
     let categories: Vec<_> = row.categories.names().collect();
     reply.set(categories.len());
-    categories.iter().for_each(|name| reply.simple(&format!("@{name}")));
+    for name in &categories {
+        reply.simple(&format!("@{name}"));
+    }
     reply.bulks(row.tips.iter());
     reply.array(row.keys.len());
     row.keys.iter().for_each(|spec| key_spec(spec, reply));
@@ -202,7 +208,9 @@ fn all_docs(names: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) {
         names.iter().filter_map(|name| find(name, mode)).collect()
     };
     reply.map(rows.len());
-    rows.iter().for_each(|spec| docs(spec, mode, reply));
+    for spec in &rows {
+        docs(spec, mode, reply);
+    }
 }
 
 fn docs(spec: &Command, mode: Mode, reply: &mut Reply<'_>) {
@@ -229,7 +237,9 @@ fn docs(spec: &Command, mode: Mode, reply: &mut Reply<'_>) {
     }
     if !marks.is_empty() {
         reply.field("doc_flags").set(marks.len());
-        marks.iter().for_each(|mark| reply.simple(mark));
+        for mark in &marks {
+            reply.simple(mark);
+        }
     }
     if let Some(since) = spec.deprecated {
         reply.field("deprecated_since").bulk(since.as_bytes());
@@ -240,7 +250,9 @@ fn docs(spec: &Command, mode: Mode, reply: &mut Reply<'_>) {
     }
     if !subcommands.is_empty() {
         reply.field("subcommands").map(subcommands.len());
-        subcommands.iter().for_each(|spec| docs(spec, mode, reply));
+        for spec in &subcommands {
+            docs(spec, mode, reply);
+        }
     }
 }
 
@@ -262,7 +274,9 @@ fn list_arguments(arguments: &[Argument], reply: &mut Reply<'_>) {
         }
         if !flags.is_empty() {
             reply.field("flags").set(flags.len());
-            flags.iter().for_each(|flag| reply.simple(flag));
+            for flag in flags {
+                reply.simple(flag);
+            }
         }
         if !parts.is_empty() {
             reply.bulk(b"arguments");

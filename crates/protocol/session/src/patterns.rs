@@ -81,7 +81,9 @@ mod tests {
         let texts = ["", "*", "a", "a*", "ab?", "a[bc]*", "a\\*", "abc", "b*", "*c", "[a]bc", "ab"];
         let channels = ["", "a", "ab", "abc", "a*", "acd", "b", "c", "xc"];
         let mut patterns = Patterns::default();
-        texts.iter().for_each(|text| patterns.insert(&Arc::from(text.as_bytes())));
+        for text in &texts {
+            patterns.insert(&Arc::from(text.as_bytes()));
+        }
         for gone in 0..=texts.len() {
             for channel in channels {
                 let mut found: Vec<&[u8]> =

@@ -401,7 +401,9 @@ fn write(
         if !ids.is_empty() {
             let mut reply = Reply::new(text, protocol);
             reply.push(parts.len());
-            parts.iter().for_each(|part| reply.bulk(part));
+            for part in parts {
+                reply.bulk(part);
+            }
         }
     }
 }

@@ -319,7 +319,9 @@ fn send_invalidation(id: u64, keys: Option<&[&[u8]]>, sessions: &mut Sessions, o
         None => reply.null(),
         Some(keys) => {
             reply.array(keys.len());
-            keys.iter().for_each(|key| reply.bulk(key));
+            for key in keys {
+                reply.bulk(key);
+            }
         }
     }
     out.queue(recipient.conn, &text);

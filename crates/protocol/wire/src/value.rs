@@ -286,7 +286,9 @@ mod tests {
             Value::Boolean(b) => reply.boolean(*b),
             Value::Array(items) => {
                 reply.array(items.len());
-                items.iter().for_each(|item| write(reply, item));
+                for item in items {
+                    write(reply, item);
+                }
             }
             Value::Map(pairs) => {
                 reply.map(pairs.len());

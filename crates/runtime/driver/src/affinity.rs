@@ -79,7 +79,9 @@ pub fn join(group: Group) {
 
 fn set_of(cpus: &[usize]) -> CpuSet {
     let mut set = CpuSet::new();
-    cpus.iter().for_each(|cpu| set.set(*cpu));
+    for cpu in cpus {
+        set.set(*cpu);
+    }
     set
 }
 

@@ -37,7 +37,9 @@ impl Mailboxes {
     pub(crate) fn open(&self, address: Address, notifier: Notifier) {
         let mut boxes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(Mailbox::Waiting(messages)) = boxes.remove(&address) {
-            messages.into_iter().for_each(|message| notifier.send(message));
+            for message in messages {
+                notifier.send(message);
+            }
         }
         boxes.insert(address, Mailbox::Open(notifier));
     }

@@ -68,7 +68,9 @@ fn handshake(
             }
         }
     }
-    ends.iter_mut().for_each(|(session, socket)| session.handshake(socket).unwrap());
+    for (session, socket) in ends.iter_mut() {
+        session.handshake(socket).unwrap();
+    }
     Ok(ends)
 }
 

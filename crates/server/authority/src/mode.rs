@@ -266,7 +266,7 @@ mod tests {
 
     fn after(changes: &[ModeChange]) -> Mode {
         let mut mode = Mode::default();
-        for change in changes.iter() {
+        for change in changes {
             mode.change(*change);
         }
         mode

@@ -95,7 +95,7 @@ mod tests {
 
     fn after(changes: &[RoleChange]) -> State {
         let mut role = Role::default();
-        for change in changes.iter() {
+        for change in changes {
             role.change(*change);
         }
         role.0

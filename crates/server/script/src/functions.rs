@@ -134,7 +134,9 @@ impl Engine {
 
     /// Frees functions.
     pub fn unload(&mut self, functions: impl IntoIterator<Item = Function>) {
-        functions.into_iter().for_each(|function| self.forget(function.script));
+        for function in functions {
+            self.forget(function.script);
+        }
     }
 
     fn run_library(

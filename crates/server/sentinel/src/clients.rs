@@ -303,7 +303,9 @@ impl Sentinel {
             return reply.verbatim(*b"txt", &text);
         }
         let others: Vec<ConnId> = others.map(|other| other.conn).collect();
-        others.iter().for_each(|conn| self.sessions.disconnect(*conn, cx.out));
+        for conn in &others {
+            self.sessions.disconnect(*conn, cx.out);
+        }
         session.closing |= own;
         match (args.len(), others.len() + usize::from(own)) {
             (3, 0) => reply.error("ERR No such client"),

@@ -417,7 +417,9 @@ fn is_expired(entry: EntryRef<'_>, now: u64, rule: Expired) -> bool {
 
 fn reply_help(lines: &[&str], reply: &mut Reply<'_>) {
     reply.array(lines.len());
-    lines.iter().for_each(|line| reply.simple(line));
+    for line in lines {
+        reply.simple(line);
+    }
 }
 
 /// Strings of at least this length are sent without copying.

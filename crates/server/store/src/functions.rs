@@ -38,7 +38,9 @@ impl Functions {
                 if how.iter().any(|word| is(word, "FLUSH")) {
                     self.clear();
                 }
-                texts.iter().for_each(|text| self.put(text));
+                for text in &texts {
+                    self.put(text);
+                }
             }
             _ => return false,
         }

@@ -116,7 +116,9 @@ pub(crate) fn from_sorted(values: &[i64]) -> Vec<u8> {
     let width = ends.map(|end| width_of(*end)).fold(2, usize::max);
     let mut bytes = Vec::with_capacity(HEADER + values.len() * width);
     bytes.push(width as u8);
-    values.iter().for_each(|value| bytes.extend_from_slice(&value.to_le_bytes()[..width]));
+    for value in values {
+        bytes.extend_from_slice(&value.to_le_bytes()[..width]);
+    }
     bytes
 }
 

@@ -125,7 +125,7 @@ mod tests {
         if exists {
             edit.put(NewEntryValue::Int(1), None);
         } else {
-            drop(edit.remove());
+            edit.remove();
         }
     }
 
@@ -134,12 +134,16 @@ mod tests {
         for (seed, grows) in [(1, true), (2, false)] {
             let (mut keyspace, mut random) = (Keyspace::new(1, true, [7; 16]), Random::new(seed));
             let mut source: BTreeSet<Vec<u8>> = (0..20_000).map(key).collect();
-            source.iter().for_each(|key| write(&mut keyspace, key, true));
+            for key in &source {
+                write(&mut keyspace, key, true);
+            }
             write(&mut keyspace, b"{b}", true);
             let mut copy = SlotCopy::new([0, wire::slot::slot(b"a"), 16_383].into_iter().collect());
             let mut target = BTreeSet::new();
             let receive = |records: Records, target: &mut BTreeSet<Vec<u8>>| {
-                records.iter().for_each(|record| assert!(target.insert(record.key.to_vec())));
+                for record in records.iter() {
+                    assert!(target.insert(record.key.to_vec()));
+                }
             };
             while copy.remaining() > 0 {
                 receive(copy.advance(&keyspace), &mut target);

@@ -86,7 +86,9 @@ impl<C: Chunk> Default for Tree<C> {
 impl<C: Chunk> FromIterator<C> for Tree<C> {
     fn from_iter<I: IntoIterator<Item = C>>(chunks: I) -> Self {
         let mut tree = Tree::default();
-        chunks.into_iter().for_each(|chunk| tree.push_back(chunk));
+        for chunk in chunks {
+            tree.push_back(chunk);
+        }
         tree
     }
 }

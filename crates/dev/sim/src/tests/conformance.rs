@@ -47,7 +47,7 @@ fn the_simulator_passes_the_conformance_suite() {
 
 #[test]
 fn the_simulator_passes_the_conformance_suite_over_tls() {
-    for case in CASES.iter() {
+    for case in CASES {
         run(case, &mut OverTls(Hosts { seed: 0 }));
     }
 }

@@ -188,7 +188,9 @@ pub(super) fn crowded(ips: &[IpAddr]) -> Machines {
         Event::Accepted { conn, .. } => {
             conns.push(conn);
             if conns.len() == COUNT {
-                conns.iter().for_each(|conn| out.queue(*conn, b"go"));
+                for conn in &conns {
+                    out.queue(*conn, b"go");
+                }
                 cx.wake_in(Span(0));
             }
         }

@@ -56,7 +56,9 @@ fn order_observer() -> Box<dyn Machine + Send> {
             out.queue(conns[0], b".");
         }
         event if word(&event).is_some() => {
-            conns.iter().for_each(|conn| out.close(*conn));
+            for conn in &conns {
+                out.close(*conn);
+            }
             cx.pass();
         }
         _ => {}

@@ -88,7 +88,9 @@ impl AclState {
             (CommandId::AclWhoami, _) => reply.bulk(session.user.name()),
             (CommandId::AclCat, []) => {
                 reply.array(category::NAMES.len());
-                category::NAMES.iter().for_each(|name| reply.bulk(name.as_bytes()));
+                for name in &category::NAMES {
+                    reply.bulk(name.as_bytes());
+                }
             }
             (CommandId::AclCat, [name]) => write_category(name, mode, reply),
             (CommandId::AclGenpass, []) => self.generate_password(b"256", reply),
@@ -166,7 +168,9 @@ fn write_user(user: &User, reply: &mut Reply<'_>) {
     let with_databases = user.selectors.iter().any(|selector| selector.databases.is_some());
     reply.map(6 + usize::from(with_databases));
     reply.field("flags").set(flags.len());
-    flags.iter().for_each(|flag| reply.bulk(flag.as_bytes()));
+    for flag in &flags {
+        reply.bulk(flag.as_bytes());
+    }
     reply.field("passwords").array(user.passwords.len());
     user.passwords.iter().for_each(|hash| reply.bulk(hex(hash).as_bytes()));
     write_selector(&user.selectors[0], with_databases, reply);

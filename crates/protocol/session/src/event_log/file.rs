@@ -201,6 +201,8 @@ impl HistoryFile {
 
 fn encode(entries: &[Entry]) -> Vec<u8> {
     let mut text = Vec::new();
-    entries.iter().for_each(|entry| entry.write(&mut text));
+    for entry in entries {
+        entry.write(&mut text);
+    }
     text
 }

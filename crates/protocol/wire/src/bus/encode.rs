@@ -71,8 +71,12 @@ pub(super) fn put_body(body: &Body, out: &mut Vec<u8>) -> (u16, u16, u16) {
                 HeartbeatKind::Pong => kind::PONG,
                 HeartbeatKind::Meet => kind::MEET,
             };
-            gossip.iter().for_each(|entry| put_gossip(entry, out));
-            extensions.iter().for_each(|entry| put_extension(entry, out));
+            for entry in gossip {
+                put_gossip(entry, out);
+            }
+            for entry in extensions {
+                put_extension(entry, out);
+            }
             return (kind, gossip.len() as u16, extensions.len() as u16);
         }
         Body::Fail(name) => {

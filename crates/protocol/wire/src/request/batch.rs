@@ -57,7 +57,9 @@ impl<'a> Batch<'a> {
     /// must have room for it.
     #[inline]
     pub fn push_found(&mut self, input: &'a [u8], raw: Span, args: &[Span]) {
-        args.iter().for_each(|arg| self.push(&input[arg.range()]));
+        for arg in args {
+            self.push(&input[arg.range()]);
+        }
         self.finish(&input[raw.range()]);
     }
 

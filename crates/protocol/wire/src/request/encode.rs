@@ -5,7 +5,9 @@ use alloc::vec::Vec;
 /// Appends a request: an array of bulk strings.
 pub fn encode<W: AsRef<[u8]> + ?Sized>(words: &[&W], out: &mut Vec<u8>) {
     put_count(words.len(), out);
-    words.iter().for_each(|word| put_word(word.as_ref(), out));
+    for word in words {
+        put_word(word.as_ref(), out);
+    }
 }
 
 /// Appends the header of a request with `words` arguments.

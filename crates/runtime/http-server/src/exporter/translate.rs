@@ -82,7 +82,9 @@ impl Translation {
             pairs(text).map(|(name, value)| (format!("{kind}.{name}"), value.into())).collect();
         self.values.insert(kind.into(), subject.into());
         self.values.extend(fields.clone());
-        fields.iter().for_each(|(name, value)| self.field(name, value));
+        for (name, value) in &fields {
+            self.field(name, value);
+        }
     }
 
     fn field(&mut self, name: &str, value: &str) {

@@ -114,8 +114,12 @@ fn a_replica_accepts_a_manual_failover_before_its_first_cron_run() {
 fn a_voter_that_connects_during_an_election_is_asked_in_the_same_epoch() {
     let mut rig = Rig::formed(5);
     let [replica, voters @ ..] = [3, 1, 2].map(|server| rig.servers[server].host);
-    voters.iter().for_each(|voter| rig.world.cut(replica, *voter));
-    voters.iter().for_each(|voter| rig.world.reset(replica, *voter));
+    for voter in &voters {
+        rig.world.cut(replica, *voter);
+    }
+    for voter in &voters {
+        rig.world.reset(replica, *voter);
+    }
     rig.command(3, &["FAILOVER"]);
     rig.wait("it stands", Span::secs(1), |rig| rig.logged(0, "Failover auth granted") == 1);
     rig.world.heal_all();
@@ -233,7 +237,9 @@ fn receive_writes_during_election(mut rig: Rig) {
     let id = rig.id(0);
     let drop_on = |rig: &mut Rig, servers: &[usize], packet_type| {
         let filter = PacketFilter { packet_type, ..PacketFilter::default() };
-        servers.iter().for_each(|server| rig.send(*server, ToCluster::Filter(filter)));
+        for server in servers {
+            rig.send(*server, ToCluster::Filter(filter));
+        }
     };
     rig.run(Span::secs(3));
     drop_on(&mut rig, &[1, 2], Some(AUTH_REQUEST));
@@ -271,7 +277,9 @@ fn a_replication_link_that_never_closes_is_waited_for_only_once() {
 fn concurrent_manual_failovers_do_not_wait_for_a_timeout() {
     for seed in 0..20 {
         let mut rig = Rig::running(seed);
-        [3, 4].into_iter().for_each(|replica| rig.command(replica, &["FAILOVER"]));
+        for replica in [3, 4] {
+            rig.command(replica, &["FAILOVER"]);
+        }
         rig.wait("two failovers", Span::millis(300), |rig| {
             !rig.is_replica(3) && !rig.is_replica(4)
         });

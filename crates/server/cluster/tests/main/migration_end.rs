@@ -290,7 +290,9 @@ fn a_voter_that_missed_a_claim_does_not_give_the_slot_to_the_successor_of_its_so
 fn give_behind_a_voter(rig: &mut Rig, slots: &[u16]) {
     rig.kill(5);
     rig.world.cut(rig.servers[1].host, rig.servers[4].host);
-    slots.iter().for_each(|slot| move_slot(rig, *slot, 0, 4));
+    for slot in slots {
+        move_slot(rig, *slot, 0, 4);
+    }
     assert!(rig.say(0, "BUMPEPOCH").starts_with("+BUMPED"));
     rig.run(SECOND);
     assert_eq!(rig.owner(1, slots[0]), rig.id(0), "the voter has heard of the claim");

@@ -215,7 +215,7 @@ impl ClientLimits {
             .iter()
             .map(|session| (clients.evictable_size(session, out), session.conn))
             .collect();
-        for (size, conn) in sizes.iter() {
+        for (size, conn) in &sizes {
             self.set_size(*conn, *size);
         }
         let (limit, before) = (clients.memory_limit(), self.total);

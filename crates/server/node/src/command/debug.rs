@@ -135,7 +135,7 @@ impl Node {
         match (word, words) {
             (b"help", []) => {
                 reply.array(HELP.len());
-                for line in HELP.iter() {
+                for line in HELP {
                     reply.simple(line);
                 }
             }

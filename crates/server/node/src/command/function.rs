@@ -171,7 +171,7 @@ impl Node {
             reply.field("library_name").bulk(name);
             reply.field("engine").bulk(b"LUA");
             reply.field("functions").array(functions.len());
-            for function in functions.iter() {
+            for function in functions {
                 show(function, reply);
             }
             if with_code {

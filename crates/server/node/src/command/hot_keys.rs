@@ -93,7 +93,7 @@ impl Node {
             }
             (CommandId::HotkeysHelp, _) => {
                 reply.array(HELP.len());
-                for line in HELP.iter() {
+                for line in HELP {
                     reply.simple(line);
                 }
             }
@@ -186,7 +186,7 @@ impl Node {
         for run in runs {
             let ends = &[run[0], run[run.len() - 1]][..run.len().min(2)];
             reply.array(ends.len());
-            for slot in ends.iter() {
+            for slot in ends {
                 reply.integer((*slot).into());
             }
         }

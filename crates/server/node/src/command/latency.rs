@@ -57,7 +57,7 @@ impl Node {
             }
             _ => {
                 reply.array(HELP.len());
-                for line in HELP.iter() {
+                for line in HELP {
                     reply.simple(line);
                 }
             }

@@ -174,7 +174,7 @@ fn write(fields: &Fields, reply: &mut Reply<'_>) {
 
 fn write_all(all: Vec<Fields>, reply: &mut Reply<'_>) {
     reply.array(all.len());
-    for fields in all.iter() {
+    for fields in &all {
         write(fields, reply);
     }
 }

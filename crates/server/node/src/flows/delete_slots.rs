@@ -43,7 +43,7 @@ impl Node {
         let Some(table) = keyspace.table(db_slot) else { return };
         if effects.is_recording() || effects.records_any(Event::DEL.class) {
             for keys in keys_of(table, |_| true).chunks(KEYS_PER_COMMAND) {
-                for key in keys.iter() {
+                for key in keys {
                     effects.notify(Event::DEL, db_slot.db(), key);
                 }
                 let mut args = vec![&b"UNLINK"[..]];

@@ -172,7 +172,7 @@ impl HeldReplies {
         let held =
             sessions.iter().filter(|session| !session.closing || out.queued(session.conn) > 0);
         let held: Vec<ConnId> = held.filter(is_held).map(|session| session.conn).collect();
-        for conn in held.iter() {
+        for conn in &held {
             sessions.disconnect(*conn, out);
         }
         held.len()

@@ -79,7 +79,7 @@ impl Libraries {
             (!stays).then(|| name.clone())
         };
         let gone: Vec<_> = self.ready.iter().filter_map(gone).collect();
-        for name in gone.iter() {
+        for name in &gone {
             self.remove(name);
         }
         self.has_failures = false;

@@ -452,7 +452,7 @@ impl Sink {
             Sink::Replicas { conns, .. } => {
                 let behind = conns.iter().filter(|conn| out.queued(**conn) >= MAX_SINK_BYTES);
                 let behind: Vec<ConnId> = behind.copied().collect();
-                for conn in behind.iter() {
+                for conn in &behind {
                     out.notify_when_drained(*conn);
                 }
                 !behind.is_empty()

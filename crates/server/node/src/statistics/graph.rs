@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn columns_are_aligned_with_their_age_labels() {
         let mut series = Series::default();
-        for (at, ms) in [(100, 10), (200, 45), (290, 80)].iter() {
+        for (at, ms) in &[(100, 10), (200, 45), (290, 80)] {
             series.add(*at, *ms);
         }
         let text = latency_graph("command", &series, 300);

@@ -69,7 +69,9 @@ fn replies(client: &Client) -> Vec<String> {
 }
 
 fn cut(d: &mut Deployment, server: usize, from: &[usize]) {
-    from.iter().for_each(|other| d.world.cut(d.hosts[server], d.hosts[*other]));
+    for other in from {
+        d.world.cut(d.hosts[server], d.hosts[*other]);
+    }
 }
 
 fn assert_error(d: &mut Deployment, server: usize, command: &str, part: &str) {

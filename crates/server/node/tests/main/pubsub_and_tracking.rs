@@ -22,14 +22,20 @@ fn show_all(value: &Value) -> String {
 fn messages_reach_subscribers_on_replicas_in_order() {
     let mut d = Deployment::chain(61, 3);
     let listeners = [0, 1, 2].map(|server| d.client(server));
-    listeners.iter().for_each(|client| say(client, "SUBSCRIBE news"));
-    listeners.iter().for_each(|client| drop(heard(&mut d, client)));
+    for client in &listeners {
+        say(client, "SUBSCRIBE news");
+    }
+    for client in &listeners {
+        drop(heard(&mut d, client));
+    }
     for n in 0..3 {
         assert_eq!(d.ask(0, &format!("SET k {n}")), "OK");
         assert_eq!(d.ask(0, &format!("PUBLISH news {n}")), ":1");
     }
     let expected = ["message news 0", "message news 1", "message news 2"];
-    listeners.iter().for_each(|client| assert_eq!(heard(&mut d, client), expected));
+    for client in &listeners {
+        assert_eq!(heard(&mut d, client), expected);
+    }
     // A message published on a replica reaches only that replica's subscribers.
     assert_eq!(d.ask(1, "PUBLISH news here"), ":1");
     assert_eq!(heard(&mut d, &listeners[1]), ["message news here"]);
@@ -218,7 +224,9 @@ fn messages_between_writes_keep_the_aof_and_the_replication_offset_valid() {
                 let queued = rng.one_in(3);
                 let picks: Vec<usize> = (0..count).map(|_| rng.between(0, 3) as usize).collect();
                 all.extend(if queued { line("MULTI") } else { Vec::new() });
-                picks.iter().for_each(|pick| all.extend(line(&words[*pick])));
+                for pick in &picks {
+                    all.extend(line(&words[*pick]));
+                }
                 all.extend(if queued { line("EXEC") } else { Vec::new() });
                 d.try_ask(0, all).expect("an answer");
                 d.world.run_for(Span::millis(3));

@@ -7,7 +7,9 @@ fn moving(lines: &str) -> (Rig, Client, Client) {
     let mut rig = Rig::pool(&format!("cluster: 127.0.0.1:3\n  {lines}"));
     rig.owner(3);
     rig.answers(3, "EXISTS", ":0");
-    [1, 2].into_iter().for_each(|server| rig.answers(server, "GET", "+pool"));
+    for server in [1, 2] {
+        rig.answers(server, "GET", "+pool");
+    }
     let (client, mover) = (rig.client(), rig.client());
     (rig, client, mover)
 }
@@ -17,10 +19,14 @@ fn clients_are_paused_and_resume_on_the_cluster() {
     let (mut rig, client, mover) = moving("");
     assert!(rig.ask(&mover, "PROXY POOL").starts_with("p 2 0 "));
     assert_eq!(rig.ask(&mover, "PROXY TICKET"), "3");
-    [1, 2].into_iter().for_each(|server| rig.answers(server, "INCR", ""));
+    for server in [1, 2] {
+        rig.answers(server, "INCR", "");
+    }
     assert_eq!(rig.ask(&client, "GET a; INCR a"), "pool");
     assert_eq!(rig.ask(&mover, "PROXY HOLD"), "", "a write is on its way");
-    [1, 2].into_iter().for_each(|server| rig.answers_late(server, ":7"));
+    for server in [1, 2] {
+        rig.answers_late(server, ":7");
+    }
     assert_eq!(rig.after(100, &mover), "OK");
     let newcomer = rig.client();
     assert_eq!([rig.ask(&client, "GET a"), rig.ask(&newcomer, "GET a")], ["7", ""]);

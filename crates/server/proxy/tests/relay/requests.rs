@@ -22,7 +22,9 @@ fn a_long_blocked_request_is_redirected_when_its_slot_moves() {
 fn the_pool_timeout_does_not_apply_to_blocking_commands() {
     let mut rig = Rig::pool("timeout: 20");
     let client = rig.client();
-    [1, 2].into_iter().for_each(|server| rig.answers(server, "", ""));
+    for server in [1, 2] {
+        rig.answers(server, "", "");
+    }
     client.borrow_mut().outgoing.push_back(sim::local_client::request("GET a"));
     assert_eq!(rig.after(30, &client), "-ERR Connection timed out");
     assert_eq!(rig.ask(&client, "BLPOP a 0"), "");
@@ -65,7 +67,9 @@ fn auth_is_sent_to_the_successor_of_a_dead_server() {
 #[test]
 fn commands_for_all_nodes_wait_for_the_slot_map() {
     let mut rig = Rig::cluster();
-    [1, 2].into_iter().for_each(|server| rig.answers(server, "CLUSTER", "*0"));
+    for server in [1, 2] {
+        rig.answers(server, "CLUSTER", "*0");
+    }
     let client = rig.client();
     assert_eq!(rig.ask(&client, "SCAN 0; FLUSHALL"), "");
     assert!(rig.after(5000, &client).starts_with("-CLUSTERDOWN"));
@@ -120,10 +124,14 @@ fn a_retried_request_is_not_overtaken() {
             let mut rig = Rig::cluster();
             let client = rig.client();
             let again = "-TRYAGAIN Multiple keys request during rehashing of slot";
-            ["MSET a", "EXEC"].into_iter().for_each(|head| rig.answers(1, head, again));
+            for head in ["MSET a", "EXEC"] {
+                rig.answers(1, head, again);
+            }
             rig.ask(&client, &format!("{first}; GET other; {second}"));
             assert_eq!((rig.heard(1, "GET"), rig.heard(1, &second[..3])), (1, 0), "{first}");
-            ["MSET a", "EXEC"].into_iter().for_each(|head| rig.answers(1, head, "+OK"));
+            for head in ["MSET a", "EXEC"] {
+                rig.answers(1, head, "+OK");
+            }
             rig.after(100, &client);
             assert!(rig.heard(1, &second[..3]) > 0, "{first}; {second}");
         }

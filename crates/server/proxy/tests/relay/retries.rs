@@ -24,7 +24,9 @@ fn a_script_follows_the_redirect_of_its_keys_and_is_not_overtaken() {
         let mut rig = Rig::cluster();
         let client = rig.client();
         rig.answers(1, "EVAL", "-MOVED 15495 :3");
-        ["EVAL  1 a", "SET"].into_iter().for_each(|head| rig.answers(1, head, redirect));
+        for head in ["EVAL  1 a", "SET"] {
+            rig.answers(1, head, redirect);
+        }
         assert_eq!(rig.ask(&client, "EVAL x 1 a; SET a 1"), "2; 2");
         assert_eq!(rig.log(2, &["EVAL", "SET"]), ["EVAL x 1 a", "SET a 1"]);
         assert_eq!(rig.heard(3, ""), 0);
@@ -35,7 +37,9 @@ fn a_script_follows_the_redirect_of_its_keys_and_is_not_overtaken() {
 fn a_rejected_write_is_not_repeated_after_a_later_write_of_its_key() {
     let mut rig = Rig::cluster();
     let client = rig.client();
-    ["SET a 1", "SET {a}other"].into_iter().for_each(|head| rig.answers(1, head, LOADING));
+    for head in ["SET a 1", "SET {a}other"] {
+        rig.answers(1, head, LOADING);
+    }
     assert_eq!(rig.ask(&client, "SET a 1; SET {a}other 1; SET a 2"), LOADING);
     rig.answers(1, "SET {a}other", "+OK");
     assert_eq!(rig.after(100, &client), "OK; 1");

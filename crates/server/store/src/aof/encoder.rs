@@ -251,7 +251,9 @@ impl CommandBuilder {
 
     /// Adds an element of one or two arguments.
     fn element(&mut self, words: &[&[u8]], to: To<'_>, out: &mut Encoded) {
-        words.iter().for_each(|word| put_word(word, &mut self.bytes));
+        for word in words {
+            put_word(word, &mut self.bytes);
+        }
         self.words += words.len();
         self.elements += 1;
         if self.elements == ELEMENTS {
@@ -306,6 +308,8 @@ fn put_part(key: &[u8], big: &BigString, from: Option<u64>, out: &mut Encoded) -
 /// Writes a command up to the bytes of its long last argument.
 fn put_head(words: &[&[u8]], len: usize, out: &mut Encoded) {
     put_count(words.len() + 1, out.tail());
-    words.iter().for_each(|word| put_word(word, out.tail()));
+    for word in words {
+        put_word(word, out.tail());
+    }
     out.tail().extend_from_slice(format!("${len}\r\n").as_bytes());
 }

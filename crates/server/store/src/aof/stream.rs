@@ -18,7 +18,9 @@ pub(super) fn put(key: &[u8], log: &Log, part: Part<'_>, is_deleted: bool, out: 
     match part {
         Part::Node(node) => node.entries().for_each(|entry| {
             put_count(3 + 2 * entry.width(), out);
-            [&b"XADD"[..], key, &entry.id.text()].iter().for_each(|word| put_word(word, out));
+            for word in &[&b"XADD"[..], key, &entry.id.text()] {
+                put_word(word, out);
+            }
             entry.pairs().flatten().for_each(|word| word.with(|word| put_word(word, out)));
         }),
         Part::Summary => {

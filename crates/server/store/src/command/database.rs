@@ -34,7 +34,9 @@ fn swapdb(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static st
     let (a, b) = (known(a)?, known(b)?);
     if a != b {
         data.keyspace.swap(a, b, data.now);
-        [a, b].into_iter().for_each(|db| data.effects.notify(Event::SWAPPED, db, b""));
+        for db in [a, b] {
+            data.effects.notify(Event::SWAPPED, db, b"");
+        }
     }
     data.effects.verbatim(1);
     cx.reply.ok();

@@ -139,7 +139,9 @@ fn pfdebug(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static s
     if is(subcommand, "getreg") {
         let registers = value.registers(simd)?;
         cx.reply.array(REGISTERS);
-        registers.iter().for_each(|register| cx.reply.integer(i64::from(*register)));
+        for register in &registers {
+            cx.reply.integer(i64::from(*register));
+        }
     } else if is(subcommand, "todense") {
         value.registers(simd)?;
         cx.reply.integer(i64::from(converts));

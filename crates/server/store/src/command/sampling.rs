@@ -88,7 +88,9 @@ mod tests {
             let mut items: Vec<usize> = (0..10).collect();
             keep_random(&mut items, 3, &mut random);
             assert_eq!(items.len(), 3);
-            items.iter().for_each(|&item| seen[item] += 1);
+            for &item in &items {
+                seen[item] += 1;
+            }
         }
         assert!(seen.iter().all(|&count| (230..370).contains(&count)), "{seen:?}");
         let mut few = vec![1];

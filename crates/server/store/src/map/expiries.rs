@@ -183,6 +183,8 @@ mod tests {
                 clones.push((map.clone(), model.clone(), step));
             }
         }
-        clones.iter().for_each(|(map, model, step)| check(map, model, step + 5000));
+        for (map, model, step) in &clones {
+            check(map, model, step + 5000);
+        }
     }
 }

@@ -374,7 +374,9 @@ impl Leaf {
     pub(super) fn joined(&self, other: &Leaf, growth: Growth) -> Leaf {
         let room = self.header().live() + other.header().live();
         let mut new = Leaf::with_room(Header::default(), room, growth);
-        [self, other].into_iter().for_each(|leaf| new.take_over(leaf, 0..leaf.len()));
+        for leaf in [self, other] {
+            new.take_over(leaf, 0..leaf.len());
+        }
         new
     }
 

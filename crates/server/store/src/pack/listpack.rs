@@ -105,7 +105,9 @@ impl<'o> Listpack<'o> {
     /// Adds an entry for each element.
     #[inline]
     pub fn extend<'e>(&mut self, elements: impl IntoIterator<Item = Element<'e>>) {
-        elements.into_iter().for_each(|element| self.push(element));
+        for element in elements {
+            self.push(element);
+        }
     }
 
     /// Adds an entry.

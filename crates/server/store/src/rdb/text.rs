@@ -119,5 +119,7 @@ pub(super) fn put_big(big: &BigString, compressor: Option<&mut Compressor>, out:
         }
     }
     put_length(big.len() as u64, out.tail());
-    runs.into_iter().for_each(|run| out.share(run));
+    for run in runs {
+        out.share(run);
+    }
 }

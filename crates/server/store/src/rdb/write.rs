@@ -133,7 +133,9 @@ impl ValueWriter<'_> {
             }
             Packing::Hash if pack.is_oversized() => {
                 put_length(pack.len() as u64 / 2, out);
-                pack.iter().for_each(|element| self.element(element, out));
+                for element in pack.iter() {
+                    self.element(element, out);
+                }
             }
             Packing::Zset | Packing::Hash => self.listpack(bytes, out),
             Packing::Integers => {
@@ -141,7 +143,9 @@ impl ValueWriter<'_> {
             }
             Packing::Set => {
                 put_length(pack.len() as u64, out);
-                pack.iter().for_each(|element| self.element(element, out));
+                for element in pack.iter() {
+                    self.element(element, out);
+                }
             }
         }
     }

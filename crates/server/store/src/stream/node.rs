@@ -113,7 +113,9 @@ impl Node {
             let len = self.bytes.len();
             self.bytes.reserve_exact(size_class(len + more.max(spare.min(len / 2))) - len);
         }
-        head.into_iter().for_each(|number| varint::put(number, &mut self.bytes));
+        for number in head {
+            varint::put(number, &mut self.bytes);
+        }
         body.clone().for_each(|element| varint::put_element(element, &mut self.bytes));
         let (size, count) = (|n: u64| Element::Int(n as i64).size(), body.len() as u64);
         self.weight += size(0) + size(ms) + size(seq) + size(count + 3 + u64::from(!usual));

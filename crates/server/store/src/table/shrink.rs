@@ -40,7 +40,9 @@ impl Table {
             return (next, false);
         }
         if snapshot.is_running() {
-            pair.into_iter().for_each(|position| self.capture_segment(position, snapshot));
+            for position in pair {
+                self.capture_segment(position, snapshot);
+            }
         }
         // The merged segment may merge again.
         if self.join(halves, pair[0], snapshot.number()) { (pair[0], true) } else { (next, false) }

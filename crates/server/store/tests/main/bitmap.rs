@@ -77,7 +77,9 @@ fn writes_within_a_string_do_not_move_it() {
         _ => panic!("it is a string"),
     };
     let mut check = |setup: &[&str], write: &str| {
-        setup.iter().for_each(|line| drop(store.line(line)));
+        for line in setup {
+            drop(store.line(line));
+        }
         let before = address(&store);
         assert_eq!(store.line(write).changes, 1);
         assert_eq!(address(&store), before, "{write}");

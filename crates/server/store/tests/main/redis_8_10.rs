@@ -26,7 +26,9 @@ fn lmovem_orders_the_elements_and_its_effects_do_the_same() {
     ] {
         let mut stores = [(); 2].map(|()| Store::new(false));
         for line in ["RPUSH a 1 2 3", "RPUSH b x", "SET s v", "EXPIRE a 9"] {
-            stores.iter_mut().for_each(|store| drop(store.line(line)));
+            for store in &mut stores {
+                drop(store.line(line));
+            }
         }
         let outcome = stores[0].line(&format!("LMOVEM a {arguments}"));
         let shown = testkit::client::show(&crate::support::harness::value(&outcome.reply));
@@ -43,7 +45,9 @@ fn lmovem_orders_the_elements_and_its_effects_do_the_same() {
 #[test]
 fn unions_and_differences_are_counted() {
     let mut store = Store::new(false);
-    ["SADD a 1 2 3 4", "SADD b 3 4 5"].iter().for_each(|line| drop(store.line(line)));
+    for line in &["SADD a 1 2 3 4", "SADD b 3 4 5"] {
+        drop(store.line(line));
+    }
     let lines = [
         ("SUNIONCARD 3 a b none", ":5"),
         ("SUNIONCARD 2 a b APPROX LIMIT 3", ":3"),

@@ -88,7 +88,9 @@ fn encode(
     let drain = |out: &mut Encoded, file: &mut Vec<u8>| {
         let out = std::mem::take(out);
         let (len, start) = (out.len(), file.len());
-        out.into_iter().for_each(|piece| file.extend_from_slice(piece.into_page().as_slice()));
+        for piece in out {
+            file.extend_from_slice(piece.into_page().as_slice());
+        }
         assert_eq!(file.len() - start, len);
     };
     let mut portions = 0;

@@ -366,7 +366,7 @@ impl Machine for CounterClient {
                 Some((values, taken)) => {
                     out.consumed(taken);
                     if self.conns.get(&self.target) == Some(&conn) {
-                        for value in values.iter() {
+                        for value in &values {
                             self.reply(now, value, out);
                         }
                     }

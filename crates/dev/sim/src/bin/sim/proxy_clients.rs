@@ -238,7 +238,7 @@ impl Machine for ProxyClient {
             Event::Received { conn, bytes } => match take(bytes) {
                 Some((values, taken)) => {
                     out.consumed(taken);
-                    for value in values.iter() {
+                    for value in &values {
                         self.reply(now, value);
                     }
                 }

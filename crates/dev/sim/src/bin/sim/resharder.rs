@@ -245,9 +245,8 @@ impl Resharder {
             return self.abandon(d, "an end is down");
         };
         let ip = crate::server::ip(target);
-        let port = crate::server::PORT;
         // A resumed migration needs REPLACE: the source's copy is authoritative.
-        let words = format!("MIGRATE {ip} {port}  0 2000 REPLACE KEYS {keys}");
+        let words = format!("MIGRATE {ip} {PORT}  0 2000 REPLACE KEYS {keys}");
         self.ask(d, source, &words);
     }
 

@@ -276,10 +276,10 @@ impl Run {
                 d.world.step_clock(host, if forward { STEP } else { -STEP })
             }
         }
-        for (from, to) in cuts.iter() {
+        for (from, to) in &cuts {
             d.world.cut_one_way(*from, *to);
         }
-        for (from, to) in slowed.iter() {
+        for (from, to) in &slowed {
             d.world.link(*from, *to).latency *= SLOWER;
         }
         cuts.extend(slowed);

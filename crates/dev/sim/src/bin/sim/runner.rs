@@ -302,7 +302,9 @@ mod tests {
     #[test]
     fn seeds_with_subscribers_that_once_failed_pass() {
         let mut all = PubSubStats::default();
-        replay(Mode::PubSub, false).iter().for_each(|metrics| all.add(&metrics.tally));
+        for metrics in replay(Mode::PubSub, false) {
+            all.add(&metrics.tally);
+        }
         let PubSubStats { heard, redirected, invalidated } = all;
         assert!(heard > 1000 && redirected > 5 && invalidated > 100, "little happened: {all}");
     }

@@ -319,7 +319,7 @@ impl Scenario {
         let lost = d.invariants.acknowledged.lost;
         lines.push(format!("| clients: {} writes acknowledged, {lost} lost", journal.acks.len()));
         drop(journal);
-        for line in lines.iter() {
+        for line in &lines {
             self.deployment.world.note(line);
         }
     }

@@ -277,7 +277,7 @@ impl ObservedNode {
             let closed: Vec<u16> = closed.collect();
             self.told.set(self.told.get() + u64::from(closed != view.closed));
             let epoch = view.epoch;
-            for slot in closed.iter() {
+            for slot in &closed {
                 _ = view.closed_in.entry(*slot).or_insert(epoch);
             }
             (view.closed, view.has_slot_jobs) = (closed, self.node.has_slot_jobs());

@@ -43,7 +43,7 @@ pub(crate) fn run(nodes: usize) -> Outcome<Vec<f64>> {
     zones.write_all(STEP)?;
     let lost: Vec<usize> =
         (0..2 * zones.shards).filter(|server| zones.zone(*server) == 0).collect();
-    for server in lost.iter() {
+    for server in &lost {
         zones.deployment.crash(*server);
     }
     let times = zones.measure("the next 3 s", LIMIT, |zones| zones.write_all(LIMIT))?;

@@ -307,10 +307,10 @@ impl Node {
 
     pub(super) fn advance_import(&mut self, topology: &Topology, now: Now, out: &mut Out) {
         self.check_import(now, out);
-        if !self.is_import_stalled() {
-            if let Some(import) = &mut self.slot_import {
-                import.resume(now.mono, out);
-            }
+        if !self.is_import_stalled()
+            && let Some(import) = &mut self.slot_import
+        {
+            import.resume(now.mono, out);
         }
         self.acknowledge_import(now, out);
         self.end_orphaned_imports(now, out);

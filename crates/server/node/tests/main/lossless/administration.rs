@@ -51,7 +51,9 @@ fn a_failover_uses_the_new_witnesses() {
     assert_error(&mut d, 0, &change(&[2, 3, 9]), "too few witnesses");
     assert_eq!(d.ask(0, &change(&[0, 1, 5])), "OK");
     assert_eq!(d.ask(0, "INCR old"), ":2");
-    [0, 2, 3, 4].into_iter().for_each(|server| d.world.kill(d.machines[server]));
+    for server in [0, 2, 3, 4] {
+        d.world.kill(d.machines[server]);
+    }
     assert_eq!(d.ask(1, "REPLICAOF NO ONE"), "OK");
     assert_eq!(d.ask(1, "GET old"), "2");
 }
@@ -65,7 +67,9 @@ fn a_replica_that_missed_the_replacement_of_all_witnesses_resyncs() {
     let change = |to: &[usize]| format!("CONFIG SET lossless-witnesses {}", addresses(to));
     // Not the primary, on whose host the replica would find the new record.
     assert_eq!(d.ask(0, &change(&[4, 5, 6])), "OK");
-    WITNESSES.into_iter().for_each(|server| d.world.kill(d.machines[server]));
+    for server in WITNESSES {
+        d.world.kill(d.machines[server]);
+    }
     assert_eq!(d.ask(0, "SETRANGE old 0 2"), ":1");
     assert_eq!(d.ask(0, &format!("SET filler {}", "x".repeat(2_000_000))), "OK");
     assert_eq!(d.ask(0, "DEL filler"), ":1");
@@ -256,7 +260,9 @@ fn a_replica_that_has_left_the_shard_is_not_in_a_new_set_under_its_old_copy_id()
 fn enabled_without_one_replica() -> Deployment {
     let mut d = Deployment::loaded(1, 6, with_replica);
     d.attach(5, 0);
-    [1, 5].into_iter().for_each(|replica| d.wait(replica, "master_link_status", "up"));
+    for replica in [1, 5] {
+        d.wait(replica, "master_link_status", "up");
+    }
     assert_eq!(d.ask(0, "SET old 1"), "OK");
     send(&mut d, 0, &["SUBSCRIBE __sentinel__:hello"]);
     cut(&mut d, 0, &[1]);

@@ -53,7 +53,9 @@ fn such_a_replica_joins_again_on_request() {
         assert_eq!(d.ask(1, "LOSSLESS FORGET"), "OK");
         assert_eq!(d.ask(0, "SET a 1"), "OK");
         assert_eq!(d.info(0, "lossless"), "degraded");
-        commands.iter().for_each(|command| assert_eq!(d.ask(1, command), "OK"));
+        for command in commands {
+            assert_eq!(d.ask(1, command), "OK");
+        }
         d.wait(0, "lossless", "ok");
         d.wait(1, "lossless_in_sync", "1");
     }
@@ -77,7 +79,9 @@ fn a_restarted_primary_that_forgets_its_shard_recovers_from_its_replica() {
         }
         d.world.run_for(Span::secs(5));
         assert_eq!(d.info(0, "lossless"), "blocked");
-        [1, 0].into_iter().for_each(|server| assert_eq!(d.ask(server, "LOSSLESS FORGET"), "OK"));
+        for server in [1, 0] {
+            assert_eq!(d.ask(server, "LOSSLESS FORGET"), "OK");
+        }
         d.wait(1, "master_link_status", "up");
         assert_eq!([0, 1].map(|server| d.ask(server, "GET old")), ["1", "1"]);
     }
@@ -144,7 +148,9 @@ fn a_clone_of_the_primary_does_not_depose_it() {
 fn a_primary_that_was_shut_down_is_elected_at_another_address() {
     let mut d = shard(durable);
     d.shut_down(0, "SHUTDOWN");
-    [1, 5].into_iter().for_each(|server| d.world.kill(d.machines[server]));
+    for server in [1, 5] {
+        d.world.kill(d.machines[server]);
+    }
     d.world.copy_disk(d.hosts[0], d.hosts[5]);
     d.restart(5);
     assert_serves(&mut d, 5, "INCR old", ":2");
@@ -165,7 +171,9 @@ fn an_old_snapshot_of_the_primary_is_not_elected_while_the_shard_is_down() {
             d.restart(0);
         }
         assert_serves(&mut d, 0, "INCR old", ":2");
-        [0, 1].into_iter().for_each(|server| d.world.kill(d.machines[server]));
+        for server in [0, 1] {
+            d.world.kill(d.machines[server]);
+        }
         d.restart(5);
         if clone_restarts {
             d.wait(5, "lossless_witnesses_reachable", "3");
@@ -203,7 +211,9 @@ fn a_primary_keeps_its_copy_id_across_restarts_without_witnesses() {
     d.restart(0);
     d.wait(0, "lossless", "blocked");
     d.shut_down(0, "SHUTDOWN SAVE");
-    [2, 3, 4, 0].into_iter().for_each(|server| d.restart(server));
+    for server in [2, 3, 4, 0] {
+        d.restart(server);
+    }
     assert_serves(&mut d, 0, "INCR old", ":2");
 }
 

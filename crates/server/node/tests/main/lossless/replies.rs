@@ -11,7 +11,9 @@ fn nothing_reveals_a_write_before_the_replica_has_it() {
     let subscriber = send(&mut d, 0, &["SUBSCRIBE __keyspace@0__:list"]);
     let blocked = send(&mut d, 0, &["BLPOP queue 0"]);
     let watcher = send(&mut d, 0, &["WATCH list", "MULTI"]);
-    [&subscriber, &watcher].iter().for_each(|client| client.borrow_mut().replies.clear());
+    for client in &[&subscriber, &watcher] {
+        client.borrow_mut().replies.clear();
+    }
     d.world.pause(d.machines[1]);
     let writer = send(&mut d, 0, &["RPUSH list a", "RPUSH queue b"]);
     watcher.borrow_mut().outgoing.push_back(line("EXEC"));

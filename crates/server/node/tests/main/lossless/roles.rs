@@ -135,11 +135,17 @@ fn a_clean_shutdown_keeps_the_copy_id_once() {
     let copies = [0, 1].map(|server| d.info(server, "lossless_copy"));
     d.shut_down(0, "SHUTDOWN SAVE");
     d.shut_down(1, "SHUTDOWN SAVE");
-    [1, 0].into_iter().for_each(|server| d.restart(server));
+    for server in [1, 0] {
+        d.restart(server);
+    }
     assert_serves(&mut d, 0, "INCR old", ":2");
     assert_eq!([0, 1].map(|server| d.info(server, "lossless_copy")), copies);
-    [0, 1].into_iter().for_each(|server| d.world.kill(d.machines[server]));
-    [1, 0].into_iter().for_each(|server| d.restart(server));
+    for server in [0, 1] {
+        d.world.kill(d.machines[server]);
+    }
+    for server in [1, 0] {
+        d.restart(server);
+    }
     d.wait(0, "lossless", "lost");
     assert_error(&mut d, 0, "GET old", "LOSSLESS TAKEOVER");
     assert_eq!(d.ask(0, "LOSSLESS TAKEOVER"), "OK");
@@ -206,7 +212,9 @@ fn a_promoted_server_that_restarts_without_files_does_not_stay_chained() {
     let mut d = with_two_replicas();
     assert_eq!(d.ask(0, &format!("FAILOVER TO {} 6379", ip(1))), "OK");
     assert_serves(&mut d, 1, "INCR old", ":2");
-    [0, 5].into_iter().for_each(|server| d.wait(server, "master_host", &ip(1).to_string()));
+    for server in [0, 5] {
+        d.wait(server, "master_host", &ip(1).to_string());
+    }
     d.world.run_for(Span::secs(2));
     d.world.kill(d.machines[1]);
     d.world.remove_file(d.hosts[1], "lossless-6379.conf");
@@ -272,7 +280,9 @@ fn a_shard_resumes_from_copied_directories() {
         d.shut_down(server, "SHUTDOWN SAVE");
         d.world.copy_directory(d.hosts[server]);
     }
-    [1, 0].into_iter().for_each(|server| d.restart(server));
+    for server in [1, 0] {
+        d.restart(server);
+    }
     assert_serves(&mut d, 0, "INCR old", ":2");
 }
 
@@ -365,7 +375,9 @@ fn every_kind_of_data_file_records_its_term() {
         assert_serves(&mut d, 1, "INCR old", ":2");
         d.wait(0, "lossless_data_term", "2");
         for server in [0, 1] {
-            commands.iter().for_each(|command| assert!(!d.ask(server, command).starts_with('-')));
+            for command in commands {
+                assert!(!d.ask(server, command).starts_with('-'));
+            }
         }
         d.world.run_for(Span::secs(1));
         [0, 1].iter().chain(&WITNESSES).for_each(|server| d.world.kill(d.machines[*server]));

@@ -102,7 +102,9 @@ impl Operation {
             Operation::One => return block.set_unique_bits(sources),
         };
         for (operation, sources) in steps {
-            sources.iter().for_each(|source| block.combine(operation, source));
+            for source in sources {
+                block.combine(operation, source);
+            }
         }
     }
 }

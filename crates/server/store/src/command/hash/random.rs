@@ -101,7 +101,9 @@ impl Fields<'_, '_> {
         } else {
             let picked = pick_different(hash, count as usize, random);
             self.begin(picked.len());
-            picked.into_iter().for_each(|pair| self.add(pair));
+            for pair in picked {
+                self.add(pair);
+            }
         }
     }
 

@@ -49,7 +49,9 @@ impl Move {
             moved.reverse();
         }
         cx.reply.array(count);
-        moved.iter().for_each(|element| cx.reply.bulk(element));
+        for element in &moved {
+            cx.reply.bulk(element);
+        }
         let mut moved: Vec<&[u8]> = moved.iter().map(Vec::as_slice).collect();
         // A list that is moved onto itself must not be deleted in between.
         let is_whole = source == target && count == len;

@@ -128,7 +128,9 @@ pub(super) fn lpos(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'
         (None, None) => cx.reply.null(),
         (Some(_), _) => {
             cx.reply.array(ranks.len());
-            ranks.iter().for_each(|rank| cx.reply.integer(*rank as i64));
+            for rank in &ranks {
+                cx.reply.integer(*rank as i64);
+            }
         }
     }
     Ok(())

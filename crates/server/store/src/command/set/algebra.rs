@@ -33,7 +33,9 @@ fn reply_result(cx: &mut Context<'_>, request: &Request<'_>, operation: Operatio
     match members(cx, &request.args[1..], operation, usize::MAX) {
         Ok(members) => {
             cx.reply.set(members.len());
-            members.iter().for_each(|member| cx.reply.bulk(member));
+            for member in &members {
+                cx.reply.bulk(member);
+            }
         }
         Err(error) => cx.reply.error(error),
     }

@@ -55,7 +55,9 @@ fn pop_many(cx: &mut Context<'_>, request: &Request<'_>, count: usize) {
     };
     let members: Vec<Vec<u8>> = members.into_iter().map(Element::to_vec).collect();
     cx.reply.set(members.len());
-    members.iter().for_each(|member| cx.reply.bulk(member));
+    for member in &members {
+        cx.reply.bulk(member);
+    }
     if all {
         edit.remove();
         cx.data.effects.command(members.len() as u64, &[b"DEL", key]);
@@ -109,7 +111,9 @@ pub(super) fn srandmember(cx: &mut Context<'_>, request: &Request<'_>) {
         (Some(set), Some(count)) => {
             let picked = pick_different(set, count as usize, &mut random);
             reply.array(picked.len());
-            picked.into_iter().for_each(|member| member.reply(reply));
+            for member in picked {
+                member.reply(reply);
+            }
         }
     });
     cx.data.keyspace.random = random;

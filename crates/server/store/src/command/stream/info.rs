@@ -55,7 +55,9 @@ pub(super) fn stream(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     if let Some(count) = full {
         reply_each(field(reply, "entries"), log.from(Id::MIN).take(count), reply_entry);
         field(reply, "groups").array(groups.len());
-        groups.iter().for_each(|(name, group)| group_in_full(name, group, stream, count, reply));
+        for (name, group) in groups.iter() {
+            group_in_full(name, group, stream, count, reply);
+        }
         return Ok(());
     }
     field(reply, "groups").integer(groups.len() as i64);

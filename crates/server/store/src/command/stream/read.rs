@@ -349,7 +349,9 @@ fn claim_and_deliver(
 fn reply_claimed(reply: &mut Reply<'_>, entry: Entry<'_>, numbers: [u64; 2]) {
     reply.array(4);
     reply_id_and_fields(reply, entry);
-    numbers.into_iter().for_each(|number| reply.integer(number as i64));
+    for number in numbers {
+        reply.integer(number as i64);
+    }
 }
 
 /// Redelivers a consumer's pending entries; only the ID for deleted ones.

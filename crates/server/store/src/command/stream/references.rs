@@ -126,7 +126,9 @@ fn delete_each(
     let (data, reply): (&mut Data<'_>, _) = (&mut cx.data, &mut cx.reply);
     if !exists {
         reply.array(words.len());
-        words.iter().for_each(|_| reply.integer(status::NO_ID));
+        for _ in words {
+            reply.integer(status::NO_ID);
+        }
         return Ok(());
     }
     let (ids, mut deleted) = (arguments::ids(words)?, Vec::new());

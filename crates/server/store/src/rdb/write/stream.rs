@@ -13,7 +13,9 @@ pub(super) fn is_extended(stream: &Stream, vendor: Vendor) -> bool {
 }
 
 fn numbers(all: &[u64], out: &mut Vec<u8>) {
-    all.iter().for_each(|n| put_length(*n, out));
+    for n in all {
+        put_length(*n, out);
+    }
 }
 
 /// The name of the consumer that owns a group's released entries in the format of Redis 7.0. They

@@ -49,7 +49,9 @@ fn zipmap(texts: &[&str]) -> Vec<u8> {
 
 pub(crate) fn listpack(texts: &[&str]) -> Vec<u8> {
     let mut pack = vec![];
-    texts.iter().for_each(|text| PackMut::new(&mut pack).push_back(text.as_bytes()));
+    for text in texts {
+        PackMut::new(&mut pack).push_back(text.as_bytes());
+    }
     let mut listpack = vec![];
     write_listpack(Pack::new(&pack), &mut listpack);
     listpack

@@ -259,7 +259,7 @@ impl Machine for Client {
             Some(ConnectionEvent::Up) => self.send_pipeline(now, out),
             Some(ConnectionEvent::Down) => self.abandon(now, out),
             Some(ConnectionEvent::Received(replies)) => {
-                for reply in replies.iter() {
+                for reply in &replies {
                     self.on_reply(now, reply);
                 }
             }

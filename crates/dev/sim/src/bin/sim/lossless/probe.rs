@@ -145,7 +145,7 @@ impl Machine for Probe {
                 (state.report, state.command) = (None, None);
             }
             Some(ConnectionEvent::Received(replies)) => {
-                for _ in replies.iter() {
+                for _ in &replies {
                     self.connection.answered();
                 }
                 self.replies.extend(replies);

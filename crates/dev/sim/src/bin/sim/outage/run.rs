@@ -101,11 +101,11 @@ impl Run {
                 self.lose_power(&victims, outage)
             }
             Kind::Switch => {
-                for n in victims.iter() {
+                for n in &victims {
                     d.send(*n, "CONFIG SET appendonly no");
                 }
                 d.run(outage.lasts)?;
-                for n in victims.iter() {
+                for n in &victims {
                     d.send(*n, "CONFIG SET appendonly yes");
                 }
                 d.run(JOINED)?;
@@ -113,31 +113,31 @@ impl Run {
             }
             Kind::Kill => self.kill(&victims, outage),
             Kind::Full { room, killed } => {
-                for host in hosts.iter() {
+                for host in &hosts {
                     d.world.fill_disk_after(*host, room);
                 }
                 self.run_with_bad_disk(&victims, killed, outage)?;
-                for host in hosts.iter() {
+                for host in &hosts {
                     self.deployment.world.fill_disk(*host, false);
                 }
                 Ok(())
             }
             Kind::Failing { killed } => {
-                for host in hosts.iter() {
+                for host in &hosts {
                     d.world.fail_disk(*host, true);
                 }
                 self.run_with_bad_disk(&victims, killed, outage)?;
-                for host in hosts.iter() {
+                for host in &hosts {
                     self.deployment.world.fail_disk(*host, false);
                 }
                 Ok(())
             }
             Kind::Slow => {
-                for host in hosts.iter() {
+                for host in &hosts {
                     d.world.slow_disk(*host, SLOWER);
                 }
                 d.run(outage.lasts)?;
-                for host in hosts.iter() {
+                for host in &hosts {
                     self.deployment.world.slow_disk(*host, 1);
                 }
                 Ok(())
@@ -146,7 +146,7 @@ impl Run {
     }
 
     fn lose_power(&mut self, victims: &[usize], outage: &Outage) -> Outcome<()> {
-        for n in victims.iter() {
+        for n in victims {
             self.deployment.crash(*n);
         }
         self.deployment.run(outage.lasts)?;
@@ -157,7 +157,7 @@ impl Run {
     }
 
     fn kill(&mut self, victims: &[usize], outage: &Outage) -> Outcome<()> {
-        for n in victims.iter() {
+        for n in victims {
             self.deployment.kill(*n);
         }
         self.deployment.run(outage.lasts)?;

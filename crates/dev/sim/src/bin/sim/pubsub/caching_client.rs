@@ -133,7 +133,9 @@ impl Machine for CachingClient {
             }
             Some(ConnectionEvent::Down) => self.forget(),
             Some(ConnectionEvent::Received(values)) => {
-                values.iter().for_each(|value| self.on_reply(value, out))
+                for value in &values {
+                    self.on_reply(value, out);
+                }
             }
             None => {}
         }

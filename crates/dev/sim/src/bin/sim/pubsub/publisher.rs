@@ -100,7 +100,9 @@ impl Machine for Publisher {
             }
             Some(ConnectionEvent::Down) => self.redirect = None,
             Some(ConnectionEvent::Received(values)) => {
-                values.iter().for_each(|value| self.answered(value))
+                for value in &values {
+                    self.answered(value);
+                }
             }
             None => {}
         }

@@ -140,7 +140,7 @@ impl Machine for CounterClient {
             Some(ConnectionEvent::Up) => self.ask(now, out),
             Some(ConnectionEvent::Down) => self.fail(now, out),
             Some(ConnectionEvent::Received(values)) => {
-                for value in values.iter() {
+                for value in &values {
                     self.answered(now, value, out);
                 }
             }

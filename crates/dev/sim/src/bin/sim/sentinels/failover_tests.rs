@@ -65,10 +65,10 @@ fn terminate(site: &mut Deployment, programs: &[usize]) -> Span {
     let (since, processes) =
         (site.world.time(), programs.iter().map(|program| site.programs[*program].process));
     let processes: Vec<_> = processes.collect();
-    for program in programs.iter() {
+    for program in programs {
         site.programs[*program].health = Health::Dead;
     }
-    for process in processes.iter() {
+    for process in &processes {
         site.world.signal(*process, Signal::Terminate);
     }
     assert!(

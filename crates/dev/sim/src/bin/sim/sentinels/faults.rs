@@ -163,7 +163,7 @@ impl Faults {
         let now = site.world.time();
         let due: Vec<ActiveFault> =
             self.all.extract_if(.., |trouble| trouble.until <= now).collect();
-        for trouble in due.iter() {
+        for trouble in &due {
             self.end(trouble, site);
         }
         self.cut(site);
@@ -211,7 +211,7 @@ fn request_failover(site: &mut Deployment, program: usize) {
             0 => &["REPLICAOF NO ONE"],
             _ => &["CLIENT SETNAME sentinel-0-cmd", "MULTI", "REPLICAOF NO ONE", "EXEC"],
         };
-        for line in lines.iter() {
+        for line in lines {
             site.send(program, line);
         }
     }
@@ -224,7 +224,7 @@ fn flush(site: &mut Deployment, primary: usize) {
         lossless.end_replacing(now + FLUSH_DELAY.0);
     });
     let set = format!("SET {KEPT} 1");
-    for line in ["MULTI", "FLUSHALL", &set, "EXEC"].iter() {
+    for line in &["MULTI", "FLUSHALL", &set, "EXEC"] {
         site.send(primary, line);
     }
 }

@@ -82,11 +82,11 @@ impl Deployment {
             Change::PowerFailure => {
                 let mut hosts = self.hosts();
                 hosts.retain(|host| !self.clients.contains(host));
-                for host in hosts.iter() {
+                for host in &hosts {
                     self.crash(*host);
                 }
                 self.run(POWER_FAILURE)?;
-                for host in hosts.iter() {
+                for host in &hosts {
                     self.power_on(*host);
                 }
             }

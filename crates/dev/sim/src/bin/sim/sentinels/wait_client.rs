@@ -41,7 +41,7 @@ impl WaitClient {
             None => self.connection.send(now, &format!("INCR {key}"), out),
             Some(_) => {
                 let commands = ["MULTI", "WAIT 1 0", &format!("GET {key}"), "EXEC"];
-                for words in commands.iter() {
+                for words in &commands {
                     self.connection.send(now, words, out);
                 }
             }
@@ -76,7 +76,7 @@ impl Machine for WaitClient {
             Some(ConnectionEvent::Up) => self.send(now, out),
             Some(ConnectionEvent::Down) => self.next = now.mono + RETRY,
             Some(ConnectionEvent::Received(replies)) => {
-                for _ in replies.iter() {
+                for _ in &replies {
                     self.connection.answered();
                 }
                 if let Some(reply) = replies.last().filter(|_| !self.connection.is_busy()) {

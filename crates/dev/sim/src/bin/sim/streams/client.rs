@@ -108,7 +108,9 @@ impl Machine for Client {
             Some(ConnectionEvent::Up) => self.ask(now, out),
             Some(ConnectionEvent::Down) => self.blocked = false,
             Some(ConnectionEvent::Received(replies)) => {
-                replies.iter().for_each(|reply| self.on_reply(reply, out))
+                for reply in &replies {
+                    self.on_reply(reply, out);
+                }
             }
             None => {}
         }
