@@ -216,6 +216,12 @@ impl<'o> Observation<'o> {
             Some("has been superseded, and keeps its files. See lossless_reason in its INFO".into())
         } else if node.name != self.declaration.name && !is_ours(&node) {
             Some(format!("belongs to the deployment '{}'. Correct deployment-peers", node.name))
+        } else if !is_ours(&node)
+            && node.former_ids.iter().any(|id| self.own.former_ids.contains(id))
+        {
+            let why = "has been recovered separately, and is never merged. Restart the servers \
+                       whose data is not needed in empty directories";
+            Some(why.into())
         } else if node.is_member() && !is_ours(&node) {
             Some("belongs to another deployment of the same name. Correct deployment-peers".into())
         } else if !node.is_member() && !node.peers.iter().any(|peer| self.own.peers.contains(peer))

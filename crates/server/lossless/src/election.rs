@@ -62,6 +62,8 @@ pub enum Failure {
     Outdated(Address),
     /// The copy comes from files, and the server with this name has more of the shard's data.
     Behind(String),
+    /// The copy comes from files, and has been the primary since they were written.
+    Rewound,
     /// The copy comes from files, and cannot be compared with that of this server yet.
     Uncompared(String),
     /// Another copy has a higher term or is serving.
@@ -92,6 +94,7 @@ impl fmt::Display for Failure {
             Failure::ForeignPrimary => "this node does not have the data of its primary's shard",
             Failure::OtherShard => "the witnesses have a shard that does not name this node",
             Failure::NoWitnesses => "too few witnesses have answered",
+            Failure::Rewound => "this node has been the primary since its files were written",
             Failure::NotReady => "this node is still loading or writing its files",
             Failure::Outdated(primary) => {
                 return write!(
@@ -137,6 +140,8 @@ pub(crate) struct Election {
     pub(crate) is_unconfirmed: bool,
     /// The result of comparing such a copy with those of the running servers.
     comparison: Comparison,
+    /// The witnesses know no shard of this server, so it founds one once its files are saved.
+    pub(crate) is_founding: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -191,6 +196,7 @@ impl Election {
             lease: LEASE,
             is_unconfirmed: false,
             comparison: Comparison::Verified,
+            is_founding: false,
         }
     }
 
@@ -324,7 +330,7 @@ impl Election {
             (self.stage, self.since) = (Stage::Read(record.shard), now);
             return Progress::Found(record.clone());
         }
-        let is_ready = facts.may_found && facts.acknowledged.is_some() && !witnesses.is_empty();
+        let is_ready = facts.may_found && !witnesses.is_empty();
         let Some(set) = views.identify(witnesses, self.since).filter(|_| is_ready) else {
             return Progress::Waiting;
         };
@@ -336,6 +342,10 @@ impl Election {
             let names = vec![ANY_NAME.into(), me.name()];
             let any = Request::Find { names, except: except.clone() };
             (*request, self.since) = (Some(any), now + Span(1));
+            return Progress::Waiting;
+        }
+        self.is_founding = true;
+        if facts.acknowledged.is_none() {
             return Progress::Waiting;
         }
         // The last answers, which may be about an abandoned shard, must not look newer.
@@ -368,15 +378,9 @@ impl Election {
         if may_be_clone || !self.may_win(record, views, facts, is_fresh)? {
             return Ok(None);
         }
-        let replaces_set = matches!(self.motive, Motive::Takeover { .. } | Motive::Empty);
-        if self.is_unconfirmed && record.is_enabled && !replaces_set && Rule::Compare.applies() {
-            let answers: Vec<&Answer> = views.answers().filter(|answer| is_fresh(answer)).collect();
-            self.comparison = Comparison::of(record, &answers, facts, self.began);
-            match &self.comparison {
-                Comparison::Behind(name) => return Err(Failure::Behind(name.clone())),
-                Comparison::Awaits(_) => return Ok(None),
-                Comparison::Verified | Comparison::Unverified => {}
-            }
+        let answers: Vec<&Answer> = views.answers().filter(|answer| is_fresh(answer)).collect();
+        if !self.compare(record, &answers, facts)? {
+            return Ok(None);
         }
         let primary = record.primary();
         let may_depose = primary.copy == facts.copy
@@ -399,6 +403,25 @@ impl Election {
             Motive::Operator => Ok(None),
             Motive::Lapse => Err(Failure::PrimaryServing),
             _ => Err(Failure::Superseded),
+        }
+    }
+
+    /// Compares a copy that comes from files with the others. `Ok(false)`: that takes more time.
+    fn compare(
+        &mut self,
+        record: &Record,
+        answers: &[&Answer],
+        facts: &Facts<'_>,
+    ) -> Result<bool, Failure> {
+        let replaces_set = matches!(self.motive, Motive::Takeover { .. } | Motive::Empty);
+        if self.is_unconfirmed && record.is_enabled && !replaces_set && Rule::Compare.applies() {
+            self.comparison = Comparison::of(record, answers, facts, self.began);
+        }
+        match &self.comparison {
+            Comparison::Behind(name) => Err(Failure::Behind(name.clone())),
+            Comparison::Rewound => Err(Failure::Rewound),
+            Comparison::Awaits(_) => Ok(false),
+            Comparison::Verified | Comparison::Unverified => Ok(true),
         }
     }
 
@@ -479,6 +502,11 @@ impl Election {
         };
         if !self.may_win(old, views, facts, has_promised)? || !views.has_quorum(old, has_no_lease) {
             return Ok(None);
+        }
+        // Further servers may have started during the wait for the lease.
+        let answers: Vec<&Answer> = views.answers().filter(|answer| has_promised(answer)).collect();
+        if self.comparison == Comparison::Unverified && !self.compare(old, &answers, facts)? {
+            return Ok(Some(Stage::Read(old.shard)));
         }
         self.was_primary = old.primary().copy == facts.copy;
         self.was_in_sync_replica = old.members[1..].iter().any(|member| member.copy == facts.copy);

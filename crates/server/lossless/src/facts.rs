@@ -14,6 +14,8 @@ pub struct Facts<'f> {
     pub copy: CopyId,
     /// If the ID may be another server's: the last term whose writes this copy is known to have.
     pub final_term: Option<Term>,
+    /// The term of the clean shutdown that has written the copy's files.
+    pub shutdown_term: Option<Term>,
     /// The term to which its data belongs, if that is known.
     pub data_term: Option<DataTerm>,
     /// It is a cluster node.

@@ -62,6 +62,11 @@ impl Origin {
         self.stored_by.as_deref()
     }
 
+    /// The term in which the server that stored the ID was shut down, unless it crashed.
+    pub fn shutdown_term(&self) -> Option<Term> {
+        self.shutdown_term
+    }
+
     /// The only term that the copy may succeed, while the ID may be another server's.
     pub fn final_term(&self) -> Option<Term> {
         self.shutdown_term.filter(|_| self.was_primary && self.stored_by.is_some())

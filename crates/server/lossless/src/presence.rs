@@ -30,7 +30,7 @@ pub(crate) struct Position {
 /// What a process is doing with its copy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum CopyState {
-    /// It is loading its files, so its position is not known yet.
+    /// It is loading its files, or has just done so and is about to become electable.
     Loading,
     /// It is the primary.
     Leading,

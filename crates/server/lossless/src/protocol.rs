@@ -111,6 +111,8 @@ pub struct Protocol {
     process: u64,
     presence: Option<Presence>,
     confirmation: Confirmation,
+    /// When a copy that comes from files had been loaded.
+    loaded_at: Option<Instant>,
 }
 
 /// Whether the copy is known not to be an old snapshot.
@@ -157,6 +159,7 @@ impl Protocol {
             process: seed,
             presence: None,
             confirmation: Confirmation::Confirmed,
+            loaded_at: None,
         }
     }
 
@@ -231,6 +234,11 @@ impl Protocol {
     /// The motive of the election in progress.
     pub fn electing(&self) -> Option<Motive> {
         self.election().map(|election| election.motive)
+    }
+
+    /// Whether the election in progress is about to found a shard, or is doing so.
+    pub fn is_founding(&self) -> bool {
+        self.election().is_some_and(|election| election.is_founding)
     }
 
     /// Whether a server without a shard founds none, because it may belong to an existing one.
@@ -448,7 +456,7 @@ impl Protocol {
         let event = event.or_else(|| self.elect(facts, now));
         let is_quiet = is_linked && !(self.watches_lease && self.is_vacant());
         self.poll = if is_quiet { SLOW_POLL } else { FAST_POLL };
-        self.update_presence(facts);
+        self.update_presence(facts, now);
         self.update_contacts(now);
         event
     }

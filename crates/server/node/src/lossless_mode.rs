@@ -646,6 +646,7 @@ impl LosslessMode {
             identity: self.identity.as_ref(),
             copy: self.copy.id(),
             final_term: self.provenance.origin.final_term(),
+            shutdown_term: self.provenance.origin.shutdown_term(),
             data_term: situation.data_term,
             is_clustered: situation.is_clustered,
             is_managed: self.membership.is_some(),

@@ -380,3 +380,11 @@ fn a_clone_that_comes_and_goes_does_not_delay_the_manager() {
     assert!(is_calm_with(&alone, 20));
     assert!(!is_calm_with(&restarted, 30));
 }
+
+#[test]
+fn a_server_of_a_separate_recovery_is_named_as_such() {
+    let recovered =
+        World::formed(3, 1, 2).with_all(|report| report.former_ids = vec![DeploymentId(9)]);
+    let split = recovered.with(2, |report| report.deployment = Some(DeploymentId(3)));
+    split.expect("problem: h2:1 has been recovered separately");
+}

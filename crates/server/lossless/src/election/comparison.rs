@@ -15,15 +15,17 @@ const ARRIVAL_TIME: Span = Span::secs(1);
 /// How a candidate's copy compares with those of the other servers of its shard.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Comparison {
-    /// No member has more.
+    /// All other members have been compared, and none has more.
     Verified,
-    /// A member may have more, but is absent or cannot be elected. If it turns out to have more, it
-    /// saves its data to a file before it resyncs.
+    /// The copy is the only member, or another member is absent or cannot be elected. A server that
+    /// turns out to have more saves its data to a file before it resyncs.
     Unverified,
     /// The server with this name cannot be compared yet.
     Awaits(String),
     /// The server with this name has more.
     Behind(String),
+    /// The copy has been the primary since its files were written.
+    Rewound,
 }
 
 impl Comparison {
@@ -34,6 +36,12 @@ impl Comparison {
         facts: &Facts<'_>,
         began: Instant,
     ) -> Self {
+        // A copy deletes the marker of a clean shutdown before it stands. Only a first record can
+        // be from an election that was interrupted, so that its candidate never knew of it.
+        let has_led = record.primary().copy == facts.copy && record.version > 1;
+        if has_led && facts.shutdown_term.is_some_and(|term| term < record.term) {
+            return Comparison::Rewound;
+        }
         let own = facts.position(record.shard);
         let present = answers.iter().flat_map(|answer| answer.others());
         let ahead = present.clone().filter(|other| other.position > own);
@@ -48,8 +56,11 @@ impl Comparison {
         if let Some(other) = ahead.clone().find(is_better) {
             return Comparison::Behind(other.name.clone());
         }
-        let is_loading =
-            |other: &&Presence| other.state == CopyState::Loading && record.has_member(&other.name);
+        // Without data of the last term, a copy may be behind a server that has left the set since.
+        let lacks_last_term = own.term < record.term.number;
+        let is_loading = |other: &&Presence| {
+            other.state == CopyState::Loading && (lacks_last_term || record.has_member(&other.name))
+        };
         // A replica that is catching up with its primary may yet get what it lacks.
         let primary = ahead.clone().find(|other| other.state == CopyState::Leading);
         if let Some(other) = present.clone().find(is_loading).or(primary) {
@@ -66,7 +77,7 @@ impl Comparison {
             Some(member) if compared.is_empty() && is_reported && !has_waited => {
                 Comparison::Awaits(member.identity.name())
             }
-            None if ahead.count() == 0 => Comparison::Verified,
+            None if !compared.is_empty() && ahead.count() == 0 => Comparison::Verified,
             _ => Comparison::Unverified,
         }
     }

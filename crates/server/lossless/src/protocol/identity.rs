@@ -6,7 +6,10 @@ use crate::facts::{Facts, Identity};
 use crate::id::{CopyId, Term};
 use crate::presence::{CopyState, Position, Presence, Twin};
 use authority::mode::Supersession;
-use machine::Instant;
+use machine::{Instant, Span};
+
+/// How long a copy that has been loaded may take to save its state file and become electable.
+const PREPARATION_TIME: Span = Span::secs(5);
 
 impl Protocol {
     /// The copy ID comes from the state file. Until the copy has caught up with a primary, it is
@@ -29,7 +32,7 @@ impl Protocol {
         self.update_contacts(now);
     }
 
-    pub(super) fn update_presence(&mut self, facts: &Facts<'_>) {
+    pub(super) fn update_presence(&mut self, facts: &Facts<'_>, now: Instant) {
         let Some((identity, record)) = facts.identity.zip(self.record.as_ref()) else {
             self.presence = None;
             return;
@@ -45,10 +48,14 @@ impl Protocol {
             self.confirmation = Confirmation::Confirmed;
         }
         let can_stand = facts.acknowledged.is_some() && !facts.is_disk_stalled;
+        let is_preparing = self.confirmation == Confirmation::Missing
+            && now.since(*self.loaded_at.get_or_insert(now)) < PREPARATION_TIME;
         let state = if self.tenure().is_some() {
             CopyState::Leading
         } else if facts.is_electable && can_stand {
             CopyState::Electable
+        } else if facts.is_electable && is_preparing {
+            CopyState::Loading
         } else {
             CopyState::Unelectable
         };

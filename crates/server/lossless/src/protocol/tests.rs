@@ -27,6 +27,7 @@ fn advance_as(protocol: &mut Protocol, role: Role<'_>, now: Instant) -> Option<E
         identity: identity.as_ref(),
         copy: CopyId(2),
         final_term: None,
+        shutdown_term: None,
         data_term: None,
         is_clustered: false,
         is_managed: false,

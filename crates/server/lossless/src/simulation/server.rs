@@ -245,6 +245,7 @@ impl World {
             identity: Some(&own.identity),
             copy: process.copy.id(),
             final_term: None,
+            shutdown_term: None,
             data_term: process.data_term,
             is_clustered: false,
             is_managed: false,

@@ -160,7 +160,8 @@ impl Node {
     fn follow_record(&mut self, now: Now, out: &mut Out) {
         self.show_mode();
         let Some(record) = self.lossless.protocol().record() else {
-            if self.lossless.is_engaged() && self.recovery.keep_record() {
+            // An earlier restart record would make the data of a lost shard look unrelated.
+            if self.lossless.protocol().is_founding() && self.recovery.keep_record() {
                 self.update_record(now, out);
             }
             return;

@@ -49,7 +49,8 @@ pub(crate) fn supersession_reason(cause: Supersession) -> &'static str {
         }
         Supersession::Duplicate => {
             "Another running server has this server's node ID, because a directory was copied. \
-             Restart this server in an empty directory"
+             Keep this server's files, which may have later writes, and restart it in an empty \
+             directory"
         }
     }
 }

@@ -14,6 +14,8 @@ struct Server {
     offset: u64,
     role: Role<'static>,
     is_loading: bool,
+    has_saved_state: bool,
+    shutdown_term: Option<Term>,
     events: Vec<Event>,
 }
 
@@ -30,11 +32,16 @@ fn record() -> Record {
 impl Shard {
     fn without(rule: Option<Rule>) -> Self {
         REMOVED.set(rule);
-        let mut witnesses = [1, 2, 3].map(|id| Witness::new(WitnessId(id)));
-        for witness in &mut witnesses {
-            witness.handle(ConnId(0), &Request::Store(record(), Span(0)), Instant(1));
+        let witnesses = [1, 2, 3].map(|id| Witness::new(WitnessId(id)));
+        Shard { witnesses, servers: Vec::new(), now: Instant(1) }.with_record(RECORD)
+    }
+
+    fn with_record(mut self, text: &str) -> Self {
+        let request = Request::Store(Record::parse(text).unwrap(), Span(0));
+        for witness in &mut self.witnesses {
+            witness.handle(ConnId(0), &request, self.now);
         }
-        Shard { witnesses, servers: Vec::new(), now: Instant(1) }
+        self
     }
 
     /// Starts a process from the files of the record's primary (0) or replica (1).
@@ -57,6 +64,8 @@ impl Shard {
             offset,
             role,
             is_loading: false,
+            has_saved_state: true,
+            shutdown_term: None,
             events,
         });
         self.servers.len() - 1
@@ -90,11 +99,12 @@ impl Server {
             identity: Some(&self.identity),
             copy: self.copy,
             final_term: None,
+            shutdown_term: self.shutdown_term,
             data_term: Some(DataTerm::of(&record())),
             is_clustered: false,
             is_managed: false,
             role: self.role,
-            acknowledged: Some(self.offset),
+            acknowledged: self.has_saved_state.then_some(self.offset),
             end: self.offset,
             last_write: self.offset,
             is_electable: true,
@@ -134,6 +144,34 @@ fn a_snapshot_waits_for_a_loading_replica_and_is_not_elected() {
         let refusal = Event::NotElected(Motive::Vacancy, Failure::Behind("n2".into()));
         assert_eq!(shard.has_event(restored, &refusal), rule.is_none());
         assert_eq!(shard.is_elected(restored), rule.is_some());
+    }
+}
+
+#[test]
+fn a_snapshot_waits_for_a_replica_that_is_saving_its_state_but_not_for_ever() {
+    for (millis, is_elected) in [(3000, false), (8000, true)] {
+        let mut shard = Shard::without(None);
+        let (replica, restored) = (shard.start(1, 99), shard.start(0, 10));
+        shard.servers[replica].has_saved_state = false;
+        shard.run(millis);
+        shard.servers[replica].has_saved_state = true;
+        shard.run(1000);
+        assert_eq!(shard.is_elected(restored), is_elected);
+    }
+}
+
+#[test]
+fn the_files_of_a_shutdown_before_the_last_term_are_not_elected_even_as_the_only_copy() {
+    // The first record of a term may be from an election that the shutdown has interrupted.
+    for (version, is_elected) in [(1, true), (2, false)] {
+        let later = format!("a 2.1 {version} on 1@h:1@n1 1@w:1,2@w:2,3@w:3 n1");
+        let mut shard = Shard::without(None).with_record(&later);
+        let restored = shard.start(0, 10);
+        shard.servers[restored].shutdown_term = Some(record().term);
+        shard.run(3000);
+        assert_eq!(shard.is_elected(restored), is_elected);
+        let elected = shard.servers[restored].protocol.record().unwrap();
+        assert_eq!(elected.may_lack_writes_of(DataTerm::of(&record()), 11), is_elected);
     }
 }
 

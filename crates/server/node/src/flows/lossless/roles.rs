@@ -149,7 +149,7 @@ impl Node {
     }
 
     fn on_not_elected(&mut self, motive: Motive, failure: &Failure, now: Now, out: &mut Out) {
-        if let Failure::Behind(_) = failure {
+        if let Failure::Behind(_) | Failure::Rewound = failure {
             let text =
                 "They may be an old snapshot, so this node leaves the in-sync set and resyncs";
             out.log(Level::Warning, format_args!("Lossless mode: {failure}. {text}"));

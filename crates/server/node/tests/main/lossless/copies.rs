@@ -157,6 +157,23 @@ fn a_primary_that_was_shut_down_is_elected_at_another_address() {
 }
 
 #[test]
+fn the_only_copy_does_not_serve_from_the_files_of_an_earlier_shutdown() {
+    let mut d = shard(durable);
+    d.world.kill(d.machines[5]);
+    d.shut_down(0, "SHUTDOWN");
+    d.world.copy_disk(d.hosts[0], d.hosts[5]);
+    d.restart(0);
+    assert_serves(&mut d, 0, "INCR old", ":2");
+    d.world.kill(d.machines[1]);
+    d.wait(0, "lossless_copies", "1");
+    d.shut_down(0, "SHUTDOWN");
+    d.world.copy_disk(d.hosts[5], d.hosts[0]);
+    d.restart(0);
+    d.wait(0, "lossless", "lost");
+    assert_error(&mut d, 0, "GET old", "LOSSLESS TAKEOVER");
+}
+
+#[test]
 fn an_old_snapshot_of_the_primary_is_not_elected_while_the_shard_is_down() {
     for (was_running, clone_restarts) in
         [(false, false), (false, true), (true, false), (true, true)]
